@@ -158,7 +158,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 		if (!reused_sockets && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)
 			return err->code;
 		if (chown(d->paths[i], (uid_t)-1, group != NULL ? group->gr_gid : getegid()) < 0)
-			return sw_fail_sys(err, errno, "chown %s", d->paths[i]);
+			return sw_fail_sys(err, errno, "can't change the owner of %s", d->paths[i]);
 		uv_poll_init(loop, &d->polls[i], d->fds[i]);
 		d->polls[i].data = d;
 	}

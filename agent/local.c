@@ -134,7 +134,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 		return;
 	}
 	if (env->identity->node_stopped) {
-		fail_call(s, SW_EPRECOND, "this node is stopped: restart its agent first");
+		fail_call(s, SW_EPRECOND, "this node was stopped: restart its agent first");
 		return;
 	}
 	if (env->identity->leaving || (env->identity->cert == NULL && !env->identity->locked)) {

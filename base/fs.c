@@ -40,7 +40,7 @@ static int read_to_end(int fd, const char *path, size_t max_bytes, char **ret, s
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		if (n_read < 0)
-			return sw_fail_sys(err, errno, "read %s", path);
+			return sw_fail_sys(err, errno, "can't read %s", path);
 		if (n_read == 0)
 			break;
 		n += (size_t)n_read;
@@ -61,7 +61,7 @@ int sw_read_file(const char *path, size_t max_bytes, char **ret, size_t *ret_n,
 	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open %s", path);
+		return sw_fail_sys(err, errno, "can't open %s", path);
 	return read_to_end(fd, path, max_bytes, ret, ret_n, err);
 }
 
@@ -137,7 +137,7 @@ static int write_file(const char *path, const void *p, size_t n, mode_t mode, bo
 	unlink(tmp_path);
 	fd = open(tmp_path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "create %s", tmp_path);
+		return sw_fail_sys(err, errno, "can't create %s", tmp_path);
 	rc = sw_write_all(fd, p, n);
 	if (rc == 0 && fchmod(fd, mode) < 0)
 		rc = -errno;
@@ -149,7 +149,7 @@ static int write_file(const char *path, const void *p, size_t n, mode_t mode, bo
 		rc = sync_parent(path);
 	if (rc < 0) {
 		unlink(tmp_path);
-		return sw_fail_sys(err, -rc, "write %s", path);
+		return sw_fail_sys(err, -rc, "can't write %s", path);
 	}
 	return 0;
 }
@@ -172,7 +172,7 @@ int sw_rename(const char *from, const char *to, struct sw_error *err)
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	rc = rename(from, to) < 0 ? -errno : sync_parent(to);
-	return rc == 0 ? 0 : sw_fail_sys(err, -rc, "rename %s to %s", from, to);
+	return rc == 0 ? 0 : sw_fail_sys(err, -rc, "can't rename %s to %s", from, to);
 }
 
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
@@ -186,7 +186,7 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 
 		*s = 0;
 		if (mkdir(copy, saved_char == 0 ? mode : 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "create directory %s", copy);
+			return sw_fail_sys(err, errno, "can't create directory %s", copy);
 		*s = saved_char;
 		if (saved_char == 0)
 			return 0;
@@ -304,7 +304,7 @@ int sw_remove_tree(const char *path, struct sw_error *err)
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	rc = remove_tree(path);
-	return rc < 0 ? sw_fail_sys(err, -rc, "remove %s", path) : 0;
+	return rc < 0 ? sw_fail_sys(err, -rc, "can't remove %s", path) : 0;
 }
 
 int sw_lock_file(const char *path, int *ret_fd, struct sw_error *err)
@@ -312,11 +312,11 @@ int sw_lock_file(const char *path, int *ret_fd, struct sw_error *err)
 	sw_autoclose int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open %s", path);
+		return sw_fail_sys(err, errno, "can't open %s", path);
 	if (flock(fd, LOCK_EX | LOCK_NB) < 0) {
 		if (errno == EWOULDBLOCK)
 			return sw_fail(err, SW_EEXIST, "%s is held by another process", path);
-		return sw_fail_sys(err, errno, "lock %s", path);
+		return sw_fail_sys(err, errno, "can't lock %s", path);
 	}
 	*ret_fd = take_fd(&fd);
 	return 0;

@@ -44,7 +44,7 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 	fd = socket(addr.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
 	    bind(fd, (struct sockaddr *)&addr, sizeof addr) != 0 || listen(fd, SOMAXCONN) != 0)
-		return sw_fail_sys(err, errno, "cannot listen on %s", address);
+		return sw_fail_sys(err, errno, "can't listen on %s", address);
 	*ret_fd = take_fd(&fd);
 	return 0;
 }
@@ -67,7 +67,7 @@ int sw_listen_unix(const char *path, unsigned mode, int *ret_fd, struct sw_error
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || bind(fd, (struct sockaddr *)&addr, sizeof addr) != 0 ||
 	    chmod(path, (mode_t)mode) != 0 || listen(fd, SOMAXCONN) != 0)
-		return sw_fail_sys(err, errno, "cannot listen on %s", path);
+		return sw_fail_sys(err, errno, "can't listen on %s", path);
 	*ret_fd = take_fd(&fd);
 	return 0;
 }

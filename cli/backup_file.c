@@ -140,7 +140,8 @@ static int split_content(struct backup *b, const char *path, struct sw_error *er
 
 	b->bootstrap.data = (uint8_t *)(uintptr_t)read_block(&p, end, &b->bootstrap.len);
 	if (b->bootstrap.data == NULL)
-		return sw_fail(err, SW_ECORRUPT, "%s is damaged: its content is incomplete", path);
+		return sw_fail(err, SW_ECORRUPT, "%s is damaged: its contents are incomplete",
+			       path);
 	b->state = (ProtobufCBinaryData){(size_t)(end - p), (uint8_t *)(uintptr_t)p};
 	return 0;
 }

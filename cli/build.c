@@ -217,7 +217,7 @@ static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct s
 		ex->fd = openat(files->root_fd, files->items[missing->entry_index].path,
 				O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 		if (ex->fd < 0)
-			return sw_fail_sys(err, errno, "open %s",
+			return sw_fail_sys(err, errno, "can't open %s",
 					   files->items[missing->entry_index].path);
 		ex->bytes_sent = 0;
 	}
@@ -225,7 +225,8 @@ static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct s
 		n = read(ex->fd, ex->data, sizeof ex->data);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "read %s", files->items[missing->entry_index].path);
+		return sw_fail_sys(err, errno, "can't read %s",
+				   files->items[missing->entry_index].path);
 	ex->file.context = missing->context_index;
 	ex->file.index = missing->entry_index;
 	ex->file.data = (ProtobufCBinaryData){(size_t)n, ex->data};
@@ -292,7 +293,7 @@ static void build_on_event(const ProtobufCMessage *m, void *arg)
 		int rc = sw_write_all(ex->build->output_fd, e->output.data, e->output.len);
 
 		if (rc < 0 && ex->err.code == 0) {
-			sw_fail_sys(&ex->err, -rc, "write the output");
+			sw_fail_sys(&ex->err, -rc, "can't write the output");
 			client_cancel_call(ex->client);
 		}
 	}

@@ -35,7 +35,7 @@ static int compute_file_digest(struct walk *w, int fd, struct build_context_file
 			int sys_errno = errno;
 
 			sw_sha256_end(hash, NULL);
-			return sw_fail_sys(w->err, sys_errno, "read %s", file->path);
+			return sw_fail_sys(w->err, sys_errno, "can't read %s", file->path);
 		}
 		if (n == 0)
 			break;
@@ -87,7 +87,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	int rc = 0;
 
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "stat %s", rel_path);
+		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "can't stat %s", rel_path);
 	excluded = w->ignore != NULL && bld_ignore_is_excluded(w->ignore, rel_path);
 	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel_path)))
 		return 0;
@@ -112,7 +112,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 			openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 
 		if (fd < 0)
-			rc = sw_fail_sys(w->err, errno, "open %s", rel_path);
+			rc = sw_fail_sys(w->err, errno, "can't open %s", rel_path);
 		else if (S_ISREG(st.st_mode))
 			rc = compute_file_digest(w, fd, &file);
 		else
@@ -138,7 +138,7 @@ static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth
 	int rc = 0;
 
 	if (d == NULL) {
-		rc = sw_fail_sys(w->err, errno, "read %s", rel_path);
+		rc = sw_fail_sys(w->err, errno, "can't read %s", rel_path);
 		close(fd);
 		return rc;
 	}

@@ -174,7 +174,7 @@ static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 	if (rc < 0)
 		return rc;
 	if (pipe2(fds, O_CLOEXEC) < 0)
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	rc = sw_spawn_in_our_process_group(
 		argv, (const int[]){fds[0], STDOUT_FILENO, STDERR_FILENO}, 3, &pid, err);
 	close(fds[0]);
@@ -224,7 +224,7 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 		*ret_fd = is_stdout ? dup(STDOUT_FILENO)
 				    : open(o->dest, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 		if (*ret_fd < 0)
-			rc = sw_fail_sys(err, errno, "open %s", o->dest);
+			rc = sw_fail_sys(err, errno, "can't open %s", o->dest);
 		else if (is_stdout && isatty(*ret_fd))
 			rc = sw_fail(err, SW_EINVAL,
 				     "refusing to write an archive to a terminal: use dest=FILE");
@@ -397,7 +397,7 @@ static void save_on_data(const ProtobufCMessage *m, void *arg)
 	int rc = sw_write_all(w->fd, d->data.data, d->data.len);
 
 	if (rc < 0) {
-		sw_fail_sys(&w->err, -rc, "write the archive");
+		sw_fail_sys(&w->err, -rc, "can't write the archive");
 		client_cancel_call(w->client);
 	}
 }
@@ -422,7 +422,7 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 	w.fd = path != NULL ? open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644)
 			    : dup(STDOUT_FILENO);
 	if (w.fd < 0)
-		return sw_fail_sys(err, errno, "open %s", path != NULL ? path : "stdout");
+		return sw_fail_sys(err, errno, "can't open %s", path != NULL ? path : "stdout");
 	request.refs = cli->args;
 	request.n_refs = cli->n_args;
 	request.format = (char *)(format != NULL ? format : "docker");

@@ -173,7 +173,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 		if (unlink(path) < 0)
 			return errno == ENOENT ? sw_fail(err, SW_ENOTFOUND, "no such context: %s",
 							 cli->args[i])
-					       : sw_fail_sys(err, errno, "remove %s", path);
+					       : sw_fail_sys(err, errno, "can't remove %s", path);
 		if (current_name != NULL && sw_streq(current_name, cli->args[i])) {
 			int rc = context_use("", err);
 

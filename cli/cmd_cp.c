@@ -156,7 +156,7 @@ static int open_local_side(struct cp *c, struct sw_error *err)
 		return rc != 0 ? rc : open_relay(c, fds[0], err);
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	c->thread_fd = fds[c->is_upload ? 1 : 0];
 	(void)fcntl(fds[c->is_upload ? 0 : 1], F_SETFL, O_NONBLOCK);
 	rc = open_relay(c, fds[c->is_upload ? 0 : 1], err);

@@ -195,7 +195,7 @@ static int open_listener(struct listener *l, struct sw_error *err)
 	(void)setsockopt(l->fd, SOL_SOCKET, SO_REUSEADDR, &enable, sizeof enable);
 	if (l->fd < 0 || bind(l->fd, (struct sockaddr *)&l->address, sizeof l->address) != 0 ||
 	    listen(l->fd, 128) != 0)
-		return sw_fail_sys(err, errno, "listen on %s:%u", address_text,
+		return sw_fail_sys(err, errno, "can't listen on %s:%u", address_text,
 				   ntohs(l->address.sin_port));
 	(void)getsockname(l->fd, (struct sockaddr *)&l->address, &address_len);
 	uv_poll_init(l->forwarder->loop, &l->poll, l->fd);

@@ -149,7 +149,7 @@ static int next_chunk(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 		n = read(upload->fd, upload->data, sizeof upload->data);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "read the archive");
+		return sw_fail_sys(err, errno, "can't read the archive");
 	if (n == 0)
 		return CLIENT_NEXT_END;
 	upload->request.data = (ProtobufCBinaryData){(size_t)n, upload->data};

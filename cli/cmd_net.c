@@ -16,13 +16,13 @@ static const struct outcome_info {
 	const char *text;    /* if NULL, the probe's latency or error is shown */
 	bool passed, failed; /* both are false if the probe does not apply */
 } outcomes[] = {
-	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: the check ran out of time", false,
+	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not probed: the check ran out of time", false,
 						true},
 	[PB__PROBE_OUTCOME__PROBE_OK] = {NULL, true, false},
 	/* A UDP service need not reply, so silence counts as a pass. */
 	[PB__PROBE_OUTCOME__PROBE_NO_REPLY] = {"not refused", true, false},
 	[PB__PROBE_OUTCOME__PROBE_REFUSED] = {"refused", false, true},
-	[PB__PROBE_OUTCOME__PROBE_TIMED_OUT] = {"no answer in 1 s", false, true},
+	[PB__PROBE_OUTCOME__PROBE_TIMED_OUT] = {"no answer within 1 s", false, true},
 	[PB__PROBE_OUTCOME__PROBE_FAILED] = {NULL, false, true},
 	[PB__PROBE_OUTCOME__PROBE_NOT_LOCAL] = {"this node has no such address", false, false},
 };
@@ -85,8 +85,8 @@ static int compare_probes(const void *a, const void *b)
 
 static const struct outcome_info *outcome_of(const Pb__ProbeResult *r)
 {
-	static const struct outcome_info unknown = {
-		"a result that this swarmctl does not recognize", false, true};
+	static const struct outcome_info unknown = {"unknown result: upgrade swarmctl", false,
+						    true};
 
 	return (size_t)r->outcome < SW_COUNT(outcomes) ? &outcomes[r->outcome] : &unknown;
 }
@@ -141,7 +141,8 @@ static void add_row(struct report *r, const Pb__NetCheckPort *p, const char *fro
 
 static void add_probe_row(struct report *r, const struct probe *p)
 {
-	sw_autofree char *ok_text = sw_asprintf("ok %.2f ms", (double)p->result->latency_us / 1000);
+	sw_autofree char *ok_text =
+		sw_asprintf("ok in %.2f ms", (double)p->result->latency_us / 1000);
 	const char *text = p->outcome->text != NULL ? p->outcome->text
 			   : p->outcome->passed     ? ok_text
 						    : p->result->error;
@@ -252,7 +253,7 @@ static void add_all_rows(struct report *r, const Pb__NetCheckReply *reply)
 static void append_count(struct sw_buf *b, size_t n, const char *singular, const char *plural)
 {
 	if (n > 0)
-		sw_buf_addf(b, "%s%zu %s", b->len > 0 ? ", " : "", n, n == 1 ? singular : plural);
+		sw_buf_addf(b, "%s%zu %s", b->len > 0 ? "; " : "", n, n == 1 ? singular : plural);
 }
 
 static int fail_if_any_problems(const struct report *r, struct sw_error *err)

@@ -286,8 +286,8 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 			is_used_by_service |=
 				cli_find_by_id(&services, copy->users[k]->service_id) != NULL;
 		if (is_used_by_service && copy->node_id == n->id)
-			cli_warn("%s has its data (volume %s) on this node, "
-				 "and will wait until the node is active again",
+			cli_warn("%s keeps its data in volume \"%s\" on this node, "
+				 "so it will wait until the node is active again",
 				 copy->last_user, copy->name);
 	}
 	return rc;

@@ -119,7 +119,7 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 			       "--ssh: expected a command, such as \"ssh -p 2222\"");
 	if (script_fd < 0 || sw_write_all(script_fd, script->data, script->len) != 0 ||
 	    lseek(script_fd, 0, SEEK_SET) != 0)
-		return sw_fail_sys(err, errno, "prepare the script for %s", host);
+		return sw_fail_sys(err, errno, "can't prepare the script for %s", host);
 	argv = sw_strv_add(sw_strv_add(sw_strv_add(argv, "--"), host), ROOT_SHELL);
 	printf("Adding %s\n", host);
 	fflush(stdout);

@@ -27,9 +27,9 @@ static int spawn_helper(const char *program, int ret_fds[2], pid_t *ret_pid, str
 	int stdin_pipe[2], stdout_pipe[2], rc;
 
 	if (pipe2(stdin_pipe, O_CLOEXEC) < 0)
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	if (pipe2(stdout_pipe, O_CLOEXEC) < 0) {
-		rc = sw_fail_sys(err, errno, "pipe");
+		rc = sw_fail_sys(err, errno, "can't create a pipe");
 		close(stdin_pipe[0]);
 		close(stdin_pipe[1]);
 		return rc;

@@ -33,11 +33,11 @@ int terminal_set_raw(int fd, struct sw_error *err)
 	struct termios raw;
 
 	if (tcgetattr(fd, &saved_settings) != 0)
-		return sw_fail_sys(err, errno, "read the terminal's settings");
+		return sw_fail_sys(err, errno, "can't read the terminal's settings");
 	raw = saved_settings;
 	cfmakeraw(&raw);
 	if (tcsetattr(fd, TCSADRAIN, &raw) != 0)
-		return sw_fail_sys(err, errno, "switch the terminal to raw mode");
+		return sw_fail_sys(err, errno, "can't switch the terminal to raw mode");
 	raw_fd = fd;
 	(void)atexit(terminal_restore);
 	return 0;
@@ -55,7 +55,7 @@ int terminal_write(int fd, const void *p, size_t n, struct sw_error *err)
 		else if (errno == EPIPE)
 			break;
 		else if (errno != EINTR)
-			return sw_fail_sys(err, errno, "write to standard %s",
+			return sw_fail_sys(err, errno, "can't write to standard %s",
 					   fd == STDERR_FILENO ? "error" : "output");
 	}
 	return 0;
@@ -107,13 +107,13 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 	pthread_t thread;
 
 	if (duplicate < 0)
-		return sw_fail_sys(err, errno, "duplicate standard input");
+		return sw_fail_sys(err, errno, "can't duplicate standard input");
 	if (is_pollable(duplicate)) {
 		*ret_fd = take_fd(&duplicate);
 		return 0;
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
-		return sw_fail_sys(err, errno, "create a pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	args = sw_new(struct copy_thread_args);
 	*args = (struct copy_thread_args){take_fd(&duplicate), fds[1]};
 	if (pthread_create(&thread, NULL, copy_thread_main, args) != 0)

@@ -175,7 +175,7 @@ static void run_pass(struct manager *m)
 	/* If a node's heartbeats are late, check whether its host is still up. */
 	hosts_probe_overdue_nodes(m);
 	if (leader_last_rule_violation(m->leader) != NULL)
-		sw_err("leader's pass discarded: it would violate an invariant",
+		sw_err("the leader's changes were discarded: they would violate an invariant",
 		       SW_STR("rule", leader_last_rule_violation(m->leader)->rule),
 		       SW_ID("object", leader_last_rule_violation(m->leader)->id));
 	if (tx == NULL) {

@@ -268,7 +268,7 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 		sw_info("joined the Raft group");
 		return;
 	}
-	sw_warn("join request failed, retrying", SW_ERR(status));
+	sw_warn("join request failed; retrying", SW_ERR(status));
 	schedule_join_retry(m);
 }
 
@@ -331,7 +331,7 @@ static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 		membership_reconcile(m);
 		return;
 	}
-	sw_warn("membership change failed, will retry", SW_ERR(err));
+	sw_warn("membership change failed; retrying", SW_ERR(err));
 	sw_timer_set(&m->removal_timer, sw_backoff_next(&m->removal_backoff, &m->rand));
 }
 

@@ -154,12 +154,12 @@ static int unshare_fd_table(const struct startup *s)
 	int temporary_fds[APPLIER_COUNT];
 
 	if (unshare(CLONE_FILES) < 0)
-		return sw_fail_sys(s->err, errno, "unshare the file descriptor table");
+		return sw_fail_sys(s->err, errno, "can't unshare the file descriptor table");
 	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		temporary_fds[i] = fcntl(s->appliers[i]->thread_fd, F_DUPFD_CLOEXEC,
 					 FIRST_APPLIER_FD + APPLIER_COUNT);
 		if (temporary_fds[i] < 0)
-			return sw_fail_sys(s->err, errno, "pass a socket to a thread");
+			return sw_fail_sys(s->err, errno, "can't pass a socket to a thread");
 	}
 	for (size_t i = 0; i < APPLIER_COUNT; i++)
 		s->appliers[i]->thread_fd =

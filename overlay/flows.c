@@ -161,7 +161,7 @@ static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, s
 		/* The entry may have expired in the meantime. */
 		if (destroy_entry(h, ct) < 0 && errno != ENOENT) {
 			challenge_close_socket(challenge_fd);
-			return sw_fail_sys(err, errno, "delete a conntrack entry");
+			return sw_fail_sys(err, errno, "can't delete a conntrack entry");
 		}
 		if (is_established_tcp4(ct))
 			challenge_send_syn_ack(
@@ -186,10 +186,10 @@ static int find_and_end_flows(struct flow_search *s, struct sw_error *err)
 		return 0;
 	h = nfct_open(CONNTRACK, 0);
 	if (h == NULL)
-		return sw_fail_sys(err, errno, "open the connection tracker");
+		return sw_fail_sys(err, errno, "can't open the connection tracker");
 	nfct_callback_register(h, NFCT_T_ALL, flows_on_entry, s);
 	if (nfct_query(h, NFCT_Q_DUMP, &both_families) < 0)
-		rc = sw_fail_sys(err, errno, "list tracked connections");
+		rc = sw_fail_sys(err, errno, "can't list tracked connections");
 	else
 		rc = end_found_flows(h, s, err);
 	nfct_callback_unregister(h);

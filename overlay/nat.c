@@ -324,14 +324,16 @@ static int open_probe_socket(const struct nat_host_port *p, int domain, struct s
 	int on = 1;
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open a socket to probe port %u", p->published);
+		return sw_fail_sys(err, errno, "can't open a socket to probe port %u",
+				   p->published);
 	if (p->binding.interface[0] != 0 &&
 	    setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, p->binding.interface,
 		       (socklen_t)strlen(p->binding.interface)) < 0) {
 		int saved_errno = errno;
 
 		close(fd);
-		return sw_fail_sys(err, saved_errno, "publish port %u on interface %s of this node",
+		return sw_fail_sys(err, saved_errno,
+				   "can't publish port %u on interface %s of this node",
 				   p->published, p->binding.interface);
 	}
 	if (domain == AF_INET6)
@@ -362,7 +364,7 @@ static int probe_port(const struct nat_host_port *p, enum addr_family f, struct 
 			       "host port %u/%s is in use by another program on this node; free it "
 			       "or publish a different port",
 			       p->published, protocols[p->protocol].name);
-	return sw_fail_sys(err, errno, "bind host port %u/%s", p->published,
+	return sw_fail_sys(err, errno, "can't bind host port %u/%s", p->published,
 			   protocols[p->protocol].name);
 }
 

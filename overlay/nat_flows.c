@@ -103,7 +103,7 @@ int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err)
 	int rc;
 
 	if (getifaddrs(&interfaces) < 0)
-		return sw_fail_sys(err, errno, "list the host's addresses");
+		return sw_fail_sys(err, errno, "can't list the host's addresses");
 	local_addresses = sw_new_n(struct in6_addr, copy_addresses(interfaces, NULL) + 1);
 	mappings.n_local_addresses = copy_addresses(interfaces, local_addresses);
 	mappings.local_addresses = local_addresses;

@@ -33,7 +33,7 @@ static int find_interface_by_address(uint32_t address, char interface_name[IF_NA
 
 	interface_name[0] = 0;
 	if (getifaddrs(&interfaces) < 0)
-		return sw_fail_sys(err, errno, "list the interfaces");
+		return sw_fail_sys(err, errno, "can't list the interfaces");
 	for (struct ifaddrs *a = interfaces; a != NULL; a = a->ifa_next)
 		if (a->ifa_addr != NULL && a->ifa_addr->sa_family == AF_INET &&
 		    ((struct sockaddr_in *)a->ifa_addr)->sin_addr.s_addr == htonl(address))
@@ -56,14 +56,15 @@ int find_underlay_mtu(uint32_t address, char interface_name[IF_NAMESIZE], uint32
 	int rc;
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open a socket to read the underlay's MTU");
+		return sw_fail_sys(err, errno, "can't open a socket to read the underlay's MTU");
 	if (!is_name_cached && (rc = find_interface_by_address(address, interface_name, err)) != 0)
 		return rc;
 	memcpy(req.ifr_name, interface_name, IF_NAMESIZE);
 	if (ioctl(fd, SIOCGIFMTU, &req) < 0) {
 		interface_name[0] = 0;
-		return is_name_cached ? find_underlay_mtu(address, interface_name, ret, err)
-				      : sw_fail_sys(err, errno, "read the MTU of %s", req.ifr_name);
+		return is_name_cached
+			       ? find_underlay_mtu(address, interface_name, ret, err)
+			       : sw_fail_sys(err, errno, "can't read the MTU of %s", req.ifr_name);
 	}
 	/*
 	 * Clamp the MTU. The underlay may be the loopback interface, whose MTU of 64 KB is more
@@ -154,7 +155,7 @@ int find_existing_namespaces(struct host_networking *net, struct sw_error *err)
 		return rc;
 	dir = opendir(path);
 	if (dir == NULL)
-		return sw_fail_sys(err, errno, "read %s", path);
+		return sw_fail_sys(err, errno, "can't read %s", path);
 	while ((entry = readdir(dir)) != NULL)
 		register_namespace(net, entry->d_name);
 	closedir(dir);

@@ -113,7 +113,7 @@ static int allocate_egress_offset(struct host_networking *net, uint32_t *ret, st
 		net->last_egress_offset = *ret = offset;
 		return 0;
 	}
-	return sw_fail(err, SW_EFULL, "no address left in this node's egress subnet (/%u)",
+	return sw_fail(err, SW_EFULL, "no address is left in this node's egress subnet (/%u)",
 		       net->host.prefix_len);
 }
 

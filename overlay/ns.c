@@ -29,7 +29,7 @@ int ns_open_current(void)
 int ns_enter(int fd, struct sw_error *err)
 {
 	if (setns(fd, CLONE_NEWNET) < 0)
-		return sw_fail_sys(err, errno, "enter a network namespace");
+		return sw_fail_sys(err, errno, "can't enter a network namespace");
 	return 0;
 }
 
@@ -44,7 +44,7 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err)
 	struct statfs st;
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open namespace %s", path);
+		return sw_fail_sys(err, errno, "can't open namespace %s", path);
 	/*
 	 * The file may have nothing mounted on it: an earlier run of the agent may have died
 	 * between creating the file and mounting the namespace.
@@ -149,13 +149,13 @@ int ns_create(const char *path, int original_ns_fd, bool enable_ipv6, int *ret_f
 	int rc = 0;
 
 	if (mount_point_fd < 0)
-		return sw_fail_sys(err, errno, "create %s", path);
+		return sw_fail_sys(err, errno, "can't create %s", path);
 	if (unshare(CLONE_NEWNET) < 0) {
-		rc = sw_fail_sys(err, errno, "create a network namespace");
+		rc = sw_fail_sys(err, errno, "can't create a network namespace");
 	} else {
 		configure_ipv6(enable_ipv6);
 		if (mount(CURRENT_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
-			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
+			rc = sw_fail_sys(err, errno, "can't mount a network namespace at %s", path);
 		ns_switch_back(original_ns_fd);
 	}
 	if (rc < 0) {
@@ -170,9 +170,9 @@ int ns_remove(const char *path, struct sw_error *err)
 	while (umount2(path, MNT_DETACH) == 0)
 		;
 	if (errno != EINVAL && errno != ENOENT)
-		return sw_fail_sys(err, errno, "unmount %s", path);
+		return sw_fail_sys(err, errno, "can't unmount %s", path);
 	if (unlink(path) < 0 && errno != ENOENT)
-		return sw_fail_sys(err, errno, "remove %s", path);
+		return sw_fail_sys(err, errno, "can't remove %s", path);
 	return 0;
 }
 

@@ -58,7 +58,7 @@ static int read_all(int fd, char **ret, struct sw_error *err)
 		return 0;
 	}
 	free(text);
-	return sw_fail_sys(err, errno, "read a program's output");
+	return sw_fail_sys(err, errno, "can't read a program's output");
 }
 
 /*
@@ -75,7 +75,7 @@ int program_run(char *const *argv, const char *input, char **ret_output, struct 
 
 	if (stdin_fd < 0 || stdout_fd < 0 || stderr_fd < 0 ||
 	    pwrite(stdin_fd, input, strlen(input), 0) != (ssize_t)strlen(input))
-		return sw_fail_sys(err, errno, "create an in-memory file");
+		return sw_fail_sys(err, errno, "can't create an in-memory file");
 	if ((rc = sw_spawn(argv,
 			   (const int[]){stdin_fd, ret_output != NULL ? stdout_fd : -1, stderr_fd},
 			   3, &pid, err)) != 0 ||

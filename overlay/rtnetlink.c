@@ -65,7 +65,8 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err)
 	rc = rtnl->socket != NULL ? nl_connect(rtnl->socket, NETLINK_ROUTE) : -NLE_NOMEM;
 	if (rc < 0) {
 		rtnetlink_close(rtnl);
-		return sw_fail(err, SW_EIO, "open a route netlink socket: %s", nl_geterror(rc));
+		return sw_fail(err, SW_EIO, "can't open a route netlink socket: %s",
+			       nl_geterror(rc));
 	}
 	fd = nl_socket_get_fd(rtnl->socket);
 	setsockopt(fd, SOL_NETLINK, NETLINK_CAP_ACK, &on, sizeof on);
@@ -447,7 +448,7 @@ static ssize_t receive_messages(struct rtnetlink *rtnl, struct sw_error *err)
 			 sizeof rtnl->recv_buffer, 0);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "read from netlink");
+		return sw_fail_sys(err, errno, "can't read from netlink");
 	return n;
 }
 
@@ -466,7 +467,8 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 	rtnl->n_queued = 0;
 	rtnl->seq += n_requests;
 	if (size < 0)
-		return sw_fail_sys(err, errno, "send a netlink batch of %u messages", n_requests);
+		return sw_fail_sys(err, errno, "can't send a netlink batch of %u messages",
+				   n_requests);
 	while (n_answered < n_requests) {
 		size = receive_messages(rtnl, err);
 		if (size < 0)
@@ -483,7 +485,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 			n_answered++;
 			if (rc == 0 && !is_benign_error(rtnl->queued_steps[i].op,
 							rtnl->queued_steps[i].family, e->error))
-				rc = sw_fail_sys(err, -e->error, "%s %s",
+				rc = sw_fail_sys(err, -e->error, "can't %s %s",
 						 plan_op_name(rtnl->queued_steps[i].op),
 						 rtnl->queued_steps[i].name);
 		}
@@ -662,7 +664,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struc
 	n_sent = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
 	nlmsg_free(m);
 	if (n_sent < 0)
-		return sw_fail_sys(err, errno, "send a netlink dump request");
+		return sw_fail_sys(err, errno, "can't send a netlink dump request");
 	return 0;
 }
 
@@ -690,7 +692,7 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struct n
 				return interrupted;
 			if (h->nlmsg_type == NLMSG_ERROR)
 				return sw_fail_sys(err, -((struct nlmsgerr *)nlmsg_data(h))->error,
-						   "read a netlink dump of type %d", d->type);
+						   "can't read a netlink dump of type %d", d->type);
 			d->parse(state, h);
 		}
 	}
@@ -737,7 +739,8 @@ int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct netns_s
 	n = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
 	nlmsg_free(m);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "send a netlink request for interface %s", name);
+		return sw_fail_sys(err, errno, "can't send a netlink request for interface %s",
+				   name);
 	for (;;) {
 		n = receive_messages(rtnl, err);
 		if (n < 0)
@@ -753,7 +756,8 @@ int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct netns_s
 			if (h->nlmsg_type != NLMSG_ERROR)
 				read_link(ret, h);
 			else if (e->error != -ENODEV)
-				return sw_fail_sys(err, -e->error, "look up interface %s", name);
+				return sw_fail_sys(err, -e->error, "can't look up interface %s",
+						   name);
 			return 0;
 		}
 	}

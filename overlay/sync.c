@@ -247,7 +247,7 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 		saved_errno = errno;
 	ns_switch_back(ctx->original_ns_fd);
 	if (fd < 0)
-		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
+		return sw_fail_sys(err, saved_errno, "can't open the resolver's socket");
 	/*
 	 * These options let a name server in the container bind 0.0.0.0:53, as long as that server
 	 * also sets one of them.
@@ -255,7 +255,7 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
 	setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &(int){1}, sizeof(int));
 	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)
-		return sw_fail_sys(err, errno, "bind 127.0.0.11:53 in the sandbox");
+		return sw_fail_sys(err, errno, "can't bind 127.0.0.11:53 in the sandbox");
 	*ret_fd = take_fd(&fd);
 	return 0;
 }
@@ -565,10 +565,10 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 	}
 	if ((batch->should_verify_host_setup || ctx->gate.fd < 0) &&
 	    set_up_gate(ctx, batch, &batch->err) < 0)
-		sw_wrap(&batch->err, "set up egress");
+		sw_wrap(&batch->err, "can't set up egress");
 	if (batch->wireguard.should_configure &&
 	    apply_wireguard(ctx, &batch->host, &batch->wireguard, &batch->wireguard.err) < 0)
-		sw_wrap(&batch->wireguard.err, "set up encryption");
+		sw_wrap(&batch->wireguard.err, "can't set up encryption");
 	for (size_t i = 0; i < batch->n_networks; i++)
 		if (batch->networks[i].is_encrypted && batch->wireguard.err.code != 0)
 			/* never fall back to an unencrypted network */
@@ -589,14 +589,14 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 
 		if (!sandbox_creation_failed(batch, update->task_id) &&
 		    apply_lb_update(ctx, batch, update, &update->err) < 0)
-			sw_wrap(&update->err, "update the load balancer of task %s",
+			sw_wrap(&update->err, "can't update the load balancer of task %s",
 				sw_id_format(update->task_id).text);
 	}
 	if (batch->gate.commands != NULL &&
 	    update_gate_port_rules(ctx, batch, &batch->gate.err) < 0)
-		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");
+		sw_wrap(&batch->gate.err, "can't update the gate's rules for published ports");
 	if (apply_nat(ctx, batch, &batch->err) < 0)
-		sw_wrap(&batch->err, "update the host's NAT rules");
+		sw_wrap(&batch->err, "can't update the host's NAT rules");
 	else if (batch->should_verify_host_setup) /* net_firewall_error() reports failures */
 		(void)!apply_firewall(ctx, batch, /* remove_all */ false, &batch->firewall_err);
 	close_namespaces(ctx);
@@ -607,7 +607,7 @@ int sync_context_init(struct sync_context *ctx, struct sw_error *err)
 	*ctx = (struct sync_context){.host.fd = -1, .gate.fd = -1};
 	ctx->original_ns_fd = ns_open_current();
 	if (ctx->original_ns_fd < 0)
-		return sw_fail_sys(err, errno, "open this process's network namespace");
+		return sw_fail_sys(err, errno, "can't open this process's network namespace");
 	ctx->host.fd = fcntl(ctx->original_ns_fd, F_DUPFD_CLOEXEC, 3);
 	return rtnetlink_open(&ctx->host.rtnl, err);
 }

@@ -28,12 +28,12 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err)
 			c->task_history_limit);
 	if (c->heartbeat_ms < MIN_HEARTBEAT_MS || c->heartbeat_ms > MAX_HEARTBEAT_MS)
 		return sw_fail(err, SW_EINVAL,
-			       "invalid dispatcher heartbeat %llu ms: expected 500ms to 5m",
+			       "invalid dispatcher heartbeat %llums: must be from 500ms to 5m",
 			       (unsigned long long)c->heartbeat_ms);
 	if (c->node_cert_lifetime_ms < HOUR_MS ||
 	    c->node_cert_lifetime_ms > MAX_CERT_EXPIRY_HOURS * HOUR_MS)
 		return sw_fail(err, SW_EINVAL,
-			       "invalid certificate expiry %llu ms: expected 1h to %lluh",
+			       "invalid certificate expiry %llums: must be from 1h to %lluh",
 			       (unsigned long long)c->node_cert_lifetime_ms,
 			       (unsigned long long)MAX_CERT_EXPIRY_HOURS);
 	if (c->placement > PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK)

@@ -74,7 +74,7 @@ static void connect_in_thread(struct sw_job *job)
 	int on = 1;
 
 	if (host_netns < 0) {
-		sw_fail_sys(&f->err, errno, "failed to open this host's network namespace");
+		sw_fail_sys(&f->err, errno, "can't open this host's network namespace");
 		return;
 	}
 	if (ns_enter(f->netns_fd, &f->err) != 0)

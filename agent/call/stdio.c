@@ -70,7 +70,7 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNE
 		if (!needs_pipe[i])
 			continue;
 		if (pipe2(fds, O_CLOEXEC) != 0)
-			return sw_fail_sys(err, errno, "pipe");
+			return sw_fail_sys(err, errno, "can't create a pipe");
 		p->child[i] = fds[i == STDIO_IN ? 0 : 1];
 		p->parent[i] = fds[i == STDIO_IN ? 1 : 0];
 	}

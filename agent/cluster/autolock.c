@@ -174,7 +174,7 @@ static void apply_setting(struct autolock *a)
 					 : store_disk_key(a, NULL, &err);
 	if (rc == 0)
 		return;
-	sw_err("failed to apply the autolock setting, retrying", SW_ERR(&err));
+	sw_err("failed to apply the autolock setting; retrying", SW_ERR(&err));
 	sw_timer_set(&a->retry_timer, RETRY_MS);
 }
 

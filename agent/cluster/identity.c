@@ -92,7 +92,7 @@ static int finish_interrupted_write(const char *dir, const char *key_path,
 	    pki_check_cert_ignoring_time(next_cert, identity->key, identity->ca, &ignored) != 0)
 		return 0;
 	if (stat(dir, &dir_stat) < 0)
-		return sw_fail_sys(err, errno, "stat %s", dir);
+		return sw_fail_sys(err, errno, "can't stat %s", dir);
 	free(identity->cert);
 	identity->cert = take_ptr(&next_cert);
 	rc = set_group(key_path, dir_stat.st_gid, err);

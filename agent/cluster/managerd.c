@@ -129,7 +129,7 @@ static void handle_exit(struct managerd *m)
 		 * Status 126 means that the child could not switch to the manager's user. Status
 		 * 127 means that exec failed.
 		 */
-		sw_warn("manager exited, restarting it", SW_INT("status", m->exit_status));
+		sw_warn("manager exited and will be restarted", SW_INT("status", m->exit_status));
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 	}
 	m->stopping = false;
@@ -361,7 +361,7 @@ static void ensure_running(struct managerd *m)
 		return;
 	}
 	if (make_dirs(m, &err) != 0) {
-		sw_err("manager can't be started", SW_ERR(&err));
+		sw_err("the manager can't be started", SW_ERR(&err));
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
@@ -373,7 +373,7 @@ static void ensure_running(struct managerd *m)
 	sw_strv_free(argv);
 	m->started_at_ms = sw_mono_ms();
 	if (pid < 0 || !watch_process(m, pid)) {
-		sw_err("manager can't be started", SW_STR("program", m->env.program),
+		sw_err("the manager can't be started", SW_STR("program", m->env.program),
 		       SW_STR("error", strerror(errno)));
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;

@@ -618,7 +618,7 @@ static int handle_start_message(struct build_call *call, const Pb__BuildStart *s
 	    *start->contexts[0]->image != 0)
 		return sw_fail(
 			err, SW_EINVAL,
-			"a build must have 1 to %d contexts, the first of which is a directory",
+			"a build must have 1 to %d contexts, and the first must be a directory",
 			CONTEXTS_MAX);
 	if (start->source_date_epoch < 0)
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH is before 1970");

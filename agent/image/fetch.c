@@ -192,7 +192,7 @@ static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rc = sw_write_all(f->archive_fd, request->data.data, request->data.len);
 	if (rc == 0)
 		return;
-	sw_fail_sys(&f->err, -rc, "cannot store the archive");
+	sw_fail_sys(&f->err, -rc, "can't store the archive");
 	f->receiving = false;
 	fetch_finish(f);
 }
@@ -221,7 +221,7 @@ void image_load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		sw_fail(&err, SW_EFULL, "already loading %u archives: try again later",
 			n_active_loads);
 	else if ((fd = open(env->state_dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600)) < 0)
-		sw_fail_sys(&err, errno, "cannot store the archive in %s", env->state_dir);
+		sw_fail_sys(&err, errno, "can't store the archive in %s", env->state_dir);
 	if (fd < 0) {
 		rpc_stream_finish(s, &err);
 		return;

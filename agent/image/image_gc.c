@@ -180,8 +180,7 @@ static void image_gc_on_collected(struct sw_job *j)
 
 	gc->busy = false;
 	if (gc->over_watermark)
-		sw_warn("disk usage was above the watermark",
-			SW_INT("percent", gc->used_percent_before),
+		sw_warn("disk usage exceeded the limit", SW_INT("percent", gc->used_percent_before),
 			SW_INT("watermark", gc->env.watermark_percent),
 			SW_INT("images removed", gc->n_images_removed),
 			SW_INT("build steps removed", gc->n_steps_removed),

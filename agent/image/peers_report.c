@@ -203,7 +203,8 @@ static void image_listing_on_done(struct sw_job *j)
 		return;
 	}
 	if (r->full && p->n_images > CHANGES_PER_REPORT_MAX)
-		sw_warn("too many images: other nodes can't fetch those beyond the limit",
+		sw_warn("too many images to report: other nodes won't be able to fetch some of "
+			"them",
 			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_PER_REPORT_MAX));
 	if (p->listing_error.code != 0) {
 		sw_warn("failed to list images", SW_ERR(&p->listing_error));

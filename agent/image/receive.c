@@ -202,7 +202,7 @@ static int check_disk_space(const struct receiver *r, uint64_t bytes, struct sw_
 	uint64_t free_bytes;
 
 	if (statvfs(img_store_dir(r->store), &fs) != 0)
-		return sw_fail_sys(err, errno, "cannot determine the free disk space");
+		return sw_fail_sys(err, errno, "can't determine the free disk space");
 	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 	if (bytes <= free_bytes)
 		return 0;

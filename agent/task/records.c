@@ -73,7 +73,7 @@ int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_re
 
 	*ret_n_damaged = 0;
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "open %s", dir);
+		return sw_fail_sys(err, errno, "can't open %s", dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, e->d_name);
 		Pb__TaskRecord *r;

@@ -163,13 +163,13 @@ bool document_normalize(struct compose_loader *l, struct yaml_node *root)
  * or at the file itself if `referrer` is NULL.
  */
 static void report_unreadable(struct compose_loader *l, const struct scope *scope, const char *path,
-			      const struct yaml_node *referrer, const char *reason)
+			      const struct yaml_node *referrer, const struct sw_error *err)
 {
 	if (referrer)
-		diag_report(l->diag, DIAG_ERROR, referrer, NULL, "%s", reason);
+		diag_report(l->diag, DIAG_ERROR, referrer, NULL, "%s", err->msg);
 	else
 		diag_report_at(l->diag, DIAG_ERROR, loader_add_source(l, scope, path, "", 0), 0, 0,
-			       NULL, "%s", reason);
+			       NULL, "%s", loader_describe_read_error(err));
 }
 
 bool document_read(struct compose_loader *l, const struct scope *scope, const char *path,
@@ -189,7 +189,7 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 		return false;
 	}
 	if (loader_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
-		report_unreadable(l, scope, path, referrer, err.msg);
+		report_unreadable(l, scope, path, referrer, &err);
 		return false;
 	}
 	file_index = loader_add_source(l, scope, path, text, len);

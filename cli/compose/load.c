@@ -22,7 +22,7 @@ static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_e
 			continue;
 		if (n < 0 || !sw_buf_add(&b, chunk, (size_t)n)) {
 			sw_buf_fini(&b);
-			return n < 0 ? sw_fail_sys(err, errno, "read standard input")
+			return n < 0 ? sw_fail_sys(err, errno, "can't read standard input")
 				     : sw_fail(err, SW_ETOOBIG,
 					       "standard input is larger than %zu bytes",
 					       max_bytes);
@@ -50,6 +50,11 @@ int loader_read_file(struct compose_loader *l, const char *path, size_t max_byte
 		rc = sw_read_file(path, max_bytes, ret, ret_len, err);
 	l->bytes_read += rc == 0 ? *ret_len : 0;
 	return rc;
+}
+
+const char *loader_describe_read_error(const struct sw_error *err)
+{
+	return err->code == SW_ENOTFOUND ? "file not found" : err->msg;
 }
 
 bool loader_add_to_value_count(struct compose_loader *l, size_t n_values,

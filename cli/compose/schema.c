@@ -44,7 +44,7 @@ SECTION(update_config, "update_config", {"parallelism", TYPE_INT, 0}, {"delay", 
 	{"failure_action", TYPE_TEXT, 0}, {"monitor", TYPE_DURATION, 0},
 	{"max_failure_ratio", TYPE_NUMBER, 0}, {"order", TYPE_TEXT, 4},
 	{"progress_deadline", TYPE_DURATION, SPEC,
-	 NOTE("our extension: a new task fails if it is not running after this time "
+	 NOTE("extension: a new task fails if it is not running after this time "
 	      "(default 10m; 0s means no limit)")},
 	{"x-progress-deadline", TYPE_DURATION, 0,
 	 NOTE("same as progress_deadline, for files that other tools also read")});
@@ -94,10 +94,9 @@ SECTION(deploy, "deploy", {"mode", TYPE_TEXT, 0}, {"replicas", TYPE_INT, 0},
 	{"restart_policy", TYPE_OBJECT, 0, SUBSECTION(restart_policy)},
 	{"placement", TYPE_OBJECT, 0, SUBSECTION(placement)},
 	{"schedule", TYPE_OBJECT, SPEC, SUBSECTION(schedule),
-	 NOTE("our extension: runs a job on a schedule")},
-	{"max_concurrent", TYPE_INT, SPEC,
-	 NOTE("our extension: how many tasks of a job run at once")},
-	{"rebalance", TYPE_TEXT, SPEC, NOTE("our extension: the value is `never` or `on-join`")},
+	 NOTE("extension: runs a job on a schedule")},
+	{"max_concurrent", TYPE_INT, SPEC, NOTE("extension: how many tasks of a job run at once")},
+	{"rebalance", TYPE_TEXT, SPEC, NOTE("extension: the value is `never` or `on-join`")},
 	{"endpoint_mode", TYPE_TEXT, 2});
 
 SECTION(healthcheck, "healthcheck", {"test", TYPE_ANY, 0, NORMALIZE(normalize_health_test)},

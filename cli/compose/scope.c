@@ -81,7 +81,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 	else if (rc) /* pass "" as the file's text, so that the error can't reveal a password */
 		diag_report_at(s->loader->diag, DIAG_ERROR,
 			       loader_add_source(s->loader, s, absolute, "", 0), error_pos.line,
-			       error_pos.col, NULL, "%s", err.msg);
+			       error_pos.col, NULL, "%s", loader_describe_read_error(&err));
 }
 
 void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer)

@@ -122,7 +122,7 @@ static void unpack_and_build(struct sw_job *job)
 	int rc = sw_mkdir_p(b->dockerd->builds_dir, 0700, &err);
 
 	if (rc == 0 && mkdtemp(dir) == NULL)
-		rc = sw_fail_sys(&err, errno, "create %s", dir);
+		rc = sw_fail_sys(&err, errno, "can't create %s", dir);
 	if (rc != 0 || unpack_context(b, dir, &err) != 0 || build_from_dir(b, dir, &err) != 0)
 		b->err = err;
 	(void)!sw_remove_tree(dir, &err);
@@ -328,7 +328,7 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 	int pair[2];
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0)
-		return sw_fail_sys(err, errno, "socketpair");
+		return sw_fail_sys(err, errno, "can't create a socket pair");
 	b->fd = pair[1];
 	(void)fcntl(pair[0], F_SETFL, O_NONBLOCK);
 	if (relay_open(&b->relay, b->dockerd->loop, pair[0], /* should_read */ true, &ops, err) ==

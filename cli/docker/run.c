@@ -16,20 +16,25 @@
 /* ---- create ---- */
 
 /*
- * Fails the request with `reason`. Docker's CLI derives its exit status, 126 or 127, from certain
- * phrases in the message, so this function prepends the phrase that Docker's runtime would use.
+ * Fails the request with `reason`. Docker's CLI exits with status 127 if the message contains
+ * "executable file not found", and with 126 if it contains "permission denied". Those phrases come
+ * from runc, so this function rewrites crun's messages to match.
  */
 static void report_create_error(struct request *r, const char *reason)
 {
-	bool is_executable_missing =
-		strstr(reason, "executable file") != NULL && strstr(reason, "not found") != NULL;
-	bool is_denied = strstr(reason, "Permission denied") != NULL;
+	const char *phrase = strstr(reason, "executable file ");
+	const char *name = phrase != NULL ? phrase + strlen("executable file ") : NULL;
+	const char *not_found = name != NULL ? strstr(name, " not found") : NULL;
+	const char *denied = strstr(reason, "Permission denied");
 
-	sw_fail(&r->err, SW_EPRECOND, "%s%s",
-		is_executable_missing ? "executable file not found: "
-		: is_denied           ? "permission denied: "
-				      : "",
-		reason);
+	if (not_found != NULL)
+		sw_fail(&r->err, SW_EPRECOND, "%.*sexec: %.*s: executable file%s",
+			(int)(phrase - reason), reason, (int)(not_found - name), name, not_found);
+	else if (denied != NULL)
+		sw_fail(&r->err, SW_EPRECOND, "%.*sp%s", (int)(denied - reason), reason,
+			denied + 1);
+	else
+		sw_fail(&r->err, SW_EPRECOND, "%s", reason);
 }
 
 /*

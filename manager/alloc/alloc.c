@@ -336,7 +336,7 @@ static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 		if (!has_vip_if_needed(service, network_id))
 			return sw_fail(
 				err, SW_EFULL,
-				"network %s has no free address left for the service's virtual IP",
+				"network %s has no free address for the service's virtual IP",
 				network->spec->name);
 	}
 	return 0;

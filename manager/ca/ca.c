@@ -214,7 +214,7 @@ static int check_old_cert(const struct ca *c, const Pb__IssueRequest *req, uint6
 	if (!key_matches && cert_info.issued_ms < n->cert_signed_ms)
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of node %s is not its latest one: remove "
-			       "the node and have it rejoin the cluster",
+			       "the node, and then join it to the cluster again",
 			       cert_info.cn);
 	return 0;
 }

@@ -177,7 +177,7 @@ static int write_mark(struct disk_db *d, struct sw_error *err)
 	put_le64(buf, d->n_commits);
 	put_le64(buf + 8, ~d->n_commits);
 	if (pwrite(d->mark_fd, buf, sizeof buf, 0) != sizeof buf)
-		return sw_fail_sys(err, errno, "writing %s/mark", d->dir);
+		return sw_fail_sys(err, errno, "can't write %s/mark", d->dir);
 	return 0;
 }
 
@@ -389,7 +389,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	build_path(d, "raft.db", path);
 	if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, NULL) !=
 	    SQLITE_OK)
-		return fail_with_db_error(d, err, "opening the database");
+		return fail_with_db_error(d, err, "can't open the database");
 	rc = run_sql(d,
 		     "PRAGMA locking_mode = EXCLUSIVE;"
 		     "PRAGMA journal_mode = WAL;"
@@ -433,7 +433,7 @@ static int open_mark(struct disk_db *d, const char *path, int extra_flags, struc
 {
 	d->mark_fd = open(path, O_RDWR | O_CLOEXEC | extra_flags, 0600);
 	if (d->mark_fd < 0)
-		return sw_fail_sys(err, errno, "opening %s, without which the log can't be trusted",
+		return sw_fail_sys(err, errno, "can't open %s, which is needed to verify the log",
 				   path);
 	return 0;
 }
@@ -468,7 +468,7 @@ static int create_files(struct disk_db *d, struct sw_error *err)
 	if (rc == 0)
 		rc = disk_db_set_term(d, 0, 0, err);
 	if (rc == 0 && fsync(d->mark_fd) != 0)
-		rc = sw_fail_sys(err, errno, "syncing %s", new_mark_path);
+		rc = sw_fail_sys(err, errno, "can't sync %s", new_mark_path);
 	return rc == 0 ? sw_rename(new_mark_path, mark_path, err) : rc;
 }
 
@@ -564,7 +564,7 @@ static int load_state_row(struct disk_db *d, int kind, uint8_t **ret, size_t *re
 	*ret_n = 0;
 	if (sqlite3_prepare_v2(d->db, "SELECT b FROM state WHERE k = ?1", -1, &s, NULL) !=
 	    SQLITE_OK)
-		return fail_with_db_error(d, err, "reading the state");
+		return fail_with_db_error(d, err, "can't read the state");
 	sqlite3_bind_int(s, 1, kind);
 	step_rc = sqlite3_step(s);
 	if (step_rc == SQLITE_ROW) {
@@ -585,7 +585,7 @@ static int load_state_row(struct disk_db *d, int kind, uint8_t **ret, size_t *re
 			*ret_n = sealed_len - SEAL_OVERHEAD;
 		}
 	} else if (step_rc != SQLITE_DONE) {
-		rc = fail_with_db_error(d, err, "reading the state");
+		rc = fail_with_db_error(d, err, "can't read the state");
 	}
 	sqlite3_finalize(s);
 	return rc;
@@ -659,7 +659,7 @@ static int load_entries(struct disk_db *d, struct consensus_disk_state *state, s
 
 	if (sqlite3_prepare_v2(d->db, "SELECT i, t, b FROM log ORDER BY i", -1, &s, NULL) !=
 	    SQLITE_OK)
-		return fail_with_db_error(d, err, "reading the log");
+		return fail_with_db_error(d, err, "can't read the log");
 	while ((step_rc = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
 		rc = load_entry(d, s, state, &cap, err);
 	if (rc == 0 && step_rc != SQLITE_DONE)

@@ -100,7 +100,7 @@ int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 	snprintf(tmp, sizeof tmp, "%s.tmp", path);
 	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "creating snapshot %s", tmp);
+		return sw_fail_sys(err, errno, "can't create snapshot %s", tmp);
 	rc = write_chunks(fd, seal, index, read_data, arg);
 	close(fd);
 	if (rc == 0 && rename(tmp, path) != 0)
@@ -110,7 +110,7 @@ int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 	if (rc == 0)
 		return 0;
 	unlink(tmp);
-	return sw_fail_sys(err, -rc, "writing snapshot %s", path);
+	return sw_fail_sys(err, -rc, "can't write snapshot %s", path);
 }
 
 int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct snapshot_file **ret,
@@ -129,7 +129,7 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 
 		if (fd >= 0)
 			close(fd);
-		return sw_fail_sys(err, saved_errno, "opening snapshot %s", path);
+		return sw_fail_sys(err, saved_errno, "can't open snapshot %s", path);
 	}
 	body_len = (uint64_t)st.st_size - sizeof magic;
 	if (pread(fd, file_magic, sizeof file_magic, 0) != sizeof file_magic ||

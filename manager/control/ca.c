@@ -73,7 +73,7 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 		return 0;
 	return sw_fail(
 		err, SW_EPRECOND,
-		"the last rotation is not complete: node %s does not have its new "
+		"the previous rotation is not complete: node %s does not have its new "
 		"certificate yet. If the certificate can't be renewed, stop that node's agent",
 		store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)lagging_node));
 }

@@ -130,7 +130,7 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 	if (n != NULL && n->state == PB__NODE_STATE__NODE_DOWN)
 		return "its node, which is down";
 	if (t->desired == PB__TASK_STATE__TASK_READY && t->state <= PB__TASK_STATE__TASK_READY)
-		return "its restart delay to elapse, or its predecessor to stop";
+		return "its restart delay to elapse, or the previous task to stop";
 	if (t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 		return "a replacement, because it is unhealthy";
 	if (t->health == PB__TASK_HEALTH__HEALTH_STARTING)
@@ -219,7 +219,7 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 	for (size_t i = 0; i < explanation->n_refusals; i++)
 		add_refusal_lines(reply, explanation->refusals[i]);
 	if (explanation->similar_tasks > 0)
-		add_line(reply, "  the same goes for %u more task%s", explanation->similar_tasks,
+		add_line(reply, "  the same applies to %u more task%s", explanation->similar_tasks,
 			 explanation->similar_tasks == 1 ? "" : "s");
 }
 
@@ -274,9 +274,10 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 			ordered_map_set(&running_by_slot, slot_key(t), (void *)t);
 		}
 	}
-	add_line(reply, "service %s: %zu of %llu tasks running%s", s->spec->name, n_running,
-		 (unsigned long long)(service_is_global(s) ? n_replicas : s->spec->replicas),
-		 s->removing ? ", being removed" : "");
+	if (!service_is_global(s))
+		n_replicas = s->spec->replicas;
+	add_line(reply, "service %s: %zu of %zu task%s running%s", s->spec->name, n_running,
+		 n_replicas, n_replicas == 1 ? "" : "s", s->removing ? " (being removed)" : "");
 	if (s->blocked_reason[0] != 0)
 		add_line(reply, "  %s", s->blocked_reason);
 	if (s->update != NULL && s->update->message[0] != 0)

@@ -62,7 +62,7 @@ int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const Protobu
 			       store_object_name(PB__KIND__KIND_NODE, object),
 			       old->state == PB__NODE_STATE__NODE_READY
 				       ? ": try again in a moment"
-				       : ", and it is down: start it first");
+				       : ", but it is down: start it first");
 	if (msg_equal(&old->spec->base, &r->spec->base))
 		return 0;
 	node = store_tx_edit(tx, PB__KIND__KIND_NODE, old->id);

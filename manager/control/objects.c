@@ -249,7 +249,9 @@ int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const Proto
 
 	(void)reply;
 	if (remove_copies(c, tx, name, is_on_unavailable_node) == 0)
-		return sw_fail(err, SW_ENOTFOUND,
-			       "volume %s has no data on any down, drained or paused node", name);
+		return sw_fail(
+			err, SW_ENOTFOUND,
+			"volume \"%s\" has no data on any node that is down, drained or paused",
+			name);
 	return 0;
 }

@@ -626,7 +626,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 
 	(void)m;
 	if (d->refcount.closing || store_cluster(d->env.store) == NULL) {
-		sw_fail(&err, SW_EUNAVAIL, "this manager is not ready: try another");
+		sw_fail(&err, SW_EUNAVAIL, "this manager is not ready: try another manager");
 		rpc_stream_finish(stream, &err);
 		return;
 	}
@@ -789,7 +789,7 @@ void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg)
 
 		if (s == NULL)
 			break;
-		end_session(s, SW_EUNAVAIL, "this manager is stopping: attach to another");
+		end_session(s, SW_EUNAVAIL, "this manager is stopping: try another manager");
 	}
 	sw_deferred_close(&d->flush);
 	sw_timer_close(&d->heartbeat_timer);

@@ -47,10 +47,9 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 	 * agent.conf may have a blank label.
 	 */
 	if (count_empty_entries(reported) > 1)
-		return sw_fail(
-			err, SW_EINVAL,
-			"the description of this host has empty labels, resources, routes or "
-			"privileges");
+		return sw_fail(err, SW_EINVAL,
+			       "the description of this host contains an empty label, resource, "
+			       "route or privilege");
 	if (size <= AGENT_DESCRIPTION_MAX)
 		return 0;
 	return sw_fail(

@@ -19,7 +19,7 @@ static const char *check_task(const struct store_object *old_object,
 	if (updated->service_id != old->service_id || updated->slot != old->slot)
 		return "a task must stay in its slot";
 	if (old->node_id != 0 && updated->node_id != old->node_id)
-		return "a task must not change nodes";
+		return "a task must not move to another node";
 	return NULL;
 }
 

@@ -343,19 +343,25 @@ static void roll_back(struct service_view *v, const char *reason)
 static const char *describe_failure(const Pb__Task *t)
 {
 	if (t == NULL)
-		return "not running when the progress deadline expired";
+		return "a task did not start before the progress deadline";
 	if (t->message[0] != 0)
 		return t->message;
 	return t->state == PB__TASK_STATE__TASK_RUNNING ? "a container had to be restarted"
-							: task_state_info(t->state)->name;
+							: "a task ended unexpectedly";
+}
+
+static char *format_failure_count(const struct slot_tally *tally)
+{
+	return sw_asprintf("%zu of %zu new task%s failed", tally->n_failed, tally->n_slots,
+			   tally->n_slots == 1 ? "" : "s");
 }
 
 static void fail_update(struct service_view *v, const struct slot_tally *tally)
 {
 	bool is_rollback = is_rolling_back(v->service);
+	sw_autofree char *failure_count = format_failure_count(tally);
 	sw_autofree char *reason =
-		sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->n_failed, tally->n_slots,
-			    describe_failure(tally->failed_task));
+		sw_asprintf("%s: %.300s", failure_count, describe_failure(tally->failed_task));
 
 	if (effective_update_config(v->service)->failure_action ==
 		    PB__FAILURE_ACTION__FAILURE_ROLLBACK &&
@@ -387,12 +393,13 @@ static void complete_update(struct service_view *v, const struct slot_tally *tal
 	Pb__UpdateStatus *u = edit_update_status(v);
 	const char *operation = is_rollback ? "rollback" : "update";
 	const char *reason = is_rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
+	sw_autofree char *failure_count = format_failure_count(tally);
 	sw_autofree char *status_message =
 		reason != NULL && tally->n_failed == 0
 			? sw_asprintf("rollback completed: %s", reason)
-		: tally->n_failed > 0 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
-						    operation, tally->n_failed, tally->n_slots)
-				      : sw_asprintf("%s completed", operation);
+		: tally->n_failed > 0
+			? sw_asprintf("%s completed, but %s", operation, failure_count)
+			: sw_asprintf("%s completed", operation);
 
 	u->state = is_rollback ? PB__UPDATE_STATE__ROLLBACK_COMPLETED
 			       : PB__UPDATE_STATE__UPDATE_COMPLETED;

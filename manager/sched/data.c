@@ -376,8 +376,8 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 
 		if (n != NULL && is_excluded_by_constraints(s, &g, n))
 			warning = sw_asprintf(
-				"service %s: its placement constraints exclude %s, which has "
-				"its data (volume %s), so the service will start elsewhere with "
+				"service %s: its placement constraints exclude %s, which holds "
+				"its volume \"%s\", so the service will start elsewhere with "
 				"an empty volume",
 				service->spec->name, hostname_of(n), home.volume);
 		free(home.volume);
@@ -396,9 +396,10 @@ static char *describe_node_problem(const struct node_info *n, int failed_filter_
 		return sw_asprintf("has been down since %04lld-%02d-%02d %02d:%02d UTC",
 				   (long long)d.year, d.month, d.day, d.hour, d.minute);
 	if (n->node->spec->availability != PB__AVAILABILITY__ACTIVE)
-		return sw_asprintf(
-			"is not accepting tasks (availability %s)",
-			n->node->spec->availability == PB__AVAILABILITY__DRAIN ? "drain" : "pause");
+		return sw_asprintf("is %s and does not accept tasks",
+				   n->node->spec->availability == PB__AVAILABILITY__DRAIN
+					   ? "drained"
+					   : "paused");
 	/* Omit any trailing " %s" in the reason: it is a placeholder for the number of nodes. */
 	return sw_asprintf("can't take the task: %.*s",
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
@@ -410,7 +411,7 @@ char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, failed_filter_index);
 
-	return sw_asprintf("its data (volume %s) is on %s, which %s. To start with an empty volume "
-			   "elsewhere: swarmctl volume forget %s",
+	return sw_asprintf("its volume \"%s\" is on %s, which %s. To start with an empty volume "
+			   "elsewhere, run: swarmctl volume forget %s",
 			   h->volume, hostname_of(n), problem, h->volume);
 }

@@ -211,7 +211,7 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
 	if (rc == 0)
 		rc = sw_write_file(path, plaintext.data, plaintext.len, mode, err);
 	if (rc == 0 && disk_key.data != NULL && unlink(disk_key_path) != 0)
-		rc = sw_fail_sys(err, errno, "remove %s", disk_key_path);
+		rc = sw_fail_sys(err, errno, "can't remove %s", disk_key_path);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }

@@ -127,7 +127,7 @@ static void conn_on_connect(uv_connect_t *req, int status)
 	if (conn->dead)
 		return;
 	if (status != 0) {
-		sw_fail_uv(&err, status, "connect to %s", c->address);
+		sw_fail_uv(&err, status, "can't connect to %s", c->address);
 		conn_fail(conn, &err);
 		return;
 	}
@@ -154,7 +154,7 @@ static void connect_tcp(struct conn *conn, const struct sockaddr *address)
 
 	if (rc == 0)
 		return;
-	sw_fail_uv(&err, rc, "connect to %s", conn->channel->address);
+	sw_fail_uv(&err, rc, "can't connect to %s", conn->channel->address);
 	conn_fail(conn, &err);
 }
 
@@ -187,7 +187,7 @@ static void dns_lookup_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo
 
 	free(lookup);
 	if (!conn->dead && status != 0) {
-		sw_fail_uv(&err, status, "look up %s", conn->channel->address);
+		sw_fail_uv(&err, status, "can't look up %s", conn->channel->address);
 		conn_fail(conn, &err);
 	} else if (!conn->dead) {
 		connect_tcp(conn, choose_address(conn->channel, results));
@@ -244,7 +244,7 @@ static void resolve_and_connect(struct conn *conn)
 		return;
 	}
 	free(lookup);
-	sw_fail_uv(&err, rc, "look up %s", host);
+	sw_fail_uv(&err, rc, "can't look up %s", host);
 	conn_fail(conn, &err);
 }
 
@@ -330,7 +330,7 @@ static void retire_conn_after_goaway(struct rpc_channel *c)
 		conn_fail(conn, &conn->refusal_reason);
 		return;
 	}
-	sw_fail(&c->last_error, SW_EUNAVAIL, "%s is going away", c->address);
+	sw_fail(&c->last_error, SW_EUNAVAIL, "%s is shutting down", c->address);
 	c->current = NULL;
 	conn_schedule_flush(conn);
 	reconnect_later(c);

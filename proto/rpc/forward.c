@@ -287,7 +287,8 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 		finish_forwarded_call(f, status);
 	} else {
 		sw_fail(&outcome_unknown, SW_EUNKNOWN,
-			"the leader was lost while the request was under way (%s), so the request "
+			"the leader was lost while the request was in progress (%s), so the "
+			"request "
 			"may or may not have taken effect; check, and try again if necessary",
 			status->msg);
 		finish_forwarded_call(f, &outcome_unknown);

@@ -281,7 +281,7 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 	c->uv.handle.data = c;
 	rc = uv_accept(stream, &c->uv.stream);
 	if (rc != 0)
-		sw_fail_uv(&err, rc, "accept a connection");
+		sw_fail_uv(&err, rc, "can't accept a connection");
 	else if (s->n_conns > s->options.max_connections)
 		rc = sw_fail(&err, SW_EFULL, "too many connections: the limit is %u",
 			     s->options.max_connections);
@@ -325,7 +325,7 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 	if (rc == 0)
 		return 0;
 	listener_close(l);
-	return sw_fail_uv(err, rc, "cannot listen on %s", address);
+	return sw_fail_uv(err, rc, "can't listen on %s", address);
 }
 
 int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode,
@@ -345,7 +345,7 @@ int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode
 	if (rc == 0)
 		return 0;
 	listener_close(l);
-	return sw_fail_uv(err, rc, "cannot listen on %s", path);
+	return sw_fail_uv(err, rc, "can't listen on %s", path);
 }
 
 int rpc_server_port(const struct rpc_server *s)

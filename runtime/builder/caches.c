@@ -60,10 +60,11 @@ static int open_and_lock_dir(const char *dir, const char *id, int lock_mode, int
 		if (fd < 0 && errno == ENOENT)
 			continue;
 		if (fd < 0)
-			return sw_fail_sys(err, errno, "open cache %s", id);
+			return sw_fail_sys(err, errno, "can't open cache %s", id);
 		if (lock_dir(fd, lock_mode | LOCK_NB) < 0) {
-			rc = errno == EWOULDBLOCK ? 1
-						  : sw_fail_sys(err, errno, "lock cache %s", id);
+			rc = errno == EWOULDBLOCK
+				     ? 1
+				     : sw_fail_sys(err, errno, "can't lock cache %s", id);
 			close(fd);
 			return rc;
 		}
@@ -170,7 +171,7 @@ static int remove_dir(const char *caches_dir, const char *name, struct sw_error 
 	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), rc = 0;
 
 	if (fd < 0)
-		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "open %s", dir);
+		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "can't open %s", dir);
 	if (lock_dir(fd, LOCK_EX | LOCK_NB) < 0 || !is_still_at_path(fd, dir)) {
 		close(fd);
 		return 0;
@@ -178,7 +179,7 @@ static int remove_dir(const char *caches_dir, const char *name, struct sw_error 
 	if (*name != TRASH_PREFIX && rename(dir, trash_path) < 0) {
 		/* ENOTEMPTY or EEXIST: an older directory of this name is still being removed. */
 		if (errno != ENOTEMPTY && errno != EEXIST)
-			rc = sw_fail_sys(err, errno, "rename %s", dir);
+			rc = sw_fail_sys(err, errno, "can't rename %s", dir);
 		close(fd);
 		return rc;
 	}

@@ -262,7 +262,7 @@ static int begin_receiving(struct bld_context *c, uint32_t index, struct sw_erro
 	c->fd = mkostemp(c->tmp_path, O_CLOEXEC);
 	if (c->fd < 0) {
 		free(take_ptr(&c->tmp_path));
-		return sw_fail_sys(err, errno, "store a file from the build context");
+		return sw_fail_sys(err, errno, "can't store a file from the build context");
 	}
 	c->hash = sw_sha256_new();
 	c->receiving_index = index;
@@ -281,7 +281,7 @@ static int finish_receiving(struct bld_context *c, const struct entry *e, struct
 		rc = sw_fail(err, SW_ECONFLICT, "context: \"%s\" changed while it was being sent",
 			     e->path);
 	else if (fchmod(c->fd, e->mode & 07777) < 0 || rename(c->tmp_path, path) < 0)
-		rc = sw_fail_sys(err, errno, "store a file from the build context");
+		rc = sw_fail_sys(err, errno, "can't store a file from the build context");
 	if (rc == 0)
 		free(take_ptr(&c->tmp_path));
 	stop_receiving(c);
@@ -299,7 +299,7 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 		return sw_fail(err, SW_EINVAL, "context: there is no file with index %u", index);
 	e = &c->entries[c->client_to_sorted_index[index]];
 	if (c->fd >= 0 && c->receiving_index != index)
-		return sw_fail(err, SW_EINVAL, "context: the parts of two files are interleaved");
+		return sw_fail(err, SW_EINVAL, "context: chunks of two files are interleaved");
 	if (c->fd < 0)
 		rc = begin_receiving(c, index, err);
 	c->received_bytes += n;
@@ -310,7 +310,8 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 		int write_rc = sw_write_all(c->fd, p, n);
 
 		if (write_rc < 0)
-			rc = sw_fail_sys(err, -write_rc, "store a file from the build context");
+			rc = sw_fail_sys(err, -write_rc,
+					 "can't store a file from the build context");
 		sw_sha256_add(c->hash, p, n);
 	}
 	if (rc == 0 && is_last)
@@ -476,7 +477,7 @@ static int make_parents(int root_fd, const char *path, struct sw_error *err)
 	for (char *slash = strchr(parent, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
 		*slash = 0;
 		if (mkdirat(root_fd, parent, 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "create %s", parent);
+			return sw_fail_sys(err, errno, "can't create %s", parent);
 		*slash = '/';
 	}
 	return 0;
@@ -494,16 +495,16 @@ static int replace_with_copy(const char *path, struct sw_error *err)
 	ssize_t n = -1;
 
 	if (in < 0 || fstat(in, &st) < 0)
-		return sw_fail_sys(err, errno, "open %s", path);
+		return sw_fail_sys(err, errno, "can't open %s", path);
 	out = mkostemp(tmp_path, O_CLOEXEC);
 	if (out < 0)
-		return sw_fail_sys(err, errno, "create %s", tmp_path);
+		return sw_fail_sys(err, errno, "can't create %s", tmp_path);
 	do
 		n = sendfile(out, in, NULL, SENDFILE_MAX_BYTES);
 	while (n > 0 || (n < 0 && errno == EINTR));
 	if (n == 0 && fchmod(out, st.st_mode & 07777) == 0 && rename(tmp_path, path) == 0)
 		return 0;
-	sw_fail_sys(err, errno, "copy %s", path);
+	sw_fail_sys(err, errno, "can't copy %s", path);
 	unlink(tmp_path);
 	return err->code;
 }
@@ -515,25 +516,25 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 
 	if (S_ISDIR(e->mode)) {
 		if (mkdirat(root_fd, e->path, 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "create %s", e->path);
+			return sw_fail_sys(err, errno, "can't create %s", e->path);
 		return fchmodat(root_fd, e->path, e->mode & 07777, 0) < 0
-			       ? sw_fail_sys(err, errno, "chmod %s", e->path)
+			       ? sw_fail_sys(err, errno, "can't change the mode of %s", e->path)
 			       : 0;
 	}
 	if (S_ISLNK(e->mode))
 		return symlinkat(e->target, root_fd, e->path) < 0
-			       ? sw_fail_sys(err, errno, "create link %s", e->path)
+			       ? sw_fail_sys(err, errno, "can't create link %s", e->path)
 			       : 0;
 	pool_file = pool_path(c, e);
 	if (linkat(AT_FDCWD, pool_file, root_fd, e->path, 0) < 0) {
-		int rc = errno == EMLINK
-				 ? replace_with_copy(pool_file, err)
-				 : sw_fail_sys(err, errno, "create a hard link for %s", e->path);
+		int rc = errno == EMLINK ? replace_with_copy(pool_file, err)
+					 : sw_fail_sys(err, errno,
+						       "can't create a hard link for %s", e->path);
 
 		if (rc < 0)
 			return rc;
 		if (linkat(AT_FDCWD, pool_file, root_fd, e->path, 0) < 0)
-			return sw_fail_sys(err, errno, "create a hard link for %s", e->path);
+			return sw_fail_sys(err, errno, "can't create a hard link for %s", e->path);
 	}
 	(void)utimensat(AT_FDCWD, pool_file, NULL, 0); /* mark it as recently used */
 	return 0;
@@ -546,7 +547,7 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 static int make_tree(const struct bld_context *c, const char *dir, struct sw_error *err)
 {
 	sw_autoclose int root_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int rc = root_fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
+	int rc = root_fd < 0 ? sw_fail_sys(err, errno, "can't open %s", dir) : 0;
 
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; rc == 0 && i < c->n_entries; i++) {
@@ -639,7 +640,7 @@ int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes, struct sw_
 		total_bytes += files[i].size;
 		if (total_bytes > keep_bytes && files[i].last_used_s < cutoff_s &&
 		    unlink(files[i].path) < 0 && rc == 0)
-			rc = sw_fail_sys(err, errno, "remove %s", files[i].path);
+			rc = sw_fail_sys(err, errno, "can't remove %s", files[i].path);
 		free(files[i].path);
 	}
 	free(files);

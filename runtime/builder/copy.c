@@ -44,7 +44,7 @@ static int list_names(int fd, char ***ret, struct sw_error *err)
 	size_t n = 0, cap = 0;
 
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "read a directory");
+		return sw_fail_sys(err, errno, "can't read a directory");
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
@@ -102,7 +102,7 @@ static int copy_data(const struct bld_copy_options *o, int in, int out, const ch
 			return sw_fail(err, SW_ECANCELED, "canceled");
 	}
 	if (errno != EXDEV && errno != EINVAL && errno != EOPNOTSUPP && errno != ENOSYS)
-		return sw_fail_sys(err, errno, "copy %s", name);
+		return sw_fail_sys(err, errno, "can't copy %s", name);
 	for (;;) {
 		ssize_t n = read(in, block, sizeof block), written = 0;
 
@@ -111,12 +111,12 @@ static int copy_data(const struct bld_copy_options *o, int in, int out, const ch
 		if (n == 0)
 			return 0;
 		if (n < 0)
-			return sw_fail_sys(err, errno, "read %s", name);
+			return sw_fail_sys(err, errno, "can't read %s", name);
 		while (written < n) {
 			ssize_t w = write(out, block + written, (size_t)(n - written));
 
 			if (w < 0 && errno != EINTR)
-				return sw_fail_sys(err, errno, "write %s", name);
+				return sw_fail_sys(err, errno, "can't write %s", name);
 			written += w > 0 ? w : 0;
 		}
 	}
@@ -171,10 +171,10 @@ static int set_metadata(const struct bld_copy_options *o, int dir_fd, const char
 	mode_t mode = bld_mode_apply(&o->mode, st->st_mode, S_ISDIR(st->st_mode));
 
 	if (!S_ISREG(st->st_mode) && fchownat(dir_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) < 0)
-		return sw_fail_sys(err, errno, "chown %s", name);
+		return sw_fail_sys(err, errno, "can't change the owner of %s", name);
 	/* chmod must come after chown, because chown clears the setuid and setgid bits. */
 	if (!S_ISLNK(st->st_mode) && fchmodat(dir_fd, name, mode, 0) < 0)
-		return sw_fail_sys(err, errno, "chmod %s", name);
+		return sw_fail_sys(err, errno, "can't change the mode of %s", name);
 	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
 	return 0;
 }
@@ -193,7 +193,7 @@ static int copy_data_and_attrs(const struct bld_copy_options *o, int in, int out
 		return rc;
 	if (fstat(in, &st) < 0 ||
 	    fchown(out, o->set_owner ? o->uid : st.st_uid, o->set_owner ? o->gid : st.st_gid) < 0)
-		return sw_fail_sys(err, errno, "chown %s", name);
+		return sw_fail_sys(err, errno, "can't change the owner of %s", name);
 	visit_xattrs(in, copy_xattr, &out);
 	return 0;
 }
@@ -206,11 +206,11 @@ static int copy_file(const struct bld_copy_options *o, int from_dir_fd, const ch
 	sw_autoclose int out = -1;
 
 	if (in < 0)
-		return sw_fail_sys(err, errno, "open %s", name);
+		return sw_fail_sys(err, errno, "can't open %s", name);
 	out = openat(to_dir_fd, to_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC,
 		     0600);
 	if (out < 0)
-		return sw_fail_sys(err, errno, "create %s", to_name);
+		return sw_fail_sys(err, errno, "can't create %s", to_name);
 	return copy_data_and_attrs(o, in, out, to_name, err);
 }
 
@@ -224,14 +224,14 @@ static int copy_link_or_special_file(int from_dir_fd, const char *name, int to_d
 	if (S_ISLNK(st->st_mode)) {
 		n = readlinkat(from_dir_fd, name, target, sizeof target - 1);
 		if (n < 0)
-			return sw_fail_sys(err, errno, "read link %s", name);
+			return sw_fail_sys(err, errno, "can't read link %s", name);
 		target[n] = 0;
 		return symlinkat(target, to_dir_fd, to_name) < 0
-			       ? sw_fail_sys(err, errno, "create link %s", to_name)
+			       ? sw_fail_sys(err, errno, "can't create link %s", to_name)
 			       : 0;
 	}
 	if (mknodat(to_dir_fd, to_name, st->st_mode, st->st_rdev) < 0)
-		return sw_fail_sys(err, errno, "create %s", to_name);
+		return sw_fail_sys(err, errno, "can't create %s", to_name);
 	return 0;
 }
 
@@ -242,7 +242,7 @@ static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_
 	struct stat st;
 
 	if (fstatat(to_dir_fd, to_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "stat %s", to_name);
+		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "can't stat %s", to_name);
 	if (source_is_dir && S_ISDIR(st.st_mode))
 		return 0;
 	if (S_ISDIR(st.st_mode))
@@ -251,8 +251,9 @@ static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_
 	if (source_is_dir)
 		return sw_fail(err, SW_EINVAL, "cannot copy a directory over the file \"%s\"",
 			       to_name);
-	return unlinkat(to_dir_fd, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name)
-						   : 0;
+	return unlinkat(to_dir_fd, to_name, 0) < 0
+		       ? sw_fail_sys(err, errno, "can't replace %s", to_name)
+		       : 0;
 }
 
 static int copy_dir_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
@@ -267,12 +268,12 @@ static int copy_dir(const struct bld_copy_options *o, int from_dir_fd, const cha
 	sw_autoclose int out = -1;
 
 	if (in < 0)
-		return sw_fail_sys(err, errno, "open %s", name);
+		return sw_fail_sys(err, errno, "can't open %s", name);
 	if (mkdirat(to_dir_fd, to_name, 0755) < 0 && errno != EEXIST)
-		return sw_fail_sys(err, errno, "create %s", to_name);
+		return sw_fail_sys(err, errno, "can't create %s", to_name);
 	out = openat(to_dir_fd, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (out < 0)
-		return sw_fail_sys(err, errno, "open %s", to_name);
+		return sw_fail_sys(err, errno, "can't open %s", to_name);
 	return copy_dir_contents(o, in, out, rel_path, depth + 1, err);
 }
 
@@ -287,7 +288,7 @@ static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const c
 	if (o->cancel != NULL && atomic_load(o->cancel))
 		return sw_fail(err, SW_ECANCELED, "canceled");
 	if (fstatat(from_dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-		return sw_fail_sys(err, errno, "stat %s", rel_path);
+		return sw_fail_sys(err, errno, "can't stat %s", rel_path);
 	if (S_ISSOCK(st.st_mode))
 		return 0;
 	st.st_mtime = source_mtime(o, rel_path, &st);
@@ -386,10 +387,10 @@ static int copy_source_file(const struct bld_copy_options *o, int path_fd, const
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
 	in = open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	if (in < 0)
-		return sw_fail_sys(err, errno, "open %s", source);
+		return sw_fail_sys(err, errno, "can't open %s", source);
 	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
-		return sw_fail_sys(err, errno, "create %s", dest);
+		return sw_fail_sys(err, errno, "can't create %s", dest);
 	rc = copy_data_and_attrs(o, in, out, source, err);
 	return rc == 0 ? set_metadata(o, to_dir_fd, name, st, err) : rc;
 }
@@ -418,7 +419,7 @@ int bld_copy_path(const struct bld_copy_options *options, const char *source, co
 		if (rc == 0)
 			rc = remove_existing_dest(to_dir_fd, name, /* source_is_dir */ false, err);
 		if (rc == 0 && mknodat(to_dir_fd, name, st.st_mode, st.st_rdev) < 0)
-			rc = sw_fail_sys(err, errno, "create %s", dest);
+			rc = sw_fail_sys(err, errno, "can't create %s", dest);
 		return rc == 0 ? set_metadata(o, to_dir_fd, name, &st, err) : rc;
 	}
 	rc = bld_root_mkdir_p(o->to, dest, uid, gid, &to_dir_fd, err);
@@ -439,16 +440,16 @@ int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mo
 		return rc;
 	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
-		return sw_fail_sys(err, errno, "create %s", dest);
+		return sw_fail_sys(err, errno, "can't create %s", dest);
 	if (o->set_owner && fchown(out, o->uid, o->gid) < 0)
-		return sw_fail_sys(err, errno, "chown %s", dest);
+		return sw_fail_sys(err, errno, "can't change the owner of %s", dest);
 	for (const char *s = p; n > 0;) {
 		ssize_t written = write(out, s, n);
 
 		if (written < 0 && errno == EINTR)
 			continue;
 		if (written < 0)
-			return sw_fail_sys(err, errno, "write %s", dest);
+			return sw_fail_sys(err, errno, "can't write %s", dest);
 		s += written;
 		n -= (size_t)written;
 	}
@@ -536,7 +537,7 @@ static int hash_file(struct sw_sha256 *h, int fd, struct sw_error *err)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
-			return sw_fail_sys(err, errno, "read a file");
+			return sw_fail_sys(err, errno, "can't read a file");
 		if (n == 0)
 			return 0;
 		sw_sha256_add(h, block, (size_t)n);
@@ -556,7 +557,7 @@ static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const c
 	ssize_t n;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return sw_fail_sys(err, errno, "stat %s", rel_path);
+		return sw_fail_sys(err, errno, "can't stat %s", rel_path);
 	sw_sha256_add(h, rel_path, strlen(rel_path) + 1);
 	hash_number(h, st.st_mode);
 	hash_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
@@ -571,7 +572,7 @@ static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const c
 		return 0;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	sw_autoclose int in = open(fd_path, O_RDONLY | O_CLOEXEC);
-	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel_path) : hash_file(h, in, err);
+	return in < 0 ? sw_fail_sys(err, errno, "can't open %s", rel_path) : hash_file(h, in, err);
 }
 
 static int hash_dir_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
@@ -616,7 +617,8 @@ int bld_hash_files_to_copy(const struct bld_root *from, const char *source,
 		if (in >= 0)
 			rc = hash_file(h, in, err);
 		else
-			rc = S_ISREG(st.st_mode) ? sw_fail_sys(err, errno, "open %s", source) : 0;
+			rc = S_ISREG(st.st_mode) ? sw_fail_sys(err, errno, "can't open %s", source)
+						 : 0;
 	}
 	sw_sha256_end(h, digest);
 	sw_hex(digest, SW_SHA256_SIZE, hex);

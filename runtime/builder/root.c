@@ -57,17 +57,18 @@ int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_
 				    O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 			if (fd >= 0 && (uid != 0 || gid != 0) &&
 			    fchownat(fd, "", uid, gid, AT_EMPTY_PATH) < 0)
-				return sw_fail_sys(err, errno, "chown %s", prefix);
+				return sw_fail_sys(err, errno, "can't change the owner of %s",
+						   prefix);
 		}
 		if (fd < 0)
-			return sw_fail_sys(err, errno, "open or create directory %s", prefix);
+			return sw_fail_sys(err, errno, "can't open or create directory %s", prefix);
 		close(parent_fd);
 		parent_fd = take_fd(&fd);
 		*end = separator;
 		component = end;
 	}
 	if (parent_fd < 0)
-		return sw_fail_sys(err, errno, "open the root directory");
+		return sw_fail_sys(err, errno, "can't open the root directory");
 	*ret_fd = take_fd(&parent_fd);
 	return 0;
 }
@@ -91,9 +92,10 @@ static int format_lower_dirs(struct img_store *store, char *const *layers, struc
 			return rc;
 		sw_buf_addf(out, "%s%s", out->len > 0 ? ":" : "", dir);
 	}
-	return out->overflow ? sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount",
-				       sw_strv_len(layers))
-			     : 0;
+	return out->overflow
+		       ? sw_fail(err, SW_ETOOBIG, "%zu layers are too many for a single mount",
+				 sw_strv_len(layers))
+		       : 0;
 }
 
 static char *make_mount_point(const char *mounts_dir, struct sw_error *err)
@@ -105,7 +107,7 @@ static char *make_mount_point(const char *mounts_dir, struct sw_error *err)
 	path = sw_asprintf("%s/%016llx", mounts_dir, (unsigned long long)random_id);
 	if (mkdir(path, 0700) == 0)
 		return path;
-	sw_fail_sys(err, errno, "create %s", path);
+	sw_fail_sys(err, errno, "can't create %s", path);
 	free(path);
 	return NULL;
 }
@@ -129,7 +131,7 @@ static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char 
 
 		rmdir(r->mount_point);
 		free(take_ptr(&r->mount_point));
-		return sw_fail_sys(err, saved_errno, "mount the file system of a build step");
+		return sw_fail_sys(err, saved_errno, "can't mount the file system of a build step");
 	}
 	return 0;
 }
@@ -160,7 +162,7 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 	if (rc == 0) {
 		r.fd = open(r.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		if (r.fd < 0)
-			rc = sw_fail_sys(err, errno, "open %s", r.path);
+			rc = sw_fail_sys(err, errno, "can't open %s", r.path);
 	}
 	if (rc < 0)
 		bld_root_close(&r, NULL);
@@ -190,7 +192,7 @@ int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *er
 	struct bld_root r = {.fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC)};
 
 	if (r.fd < 0)
-		return sw_fail_sys(err, errno, "open %s", dir);
+		return sw_fail_sys(err, errno, "can't open %s", dir);
 	r.path = sw_strdup(dir);
 	*ret = r;
 	return 0;

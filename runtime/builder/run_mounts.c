@@ -486,7 +486,7 @@ static int bind_cache(struct run *r, const struct bld_root *root, const struct r
 	while (!sw_streq(c->id, cache_id(m)))
 		c++;
 	if (chown(c->dir, m->uid, m->gid) < 0 || chmod(c->dir, m->mode_given ? m->mode : 0755) < 0)
-		return sw_fail_sys(r->step->err, errno, "set the owner and mode of cache %s",
+		return sw_fail_sys(r->step->err, errno, "can't set the owner and mode of cache %s",
 				   c->id);
 	run_mounts_add_bind(r, root, sw_strdup(c->dir), m->target, m->read_only);
 	return 0;
@@ -526,7 +526,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	rc = sw_write_file_nosync(path, secret->data, secret->size,
 				  m->mode_given ? m->mode & 0777 : 0400, s->err);
 	if (rc == 0 && chown(path, m->uid, m->gid) < 0)
-		rc = sw_fail_sys(s->err, errno, "chown a secret");
+		rc = sw_fail_sys(s->err, errno, "can't change the owner of a secret");
 	if (rc == 0)
 		run_mounts_add_bind(r, root, take_ptr(&path), m->target, /* read_only */ true);
 	return rc;

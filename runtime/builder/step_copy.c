@@ -329,7 +329,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
 	n = readlink(fd_path, host_dest, sizeof host_dest - 1);
 	if (n < 0)
-		return sw_fail_sys(s->err, errno, "resolve the path of %s", dest);
+		return sw_fail_sys(s->err, errno, "can't resolve the path of %s", dest);
 	host_dest[n] = 0;
 	rc = img_unpack_fd(fd, host_dest, TAR_MODE_NO_WHITEOUTS, NULL, &result, s->err);
 	/* A compressed file that does not contain a tar archive is copied unchanged. */

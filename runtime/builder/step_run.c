@@ -273,7 +273,7 @@ static int run_process(struct run *r)
 
 	if (pipe2(fds, O_CLOEXEC) < 0) {
 		free(output);
-		return sw_fail_sys(r->step->err, errno, "create a pipe");
+		return sw_fail_sys(r->step->err, errno, "can't create a pipe");
 	}
 	rc = spawn_runtime(r, fds[1], &pid);
 	close(fds[1]);

@@ -54,7 +54,7 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 	memcpy(CMSG_DATA(&control.h), pipes, sizeof pipes);
 	if (fcntl(out_fd, F_SETFL, O_NONBLOCK) < 0 || fcntl(err_fd, F_SETFL, O_NONBLOCK) < 0 ||
 	    sendmsg(socket_fd, &message, 0) < 0)
-		return sw_fail_sys(err, errno, "attach to container %s", c->record.id);
+		return sw_fail_sys(err, errno, "can't attach to container %s", c->record.id);
 	return 0;
 }
 

@@ -291,7 +291,7 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 		return fail_wrong_state(c, "signal", err);
 	/* Use a pidfd, because the PID may have been reused. */
 	if (syscall(SYS_pidfd_send_signal, c->pid_fd, signal, NULL, 0) < 0 && errno != ESRCH)
-		return sw_fail_sys(err, errno, "send signal %d to container %s", signal,
+		return sw_fail_sys(err, errno, "can't send signal %d to container %s", signal,
 				   c->record.id);
 	return 0;
 }

@@ -64,7 +64,7 @@ int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	if (pipe2(fds, O_CLOEXEC) < 0)
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	rc = sw_spawn_in_new_process_group(argv, (const int[]){-1, fds[1], fds[1]}, 3, &pid, err);
 	close(fds[1]);
 	if (rc < 0) {
@@ -89,7 +89,7 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 	pid_t shim_pid;
 
 	if (pipe2(fds, O_CLOEXEC) < 0)
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	/*
 	 * The shim replies "ok PID" or "err MESSAGE" on descriptor 3, and inherits the lock as
 	 * descriptor 4.

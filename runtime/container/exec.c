@@ -112,7 +112,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 
 	if (pipe2(fds, O_CLOEXEC) < 0) {
 		free(e);
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "can't create a pipe");
 	}
 	rc = start_exec(e, c, argv, fds[1], err);
 	close(fds[1]);

@@ -218,7 +218,7 @@ static int reset_container(struct rt_op *op)
 		sw_autofree char *path = rt_container_path(op->container, stale_files[i]);
 
 		if (unlink(path) != 0 && errno != ENOENT)
-			rc = sw_fail_sys(&op->err, errno, "remove %s", path);
+			rc = sw_fail_sys(&op->err, errno, "can't remove %s", path);
 	}
 	return rc;
 }

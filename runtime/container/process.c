@@ -334,7 +334,7 @@ static int listen_on_console_socket(struct rt_process *p, struct sw_error *err)
 	if (p->listen_fd < 0 ||
 	    bind(p->listen_fd, (struct sockaddr *)&address, sizeof address) < 0 ||
 	    listen(p->listen_fd, 1) < 0)
-		return sw_fail_sys(err, errno, "listen on %s", path);
+		return sw_fail_sys(err, errno, "can't listen on %s", path);
 	return 0;
 }
 

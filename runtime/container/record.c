@@ -199,7 +199,7 @@ int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err
 	DIR *d = opendir(containers_dir);
 
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "open %s", containers_dir);
+		return sw_fail_sys(err, errno, "can't open %s", containers_dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;)
 		if (*e->d_name != '.')
 			*ret = sw_strv_add(*ret, e->d_name);

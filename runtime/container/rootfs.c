@@ -63,11 +63,11 @@ int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
 	if (rc < 0)
 		return rc;
 	if (statfs(dir, &fs) < 0)
-		return sw_fail_sys(err, errno, "statfs %s", dir);
+		return sw_fail_sys(err, errno, "can't get the file system status of %s", dir);
 	if (fs.f_type == TMPFS_MAGIC)
 		return 0;
 	if (mount("tmpfs", dir, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, "mode=700") < 0)
-		return sw_fail_sys(err, errno, "mount a tmpfs for secrets at %s", dir);
+		return sw_fail_sys(err, errno, "can't mount a tmpfs for secrets at %s", dir);
 	return 0;
 }
 
@@ -194,7 +194,7 @@ static int write_secrets_and_configs(const struct rt_bundle_args *args, struct b
 				       f->path);
 		rc = sw_write_file_nosync(path, f->data, f->size, f->mode & 0777, err);
 		if (rc == 0 && chown(path, f->uid, f->gid) < 0)
-			rc = sw_fail_sys(err, errno, "chown %s", path);
+			rc = sw_fail_sys(err, errno, "can't change the owner of %s", path);
 	}
 	return rc;
 }
@@ -212,7 +212,7 @@ static int populate_volume(const struct rt_bundle_args *args, const char *overla
 	int rc = 0;
 
 	if (mount("overlay", root_mount_point, "overlay", 0, overlay_options) < 0)
-		return sw_fail_sys(err, errno, "mount the image to populate a volume");
+		return sw_fail_sys(err, errno, "can't mount the image to populate a volume");
 	{
 		sw_autoclose int root_fd = open(root_mount_point, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		sw_autoclose int fd = sw_openat2(root_fd, target, &how);
@@ -300,14 +300,14 @@ static int mount_subpath(const struct rt_bundle_args *args, const char *volume_n
 	int rc;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return sw_fail(err, SW_ENOTFOUND, "volume %s has no directory %s", volume_name,
-			       subpath);
+		return sw_fail(err, SW_ENOTFOUND, "volume \"%s\" has no directory named \"%s\"",
+			       volume_name, subpath);
 	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
 	if (rc == 0 && !S_ISDIR(st.st_mode))
 		rc = sw_write_file_nosync(mount_point, "", 0, 0600, err);
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
-		rc = sw_fail_sys(err, errno, "mount directory %s of volume %s", subpath,
+		rc = sw_fail_sys(err, errno, "can't mount directory %s of volume %s", subpath,
 				 volume_name);
 	free(*path);
 	*path = take_ptr(&mount_point);

@@ -32,7 +32,7 @@ static int open_member(const struct loader *loader, const char *path, int *ret_f
 	long fd = sw_openat2(loader->dir_fd, path, &how);
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open %s in the archive", path);
+		return sw_fail_sys(err, errno, "can't open %s in the archive", path);
 	*ret_fd = (int)fd;
 	return 0;
 }
@@ -353,7 +353,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 	if (rc == 0) {
 		loader.dir_fd = open(tmp_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		if (loader.dir_fd < 0)
-			rc = sw_fail_sys(err, errno, "open %s", tmp_dir);
+			rc = sw_fail_sys(err, errno, "can't open %s", tmp_dir);
 		else if (faccessat(loader.dir_fd, "oci-layout", F_OK, 0) == 0)
 			rc = load_oci_archive(&loader, err);
 		else if (faccessat(loader.dir_fd, "manifest.json", F_OK, 0) == 0)

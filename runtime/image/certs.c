@@ -191,7 +191,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 		c.dir = sw_asprintf("%s/%s", *dirs, host);
 		n_entries = scandir(c.dir, &entries, NULL, alphasort);
 		if (n_entries < 0 && errno != ENOENT && errno != ENOTDIR) {
-			rc = sw_fail_sys(err, errno, "read %s", c.dir);
+			rc = sw_fail_sys(err, errno, "can't read %s", c.dir);
 			break;
 		}
 	}

@@ -100,7 +100,7 @@ static int read_and_clean_xattrs(struct packer *packer, const char *proc_path, s
 		return errno == ENOTSUP || errno == EPERM
 			       ? 0
 			       : sw_fail_sys(packer->err, errno,
-					     "list the extended attributes of %s",
+					     "can't list the extended attributes of %s",
 					     sw_buf_str(&packer->path));
 	for (char *name = names; name < names + names_len; name += strlen(name) + 1) {
 		ssize_t len = lgetxattr(proc_path, name, value, XATTR_MAX_BYTES);
@@ -163,7 +163,7 @@ static int pack_content(struct packer *packer, int dir_fd, const char *name, uin
 	sw_autoclose int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
 	if (fd < 0)
-		return sw_fail_sys(packer->err, errno, "open %s", sw_buf_str(&packer->path));
+		return sw_fail_sys(packer->err, errno, "can't open %s", sw_buf_str(&packer->path));
 	while (size > 0) {
 		ssize_t n = read(fd, packer->read_buf,
 				 size < READ_BUF_BYTES ? (size_t)size : READ_BUF_BYTES);
@@ -172,7 +172,7 @@ static int pack_content(struct packer *packer, int dir_fd, const char *name, uin
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
-			return sw_fail_sys(packer->err, errno, "read %s",
+			return sw_fail_sys(packer->err, errno, "can't read %s",
 					   sw_buf_str(&packer->path));
 		if (n == 0)
 			return sw_fail(packer->err, SW_EIO, "%s shrank while it was being read",
@@ -206,7 +206,7 @@ static int pack_dir(struct packer *packer, int dir_fd, const char *name, bool op
 	int rc = 0;
 
 	if (fd < 0)
-		return sw_fail_sys(packer->err, errno, "open %s", sw_buf_str(&packer->path));
+		return sw_fail_sys(packer->err, errno, "can't open %s", sw_buf_str(&packer->path));
 	if (++packer->depth > DEPTH_MAX) {
 		close(fd);
 		return sw_fail(packer->err, SW_ETOOBIG, "directories are nested too deeply");
@@ -252,7 +252,7 @@ static int pack_entry(struct packer *packer, int dir_fd, const char *name, const
 		ssize_t n = readlinkat(dir_fd, name, target, sizeof target - 1);
 
 		if (n < 0)
-			rc = sw_fail_sys(packer->err, errno, "readlink %s", e.path);
+			rc = sw_fail_sys(packer->err, errno, "can't read link %s", e.path);
 		target[n < 0 ? 0 : n] = 0;
 		e.target = target;
 	}
@@ -287,7 +287,7 @@ static int list_names(struct packer *packer, int fd, char ***ret)
 	size_t n = 0, cap = 0;
 
 	if (d == NULL)
-		return sw_fail_sys(packer->err, errno, "read %s", sw_buf_str(&packer->path));
+		return sw_fail_sys(packer->err, errno, "can't read %s", sw_buf_str(&packer->path));
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
@@ -312,7 +312,7 @@ static int pack_children(struct packer *packer, int fd)
 		struct stat st;
 
 		if (fstatat(fd, *name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
-			rc = sw_fail_sys(packer->err, errno, "stat %s/%s",
+			rc = sw_fail_sys(packer->err, errno, "can't stat %s/%s",
 					 sw_buf_str(&packer->path), *name);
 			break;
 		}
@@ -355,7 +355,7 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	char hex[SW_SHA256_HEX_SIZE];
 	struct xattrs xattrs = {0};
 	struct ordered_map_iter it;
-	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
+	int rc = fd < 0 ? sw_fail_sys(err, errno, "can't open %s", dir) : 0;
 
 	packer.tar = (struct img_tar_writer){.sink = tar_sink, .ctx = &packer};
 	if (rc == 0 && split_path != NULL)

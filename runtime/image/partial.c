@@ -90,7 +90,7 @@ int img_partial_replay(struct img_partial *p, img_sink sink, void *ctx, struct s
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
-			return sw_fail_sys(err, n < 0 ? errno : EIO, "read %s", p->path);
+			return sw_fail_sys(err, n < 0 ? errno : EIO, "can't read %s", p->path);
 		rc = sink(ctx, block, (size_t)n, err);
 		if (rc < 0)
 			return rc;

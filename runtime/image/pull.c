@@ -364,7 +364,7 @@ static void *pull_thread(void *ctx)
 	pull->rc = rc;
 	if (rc < 0) {
 		pull->err = err;
-		sw_wrap(&pull->err, "pull %s", pull->name);
+		sw_wrap(&pull->err, "can't pull %s", pull->name);
 	}
 	uv_async_t *wake = &pull->puller->wake;
 
@@ -437,8 +437,9 @@ static void start_queued_pulls(struct img_puller *p)
 		}
 		if (p->n_running > 0)
 			break; /* try again when another pull finishes */
-		pull->rc = sw_fail(&pull->err, SW_EFULL, "pull %s: failed to start a thread: %s",
-				   pull->name, strerror(rc));
+		pull->rc =
+			sw_fail(&pull->err, SW_EFULL, "can't pull %s: failed to start a thread: %s",
+				pull->name, strerror(rc));
 		atomic_store(&pull->finished, true);
 		uv_async_send(&p->wake);
 	}

@@ -65,7 +65,7 @@ static int file_sink(void *ctx, const void *data, size_t n, struct sw_error *err
 
 	sw_sha256_add(file->hash, data, n);
 	file->size += n;
-	return rc < 0 ? sw_fail_sys(err, -rc, "write the compressed layer") : 0;
+	return rc < 0 ? sw_fail_sys(err, -rc, "can't write the compressed layer") : 0;
 }
 
 static int deflate_sink(void *ctx, const void *data, size_t n, struct sw_error *err)
@@ -85,7 +85,8 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 	struct img_deflate *compressor = img_deflate_new(file_sink, &file);
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
-	int rc = fd < 0 ? sw_fail_sys(p->err, errno, "create a temporary file in %s", dir) : 0;
+	int rc =
+		fd < 0 ? sw_fail_sys(p->err, errno, "can't create a temporary file in %s", dir) : 0;
 
 	if (rc == 0)
 		rc = img_store_export_layer(p->store, diff_id, deflate_sink, compressor, p->err);
@@ -164,10 +165,10 @@ static int push_config(struct push *p)
 		return 0;
 	fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	if (fd < 0)
-		return sw_fail_sys(p->err, errno, "create a temporary file in %s", dir);
+		return sw_fail_sys(p->err, errno, "can't create a temporary file in %s", dir);
 	rc = sw_write_all(fd, p->config, p->config_len);
 	if (rc < 0)
-		return sw_fail_sys(p->err, -rc, "write the image config to a temporary file");
+		return sw_fail_sys(p->err, -rc, "can't write the image config to a temporary file");
 	return img_registry_upload_blob(p->registry, p->image->id, fd, p->config_len, p->err);
 }
 
@@ -275,7 +276,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (rc < 0)
 		return rc;
 	if (ref.tag == NULL)
-		rc = sw_fail(err, SW_EINVAL, "push %s: expected a name with a tag", name);
+		rc = sw_fail(err, SW_EINVAL, "can't push %s: expected a name with a tag", name);
 	if (rc == 0)
 		rc = img_store_get_and_pin(s, name, &p.image, err);
 	if (rc == 0) {
@@ -289,7 +290,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 			rc = add_digest_name(&p, &ref, *ret_digest);
 		img_store_unpin(s, p.image->id);
 		if (rc < 0)
-			sw_wrap(err, "push %s", name);
+			sw_wrap(err, "can't push %s", name);
 	}
 	img_registry_free(p.registry);
 	img_image_free(p.image);

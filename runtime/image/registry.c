@@ -640,7 +640,7 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 
 	if (rc == 0 && size >= 0 && c.received_bytes != size)
 		rc = sw_fail(err, SW_ECORRUPT,
-			     "registry %s: blob %s is %lld bytes long, expected %lld",
+			     "registry %s: blob %s is %lld bytes long instead of %lld",
 			     r->urls[r->url_index], digest, (long long)c.received_bytes,
 			     (long long)size);
 	img_registry_call_fini(&c);

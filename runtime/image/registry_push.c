@@ -147,7 +147,7 @@ static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_er
 			continue;
 		if (n_read <= 0)
 			return sw_fail_sys(err, n_read < 0 ? errno : EIO,
-					   "read the blob to upload");
+					   "can't read the blob to upload");
 		total_read += (size_t)n_read;
 	}
 	return 0;

@@ -268,11 +268,11 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 		for (size_t k = n_layers; k-- > 0;)
 			sw_buf_addf(&options, "%s%s", image->layer_dirs[k], k > 0 ? ":" : "");
 		if (rc == 0 && options.overflow)
-			rc = sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount",
+			rc = sw_fail(err, SW_ETOOBIG, "%zu layers are too many for a single mount",
 				     n_layers);
 		if (rc == 0 && n_layers > 0 &&
 		    mount("overlay", mount_point, "overlay", MS_RDONLY, sw_buf_str(&options)) < 0)
-			rc = sw_fail_sys(err, errno, "mount the image's layers");
+			rc = sw_fail_sys(err, errno, "can't mount the image's layers");
 		else if (rc == 0)
 			rc = img_pack(mount_point, IMG_KEEP_TIMESTAMPS, NULL, sink, ctx, &ignored,
 				      err);

@@ -376,7 +376,7 @@ int img_split_new(const char *path, struct img_split **ret, struct sw_error *err
 	struct img_split *s;
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "create %s", path);
+		return sw_fail_sys(err, errno, "can't create %s", path);
 	s = sw_new(struct img_split);
 	s->path = sw_strdup(path);
 	s->out = fdopen(fd, "w");
@@ -417,7 +417,7 @@ int img_split_end(struct img_split *s, struct sw_error *err)
 		s->write_errno = errno;
 	if (s->write_errno != 0) {
 		unlink(s->path);
-		rc = sw_fail_sys(err, s->write_errno, "write %s", s->path);
+		rc = sw_fail_sys(err, s->write_errno, "can't write %s", s->path);
 	}
 	split_free(s);
 	return rc;
@@ -547,7 +547,7 @@ static int copy_file_record(struct rebuilder *r, uint64_t size)
 		return rc;
 	fd = sw_open_regular_file(r->dir_fd, path, SW_FOLLOW_PARENT_SYMLINKS);
 	if (fd < 0 ? errno != ENXIO : fstat(fd, &st) < 0)
-		return sw_fail_sys(r->err, errno, "open layer file %s", path);
+		return sw_fail_sys(r->err, errno, "can't open layer file %s", path);
 	if (fd < 0 || (uint64_t)st.st_size != size)
 		return sw_fail(r->err, SW_ECORRUPT,
 			       "layer file %s was changed after it was unpacked", path);
@@ -603,7 +603,7 @@ int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ct
 	r->in = fopen(path, "re");
 	r->dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (r->in == NULL || r->dir_fd < 0)
-		rc = sw_fail_sys(err, errno, "open layer %s", dir);
+		rc = sw_fail_sys(err, errno, "can't open layer %s", dir);
 	r->zstd = ZSTD_createDStream();
 	if (rc == 0)
 		rc = copy_records(r);

@@ -91,7 +91,7 @@ static int remove_orphaned_split_files(const char *dir, struct sw_error *err)
 	DIR *d = opendir(splits_dir);
 
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "open %s", splits_dir);
+		return sw_fail_sys(err, errno, "can't open %s", splits_dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		sw_autofree char *layer_dir = sw_asprintf("%s/l/%s", dir, e->d_name);
 
@@ -550,7 +550,7 @@ int img_store_create_tmp_dir(struct img_store *s, char **ret_dir, struct sw_erro
 	sw_rand_secure_bytes(&suffix, sizeof suffix);
 	dir = sw_asprintf("%s/tmp/%016llx", s->dir, (unsigned long long)suffix);
 	if (mkdir(dir, 0755) < 0)
-		return sw_fail_sys(err, errno, "create %s", dir);
+		return sw_fail_sys(err, errno, "can't create %s", dir);
 	*ret_dir = take_ptr(&dir);
 	return 0;
 }
@@ -593,7 +593,7 @@ static int replace_layer(struct img_store *s, const char *diff_id, const char *t
 	new_split_path = sw_asprintf("%s.split", tmp_dir);
 	if (renameat2(AT_FDCWD, tmp_dir, AT_FDCWD, dir, RENAME_EXCHANGE) < 0 ||
 	    rename(new_split_path, split_path) < 0)
-		return sw_fail_sys(err, errno, "replace layer %.19s", diff_id);
+		return sw_fail_sys(err, errno, "can't replace layer %.19s", diff_id);
 	sw_strmap_remove(&s->damaged_layers, diff_id);
 	return SW_EEXIST; /* makes the caller delete `tmp_dir`, which is now the damaged layer */
 }
@@ -704,7 +704,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
 	/* The layers' files must be on disk before the database refers to them. */
 	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || syncfs(fd) < 0)
-		rc = sw_fail_sys(err, errno, "sync %s", s->dir);
+		rc = sw_fail_sys(err, errno, "can't sync %s", s->dir);
 	lock_store(s);
 	if (rc == 0)
 		rc = img_db_add_image(s->db, id, digest, config, config_len, manifest, manifest_len,

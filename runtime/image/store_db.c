@@ -279,7 +279,7 @@ int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const c
 	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;
 
 	if (rc == 0 && d == NULL)
-		return sw_fail_sys(err, errno, "open %s", layers_dir);
+		return sw_fail_sys(err, errno, "can't open %s", layers_dir);
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
 		sqlite3_stmt *stmt;
 		sw_autofree char *path = NULL;
@@ -476,11 +476,12 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 		path = sw_asprintf("%s/l/%s", store_dir, name);
 		split_path = sw_asprintf("%s/s/%s", store_dir, name);
 		if (rename(tmp_split_path, split_path) < 0)
-			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_split_path, split_path);
+			rc = sw_fail_sys(err, errno, "can't rename %s to %s", tmp_split_path,
+					 split_path);
 	}
 	if (rc == 0) {
 		if (rename(tmp_dir, path) < 0)
-			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_dir, path);
+			rc = sw_fail_sys(err, errno, "can't rename %s to %s", tmp_dir, path);
 	}
 	rc = commit_or_rollback(db, rc, err);
 	set_synchronous(db, true);

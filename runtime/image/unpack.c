@@ -107,7 +107,8 @@ static int send_all(const struct img_unpack *u, const char *p, size_t n, struct 
 			rc = read_child_result(u, err);
 			return rc < 0 ? rc
 				      : sw_fail(err, SW_EIO,
-						"%s exited before the end of the archive",
+						"%s exited before it reached the end of the "
+						"archive",
 						TAR_PROGRAM);
 		}
 		p += written;
@@ -153,9 +154,9 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 	int fds[2], buffer_size = SOCKET_BUFFER_BYTES, rc;
 
 	if (dir_fd < 0)
-		return sw_fail_sys(err, errno, "open %s", dir);
+		return sw_fail_sys(err, errno, "can't open %s", dir);
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
-		return sw_fail_sys(err, errno, "create a socket pair for %s", TAR_PROGRAM);
+		return sw_fail_sys(err, errno, "can't create a socket pair for %s", TAR_PROGRAM);
 	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &buffer_size, sizeof buffer_size);
 	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODE_COUNT);
 	snprintf(max_bytes_text, sizeof max_bytes_text, "%llu",
@@ -288,7 +289,7 @@ int img_unpack_fd(int fd, const char *dir, enum tar_mode mode, const struct tar_
 		if (n_read == 0)
 			return img_unpack_end(u, ret, err);
 		if (n_read < 0)
-			rc = sw_fail_sys(err, errno, "read the archive");
+			rc = sw_fail_sys(err, errno, "can't read the archive");
 		else
 			rc = img_unpack_feed(u, chunk, (size_t)n_read, err);
 		if (rc < 0)

@@ -310,7 +310,7 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_len, st
 		r->unread_offset = 0;
 		n_read = read_at(r, r->buf + r->unread_len, read_limit(r), r->read_offset);
 		if (n_read < 0)
-			return sw_fail_sys(err, errno, "read the log %s", r->path);
+			return sw_fail_sys(err, errno, "can't read the log %s", r->path);
 		r->unread_len += (size_t)n_read;
 		r->read_offset += n_read;
 		if (n_read == 0 && !open_next_file(r))

@@ -93,7 +93,7 @@ static int fail_startup(const char *action)
 {
 	char buf[512];
 
-	snprintf(buf, sizeof buf, "%s: %s", action, strerror(errno));
+	snprintf(buf, sizeof buf, "can't %s: %s", action, strerror(errno));
 	reply_to_agent("err", buf);
 	return 1;
 }
@@ -465,7 +465,7 @@ static int run_shim(struct shim *s)
 
 	setsid();
 	if (chdir("/") < 0)
-		return fail_startup("chdir");
+		return fail_startup("enter the container's directory");
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);

@@ -154,7 +154,7 @@ static int install_seccomp_filter(struct sw_error *err)
 	if (rc == 0)
 		rc = seccomp_load(filter);
 	seccomp_release(filter);
-	return rc != 0 ? sw_fail_sys(err, -rc, "install the seccomp filter") : 0;
+	return rc != 0 ? sw_fail_sys(err, -rc, "can't install the seccomp filter") : 0;
 }
 
 static int restrict_capabilities(uint64_t caps_to_keep, struct sw_error *err)
@@ -165,7 +165,7 @@ static int restrict_capabilities(uint64_t caps_to_keep, struct sw_error *err)
 	for (int i = 0; i < 2; i++)
 		data[i].effective = data[i].permitted = (uint32_t)(caps_to_keep >> 32 * i);
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || syscall(SYS_capset, &header, data) != 0)
-		return sw_fail_sys(err, errno, "drop capabilities");
+		return sw_fail_sys(err, errno, "can't drop capabilities");
 	return 0;
 }
 
@@ -182,7 +182,7 @@ static int clone_mount_nodev(int root_fd, struct sw_error *err)
 			      AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
 
 	if (fd < 0 || syscall(SYS_mount_setattr, fd, "", AT_EMPTY_PATH, &attr, sizeof attr) != 0)
-		return sw_fail_sys(err, errno, "mount the directory with nodev");
+		return sw_fail_sys(err, errno, "can't mount the directory with nodev");
 	return fd;
 }
 
@@ -194,7 +194,7 @@ int tar_confine(enum tar_job job, struct sw_error *err)
 	if (root_fd < 0)
 		return root_fd;
 	if (fchdir(root_fd) != 0 || chroot(".") != 0 || chdir("/") != 0)
-		return sw_fail_sys(err, errno, "chroot to the directory");
+		return sw_fail_sys(err, errno, "can't chroot to the directory");
 	rc = restrict_capabilities(job_caps[job], err);
 	return rc != 0 ? rc : install_seccomp_filter(err);
 }

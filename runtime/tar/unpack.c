@@ -71,7 +71,7 @@ static int make_parents(const struct unpacker *u, char *path)
 	for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
 		*slash = 0;
 		if (mkdir(path, 0755) < 0 && errno != EEXIST)
-			return fail_sys(u, errno, "create %s", path);
+			return fail_sys(u, errno, "can't create %s", path);
 		*slash = '/';
 	}
 	return 0;
@@ -80,7 +80,7 @@ static int make_parents(const struct unpacker *u, char *path)
 static int set_opaque(const struct unpacker *u, const char *dir)
 {
 	if (setxattr(dir, "trusted.overlay.opaque", "y", 1, 0) < 0)
-		return fail_sys(u, errno, "mark %s as opaque", dir);
+		return fail_sys(u, errno, "can't mark %s as opaque", dir);
 	return 0;
 }
 
@@ -114,7 +114,7 @@ static int apply_whiteout(struct unpacker *u, char *base_name)
 	if (lstat(target, &st) == 0)
 		return S_ISDIR(st.st_mode) ? set_opaque(u, target) : 0;
 	if (mknod(target, S_IFCHR, makedev(0, 0)) < 0)
-		return fail_sys(u, errno, "create the whiteout %s", target);
+		return fail_sys(u, errno, "can't create the whiteout %s", target);
 	return 0;
 }
 
@@ -268,7 +268,7 @@ static int unpack_entries(struct unpacker *u)
 	}
 	/* libarchive defers setting the modes and times of directories until this call. */
 	if (archive_write_close(u->out) != ARCHIVE_OK)
-		return fail_write(u, "set the directories' modes and times");
+		return fail_write(u, "can't set the directories' modes and times");
 	/*
 	 * Discard the trailing padding. The parent sends the whole stream, and would report an
 	 * error if we exited before the end.

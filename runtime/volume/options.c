@@ -163,7 +163,7 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 	if (mount(args->device, path, is_bind ? NULL : args->type, args->flags,
 		  is_bind ? NULL : data) < 0)
 		/* The message omits the options, because they may contain a password. */
-		return sw_fail_sys(err, errno, "mount %s as type %s", args->device,
+		return sw_fail_sys(err, errno, "can't mount \"%s\" as type %s", args->device,
 				   is_bind ? "bind" : args->type);
 	/* A new bind mount ignores flags such as "ro", so apply them with a remount. */
 	if (is_bind && (args->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
@@ -172,7 +172,8 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 		int saved_errno = errno;
 
 		umount2(path, MNT_DETACH);
-		return sw_fail_sys(err, saved_errno, "remount the bind mount of %s", args->device);
+		return sw_fail_sys(err, saved_errno, "can't remount the bind mount of %s",
+				   args->device);
 	}
 	return 0;
 }

@@ -430,14 +430,15 @@ int vol_populate(const char *path, const char *source_dir, struct sw_error *err)
 	if (in < 0)
 		return errno == ENOENT || errno == ENOTDIR
 			       ? 0
-			       : sw_fail_sys(err, errno, "open %s", source_dir);
+			       : sw_fail_sys(err, errno, "can't open %s", source_dir);
 	if (out < 0 || fstat(in, &st) < 0)
-		return sw_fail_sys(err, errno, "open %s", path);
+		return sw_fail_sys(err, errno, "can't open %s", path);
 	rc = copy_tree(in, out, 0);
 	if (rc == 0 &&
 	    (fchown(out, st.st_uid, st.st_gid) < 0 || fchmod(out, st.st_mode & 07777) < 0))
 		rc = -errno;
-	return rc < 0 ? sw_fail_sys(err, -rc, "copy the image's files into the volume at %s", path)
+	return rc < 0 ? sw_fail_sys(err, -rc, "can't copy the image's files into the volume at %s",
+				    path)
 		      : 0;
 }
 
@@ -449,7 +450,7 @@ int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 	int n = scandir(s->dir, &entries, NULL, alphasort);
 
 	if (n < 0)
-		return sw_fail_sys(err, errno, "list %s", s->dir);
+		return sw_fail_sys(err, errno, "can't list %s", s->dir);
 	*ret = NULL;
 	for (int i = 0; i < n; i++) {
 		if (vol_name_is_valid(entries[i]->d_name))
@@ -502,9 +503,9 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	if (rc == 0 && is_mounted(data_dir))
 		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data_dir);
 	if (rc == 0 && mkdtemp(trash_dir) == NULL)
-		rc = sw_fail_sys(err, errno, "create %s", trash_dir);
+		rc = sw_fail_sys(err, errno, "can't create %s", trash_dir);
 	if (rc == 0 && rename(path, trash_dir) < 0)
-		rc = sw_fail_sys(err, errno, "rename %s", path);
+		rc = sw_fail_sys(err, errno, "can't rename %s", path);
 	pthread_mutex_lock(&s->lock);
 	release_claim(s, name);
 	pthread_mutex_unlock(&s->lock);

@@ -45,8 +45,8 @@ check "the stack is removed" ctl n1 stack rm two
 echo "== the database's node goes down"
 "$lab_script" kill "$data_node" all
 check "the node is down" within 15 node_is "$data_node" down
-wait_pattern="its data .volume s_db. is on $data_node, which has been down since .* UTC."
-wait_pattern+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
+wait_pattern="its volume .s_db. is on $data_node, which has been down since .* UTC."
+wait_pattern+=" To start with an empty volume elsewhere, run: swarmctl volume forget s_db"
 check "'service ps' shows what the task is waiting for" \
 	within 10 output_matches "$wait_pattern" ctl n1 service ps --no-trunc s_db
 check "'swarmctl explain' gives the same reason" output_matches "$wait_pattern" ctl n1 explain s_db
@@ -67,7 +67,7 @@ check "'volume inspect' shows the last task that used the volume" \
 
 echo "== the node is drained"
 check "the drain command lists the tasks that will have to wait" \
-	output_matches "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
+	output_matches "s_(db|reader).1 keeps its data in volume .s_db. on this node, so it will wait" \
 	ctl n1 node update --availability drain "$data_node"
 check "no containers are running on the node" within 30 output_is 0 count_containers "$data_node"
 check "the task waits and reports why" within 30 output_matches "is not accepting tasks .availability drain" \

@@ -303,7 +303,7 @@ check "the port of a service without tasks is not probed" \
 	output_matches '^t_empty +9500/tcp +- +- +no running task, and none is expected' net_check t_empty
 check "--all lists every probe: from each node to itself and to the next node" bash -c \
 	"[ \"\$(ctl n1 net check --all t_remote |
-	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"
+	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok in [0-9.]+ ms')\" = 6 ]"
 check "refused probes are listed" fails_with '^closed +9600/tcp +n1 +n1 +refused' net_check closed
 check "failed probes are counted" fails_with 'net check: 6 of 6 probes failed' net_check closed
 on_node n2 nft -f - <<'NFT'
@@ -313,7 +313,7 @@ table ip blocker {
 NFT
 # shellcheck disable=SC2086
 check "a firewall in front of one node is reported" \
-	fails_with '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net_check $working_services
+	fails_with '^t_remote +9000/tcp +n[13] +n2 +no answer within 1 s' net_check $working_services
 # shellcheck disable=SC2086
 check "the other probes pass" fails_with 'net check: 1 of [0-9]+ probes failed$' net_check $working_services
 on_node n2 nft delete table ip blocker

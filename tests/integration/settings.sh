@@ -46,10 +46,10 @@ check "an invalid strategy is refused" \
 check "an invalid history limit is refused" \
 	update_is_refused 'task-history-limit: expected a number' --task-history-limit many
 check "an invalid heartbeat period is refused" \
-	update_is_refused 'heartbeat 100 ms: expected 500ms to 5m' --dispatcher-heartbeat 100ms
-check "an invalid certificate expiry is refused" update_is_refused 'expected 1h to' --cert-expiry 5m
+	update_is_refused 'heartbeat 100ms: must be from 500ms to 5m' --dispatcher-heartbeat 100ms
+check "an invalid certificate expiry is refused" update_is_refused 'must be from 1h to' --cert-expiry 5m
 check "a partly valid update is refused" \
-	update_is_refused 'expected 1h to' --placement-strategy binpack --cert-expiry 5m
+	update_is_refused 'must be from 1h to' --placement-strategy binpack --cert-expiry 5m
 check "a pool that overlaps an existing one is refused" \
 	update_is_refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
 check "a pool that is too small is refused" \
@@ -109,7 +109,7 @@ check "a node leaves" ctl n3 leave --force
 check "an invalid strategy is refused" \
 	output_matches 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
-check "an expiry that is too short is refused" output_matches 'expected 1h to' ctl n3 init --cert-expiry 5m
+check "an expiry that is too short is refused" output_matches 'must be from 1h to' ctl n3 init --cert-expiry 5m
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
 check "an invalid subnet size is refused" \
 	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4

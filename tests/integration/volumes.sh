@@ -147,16 +147,16 @@ check "a service is created with an unknown file system" \
 	create_service_with_mount bad_fs \
 	'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
 check "the error shows the attempted mount" \
-	within 20 task_is_rejected bad_fs 'volume d3: mount /dev/x as type nosuchfs'
+	within 20 task_is_rejected bad_fs 'volume d3: can.t mount "/dev/x" as type nosuchfs'
 check "a service is created with an NFS server given by name" \
 	create_service_with_mount nfs \
 	'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
 check "the mount fails if no server answers, and the error describes the mount" \
-	within 60 task_is_rejected nfs 'volume d5: mount :/data as type nfs'
+	within 60 task_is_rejected nfs 'volume d5: can.t mount ":/data" as type nfs'
 check "a service is created with a password in its mount options" \
 	create_service_with_mount cifs \
 	'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
-check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
+check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: can.t mount "//localhost/share" as type cifs'
 check "the error does not reveal the password" \
 	not output_matches hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
 check "a service is created with different options for an existing volume" \
@@ -166,7 +166,7 @@ check "the conflicting options are reported" \
 check "a service is created with a missing subpath" \
 	create_service_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \
-	within 20 task_is_rejected no_subpath 'volume s_plain has no directory nope'
+	within 20 task_is_rejected no_subpath 'volume "s_plain" has no directory named "nope"'
 check "an unknown driver is refused" output_matches 'volume d4 uses the driver "rexray": only the local driver' \
 	create_service_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work_dir/bad.yml" <<'YML'

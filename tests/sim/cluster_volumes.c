@@ -72,7 +72,7 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 
 /*
  * Each slot's task must be running, unless the node that holds its data accepts no tasks. In that
- * case, the task's message mentions "its data".
+ * case, the task's message mentions "its volume".
  */
 void check_local_volumes_at_end(struct manager *m)
 {
@@ -83,7 +83,7 @@ void check_local_volumes_at_end(struct manager *m)
 	     (t = store_next_service_task(m->store, m->world->stateful_service_id, &it)) != NULL;)
 		n_ok_slots +=
 			task_counts_as_replica(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
-						      strstr(t->message, "its data") != NULL);
+						      strstr(t->message, "its volume") != NULL);
 	if (n_ok_slots < REPLICAS)
 		world_fail(m->world,
 			   "a slot is neither running nor waiting for the node with its data",
