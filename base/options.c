@@ -89,7 +89,7 @@ static int read_config(const struct sw_option *table, const char *path,
 		name = trim_spaces(name);
 		option = lookup_option(table, name, strlen(name));
 		if (option == NULL)
-			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
+			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option \"%s\"", path,
 				       line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
 		    ordered_map_has(command_line_options,

@@ -82,7 +82,7 @@ int cli_main(int argc, char **argv);
 const char *cli_option_value(const struct cli *cli, const char *name);
 /** Whether a flag is on: it was given, and its last value is not "false". */
 bool cli_flag_is_on(const struct cli *cli, const char *name);
-/** Parses an option's value as a number from 0 to `max`. Sets *ret to 0 if it was not given. */
+/** Parses an option's value as a number from 0 to `max`. If the option is absent, *ret is 0. */
 int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
 /** Returns the i-th value of a repeatable option, or NULL if there are no more values. */
