@@ -1,8 +1,8 @@
 /**
  * Parses a daemon's command-line options, which are declared in a table. An option has the form
  * `--name VALUE` or `--name=VALUE`, and a flag is just `--name`. Every option can also be given in
- * a file of `name = value` lines (--config FILE); the command line takes precedence, except that a
- * list option collects the values from both.
+ * a file of `name = value` lines (--config FILE). The command line takes precedence over the file,
+ * but a list option collects its values from both.
  */
 #pragma once
 

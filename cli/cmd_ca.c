@@ -151,7 +151,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	return rc == 0 ? 0
 		       : sw_wrap(err,
 				 "the root CA is being rotated, but context %s could not be "
-				 "renewed (run swarmctl operator create on a manager)",
+				 "renewed (run \"swarmctl operator create\" on a manager)",
 				 cli->client_options.context);
 }
 

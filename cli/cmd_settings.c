@@ -104,11 +104,12 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 static int set_format_upgrade(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	if (sw_streq(value, "now") && c->next_format_version == 0)
-		return sw_fail(err, SW_EPRECOND,
-			       "the cluster already uses format version %s, "
-			       "the newest that all nodes support: "
-			       "run swarmctl cluster inspect to see which nodes need an upgrade",
-			       format_version_text(format_version_of_cluster(c)).text);
+		return sw_fail(
+			err, SW_EPRECOND,
+			"the cluster already uses format version %s, "
+			"the newest that all nodes support: "
+			"run \"swarmctl cluster inspect\" to see which nodes need an upgrade",
+			format_version_text(format_version_of_cluster(c)).text);
 	if (sw_streq(value, "now"))
 		c->format_version = c->next_format_version;
 	else if (sw_streq(value, "hold") || sw_streq(value, "auto"))

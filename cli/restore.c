@@ -86,7 +86,7 @@ static int fail_if_original_cluster_is_up(const ProtobufCBinaryData *packed_boot
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "a manager of the original cluster still responds at %s: "
-		       "join that cluster, or run swarmctl cluster recover on that manager. "
+		       "join that cluster, or run \"swarmctl cluster recover\" on that manager. "
 		       "Use --force if another program now uses that address",
 		       bootstrap->managers[reachable_index]);
 }

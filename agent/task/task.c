@@ -221,7 +221,7 @@ static void task_on_image_lookup_done(struct sw_job *j)
 	if (sw_streq(policy, "never")) {
 		t->busy = false;
 		sw_fail(&err, SW_ENOTFOUND,
-			"image %s is not on this node, and pull_policy is never", image_of(t));
+			"image %s is not on this node, and pull_policy is \"never\"", image_of(t));
 		fail_task(t, &err);
 		task_advance(t);
 		return;
@@ -730,7 +730,7 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 {
 	t->busy = false;
 	if (err != NULL)
-		sw_warn("container not removed", SW_ID("task", t->id), SW_ERR(err));
+		sw_warn("can't remove a container", SW_ID("task", t->id), SW_ERR(err));
 	/*
 	 * The container's processes may be blocked on a file server that is temporarily down.
 	 * Return to STEP_ENDED, so that task_check_for_stall triggers another attempt.

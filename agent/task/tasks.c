@@ -266,7 +266,7 @@ static void tasks_on_stray_removed(struct rt_container *c, const struct sw_error
 	(void)c;
 	(void)ctx;
 	if (err != NULL)
-		sw_warn("stray container not removed", SW_ERR(err));
+		sw_warn("can't remove a stray container", SW_ERR(err));
 }
 
 int tasks_load(struct tasks *tasks, struct sw_error *err)
@@ -290,7 +290,7 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 		    ordered_map_has(&tasks->tasks, ordered_map_id_key(id)))
 			continue;
 		if (rt_remove(c, tasks_on_stray_removed, NULL, &remove_err) != 0)
-			sw_warn("stray container not removed", SW_ERR(&remove_err));
+			sw_warn("can't remove a stray container", SW_ERR(&remove_err));
 	}
 	sw_info("tasks taken over", SW_INT("count", ordered_map_count(&tasks->tasks)));
 	return 0;

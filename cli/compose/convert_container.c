@@ -109,7 +109,7 @@ static void convert_healthcheck(struct converter *c, Pb__ContainerSpec *out,
 	if (convert_bool(node, "disable")) {
 		if (test && !(health->n_test == 1 && sw_streq(health->test[0], "NONE")))
 			converter_report_error(c, test, &key_path, "test",
-					       "can't be combined with disable: true");
+					       "can't be combined with \"disable: true\"");
 		else if (health->n_test == 0)
 			msg_add_str(&health->test, &health->n_test, "NONE");
 	} else if (health->n_test > 0 && !sw_streq(health->test[0], "NONE") &&

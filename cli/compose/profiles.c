@@ -62,8 +62,8 @@ static void check_dependencies(struct compose_loader *l, const struct yaml_pair 
 		if (inactive_dependency == NULL || (required && sw_streq(required, "false")))
 			continue;
 		diag_report(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &dependency_path,
-			    "%.60s belongs to profile %.60s, which is not active: "
-			    "add --profile %.60s, or set required: false",
+			    "service \"%.60s\" belongs to profile \"%.60s\", which is not active: "
+			    "add --profile %.60s, or set \"required: false\"",
 			    name, yaml_get(inactive_dependency, "profiles")->items[0]->text,
 			    yaml_get(inactive_dependency, "profiles")->items[0]->text);
 	}

@@ -126,7 +126,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 		if (sw_streq(c->name, name) && c->node_id != this_node_id)
 			sw_fail(&r->err, SW_EPRECOND,
 				"volume \"%s\" has data on other nodes: "
-				"use swarmctl volume rm to delete it from every node",
+				"use \"swarmctl volume rm\" to delete it from every node",
 				name);
 	}
 	await_rpc_for_object(r, METHOD_VolumeRemove, name);

@@ -696,7 +696,7 @@ void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sen
 	}
 	/*
 	 * A term has only one leader. If we are that leader, an append or snapshot frame of this
-	 * term is either forged or an echo of our own.
+	 * term is either forged or an echo of a frame that we sent.
 	 */
 	if ((f.type == CONSENSUS_FRAME_APPEND || f.type == CONSENSUS_FRAME_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {

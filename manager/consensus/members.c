@@ -266,7 +266,7 @@ bool consensus_core_is_established_leader(const struct consensus_core *c)
 
 uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **ret_address)
 {
-	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_leader only reads */
+	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_leader does not modify it */
 	const char *address = NULL;
 	raft_id id = 0;
 

@@ -465,7 +465,7 @@ static int run_shim(struct shim *s)
 
 	setsid();
 	if (chdir("/") < 0)
-		return fail_startup("enter the container's directory");
+		return fail_startup("change to the root directory");
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);
@@ -521,7 +521,9 @@ int main(int argc, char **argv)
 	parse_arguments(&s, argv + 2);
 	if (s.dir == NULL || s.bundle == NULL || s.id == NULL || s.runtime == NULL ||
 	    s.runtime_state_dir == NULL) {
-		reply_to_agent("err", "swarm-shim: dir, bundle, id, runtime and root are required");
+		reply_to_agent(
+			"err",
+			"swarm-shim: the keys dir, bundle, id, runtime and root are required");
 		return 2;
 	}
 	return run_shim(&s);

@@ -83,7 +83,7 @@ int vol_options_check(char *const *options, struct sw_error *err)
 		    sw_skip_prefix(*option, "device=") == NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "unknown driver option \"%.60s\": the local driver accepts "
-				       "only type, o and device",
+				       "only \"type\", \"o\" and \"device\"",
 				       *option);
 	}
 	if (options == NULL || *options == NULL)

@@ -146,8 +146,8 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 		rc = read_options(dir, ret, err);
 	if (rc == 0 && *requested_options != 0 && !sw_streq(requested_options, *ret))
 		rc = sw_fail(err, SW_EPRECOND,
-			     "volume %s was created with %s driver options on this node: remove it "
-			     "first, or give the new one another name",
+			     "volume \"%s\" was created with %s driver options on this node: "
+			     "remove it first, or give the new volume another name",
 			     name, **ret != 0 ? "different" : "no");
 	return rc;
 }
@@ -494,11 +494,11 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	unmount_if_unused(s, name);
 	record = find_usage_record(s, name);
 	if (record != NULL)
-		rc = sw_fail(err, SW_EPRECOND, "volume %s is used by container %.*s", name,
+		rc = sw_fail(err, SW_EPRECOND, "volume \"%s\" is used by container %.*s", name,
 			     (int)strcspn(record, "\t"), record);
 	pthread_mutex_unlock(&s->lock);
 	if (rc == 0 && !sw_path_exists(path))
-		rc = sw_fail(err, SW_ENOTFOUND, "volume %s does not exist on this node", name);
+		rc = sw_fail(err, SW_ENOTFOUND, "volume \"%s\" does not exist on this node", name);
 	/* Never delete the files of a file system that is mounted on the volume. */
 	if (rc == 0 && is_mounted(data_dir))
 		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data_dir);

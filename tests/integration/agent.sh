@@ -101,7 +101,7 @@ on_node n2 mkdir "$container_dir/log/stuck"
 on_node n2 mount -t tmpfs stuck "$container_dir/log/stuck"
 ctl n1 service rm stuck >/dev/null
 check "the log says why the container is not removed" \
-	within 10 grep -q 'container not removed.*busy' "$run_dir/n2/agent.log"
+	within 10 grep -q "can't remove a .*container.*busy" "$run_dir/n2/agent.log"
 on_node n2 umount "$container_dir/log/stuck"
 check "the container is removed once it is no longer busy" within 15 not ls -d "$container_dir"
 

@@ -162,7 +162,7 @@ check "the error does not reveal the password" \
 check "a service is created with different options for an existing volume" \
 	create_service_with_mount conflicting 'type=volume,source=s_hostdir,target=/x,volume-opt=type=tmpfs'
 check "the conflicting options are reported" \
-	within 20 task_is_rejected conflicting 'volume s_hostdir was created with different driver options'
+	within 20 task_is_rejected conflicting 'volume .*s_hostdir.* was created with different driver options'
 check "a service is created with a missing subpath" \
 	create_service_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \

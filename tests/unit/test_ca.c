@@ -128,8 +128,8 @@ static void a_demoted_manager_becomes_a_worker_once_it_leaves_the_raft_group(voi
 
 /*
  * A manager that was down may have missed a peer's promotion. Such a peer is admitted as an
- * "unconfirmed" manager: its Raft messages are accepted, but any operator calls that it forwards
- * are refused.
+ * "unconfirmed" manager: its Raft messages are accepted, but it may not forward calls from
+ * operators.
  */
 static void the_role_comes_from_the_certificate_if_the_store_is_out_of_date(void **state)
 {

@@ -234,8 +234,8 @@ static void services_in_inactive_profiles_are_left_out(void **state)
 	compose_result_fini(&r);
 	fixture_expect_refused(
 		&(struct fixture){.files = files, .profiles = tools_profile},
-		"a.yml:4:52: services.tool.depends_on.db: db belongs to profile data, which is not "
-		"active: add --profile data, or set required: false");
+		"a.yml:4:52: services.tool.depends_on.db: service \"db\" belongs to profile "
+		"\"data\", which is not active: add --profile data, or set \"required: false\"");
 }
 
 /* ---- errors and limits ---- */

@@ -258,7 +258,7 @@ static void an_unfinished_split_file_is_removed(void **state)
 	rc = img_split_end(s, &err);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_int_not_equal(rc, 0);
-	assert_string_equal(err.msg, "write split: File too large");
+	assert_string_equal(err.msg, "can't write split: File too large");
 	assert_false(sw_path_exists("split"));
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }

@@ -348,7 +348,7 @@ static void a_missing_directory_or_unreadable_archive_leaves_nothing_behind(void
 	assert_false(exists_in_test_dir("unreadable.split"));
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_not_equal(img_unpack_fd(-1, dir, TAR_MODE_LAYER, NULL, &result, &err), 0);
-	assert_string_equal(err.msg, "read the archive: Bad file descriptor");
+	assert_string_equal(err.msg, "can't read the archive: Bad file descriptor");
 	assert_false(exists_in_test_dir("unreadable.split"));
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
 	img_unpack_abort(NULL);

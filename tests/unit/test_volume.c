@@ -36,7 +36,7 @@ static void volume_options_are_checked_before_mounting(void **state)
 		{"type=nfs", "o=addr=10.0.0.1", NULL, "\"device\" is required"},
 		{"device=/srv", NULL, NULL, "\"type\" is required"},
 		{"device=/srv", "o=bindings", NULL, "\"type\" is required"},
-		{"size=1G", NULL, NULL, "accepts only type, o and device"},
+		{"size=1G", NULL, NULL, "accepts only \"type\", \"o\" and \"device\""},
 		{"type=tmpfs\no=x", NULL, NULL, "line break"},
 	};
 
@@ -68,7 +68,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_int_equal(vol_acquire(s, "data", NULL, "c2", &second_path, &err), 0);
 	assert_string_equal(path, second_path);
 	assert_int_equal(vol_acquire(s, "data", options, "c3", &refused_path, &err), SW_EPRECOND);
-	assert_non_null(strstr(err.msg, "volume data was created with no driver options"));
+	assert_non_null(strstr(err.msg, "volume \"data\" was created with no driver options"));
 	assert_null(refused_path);
 	vol_release(s, "c1");
 	assert_int_equal(vol_remove(s, "data", &err), SW_EPRECOND);
@@ -78,7 +78,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_int_equal(vol_remove(s, "data", &err), 0);
 	assert_false(sw_path_exists(path));
 	assert_int_equal(vol_remove(s, "data", &err), SW_ENOTFOUND);
-	assert_string_equal(err.msg, "volume data does not exist on this node");
+	assert_string_equal(err.msg, "volume \"data\" does not exist on this node");
 	vol_store_close(s);
 	free(path);
 	free(second_path);
