@@ -170,7 +170,7 @@ int build_context_scan(const char *root, const struct bld_ignore *ignore,
 	sw_autofree char *read_buffer = sw_alloc(READ_SIZE);
 	struct build_context_files f = {.root_fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
 	struct walk w = {&f, ignore, read_buffer, err};
-	int rc = f.root_fd < 0 ? sw_fail_sys(err, errno, "context %s", root) : 0;
+	int rc = f.root_fd < 0 ? sw_fail_sys(err, errno, "can't open the context %s", root) : 0;
 
 	if (rc == 0)
 		rc = walk_dir(&w, fcntl(f.root_fd, F_DUPFD_CLOEXEC, 3), "", 0);

@@ -160,7 +160,7 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
 				converter_report_error(c, ref, &item_path, NULL,
 						       "undefined %.*s \"%.60s\"; "
-						       "declare it under the top-level %s key",
+						       "declare it under the top-level \"%s\" key",
 						       (int)strlen(kind) - 1 /* drop the "s" */,
 						       kind, source, kind);
 			continue;

@@ -28,7 +28,7 @@ static void resolve_volume(struct converter *c, Pb__Mount *m, const struct yaml_
 		if (volumes == NULL || !volumes->had_errors)
 			converter_report_error(c, entry, path, NULL,
 					       "undefined volume \"%.60s\"; "
-					       "declare it under the top-level volumes key",
+					       "declare it under the top-level \"volumes\" key",
 					       m->source);
 		return;
 	}
@@ -120,8 +120,8 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 }
 
 /*
- * Converts an entry such as "/run:size=64m,mode=1777". Only the options size, mode, ro and rw are
- * accepted.
+ * Converts an entry such as "/run:size=64m,mode=1777". The only accepted options are `size`,
+ * `mode`, `ro` and `rw`.
  */
 static void convert_tmpfs(struct converter *c, Pb__ContainerSpec *out,
 			  const struct yaml_node *entry, const struct compose_path *path)

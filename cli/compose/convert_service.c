@@ -103,7 +103,7 @@ static void attach_network(struct converter *c, Pb__ServiceSpec *out, const char
 		if (networks == NULL || !networks->had_errors)
 			converter_report_error(c, origin, path, NULL,
 					       "undefined network \"%.60s\"; "
-					       "declare it under the top-level networks key",
+					       "declare it under the top-level \"networks\" key",
 					       network_key);
 		return;
 	}

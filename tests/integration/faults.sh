@@ -22,8 +22,10 @@ check "an unrelated service is running" within 10 has_running_tasks n1 steady 2
 check_pull_error() {
 	local reason=$3 seconds=${4:-10}
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
-	check "$1: reported in service ps" within "$seconds" output_matches "$reason" ctl n1 service ps --no-trunc "$1"
-	check "$1: reported by swarmctl explain" within "$seconds" output_matches "$reason" ctl n1 explain "$1"
+	check "service '$1': swarmctl service ps shows the error" \
+		within "$seconds" output_matches "$reason" ctl n1 service ps --no-trunc "$1"
+	check "service '$1': swarmctl explain shows the error" \
+		within "$seconds" output_matches "$reason" ctl n1 explain "$1"
 	ctl n1 service rm "$1" >/dev/null
 }
 
@@ -124,7 +126,7 @@ check "a rejected push is reported" \
 # Each push_case has the form IMAGE:PATTERN, where PATTERN matches the expected error.
 for push_case in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do
 	ctl n1 image tag busybox "$registry/${push_case%%:*}/mine:1"
-	check "${push_case%%:*}: a push reports the error" \
+	check "image '${push_case%%:*}': a push reports the error" \
 		output_matches "${push_case#*:}" not ctl n1 image push "$registry/${push_case%%:*}/mine:1"
 done
 

@@ -258,7 +258,7 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 	reload_options.n_profiles = reload_options.n_env_files = 0;
 	reload_options.arg = &in;
 	if (compose_load(&reload_options, &result) != 0) {
-		failure = sw_asprintf("the output of stack config was refused: %.300s",
+		failure = sw_asprintf("the output of `stack config` was refused: %.300s",
 				      result.diagnostics);
 	} else {
 		actual = docker_api_trim(docker_api_from_stack(result.spec));
@@ -284,7 +284,7 @@ static char *check_printed_config(const struct compose_options *options, const j
 	print_options.skip_stack_spec = true;
 	print_options.config_format = COMPOSE_YAML;
 	if (compose_load(&print_options, &result) != 0)
-		failure = sw_asprintf("stack config failed: %.300s", result.diagnostics);
+		failure = sw_asprintf("`stack config` failed: %.300s", result.diagnostics);
 	else if (strstr(result.config, "\nversion:") == NULL || strchr(result.config, '$') == NULL)
 		failure = check_reloaded_config(options, result.config, expected);
 	compose_result_fini(&result);

@@ -224,7 +224,7 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run(void **
 	(void)state;
 	run_for_ms(w, 4000);
 	n_runs_before = web_service(w)->job->runs;
-	/* There is no leader when a run is due. The next leader starts that run exactly once. */
+	/* A run falls due while there is no leader. The next leader starts it exactly once. */
 	leader_end_term(w->leader);
 	w->now_ms += 1500;
 	leader_begin_term(w->leader, w->now_ms);
