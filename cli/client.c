@@ -182,7 +182,8 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_may_
 		sw_fail(err, SW_EPRECOND, CLUSTER_LOCKED_TEXT);
 	else if (!info->in_cluster)
 		sw_fail(err, SW_EPRECOND,
-			"this node is not in a cluster: run swarmctl init or swarmctl join first");
+			"this node is not in a cluster: "
+			"run \"swarmctl init\" or \"swarmctl join\" first");
 	else if (*ret_may_be_starting)
 		sw_fail(err, SW_EUNAVAIL,
 			"this node's manager is not answering at %s: it may be starting", path);

@@ -26,7 +26,7 @@ int operator_issue_certificate(struct client *c, const char *name, bool read_onl
 	if (rc == 0 && read_only && !reply->read_only)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "the managers are too old to support --read-only: "
-			     "upgrade them, run swarmctl operator rm %s, and try again",
+			     "upgrade them, run \"swarmctl operator rm %s\", and try again",
 			     name);
 	if (rc != 0) {
 		context_fini(&context);

@@ -58,7 +58,7 @@ struct compose_loader {
  */
 int loader_read_file(struct compose_loader *l, const char *path, size_t max_bytes, char **ret,
 		     size_t *ret_len, struct sw_error *err) SW_MUST_CHECK;
-/** Returns the text for a diagnostic that already begins with the name of the unreadable file. */
+/** Returns the reason why a file could not be read. The caller prints the file's name before it. */
 const char *loader_describe_read_error(const struct sw_error *err);
 /**
  * Adds `n_values` to the number of YAML values in all files. Returns false if that number exceeds

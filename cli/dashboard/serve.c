@@ -85,7 +85,7 @@ static void dashboard_on_request(struct http_request *r, void *arg)
 
 	if (!is_host_allowed(host, d->config.port)) {
 		http_reply_text(r, 421,
-				"open the link that swarmctl dashboard printed; "
+				"open the link printed by \"swarmctl dashboard\"; "
 				"an SSH tunnel must use the same port at both ends");
 	} else if ((is_websocket || origin != NULL) && !is_origin_allowed(origin, host)) {
 		http_reply_text(r, 403, "other sites may not use the dashboard");

@@ -170,7 +170,7 @@ static int call_start(struct browser_session *s, json_int_t id, const char *meth
 	if (access_policy_for_call(method_name, request) == ALLOW_IN_WRITE_MODE &&
 	    !s->dashboard->config.allow_writes)
 		return sw_fail(err, SW_EDENIED,
-			       "this page is read-only: start swarmctl dashboard with --write");
+			       "this page is read-only: start \"swarmctl dashboard\" with --write");
 	if (s->n_calls == CALLS_MAX)
 		return sw_fail(err, SW_EFULL, "this page already has %d open calls", CALLS_MAX);
 	c = sw_new(struct browser_call);

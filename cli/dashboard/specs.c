@@ -94,7 +94,7 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 		return sw_fail(
 			err, SW_EUNSUPP,
 			"service %s has a build section, which needs the stack file's directory: "
-			"run swarmctl stack deploy --build there",
+			"run \"swarmctl stack deploy --build\" there",
 			loaded->builds[0].service);
 	for (size_t i = 0; i < loaded->spec->n_services; i++) {
 		const Pb__ServiceSpec *s = loaded->spec->services[i];
@@ -106,7 +106,7 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 					err, SW_EUNSUPP,
 					"service %s mounts a relative path, which can't be "
 					"resolved in an uploaded file: use an absolute path, "
-					"or run swarmctl stack deploy",
+					"or run \"swarmctl stack deploy\"",
 					s->name);
 	}
 	return 0;

@@ -54,10 +54,8 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
 		/* On a timeout, this text follows the words "timed out waiting for". */
-		request_poll_for(
-			r,
-			"the container to be created: find its service with swarmctl service ls, "
-			"then run swarmctl explain");
+		request_poll_for(r, "the container to be created: find its service with "
+				    "\"swarmctl service ls\", then run \"swarmctl explain\"");
 	}
 	return request_can_continue(r) ? t : NULL;
 }

@@ -98,7 +98,7 @@ static int select_network_and_check_security(struct run *r)
 	if (r->step->instr->flag_values[BLD_FLAG_SECURITY] != NULL &&
 	    !sw_streq(r->step->instr->flag_values[BLD_FLAG_SECURITY], "sandbox"))
 		return sw_fail(r->step->err, SW_EUNSUPP,
-			       "RUN --security=%.40s: only sandbox is supported",
+			       "RUN --security=%.40s: only \"sandbox\" is supported",
 			       r->step->instr->flag_values[BLD_FLAG_SECURITY]);
 	if (!sw_streq(network, "") && !sw_streq(network, "default") && !sw_streq(network, "none") &&
 	    !sw_streq(network, "host"))

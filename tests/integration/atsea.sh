@@ -92,7 +92,7 @@ start_lab 3 1
 make_all_contexts >"$work_dir/out" 2>&1 ||
 	{ cat "$work_dir/out"; record_failure "the build contexts could not be created"; exit 1; }
 image_namespace=dockersamples
-check "the proxy's image is built" build_image $image_namespace/atseasampleshopapp_reverse_proxy proxy
+check "the proxy image is built" build_image $image_namespace/atseasampleshopapp_reverse_proxy proxy
 check "the database image is built" build_image $image_namespace/atsea_db database
 check "the application image is built" build_image $image_namespace/atsea_app appserver
 check "the payment gateway image is built" \
@@ -135,12 +135,12 @@ if [ ! -e /var/run/docker.sock ]; then
 		check "the visualizer's Docker socket lists 3 nodes and 5 running tasks" \
 		within 30 output_is "3 5" python_client visualizer
 fi
-check "swarmctl stack plan shows no changes for the same stack file" \
+check "'swarmctl stack plan' shows no changes for the same stack file" \
 	output_matches "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
 
 echo "== the payment gateway"
 check "the gateway is not running, because no node meets its constraint" has_running_tasks n1 atsea_payment_gateway 0
-check "swarmctl explain names the missing node label" output_matches "pcidss" ctl n1 explain atsea_payment_gateway
+check "'swarmctl explain' names the missing node label" output_matches "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labeled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway is running" within 30 has_running_tasks n1 atsea_payment_gateway 1
 check "the gateway is running on the labeled worker" output_is n2 nodes_of_service atsea_payment_gateway

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests each Dockerfile feature on a node: mounts, ADD from URLs, ONBUILD, named contexts, heredocs, arguments,
-# .dockerignore, links, and the resulting container configuration.
+# .dockerignore, COPY --link, and the resulting container configuration.
 set -uo pipefail
 LAB=${LAB:-builder}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -34,7 +34,7 @@ expect_refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to b
 	local title=$1 pattern=$2
 	shift 2
 	if ctl n1 image build --progress plain -f - "$@" >"$work_dir/out" 2>&1; then
-		record_failure "$title: it was accepted"
+		record_failure "$title: the Dockerfile was accepted"
 		return
 	fi
 	if grep -qE "$pattern" "$work_dir/out"; then

@@ -24,7 +24,7 @@ check_pull_error() {
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
 	check "service '$1': swarmctl service ps shows the error" \
 		within "$seconds" output_matches "$reason" ctl n1 service ps --no-trunc "$1"
-	check "service '$1': swarmctl explain shows the error" \
+	check "service '$1': 'swarmctl explain' shows the error" \
 		within "$seconds" output_matches "$reason" ctl n1 explain "$1"
 	ctl n1 service rm "$1" >/dev/null
 }
@@ -168,8 +168,9 @@ check "an unknown user is reported" within 10 output_matches "nobodyhere" ctl n1
 check "a missing bind source is reported" \
 	within 10 output_matches "/no/such/directory" ctl n1 service ps --no-trunc faulty_nobind
 check "running out of memory is reported" within 15 output_matches "memory" ctl n1 service ps --no-trunc faulty_oom
-check "swarmctl explain says that no node has the label" within 10 output_matches "disk" ctl n1 explain faulty_nowhere
-check "swarmctl explain says that no node has enough resources" within 10 output_matches "cpu" ctl n1 explain faulty_big
+check "'swarmctl explain' says that no node has the label" within 10 output_matches "disk" ctl n1 explain faulty_nowhere
+check "'swarmctl explain' says that no node has enough resources" \
+	within 10 output_matches "cpu" ctl n1 explain faulty_big
 check "a port conflict is reported" within 10 output_matches "port already in use" ctl n1 stack ps --no-trunc faulty
 check "a reason is shown for each task that is not running" within 10 output_is "" \
 	sh -c "'$lab_script' ctl n1 stack ps faulty --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' |
@@ -181,7 +182,7 @@ echo "== the runtime binary is missing"
 SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work_dir/missing-runtime" "$lab_script" start n2 >/dev/null 2>&1
 check "the unrelated service moves to the other node" within 20 has_running_tasks n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "swarmctl explain names the missing runtime" within 10 output_matches "missing-runtime" ctl n1 explain late
+check "'swarmctl explain' names the missing runtime" within 10 output_matches "missing-runtime" ctl n1 explain late
 ln -s "$(command -v crun)" "$work_dir/missing-runtime"
 check "the runtime is found once it is installed" within 20 has_running_tasks n1 late 1
 

@@ -81,7 +81,7 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/stack.yml" h
 check "the client is running" within 20 has_running_tasks n1 h_client 1
 check "db is in the state 'starting'" within 10 output_matches '^starting .*\(starting\).*no file' task_states h_db
-check "swarmctl explain shows why db is not running yet" \
+check "'swarmctl explain' shows why db is not running yet" \
 	output_matches "waiting for its first successful health check" ctl n1 explain h_db
 check "app waits for db" output_matches "waiting for service h_db to be healthy" ctl n1 explain h_app
 check "DNS does not return db's address" output_is 0 count_addresses db h_client

@@ -74,7 +74,7 @@ check "a service is pinned to one node" \
 	ctl n1 service create -q --name pinned --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
 "$lab_script" cut n3
 check "the node is down" within 15 node_is n3 down
-check "swarmctl explain shows what the service is waiting for" \
+check "'swarmctl explain' shows what the service is waiting for" \
 	within 10 output_matches 'node.hostname==n3|not available' ctl n1 explain pinned
 check "other services still answer" port_answers_on n1
 "$lab_script" heal

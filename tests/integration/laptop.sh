@@ -49,7 +49,7 @@ check "service ps lists the tasks" \
 check "service logs shows the output" within 10 output_matches "hello from web" laptop_ctl service logs shop_web
 check "the service is scaled up" laptop_ctl service scale shop_web=4
 check "inspect shows the service" output_matches "shop_web" laptop_ctl service inspect shop_web
-check "swarmctl explain counts the running tasks" output_matches "4 of 4 tasks running" laptop_ctl explain shop_web
+check "'swarmctl explain' counts the running tasks" output_matches "4 of 4 tasks running" laptop_ctl explain shop_web
 echo s3cret >"$work_dir/s"
 check "secret create succeeds" laptop_ctl secret create s "$work_dir/s"
 check "the secret's value is not shown" not output_matches s3cret laptop_ctl secret inspect s

@@ -107,7 +107,8 @@ check "n1 is drained" ctl n1 node update --availability drain n1
 check "the unprivileged task moves to n2" within 30 output_is n2 nodes_of_service s_plain
 check "the privileged task has nowhere to go, so it stays until the drain times out" \
 	output_is n1 nodes_of_service s_privileged
-check "swarmctl explain reports the missing permission" output_matches 'allow = privileged' ctl n1 explain s_privileged
-check "swarmctl explain reports the missing device permission" output_matches 'allow = devices' ctl n1 explain s_fuse
+check "'swarmctl explain' reports the missing permission" \
+	output_matches 'allow = privileged' ctl n1 explain s_privileged
+check "'swarmctl explain' reports the missing device permission" output_matches 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null
 finish_test

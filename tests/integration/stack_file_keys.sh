@@ -94,7 +94,7 @@ for p in 0 1; do
 done
 check "the port is closed on the other node" not run_outside_cluster curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_riscv=1 >/dev/null
-check "swarmctl explain says that no node matches the platform" \
+check "'swarmctl explain' says that no node matches the platform" \
 	within 10 output_matches 'unsupported platform' ctl n1 explain k_riscv
 ctl n1 service scale -d k_riscv=0 >/dev/null
 

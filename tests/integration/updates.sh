@@ -104,7 +104,7 @@ check "the failed update left the old tasks running" output_is "$web_tasks" task
 check "an update is paused if the new tasks fail" \
 	output_is 5 \
 	exit_status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
-check "swarmctl explain gives the reason" \
+check "'swarmctl explain' gives the reason" \
 	output_matches "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
 check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
@@ -154,7 +154,7 @@ services:
     deploy: { mode: replicated-job, restart_policy: { condition: none } }
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/order.yml" order
-check "swarmctl explain says what the application is waiting for" \
+check "'swarmctl explain' says what the application is waiting for" \
 	within 2 output_matches "waiting for service order_init to complete successfully" ctl n1 explain order_app
 check "the job is running" within 15 has_running_tasks n1 order_init 1
 check "the application is not running yet" has_running_tasks n1 order_app 0

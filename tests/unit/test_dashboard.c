@@ -175,7 +175,7 @@ static void a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it(v
 		{"environment: [PATH]", "\"variables\":{\"PATH\":true}"},
 		{"user: a\n  b: { image: x, volumes: [\"/a:/a\", \"./b:/b\"] }",
 		 "s_b mounts a relative"},
-		{"build: .", "run swarmctl stack deploy --build"},
+		{"build: .", "run \"swarmctl stack deploy --build\""},
 		{"volumes: [\"../data:/data\"]", "mounts a relative path"},
 	};
 

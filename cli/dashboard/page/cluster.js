@@ -48,7 +48,7 @@ export function readOnlyReason() {
 	if (cluster.overview.read_only)
 		return 'This context is read-only.';
 	if (!cluster.writeEnabled)
-		return 'This page is read-only. Run the command yourself, or start swarmctl dashboard with --write.';
+		return 'This page is read-only. Run the command yourself, or start "swarmctl dashboard" with --write.';
 	return cluster.overview.has_leader ? '' : 'No leader: changes are not possible until one is elected.';
 }
 
