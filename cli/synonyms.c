@@ -59,8 +59,8 @@ static const struct {
 } unsupported_commands[] = {
 	{"attach", "use swarmctl logs --follow, or swarmctl exec"},
 	{"compose", "to deploy a Compose file, use swarmctl stack deploy -c compose.yml NAME"},
-	{"container prune", "old tasks are removed automatically; for containers created by docker "
-			    "run, use " DOCKER_CLI " container prune"},
+	{"container prune", "old tasks are removed automatically; for containers created by "
+			    "\"docker run\", use " DOCKER_CLI " container prune"},
 	{"container update", "use swarmctl service update"},
 	{"context create", "run `swarmctl operator create` on a manager, "
 			   "then `swarmctl context import` on this machine"},
@@ -94,7 +94,7 @@ static const struct {
 	 "use --mount type=bind,source=PATH,target=PATH (or type=volume for a volume)"},
 	{"image prune", "--filter", "", "use " DOCKER_CLI " image prune --filter"},
 	{"network create", "--ingress", "",
-	 "the ingress network is built-in and does not need to be created"},
+	 "the ingress network is built in and does not need to be created"},
 	{"network create", "--ip-range", "",
 	 "addresses are allocated from the whole subnet, so choose a smaller subnet with --subnet"},
 	{"volume create", "--name", "",

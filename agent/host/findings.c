@@ -86,8 +86,8 @@ static void check_kernel(const struct host_facts *facts, const struct checklist_
 		FAIL("the kernel lacks %s; use the standard kernel of your distribution", *feature);
 	for (char *const *controller = facts->missing_controllers;
 	     controller != NULL && *controller != NULL; controller++)
-		FAIL("the cgroup controller %s is disabled; add cgroup_enable=%s to the kernel's "
-		     "command line",
+		FAIL("the \"%s\" cgroup controller is disabled; add cgroup_enable=%s to the "
+		     "kernel's command line",
 		     *controller, *controller);
 }
 
@@ -121,7 +121,7 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 		     ports[HOST_PORT_AGENT].number, program);
 	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
 		FAIL("%u/udp is in use by %s; choose another port for the whole cluster with "
-		     "init --data-path-port",
+		     "swarmctl init --data-path-port",
 		     ports[HOST_PORT_VXLAN].number, program);
 	if ((program = ports[HOST_PORT_WIREGUARD].used_by) != NULL)
 		WARN("%u/udp is in use by %s; tasks in encrypted networks can't run here",

@@ -38,7 +38,7 @@ static int read_network_spec(const json_t *j, void *message, struct sw_error *er
 	(void)j;
 	if (s->ingress)
 		return sw_fail(err, SW_EUNSUPP,
-			       "the ingress network is built-in and does not need to be created");
+			       "the ingress network is built in and does not need to be created");
 	if (*s->driver == 0) /* our default is overlay, but Docker's is bridge */
 		msg_set_str(&s->driver, "bridge");
 	return 0;

@@ -446,8 +446,8 @@ static int check_retired_networks(const struct store_tx *tx, uint64_t service_id
 static int refuse_standalone_container(const Pb__Service *s, struct sw_error *err)
 {
 	return sw_fail(err, SW_EPRECOND,
-		       "%s was created by docker run and can't be changed: remove it and run "
-		       "it again",
+		       "%s was created by \"docker run\" and can't be changed: remove it and "
+		       "run it again",
 		       s->spec->name);
 }
 

@@ -472,8 +472,8 @@ static void puller_on_wake(uv_async_t *h)
 				pthread_join(pull->thread, NULL);
 				p->n_running--;
 			} else if (!atomic_load(&pull->finished)) {
-				pull->rc = sw_fail(&pull->err, SW_ECANCELED, "pull %s: canceled",
-						   pull->name);
+				pull->rc = sw_fail(&pull->err, SW_ECANCELED,
+						   "can't pull %s: canceled", pull->name);
 			}
 			finish_pull(pull);
 			rescan = true;

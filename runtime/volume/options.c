@@ -106,7 +106,8 @@ static int resolve_host(const char *host, size_t host_len, struct sw_buf *out, s
 	int rc = getaddrinfo(name, NULL, &hints, &found);
 
 	if (rc != 0)
-		return sw_fail(err, SW_EUNAVAIL, "server %s: %s", name, gai_strerror(rc));
+		return sw_fail(err, SW_EUNAVAIL, "can't resolve the host name \"%s\": %s", name,
+			       gai_strerror(rc));
 	(void)getnameinfo(found->ai_addr, found->ai_addrlen, address, sizeof address, NULL, 0,
 			  NI_NUMERICHOST);
 	freeaddrinfo(found);

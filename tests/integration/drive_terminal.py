@@ -6,7 +6,7 @@ Exits with the command's status. SCRIPT is a string with one of these actions on
     type TEXT             sends the text, which may contain escapes such as \\n
     expect TEXT           waits until the command has printed the text
     size ROWS COLUMNS     resizes the terminal
-    expect_resize TEXT    like expect, but keeps sending SIGWINCH while waiting
+    expect_resize TEXT    like `expect`, but keeps sending SIGWINCH while waiting
 """
 import fcntl
 import os
@@ -19,7 +19,7 @@ import termios
 import time
 
 TIMEOUT_S = 120
-output = b""  # received from the command, and not yet consumed by expect
+output = b""  # received from the command, and not yet consumed by expect()
 
 
 def read_more(fd, deadline):
@@ -46,7 +46,7 @@ def expect(fd, text):
 
 
 def expect_resize(pid, fd, text):
-    """Like expect, but keeps sending SIGWINCH, in case the command was not yet listening when the size changed."""
+    """Like expect(), but keeps sending SIGWINCH, in case the command was not yet listening when the size changed."""
     deadline = time.monotonic() + TIMEOUT_S
     while text not in output and time.monotonic() < deadline:
         os.kill(pid, signal.SIGWINCH)

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Checks that a service is reachable as soon as its deployment has converged, both by name from an existing task and
-# through its published port on every node.
+# Checks that a service is reachable as soon as its deployment has converged. Requests are sent by service name from
+# existing tasks, and to the published port on every node.
 # Usage: first_request.sh [DEPLOYS]. MAX_LATENCY_MS sets the latency limit; use 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}

@@ -16,7 +16,7 @@ echo "== the workers' agents are down for longer than the heartbeat timeout"
 "$lab_script" kill n2 agent
 "$lab_script" kill n3 agent
 check "n2 stays ready for 8 seconds" throughout 8 node_is n2 ready
-check "node inspect says that the agent is not running" \
+check "'node inspect' says that the agent is not running" \
 	within 5 output_matches "its agent is not running" ctl n1 node inspect n2
 check "the tasks have not moved" output_is "$tasks_before" list_tasks
 "$lab_script" start n2

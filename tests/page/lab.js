@@ -272,7 +272,7 @@ async function testFailures(page, server) {
 		assert(sockets.length > 1 && growthMiB < 16, `${sockets.length} sockets, ${growthMiB} MiB`);
 		await page.keyboard.press('Escape');
 		await page.waitForVisible('.event-list', 'service flood removed, by ann');
-		return `40 MB of logs, swarmctl grew by ${growthMiB.toFixed(1)} MiB`;
+		return `after 40 MB of logs, swarmctl had grown by ${growthMiB.toFixed(1)} MiB`;
 	});
 	await step('when a host dies, an alert is shown and the host\'s tasks appear on other nodes', async () => {
 		const victim = managerHistory.at(-1) === 'n3' ? 'n1' : 'n3';

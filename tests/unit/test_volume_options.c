@@ -126,9 +126,9 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 	} rows[] = {
 		{{"type=tmpfs", long_option}, 0, "the mount options are longer than 4000 bytes"},
 		{{"device=/dev/null/a", "o=bind"}, 0, "device /dev/null/a does not exist"},
-		{{"type=tmpfs", "o=ro"}, MS_RDONLY, "mount tmpfs as type tmpfs: "},
-		{{"device=/", "o=bind"}, MS_BIND, "mount / as type bind: "},
-		{{"device=/", "o=bind,ro"}, MS_REMOUNT, "remount the bind mount of /: ", 1},
+		{{"type=tmpfs", "o=ro"}, MS_RDONLY, "can't mount \"tmpfs\" as type tmpfs: "},
+		{{"device=/", "o=bind"}, MS_BIND, "can't mount \"/\" as type bind: "},
+		{{"device=/", "o=bind,ro"}, MS_REMOUNT, "can't remount the bind mount of /: ", 1},
 	};
 
 	(void)state;
