@@ -1,6 +1,6 @@
 /*
- * Collects changes to networks and sandboxes in a batch. Another thread, the applier, then applies
- * the batch to the kernel.
+ * Collects changes to networks and sandboxes into a batch. Another thread, the applier, then
+ * applies the batch to the kernel.
  *
  * A sandbox is a container's network namespace. A view is the managers' description of a network.
  */

@@ -464,7 +464,7 @@ static int refill(struct rebuilder *r)
 		}
 		rc = ZSTD_decompressStream(r->zstd, &out, &r->zstd_in);
 		if (ZSTD_isError(rc))
-			return sw_fail(r->err, SW_ECORRUPT, "split file is damaged: %s",
+			return sw_fail(r->err, SW_ECORRUPT, "the layer's split file is damaged: %s",
 				       ZSTD_getErrorName(rc));
 		r->decompressed_len = out.pos;
 		r->read_offset = 0;
@@ -474,7 +474,7 @@ static int refill(struct rebuilder *r)
 
 static int fail_malformed(const struct rebuilder *r)
 {
-	return sw_fail(r->err, SW_ECORRUPT, "split file is truncated or malformed");
+	return sw_fail(r->err, SW_ECORRUPT, "the layer's split file is truncated or malformed");
 }
 
 static int read_varint(struct rebuilder *r, uint64_t *ret)

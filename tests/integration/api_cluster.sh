@@ -23,7 +23,7 @@ check "swarm-dockerd does not start until a client connects" not swarm_dockerd_p
 check "info reports an inactive node" \
 	output_is "inactive false" docker_cli info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'
 check "the host has no containers" output_is "" docker_cli ps -q
-check "service ls explains how to create a cluster" fails_with 'not a swarm manager.*swarm init' docker_cli service ls
+check "'service ls' explains how to create a cluster" fails_with 'not a swarm manager.*swarm init' docker_cli service ls
 check "init prints the join command" \
 	output_matches 'docker swarm join --token .* 192.168.77.1:2377' docker_cli swarm init --task-history-limit 4
 check "init applied --task-history-limit" output_is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
@@ -83,18 +83,18 @@ for docker_path in $(printf '%s\n' /usr/bin/docker "$selected_docker_path" | uni
 	check "info on a worker reports that it is not a manager" output_is "active false 0" via_node n4 docker_cli info \
 		-f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}} {{.Swarm.Nodes}}'
 	check "info works without a format" output_matches "Is Manager: true" docker_cli info
-	check "node ls matches swarmctl" \
+	check "'node ls' matches swarmctl" \
 		same_output node ls --format '{{.Hostname}}:{{.Self}}:{{.Status}}:{{.Availability}}'
 	check "a worker refuses node ls" fails_with "not a swarm manager" via_node n4 docker_cli node ls
-	check "stack ls matches swarmctl" same_output stack ls --format '{{.Name}}:{{.Services}}'
-	check "stack services matches swarmctl" \
+	check "'stack ls' matches swarmctl" same_output stack ls --format '{{.Name}}:{{.Services}}'
+	check "'stack services' matches swarmctl" \
 		same_output stack services shop --format '{{.Name}}:{{.Replicas}}:{{.Image}}'
-	check "stack ps matches swarmctl" same_output stack ps shop --format '{{.Name}}:{{.Node}}:{{.DesiredState}}'
-	check "service ps matches swarmctl" same_output service ps shop_web --no-trunc -q
-	check "service inspect --pretty shows the port" \
+	check "'stack ps' matches swarmctl" same_output stack ps shop --format '{{.Name}}:{{.Node}}:{{.DesiredState}}'
+	check "'service ps' matches swarmctl" same_output service ps shop_web --no-trunc -q
+	check "'service inspect --pretty' shows the port" \
 		output_matches "PublishedPort = 8080" docker_cli service inspect --pretty shop_web
 	check "inspect finds a service" output_is shop_web docker_cli inspect -f '{{.Spec.Name}}' shop_web
-	check "service logs applies --tail to each task" \
+	check "'service logs' applies --tail to each task" \
 		within 60 output_is 6 count_lines docker_cli service logs --tail 3 shop_web
 	check "log lines start with the task's name" \
 		output_matches '^shop_web\.1\.[0-9a-z]{12}@n[1-4] +\| 5' docker_cli service logs shop_web
@@ -163,7 +163,7 @@ check "no spec has changed, not even depends_on or shm_size" \
 check "no task has restarted" output_is "$old_tasks" task_ids shop
 check "swarmctl sets a progress deadline" ctl n1 service update -d --update-progress-deadline 7m shop_web
 old_spec=$(service_field shop_web '.Spec | del(.Mode)')
-check "service scale succeeds" docker_cli service scale shop_web=3
+check "'service scale' succeeds" docker_cli service scale shop_web=3
 check "scaling changes only the number of replicas" output_is "$old_spec" service_field shop_web '.Spec | del(.Mode)'
 check "docker removes the stack" docker_cli stack rm shop
 check "swarmctl no longer lists the stack" within 120 output_is "" ctl n1 stack ls -q
@@ -200,7 +200,7 @@ check "the config's old version is not listed" output_is s2_page docker_cli conf
 check "a service is updated so that its task takes an hour to stop" \
 	docker_cli service update -q --stop-signal CONT --stop-grace-period 1h --secret-add s2_first s2_data
 slow_container=$(docker_cli ps -q -f name=s2_data)
-check "stack rm does not wait for that task" docker_cli stack rm s2
+check "'stack rm' does not wait for that task" docker_cli stack rm s2
 check "none of the stack's objects is listed" \
 	output_is "" echo "$(docker_cli service ls -q)$(docker_cli secret ls -q)$(docker_cli network ls -q -f type=custom)"
 docker_cli stack deploy -c "$work_dir/stack.yml" s2 >"$work_dir/redeploy.log" 2>&1 &
@@ -217,15 +217,15 @@ old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .Revisi
 check "a second deploy succeeds" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
 check "the second deploy replaces no tasks" \
 	output_is "$old_revisions" echo "$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)"
-check "stack rm waits if asked to" docker_cli stack rm $(cli_has_detach && echo --detach=false) s3
+check "'stack rm' waits if asked to" docker_cli stack rm $(cli_has_detach && echo --detach=false) s3
 check "the stack is gone" within 120 output_is "" ctl n1 stack ls -q
 
 echo "== services"
 fast_rollout_options=(-q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL)
 image_of() { docker_cli service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Image}}' "$1"; }
-check "secret create succeeds" docker_cli secret create token "$work_dir/page"
-check "config create succeeds" docker_cli config create page "$work_dir/page"
-check "service create succeeds" docker_cli service create "${fast_rollout_options[@]}" \
+check "'secret create' succeeds" docker_cli secret create token "$work_dir/page"
+check "'config create' succeeds" docker_cli config create page "$work_dir/page"
+check "'service create' succeeds" docker_cli service create "${fast_rollout_options[@]}" \
 	--name web --replicas 3 -p 8080:80 --secret token --config page busybox httpd -f -h /
 for n in 1 2 3 4; do
 	check "n$n serves the config" within 60 output_is second outside_cluster curl -s -m 5 192.168.77.$n:8080/page
@@ -338,6 +338,6 @@ check "the node leaves" within 120 via_node n5 docker_cli swarm leave
 check "the node is removed" within 120 docker_cli node rm n5
 "$lab_script" kill n4 all
 check "a node goes down" within 120 node_is n4 down
-check "service logs still succeeds" docker_cli service logs app
+check "'service logs' still succeeds" docker_cli service logs app
 check_swarm_dockerd_never_crashed
 finish_test

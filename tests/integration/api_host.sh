@@ -91,11 +91,11 @@ check "docker images lists the new tag" output_is mine:1 docker_cli images --for
 check "save succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
 check "rmi removes the tag" output_matches "Untagged: mine:1" docker_cli rmi mine:1
 check "load works on a worker" output_matches "Loaded image: mine:1" via_node n4 docker_cli load -i "$work_dir/mine.tar"
-check "image prune keeps recent images" \
+check "'image prune' keeps recent images" \
 	not output_matches deleted via_node n4 docker_cli image prune -af --filter until=24h
-check "image prune deletes only the unused image" \
+check "'image prune' deletes only the unused image" \
 	output_is 1 grep -c '^deleted' < <(via_node n4 docker_cli image prune -af)
-check "system df counts the images" output_matches '^Images +2 +1 ' docker_cli system df
+check "'system df' counts the images" output_matches '^Images +2 +1 ' docker_cli system df
 mkdir "$work_dir/app"
 echo hello >"$work_dir/app/text"
 printf 'FROM busybox\nARG WHO\nCOPY text /\nRUN echo "made for $WHO"\nCMD ["cat", "/text"]\n' \
@@ -125,7 +125,7 @@ server_answers() {
 	output_matches "Welcome" outside_cluster curl -s -m 5 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"
 }
 check "the server answers" within 60 server_answers
-check "service ls does not list the standalone container" output_is web docker_cli service ls --format '{{.Name}}'
+check "'service ls' does not list the standalone container" output_is web docker_cli service ls --format '{{.Name}}'
 check "another container can't take its name" fails_with "already in use" docker_cli create --name w.1 busybox
 check "its volume can't be removed while in use" fails_with "in use" docker_cli volume rm files
 check "a file is created in the container" docker_cli exec w.1 touch /kept
@@ -151,7 +151,7 @@ check "its file is still there" docker_cli exec w.1 test -e /kept
 check "its server answers again" within 60 server_answers
 check "rm refuses a running container" fails_with "is running" docker_cli rm w.1
 check "rm -f removes running containers" docker_cli rm -f w.1 always
-check "volume rm succeeds" docker_cli volume rm files
+check "'volume rm' succeeds" docker_cli volume rm files
 check "a container with a health check is started" docker_cli run -d --name monitored --health-cmd 'test -e /healthy' \
 	--health-interval 1s --health-retries 1 busybox sleep 100000
 check "a failing health check is reported, but does not stop the container" \
@@ -163,7 +163,7 @@ check "the container becomes healthy again" \
 	within 120 output_is monitored docker_cli ps -f health=healthy --format '{{.Names}}'
 check "kill succeeds" docker_cli kill monitored
 check "docker wait prints the exit status" output_is 137 docker_cli wait monitored
-check "system prune removes the stopped container" \
+check "'system prune' removes the stopped container" \
 	output_matches "$(docker_cli inspect -f '{{.Id}}' monitored)" docker_cli system prune -f
 check "the API calls made by Testcontainers work" python_client testcontainers
 cat >"$work_dir/compose.yml" <<'YML'
@@ -272,7 +272,7 @@ docker_in_background copy.out cp "$remote_id:/tmp/copy" "$work_dir/interrupted_c
 copy_pid=$!
 check "the node still answers local requests while its manager is paused" docker_cli ps
 "$lab_script" kill "$leader_node" manager
-check "service ls is retried, and succeeds" wait $list_pid
+check "'service ls' is retried, and succeeds" wait $list_pid
 if wait $secret_pid; then
 	check "the secret exists if secret create reported success" docker_cli secret inspect during
 else

@@ -20,7 +20,7 @@ YML
 
 start_lab 5 3
 check "there are five nodes" output_is 5 sh -c "'$lab_script' ctl n1 node ls -q | wc -l"
-check "stack deploy converges" ctl n2 stack deploy -c "$work_dir/stack.yml" shop
+check "'stack deploy' converges" ctl n2 stack deploy -c "$work_dir/stack.yml" shop
 check "20 replicas are running" within 10 has_running_tasks n1 shop_web 20
 check "redeploying the same file changes nothing" \
 	output_matches "no changes" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
@@ -137,7 +137,7 @@ check "the former leader is promoted again" ctl $other_manager node promote "$ol
 check "there are three managers again" within 20 output_is 3 \
 	sh -c "'$lab_script' ctl $other_manager node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
 check "n1 accepts API calls" within 10 ctl n1 node ls
-check "node rm refuses to remove a running node" within 10 output_matches "down|leave|force" ctl n1 node rm n5
+check "'node rm' refuses to remove a running node" within 10 output_matches "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "the node is removed" within 15 ctl n1 node rm n5
 check "nothing is running on the node" within 10 output_is 0 count_containers n5
@@ -180,6 +180,6 @@ stop_joining_manager() {
 check "the manager exits cleanly" output_is 0 stop_joining_manager
 
 echo "== removing the stack"
-check "stack rm waits until everything is gone" ctl n1 stack rm shop
+check "'stack rm' waits until everything is gone" ctl n1 stack rm shop
 check "no container is left" output_is 0 count_containers
 finish_test

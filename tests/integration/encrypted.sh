@@ -47,7 +47,7 @@ done >"$work_dir/services"
 
 echo "== deploying the stack"
 start_lab 3 3
-check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" e
+check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" e
 
 echo "== traffic on the wire"
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work_dir/pcap" >/dev/null 2>&1 &

@@ -47,8 +47,8 @@ YML
 within 20 node_is n6 down
 check "a powered-off worker is removed" ctl n1 node rm --force n6
 check "a stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
-check "node inspect shows when a certificate expires" output_matches '"CertExpiresAt": "20' ctl n1 node inspect n5
-check "node ls shows how many days a certificate has left" \
+check "'node inspect' shows when a certificate expires" output_matches '"CertExpiresAt": "20' ctl n1 node inspect n5
+check "'node ls' shows how many days a certificate has left" \
 	output_matches '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
 
 echo "== 100 days later"

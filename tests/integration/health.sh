@@ -119,7 +119,7 @@ check "the task still has the same ID" output_is "$task_id" task_ids h_db
 check "no new task was created" output_is 1 sh -c "'$lab_script' ctl n1 service ps h_db --format x | wc -l"
 
 echo "== health checks that hang or keep failing"
-check "service create reports an error if the health check fails and restarts are disabled" \
+check "'service create' reports an error if the health check fails and restarts are disabled" \
 	output_is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo custom error; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
 check "the failure is reported" output_matches 'unhealthy: custom error' cat "$work_dir/output"

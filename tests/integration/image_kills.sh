@@ -136,7 +136,7 @@ for ((i = 0; i < n_kills; i++)); do
 done
 
 echo "== after all the kills"
-check "image prune succeeds after the interrupted operations" ctl n2 image prune -a
+check "'image prune' succeeds after the interrupted operations" ctl n2 image prune -a
 check "the image store's directories match its database" within 5 output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"

@@ -107,7 +107,7 @@ add_ipv6_addresses() {
 		dev "$(run_outside ip -o -4 addr show | awk -v a="$client_ip" 'index($4, a "/") { print $2 }')" nodad
 }
 check "the nodes and the client get IPv6 addresses" add_ipv6_addresses
-check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
+check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_remote remote 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
 start_echo_server n2 t_bound bound 9000

@@ -36,24 +36,24 @@ check "a context file is issued" ctl n1 operator create ann -o "$work_dir/ann.ct
 check "the file is readable only by its owner" output_is 600 stat -c %a "$work_dir/ann.ctx"
 check "the context is imported" laptop_ctl context import "$work_dir/ann.ctx"
 check "the context is selected" laptop_ctl context use ann
-check "node ls lists the nodes" output_matches n2 laptop_ctl node ls
+check "'node ls' lists the nodes" output_matches n2 laptop_ctl node ls
 check "recovering the cluster requires root on a manager" \
 	output_matches "only root on a manager" laptop_ctl cluster recover --force
 check "a stack is deployed" laptop_ctl stack deploy -c "$work_dir/stack.yml" shop
-check "stack ls lists the stack" output_matches shop laptop_ctl stack ls
-check "stack services counts the running tasks" output_matches "3/3" laptop_ctl stack services shop
-check "stack ps lists the tasks" output_matches "shop_web.3" laptop_ctl stack ps shop
-check "service ps lists the tasks" \
+check "'stack ls' lists the stack" output_matches shop laptop_ctl stack ls
+check "'stack services' counts the running tasks" output_matches "3/3" laptop_ctl stack services shop
+check "'stack ps' lists the tasks" output_matches "shop_web.3" laptop_ctl stack ps shop
+check "'service ps' lists the tasks" \
 	output_is 3 \
 	sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work_dir=$work_dir; laptop_ctl service ps -q shop_web | wc -l"
-check "service logs shows the output" within 10 output_matches "hello from web" laptop_ctl service logs shop_web
+check "'service logs' shows the output" within 10 output_matches "hello from web" laptop_ctl service logs shop_web
 check "the service is scaled up" laptop_ctl service scale shop_web=4
-check "inspect shows the service" output_matches "shop_web" laptop_ctl service inspect shop_web
+check "'service inspect' shows the service" output_matches "shop_web" laptop_ctl service inspect shop_web
 check "'swarmctl explain' counts the running tasks" output_matches "4 of 4 tasks running" laptop_ctl explain shop_web
 echo s3cret >"$work_dir/s"
-check "secret create succeeds" laptop_ctl secret create s "$work_dir/s"
+check "'secret create' succeeds" laptop_ctl secret create s "$work_dir/s"
 check "the secret's value is not shown" not output_matches s3cret laptop_ctl secret inspect s
-check "secret rm succeeds" laptop_ctl secret rm s
+check "'secret rm' succeeds" laptop_ctl secret rm s
 check "swarmctl events shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
 check "the stack is removed" laptop_ctl stack rm shop
 check "no containers are left" output_is 0 count_containers

@@ -71,7 +71,7 @@ check "the nodes get MTUs of 9,000, 1,500 and 1,400" apply_mtu n1 n2 n3
 restart_agents
 check "the nodes are ready" \
 	within 20 bash -c "[ \"\$($lab_script ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
-check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
+check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 for n in n1 n2 n3; do
 	for server in "$integration_dir/echo.py serve $n 9000" "$work_dir/bulk_echo.py"; do
 		# shellcheck disable=SC2086

@@ -46,7 +46,7 @@ vip_reaches_all_tasks() {
 client_exists() { [ -n "$(task_netns n3 t_client)" ]; }
 
 start_lab 3 1
-check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
+check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 check "n3 resolves the tasks that the managers list" within 5 dns_is_current
 for cut_seconds in ${CUTS:-2 5 20}; do
 	"$lab_script" cut n3

@@ -51,7 +51,7 @@ all_nodes_answer() { node_answers n1 && node_answers n2 && node_answers n3; }
 count_starts() { fetch -m "$(scaled_time_limit 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start_lab 3 3
-check "stack deploy converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
+check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 check "all nodes answer" within 10 all_nodes_answer
 
 echo "== a host is stopped and started"

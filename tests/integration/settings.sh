@@ -63,7 +63,7 @@ check "a service is created under the spread strategy" create_service spread --r
 check "its tasks are running" wait_until_running spread 3
 check "they are running on three nodes" runs_on_n_nodes spread 3
 check "the strategy is set to binpack" output_matches 'Swarm updated' ctl n1 update --placement-strategy binpack
-check "cluster inspect shows the strategy" output_is '"binpack"' get_setting Placement
+check "'cluster inspect' shows the strategy" output_is '"binpack"' get_setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks are running" wait_until_running packed 3
 check "they are running on one node" runs_on_n_nodes packed 1
@@ -104,7 +104,7 @@ check "another network is created" ctl n1 network create -d overlay new_net
 check "its subnet comes from the new pool" within 5 output_matches '"Subnet": *"172\.30\.' inspect_network new_net
 check "the old network keeps its subnet" output_matches '"Subnet": *"10\.' inspect_network old_net
 
-echo "== settings passed to init"
+echo "== settings passed to 'init'"
 check "a node leaves" ctl n3 leave --force
 check "an invalid strategy is refused" \
 	output_matches 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack

@@ -59,7 +59,8 @@ check "stack plan shows the new digest" \
 check "the stack is deployed" deploy
 check "every node is running version two" output_is "two " running_versions st_app
 check "version three is pushed" push_version three
-check "service update --image succeeds" ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
+check "'service update --image' succeeds" \
+	ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
 check "every task is running version three" output_is "three " running_versions st_app
 check "--resolve-image rejects other values" \
 	output_matches "expected always, changed or never" deploy --resolve-image sometimes

@@ -63,12 +63,13 @@ check "the update converges" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "all tasks are new" not output_matches "$(head -n 1 <<<"$web_tasks")" task_ids shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "the new tasks print the new greeting" within 10 output_matches goodbye ctl n1 service logs shop_web
-check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
+check "'service update' succeeds" \
+	ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
 check "four tasks are running" within 10 has_running_tasks n1 shop_web 4
 check "the service has the new environment variable" output_matches '"A=1"' ctl n1 service inspect shop_web
 check "a rollback can't be combined with other changes" \
 	output_matches "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
-check "service rollback succeeds" ctl n1 service rollback shop_web
+check "'service rollback' succeeds" ctl n1 service rollback shop_web
 check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect shop_web
 check "there is no earlier version to roll back to" output_matches "no earlier version" ctl n1 service rollback shop_web
 check "removing a nonexistent variable gives only a warning" \
@@ -114,13 +115,13 @@ write_stack busybox two goodbye
 check "the stack is deployed with new content for the secret" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the tasks see the new content" within 10 output_matches "goodbye two" ctl n1 service logs shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
-check "stack rollback succeeds" ctl n1 stack rollback shop
+check "'stack rollback' succeeds" ctl n1 stack rollback shop
 check "the old content is back" \
 	within 10 output_matches "one" sh -c "'$lab_script' ctl n1 service logs shop_web | tail -n 4"
 check "the history shows the failed generation" output_matches "failed" ctl n1 stack history shop
 check "an unknown generation is refused" output_matches "no generation 99" ctl n1 stack rollback shop 99
 printf three >"$work_dir/key"
-check "secret update succeeds" ctl n1 secret update shop_key "$work_dir/key"
+check "'secret update' succeeds" ctl n1 secret update shop_key "$work_dir/key"
 check "the services that use it are updated" within 30 output_matches " three" ctl n1 service logs shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "a secret that is too large is refused" \
@@ -166,8 +167,8 @@ check "a dependency cycle is refused" \
 
 echo "== jobs"
 check "a job completes" ctl n1 service create --name batch --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
-check "service ls shows the job as completed" output_is "0/0 (5/5 completed)" job_progress batch
-check "service create exits with status 1 if the job fails" \
+check "'service ls' shows the job as completed" output_is "0/0 (5/5 completed)" job_progress batch
+check "'service create' exits with status 1 if the job fails" \
 	output_is 1 \
 	exit_status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
 check "a global job is created" ctl n1 service create --name per_node --mode global-job busybox true
@@ -194,7 +195,7 @@ check "the tasks of old runs are deleted" sh -c "[ \$('$lab_script' ctl $other_n
 ctl "$other_node" service rm tick >/dev/null
 
 echo "== one-off tasks"
-check "stack run returns the task's exit status" \
+check "'stack run' returns the task's exit status" \
 	output_is 7 exit_status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
 check "the output is shown" output_matches "^from three" cat "$work_dir/output"
 check "the one-off service is removed" within 10 not output_matches "_run_" ctl n1 service ls
@@ -204,6 +205,6 @@ write_stack busybox one hello
 check "a deploy succeeds right after 'stack rm'" \
 	sh -c "'$lab_script' ctl n1 stack rm -d shop && '$lab_script' ctl n1 stack deploy -c '$work_dir/stack.yml' shop"
 check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
-check "stack rm waits for the removal" ctl n1 stack rm shop
+check "'stack rm' waits for the removal" ctl n1 stack rm shop
 check "the stack is gone" not output_matches shop ctl n1 stack ls
 finish_test

@@ -69,7 +69,7 @@ for n in n1 n2 n3; do
 done
 check "the manager with the old release is still the leader" output_is "$first_leader" current_leader "$first_leader"
 check "its writes reach all managers" write_is_replicated old-leader
-check "cluster inspect lists the nodes with an older release" \
+check "'cluster inspect' lists the nodes with an older release" \
 	within 10 output_matches "\"$first_leader \(0.1.0\)\"" inspect_cluster
 check "the data format can't be upgraded yet" \
 	output_matches "the newest that all nodes support" not ctl n1 update --data-format-upgrade now

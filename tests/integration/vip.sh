@@ -75,7 +75,7 @@ YML
 
 echo "== deploying the stack"
 start_lab 3 3
-check "stack deploy converges" deploy_version 0 start-first 3
+check "'stack deploy' converges" deploy_version 0 start-first 3
 
 echo "== names"
 vip=$(resolve web)

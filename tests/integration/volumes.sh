@@ -74,7 +74,7 @@ check "the file appears on the host" output_is from-task cat "$work_dir/srv/new"
 check "a read-only bind mount shows the host's files" output_is from-host read_file s_web /readonly/file
 check "the read-only mount refuses writes" not write_file s_web /readonly/new x
 check "a template in the name is expanded" test -d "$(data_dir n2 s_web-1)"
-check "volume inspect shows the label" output_matches keep ctl n1 volume inspect s_plain
+check "'volume inspect' shows the label" output_matches keep ctl n1 volume inspect s_plain
 
 echo "== a subpath that is a symbolic link to /"
 create_link_to_root() {
@@ -96,15 +96,15 @@ check "a task writes data" write_file s_web /etc/saved kept
 check "the agent restarts" "$lab_script" start n2
 check "the restarted agent does not mount the tmpfs again" output_is 1 sh -c \
 	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run_dir/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
-check "volume ls shows the nodes and tasks that use a volume" within 10 output_is 's_hostdir n2 s_web.1' \
+check "'volume ls' shows the nodes and tasks that use a volume" within 10 output_is 's_hostdir n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_hostdir --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 # The managers have no record of the volume s_web-1, because its name comes from a template.
-check "volume ls shows a volume that the managers have no record of" \
+check "'volume ls' shows a volume that the managers have no record of" \
 	output_is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "no volume is listed as unused" output_is "" ctl n1 volume ls --filter dangling=true -q
-check "volume rm refuses a volume that is in use, even if the managers have no record of it" \
+check "'volume rm' refuses a volume that is in use, even if the managers have no record of it" \
 	output_matches 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
-check "volume rm refuses an ordinary volume that is in use" \
+check "'volume rm' refuses an ordinary volume that is in use" \
 	output_matches 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
 check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
@@ -181,16 +181,16 @@ ctl n1 service rm conflicting no_device bad_option bad_fs no_source no_subpath n
 check "s_web is scaled to zero" ctl n1 service scale s_web=0
 check "no task uses s_plain anymore" \
 	within 20 output_is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
-check "volume rm refuses a volume that a service refers to" \
+check "'volume rm' refuses a volume that a service refers to" \
 	output_matches 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
 check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
-check "volume prune keeps the anonymous volume while it is in use" output_is "" ctl n1 volume prune
+check "'volume prune' keeps the anonymous volume while it is in use" output_is "" ctl n1 volume prune
 check "the service that uses the anonymous volume is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" \
 	within 20 not output_matches "$anonymous_volume" ctl n1 volume ls
-check "volume prune removes nothing else" output_is "" ctl n1 volume prune
+check "'volume prune' removes nothing else" output_is "" ctl n1 volume prune
 check "a named volume is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right after its stack" output_is s_hostdir ctl n1 volume rm s_hostdir
@@ -200,6 +200,6 @@ check "the volume's data is gone" not test -e "$(data_dir n2 s_plain)"
 check "the cluster no longer lists the volume" output_is "" ctl n1 volume ls --filter name=s_plain -q
 check "removing an unknown volume fails" output_matches 's_plain' not ctl n1 volume rm s_plain
 "$lab_script" kill n2 all
-check "volume ls reports a node that is down" within 30 output_matches 'node n2 is down' ctl n1 volume ls
-check "volume ls still lists the known volumes" output_matches s_mem ctl n1 volume ls
+check "'volume ls' reports a node that is down" within 30 output_matches 'node n2 is down' ctl n1 volume ls
+check "'volume ls' still lists the known volumes" output_matches s_mem ctl n1 volume ls
 finish_test

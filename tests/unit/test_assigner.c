@@ -2,7 +2,7 @@
 /*
  * Tests the assignments that a manager sends to an agent during its session: tasks, registry
  * credentials and views. A view is what a node needs to know about a network. An agent must never
- * be sent state that is older than what it already has, nor credentials that it does not need.
+ * be sent state that is older than what it already has. It must get only the credentials it needs.
  *
  * assigner_attach starts a session. Its last argument is the Raft index of the newest state that
  * the agent has seen.
