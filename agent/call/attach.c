@@ -101,8 +101,8 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 		return err->code;
 	if (container.revision->task->standalone == NULL)
 		return sw_fail(err, SW_EUNSUPP,
-			       "attaching to a service task is not supported: use docker logs "
-			       "--follow or docker exec");
+			       "attaching to a service task is not supported: "
+			       "use \"docker logs --follow\" or \"docker exec\"");
 	a->caller_sends_input = start->input;
 	a->watch = (struct event_history_watch){.task_id = start->location->task_id,
 						.on_event = attach_on_task_event};

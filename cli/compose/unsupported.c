@@ -21,14 +21,14 @@ static const struct {
 	const char *note;
 } value_rules[] = {
 	{"isolation", {"default", ""}, DIAG_WARNING, "ignored, because it applies only to Windows"},
-	{"pid", {"host", "private", ""}, DIAG_ERROR, "expected host or an empty value"},
+	{"pid", {"host", "private", ""}, DIAG_ERROR, "expected \"host\" or an empty value"},
 	{"ipc",
 	 {"host", "private", "shareable", ""},
 	 DIAG_ERROR,
-	 "expected host or an empty value; "
+	 "expected \"host\" or an empty value; "
 	 "containers can't share an IPC namespace with each other"},
-	{"cgroup", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
-	{"cgroupns_mode", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
+	{"cgroup", {"host", "private", ""}, DIAG_ERROR, "expected \"host\" or \"private\""},
+	{"cgroupns_mode", {"host", "private", ""}, DIAG_ERROR, "expected \"host\" or \"private\""},
 	/*
 	 * Other runtimes (gVisor, Kata) are chosen for stronger isolation, so it would be unsafe to
 	 * ignore the choice.
@@ -38,7 +38,7 @@ static const struct {
 	 DIAG_ERROR,
 	 "a service can't choose its runtime; "
 	 "each node sets its own with `runtime = ...` in agent.conf"},
-	{"userns_mode", {"host", ""}, DIAG_ERROR, "expected host or an empty value"},
+	{"userns_mode", {"host", ""}, DIAG_ERROR, "expected \"host\" or an empty value"},
 };
 
 #define MTU_OPTION "com.docker.network.driver.mtu"
@@ -177,12 +177,13 @@ void report_unsupported_network_settings(struct converter *c, const struct yaml_
 		converter_report_error(
 			c, yaml_get(network, "driver"), path, "driver",
 			"\"%.60s\" is not supported: "
-			"expected overlay, or bridge for a node-local network "
-			"(to use the host's network, set network_mode: host on the service)",
+			"expected \"overlay\", or \"bridge\" for a node-local network "
+			"(to use the host's network, set \"network_mode: host\" on the service)",
 			driver);
 	warn_unsupported_options(c, network, "driver_opts", supported_network_options,
 				 SW_COUNT(supported_network_options),
-				 "only com.docker.network.driver.mtu and encrypted are supported",
+				 "only \"com.docker.network.driver.mtu\" and \"encrypted\" "
+				 "are supported",
 				 path);
 	check_mtu(c, network, path);
 }

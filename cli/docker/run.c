@@ -84,7 +84,7 @@ void containers_create(struct request *r)
 	if (json_object_get(json_at_path(r->body, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: "
-			"run docker compose down, then docker compose up");
+			"run \"docker compose down\", then \"docker compose up\"");
 	check_requested_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
 	if ((host = await_host_info(r, /* with_description */ false)) == NULL ||
@@ -261,8 +261,9 @@ void containers_remove(struct request *r)
 		return;
 	if (c->revision->task->standalone == NULL)
 		sw_fail(&r->err, SW_EPRECOND,
-			"cannot remove container \"%s\": it belongs to service %s. Use docker "
-			"service update --force to replace it; old tasks are removed automatically",
+			"cannot remove container \"%s\": it belongs to service %s. "
+			"Use \"docker service update --force\" to replace it; "
+			"old tasks are removed automatically",
 			r->name_from_url, c->assignment->service_name);
 	else if (container_is_up(c) && !request_bool_param(r, "force"))
 		sw_fail(&r->err, SW_EPRECOND,

@@ -175,10 +175,11 @@ static int check_fields(const json_t *json, json_t *warnings, struct sw_error *e
 	for (size_t i = 0; i < SW_COUNT(namespace_fields); i++)
 		if (sw_skip_prefix(json_text_at_path(host_config, namespace_fields[i]),
 				   "container:") != NULL)
-			return sw_fail(err, SW_EUNSUPP,
-				       "%s: containers can't share a namespace; use docker exec, "
-				       "or put them on the same network",
-				       namespace_fields[i]);
+			return sw_fail(
+				err, SW_EUNSUPP,
+				"%s: containers can't share a namespace; use \"docker exec\", "
+				"or put them on the same network",
+				namespace_fields[i]);
 	for (size_t i = 0; i < SW_COUNT(ignored_fields); i++)
 		if (is_set_at_path(host_config, ignored_fields[i]))
 			json_array_append_new(warnings,

@@ -88,7 +88,7 @@ void leader_finish_pass(struct leader *l, int rc);
 bool leader_has_work(const struct leader *l);
 /**
  * Whether any reports from agents are being held back for batching. The result of
- * leader_ms_until_next_pass already allows for the batch's deadline.
+ * leader_ms_until_next_pass already takes the batch's deadline into account.
  */
 bool leader_has_delayed_reports(const struct leader *l);
 /**

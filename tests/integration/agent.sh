@@ -23,7 +23,7 @@ list_failed_tasks() { # SERVICE: prints the state and the error of each failed o
 
 start_lab 2 1
 
-echo "== the agent gets SIGTERM while it creates tasks (SEED=$SEED)"
+echo "== the agent gets SIGTERM while it is creating tasks (SEED=$SEED)"
 for round in 1 2 3; do
 	ctl n1 service create -q -d --stop-grace-period 100ms --name "burst$round" --replicas 20 --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
 	sleep "0.$((RANDOM % 10))" # the signal comes at a random moment

@@ -54,7 +54,7 @@ check "Traefik balances requests across the tasks" within 120 output_is "t_pool-
 check "Traefik can also send requests to a service's virtual IP" within 60 output_is t_vip-1 responding_backends t-vip
 check "the service is scaled up" docker_cli service scale -d t_pool=3
 check "Traefik finds the new task" within 60 output_is "t_pool-1 t_pool-2 t_pool-3" responding_backends t-pool
-check "docker run starts a labeled container" docker_cli run -d --name standalone --network t_default \
+check "'docker run' starts a labeled container" docker_cli run -d --name standalone --network t_default \
 	-l traefik.enable=true -l traefik.http.services.standalone.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
 check "Traefik's Docker provider finds the container" within 60 output_is listening responding_backends standalone
@@ -84,15 +84,15 @@ networks: { front: {}, back: {} }
 volumes: { cache: {} }
 YML
 compose() { timeout 300 docker-compose -f "$work_dir/compose.yml" -p c "$@"; }
-check "compose up succeeds" compose up -d
+check "'compose up' succeeds" compose up -d
 check "one service finds the other by name" output_is 0 docker_cli wait c-client-1
-check "compose ps lists the server" output_matches "c-server-1 .* Up" compose ps
-check "compose logs shows the client's output" output_matches "client-1 .*Welcome" compose logs
-check "a second compose up leaves the server running" output_matches "c-server-1 +Running" compose up -d
+check "'compose ps' lists the server" output_matches "c-server-1 .* Up" compose ps
+check "'compose logs' shows the client's output" output_matches "client-1 .*Welcome" compose logs
+check "a second 'compose up' leaves the server running" output_matches "c-server-1 +Running" compose up -d
 check "--force-recreate is refused, and the error suggests an alternative" \
-	fails_with "compose down, then docker compose up" compose up -d --force-recreate
+	fails_with 'compose down.*, then .*docker compose up' compose up -d --force-recreate
 check "the container is still running" output_is running docker_cli inspect -f '{{.State.Status}}' c-server-1
-check "compose down succeeds" compose down -v
+check "'compose down' succeeds" compose down -v
 check "nothing is left behind" output_is "" echo "$(docker_cli ps -aq -f label=com.docker.compose.project)$(
 	docker_cli network ls -q -f name=^c_)$(docker_cli volume ls -q)"
 check_swarm_dockerd_never_crashed
