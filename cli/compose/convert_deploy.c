@@ -172,7 +172,7 @@ static Pb__UpdateConfig *convert_update_config(struct converter *c, const struct
 
 		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(config, "failure_action"),
 			    &action_path,
-			    "is treated as pause, because a rollback can't be rolled back");
+			    "is treated as \"pause\", because a rollback can't be rolled back");
 		out->failure_action = PB__FAILURE_ACTION__FAILURE_PAUSE;
 	}
 	return out;

@@ -205,7 +205,7 @@ static const struct route routes[] = {
 	{"POST", "/containers/*/rename",
 	 .unsupported_hint =
 		 "remove and recreate the container "
-		 "(for example, with \"docker compose down\" and \"docker compose up\")"},
+		 "(with Compose, run \"docker compose down\", then \"docker compose up\")"},
 	{"POST", "/containers/*/update",
 	 .unsupported_hint = "use \"docker service update\", or recreate the container"},
 	{NULL, "/containers/*/checkpoints",

@@ -26,7 +26,8 @@ static int run_command(const char *command, const char *path, struct sw_error *e
 	if (sw_streq(command, "stat"))
 		return copy_describe_path(path, STDOUT_FILENO, err);
 	return sw_fail(err, SW_EINVAL,
-		       "unknown command \"%s\": expected in, extract, out, follow or stat",
+		       "unknown command \"%s\": "
+		       "expected \"in\", \"extract\", \"out\", \"follow\" or \"stat\"",
 		       command);
 }
 

@@ -207,7 +207,7 @@ check "a one-off task can't join a network that is for services only" \
 	ctl n1 run --network a_closed busybox true
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
-check "swarmctl run returns the task's exit status" output_is 7 echo $status
+check "'swarmctl run' returns the task's exit status" output_is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
 check "the named task is running" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool

@@ -130,7 +130,7 @@ check "the detached command keeps running" within 5 output_is 1 count_processes 
 ctl n1 exec s_web.1 sleep 7261 &
 check "a command is running" within 30 output_is 1 count_processes "sleep 7261 $"
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n1/run exec s_web.1 sleep 7261")
-check "the command ends when swarmctl exec is killed" within 10 output_is 0 count_processes "sleep 7261 $"
+check "the command ends when 'swarmctl exec' is killed" within 10 output_is 0 count_processes "sleep 7261 $"
 ctl n1 exec s_web.2 sleep 7263 >"$work_dir/exec_output" 2>&1 &
 caller_pid=$!
 check "a command is running in a task" within 30 output_is 1 count_processes "sleep 7263 $"
@@ -264,7 +264,7 @@ check "-f shows tasks that start later, from their first line" within 20 grep -q
 echo "== a node is cut off"
 "$lab_script" cut n4
 SECONDS=0
-check "swarmctl logs does not wait for the unreachable node" exits_with 0 ctl n1 logs s_biglog
+check "'swarmctl logs' does not wait for the unreachable node" exits_with 0 ctl n1 logs s_biglog
 check "the command returns promptly" [ $SECONDS -lt "$(scaled_time_limit 25)" ]
 check "n4 is down" within 20 node_is n4 down
 check "exec reports that the node is down" output_matches "on node n4, which is down" \
