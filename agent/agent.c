@@ -122,7 +122,7 @@ static int find_manager_user(struct agent *a, struct sw_error *err)
 	if (user == NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "the manager's user, %s, does not exist: create it with "
-			       "adduser --system --group --no-create-home %s",
+			       "\"adduser --system --group --no-create-home %s\"",
 			       a->options.manager_user, a->options.manager_user);
 	a->manager_uid = user->pw_uid;
 	a->manager_gid = user->pw_gid;

@@ -180,8 +180,8 @@ static int check_port_free(const struct enrollment *enrollment, struct sw_error 
 	return host_port_is_free(port)
 		       ? 0
 		       : sw_fail(err, SW_EPRECOND,
-				 "port %u is in use on this host: choose another one for the "
-				 "manager, such as --listen-addr 0.0.0.0:%u",
+				 "port %u is in use on this host: choose another port for the "
+				 "manager, for example with --listen-addr 0.0.0.0:%u",
 				 port, FALLBACK_MANAGER_PORT + 10);
 }
 

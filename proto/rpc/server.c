@@ -383,7 +383,7 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 		return 0;
 	if (peer->role == RPC_ROLE_VIEWER)
 		return sw_fail(err, SW_EDENIED,
-			       "operator %s is read-only: "
+			       "operator \"%s\" is read-only: "
 			       "%s requires a context file issued without --read-only",
 			       peer->name, strrchr(m->path, '/') + 1);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {

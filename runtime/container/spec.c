@@ -653,9 +653,10 @@ static int check_spec(const struct config_draft *d, struct sw_error *err)
 	/* Reject modes of the form "container:ID". */
 	for (size_t i = 0; i < SW_COUNT(modes); i++)
 		if (strchr(modes[i].value, ':') != NULL)
-			return sw_fail(err, SW_EUNSUPP,
-				       "%s mode \"%s\": only host and private are supported",
-				       modes[i].key, modes[i].value);
+			return sw_fail(
+				err, SW_EUNSUPP,
+				"%s mode \"%s\": only \"host\" and \"private\" are supported",
+				modes[i].key, modes[i].value);
 	for (size_t i = 0; i < d->spec->n_mounts; i++)
 		if (d->spec->mounts[i]->target[0] != '/')
 			return sw_fail(err, SW_EINVAL, "mount target \"%s\" is not absolute",

@@ -86,8 +86,8 @@ check "pull downloads the image" output_matches "Downloaded newer image for ngin
 check "pulling a missing image gives 404" \
 	output_is 404 http_status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
 check "pull shows its progress" output_matches "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
-check "docker tag succeeds" docker_cli tag nginx mine:1
-check "docker images lists the new tag" output_is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
+check "'docker tag' succeeds" docker_cli tag nginx mine:1
+check "'docker images' lists the new tag" output_is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
 check "save succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
 check "rmi removes the tag" output_matches "Untagged: mine:1" docker_cli rmi mine:1
 check "load works on a worker" output_matches "Loaded image: mine:1" via_node n4 docker_cli load -i "$work_dir/mine.tar"
@@ -105,7 +105,7 @@ check "build uses the build argument" output_matches "made for you" docker_cli b
 check "build accepts a tag" docker_cli build -t app --iidfile "$work_dir/iid" "$work_dir/app"
 check "swarmctl builds the same image" output_is "$(cat "$work_dir/iid")" ctl n1 image build -q "$work_dir/app"
 check "docker-py builds the same image" output_is "$(cat "$work_dir/iid")" python_client build_image "$work_dir/app"
-check "docker history lists the steps" output_matches "COPY text" docker_cli history app
+check "'docker history' lists the steps" output_matches "COPY text" docker_cli history app
 check "a failed build is reported" fails_with "exit|code" docker_cli build - <<<$'FROM busybox\nRUN exit 3'
 
 echo "== run"
@@ -118,7 +118,7 @@ check "privileges that the node does not allow are refused" \
 	fails_with "not allowed by .*agent.conf" docker_cli run --rm --privileged busybox true
 check "a network that is not attachable is refused" fails_with attachable docker_cli run --rm --network net busybox true
 # Internally, each standalone container is a service.
-check "these docker run commands leave no service behind" \
+check "these 'docker run' commands leave no service behind" \
 	within 120 output_is web ctl n1 service ls --format '{{.Name}}'
 check "a server with a published port is started" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
 server_answers() {
@@ -162,7 +162,7 @@ docker_cli exec monitored touch /healthy
 check "the container becomes healthy again" \
 	within 120 output_is monitored docker_cli ps -f health=healthy --format '{{.Names}}'
 check "kill succeeds" docker_cli kill monitored
-check "docker wait prints the exit status" output_is 137 docker_cli wait monitored
+check "'docker wait' prints the exit status" output_is 137 docker_cli wait monitored
 check "'system prune' removes the stopped container" \
 	output_matches "$(docker_cli inspect -f '{{.Id}}' monitored)" docker_cli system prune -f
 check "the API calls made by Testcontainers work" python_client testcontainers

@@ -116,7 +116,9 @@ done
 
 echo "== deploying the shop"
 check "Docker's CLI deploys the unmodified stack file" docker_cli stack deploy -c "$shop_dir/docker-stack.yml" atsea
-for s in reverse_proxy database visualizer; do check "$s is running" within 60 has_running_tasks n1 atsea_$s 1; done
+for s in reverse_proxy database visualizer; do
+	check "service $s is running" within 60 has_running_tasks n1 atsea_$s 1
+done
 check "appserver has two running tasks" within 60 has_running_tasks n1 atsea_appserver 2
 for n in n1 n2 n3; do
 	check "HTTPS on $n lists the products from the database" within 30 lists_products $n

@@ -106,7 +106,7 @@ for s in "${service_names[@]}"; do is_removed[$s]='' replicas[$s]=3; done
 all_nodes_ready() { output_is $node_count sh -c "'$lab_script' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 check "all nodes are back" within 30 all_nodes_ready
 check "the stack converges" deploy n1 "$(scaled_time_limit 60)" ""
-for s in "${service_names[@]}"; do check "$s is running" within 10 has_running_tasks n1 "c_$s" 3; done
+for s in "${service_names[@]}"; do check "service $s is running" within 10 has_running_tasks n1 "c_$s" 3; done
 start_clients "$work_dir/recovered"
 sleep 10 # no request may fail during this time
 stop_clients

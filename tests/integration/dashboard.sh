@@ -59,7 +59,7 @@ label_request='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value
 check "changes are refused without --write" \
 	output_matches "with --write" call_dashboard readonly NodeUpdate "$label_request"
 check "changes are refused with the viewer's context" \
-	within 60 output_matches "viewer is read-only" call_dashboard viewer NodeUpdate "$label_request"
+	within 60 output_matches "viewer.* is read-only" call_dashboard viewer NodeUpdate "$label_request"
 check "changes are accepted with --write" \
 	within 60 output_matches '"end":\{\}' call_dashboard writable NodeUpdate "$label_request"
 check "backups are refused even with --write" output_matches "does not allow this" call_dashboard writable Backup '{}'

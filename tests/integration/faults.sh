@@ -22,7 +22,7 @@ check "an unrelated service is running" within 10 has_running_tasks n1 steady 2
 check_pull_error() {
 	local reason=$3 seconds=${4:-10}
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
-	check "service '$1': swarmctl service ps shows the error" \
+	check "service '$1': 'swarmctl service ps' shows the error" \
 		within "$seconds" output_matches "$reason" ctl n1 service ps --no-trunc "$1"
 	check "service '$1': 'swarmctl explain' shows the error" \
 		within "$seconds" output_matches "$reason" ctl n1 explain "$1"

@@ -233,7 +233,7 @@ NFT
 check "three nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 3
 # If the rules blocked n3's heartbeats, the node would be marked as down after 4 s.
 check "n3 stays ready with these rules" throughout 5 node_is n3 ready
-check "swarmctl net check finds no problems" ctl n1 net check
+check "'swarmctl net check' finds no problems" ctl n1 net check
 
 echo "== cleanup"
 our_rules() { # NODE: prints our rules on the node

@@ -54,7 +54,7 @@ echo s3cret >"$work_dir/s"
 check "'secret create' succeeds" laptop_ctl secret create s "$work_dir/s"
 check "the secret's value is not shown" not output_matches s3cret laptop_ctl secret inspect s
 check "'secret rm' succeeds" laptop_ctl secret rm s
-check "swarmctl events shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
+check "'swarmctl events' shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
 check "the stack is removed" laptop_ctl stack rm shop
 check "no containers are left" output_is 0 count_containers
 

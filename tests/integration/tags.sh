@@ -54,7 +54,7 @@ check "the tasks are still running version one" output_is "one " running_version
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
 check "the tasks are still running version one, because the image name is unchanged" \
 	output_is "one " running_versions st_app
-check "stack plan shows the new digest" \
+check "'stack plan' shows the new digest" \
 	output_matches "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work_dir/stack.yml" st
 check "the stack is deployed" deploy
 check "every node is running version two" output_is "two " running_versions st_app
@@ -107,7 +107,8 @@ echo "== a registry that is down"
 tasks_before=$(task_ids st_app)
 kill -9 "$(cat "$run_dir/registry.pid")"
 within 5 not on_node n1 curl -s "http://$registry/v2/"
-check "deploy prints a warning" output_matches "warning: image $image.*the service keeps its current version" deploy
+check "'stack deploy' prints a warning" \
+	output_matches "warning: image $image.*the service keeps its current version" deploy
 check "no task is restarted" output_is "$tasks_before" task_ids st_app
 check "an image that can't be resolved is reported" \
 	output_matches "could not be resolved to a digest" \

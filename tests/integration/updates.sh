@@ -56,7 +56,7 @@ check "the plan shows which field changed" \
 	output_matches "task.container.command" ctl n1 stack plan -c "$work_dir/stack.yml" shop
 check "the plan shows how many tasks would be replaced" \
 	output_matches "update service shop_web \(replaces 4 tasks\)" ctl n1 stack plan -c "$work_dir/stack.yml" shop
-check "stack plan does not replace any tasks" output_is "$web_tasks" task_ids shop_web
+check "'stack plan' does not replace any tasks" output_is "$web_tasks" task_ids shop_web
 
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
@@ -97,7 +97,7 @@ ctl n1 service rm "$generated_name" >/dev/null
 echo "== a broken image"
 web_tasks=$(task_ids shop_web)
 write_stack nosuchimage one hello
-check "deploy rolls back automatically and exits with status 6" \
+check "'stack deploy' rolls back automatically and exits with status 6" \
 	output_is 6 exit_status_of ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the output gives the reason" output_matches "nosuchimage" cat "$work_dir/output"
 check "four tasks are running" within 20 has_running_tasks n1 shop_web 4

@@ -49,7 +49,7 @@ check "the memory limit is set" output_is $((64 << 20)) cgroup_file n1 limits_we
 check "the CPU limit is set" output_is "50000 100000" cgroup_file n1 limits_web cpu.max
 check "the process limit is set" output_is 50 cgroup_file n1 limits_web pids.max
 check "an OOM kill is reported" within 60 output_matches "out of memory" ctl n1 service ps --no-trunc limits_oom
-check "swarmctl top shows the memory usage and limit" \
+check "'swarmctl top' shows the memory usage and limit" \
 	within 20 output_matches "limits_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
 pid_before=$(task_pid n1 limits_web)
 "$lab_script" kill n1 agent
