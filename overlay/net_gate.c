@@ -1,7 +1,7 @@
 /*
  * The gate is the network namespace that routes traffic for published ports. This file keeps the
- * gate in sync with the view (the managers' description) of the ingress network. Changes are
- * collected in a batch, which another thread applies to the kernel.
+ * gate in sync with the managers' description of the ingress network, which is called a view.
+ * Changes are collected in a batch, which another thread applies to the kernel.
  *
  * The lists of ports and nodes are saved on tmpfs. Otherwise, an agent that restarted while no
  * manager was reachable would delete the rules for all published ports.

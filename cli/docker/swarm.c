@@ -87,7 +87,7 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 	if (request_bool_param(r, "rotateManagerUnlockKey") && !req->cluster->autolock)
 		sw_fail(&r->err, SW_EPRECOND,
 			"no unlock key is set: "
-			"enable autolock with docker swarm update --autolock");
+			"enable autolock with \"docker swarm update --autolock\"");
 	if (!msg_equal(&req->cluster->base, &stored->base))
 		await_rpc(r, METHOD_ClusterUpdate, req);
 	if (request_ignore_error(r, SW_ECONFLICT)) {
@@ -238,7 +238,7 @@ void swarm_join(struct request *r)
 	    !sw_streq(json_text_at_path(r->body, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
-			"change it afterward with docker node update --availability");
+			"change it afterward with \"docker node update --availability\"");
 	clear_default_listen_address(&req->listen);
 	check_req.advertise = req->advertise;
 	check_req.listen = req->listen;

@@ -200,5 +200,5 @@ void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *add
  */
 void consensus_remove_member(struct consensus *c, uint64_t raft_id,
 			     void (*cb)(void *arg, int status, uint64_t index), void *arg);
-/** Transfers leadership to the most suitable other voter. */
+/** Transfers leadership to the most suitable of the other voters. */
 void consensus_transfer_leadership(struct consensus *c);

@@ -186,9 +186,9 @@ int ctl_tx_for_unlock_key_get(struct control *c, struct store_tx *tx, const Prot
 	if (cluster == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
 	if (!cluster->autolock)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"no unlock key is set: enable autolock with swarmctl update --autolock");
+		return sw_fail(err, SW_EPRECOND,
+			       "no unlock key is set: "
+			       "enable autolock with \"swarmctl update --autolock\"");
 	if (((const Pb__UnlockKeyRequest *)m)->rotate)
 		replace_or_clear_unlock_key(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster->id));
 	cluster = store_tx_get(tx, PB__KIND__KIND_CLUSTER, cluster->id);

@@ -380,7 +380,7 @@ static void add_quorum_problem(struct reply_builder *b)
 	if (leader_name == NULL)
 		problem_add_detail(
 			problem, "Tasks keep running. Start the missing managers; if they are lost "
-				 "for good, see swarmctl cluster recover --help.");
+				 "for good, see \"swarmctl cluster recover --help\".");
 	else if (2 * (n_managers - n_unreachable - 1) <= n_managers) /* a bare majority */
 		problem_add_detail(problem, "If one more fails, the cluster will lose quorum.");
 	if (leader_name != NULL)

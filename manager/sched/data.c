@@ -376,8 +376,8 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 
 		if (n != NULL && is_excluded_by_constraints(s, &g, n))
 			warning = sw_asprintf(
-				"service %s: its placement constraints exclude %s, which holds "
-				"its volume \"%s\", so the service will start elsewhere with "
+				"service %s: the placement constraints exclude %s, which holds "
+				"volume \"%s\", so the service will start elsewhere with "
 				"an empty volume",
 				service->spec->name, hostname_of(n), home.volume);
 		free(home.volume);

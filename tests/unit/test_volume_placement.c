@@ -127,8 +127,8 @@ static void expect_data_on_n2(struct world *w, uint64_t service_id)
 	expect_update_warning(w, service_id, "node.hostname == n2", NULL);
 	expect_update_warning(
 		w, service_id, "node.hostname == n1",
-		"service db: its placement constraints exclude n2, which has its data (volume "
-		"pgdata), so the service will start elsewhere with an empty volume");
+		"service db: the placement constraints exclude n2, which holds volume "
+		"\"pgdata\", so the service will start elsewhere with an empty volume");
 }
 
 static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(void **state)
