@@ -564,7 +564,7 @@ static void the_first_slot_that_cannot_run_on_the_node_with_its_data_gets_a_warn
 	PUT(VOLUME_COPY, 2, "name: photos2 node_id: 2");
 	warning = sched_stranded_data_warning(fixture.sched, fixture.tx, 1);
 	assert_non_null(warning);
-	assert_non_null(strstr(warning, "exclude n2, which holds its volume \"photos1\""));
+	assert_non_null(strstr(warning, "exclude n2, which holds volume \"photos1\""));
 }
 
 int main(void)
