@@ -18,7 +18,7 @@ struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**
  * Starts asking the leader for permission to restart the manager, if the manager is marked as
- * outdated. That mark means that the manager might still be running the previous release. Call this
+ * outdated. An outdated manager might still be running the previous release. Call this function
  * after starting the manager.
  */
 void restarter_schedule_if_outdated(struct restarter *r);

@@ -73,9 +73,9 @@ void swarm_unlock(struct request *r)
  * Applies Docker's `spec` to the settings in `stored`.
  *
  * The update fails with a conflict if the managers have changed the cluster object in the meantime.
- * This function then discards the last two answers (the failed update and the settings), which
- * frees `stored`. The handler runs again and rereads the settings. For this to work, `stored` must
- * come from the handler's most recent await_* call.
+ * In that case, this function discards the last two answers (the failed update and the settings),
+ * which frees `stored`. The handler then runs again and rereads the settings. For this to work,
+ * `stored` must come from the handler's most recent await_* call.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {

@@ -5,11 +5,14 @@
  *
  * A step holds a shared or exclusive flock on its directory, depending on the mount's `sharing`
  * option; removing a directory requires an exclusive lock. If the process that holds a lock is
- * killed, the kernel releases the lock. A directory may be removed after a step has opened it but
- * before the step has locked it. So once the step holds the lock, it checks that the directory is
- * still at its path. A directory is renamed before it is emptied, so that a new step gets either
- * the whole directory or a new one, never a partly deleted one. If a process is killed while
- * emptying a renamed directory, the next bld_caches_prune deletes the rest.
+ * killed, the kernel releases the lock.
+ *
+ * A directory may be removed after a step has opened it but before the step has locked it. So once
+ * the step holds the lock, it checks that the directory is still at its path.
+ *
+ * A directory is renamed before it is emptied, so that a step never gets a partly deleted cache. If
+ * a process is killed while emptying a renamed directory, the next bld_caches_prune deletes the
+ * rest.
  */
 #include "runtime/builder/caches.h"
 

@@ -193,7 +193,7 @@ check "the anonymous volume is removed with its service" \
 check "'volume prune' removes nothing else" output_is "" ctl n1 volume prune
 check "a named volume is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
-check "a bind volume can be removed right after its stack" output_is s_hostdir ctl n1 volume rm s_hostdir
+check "a bind volume can be removed right after 'stack rm'" output_is s_hostdir ctl n1 volume rm s_hostdir
 check "the volume's source directory is kept" output_is deep cat "$work_dir/srv/sub/file"
 check "a volume with data is removed" output_is s_plain ctl n1 volume rm s_plain
 check "the volume's data is gone" not test -e "$(data_dir n2 s_plain)"

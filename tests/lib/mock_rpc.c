@@ -217,7 +217,7 @@ void rpc_server_leader_changed(struct rpc_server *s)
 
 void rpc_server_recheck_admission(struct rpc_server *s)
 {
-	mock_print("connections are checked again");
+	mock_print("the manager rechecks its connections");
 }
 
 void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *), void *arg)

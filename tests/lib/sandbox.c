@@ -147,8 +147,8 @@ int sandbox_replay(const struct sandbox *s)
 	}
 	SW_ASSERT(mkdtemp(temp_dir) != NULL && unshare(CLONE_NEWPID) == 0);
 	/*
-	 * The alarm kills the parent. PR_SET_PDEATHSIG then kills the child. The child's death
-	 * kills every other process in the PID namespace.
+	 * If the test runs too long, the alarm kills the parent. PR_SET_PDEATHSIG then kills the
+	 * child, and the child's death kills every other process in the PID namespace.
 	 */
 	alarm(TIME_LIMIT_S);
 	if ((pid = fork()) != 0) {

@@ -62,12 +62,12 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	rc[5] = find_underlay_mtu(1, interface_name, &mtu, &err[5]);
 	ipv6_usable = is_ipv6_usable(1500);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
-	expect_error(rc[0], &err[0], "open a route netlink socket");
-	expect_error(rc[1], &err[1], "create an in-memory file");
-	expect_error(rc[2], &err[2], "open a socket to probe port 80");
-	expect_error(rc[3], &err[3], "list the host's addresses");
-	expect_error(rc[4], &err[4], "open the connection tracker");
-	expect_error(rc[5], &err[5], "open a socket to read the underlay's MTU");
+	expect_error(rc[0], &err[0], "can't open a route netlink socket");
+	expect_error(rc[1], &err[1], "can't create an in-memory file");
+	expect_error(rc[2], &err[2], "can't open a socket to probe port 80");
+	expect_error(rc[3], &err[3], "can't list the host's addresses");
+	expect_error(rc[4], &err[4], "can't open the connection tracker");
+	expect_error(rc[5], &err[5], "can't open a socket to read the underlay's MTU");
 	assert_false(ipv6_usable);
 }
 
@@ -122,15 +122,15 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	assert_int_equal(faults.n_interruptions, 0);
 	faults.recv_errno = ENOBUFS;
 	expect_error(rtnetlink_find_link(rtnl, "lo", &kernel_state, &err), &err,
-		     "read from netlink");
+		     "can't read from netlink");
 	assert_int_equal(rtnetlink_queue_step(rtnl, &step, NULL, &err), 0);
-	expect_error(rtnetlink_flush(rtnl, &err), &err, "read from netlink");
+	expect_error(rtnetlink_flush(rtnl, &err), &err, "can't read from netlink");
 	faults.recv_errno = 0;
 	faults.reply_errno = EPERM;
 	expect_error(rtnetlink_find_link(rtnl, "lo", &kernel_state, &err), &err,
-		     "look up interface lo");
+		     "can't look up interface lo");
 	expect_error(rtnetlink_read_state(rtnl, &kernel_state, &err), &err,
-		     "read a netlink dump of type");
+		     "can't read a netlink dump of type");
 	faults.reply_errno = 0;
 	netns_state_fini(&kernel_state);
 	rtnetlink_close(rtnl);
@@ -151,7 +151,7 @@ static void a_lack_of_privileges_is_reported(void **state)
 	net_check_kernel(&default_deny_chains, &missing_features);
 	assert_int_equal(setresuid(0, 0, 0), 0);
 	assert_int_equal(unlink(path), -1); /* ns_create has removed it */
-	expect_error(rc, &err, "create a network namespace");
+	expect_error(rc, &err, "can't create a network namespace");
 	assert_int_equal(sw_strv_len(missing_features), 1);
 	expect_prefix(missing_features[0], "network namespaces: unshare");
 }
