@@ -519,8 +519,8 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 
 	if (old->prev_spec == NULL)
 		return sw_fail(err, SW_EPRECOND,
-			       "service %s has no earlier version to roll back to; to undo a "
-			       "rollback, repeat the service update",
+			       "service %s has no earlier version to restore; to undo a rollback, "
+			       "repeat the service update",
 			       old->spec->name);
 	if ((rc = ctl_check_ports_available(c, tx, old->id, old->prev_spec, err)) != 0 ||
 	    (rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,

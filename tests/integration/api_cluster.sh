@@ -20,13 +20,13 @@ export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start_lab 5 3 --empty
 echo "== a host without a cluster"
 check "swarm-dockerd does not start until a client connects" not swarm_dockerd_pid n1
-check "info reports an inactive node" \
+check "'info' reports an inactive node" \
 	output_is "inactive false" docker_cli info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'
 check "the host has no containers" output_is "" docker_cli ps -q
 check "'service ls' explains how to create a cluster" fails_with 'not a swarm manager.*swarm init' docker_cli service ls
-check "init prints the join command" \
+check "'init' prints the join command" \
 	output_matches 'docker swarm join --token .* 192.168.77.1:2377' docker_cli swarm init --task-history-limit 4
-check "init applied --task-history-limit" output_is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
+check "'init' applies --task-history-limit" output_is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
 for n in n2 n3; do check "$n joins as a manager" output_matches "as a manager" join_swarm $n manager; done
 check "n4 joins as a worker" output_matches "as a worker" join_swarm n4 worker
 check "there is one leader" \
@@ -76,16 +76,17 @@ check "its data service is running" within 120 has_running_tasks n1 shop_data 1
 selected_docker_path=$docker_path
 for docker_path in $(printf '%s\n' /usr/bin/docker "$selected_docker_path" | uniq); do
 	echo "-- $(docker_cli --version)"
-	check "version reports the API version" output_is 1.47 docker_cli version -f '{{.Server.APIVersion}}'
-	check "version lists an Engine component" output_matches '^ Engine:' docker_cli version
-	check "info reports an active manager and four nodes" output_is "active true 4" docker_cli info \
+	check "'version' reports the API version" output_is 1.47 docker_cli version -f '{{.Server.APIVersion}}'
+	check "'version' lists an Engine component" output_matches '^ Engine:' docker_cli version
+	check "'info' reports an active manager and four nodes" output_is "active true 4" docker_cli info \
 		-f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}} {{.Swarm.Nodes}}'
-	check "info on a worker reports that it is not a manager" output_is "active false 0" via_node n4 docker_cli info \
+	check "'info' on a worker reports that it is not a manager" \
+		output_is "active false 0" via_node n4 docker_cli info \
 		-f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}} {{.Swarm.Nodes}}'
-	check "info works without a format" output_matches "Is Manager: true" docker_cli info
+	check "'info' works without a format" output_matches "Is Manager: true" docker_cli info
 	check "'node ls' matches swarmctl" \
 		same_output node ls --format '{{.Hostname}}:{{.Self}}:{{.Status}}:{{.Availability}}'
-	check "a worker refuses node ls" fails_with "not a swarm manager" via_node n4 docker_cli node ls
+	check "a worker refuses 'node ls'" fails_with "not a swarm manager" via_node n4 docker_cli node ls
 	check "'stack ls' matches swarmctl" same_output stack ls --format '{{.Name}}:{{.Services}}'
 	check "'stack services' matches swarmctl" \
 		same_output stack services shop --format '{{.Name}}:{{.Replicas}}:{{.Image}}'
@@ -93,12 +94,12 @@ for docker_path in $(printf '%s\n' /usr/bin/docker "$selected_docker_path" | uni
 	check "'service ps' matches swarmctl" same_output service ps shop_web --no-trunc -q
 	check "'service inspect --pretty' shows the port" \
 		output_matches "PublishedPort = 8080" docker_cli service inspect --pretty shop_web
-	check "inspect finds a service" output_is shop_web docker_cli inspect -f '{{.Spec.Name}}' shop_web
+	check "'inspect' finds a service" output_is shop_web docker_cli inspect -f '{{.Spec.Name}}' shop_web
 	check "'service logs' applies --tail to each task" \
 		within 60 output_is 6 count_lines docker_cli service logs --tail 3 shop_web
 	check "log lines start with the task's name" \
 		output_matches '^shop_web\.1\.[0-9a-z]{12}@n[1-4] +\| 5' docker_cli service logs shop_web
-	check "events shows the creation of the service" within 60 output_matches 'service create .*name=shop_web' \
+	check "'events' shows the creation of the service" within 60 output_matches 'service create .*name=shop_web' \
 		docker_cli events --since 1h --until 0s --filter type=service
 done
 for version_prefix in "" /v1.24 /v1.41 /v1.51; do
@@ -204,7 +205,7 @@ check "'stack rm' does not wait for that task" docker_cli stack rm s2
 check "none of the stack's objects is listed" \
 	output_is "" echo "$(docker_cli service ls -q)$(docker_cli secret ls -q)$(docker_cli network ls -q -f type=custom)"
 docker_cli stack deploy -c "$work_dir/stack.yml" s2 >"$work_dir/redeploy.log" 2>&1 &
-check "the slow task is still running, and docker kill stops it" docker_cli kill "$slow_container"
+check "the slow task is still running, and 'docker kill' stops it" docker_cli kill "$slow_container"
 check "the background deploy, which had to wait for that task, succeeds" wait $!
 check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
 check "its network is gone" output_is "" ctl n1 network ls -q
@@ -233,7 +234,7 @@ done
 check "the task can read the secret" output_is second ctl n1 exec web cat /run/secrets/token
 check "the secret can't be removed while it is in use" \
 	output_matches 'service web"}.400$' xargs -d '\n' < <(api /secrets/token -X DELETE -w '%{http_code}')
-check "update --image succeeds" docker_cli service update -q --image shop/web web
+check "'update --image' succeeds" docker_cli service update -q --image shop/web web
 check "the update is rolled out" \
 	output_is "shop/web:latest shop/web:latest shop/web:latest" sorted docker_cli service ps \
 	-f desired-state=running --format '{{.Image}}' web
@@ -276,8 +277,8 @@ check "a request to create a service is also refused if the registry password is
 	-d "{\"TaskTemplate\":{\"ContainerSpec\":{\"Image\":\"$registry/app\"}}}" \
 	-H "X-Registry-Auth: $(echo '{"username":"gordon","password":"mule"}' | base64 -w 0)"
 check "no credentials were stored" output_is "" ctl n1 registry ls -q
-check "login succeeds" login horse
-check "push succeeds" build_and_push 1
+check "'login' succeeds" login horse
+check "'push' succeeds" build_and_push 1
 DOCKER_CONFIG=$work_dir/no-login check "a private base image needs a login" \
 	fails_with "401|unauthorized" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "the build uses the client's credentials" via_node n2 docker_cli build - <<<"FROM $registry/app"
@@ -314,7 +315,7 @@ check "that version is refused once a setting has changed" output_is 500 set_his
 
 echo "== nodes"
 old_token=$(docker_cli swarm join-token -q worker)
-check "join-token --rotate succeeds" docker_cli swarm join-token --rotate worker
+check "'join-token --rotate' succeeds" docker_cli swarm join-token --rotate worker
 check "the token has changed" not output_is "$old_token" ctl n1 join-token -q worker
 check "enabling autolock prints the key" output_matches SWMKEY docker_cli swarm update --autolock
 check "a fifth node joins" join_swarm n5 worker

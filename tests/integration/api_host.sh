@@ -31,41 +31,42 @@ check "a task starts on each node" ctl n1 service create -q --name web --mode gl
 	--mount "type=bind,source=$run_dir/{{.Node.Hostname}}/run/docker.sock,target=/docker.sock" \
 	busybox sh -c 'seq 9; exec sleep 100000'
 local_id=$(docker_cli ps -q) remote_id=$(via_node n4 docker_cli ps -q) # the IDs of the containers on n1 and n4
-check "ps shows this node's containers" \
+check "'ps' shows this node's containers" \
 	output_matches '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' docker_cli ps
-check "ps prints JSON" output_is "$local_id" jq -r .ID <(docker_cli ps --format '{{json .}}')
-check "ps filters by label" output_is "$local_id" docker_cli ps -aq --filter label=com.docker.swarm.service.name=web
-check "ps finds nothing when the label does not match" \
+check "'ps' prints JSON" output_is "$local_id" jq -r .ID <(docker_cli ps --format '{{json .}}')
+check "'ps' filters by label" output_is "$local_id" docker_cli ps -aq --filter label=com.docker.swarm.service.name=web
+check "'ps' finds nothing when the label does not match" \
 	output_is "" docker_cli ps -aq --filter label=com.docker.swarm.service.name=other
-check "exec returns the command's status" exits_with 7 docker_cli exec "$local_id" sh -c 'exit 7'
-check "exec keeps stdout and stderr apart" \
+check "'exec' returns the command's status" exits_with 7 docker_cli exec "$local_id" sh -c 'exit 7'
+check "'exec' keeps stdout and stderr apart" \
 	output_is out sh -c "'$docker_path' exec $local_id sh -c 'echo out; echo err >&2' 2>/dev/null"
-check "exec forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" exec -it "$local_id" sh
-check "exec accepts an empty string in Env" \
+check "'exec' forwards a change of terminal size" \
+	exits_with 3 docker_in_terminal "$resize_script" exec -it "$local_id" sh
+check "'exec' accepts an empty string in Env" \
 	output_is 201 http_status "/containers/$local_id/exec" -d '{"Cmd":["true"],"Env":[""]}'
-check "exec -d succeeds" docker_cli exec -d "$local_id" touch /done
+check "'exec -d' succeeds" docker_cli exec -d "$local_id" touch /done
 check "the background command ran" within 60 docker_cli exec "$local_id" test -e /done
-check "exec reaches a container on another node" \
+check "'exec' reaches a container on another node" \
 	output_is "$(via_node n4 docker_cli exec "$remote_id" hostname)" docker_cli exec "$remote_id" hostname
 head -c 8M /dev/urandom >"$work_dir/big"
 echoes_input_unchanged() { docker_cli "$@" <"$work_dir/big" | cmp - "$work_dir/big"; }
-check "exec passes 8 MB of input through unchanged" echoes_input_unchanged exec -i "$remote_id" cat
-check "logs --tail shows the last lines" within 60 output_is "5 6 7 8 9" sorted docker_cli logs --tail 5 "$local_id"
-check "logs -t works for a container on another node" \
+check "'exec' passes 8 MB of input through unchanged" echoes_input_unchanged exec -i "$remote_id" cat
+check "'logs --tail' shows the last lines" within 60 output_is "5 6 7 8 9" sorted docker_cli logs --tail 5 "$local_id"
+check "'logs -t' works for a container on another node" \
 	output_matches '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' docker_cli logs -t "$remote_id"
 docker_in_background follow.out logs -f -t --tail 5 "$local_id"
-check "logs -f shows the existing lines" within 60 output_is 5 count_lines cat "$work_dir/follow.out"
+check "'logs -f' shows the existing lines" within 60 output_is 5 count_lines cat "$work_dir/follow.out"
 docker_cli exec "$local_id" sh -c 'echo later >/proc/1/fd/1'
-check "logs -f shows new lines" within 60 grep -q 'Z later$' "$work_dir/follow.out"
+check "'logs -f' shows new lines" within 60 grep -q 'Z later$' "$work_dir/follow.out"
 kill $!
 for c in "$local_id" "$remote_id"; do
-	check "cp copies a file into $c" docker_cli cp "$work_dir/big" "$c:/tmp/copy"
-	check "cp copies a directory back" docker_cli cp "$c:/tmp" "$work_dir/$c"
+	check "'cp' copies a file into $c" docker_cli cp "$work_dir/big" "$c:/tmp/copy"
+	check "'cp' copies a directory back" docker_cli cp "$c:/tmp" "$work_dir/$c"
 	check "the copy is identical" cmp "$work_dir/big" "$work_dir/$c/copy"
 done
-check "cp of a missing file fails" fails_with "could not find|no such" docker_cli cp "$local_id:/nothing" "$work_dir/"
-check "top lists the process" output_matches " sleep 100000" docker_cli top "$local_id"
-check "stats shows CPU and memory usage" \
+check "'cp' of a missing file fails" fails_with "could not find|no such" docker_cli cp "$local_id:/nothing" "$work_dir/"
+check "'top' lists the process" output_matches " sleep 100000" docker_cli top "$local_id"
+check "'stats' shows CPU and memory usage" \
 	output_matches '% [0-9.]+[kM]iB / [0-9.]+[MGT]iB' docker_cli stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}}'
 check "the API calls made by ctop and lazydocker work" python_client ctop web
 # via_mounted_socket NODE ID COMMAND...: runs the command against the docker.sock that is mounted in the container.
@@ -76,21 +77,22 @@ check "a task on a worker can look up its own container through its mounted sock
 	output_is web \
 	via_mounted_socket n4 "$remote_id" python_client portainer_agent "$(docker_cli exec "$remote_id" hostname)"
 event_actions() { docker_cli events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
-check "stop succeeds" docker_cli stop "$local_id"
+check "'stop' succeeds" docker_cli stop "$local_id"
 check "the task restarts" within 120 output_is "create start kill stop die start" event_actions "$local_id"
-check "rm refuses to remove a task's container, and suggests an alternative" \
+check "'rm' refuses to remove a task's container, and suggests an alternative" \
 	fails_with "service update --force" docker_cli rm -f "$local_id"
 
 echo "== images"
-check "pull downloads the image" output_matches "Downloaded newer image for nginx" docker_cli pull nginx
+check "'pull' downloads the image" output_matches "Downloaded newer image for nginx" docker_cli pull nginx
 check "pulling a missing image gives 404" \
 	output_is 404 http_status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
-check "pull shows its progress" output_matches "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
+check "'pull' shows its progress" output_matches "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
 check "'docker tag' succeeds" docker_cli tag nginx mine:1
 check "'docker images' lists the new tag" output_is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
-check "save succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
-check "rmi removes the tag" output_matches "Untagged: mine:1" docker_cli rmi mine:1
-check "load works on a worker" output_matches "Loaded image: mine:1" via_node n4 docker_cli load -i "$work_dir/mine.tar"
+check "'save' succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
+check "'rmi' removes the tag" output_matches "Untagged: mine:1" docker_cli rmi mine:1
+check "'load' works on a worker" \
+	output_matches "Loaded image: mine:1" via_node n4 docker_cli load -i "$work_dir/mine.tar"
 check "'image prune' keeps recent images" \
 	not output_matches deleted via_node n4 docker_cli image prune -af --filter until=24h
 check "'image prune' deletes only the unused image" \
@@ -101,18 +103,20 @@ echo hello >"$work_dir/app/text"
 printf 'FROM busybox\nARG WHO\nCOPY text /\nRUN echo "made for $WHO"\nCMD ["cat", "/text"]\n' \
 	>"$work_dir/app/Dockerfile"
 touch -d 2026-01-01 "$work_dir/app/"*
-check "build uses the build argument" output_matches "made for you" docker_cli build --build-arg WHO=you "$work_dir/app"
-check "build accepts a tag" docker_cli build -t app --iidfile "$work_dir/iid" "$work_dir/app"
+check "'build' uses the build argument" \
+	output_matches "made for you" docker_cli build --build-arg WHO=you "$work_dir/app"
+check "'build' accepts a tag" docker_cli build -t app --iidfile "$work_dir/iid" "$work_dir/app"
 check "swarmctl builds the same image" output_is "$(cat "$work_dir/iid")" ctl n1 image build -q "$work_dir/app"
 check "docker-py builds the same image" output_is "$(cat "$work_dir/iid")" python_client build_image "$work_dir/app"
 check "'docker history' lists the steps" output_matches "COPY text" docker_cli history app
 check "a failed build is reported" fails_with "exit|code" docker_cli build - <<<$'FROM busybox\nRUN exit 3'
 
 echo "== run"
-check "run prints the output" output_is hello docker_cli run --rm app
-check "run returns the exit status" exits_with 42 docker_cli run --rm busybox sh -c 'exit 42'
-check "run passes input through unchanged" echoes_input_unchanged run -i --rm busybox cat
-check "run forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
+check "'run' prints the output" output_is hello docker_cli run --rm app
+check "'run' returns the exit status" exits_with 42 docker_cli run --rm busybox sh -c 'exit 42'
+check "'run' passes input through unchanged" echoes_input_unchanged run -i --rm busybox cat
+check "'run' forwards a change of terminal size" \
+	exits_with 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
 check "a missing command gives exit status 127" exits_with 127 docker_cli run --rm busybox nothing
 check "privileges that the node does not allow are refused" \
 	fails_with "not allowed by .*agent.conf" docker_cli run --rm --privileged busybox true
@@ -129,9 +133,10 @@ check "'service ls' does not list the standalone container" output_is web docker
 check "another container can't take its name" fails_with "already in use" docker_cli create --name w.1 busybox
 check "its volume can't be removed while in use" fails_with "in use" docker_cli volume rm files
 check "a file is created in the container" docker_cli exec w.1 touch /kept
-check "stop succeeds" docker_cli stop w.1
+check "'stop' succeeds" docker_cli stop w.1
 check "the container has exited" output_is exited container_state w.1
-check "cp fails, and suggests starting the container" fails_with "start w.1 again" docker_cli cp w.1:/kept "$work_dir/"
+check "'cp' fails, and suggests starting the container" \
+	fails_with "start w.1 again" docker_cli cp w.1:/kept "$work_dir/"
 check "a second stop gives 304 (not modified)" output_is 304 http_status /containers/w.1/stop -X POST
 check "a container with --restart=always is started" \
 	docker_cli run -d --restart always --name always busybox sleep 100000
@@ -146,11 +151,11 @@ check "the node is marked as down" within 120 node_is n1 down n2
 check "after a reboot, the container with --restart=always runs again" within 120 docker_cli exec always true
 check "the node is ready" within 120 node_is n1 ready
 check "the stopped container can be started" docker_cli start w.1
-check "restart succeeds" docker_cli restart w.1
+check "'restart' succeeds" docker_cli restart w.1
 check "its file is still there" docker_cli exec w.1 test -e /kept
 check "its server answers again" within 60 server_answers
-check "rm refuses a running container" fails_with "is running" docker_cli rm w.1
-check "rm -f removes running containers" docker_cli rm -f w.1 always
+check "'rm' refuses a running container" fails_with "is running" docker_cli rm w.1
+check "'rm -f' removes running containers" docker_cli rm -f w.1 always
 check "'volume rm' succeeds" docker_cli volume rm files
 check "a container with a health check is started" docker_cli run -d --name monitored --health-cmd 'test -e /healthy' \
 	--health-interval 1s --health-retries 1 busybox sleep 100000
@@ -161,7 +166,7 @@ check "the health check keeps running" \
 docker_cli exec monitored touch /healthy
 check "the container becomes healthy again" \
 	within 120 output_is monitored docker_cli ps -f health=healthy --format '{{.Names}}'
-check "kill succeeds" docker_cli kill monitored
+check "'kill' succeeds" docker_cli kill monitored
 check "'docker wait' prints the exit status" output_is 137 docker_cli wait monitored
 check "'system prune' removes the stopped container" \
 	output_matches "$(docker_cli inspect -f '{{.Id}}' monitored)" docker_cli system prune -f

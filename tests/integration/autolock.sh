@@ -33,7 +33,7 @@ check "without a reboot, the restarted daemons need no unlock key" lists_passwor
 "$lab_script" reboot n1 n2
 check "a reboot locks the manager" reaches_state n1 locked
 check "commands explain how to unlock the manager" output_matches 'swarmctl unlock' not ctl n1 node ls
-check "init does not overwrite the locked manager's state" output_matches 'swarmctl unlock' not ctl n1 init
+check "'init' does not overwrite the locked manager's state" output_matches 'swarmctl unlock' not ctl n1 init
 check "/healthz reports that the manager is locked" \
 	within 60 output_matches locked on_node n1 curl -s http://127.0.0.1:9323/healthz
 check "a wrong key is refused" output_matches "invalid key" not unlock n1 "${unlock_key}x"

@@ -168,7 +168,7 @@ check "the other node loads a saved archive" \
 	sh -c "'$lab_script' ctl n1 image save app:1 | '$lab_script' ctl n2 image load"
 check "--iidfile writes the image ID" \
 	sh -c "'$lab_script' ctl n1 image build -q --secret id=key,src=$work_dir/secret --iidfile $work_dir/iid '$work_dir/ctx' && grep -q '^sha256:' '$work_dir/iid'"
-check "history lists the steps" sh -c "'$lab_script' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
+check "'history' lists the steps" sh -c "'$lab_script' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
 
 echo "== Dockerfiles that are refused"
 expect_refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'

@@ -73,7 +73,7 @@ check "the command fails instead of waiting for the agent" \
 
 echo "== output formats"
 check "ls --format refuses an unknown field" fails_with 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
-check "inspect --format refuses an unknown field" \
+check "'inspect --format' refuses an unknown field" \
 	fails_with 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
 check "an unset field prints nothing" output_is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
 for node in n1 n2; do

@@ -48,7 +48,7 @@ check "the registry rejects the outdated credentials" \
 check "nothing is running" has_running_tasks n1 s_web 0
 
 echo "== with credentials"
-check "login succeeds" login gordon $password
+check "'login' succeeds" login gordon $password
 check "config.json is readable only by its owner" output_is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work_dir/stack.yml" s
 check "the stack is running on every node" within 60 has_running_tasks n1 s_web 2
@@ -81,8 +81,8 @@ check "a credential helper is called" \
 check "the call follows Docker's credential helper protocol" \
 	output_is "get $registry" head -n 1 "$work_dir/helper-calls"
 check "the cluster has stored the helper's credentials" output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
-check "login --cluster works when a helper is configured" login gordon $password --cluster
-check "logout succeeds" ctl n1 logout --cluster $registry
+check "'login --cluster' works when a helper is configured" login gordon $password --cluster
+check "'logout' succeeds" ctl n1 logout --cluster $registry
 check "the credentials are gone from the cluster" output_is "" ctl n1 registry ls --format '{{.Name}}'
 check "the credentials are gone from the user's config.json too" \
 	not grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"

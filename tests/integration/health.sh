@@ -90,7 +90,7 @@ check "db runs once its health check succeeds" within 10 output_matches '^runnin
 check "the failure message is cleared" not output_matches 'no file' task_states h_db
 check "app is running" within 10 has_running_tasks n1 h_app 1
 check "DNS now returns db's address" within 5 output_is 1 count_addresses db h_client
-check "inspect shows the task as healthy" \
+check "'inspect' shows the task as healthy" \
 	output_matches '"health": *"healthy"' sh -c "'$lab_script' ctl n1 task inspect $(task_ids h_db)"
 
 echo "== the agent dies"

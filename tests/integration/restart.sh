@@ -23,7 +23,7 @@ check "the tasks have not moved" output_is "$tasks_before" list_tasks
 "$lab_script" start n3
 check "the tasks are unchanged when the agents are back" output_is "$tasks_before" list_tasks
 check "every container kept running" output_is 4 count_containers
-check "exec works again" within 10 ctl n1 exec movable true
+check "'exec' works again" within 10 ctl n1 exec movable true
 
 echo "== the manager survives an agent crash, but is restarted if the agent restarts cleanly, as in an upgrade"
 manager_pid() { cat "$run_dir/n1/run/manager.pid"; }

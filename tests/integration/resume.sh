@@ -115,9 +115,9 @@ touch -d '25 hours ago' "$store"/part/*
 check "a partial blob is removed after a day" output_is "" partial_blobs
 query_registry reset/resumable/x >/dev/null
 interrupt_pull resumable
-check "prune without -a succeeds" ctl n1 image prune
+check "'prune' without -a succeeds" ctl n1 image prune
 check "the partial blob is kept" partial_size_is $half_blob_bytes
-check "prune -a succeeds" ctl n1 image prune -a
+check "'prune -a' succeeds" ctl n1 image prune -a
 check "the partial blob is gone" output_is "" partial_blobs
 
 finish_test

@@ -211,7 +211,7 @@ check "'swarmctl run' returns the task's exit status" output_is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
 check "the named task is running" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
-check "exec works in the task" output_is here ctl n1 exec tool echo here
+check "'exec' works in the task" output_is here ctl n1 exec tool echo here
 check "'service rm' removes the task" ctl n1 service rm tool
 check "the other one-off tasks are gone" within 10 not output_matches "run_" ctl n1 service ls
 ctl n1 stack rm a >/dev/null

@@ -67,13 +67,13 @@ count_processes() { find_pids "$1" | wc -l; }
 
 echo "== exec"
 for m in n1 n2 n3; do
-	check "exec from $m reaches a task on the worker" output_is "red" ctl $m exec s_web.1 sh -c 'echo $COLOR'
+	check "'exec' from $m reaches a task on the worker" output_is "red" ctl $m exec s_web.1 sh -c 'echo $COLOR'
 done
-check "exec accepts a service name" output_is "red" ctl n1 exec s_web sh -c 'echo $COLOR'
-check "exec accepts a task ID" \
+check "'exec' accepts a service name" output_is "red" ctl n1 exec s_web sh -c 'echo $COLOR'
+check "'exec' accepts a task ID" \
 	output_is "red" ctl n1 exec "$(ctl n1 service ps s_web -q | head -n 1)" sh -c 'echo $COLOR'
 for n in n1 n2 n3 n4; do
-	check "exec reaches a global service's task on $n" \
+	check "'exec' reaches a global service's task on $n" \
 		output_matches "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk -v n=$n '$1 == n { print $2 }' | cut -c1-6)" ctl n2 exec s_all.$n hostname
 done
 check "the command's exit status is passed on" exits_with 7 ctl n1 exec s_web.1 sh -c 'exit 7'
@@ -89,7 +89,7 @@ check "3 MB of data passes through stdin and stdout intact" \
 	output_is "$(sha256sum <"$work_dir/data")" sh -c "LAB=$LAB $lab_script ctl n2 exec -i s_web.2 cat <$work_dir/data | sha256sum"
 # Runs exec -i, and then prints True if standard input is still in blocking mode.
 stdin_is_blocking_after_exec() { ctl n2 exec -i s_web.2 true && python3 -c 'import os; print(os.get_blocking(0))'; }
-check "exec leaves standard input in blocking mode" output_is True eval 'echo | stdin_is_blocking_after_exec'
+check "'exec' leaves standard input in blocking mode" output_is True eval 'echo | stdin_is_blocking_after_exec'
 check "input from a file reaches EOF" \
 	output_is "3000000" sh -c "LAB=$LAB $lab_script ctl n2 exec -i s_web.2 wc -c <$work_dir/data"
 check "input is ignored without -i" output_is "" sh -c "echo no | LAB=$LAB $lab_script ctl n2 exec s_web.2 cat"
@@ -125,7 +125,7 @@ check "the shell exits on EOF" exits_with 0 in_terminal 'expect #
 check "-t provides a terminal even without -i" output_matches "/dev/pts/" ctl n1 exec -t s_web.1 tty
 
 echo "== how exec ends"
-check "exec -d returns at once" exits_with 0 ctl n1 exec -d s_web.1 sleep 7262
+check "'exec -d' returns at once" exits_with 0 ctl n1 exec -d s_web.1 sleep 7262
 check "the detached command keeps running" within 5 output_is 1 count_processes "sleep 7262 $"
 ctl n1 exec s_web.1 sleep 7261 &
 check "a command is running" within 30 output_is 1 count_processes "sleep 7261 $"
@@ -135,9 +135,9 @@ ctl n1 exec s_web.2 sleep 7263 >"$work_dir/exec_output" 2>&1 &
 caller_pid=$!
 check "a command is running in a task" within 30 output_is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
-check "exec returns when the task ends" within 20 not kill -0 $caller_pid
-check "exec reports that the task has ended" grep -q "task .* ended on node n4" "$work_dir/exec_output"
-check "exec is refused for a task that has ended" \
+check "'exec' returns when the task ends" within 20 not kill -0 $caller_pid
+check "'exec' reports that the task has ended" grep -q "task .* ended on node n4" "$work_dir/exec_output"
+check "'exec' is refused for a task that has ended" \
 	output_matches "no task matching s_web.2|has ended" ctl n1 exec s_web.2 true
 
 echo "== cp"
@@ -162,7 +162,7 @@ check "the contents have arrived in the destination directory" \
 check "a file is copied under another name" ctl n1 cp "$work_dir/data" s_web.1:/tmp/other
 check "the copy matches the original" \
 	output_is "$(sha256sum <"$work_dir/data")" sh -c "LAB=$LAB $lab_script ctl n1 cp s_web.1:/tmp/other - | tar -xO | sha256sum"
-check "cp reads from standard input" sh -c "tar -C $work_dir -c tree | LAB=$LAB $lab_script ctl n1 cp - s_web.1:/var"
+check "'cp' reads from standard input" sh -c "tar -C $work_dir -c tree | LAB=$LAB $lab_script ctl n1 cp - s_web.1:/var"
 check "the file has arrived" output_is one ctl n1 exec s_web.1 cat /var/tree/one
 check "a missing source is reported" output_matches "/nosuch: No such file" ctl n1 cp s_web.1:/nosuch "$work_dir/local"
 check "nothing was created" not ls "$work_dir/local/nosuch"
@@ -230,13 +230,13 @@ check "invalid arguments are refused" output_matches "expected ..ADDRESS" ctl n2
 
 echo "== top"
 run_top() { ctl n3 top --format '{{.Name}} {{.Node}} {{.CPUPerc}} {{.MemUsage}} {{.NetIO}} {{.PIDs}}' "$@"; }
-check "top shows about 25% for a task that is limited to a quarter of a CPU" \
+check "'top' shows about 25% for a task that is limited to a quarter of a CPU" \
 	within 10 output_matches "^s_busy.1 n4 ([12][0-9]|3[0-5])\.[0-9]+% (3[0-9]|4[0-5])" run_top s_busy
 check "the task's memory limit is shown" output_matches "/ (105MB|100M)" run_top s_busy
 check "a task downloads 3 MB" ctl n1 exec s_chatty.1 wget -q -O /dev/null http://server/data
 check "the traffic is shown" output_matches "^s_server.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" run_top s_server
-check "top can select a stack's tasks" output_matches "s_all n1" run_top s
-check "top can select a node's tasks" not output_matches " n[123] " run_top n4
+check "'top' can select a stack's tasks" output_matches "s_all n1" run_top s
+check "'top' can select a node's tasks" not output_matches " n[123] " run_top n4
 check "the table has the expected columns" \
 	output_matches "^NAME +NODE +CPU % +MEM / LIMIT +MEM % +NET IN / OUT +PIDS" ctl n1 top
 check "the busiest task comes first" \
@@ -267,21 +267,21 @@ SECONDS=0
 check "'swarmctl logs' does not wait for the unreachable node" exits_with 0 ctl n1 logs s_biglog
 check "the command returns promptly" [ $SECONDS -lt "$(scaled_time_limit 25)" ]
 check "n4 is down" within 20 node_is n4 down
-check "exec reports that the node is down" output_matches "on node n4, which is down" \
+check "'exec' reports that the node is down" output_matches "on node n4, which is down" \
 	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n4" { print $2; exit }')" true
-check "top also reports that the node is down" output_matches "^node n4 is down" ctl n2 top
+check "'top' also reports that the node is down" output_matches "^node n4 is down" ctl n2 top
 check "the logs command reports the unreachable node" \
 	output_matches "node n4 is down: the logs of 1 task are missing" ctl n1 logs s_biglog
-check "logs -f reports the unreachable node too" \
+check "'logs -f' reports the unreachable node too" \
 	within 10 grep -q "node n4 .*: the logs of .* missing" "$work_dir/follow"
 lines_before=$(wc -l <"$work_dir/follow")
 has_more_lines() { [ "$(wc -l <"$work_dir/follow")" -gt $((lines_before + 10)) ]; }
-check "logs -f continues with the other nodes" within 10 has_more_lines
+check "'logs -f' continues with the other nodes" within 10 has_more_lines
 "$lab_script" heal
 check "n4 is back" within 30 node_is n4 ready
 ctl n1 service update --force s_biglog -d >/dev/null
-check "logs -f shows the node's new tasks" within 30 grep -q "s_biglog.*@n4.*line 60000 of" "$work_dir/follow"
+check "'logs -f' shows the node's new tasks" within 30 grep -q "s_biglog.*@n4.*line 60000 of" "$work_dir/follow"
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n2/run stack logs -f")
 
 echo "== who may call an agent"
@@ -326,7 +326,7 @@ check "the demoted manager's old certificate can't forward calls" \
 check "the demoted manager's old certificate can't request logs" \
 	output_is 7 call_method n3 Peer/Logs empty_request
 check "the demoted manager is still accepted as a node" output_is 5 call_method n3 Peer/Image image_request
-check "exec still reaches tasks on that node" \
+check "'exec' still reaches tasks on that node" \
 	output_matches "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n3" { print $2 }' | cut -c1-6)" ctl n2 exec s_all.n3 hostname
 "$lab_script" kill n4 all
@@ -338,5 +338,5 @@ check "the removed node's certificate is refused" \
 check "the certificate is still refused after the agent restarts" \
 	within 15 output_matches ^refused call_method n4 Peer/Image image_request
 check "other nodes' calls are answered again" within 15 output_is 5 call_method n3 Peer/Image image_request
-check "exec works again" within 15 output_matches . ctl n2 exec s_all.n1 hostname
+check "'exec' works again" within 15 output_matches . ctl n2 exec s_all.n1 hostname
 finish_test

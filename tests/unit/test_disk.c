@@ -136,7 +136,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web takes up"},
 		{"containers/containers/b/log", "task db takes up"},
-		{"volumes/leftover/_data", "volume leftover (not used by any task) takes up"},
+		{"volumes/old_db/_data", "volume old_db (not used by any task) takes up"},
 		{"volumes/pgdata/_data", "task db (via volume pgdata) takes up"},
 		{"containers/containers/a/log", "task web takes up"},
 	};

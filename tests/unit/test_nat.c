@@ -365,10 +365,10 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 		assert_int_equal(nat_probe_port(&port, rows[i].has_ipv6, &err),
 				 rows[i].expected_rc);
 	}
-	/* There is no interface named "missing". */
-	port.binding = make_binding("", "missing");
+	/* There is no interface named "eth99". */
+	port.binding = make_binding("", "eth99");
 	assert_true(nat_probe_port(&port, false, &err) < 0);
-	assert_non_null(strstr(err.msg, "publish port 53 on interface missing of this node"));
+	assert_non_null(strstr(err.msg, "publish port 53 on interface eth99 of this node"));
 	/* For SCTP, only a conflict is an error, because the kernel may lack the protocol. */
 	port.protocol = PB__PROTOCOL__SCTP;
 	assert_int_equal(nat_probe_port(&port, false, &err), 0);

@@ -55,7 +55,7 @@ pid_before=$(task_pid n1 limits_web)
 "$lab_script" kill n1 agent
 "$lab_script" start n1
 check "the restarted agent adopts the container" within 30 output_is "$pid_before" task_pid n1 limits_web
-check "exec still works" output_matches nginx ctl n1 exec limits_web cat /etc/nginx/nginx.conf
+check "'exec' still works" output_matches nginx ctl n1 exec limits_web cat /etc/nginx/nginx.conf
 check "the stack is removed" ctl n1 stack rm limits
 check "no container is left" within 20 output_is 0 count_containers
 
