@@ -131,12 +131,14 @@ static bool report_if_chain_invalid(struct compose_loader *l, const struct exten
 	for (const struct extends_chain *parent = chain->parent; parent; parent = parent->parent)
 		if (parent->file == chain->file && sw_streq(parent->name, chain->name)) {
 			diag_report(l->diag, DIAG_ERROR, origin, NULL,
-				    "circular extends: service %.60s extends itself", chain->name);
+				    "circular reference: service \"%.60s\" extends itself",
+				    chain->name);
 			return true;
 		}
 	if (chain->length > LOAD_EXTENDS_DEPTH_MAX)
 		diag_report(l->diag, DIAG_ERROR, origin, NULL,
-			    "the extends chain has more than %d services", LOAD_EXTENDS_DEPTH_MAX);
+			    "the \"extends\" chain has more than %d services",
+			    LOAD_EXTENDS_DEPTH_MAX);
 	return chain->length > LOAD_EXTENDS_DEPTH_MAX;
 }
 
@@ -189,7 +191,7 @@ static struct yaml_node *resolve_extends(struct compose_loader *l, struct base_f
 		if (!base_file->docs->had_errors)
 			diag_report(
 				l->diag, DIAG_ERROR, origin, NULL,
-				"extends service \"%.60s\", which is not in %s", name,
+				"can't extend service \"%.60s\": it is not defined in %s", name,
 				base_file->path
 					? diag_source_name(l->diag, base_file->docs->items[0]->file)
 					: "this file");

@@ -49,7 +49,7 @@ static json_t *stat_path_and_prepare_copy(struct request *r, struct copy_call *c
 	if (c->container.info->state == PB__CONTAINER_STATE__CONTAINER_EXITED) {
 		sw_fail(&r->err, SW_EUNSUPP,
 			"copying is not supported after a container has exited: "
-			"start %s again, or keep the files in a volume",
+			"start \"%s\" again, or keep the files in a volume",
 			r->name_from_url);
 		return NULL;
 	}

@@ -60,7 +60,7 @@ static int parse_bool(struct step *s, const char *key, const char *value, bool *
 	else if (sw_streq(value, "false") || sw_streq(value, "0"))
 		*ret = false;
 	else
-		return fail_invalid_mount(s, key, "must be true or false");
+		return sw_fail(s->err, SW_EINVAL, "RUN --mount: \"%s\" must be true or false", key);
 	return 0;
 }
 
@@ -115,7 +115,7 @@ static int parse_sharing(struct step *s, const char *value, struct run_mount *m)
 			return 0;
 		}
 	}
-	return fail_invalid_mount(s, "sharing", "must be shared, private or locked");
+	return fail_invalid_mount(s, "\"sharing\"", "must be shared, private or locked");
 }
 
 static void replace_string(char **field, const char *value)

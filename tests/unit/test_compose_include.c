@@ -261,13 +261,13 @@ static void every_error_includes_its_position_and_reason(void **state)
 		{"include:\nservices: {a: {imagee: x}}\n", "a.yml:2:16: services.a.imagee: "},
 		{"include: [bad.yml]\n", "bad.yml:1:16: services.b.imagee: unknown key"},
 		{"services:\n  a: {extends: a}\n",
-		 "a.yml:2:16: circular extends: service a extends itself"},
+		 "a.yml:2:16: circular reference: service \"a\" extends itself"},
 		{"services:\n  a: {extends: b}\n",
-		 "a.yml:2:16: extends service \"b\", which is not in this file"},
+		 "a.yml:2:16: can't extend service \"b\": it is not defined in this file"},
 		{"services:\n  a: {extends: {file: good.yml, service: a}}\n",
-		 "a.yml:2:42: extends service \"a\", which is not in good.yml"},
+		 "a.yml:2:42: can't extend service \"a\": it is not defined in good.yml"},
 		{"services:\n  a: {extends: {file: a.yml, service: a}}\n",
-		 "a.yml:2:39: circular extends"},
+		 "a.yml:2:39: circular reference"},
 		{"services:\n  a: {extends: {file: none.yml, service: a}}\n",
 		 "a.yml:2:23: open /w/none.yml: no such file"},
 		{"services:\n  a: {extends: {file: 'https://x/y', service: a}}\n",
@@ -423,7 +423,7 @@ static void runaway_includes_and_extends_are_refused(void **state)
 			     "more than 1000 files are included or extended");
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
-			     "98.yml:1:49: the extends chain has more than 100 services");
+			     "98.yml:1:49: the \"extends\" chain has more than 100 services");
 	fixture_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
 	fixture_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
 	fixture_expect_refused(&(struct fixture){.files = long_lists_to_merge},

@@ -135,7 +135,8 @@ static void an_extends_chain_has_at_most_100_services(void **state)
 			sw_buf_addf(&text, "  s%d: {extends: s%d}\n", i, i + 1);
 		sw_buf_addf(&text, "  s%d: {}\n", length);
 		expect_load((struct compose_loader){0}, sw_buf_str(&text),
-			    length > 100 ? "the extends chain has more than 100 services" : NULL);
+			    length > 100 ? "the \"extends\" chain has more than 100 services"
+					 : NULL);
 	}
 }
 
