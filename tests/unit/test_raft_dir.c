@@ -8,6 +8,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/consensus/codec.h"
 #include "manager/consensus/disk_db.h"
 #include "manager/consensus/snapshot.h"
 #include "tests/lib/raft_dir.h"
