@@ -17,7 +17,7 @@
  * By default, a key is supported and optional. Modifiers at the end of the row change that. For
  * example, WARN ignores the key with a warning, and REFUSE makes it an error. NORMALIZE names a
  * function that expands a value written in short form, such as the port "80:80". NOTE only
- * documents the key; a note that begins with "our extension" marks a key that Docker does not have.
+ * documents the key; a note that begins with "extension:" marks a key that Docker does not have.
  */
 #define SECTION_WITH_POLICY(unknown_keys, variable, title, ...)                \
 	static const struct schema_key variable##_keys[] = {__VA_ARGS__};      \

@@ -99,6 +99,7 @@ static void send_notice(struct log_reader *r, const char *text)
 	forward_message(r, &line.base);
 }
 
+/* `reason` follows the node's name in the notice, as in "node n1 is down". */
 static void report_missing_lines(struct source *src, const char *reason)
 {
 	const Pb__Node *node = store_node(src->log_reader->control->env.store, src->node_id);

@@ -243,7 +243,7 @@ static void upstream_on_writable(struct rpc_stream *s, void *arg)
 }
 
 /*
- * Whether the call ended with a status from the upstream server, a timeout or a revocation. Any
+ * Whether the call ended with a timeout, a revocation, or a status from the upstream server. Any
  * other failure means that the call was cut off.
  */
 static bool has_final_status(const struct rpc_stream *upstream, const struct sw_error *status)
@@ -288,8 +288,8 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 	} else {
 		sw_fail(&outcome_unknown, SW_EUNKNOWN,
 			"the leader was lost while the request was in progress (%s), so the "
-			"request "
-			"may or may not have taken effect; check, and try again if necessary",
+			"request may or may not have taken effect; "
+			"check, and try again if necessary",
 			status->msg);
 		finish_forwarded_call(f, &outcome_unknown);
 	}

@@ -178,11 +178,11 @@ services:
 volumes: { cache: {} }
 YML
 compose() { COMPOSE_HTTP_TIMEOUT=200 timeout 300 /usr/bin/docker-compose -f "$work_dir/compose.yml" -p c "$@"; }
-check "docker-compose up succeeds" compose up -d
+check "'docker-compose up' succeeds" compose up -d
 check "one service finds the other by name" output_is 0 docker_cli wait c_client_1
-check "docker-compose ps lists the server" output_matches "c_server_1 .* Up" compose ps
-check "docker-compose logs shows the client's output" output_matches "client_1 .*Welcome" compose logs
-check "docker-compose down succeeds" compose down -v
+check "'docker-compose ps' lists the server" output_matches "c_server_1 .* Up" compose ps
+check "'docker-compose logs' shows the client's output" output_matches "client_1 .*Welcome" compose logs
+check "'docker-compose down' succeeds" compose down -v
 check "nothing is left behind" output_is "" echo \
 	"$(docker_cli ps -aq -f is-task=false)$(docker_cli network ls -q -f name=^c_)$(docker_cli volume ls -q)"
 

@@ -30,7 +30,7 @@ SECONDS=0
 check "the service is scaled up" ctl n1 service scale stable=3
 check "scaling up does not wait for the monitoring period" test $SECONDS -lt 15
 
-echo "== swarmctl run prints its task's output"
+echo "== 'swarmctl run' prints its task's output"
 count_lost_outputs() { # NODE RUNS
 	local i n_lost=0
 	for ((i = 0; i < $2; i++)); do [ "$(ctl "$1" run --rm busybox echo hi)" = hi ] || n_lost=$((n_lost + 1)); done
@@ -72,7 +72,7 @@ check "the command fails instead of waiting for the agent" \
 	timeout 30 "$(cat "$run_dir/bin")/swarmctl" --run-dir "$work_dir/run" image pull busybox
 
 echo "== output formats"
-check "ls --format refuses an unknown field" fails_with 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
+check "'ls --format' refuses an unknown field" fails_with 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
 check "'inspect --format' refuses an unknown field" \
 	fails_with 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
 check "an unset field prints nothing" output_is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'

@@ -272,7 +272,7 @@ check "the routing mesh refuses connections if the task is not listening" bash -
 	ask_from_outside udp 192.168.77.1 9600 >/dev/null;
 	ask_from_outside tcp 192.168.77.1 9600 | grep -q Refused && ask_from_outside tcp fd77::1 9600 | grep -q Refused"
 
-echo "== swarmctl net check probes the published ports"
+echo "== 'swarmctl net check' probes the published ports"
 net_check() { ctl n1 net check "$@"; }
 fails_with() { # PATTERN COMMAND...: succeeds if the command exits with 1 and its output matches the pattern
 	local pattern=$1 out status

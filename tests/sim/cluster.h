@@ -244,7 +244,7 @@ void rewrite_secret_or_config(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
 void add_secret_and_config_refs(struct world *w, Pb__ContainerSpec *c);
 /**
- * Checks that a container gets the file versions that its revision names. A callback for struct
+ * Checks that a container gets the file versions listed in its revision. A callback for struct
  * host_ops; `arg` is the agent.
  */
 void check_container_files(void *arg, uint64_t task_id, const struct rt_spec *spec);

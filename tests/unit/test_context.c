@@ -479,7 +479,7 @@ static void a_digest_depends_on_names_modes_contents_and_link_targets(void **sta
 	}
 }
 
-/* Such a digest would be unreliable: it would not change when the symlink's target file did. */
+/* A digest of a symlink would be unreliable: it would not change when the target file did. */
 static void a_path_to_or_through_a_symlink_has_no_digest(void **state)
 {
 	static const struct {

@@ -1,7 +1,7 @@
 // links: rpc
 /*
- * Tests all kinds of RPC calls between a server and a client, including permissions, how calls end,
- * and back pressure.
+ * Tests each kind of RPC call between a server and a client. Also tests permissions, back pressure,
+ * and the ways in which a call can end.
  *
  * The fixture (struct world) and the server's `methods` come from rpc_fixture.h. The SLOW methods
  * leave a call unanswered, and store the server's stream in w->unanswered_stream.
