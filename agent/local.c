@@ -55,7 +55,7 @@ static void local_on_rejoin(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	int rc;
 
 	if (!identity_in_cluster(env->identity)) {
-		fail_call(s, SW_EPRECOND, "this node is not in a cluster: use swarmctl join");
+		fail_call(s, SW_EPRECOND, "this node is not in a cluster: use \"swarmctl join\"");
 		return;
 	}
 	for (size_t i = 0; i < request->n_managers; i++)

@@ -263,7 +263,7 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 
 	if (!settings_any_option_given(cli))
 		return sw_fail(err, SW_EINVAL,
-			       "no changes were specified: see swarmctl update --help");
+			       "no changes were specified: see \"swarmctl update --help\"");
 	if (cli_option_value(cli, "webhook-only") != NULL &&
 	    (cli_option_value(cli, "webhook-add") == NULL ||
 	     cli_option_nth_value(cli, "webhook-add", 1) != NULL))

@@ -121,8 +121,8 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error
 		return sw_fail(err, SW_EEXIST, "the container is already running");
 	if (!task_is_standalone(t))
 		return sw_fail(err, SW_EPRECOND,
-			       "the container is managed by a service: use docker "
-			       "service update --force %s",
+			       "the container is managed by a service: use "
+			       "\"docker service update --force %s\"",
 			       t->assignment->service_name);
 	if (t->step >= STEP_ENDED || task_should_stop(t))
 		return sw_fail(err, SW_EPRECOND, "the container can't be started again: %s",

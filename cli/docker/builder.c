@@ -292,7 +292,7 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 		{"remote", "clone the repository, and build from that directory"},
 		{"extrahosts", "use IP addresses instead of names, or --network host"},
 		{"squash", "use a multi-stage build"},
-		{"session", "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
+		{"session", "set DOCKER_BUILDKIT=0, or use \"swarmctl image build\""},
 	};
 	int64_t memory_bytes = request_int_param(r, "memory", 0),
 		cpu_quota_us = request_int_param(r, "cpuquota", 0),

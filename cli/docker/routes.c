@@ -145,7 +145,7 @@ static const struct route routes[] = {
 	{"POST", "/networks/prune", networks_prune, 0, prune_filters},
 	{"POST", "/networks/*",
 	 .unsupported_hint = "set a container's networks when you create it, "
-			     "or use docker service update --network-add"},
+			     "or use \"docker service update --network-add\""},
 	{"DELETE", "/networks/*", networks_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/volumes", volumes_list, 0, volume_filters},
@@ -173,8 +173,9 @@ static const struct route routes[] = {
 	{"POST", "/build/prune", images_prune_build_cache, 0, build_prune_filters},
 	{"POST", "/build/cancel", .unsupported_hint = "to cancel a build, close its connection"},
 	{"POST", "/session",
-	 .unsupported_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
-	{"POST", "/grpc", .unsupported_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
+	 .unsupported_hint = "set DOCKER_BUILDKIT=0, or use \"swarmctl image build\""},
+	{"POST", "/grpc",
+	 .unsupported_hint = "set DOCKER_BUILDKIT=0, or use \"swarmctl image build\""},
 	{"POST", "/commit", .unsupported_hint = "build the image from a Dockerfile"},
 
 	{"GET", "/containers/json", containers_list, 0, container_filters},
@@ -195,7 +196,7 @@ static const struct route routes[] = {
 	{"POST", "/containers/*/attach", exec_attach, ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/attach/ws", .unsupported_hint = "use POST /containers/ID/attach"},
-	{"GET", "/containers/*/export", .unsupported_hint = "use docker cp CONTAINER:/ -"},
+	{"GET", "/containers/*/export", .unsupported_hint = "use \"docker cp CONTAINER:/ -\""},
 	{"GET", "/containers/*/changes",
 	 .unsupported_hint = "use \"docker exec\" to list the container's files"},
 	{"POST", "/containers/*/pause",

@@ -167,7 +167,7 @@ static const struct map_row init_request_rows[] = {
 	{"DataPathPort", "vxlan_port"},
 	{"Availability", "availability", .enum_names = docker_availability_names},
 	{"DataPathAddr", .unsupported_hint = "overlay networks use the advertised address"},
-	{"ForceNewCluster", .unsupported_hint = "use swarmctl cluster recover"},
+	{"ForceNewCluster", .unsupported_hint = "use \"swarmctl cluster recover\""},
 	{0},
 };
 static const struct map init_request_map = {init_request_rows};

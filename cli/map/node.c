@@ -145,10 +145,10 @@ static const struct map_row cluster_spec_rows[] = {
 	{"CAConfig.ForceRotate", "ca_version", MAP_OUTPUT_ONLY},
 	{"CAConfig.ExternalCAs", .unsupported_hint = "the managers sign all certificates"},
 	{"CAConfig.SigningCACert",
-	 .unsupported_hint = "the managers generate the CA; use docker swarm ca --rotate"},
+	 .unsupported_hint = "the managers generate the CA; use \"docker swarm ca --rotate\""},
 	{"EncryptionConfig.AutoLockManagers", "autolock", MAP_ALWAYS_WRITE},
 	{"Raft.SnapshotInterval", .unsupported_hint = "the managers decide when to take snapshots"},
-	{"Raft.KeepOldSnapshots", .unsupported_hint = "use swarmctl cluster backup"},
+	{"Raft.KeepOldSnapshots", .unsupported_hint = "use \"swarmctl cluster backup\""},
 	{"TaskDefaults.LogDriver", .unsupported_hint = "set the log driver on each service"},
 	{0},
 };

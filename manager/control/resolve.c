@@ -116,7 +116,7 @@ static void set_result(struct resolve_call *call, size_t index, const char *dige
 		if (digest != NULL && !sw_streq(digest, digest_of(known_image)))
 			msg_set_str(&result->error,
 				    "using the image built in this cluster; to use the registry's "
-				    "version instead, run swarmctl image pull");
+				    "version instead, run \"swarmctl image pull\"");
 		digest = digest_of(known_image);
 	} else if (digest == NULL && known_image != NULL) {
 		sw_autofree char *reason = sw_asprintf("%s", status->msg);

@@ -57,18 +57,19 @@ static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struc
 		if (!is_network_mode(t->networks[i]->name))
 			continue;
 		if (*t->network_mode != 0 && !sw_streq(t->network_mode, t->networks[i]->name))
-			return sw_fail(
-				err, SW_EINVAL,
-				"service %s: networks %s and %s can't be combined: remove one",
-				service_name, t->networks[i]->name, t->network_mode);
+			return sw_fail(err, SW_EINVAL,
+				       "service %s: networks \"%s\" and \"%s\" can't be combined: "
+				       "remove one",
+				       service_name, t->networks[i]->name, t->network_mode);
 		msg_set_str(&t->network_mode, t->networks[i]->name);
 		msg_free(&t->networks[i]->base);
 		t->networks[i--] = t->networks[--t->n_networks];
 	}
 	if (*t->network_mode != 0 && t->n_networks > 0)
-		return sw_fail(err, SW_EINVAL,
-			       "service %s: networks %s and %s can't be combined: remove one",
-			       service_name, t->network_mode, t->networks[0]->name);
+		return sw_fail(
+			err, SW_EINVAL,
+			"service %s: networks \"%s\" and \"%s\" can't be combined: remove one",
+			service_name, t->network_mode, t->networks[0]->name);
 	return 0;
 }
 

@@ -205,7 +205,7 @@ int store_tx_check_format_version(const struct store_tx *tx, struct sw_error *er
 			return sw_fail(
 				err, SW_EPRECOND,
 				"%s%s%s needs release %s on all nodes, but the cluster still "
-				"uses format version %s: see swarmctl cluster inspect",
+				"uses format version %s: see \"swarmctl cluster inspect\"",
 				unmet_requirement->message->short_name,
 				unmet_requirement->field != NULL ? "." : "",
 				unmet_requirement->field != NULL ? unmet_requirement->field : "",

@@ -69,7 +69,7 @@ int keyfile_decode(const char *secret, const void *data, size_t len, char **ret,
 	} else if (len < HEADER_SIZE + PASSPHRASE_TAG_SIZE) {
 		return sw_fail(err, SW_ECORRUPT, "the file is truncated");
 	} else if (secret == NULL) {
-		return sw_fail(err, SW_EAUTH, "the file is encrypted: run swarmctl unlock");
+		return sw_fail(err, SW_EAUTH, "the file is encrypted: run \"swarmctl unlock\"");
 	} else {
 		struct passphrase_key *key =
 			passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);

@@ -78,7 +78,7 @@ on_node n1 sh -c "(
 background_pids+=($!)
 check "an nftables table owned by another program causes a warning" within 10 output_matches \
 	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
-check "net check reports that table too" output_matches 'n1 +table inet own can.t be changed' ctl n1 net check
+check "'net check' reports that table too" output_matches 'n1 +table inet own can.t be changed' ctl n1 net check
 on_node n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy passes the check" host_check_says firewall ok 'ip filter FORWARD'
 "$lab_script" kill n3 agent

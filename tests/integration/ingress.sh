@@ -319,7 +319,7 @@ check "the other probes pass" fails_with 'net check: 1 of [0-9]+ probes failed$'
 on_node n2 nft delete table ip blocker
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net_check $working_services
-check "net check also works through another manager" ctl n3 net check t_remote
+check "'net check' also works through another manager" ctl n3 net check t_remote
 check "an unknown service is reported" fails_with 'no_such_service' net_check no_such_service
 
 echo "== a UDP client keeps using one source port while tasks start and are replaced"
@@ -406,9 +406,9 @@ check "the connection survives the restart of all agents" test "${line%% *}" = r
 "$lab_script" cut n2
 check "only the task's node, n2, is down" \
 	within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
-check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
+check "'net check' reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
 # This check is retried, because probes are routed to n2 until its tasks are removed from the load-balancing rules.
-check "net check probes the other nodes" \
+check "'net check' probes the other nodes" \
 	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
@@ -434,9 +434,9 @@ echo "== an agent hangs"
 agent_pid=$(cat "$run_dir/n2/agent.pid")
 kill -STOP "$agent_pid"
 start_s=$SECONDS
-check "net check names the node whose agent hangs" \
+check "'net check' names the node whose agent hangs" \
 	fails_with '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
-check "net check waits only a few seconds for that node (it took $((SECONDS - start_s)) s)" \
+check "'net check' waits only a few seconds for that node (it took $((SECONDS - start_s)) s)" \
 	test $((SECONDS - start_s)) -le "$(scaled_time_limit 15)"
 check "the other nodes still run their probes" fails_with '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
 kill -CONT "$agent_pid"

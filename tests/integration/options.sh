@@ -95,7 +95,7 @@ check "with stdin_open, a shell waits for input" \
 
 echo "== privileges that a node must allow"
 for s in privileged fuse unconfined host; do
-	check "service $s is running on the node that allows its privileges" output_is n1 nodes_of_service s_$s
+	check "service '$s' is running on the node that allows its privileges" output_is n1 nodes_of_service s_$s
 done
 check "a privileged container has CAP_SYS_ADMIN" cap_bit_is privileged 21 1
 check "a device appears at its target path" in_task fuse 'test -c /dev/f'

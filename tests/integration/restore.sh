@@ -25,7 +25,7 @@ check "a stack is running on the workers" ctl n1 stack deploy -c "$work_dir/stac
 check "a secret is created" ctl n1 secret create key "$work_dir/passphrase"
 token=$(ctl n1 join-token -q worker)
 
-echo "== a backup"
+echo "== making and checking a backup"
 check "any manager can make a backup" \
 	output_matches "4 nodes, 1 stack, 2 services, 1 secret," run_backup n2 "$work_dir/backup"
 check "the file is readable only by its owner" output_is 600 stat -c %a "$work_dir/backup"

@@ -162,12 +162,14 @@ static void invalid_stack_specs_are_refused(void **state)
 	join_network(s->services[0], "host", "");
 	join_network(s->services[0], "none", "");
 	expect_deploy_refused(
-		w, s, "service shop_web: networks none and host can't be combined: remove one");
+		w, s,
+		"service shop_web: networks \"none\" and \"host\" can't be combined: remove one");
 	s = new_stack("web:1", "k1");
 	join_network(s->services[0], "host", "");
 	join_network(s->services[0], "net", "");
 	expect_deploy_refused(
-		w, s, "service shop_web: networks host and net can't be combined: remove one");
+		w, s,
+		"service shop_web: networks \"host\" and \"net\" can't be combined: remove one");
 	s = new_stack("web:1", "k1");
 	add_bind_mount(s->services[0], "data");
 	expect_deploy_refused(w, s, "\"data\" of the bind mount at /data is not an absolute path");
