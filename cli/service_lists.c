@@ -333,7 +333,8 @@ ADD(log_opt)
 	sw_autofree char *key = sw_strndup(value, strcspn(value, "="));
 
 	if (!spec_supports_log_option(key))
-		cli_warn("--log-opt: %s has no effect: only max-size and max-file are supported",
+		cli_warn("--log-opt: \"%s\" has no effect: "
+			 "only max-size and max-file are supported",
 			 key);
 	ENSURE_MSG(s->task->log, Pb__LogDriver, log_driver);
 	return add_pair(&s->task->log->options, &s->task->log->n_options, value, err);

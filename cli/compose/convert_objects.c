@@ -157,9 +157,9 @@ static void convert_secret(struct converter *c, const char *key, const struct ya
 		return;
 	}
 	if (yaml_get(object, "driver")) {
-		converter_report_error(
-			c, yaml_get(object, "driver"), path, "driver",
-			"secret drivers are not supported; use file, content or environment");
+		converter_report_error(c, yaml_get(object, "driver"), path, "driver",
+				       "secret drivers are not supported; "
+				       "use \"file\", \"content\" or \"environment\"");
 		return;
 	}
 	out = NEW_MESSAGE(Pb__SecretSpec, PB__SECRET_SPEC__INIT);

@@ -213,7 +213,7 @@ static void follow_schedule(struct service_view *v)
 	}
 	if (!zone_known) {
 		sw_autofree char *reason =
-			sw_asprintf("the leader does not know the time zone %s", s->timezone);
+			sw_asprintf("the leader does not know the time zone \"%s\"", s->timezone);
 
 		set_job_message(v, reason);
 		return;

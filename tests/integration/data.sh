@@ -70,7 +70,7 @@ check "the drain command lists the tasks that will have to wait" \
 	output_matches "s_(db|reader).1 keeps its data in volume .s_db. on this node, so it will wait" \
 	ctl n1 node update --availability drain "$data_node"
 check "no containers are running on the node" within 30 output_is 0 count_containers "$data_node"
-check "the task waits and reports why" within 30 output_matches "is not accepting tasks .availability drain" \
+check "the task waits and reports why" within 30 output_matches "is drained and does not accept tasks" \
 	ctl n1 service ps --no-trunc s_db
 ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
 check "the task runs again once the node is active" within 30 has_running_tasks n1 s_db 1

@@ -43,7 +43,7 @@ check "a port in use is an error if it was requested explicitly" \
 host_check_args=()
 check "a program occupies port 4789" occupy_port n2 udp 4789
 check "the port conflict is an error" fails_with '4789/udp is in use by python3' ctl n2 host check
-check "the conflict makes join fail too" \
+check "the conflict makes 'join' fail too" \
 	fails_with 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
 check "the error says what to do" fails_with '--skip-check ports' ctl n2 join --token "$token" 192.168.77.1:2377
 

@@ -148,7 +148,7 @@ check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run_
 check "the image store's directories still match its database" output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 rm -rf "$image_store/pool" # this directory caches files from build contexts for the next build
-check "the store is empty when everything is removed" \
+check "the store is empty after everything has been removed" \
 	within 5 output_is "" sh -c "ls '$image_store/l' '$image_store/s' '$image_store/tmp' '$image_store/part' 2>/dev/null | grep -v ':\$' | grep ."
 
 finish_test

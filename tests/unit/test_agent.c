@@ -572,7 +572,7 @@ static void do_terminate(char *args)
 static const struct transcript_command commands[] = {
 	/* PATH...: prints the permissions of each path */
 	{"modes", do_print_permissions},
-	/* ends the agent, as SIGTERM does */
+	/* terminates the agent, as SIGTERM does */
 	{"terminate", do_terminate},
 	/* ROLE: writes an identity with that role to disk */
 	{"identity", do_write_identity},

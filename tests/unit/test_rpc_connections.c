@@ -272,7 +272,7 @@ static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state
 			"belongs to cluster cluster2; this is cluster cluster1");
 }
 
-static void the_server_picks_h2_among_the_offered_protocols(void **state)
+static void the_server_picks_h2_from_the_offered_protocols(void **state)
 {
 	/* ALPN lists, in which each protocol is preceded by its length. The last one lacks h2. */
 	static const char *const offers[] = {"\3h2c\2h2", "\2x2\2h2", "\2h3\2h2", "\3h2c"};
@@ -405,7 +405,7 @@ int main(void)
 		TEST(a_failed_renewal_keeps_the_working_certificate),
 		TEST(a_server_needs_a_certificate_a_key_and_a_root),
 		TEST(an_anonymous_client_that_has_a_root_verifies_the_server),
-		TEST(the_server_picks_h2_among_the_offered_protocols),
+		TEST(the_server_picks_h2_from_the_offered_protocols),
 		TEST(a_node_certificate_must_contain_a_node_id),
 		TEST(rechecking_admission_does_not_extend_the_grace_period),
 		TEST(each_kind_of_refusal_gives_the_expected_error),
