@@ -227,7 +227,7 @@ static int set_exit_status(struct one_off_run *r, struct sw_error *err)
 		return 0;
 	r->cli->exit_status = t->exit_code != 0 ? t->exit_code & 255 : EXIT_FAILED;
 	return t->exit_code != 0 ? 0
-				 : sw_fail(err, SW_EPRECOND, "the task ended in state %s: %s",
+				 : sw_fail(err, SW_EPRECOND, "the task ended in state \"%s\": %s",
 					   task_state_info(t->state)->name, t->message);
 }
 

@@ -162,7 +162,7 @@ static void manager_on_pass_finished(void *arg, int rc, const struct sw_error *e
 	struct manager *m = arg;
 
 	if (rc != 0 && rc != SW_ECONFLICT)
-		sw_warn("can't commit the leader's pass", SW_ERR(err));
+		sw_warn("can't commit the leader's decisions", SW_ERR(err));
 	leader_finish_pass(m->leader, rc);
 	schedule_pass_if_needed(m);
 	manager_set_pass_timer(m);

@@ -94,6 +94,7 @@ void queue_snapshot(bool from_leader)
 {
 	struct consensus_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 
+	/* `conf` is the Raft configuration, which lists the members. */
 	meta.conf = consensus_core_initial_conf(1, "m1", &meta.conf_len);
 	if (from_leader)
 		consensus_disk_install_snapshot(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);

@@ -49,7 +49,6 @@ void append_entries(uint64_t first_index, const char *letters);
 /**
  * Queues a snapshot that covers the log up to entry 10. If `from_leader` is set, it is installed as
  * if the leader had sent it. Otherwise it is taken locally, and entries 9 and up stay in the log.
- * The `conf` field is the Raft configuration, which lists the members.
  */
 void queue_snapshot(bool from_leader);
 /**

@@ -148,12 +148,12 @@ static void print_rule_update(const char *target, const char *text, const struct
 	const char *rest = strstr(text, "add element inet gate own_address ");
 
 	if (is_shown("updates"))
-		PRINT("%s the rules of %s\n",
+		PRINT("%s the rules of \"%s\"\n",
 		      strstr(text, "delete table") != NULL ? "replace" : "update", target);
 	if (is_shown("rules"))
 		PRINT("%s", rest != NULL ? rest : text);
 	for (size_t i = 0; i < n_flows && is_shown("flows"); i++) {
-		PRINT("end %s flows in %s:", flows[i].all_protocols ? "all" : "UDP", target);
+		PRINT("end %s flows in \"%s\":", flows[i].all_protocols ? "all" : "UDP", target);
 		if (flows[i].vip != 0)
 			PRINT(" through %s", IP_TEXT(flows[i].vip));
 		if (flows[i].backend != 0)
