@@ -624,7 +624,8 @@ static int handle_start_message(struct build_call *call, const Pb__BuildStart *s
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH is before 1970");
 	if (!sw_streq(start->output_format, "") && !sw_streq(start->output_format, "oci") &&
 	    !sw_streq(start->output_format, "docker") && !sw_streq(start->output_format, "tar"))
-		return sw_fail(err, SW_EINVAL, "unknown output type %.40s", start->output_format);
+		return sw_fail(err, SW_EINVAL, "unknown output type \"%.40s\"",
+			       start->output_format);
 	msg_free(&call->start_message->base);
 	call->start_message = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;

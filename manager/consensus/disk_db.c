@@ -24,7 +24,7 @@
 
 #define REJOIN_ADVICE "remove this manager's data directory and rejoin the cluster as a new manager"
 
-/* The name of the mark file until the directory is complete (see create_files). */
+/* The temporary name of the file "mark" (see write_mark), used until create_files has finished. */
 #define NEW_MARK_NAME "mark.new"
 
 /* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */

@@ -121,7 +121,7 @@ static int load_layers(const struct loader *loader, const struct img_config *c,
 		img_store_hold_layer(loader->store, *diff_id);
 	if (sw_strv_len(c->diff_ids) != sw_strv_len(layer_paths))
 		return sw_fail(err, SW_EINVAL,
-			       "the manifest and the config list different numbers of layers "
+			       "the manifest and the config disagree on the number of layers "
 			       "(%zu and %zu)",
 			       sw_strv_len(layer_paths), sw_strv_len(c->diff_ids));
 	for (size_t i = 0; rc == 0 && layer_paths != NULL && layer_paths[i] != NULL; i++)

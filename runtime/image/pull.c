@@ -148,7 +148,7 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 		rc = img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
 	if (rc == 0 && sw_strv_len(pull->config.diff_ids) != pull->manifest.n_layers)
 		rc = sw_fail(err, SW_EINVAL,
-			     "the manifest and the config list different numbers of layers "
+			     "the manifest and the config disagree on the number of layers "
 			     "(%zu and %zu)",
 			     pull->manifest.n_layers, sw_strv_len(pull->config.diff_ids));
 	for (size_t i = 0; rc == 0 && i < pull->manifest.n_layers; i++)

@@ -136,7 +136,7 @@ check "a file is created in the container" docker_cli exec w.1 touch /kept
 check "'stop' succeeds" docker_cli stop w.1
 check "the container has exited" output_is exited container_state w.1
 check "'cp' fails, and suggests starting the container" \
-	fails_with "start w.1 again" docker_cli cp w.1:/kept "$work_dir/"
+	fails_with 'start "w.1" again' docker_cli cp w.1:/kept "$work_dir/"
 check "a second stop gives 304 (not modified)" output_is 304 http_status /containers/w.1/stop -X POST
 check "a container with --restart=always is started" \
 	docker_cli run -d --restart always --name always busybox sleep 100000
@@ -279,12 +279,13 @@ check "the node still answers local requests while its manager is paused" docker
 "$lab_script" kill "$leader_node" manager
 check "'service ls' is retried, and succeeds" wait $list_pid
 if wait $secret_pid; then
-	check "the secret exists if secret create reported success" docker_cli secret inspect during
+	check "the secret exists if 'secret create' reported success" docker_cli secret inspect during
 else
-	check "an interrupted secret create reports an error" grep "Error response from daemon" "$work_dir/secret.out"
+	check "an interrupted 'secret create' reports an error" \
+		grep "Error response from daemon" "$work_dir/secret.out"
 fi
 if wait $copy_pid; then
-	check "the copy is complete if cp reported success" cmp "$work_dir/big" "$work_dir/interrupted_copy"
+	check "the copy is complete if 'cp' reported success" cmp "$work_dir/big" "$work_dir/interrupted_copy"
 else
 	check "an interrupted copy reports an error" test -s "$work_dir/copy.out"
 fi

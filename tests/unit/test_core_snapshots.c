@@ -359,7 +359,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	assert_false(ack_triggers_chunk(6, 100, 4));
 }
 
-static void a_resent_chunk_does_not_hide_that_the_receiver_has_restarted(void **state)
+static void a_restarted_receiver_is_detected_even_after_a_chunk_is_resent(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
@@ -496,7 +496,7 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over, teardown),
 		cmocka_unit_test_teardown(
-			a_resent_chunk_does_not_hide_that_the_receiver_has_restarted, teardown),
+			a_restarted_receiver_is_detected_even_after_a_chunk_is_resent, teardown),
 		cmocka_unit_test_teardown(
 			a_delivered_snapshot_is_not_resent_while_it_is_being_installed, teardown),
 		cmocka_unit_test_teardown(two_members_receive_a_snapshot_at_the_same_time,

@@ -438,7 +438,7 @@ static void an_overdue_renewal_starts_at_once(void **state)
 	grant_request(NEW_KEY);
 }
 
-static void a_rejected_certificate_is_renewed_when_a_manager_address_is_known(void **state)
+static void a_rejected_certificate_is_renewed_once_a_manager_address_is_known(void **state)
 {
 	char **managers = take_ptr(&fixture.identity.managers);
 
@@ -685,7 +685,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_overdue_renewal_starts_at_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_rejected_certificate_is_renewed_when_a_manager_address_is_known, setup,
+			a_rejected_certificate_is_renewed_once_a_manager_address_is_known, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(no_request_is_sent_while_the_private_key_is_damaged,
 						setup, teardown),
