@@ -130,7 +130,7 @@ static json_t *row_to_json(const struct cli *cli, const struct row *row)
 		"%.2f%%",
 		memory_limit != 0 ? 100.0 * (double)row->task->memory / (double)memory_limit : 0.0);
 	sw_autofree char *net =
-		row->task->own_network
+		row->task->has_own_network
 			? sw_asprintf("%s / %s", human_size(row->task->bytes_received, received),
 				      human_size(row->task->bytes_sent, sent))
 			: sw_strdup("host network");

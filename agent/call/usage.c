@@ -114,7 +114,7 @@ static void measure_in_thread(struct sw_job *job)
 		t->bytes_received = counters.received_bytes;
 		t->bytes_sent = counters.sent_bytes;
 		t->processes = counters.n_processes;
-		t->own_network = counters.has_own_netns;
+		t->has_own_network = counters.has_own_netns;
 	}
 }
 

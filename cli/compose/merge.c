@@ -328,8 +328,8 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 	l->n_comparisons += base->n_children * (override->n_children + 100);
 	if (!already_exceeded && l->n_comparisons > LOAD_COMPARISONS_MAX)
 		diag_report(l->diag, DIAG_ERROR, override, NULL,
-			    "the files are too large to be merged: this value has %zu entries, and "
-			    "the value that it overrides has %zu",
+			    "the files are too large to be merged (entries in this value: %zu; "
+			    "entries in the value that it overrides: %zu)",
 			    override->n_children, base->n_children);
 	return l->n_comparisons > LOAD_COMPARISONS_MAX;
 }

@@ -70,7 +70,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 				   "stats"));
 	set_json_at_path(j, "pids_stats.current", json_integer(usage->processes));
 	set_json_at_path(j, "blkio_stats.io_service_bytes_recursive", json_array());
-	if (usage->own_network) /* false if the container uses the host's network */
+	if (usage->has_own_network) /* false if the container uses the host's network */
 		set_json_at_path(j, "networks.eth0",
 				 json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,
 					   "tx_bytes", (json_int_t)usage->bytes_sent));

@@ -114,6 +114,6 @@ for i in one two three own; do check "image '$i' is kept" has_image $i:1; done
 check "n1, which built the images, keeps them all" \
 	output_is 4 \
 	sh -c "'$lab_script' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
-check "the agent logged that the disk was above the watermark" grep -q 'above the watermark' "$run_dir/n2/agent.log"
+check "the agent logged that disk usage exceeded the limit" grep -q 'exceeded the limit' "$run_dir/n2/agent.log"
 
 finish_test

@@ -88,7 +88,7 @@ check_pull_error huge $registry/huge:1 "large|more than|bytes"
 check_pull_error corrupt $registry/corrupt:1 "digest|compressed data" 20
 check_pull_error short $registry/short:1 "bytes|closed|transfer" 60
 check_pull_error wrongsize $registry/wrongsize:1 "size|bytes" 20
-check_pull_error toolong $registry/toolong:1 "is [0-9]+ bytes long, expected 100000" 20
+check_pull_error toolong $registry/toolong:1 "is [0-9]+ bytes long instead of 100000" 20
 check_pull_error badconfig $registry/badconfig:1 "config .* does not match its digest"
 check_pull_error wrongdiff $registry/wrongdiff:1 "uncompressed digest is .*, but the image expects"
 check_pull_error dotdot $registry/dotdot:1 "\\.\\."

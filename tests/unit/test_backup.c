@@ -173,7 +173,7 @@ static void an_incomplete_bootstrap_message_is_refused(void **state)
 	backup_append_length_prefixed(&content, "head", 4);
 	content.len--;
 	assert_int_equal(backup_write(path, "right", &header, &content, NULL), 0);
-	expect_refused("right", SW_ECORRUPT, "content is incomplete");
+	expect_refused("right", SW_ECORRUPT, "contents are incomplete");
 }
 
 int main(void)

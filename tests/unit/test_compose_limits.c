@@ -118,8 +118,8 @@ static void the_number_of_comparisons_during_merging_is_limited(void **state)
 	expect_load((struct compose_loader){.n_comparisons = LOAD_COMPARISONS_MAX - 404}, text,
 		    NULL);
 	expect_load((struct compose_loader){.n_comparisons = LOAD_COMPARISONS_MAX - 403}, text,
-		    "too large to be merged: "
-		    "this list or mapping has size 1, and the one that it overrides has size 2");
+		    "too large to be merged (entries in this value: 1; entries in the value that "
+		    "it overrides: 2)");
 	expect_load((struct compose_loader){.n_comparisons = LOAD_COMPARISONS_MAX}, text,
 		    "too large to be merged");
 }

@@ -199,7 +199,7 @@ static void the_usage_report_includes_each_running_task(void **state)
 	assert_non_null(strstr(
 		text, " tasks { task_id: 0000000000001 service_id: 0000000000009 "
 		      "name: \"web.1\" cpu_ns: 101 memory: 102 memory_limit: 103 "
-		      "bytes_received: 104 bytes_sent: 105 processes: 106 own_network: true } "
+		      "bytes_received: 104 bytes_sent: 105 processes: 106 has_own_network: true } "
 		      "tasks { task_id: 0000000000003"));
 	assert_non_null(strstr(text, "cpu_ns: 301"));
 	assert_null(strstr(text, "web.2"));

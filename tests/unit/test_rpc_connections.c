@@ -96,7 +96,8 @@ static void an_overlong_host_name_is_refused(void **state)
 
 		REOPEN_CHANNEL(.address = address);
 		call_and_expect(w, UNARY, SW_EUNAVAIL, "");
-		assert_int_equal(sw_skip_prefix(channel_last_error(w->channel), "look up") != NULL,
+		assert_int_equal(sw_skip_prefix(channel_last_error(w->channel), "can't look up") !=
+					 NULL,
 				 length == 255);
 	}
 }

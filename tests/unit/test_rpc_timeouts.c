@@ -288,7 +288,7 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	RUN_UNTIL(server_conn->going_away);
 	assert_false(nghttp2_session_check_request_allowed(client_conn->h2));
 	assert_false(rpc_channel_is_up(w->channel));
-	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is going away");
+	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is shutting down");
 	uv_read_stop(&client_conn->uv.stream);
 	rpc_stream_cancel(w->unanswered_stream);
 	RUN_UNTIL(w->server_closed);

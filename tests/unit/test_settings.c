@@ -254,7 +254,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 		const char *expected_message;
 	} rows[] = {
 		{set_invalid_history_limit, SW_EINVAL, "history"},
-		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
+		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499ms"},
 		{set_too_long_heartbeat, SW_EINVAL, "heartbeat"},
 		{set_too_short_cert_lifetime, SW_EINVAL, "expiry 3599999ms: must be from 1h"},
 		{set_too_long_cert_lifetime, SW_EINVAL, "must be from 1h to"},

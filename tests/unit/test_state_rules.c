@@ -27,8 +27,8 @@ static void the_state_of_a_task_only_advances(void **state)
 		{"backwards", PB__TASK_STATE__TASK_READY, PB__TASK_STATE__TASK_RUNNING, 3, 7},
 		{"run again", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_READY, 3, 7},
 		{"slot", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 4, 7},
-		{"nodes", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 8},
-		{"nodes", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 0},
+		{"another node", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 8},
+		{"another node", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 0},
 	};
 	Pb__Task before = PB__TASK__INIT, after = PB__TASK__INIT;
 

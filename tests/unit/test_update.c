@@ -71,8 +71,9 @@ static void an_update_whose_tasks_never_start_rolls_back_at_the_deadline(void **
 	assert_int_equal(count_running_with_image(w, "v1"), 5);
 	run_for_ms(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
-	assert_non_null(strstr(web_service(w)->update->message,
-			       "rollback completed: 1 of 5 new tasks failed: not running when"));
+	assert_non_null(
+		strstr(web_service(w)->update->message,
+		       "rollback completed: 1 of 5 new tasks failed: a task did not start"));
 	assert_int_equal(count_running_with_image(w, "v1"), 5);
 	assert_null(web_service(w)->prev_spec);
 	assert_int_equal(web_service(w)->prev_revision_id, 0);
