@@ -66,8 +66,10 @@ echo
 
 build n1 -t "$registry/bench/three:1" "$work_dir/three-layers" >/dev/null
 layer_bytes=$(cat "$work_dir"/three-layers/*.tar | wc -c)
-print_row "push of three layers, $((layer_bytes / 1000000)) MB" \
-	"$(elapsed_ms ctl n1 image push "$registry/bench/three:1") ms"
+# The registry keeps its data between runs, and a push skips any layer that the repository already has.
+remove_repository() { rm -rf "$repo_dir/build/lab-registry/docker/registry/v2/repositories/bench/three"; }
+measure "push of three layers, $((layer_bytes / 1000000)) MB" "" remove_repository \
+	ctl n1 image push "$registry/bench/three:1"
 # Copy the image to a name that no node has, so that a pull of that name must use the registry.
 in_registry_ns skopeo copy -q --src-tls-verify=false --dest-tls-verify=false \
 	"docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
