@@ -817,7 +817,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	sw_rand_init(&a->rand, sw_rand_new_seed());
 	init_names_and_paths(a);
 	if ((rc = find_manager_user(a, err)) != 0 ||
-	    (rc = sw_mkdir_p(o->state_dir, 0711, err)) != 0 ||
+	    (rc = sw_mkdir_p_durable(o->state_dir, 0711, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->run_dir, 0755, err)) != 0 || (rc = save_cgroup_name(a, err)) != 0 ||
 	    (rc = records_create_dir(a->records_dir, err)) != 0)
 		return rc; /* the process exits, so nothing needs to be cleaned up */

@@ -262,7 +262,7 @@ static int write_bootstrap(const struct enrollment *enrollment,
 
 	/* State left over from an earlier cluster would make the manager rejoin that cluster. */
 	if ((rc = sw_remove_tree(env->manager_dir, err)) != 0 ||
-	    (rc = sw_mkdir_p(env->manager_dir, 0700, err)) != 0 ||
+	    (rc = sw_mkdir_p_durable(env->manager_dir, 0700, err)) != 0 ||
 	    (bootstrap->term != 0 && (rc = move_backup_to_manager_dir(env, err)) != 0))
 		return rc;
 	n = msg_pack(&bootstrap->base, &bytes);

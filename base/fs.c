@@ -175,7 +175,7 @@ int sw_rename(const char *from, const char *to, struct sw_error *err)
 	return rc == 0 ? 0 : sw_fail_sys(err, -rc, "can't rename %s to %s", from, to);
 }
 
-int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
+static int make_dirs(const char *path, mode_t mode, bool should_sync, struct sw_error *err)
 {
 	sw_autofree char *copy = sw_strdup(path);
 
@@ -183,14 +183,29 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 		if (*s != '/' && *s != 0)
 			continue;
 		char saved_char = *s;
+		int rc;
 
 		*s = 0;
-		if (mkdir(copy, saved_char == 0 ? mode : 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "can't create directory %s", copy);
+		rc = mkdir(copy, saved_char == 0 ? mode : 0755) < 0 ? -errno : 0;
+		if (rc == 0 && should_sync)
+			rc = sync_parent(copy);
+		if (rc < 0 && rc != -EEXIST)
+			return sw_fail_sys(err, -rc, "can't create directory %s", copy);
 		*s = saved_char;
 		if (saved_char == 0)
 			return 0;
 	}
+}
+
+int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
+{
+	return make_dirs(path, mode, false, err);
+}
+
+int sw_mkdir_p_durable(const char *path, mode_t mode, struct sw_error *err)
+{
+	SW_WARN_IF_ON_LOOP_THREAD();
+	return make_dirs(path, mode, true, err);
 }
 
 /*

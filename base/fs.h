@@ -34,6 +34,12 @@ int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CH
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
 /**
+ * Like sw_mkdir_p, but fsyncs the parent of each directory that it creates. Otherwise a power
+ * failure could lose the new directory, along with any files that were synced inside it.
+ */
+int sw_mkdir_p_durable(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
+
+/**
  * Like rm -rf, with no limit on the tree's depth. Does not follow symbolic links or cross mount
  * points. A missing path is not an error.
  */

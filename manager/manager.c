@@ -635,7 +635,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->watcher = (struct store_watcher){
 		.on_change = manager_on_store_change, .on_reset = manager_on_store_reset, .arg = m};
 	store_watch(m->store, &m->watcher);
-	if ((rc = sw_mkdir_p(options->state_dir, 0700, err)) != 0 ||
+	if ((rc = sw_mkdir_p_durable(options->state_dir, 0700, err)) != 0 ||
 	    (rc = certificate_load(m, err)) != 0 ||
 	    (rc = raft_id_load(options->state_dir, &m->raft_id, err)) != 0 ||
 	    (rc = load_bootstrap(m, err)) != 0)

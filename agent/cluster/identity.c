@@ -166,7 +166,7 @@ static int write_text_file(const char *dir, const char *name, const char *text, 
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err)
 {
-	int rc = sw_mkdir_p(dir, 0750, err);
+	int rc = sw_mkdir_p_durable(dir, 0750, err);
 
 	if (rc == 0)
 		rc = set_group(dir, group, err);

@@ -8,6 +8,7 @@
 
 #include "agent/cluster/address.h"
 #include "base/backoff.h"
+#include "base/blocking.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/log.h"
@@ -284,10 +285,11 @@ static bool take_over_managerd(struct managerd *m)
 
 static int make_dirs(struct managerd *m, struct sw_error *err)
 {
+	SW_ALLOW_BLOCKING(); /* safe: this syncs one directory, and only after a promotion */
 	const struct managerd_env *env = &m->env;
 	sw_autofree char *sock_dir = sw_asprintf("%s/manager", env->run_dir);
 	sw_autofree char *link_path = sw_asprintf("%s/manager.sock", env->run_dir);
-	int rc = sw_mkdir_p(env->manager_dir, 0700, err);
+	int rc = sw_mkdir_p_durable(env->manager_dir, 0700, err);
 
 	if (rc == 0)
 		rc = sw_mkdir_p(sock_dir, 0750, err);

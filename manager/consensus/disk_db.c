@@ -509,7 +509,7 @@ int disk_db_open(const char *dir, struct disk_db **ret, struct sw_error *err)
 
 	if (strlen(dir) >= sizeof d->dir)
 		return sw_fail(err, SW_EINVAL, "the data directory's path is too long");
-	rc = sw_mkdir_p(dir, 0700, err);
+	rc = sw_mkdir_p_durable(dir, 0700, err);
 	if (rc != 0)
 		return rc;
 	d = sw_new(struct disk_db);
@@ -743,9 +743,6 @@ int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *addr
 	if (sw_path_exists(path))
 		return sw_fail(err, SW_EEXIST,
 			       "%s is already in use: a new cluster needs an empty directory", dir);
-	rc = sw_mkdir_p(dir, 0700, err);
-	if (rc != 0)
-		return rc;
 	conf = consensus_core_initial_conf(raft_id, address, &conf_len);
 	if (conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",

@@ -11,6 +11,7 @@
 #include "cli/backup_file.h"
 #include "cli/context.h"
 #include "cli/registry_auth.h"
+#include "manager/consensus/disk_db.h"
 #include "manager/raft_id.h"
 #include "proto/pki/keyfile.h"
 
@@ -60,9 +61,21 @@ static void expect_synced(int rc, const char *expected)
 static void a_new_certificate_is_synced_before_its_key(void **state)
 {
 	(void)state;
-	expect_synced(identity_write("id", getgid(), "cert", "key", "ca", &err),
-		      "cert.next.tmp 644, id 750, ca.pem.tmp 644, id 750, key.pem.tmp 640, id 750, "
-		      "id 750");
+	expect_synced(identity_write("d/id", getgid(), "cert", "key", "ca", &err),
+		      "d 755, cert.next.tmp 644, id 750, ca.pem.tmp 644, id 750, "
+		      "key.pem.tmp 640, id 750, id 750");
+}
+
+static void the_parents_of_a_new_raft_directory_are_synced_first(void **state)
+{
+	const char *expected_prefix = "d 755, manager 755, ";
+	struct disk_db *db;
+
+	(void)state;
+	assert_int_equal(disk_db_open("d/manager/raft", &db, &err), 0);
+	disk_db_close(db);
+	assert_memory_equal(sync_log, expected_prefix, strlen(expected_prefix));
+	*sync_log = 0;
 }
 
 static void node_addresses_are_synced(void **state)
@@ -153,6 +166,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_certificate_is_synced_before_its_key),
+		cmocka_unit_test(the_parents_of_a_new_raft_directory_are_synced_first),
 		cmocka_unit_test(node_addresses_are_synced),
 		cmocka_unit_test(a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced),
 		cmocka_unit_test(every_change_to_the_raft_id_is_synced),
