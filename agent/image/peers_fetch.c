@@ -13,7 +13,6 @@
 enum {
 	FIND_TIMEOUT_MS = 3000,
 	QUEUED_BYTES_MAX = 1 << 20, /* limit on the buffered data of one layer */
-	STALL_TIMEOUT_MS = 120000,  /* a layer transfer fails after this long without data */
 };
 
 /* A piece of a layer that has been received, and is waiting for the pull thread. */
@@ -215,9 +214,9 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 		if (piece == NULL) {
 			if (rc == 0 && atomic_load(cancel))
 				rc = sw_fail(err, SW_ECANCELED, "canceled");
-			else if (rc == 0 && sw_mono_ms() - last_data_at_ms > STALL_TIMEOUT_MS)
+			else if (rc == 0 && sw_mono_ms() - last_data_at_ms > PEERS_STALL_TIMEOUT_MS)
 				rc = sw_fail(err, SW_EUNAVAIL, "the node sent nothing for %d s",
-					     STALL_TIMEOUT_MS / 1000);
+					     PEERS_STALL_TIMEOUT_MS / 1000);
 			if (rc < 0) {
 				req.cancel = NULL;         /* abandons the layer */
 				uv_async_send(&p->wakeup); /* the loop then ends the call */

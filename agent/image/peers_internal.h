@@ -10,7 +10,11 @@
 
 #include <pthread.h>
 
-enum { PEERS_CALL_TIMEOUT_MS = 20000 };
+enum {
+	PEERS_CALL_TIMEOUT_MS = 20000,
+	/* Both nodes give up on a layer transfer that makes no progress for this long. */
+	PEERS_STALL_TIMEOUT_MS = 120000,
+};
 
 struct peers {
 	struct peers_env env;

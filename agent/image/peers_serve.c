@@ -173,8 +173,10 @@ static int check_upload_limits(const struct peers *p, uint64_t node_id, struct s
 /* Sends a layer. A separate thread reads it, and a pump (pump.h) passes the data to the stream. */
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {
-		.produce = upload_read_layer, .send = upload_send_chunk, .free = upload_free};
+	static const struct pump_ops ops = {.produce = upload_read_layer,
+					    .send = upload_send_chunk,
+					    .free = upload_free,
+					    .stall_timeout_ms = PEERS_STALL_TIMEOUT_MS};
 	struct peers *p = arg;
 	const Pb__PeerLayerRequest *request = (const Pb__PeerLayerRequest *)m;
 	uint64_t node_id = rpc_stream_peer(s)->node_id;

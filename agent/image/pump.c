@@ -1,6 +1,7 @@
 #include "agent/image/pump.h"
 
 #include "base/list.h"
+#include "base/log.h"
 
 #include <pthread.h>
 #include <string.h>
@@ -20,6 +21,8 @@ struct pump {
 	void *arg;
 	struct rpc_stream *stream; /* NULL once the RPC client has disconnected */
 	uv_async_t wakeup;
+	struct sw_timer stall_timer; /* runs while the stream is full */
+	struct sw_refcount refcount;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t not_full;
@@ -86,14 +89,21 @@ static struct chunk *peek_chunk(struct pump *pump, bool *ret_finished)
 	return chunk;
 }
 
-static void pump_on_closed(uv_handle_t *h)
+static void pump_on_closed(struct sw_refcount *refcount)
 {
-	struct pump *pump = container_of((uv_async_t *)h, struct pump, wakeup);
+	struct pump *pump = container_of(refcount, struct pump, refcount);
 
 	pthread_mutex_destroy(&pump->lock);
 	pthread_cond_destroy(&pump->not_full);
 	pump->ops->free(pump->arg);
 	free(pump);
+}
+
+static void pump_on_wakeup_closed(uv_handle_t *h)
+{
+	struct pump *pump = container_of((uv_async_t *)h, struct pump, wakeup);
+
+	sw_refcount_call_when_zero(&pump->refcount, pump_on_closed);
 }
 
 static void pump_finish(void *arg)
@@ -107,7 +117,8 @@ static void pump_finish(void *arg)
 		rpc_stream_finish(pump->stream, pump->err.code != 0 ? &pump->err : NULL);
 		pump->stream = NULL;
 	}
-	uv_close((uv_handle_t *)&pump->wakeup, pump_on_closed);
+	sw_timer_close(&pump->stall_timer);
+	uv_close((uv_handle_t *)&pump->wakeup, pump_on_wakeup_closed);
 }
 
 static void pump_on_wakeup(uv_async_t *h)
@@ -117,8 +128,14 @@ static void pump_on_wakeup(uv_async_t *h)
 	bool finished;
 
 	while ((chunk = peek_chunk(pump, &finished)) != NULL) {
-		if (pump->stream != NULL && !pump->ops->send(pump->stream, chunk->data, chunk->len))
+		if (pump->stream != NULL &&
+		    !pump->ops->send(pump->stream, chunk->data, chunk->len)) {
+			if (pump->ops->stall_timeout_ms != 0 &&
+			    !sw_timer_is_set(&pump->stall_timer))
+				sw_timer_set(&pump->stall_timer, pump->ops->stall_timeout_ms);
 			return; /* pump_on_writable will resume sending */
+		}
+		sw_timer_stop(&pump->stall_timer);
 		pthread_mutex_lock(&pump->lock);
 		sw_list_remove(&chunk->link);
 		pump->n_chunks--;
@@ -149,8 +166,17 @@ static void pump_on_stream_end(struct rpc_stream *s, const struct sw_error *stat
 	(void)s;
 	(void)status;
 	pump->stream = NULL;
+	sw_timer_stop(&pump->stall_timer);
 	atomic_store(&pump->canceled, true);
 	uv_async_send(&pump->wakeup); /* pump_on_wakeup drops the chunks, unblocking the thread */
+}
+
+static void pump_on_stall_timeout(struct sw_timer *t)
+{
+	struct pump *pump = container_of(t, struct pump, stall_timer);
+
+	sw_warn("canceling a transfer, because the receiver has stopped reading");
+	rpc_stream_cancel(pump->stream); /* pump_on_stream_end will stop the thread */
 }
 
 void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *ops, void *arg)
@@ -163,6 +189,7 @@ void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *op
 	pump->arg = arg;
 	pump->stream = s;
 	sw_list_init(&pump->chunks);
+	sw_timer_init(&pump->stall_timer, loop, &pump->refcount, pump_on_stall_timeout);
 	pthread_mutex_init(&pump->lock, NULL);
 	pthread_cond_init(&pump->not_full, NULL);
 	rpc_stream_set_ops(s, &stream_ops, pump);

@@ -34,6 +34,8 @@ struct pump_ops {
 	 */
 	void (*after_produce)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void (*free)(void *arg); /* frees the `arg` that was passed to pump_start */
+	/** The call is canceled if the stream stays full for this long. 0 means no limit. */
+	uint64_t stall_timeout_ms;
 };
 
 /**
