@@ -55,7 +55,7 @@ static char **read_tags(struct compose_loader *l, const struct yaml_node *build,
 	char **tags = NULL;
 
 	for (size_t i = 0; list != NULL && i < list->n_children; i++) {
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, list->items[i]->source_index};
 		sw_autofree char *normalized = NULL;
 		struct sw_error err = {0};
 

@@ -281,7 +281,7 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 	if (n->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_describe_type(TYPE_OBJECT_LIST));
 	for (size_t i = 0; i < n->n_children; i++) {
-		struct compose_path child_path = {path, NULL, i};
+		struct compose_path child_path = {path, NULL, n->items[i]->source_index};
 
 		if (n->items[i]->kind != YAML_MAP) {
 			report_wrong_type(c, n->items[i], &child_path, "a mapping");

@@ -145,7 +145,7 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 			   *target = yaml_get_text(ref, "target");
 		const char *uid = yaml_get_text(ref, "uid"), *gid = yaml_get_text(ref, "gid");
 		sw_autofree char *full_name = NULL, *default_target = NULL;
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, ref->source_index};
 		Pb__FileRef *file;
 
 		if (source == NULL) {
@@ -218,7 +218,7 @@ static void convert_devices(struct converter *c, Pb__ContainerSpec *out,
 	struct compose_path key_path = {path, "devices", 0};
 
 	for (size_t i = 0; list && i < list->n_children; i++) {
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, list->items[i]->source_index};
 		struct sw_error err = {0};
 		Pb__Device *d;
 

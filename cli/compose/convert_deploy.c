@@ -203,7 +203,7 @@ static void convert_generic_resources(struct converter *c, Pb__Resources *out,
 	for (size_t i = 0; list && i < list->n_children; i++) {
 		const struct yaml_node *spec = yaml_get(list->items[i], "discrete_resource_spec");
 		const char *kind = yaml_get_text(spec, "kind");
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, list->items[i]->source_index};
 		Pb__GenericResource *g;
 
 		if (kind == NULL) {
@@ -365,7 +365,8 @@ static void convert_placement(struct converter *c, Pb__TaskSpec *out,
 	list = yaml_get(placement, "constraints");
 	for (size_t i = 0; list && i < list->n_children; i++) {
 		const char *text = list->items[i]->text;
-		struct compose_path item_path = {&constraints_path, NULL, i};
+		struct compose_path item_path = {&constraints_path, NULL,
+						 list->items[i]->source_index};
 
 		if (!is_valid_constraint(text))
 			converter_report_error(c, list->items[i], &item_path, NULL,

@@ -167,12 +167,13 @@ void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct ya
 	struct compose_path volumes_path = {path, "volumes", 0}, tmpfs_path = {path, "tmpfs", 0};
 
 	for (size_t i = 0; volumes && i < volumes->n_children; i++) {
-		struct compose_path item_path = {&volumes_path, NULL, i};
+		struct compose_path item_path = {&volumes_path, NULL,
+						 volumes->items[i]->source_index};
 
 		convert_mount(c, out, volumes->items[i], &item_path);
 	}
 	for (size_t i = 0; tmpfs && i < tmpfs->n_children; i++) {
-		struct compose_path item_path = {&tmpfs_path, NULL, i};
+		struct compose_path item_path = {&tmpfs_path, NULL, tmpfs->items[i]->source_index};
 
 		convert_tmpfs(c, out, tmpfs->items[i], &item_path);
 	}

@@ -106,7 +106,8 @@ void convert_aliases(struct converter *c)
 
 		add_container_name(&names, i, &path);
 		for (size_t k = 0; links && k < links->n_children; k++) {
-			struct compose_path item_path = {&links_path, NULL, k};
+			struct compose_path item_path = {&links_path, NULL,
+							 links->items[k]->source_index};
 
 			add_link(&names, i, links->items[k], &item_path);
 		}

@@ -51,7 +51,7 @@ static void convert_ports(struct converter *c, Pb__ServiceSpec *out,
 		const char *name = yaml_get_text(entry, "name"),
 			   *ip = yaml_get_text(entry, "host_ip"),
 			   *interface = yaml_get_text(entry, "x-interface");
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, entry->source_index};
 		Pb__PortConfig *port = NEW_MESSAGE(Pb__PortConfig, PB__PORT_CONFIG__INIT);
 
 		port->target = (uint32_t)convert_uint(c, entry, "target", 0, 65535, &item_path);

@@ -149,7 +149,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	    (environment == NULL || environment_is_reset))
 		return;
 	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n_children; i++) {
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, files->items[i]->source_index};
 
 		read_env_file(&r, files->items[i], &item_path);
 	}

@@ -66,8 +66,10 @@ static struct yaml_node *copy_seq(struct expansion *e, const struct yaml_node *n
 	copy->has_override_tag = n->has_override_tag;
 	for (size_t i = 0; i < n->n_children && !e->too_large; i++) {
 		struct compose_path child_path = {path, NULL, i};
+		struct yaml_node *item = copy_node(e, n->items[i], &child_path);
 
-		yaml_append_item(e->pool, copy, copy_node(e, n->items[i], &child_path));
+		item->source_index = (uint32_t)i;
+		yaml_append_item(e->pool, copy, item);
 	}
 	return copy;
 }

@@ -86,7 +86,7 @@ static void check_security_options(struct converter *c, const struct yaml_node *
 	struct compose_path key_path = {path, "security_opt", 0};
 
 	for (size_t i = 0; list && i < list->n_children; i++) {
-		struct compose_path item_path = {&key_path, NULL, i};
+		struct compose_path item_path = {&key_path, NULL, list->items[i]->source_index};
 
 		if (!IS_ONE_OF(supported_security_options, list->items[i]->text))
 			diag_report(c->loader->diag, DIAG_ERROR, list->items[i], &item_path,

@@ -73,6 +73,7 @@ struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struc
 		n->col = origin->col;
 		n->end_line = origin->end_line;
 		n->end_col = origin->end_col;
+		n->source_index = origin->source_index;
 	}
 	return n;
 }

@@ -48,6 +48,7 @@ struct yaml_node {
 	bool has_override_tag; /* !override: replaces the value instead of merging */
 	uint32_t line, col;    /* 1-based */
 	uint32_t end_line, end_col; /* just past the last character */
+	uint32_t source_index;      /* list item: its index in the list as written */
 	const char *text;           /* scalar: its text */
 	size_t len;                 /* length of `text` */
 	struct yaml_node **items;   /* sequence: its items */
