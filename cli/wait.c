@@ -215,11 +215,20 @@ static void print_why_not_converged(const struct wait *w)
 	}
 }
 
+struct log_tail {
+	const char *task_name;
+	bool heading_printed;
+};
+
+/* The heading is printed with the first line, so a task that has no output gets no heading. */
 static void print_log_line(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
+	struct log_tail *tail = arg;
 
-	(void)arg;
+	if (!tail->heading_printed)
+		fprintf(stderr, "Last output of %s:\n", tail->task_name);
+	tail->heading_printed = true;
 	if (line->notice[0] != 0)
 		fprintf(stderr, "    (%s)\n", line->notice);
 	else
@@ -254,9 +263,8 @@ static void print_log_tails(struct wait *w)
 		req.ref = id.text;
 		req.tail = LOG_TAIL_LINES;
 		task_name = task_short_name(t, s);
-		fprintf(stderr, "Last output of %s:\n", task_name);
-		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops, w,
-					     &ignored);
+		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops,
+					     &(struct log_tail){.task_name = task_name}, &ignored);
 	}
 }
 

@@ -129,12 +129,30 @@ static void print_remaining_tasks(const struct drain_wait *d)
 				task_state_info(t->state)->name, task_state_info(t->desired)->name);
 }
 
+static int report_timeout(const struct drain_wait *d, const Pb__Node *node, const char *node_ref,
+			  struct sw_error *err)
+{
+	size_t remaining = count_remaining_tasks(d);
+
+	print_remaining_tasks(d);
+	if (node->spec->availability != PB__AVAILABILITY__DRAIN)
+		return sw_fail(err, SW_ETIMEOUT,
+			       "node %s is still running %zu task%s, and is not being drained. "
+			       "To move its tasks to other nodes, add \"--availability drain\"",
+			       node_ref, remaining, remaining == 1 ? "" : "s");
+	return sw_fail(err, SW_ETIMEOUT,
+		       "node %s is still running %zu task%s; "
+		       "the drain continues in the background. "
+		       "To see what a task is waiting for, run \"swarmctl explain TASK\"",
+		       node_ref, remaining, remaining == 1 ? "" : "s");
+}
+
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
 {
 	Pb__Kind kind = PB__KIND__KIND_TASK;
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct drain_wait d = {.cli = cli, .last_printed_count = SIZE_MAX};
-	Pb__Node *node = NULL;
+	sw_automsg Pb__Node *node = NULL;
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
@@ -149,20 +167,11 @@ int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *e
 	req.n_kinds = 1;
 	req.node_id = node->id;
 	req.snapshot = true;
-	msg_free(&node->base);
 	rc = watch_tasks(&d, &req, err);
 	if (rc == 0 && d.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;
-	if (rc == 0 && d.timed_out) {
-		size_t remaining = count_remaining_tasks(&d);
-
-		print_remaining_tasks(&d);
-		rc = sw_fail(err, SW_ETIMEOUT,
-			     "node %s is still running %zu task%s; "
-			     "the drain continues in the background. "
-			     "To see what a task is waiting for, run \"swarmctl explain TASK\"",
-			     node_ref, remaining, remaining == 1 ? "" : "s");
-	}
+	if (rc == 0 && d.timed_out)
+		rc = report_timeout(&d, node, node_ref, err);
 	drain_clear_tasks(&d);
 	return rc;
 }

@@ -180,8 +180,12 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 
 	(void)c;
 	if (m != METHOD_Watch) {
+		Pb__LogLine line = PB__LOG_LINE__INIT;
+
 		assert_int_equal(((const Pb__LogsRequest *)request)->tail, 10);
 		assert_int_equal(ops->timeout_ms, 3000);
+		line.line = (ProtobufCBinaryData){strlen("panic"), (uint8_t *)"panic"};
+		ops->on_message(&line.base, arg);
 		return 0;
 	}
 	fake.n_streams++;
@@ -398,7 +402,7 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		const char *printed;
 	} rows[] = {
 		{true, PB__TASK_HEALTH__HEALTH_NONE,
-		 "web.1: failed: oops\nLast output of web.1:\n"},
+		 "web.1: failed: oops\nLast output of web.1:\n    panic\n"},
 		{true, PB__TASK_HEALTH__HEALTH_UNHEALTHY, "web.1: failed: oops\n"},
 		{false, PB__TASK_HEALTH__HEALTH_NONE, "web.1: failed: oops\n"},
 	};

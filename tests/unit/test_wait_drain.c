@@ -72,6 +72,9 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 	assert_int_equal(kind, PB__KIND__KIND_NODE);
 	pb__node__init(n);
 	n->id = 7;
+	n->spec = sw_new(Pb__NodeSpec);
+	pb__node_spec__init(n->spec);
+	n->spec->availability = PB__AVAILABILITY__DRAIN;
 	*(Pb__Node **)ret = n;
 	return 0;
 }
