@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <sys/utsname.h>
 
+/* Some of these calls exist only on certain architectures, and are ignored on the others. */
 static const char *const always_allowed[] = {
 	"accept",
 	"accept4",
@@ -18,8 +19,12 @@ static const char *const always_allowed[] = {
 	"adjtimex",
 	"alarm",
 	"arch_prctl",
+	"arm_fadvise64_64",
+	"arm_sync_file_range",
 	"bind",
+	"breakpoint",
 	"brk",
+	"cacheflush",
 	"cachestat",
 	"capget",
 	"capset",
@@ -307,6 +312,7 @@ static const char *const always_allowed[] = {
 	"setsockopt",
 	"set_thread_area",
 	"set_tid_address",
+	"set_tls",
 	"setuid",
 	"setuid32",
 	"setxattr",
@@ -332,6 +338,7 @@ static const char *const always_allowed[] = {
 	"symlinkat",
 	"sync",
 	"sync_file_range",
+	"sync_file_range2",
 	"syncfs",
 	"sysinfo",
 	"tee",
