@@ -31,8 +31,8 @@ static void report_create_error(struct request *r, const char *reason)
 		sw_fail(&r->err, SW_EPRECOND, "%.*sexec: %.*s: executable file%s",
 			(int)(phrase - reason), reason, (int)(not_found - name), name, not_found);
 	else if (denied != NULL)
-		sw_fail(&r->err, SW_EPRECOND, "%.*sp%s", (int)(denied - reason), reason,
-			denied + 1);
+		sw_fail(&r->err, SW_EPRECOND, "%.*spermission%s", (int)(denied - reason), reason,
+			denied + strlen("Permission"));
 	else
 		sw_fail(&r->err, SW_EPRECOND, "%s", reason);
 }
