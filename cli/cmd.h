@@ -71,6 +71,7 @@ cmd_handler cmd_image_tag;
 cmd_handler cmd_image_save;
 cmd_handler cmd_image_history;
 cmd_handler cmd_image_prune;
+cmd_handler cmd_builder_prune;
 cmd_handler cmd_volume_ls;
 cmd_handler cmd_volume_rm;
 cmd_handler cmd_volume_prune;

@@ -279,6 +279,13 @@ static const struct cli_option image_prune_options[] = {
 	{0},
 };
 
+static const struct cli_option builder_prune_options[] = {
+	{"all", 'a', NULL, "Accepted for compatibility; the whole cache is removed by default"},
+	{"keep-storage", 0, "BYTES", "Amount of disk space to keep for the cache"},
+	IGNORED_FORCE,
+	{0},
+};
+
 static const struct cli_option logs_options[] = {
 	{"follow", 'f', NULL, "Follow log output"},
 	{"tail", 'n', "LINES", "Number of lines to show from the end of the logs"},
@@ -582,6 +589,9 @@ const struct command cli_commands[] = {
 	 cmd_volume_prune, 0, 0, false},
 	{"task inspect", "[OPTIONS] TASK...", "Display detailed information on one or more tasks",
 	 OPTIONS(INSPECT_FORMAT), cmd_inspect, 1, NO_LIMIT, false},
+
+	{"builder prune", "[OPTIONS]", "Remove the build cache", builder_prune_options,
+	 cmd_builder_prune, 0, 0, false},
 
 	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host",
 	 OPTIONS(FILTER_SUCH_AS("dangling=true"), FORMAT, QUIET_IDS_ONLY, NO_TRUNC), cmd_image_ls,

@@ -24,6 +24,7 @@ const struct cli_exit_status cli_exit_statuses[] = {
 static const struct {
 	const char *name, *summary;
 } groups[] = {
+	{"builder", "Manage the build cache"},
 	{"cluster", "Inspect, back up and recover the cluster"},
 	{"config", "Manage configs"},
 	{"context", "Manage contexts for remote clusters"},

@@ -26,7 +26,6 @@ static const struct {
 	{"system events", "events"},
 	{"system info", "info"},
 	{"stack down", "stack rm"},
-	{"builder prune", "image prune --build-cache"},
 	{"build", "image build"},
 	{"history", "image history"},
 	{"images", "image ls"},

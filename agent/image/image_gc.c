@@ -148,7 +148,7 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 	uint64_t freed_bytes = 0;
 
 	if (img_store_prune_cached_steps(gc->env.store, cutoff_ms, limits->max_step_bytes,
-					 &gc->n_steps_removed, &gc->err) == 0 &&
+					 &gc->n_steps_removed, &freed_bytes, &gc->err) == 0 &&
 	    bld_context_prune_pool(contexts_dir, limits->max_context_bytes, &gc->err) == 0)
 		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->max_dir_bytes,
 					&gc->n_dirs_removed, &freed_bytes, &gc->err);

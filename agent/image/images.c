@@ -183,25 +183,26 @@ static void prune_images(struct answer_job *job)
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)job->request;
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(job)->state_dir);
 	size_t n_images = 0, n_steps = 0, n_cache_dirs = 0;
-	uint64_t image_bytes = 0, cache_bytes = 0;
+	uint64_t image_bytes = 0, step_bytes = 0, cache_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
 	int rc = 0;
 
 	pb__image_prune_reply__init(r);
 	job->reply = &r->base;
-	if (request->build_cache) /* also prune the build cache */
+	if (request->build_cache)
 		rc = img_store_prune_cached_steps(env_of(job)->store, request->before_ms,
-						  request->keep_bytes, &n_steps, &job->err);
+						  request->keep_bytes, &n_steps, &step_bytes,
+						  &job->err);
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
 				      &n_cache_dirs, &cache_bytes, &job->err);
-	if (rc == 0)
+	if (!request->keep_images && rc == 0)
 		(void)!img_store_prune(env_of(job)->store, request->all, &n_images, &image_bytes,
 				       &job->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
 	r->caches = (uint32_t)n_cache_dirs;
-	r->bytes = image_bytes + cache_bytes;
+	r->bytes = image_bytes + step_bytes + cache_bytes;
 }
 
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -208,6 +208,7 @@ void images_prune_build_cache(struct request *r)
 	const Pb__ImagePruneReply *reply;
 
 	req.build_cache = true;
+	req.keep_images = true;
 	req.keep_bytes = (uint64_t)request_int_param(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
 	if ((reply = await_rpc_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) !=

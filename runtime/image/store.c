@@ -757,7 +757,7 @@ int img_store_cache_step(struct img_store *s, const char *key, const char *diff_
 }
 
 int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n_evicted, struct sw_error *err)
+				 size_t *ret_n_evicted, uint64_t *ret_bytes, struct sw_error *err)
 {
 	struct sw_strmap already_unused = {0};
 	char **trash = NULL;
@@ -765,11 +765,13 @@ int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_
 
 	lock_store(s);
 	img_release_reserved_space(s->dir);
+	*ret_bytes = img_db_total_layer_bytes(s->db);
 	rc = collect_unused_layers(s, &already_unused, err);
 	if (rc == 0)
 		rc = img_db_prune_steps(s->db, before_ms, keep_bytes, ret_n_evicted, err);
 	if (rc == 0)
 		rc = trash_unused_layers(s, INT64_MAX, &already_unused, &trash, err);
+	*ret_bytes -= img_db_total_layer_bytes(s->db);
 	sw_strmap_fini(&already_unused, NULL);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});

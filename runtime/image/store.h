@@ -168,7 +168,9 @@ int img_store_cache_step(struct img_store *s, const char *key, const char *diff_
 			 struct sw_error *err) SW_MUST_CHECK;
 /**
  * Evicts the steps that have not been used since `before_ms`. Then evicts the least recently used
- * steps until the remaining steps' layers take up at most `keep_bytes`.
+ * steps until the remaining steps' layers take up at most `keep_bytes`. *ret_bytes is the size of
+ * the removed layers.
  */
 int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n_evicted, struct sw_error *err) SW_MUST_CHECK;
+				 size_t *ret_n_evicted, uint64_t *ret_bytes,
+				 struct sw_error *err) SW_MUST_CHECK;

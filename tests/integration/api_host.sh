@@ -93,6 +93,10 @@ check "'save' succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
 check "'rmi' removes the tag" output_matches "Untagged: mine:1" docker_cli rmi mine:1
 check "'load' works on a worker" \
 	output_matches "Loaded image: mine:1" via_node n4 docker_cli load -i "$work_dir/mine.tar"
+images_before=$(ctl n4 image ls -q)
+check "'docker builder prune' succeeds" via_node n4 docker_cli builder prune -af
+check "'swarmctl builder prune' succeeds" ctl n4 builder prune -af
+check "neither command removed an image" output_is "$images_before" ctl n4 image ls -q
 check "'image prune' keeps recent images" \
 	not output_matches deleted via_node n4 docker_cli image prune -af --filter until=24h
 check "'image prune' deletes only the unused image" \

@@ -173,7 +173,8 @@ static void prune_store(char *args)
 	size_t n_steps = 0, n_images = 0;
 
 	(void)args;
-	SW_ASSERT(img_store_prune_cached_steps(fixture.store, INT64_MAX, 0, &n_steps, NULL) == 0);
+	SW_ASSERT(img_store_prune_cached_steps(fixture.store, INT64_MAX, 0, &n_steps, &bytes,
+					       NULL) == 0);
 	SW_ASSERT(img_store_prune(fixture.store, true, &n_images, &bytes, NULL) == 0);
 	sandbox_print("images pruned: %zu", n_images);
 }

@@ -144,9 +144,9 @@ int img_store_prune_leftovers(struct img_store *s, int64_t before_ms, struct sw_
 }
 
 int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n_evicted, struct sw_error *err)
+				 size_t *ret_n_evicted, uint64_t *ret_bytes, struct sw_error *err)
 {
-	(void)s, (void)ret_n_evicted;
+	(void)s, (void)ret_n_evicted, (void)ret_bytes;
 	return print_prune_call("steps", before_ms, keep_bytes, err);
 }
 

@@ -284,10 +284,11 @@ static void do_find_step(char *args)
 static void do_prune_steps(char *args)
 {
 	int64_t before_ms = 1000 * atol(transcript_next_word(&args));
+	uint64_t freed_bytes;
 	size_t n;
 
 	if (succeeded(img_store_prune_cached_steps(store, before_ms, (uint64_t)atol(args), &n,
-						   &error)))
+						   &freed_bytes, &error)))
 		sandbox_print("pruned %zu step%s", n, n == 1 ? "" : "s");
 }
 

@@ -400,7 +400,9 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 			 0);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
-	assert_int_equal(img_store_prune_cached_steps(store, INT64_MAX, 1 << 20, &n, &err), 0);
+	assert_int_equal(
+		img_store_prune_cached_steps(store, INT64_MAX, 1 << 20, &n, &(uint64_t){0}, &err),
+		0);
 	assert_int_equal(n, 1);
 	assert_false(img_store_has_layer(store, packed.diff_id));
 	assert_false(sw_path_exists(dir));
@@ -465,7 +467,10 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	assert_int_equal(img_store_remove(store, "moved:1", &err), 0);
 	assert_true(img_store_has_layer(store, build_layer.diff_id)); /* a build step uses it */
-	assert_int_equal(img_store_prune_cached_steps(store, INT64_MAX, 0, &n_removed, &err), 0);
+	assert_int_equal(
+		img_store_prune_cached_steps(store, INT64_MAX, 0, &n_removed, &freed_bytes, &err),
+		0);
+	assert_int_equal(freed_bytes, build_layer.size);
 	assert_false(img_store_has_layer(store, build_layer.diff_id));
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	/* A full prune also removes the layer left by the interrupted pull. */
