@@ -270,7 +270,7 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 
 	if (rc == SW_EAUTH) {
 		a->identity.locked = true;
-		sw_warn("this node is locked: run swarmctl unlock");
+		sw_warn("this node is locked: run \"swarmctl unlock\"");
 		return 0;
 	}
 	a->identity.locked = false;

@@ -112,7 +112,7 @@ void build_stack_warn_about_unbuilt_images(const struct compose_result *stack)
 			if (sw_streq(s->name, stack->builds[i].service) &&
 			    !image_is_pinned(s->task->container->image))
 				cli_warn("service %s: "
-					 "to build its image, use `stack deploy --build`",
+					 "to build its image, use \"stack deploy --build\"",
 					 s->name);
 		}
 }

@@ -86,7 +86,8 @@ static int print_rotation_result(struct cli *cli, const Pb__Cluster *cluster, st
 			printf("The contexts of these operators no longer work: %s\n"
 			       "Issue new contexts with: swarmctl operator create NAME\n",
 			       sw_buf_str(&result.stale_operator_names));
-		printf("The join tokens have changed (see swarmctl join-token). Make a new backup: "
+		printf("The join tokens have changed (see \"swarmctl join-token\"). "
+		       "Make a new backup: "
 		       "nodes will not trust a cluster restored from an older backup.\n");
 	}
 	sw_buf_fini(&result.down_node_names);

@@ -215,7 +215,7 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "
 			"swarm: %zu service%s, and all secrets and configs. "
-			"Use `--force` to leave anyway",
+			"Use --force to leave anyway",
 			services.n_items, services.n_items == 1 ? "" : "s");
 	return rc;
 }

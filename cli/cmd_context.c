@@ -89,8 +89,8 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = context_save(name, text, err);
 	if (rc == 0)
-		printf("%s\nUse it with `swarmctl --context %s`, "
-		       "or switch to it with `swarmctl context use %s`\n",
+		printf("%s\nUse it with \"swarmctl --context %s\", "
+		       "or switch to it with \"swarmctl context use %s\"\n",
 		       name, name, name);
 	if (text != NULL)
 		pki_free_secret(text);
@@ -143,8 +143,8 @@ int cmd_context_use(struct cli *cli, struct sw_error *err)
 	int rc;
 
 	if (!is_default && !sw_path_exists(path))
-		return sw_fail(err, SW_ENOTFOUND, "no such context: %s (see `swarmctl context ls`)",
-			       name);
+		return sw_fail(err, SW_ENOTFOUND,
+			       "no such context: %s (see \"swarmctl context ls\")", name);
 	rc = context_use(is_default ? "" : name, err);
 	if (rc == 0)
 		printf("%s\n", name);

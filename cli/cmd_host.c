@@ -119,7 +119,7 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 		if (!is_known)
 			return sw_fail(err, SW_EINVAL,
 				       "--skip-check %s: "
-				       "no such check (see `swarmctl host check`)",
+				       "no such check (see \"swarmctl host check\")",
 				       skipped_name);
 	}
 	return 0;

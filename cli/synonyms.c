@@ -56,27 +56,27 @@ static const struct {
 static const struct {
 	const char *command, *advice;
 } unsupported_commands[] = {
-	{"attach", "use `swarmctl logs --follow` or `swarmctl exec`"},
-	{"compose", "to deploy a Compose file, use `swarmctl stack deploy -c compose.yml NAME`"},
+	{"attach", "use \"swarmctl logs --follow\" or \"swarmctl exec\""},
+	{"compose", "to deploy a Compose file, use \"swarmctl stack deploy -c compose.yml NAME\""},
 	{"container prune", "old tasks are removed automatically; for containers created by "
-			    "`docker run`, use `" DOCKER_CLI " container prune`"},
-	{"container update", "use `swarmctl service update`"},
-	{"context create", "run `swarmctl operator create` on a manager, "
-			   "then `swarmctl context import` on this machine"},
-	{"create", "use `swarmctl service create` or `" DOCKER_CLI " create`"},
-	{"kill", "use `" DOCKER_CLI " kill`"},
-	{"network connect", "use `swarmctl service update --network-add`"},
-	{"network disconnect", "use `swarmctl service update --network-rm`"},
-	{"network prune", "use `swarmctl network rm` or `" DOCKER_CLI " network prune`"},
-	{"restart", "use `swarmctl service update --force` or `" DOCKER_CLI " restart`"},
-	{"rm", "use `swarmctl service rm` or `" DOCKER_CLI " rm`"},
-	{"start", "use `swarmctl service scale SERVICE=1` or `" DOCKER_CLI " start`"},
-	{"stop", "use `swarmctl service scale SERVICE=0` or `" DOCKER_CLI " stop`"},
+			    "\"docker run\", use \"" DOCKER_CLI " container prune\""},
+	{"container update", "use \"swarmctl service update\""},
+	{"context create", "run \"swarmctl operator create\" on a manager, "
+			   "then \"swarmctl context import\" on this machine"},
+	{"create", "use \"swarmctl service create\" or \"" DOCKER_CLI " create\""},
+	{"kill", "use \"" DOCKER_CLI " kill\""},
+	{"network connect", "use \"swarmctl service update --network-add\""},
+	{"network disconnect", "use \"swarmctl service update --network-rm\""},
+	{"network prune", "use \"swarmctl network rm\" or \"" DOCKER_CLI " network prune\""},
+	{"restart", "use \"swarmctl service update --force\" or \"" DOCKER_CLI " restart\""},
+	{"rm", "use \"swarmctl service rm\" or \"" DOCKER_CLI " rm\""},
+	{"start", "use \"swarmctl service scale SERVICE=1\" or \"" DOCKER_CLI " start\""},
+	{"stop", "use \"swarmctl service scale SERVICE=0\" or \"" DOCKER_CLI " stop\""},
 	{"system df",
-	 "use `swarmctl image ls` and `swarmctl volume ls`, or `" DOCKER_CLI " system df`"},
+	 "use \"swarmctl image ls\" and \"swarmctl volume ls\", or \"" DOCKER_CLI " system df\""},
 	{"system prune",
 	 "a node removes unused images when its disk fills up; "
-	 "to free space now, use `swarmctl image prune --all` and `swarmctl volume prune`"},
+	 "to free space now, use \"swarmctl image prune --all\" and \"swarmctl volume prune\""},
 };
 
 /* A row whose command is "" describes a global option. */
@@ -84,15 +84,15 @@ static const struct {
 	const char *command, *option, *short_option, *advice;
 } unsupported_options[] = {
 	{"", "--host", "-H",
-	 "for a remote cluster, run `swarmctl operator create` on a manager, "
-	 "then `swarmctl context import` on this machine"},
-	{"init", "--force-new-cluster", "", "use `swarmctl cluster recover`"},
+	 "for a remote cluster, run \"swarmctl operator create\" on a manager, "
+	 "then \"swarmctl context import\" on this machine"},
+	{"init", "--force-new-cluster", "", "use \"swarmctl cluster recover\""},
 	{"run", "--interactive", "-i",
-	 "use `swarmctl exec -it TASK COMMAND` or `" DOCKER_CLI " run -it`"},
-	{"run", "--restart", "", "use `swarmctl service create`; a service restarts its tasks"},
+	 "use \"swarmctl exec -it TASK COMMAND\" or \"" DOCKER_CLI " run -it\""},
+	{"run", "--restart", "", "use \"swarmctl service create\"; a service restarts its tasks"},
 	{"run", "--volume", "-v",
 	 "use --mount type=bind,source=PATH,target=PATH (or type=volume for a volume)"},
-	{"image prune", "--filter", "", "use `" DOCKER_CLI " image prune --filter`"},
+	{"image prune", "--filter", "", "use \"" DOCKER_CLI " image prune --filter\""},
 	{"network create", "--ingress", "",
 	 "the ingress network is built in and does not need to be created"},
 	{"network create", "--ip-range", "",

@@ -37,7 +37,7 @@ static const struct {
 	 {"runc", "crun", "io.containerd.runc.v2", ""},
 	 DIAG_ERROR,
 	 "a service can't choose its runtime; "
-	 "each node sets its own with `runtime = ...` in agent.conf"},
+	 "each node sets its own with \"runtime = ...\" in agent.conf"},
 	{"userns_mode", {"host", ""}, DIAG_ERROR, "expected \"host\" or an empty value"},
 };
 

@@ -259,7 +259,7 @@ void images_load(struct request *r)
 	if (*source != 0 &&
 	    (!sw_streq(source, "-") || *name == 0 || *request_param(r, "changes") != 0)) {
 		sw_fail(&r->err, SW_EUNSUPP,
-			"the only supported form is `docker import FILE NAME`; "
+			"the only supported form is \"docker import FILE NAME\"; "
 			"for a URL or --change, use ADD in a Dockerfile");
 		return;
 	}

@@ -145,7 +145,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 
 	for (size_t i = 0; request_can_continue(r) && i < reply->n_findings; i++)
 		if (reply->findings[i]->verdict == PB__HOST_VERDICT__HOST_ERROR)
-			sw_fail(&r->err, SW_EPRECOND, "%s: %s (see swarmctl host check)",
+			sw_fail(&r->err, SW_EPRECOND, "%s: %s (see \"swarmctl host check\")",
 				reply->findings[i]->item, reply->findings[i]->text);
 }
 

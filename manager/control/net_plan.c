@@ -143,8 +143,8 @@ static const struct skip_reason {
 } skip_reasons[] = {
 	{lacks_expected_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is expected", false},
-	{is_ephemeral_host_port, "not probed: each task has its own port (see swarmctl service ps)",
-	 false},
+	{is_ephemeral_host_port,
+	 "not probed: each task has its own port (see \"swarmctl service ps\")", false},
 	{has_no_port_number, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},

@@ -77,7 +77,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	else if (r.n_lost_managers == 0)
 		rc = sw_fail(&err, SW_EPRECOND,
 			     "a majority of the managers are reachable, so there is nothing to "
-			     "recover (see swarmctl node ls)");
+			     "recover (see \"swarmctl node ls\")");
 	else if (!((const Pb__RecoverRequest *)m)->dry_run)
 		rc = c->env.recover(c->env.arg, &err);
 	if (rc != 0)
