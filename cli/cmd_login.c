@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/credential_helper.h"
 #include "cli/registry_auth.h"
 #include "cli/registry_share.h"
 #include "cli/terminal.h"
@@ -77,17 +78,16 @@ static int verify_credentials(struct cli *cli, char *registry, char *encoded_cre
 int cmd_login(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree char *registry = registry_from_args(cli);
-	char *user, *password, *user_and_password = NULL, *encoded_credentials = NULL;
+	char *user, *password, *encoded_credentials = NULL;
 	bool verified = false;
 	int rc = read_credentials(cli, &user, &password, err);
 
 	if (rc == 0) {
-		user_and_password = sw_asprintf("%s:%s", user, password);
-		encoded_credentials = sw_base64(user_and_password, strlen(user_and_password));
+		encoded_credentials = credentials_encode(user, password);
 		rc = verify_credentials(cli, registry, encoded_credentials, &verified, err);
 	}
 	if (rc == 0)
-		rc = registry_auth_save(registry, encoded_credentials, err);
+		rc = registry_auth_save(registry, user, password, err);
 	if (rc == 0 && cli_flag_is_on(cli, "cluster"))
 		rc = registry_send_credentials_to_cluster(cli, registry, err);
 	if (rc == 0 && verified)
@@ -97,7 +97,6 @@ int cmd_login(struct cli *cli, struct sw_error *err)
 		       registry);
 	free(user);
 	wipe_and_free(password);
-	wipe_and_free(user_and_password);
 	wipe_and_free(encoded_credentials);
 	return rc;
 }
@@ -108,7 +107,7 @@ int cmd_logout(struct cli *cli, struct sw_error *err)
 	Pb__Ref request = PB__REF__INIT;
 	Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = registry_auth_save(registry, NULL, err); /* NULL removes the credentials */
+	int rc = registry_auth_remove(registry, err);
 
 	if (rc == 0 && cli_flag_is_on(cli, "cluster"))
 		rc = cli_get_client(cli, &c, err);

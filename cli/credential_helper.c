@@ -1,10 +1,12 @@
 /*
- * Runs `docker-credential-NAME get`, which reads a server name from standard input and prints the
- * credentials for that server as JSON.
+ * Runs `docker-credential-NAME ACTION`. The actions "get" and "erase" read a server name from
+ * standard input, and "store" reads the credentials as JSON. A helper writes both its results and
+ * its errors to standard output.
  */
 #include "cli/credential_helper.h"
 
 #include "base/fs.h"
+#include "base/json.h"
 #include "base/mem.h"
 #include "base/process.h"
 #include "base/str.h"
@@ -18,12 +20,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#define PROGRAM_PREFIX "docker-credential-"
+
 enum { MAX_OUTPUT_BYTES = 64 * 1024 };
 
 /* On success, ret_fds[0] reads from the helper's stdout, and ret_fds[1] writes to its stdin. */
-static int spawn_helper(const char *program, int ret_fds[2], pid_t *ret_pid, struct sw_error *err)
+static int spawn_helper(const char *program, const char *action, int ret_fds[2], pid_t *ret_pid,
+			struct sw_error *err)
 {
-	char *argv[] = {(char *)program, (char *)"get", NULL};
+	char *argv[] = {(char *)program, (char *)action, NULL};
 	int stdin_pipe[2], stdout_pipe[2], rc;
 
 	if (pipe2(stdin_pipe, O_CLOEXEC) < 0)
@@ -57,9 +62,33 @@ static size_t read_all(int fd, char *buf, size_t cap)
 	return n;
 }
 
-static char *encode_auth(const char *user, const char *secret)
+struct helper_result {
+	int exit_status;
+	char output[MAX_OUTPUT_BYTES + 1];
+};
+
+/* Runs the helper and waits for it. Fails only if the helper can't be started. */
+static int run_helper(const char *name, const char *action, const char *input,
+		      struct helper_result *ret, struct sw_error *err)
 {
-	sw_autofree char *plain = sw_asprintf("%s:%s", user, secret);
+	sw_autofree char *program = sw_asprintf(PROGRAM_PREFIX "%s", name);
+	pid_t pid = 0;
+	int fds[2] = {-1, -1}, rc = spawn_helper(program, action, fds, &pid, err);
+
+	if (rc != 0)
+		return rc;
+	signal(SIGPIPE, SIG_IGN);
+	(void)sw_write_all(fds[1], input, strlen(input));
+	close(fds[1]);
+	ret->output[read_all(fds[0], ret->output, MAX_OUTPUT_BYTES)] = 0;
+	close(fds[0]);
+	ret->exit_status = sw_child_wait(pid);
+	return 0;
+}
+
+char *credentials_encode(const char *user, const char *password)
+{
+	sw_autofree char *plain = sw_asprintf("%s:%s", user, password);
 	char *auth = sw_base64(plain, strlen(plain));
 
 	explicit_bzero(plain, strlen(plain));
@@ -68,36 +97,64 @@ static char *encode_auth(const char *user, const char *secret)
 
 char *credential_helper_get(const char *name, const char *server)
 {
-	sw_autofree char *program = sw_asprintf("docker-credential-%s", name);
-	sw_autofree char *output = sw_alloc(MAX_OUTPUT_BYTES + 1);
+	struct helper_result result;
 	struct sw_error err;
-	int fds[2] = {-1, -1}, status;
 	const char *user, *secret;
 	char *auth = NULL;
-	size_t output_len;
-	pid_t pid;
 	json_t *reply;
 
-	if (spawn_helper(program, fds, &pid, &err) != 0) {
+	if (run_helper(name, "get", server, &result, &err) != 0) {
 		cli_warn("could not get the credentials for %s: %s", server, err.msg);
 		return NULL;
 	}
-	signal(SIGPIPE, SIG_IGN);
-	(void)sw_write_all(fds[1], server, strlen(server));
-	close(fds[1]);
-	output_len = read_all(fds[0], output, MAX_OUTPUT_BYTES);
-	output[output_len] = 0;
-	close(fds[0]);
-	status = sw_child_wait(pid);
-	reply = json_loads(output, 0, NULL);
+	reply = json_loads(result.output, 0, NULL);
 	user = json_string_value(json_object_get(reply, "Username"));
 	secret = json_string_value(json_object_get(reply, "Secret"));
-	if (status == 0 && !sw_is_empty(user) && secret != NULL)
-		auth = encode_auth(user, secret);
+	if (result.exit_status == 0 && !sw_is_empty(user) && secret != NULL)
+		auth = credentials_encode(user, secret);
+	else if (result.exit_status != 0 && *result.output != 0)
+		cli_warn(PROGRAM_PREFIX "%s has no credentials for %s: %.200s", name, server,
+			 result.output);
 	else
-		cli_warn("%s has no credentials for %s%s%.200s", program, server,
-			 status != 0 && output_len > 0 ? ": " : "", status != 0 ? output : "");
+		cli_warn(PROGRAM_PREFIX "%s has no credentials for %s", name, server);
 	json_decref(reply);
-	explicit_bzero(output, output_len);
+	explicit_bzero(&result, sizeof result);
 	return auth;
+}
+
+static int report_failure(const char *name, const char *action, const char *output,
+			  struct sw_error *err)
+{
+	return sw_fail(err, SW_EIO, "\"" PROGRAM_PREFIX "%s %s\" failed%s%.*s", name, action,
+		       *output != 0 ? ": " : "", (int)strcspn(output, "\n"), output);
+}
+
+int credential_helper_store(const char *name, const char *server, const char *user,
+			    const char *password, struct sw_error *err)
+{
+	sw_autojson json_t *request = json_pack("{s:s, s:s, s:s}", "ServerURL", server, "Username",
+						user, "Secret", password);
+	sw_autofree char *input = json_dumps(request, JSON_COMPACT);
+	struct helper_result result;
+	int rc;
+
+	if (input == NULL)
+		return sw_fail(err, SW_EINVAL, "the user name and password must be valid UTF-8");
+	rc = run_helper(name, "store", input, &result, err);
+	explicit_bzero(input, strlen(input));
+	if (rc == 0 && result.exit_status != 0)
+		return report_failure(name, "store", result.output, err);
+	return rc;
+}
+
+int credential_helper_erase(const char *name, const char *server, struct sw_error *err)
+{
+	struct helper_result result;
+	int rc = run_helper(name, "erase", server, &result, err);
+
+	/* The protocol has no error codes, so Docker also recognizes this error by its text. */
+	if (rc == 0 && result.exit_status != 0 &&
+	    strstr(result.output, "credentials not found") == NULL)
+		return report_failure(name, "erase", result.output, err);
+	return rc;
 }

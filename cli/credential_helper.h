@@ -1,8 +1,13 @@
 /**
- * Queries the docker-credential-NAME programs, which store registry credentials for `docker login`.
+ * Runs the docker-credential-NAME programs, which store registry credentials for `docker login`.
  * See https://github.com/docker/docker-credential-helpers
  */
 #pragma once
+
+#include "base/error.h"
+
+/** Returns "user:password" in base64. The caller frees the result. */
+char *credentials_encode(const char *user, const char *password);
 
 /**
  * Asks the helper called `name` for the credentials to use with `server`. Returns "user:password"
@@ -10,3 +15,11 @@
  * the helper's output and returns NULL.
  */
 char *credential_helper_get(const char *name, const char *server);
+
+/** Asks the helper to store the credentials for `server`, replacing any that it already has. */
+int credential_helper_store(const char *name, const char *server, const char *user,
+			    const char *password, struct sw_error *err) SW_MUST_CHECK;
+
+/** Asks the helper to erase the credentials for `server`. It is not an error if there are none. */
+int credential_helper_erase(const char *name, const char *server,
+			    struct sw_error *err) SW_MUST_CHECK;

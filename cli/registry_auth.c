@@ -1,6 +1,7 @@
 #include "cli/registry_auth.h"
 
 #include "base/fs.h"
+#include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/credential_helper.h"
@@ -11,11 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { N_DOCKER_HUB_KEYS = 3 };
-
-/* The keys under which config.json may list Docker Hub. `docker login` uses the first. */
-static const char *const docker_hub_keys[N_DOCKER_HUB_KEYS] = {"https://index.docker.io/v1/",
-							       "docker.io", "index.docker.io"};
+enum { CONFIG_MAX_BYTES = 16 << 20 };
 
 static char *config_path(void)
 {
@@ -26,17 +23,37 @@ static char *config_path(void)
 	return sw_asprintf("%s/.docker/config.json", home != NULL ? home : "");
 }
 
+/* Returns the key that `docker login` uses for the registry. */
 static const char *config_key_for_host(const char *host)
 {
-	return sw_streq(host, "docker.io") ? docker_hub_keys[0] : host;
+	return sw_streq(host, "docker.io") ? "https://index.docker.io/v1/" : host;
 }
 
-/*
- * Returns the name of the registry's credential helper, or NULL. `inline_auth` is the registry's
- * "auth" value from config.json, or NULL.
- */
-static const char *find_credential_helper(const json_t *config, const char *host,
-					  const char *inline_auth)
+/* Returns every key under which "auths" may list the registry, in order of precedence. */
+static char **possible_keys(const char *host)
+{
+	sw_autofree char *url = sw_asprintf("https://%s", host);
+	char **keys = sw_strv_add(NULL, config_key_for_host(host));
+
+	if (sw_streq(host, "docker.io"))
+		keys = sw_strv_add(sw_strv_add(keys, host), "index.docker.io");
+	return sw_strv_add(keys, url);
+}
+
+/* Returns the base64-encoded "user:password" that is stored inline in config.json, or NULL. */
+static const char *find_inline_auth(const json_t *config, const char *host)
+{
+	const json_t *auths = json_object_get(config, "auths");
+	sw_autostrv char **keys = possible_keys(host);
+	const char *auth = NULL;
+
+	for (char **key = keys; auth == NULL && *key != NULL; key++)
+		auth = json_string_value(json_object_get(json_object_get(auths, *key), "auth"));
+	return auth;
+}
+
+/* Returns the name of the credential helper that holds the registry's credentials, or NULL. */
+static const char *find_credential_helper(const json_t *config, const char *host)
 {
 	const json_t *helpers = json_object_get(config, "credHelpers");
 	const char *helper = json_string_value(json_object_get(helpers, config_key_for_host(host))
@@ -46,27 +63,10 @@ static const char *find_credential_helper(const json_t *config, const char *host
 	 * If credsStore is set, "auths" has an empty entry for each registry whose credentials are
 	 * in that store.
 	 */
-	if (helper == NULL && sw_is_empty(inline_auth) &&
+	if (helper == NULL && sw_is_empty(find_inline_auth(config, host)) &&
 	    json_object_get(json_object_get(config, "auths"), config_key_for_host(host)) != NULL)
 		helper = json_string_value(json_object_get(config, "credsStore"));
-	return helper;
-}
-
-/* Returns the base64-encoded "user:password" that is stored inline in config.json, or NULL. */
-static const char *find_inline_auth(const json_t *config, const char *host)
-{
-	const json_t *auths = json_object_get(config, "auths");
-	sw_autofree char *url = sw_asprintf("https://%s", host);
-	const char *auth = NULL;
-
-	for (int k = 0; k < N_DOCKER_HUB_KEYS && auth == NULL && sw_streq(host, "docker.io"); k++)
-		auth = json_string_value(
-			json_object_get(json_object_get(auths, docker_hub_keys[k]), "auth"));
-	if (auth == NULL)
-		auth = json_string_value(json_object_get(json_object_get(auths, host), "auth"));
-	if (auth == NULL)
-		auth = json_string_value(json_object_get(json_object_get(auths, url), "auth"));
-	return auth;
+	return sw_is_empty(helper) ? NULL : helper;
 }
 
 char *registry_auth_for_host(const char *host)
@@ -74,7 +74,7 @@ char *registry_auth_for_host(const char *host)
 	sw_autofree char *path = config_path();
 	json_t *config = json_load_file(path, 0, NULL);
 	const char *auth = find_inline_auth(config, host),
-		   *helper = find_credential_helper(config, host, auth);
+		   *helper = find_credential_helper(config, host);
 	char *result = NULL;
 
 	if (helper != NULL)
@@ -92,45 +92,86 @@ char *registry_auth_for_image(const char *image)
 	return registry_auth_for_host(host);
 }
 
+/* Reads config.json, or starts an empty one. The result always has an "auths" object. */
 static int load_config(const char *path, json_t **ret, struct sw_error *err)
 {
-	json_error_t parse_error;
+	sw_autofree char *text = NULL;
+	sw_autojson json_t *config = NULL;
+	int rc = sw_read_file(path, CONFIG_MAX_BYTES, &text, NULL, err);
 
-	*ret = sw_path_exists(path) ? json_load_file(path, 0, &parse_error) : json_object();
-	if (json_is_object(*ret))
-		return 0;
-	json_decref(*ret);
-	return sw_fail(err, SW_ECORRUPT, "%s is not valid JSON: fix or remove the file", path);
+	if (rc != 0 && rc != SW_ENOTFOUND)
+		return rc;
+	config = rc == 0 ? json_loads(text, 0, NULL) : json_object();
+	if (!json_is_object(config))
+		return sw_fail(err, SW_ECORRUPT, "%s is not valid JSON: fix or remove the file",
+			       path);
+	if (!json_is_object(json_object_get(config, "auths")))
+		json_object_set_new(config, "auths", json_object());
+	*ret = take_ptr(&config);
+	return 0;
 }
 
-int registry_auth_save(const char *host, const char *auth, struct sw_error *err)
+static int save_config(const char *path, const json_t *config, struct sw_error *err)
 {
-	sw_autofree char *path = config_path(),
-			 *dir = sw_strndup(path, strlen(path) - strlen("/config.json"));
-	json_t *config = NULL, *auths;
-	char *text = NULL;
+	sw_autofree char *dir = sw_strndup(path, strlen(path) - strlen("/config.json"));
+	sw_autofree char *text = json_dumps(config, JSON_INDENT(8));
 	int rc = sw_mkdir_p(dir, 0700, err);
 
 	if (rc == 0)
-		rc = load_config(path, &config, err);
+		rc = sw_write_file(path, text, strlen(text), 0600, err);
+	explicit_bzero(text, strlen(text));
+	return rc;
+}
+
+/* Removes the registry from "auths". Returns false if it was not listed. */
+static bool remove_entries(json_t *config, const char *host)
+{
+	sw_autostrv char **keys = possible_keys(host);
+	bool was_listed = false;
+
+	for (char **key = keys; *key != NULL; key++)
+		was_listed |= json_object_del(json_object_get(config, "auths"), *key) == 0;
+	return was_listed;
+}
+
+int registry_auth_save(const char *host, const char *user, const char *password,
+		       struct sw_error *err)
+{
+	sw_autofree char *path = config_path();
+	sw_autojson json_t *config = NULL, *entry = json_object();
+	const char *key = config_key_for_host(host), *helper;
+	int rc = load_config(path, &config, err);
+
 	if (rc != 0)
 		return rc;
-	auths = json_object_get(config, "auths");
-	if (!json_is_object(auths)) {
-		auths = json_object();
-		json_object_set_new(config, "auths", auths);
+	remove_entries(config, host);
+	json_object_set(json_object_get(config, "auths"), key, entry);
+	/* The new entry is empty, so this finds the credsStore helper if one is configured. */
+	helper = find_credential_helper(config, host);
+	if (helper != NULL) {
+		rc = credential_helper_store(helper, key, user, password, err);
+	} else {
+		sw_autofree char *auth = credentials_encode(user, password);
+
+		json_object_set_new(entry, "auth", json_string(auth));
+		explicit_bzero(auth, strlen(auth));
 	}
-	if (auth != NULL)
-		json_object_set_new(auths, config_key_for_host(host),
-				    json_pack("{s:s}", "auth", auth));
-	else if (json_object_del(auths, config_key_for_host(host)) != 0)
-		rc = sw_fail(err, SW_ENOTFOUND, "%s has no credentials for %s", path, host);
-	if (rc == 0) {
-		text = json_dumps(config, JSON_INDENT(8));
-		rc = sw_write_file(path, text, strlen(text), 0600, err);
-		explicit_bzero(text, strlen(text));
-	}
-	free(text);
-	json_decref(config);
-	return rc;
+	return rc != 0 ? rc : save_config(path, config, err);
+}
+
+int registry_auth_remove(const char *host, struct sw_error *err)
+{
+	sw_autofree char *path = config_path();
+	sw_autojson json_t *config = NULL;
+	const char *helper;
+	int rc = load_config(path, &config, err);
+
+	if (rc != 0)
+		return rc;
+	helper = find_credential_helper(config, host);
+	if (!remove_entries(config, host) && helper == NULL)
+		return sw_fail(err, SW_ENOTFOUND, "%s has no credentials for %s", path, host);
+	if (helper != NULL)
+		rc = credential_helper_erase(helper, config_key_for_host(host), err);
+	return rc != 0 ? rc : save_config(path, config, err);
 }

@@ -1,7 +1,7 @@
 /**
- * Reads the registry credentials that `docker login` has stored. Docker's config.json is in the
- * directory $DOCKER_CONFIG, or else in ~/.docker. The file either holds the credentials or names a
- * credential helper (credsStore, credHelpers). New credentials are always written to the file. See
+ * Reads and writes registry credentials in the same places as `docker login`. Docker's config.json
+ * is in the directory $DOCKER_CONFIG, or else in ~/.docker. The file either holds the credentials
+ * or names a credential helper (credsStore, credHelpers). See
  * https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once
@@ -20,7 +20,10 @@ char *registry_auth_for_image(const char *image);
 char *registry_auth_for_host(const char *host);
 
 /**
- * Stores the credentials in config.json, and makes the file readable only by its owner. If `auth`
- * is NULL, the host's credentials are removed.
+ * Stores the credentials with the registry's credential helper or, if there is none, in
+ * config.json. That file is made readable only by its owner.
  */
-int registry_auth_save(const char *host, const char *auth, struct sw_error *err) SW_MUST_CHECK;
+int registry_auth_save(const char *host, const char *user, const char *password,
+		       struct sw_error *err) SW_MUST_CHECK;
+/** Removes the registry's credentials from config.json and from the credential helper. */
+int registry_auth_remove(const char *host, struct sw_error *err) SW_MUST_CHECK;

@@ -73,18 +73,20 @@ echo "\$1 \$server" >>$work_dir/helper-calls
 echo '{"ServerURL": "'\$server'", "Username": "gordon", "Secret": "$password"}'
 SH
 chmod +x "$work_dir/bin/docker-credential-lab"
+PATH=$work_dir/bin:$PATH
 echo '{"credHelpers": {"'$registry'": "lab"}}' >"$DOCKER_CONFIG/config.json"
 check "the credentials are removed from the cluster" ctl n1 registry rm $registry
 check "no registry is listed" output_is "" ctl n1 registry ls --format '{{.Name}}'
 check "a credential helper is called" \
-	env PATH="$work_dir/bin:$PATH" timeout "$(scaled_time_limit 60)" "$lab_script" ctl n1 stack deploy --with-registry-auth -c "$work_dir/stack.yml" s
+	timeout "$(scaled_time_limit 60)" "$lab_script" ctl n1 stack deploy --with-registry-auth -c "$work_dir/stack.yml" s
 check "the call follows Docker's credential helper protocol" \
 	output_is "get $registry" head -n 1 "$work_dir/helper-calls"
 check "the cluster has stored the helper's credentials" output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "'login --cluster' works when a helper is configured" login gordon $password --cluster
+check "the password is not written to config.json" \
+	not grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"
 check "'logout' succeeds" ctl n1 logout --cluster $registry
 check "the credentials are gone from the cluster" output_is "" ctl n1 registry ls --format '{{.Name}}'
-check "the credentials are gone from the user's config.json too" \
-	not grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"
+check "the helper was asked to erase them too" output_is "erase $registry" tail -n 1 "$work_dir/helper-calls"
 ctl n1 stack rm s >/dev/null
 finish_test

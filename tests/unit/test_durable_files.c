@@ -141,7 +141,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	setenv("DOCKER_CONFIG", "docker", 1);
 	expect_synced(context_use("a", &err), "current.tmp 600, swarm 700");
 	expect_synced(context_save("a", "text", &err), "a.ctx.tmp 600, contexts 700");
-	expect_synced(registry_auth_save("r.example", "YTpi", &err),
+	expect_synced(registry_auth_save("r.example", "ann", "password", &err),
 		      "config.json.tmp 600, docker 700");
 	/* Every backup's content begins with a ManagerBootstrap message, so add a dummy one. */
 	backup_append_length_prefixed(&content, "head", 4);
