@@ -98,7 +98,7 @@ static struct yaml_node *check_text_list(struct schema_checker *c, struct yaml_n
 	if (list->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_describe_type(TYPE_TEXT_LIST));
 	for (size_t i = 0; i < list->n_children; i++) {
-		struct compose_path child_path = {path, NULL, i};
+		struct compose_path child_path = {path, NULL, list->items[i]->source_index};
 		struct yaml_node *item = check_scalar(c, TYPE_TEXT, list->items[i], &child_path);
 
 		if (item)

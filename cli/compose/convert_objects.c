@@ -34,7 +34,7 @@ static void convert_ipam(struct converter *c, Pb__NetworkSpec *out, const struct
 		const char *subnet = yaml_get_text(list->items[i], "subnet");
 		const char *gateway = yaml_get_text(list->items[i], "gateway");
 		struct compose_path config_path = {&ipam_path, "config", 0},
-				    item_path = {&config_path, NULL, i};
+				    item_path = {&config_path, NULL, list->items[i]->source_index};
 		Pb__IpamConfig *ipam_config;
 
 		if ((subnet && strchr(subnet, ':')) || out->n_ipam > 0) {
