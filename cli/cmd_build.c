@@ -1,6 +1,6 @@
 /*
- * Implements the commands `image build`, `image save`, `image push`, `image tag`, `image history`
- * and `image prune`.
+ * Implements the commands `image build`, `image save`, `image push`, `image tag`, `image history`,
+ * `image prune` and `builder prune`.
  */
 #include "base/clock.h"
 #include "base/fs.h"

@@ -87,8 +87,8 @@ static int print_rotation_result(struct cli *cli, const Pb__Cluster *cluster, st
 			       "Issue new contexts with: swarmctl operator create NAME\n",
 			       sw_buf_str(&result.stale_operator_names));
 		printf("The join tokens have changed (see \"swarmctl join-token\"). "
-		       "Make a new backup: "
-		       "nodes will not trust a cluster restored from an older backup.\n");
+		       "Make a new backup: nodes will not trust a cluster "
+		       "restored from an older backup.\n");
 	}
 	sw_buf_fini(&result.down_node_names);
 	sw_buf_fini(&result.stale_operator_names);

@@ -282,7 +282,8 @@ static const struct cli_option image_prune_options[] = {
 
 static const struct cli_option builder_prune_options[] = {
 	{"all", 'a', NULL, "Accepted for compatibility; the whole cache is removed by default"},
-	{"keep-storage", 0, "BYTES", "Amount of disk space to keep for the cache"},
+	{"keep-storage", 0, "BYTES",
+	 "Maximum size to keep in each of the two caches (build steps and cache mounts)"},
 	IGNORED_FORCE,
 	{0},
 };

@@ -93,6 +93,7 @@ static const struct {
 	{"run", "--volume", "-v",
 	 "use --mount type=bind,source=PATH,target=PATH (or type=volume for a volume)"},
 	{"image prune", "--filter", "", "use \"" DOCKER_CLI " image prune --filter\""},
+	{"builder prune", "--filter", "", "use \"" DOCKER_CLI " builder prune --filter\""},
 	{"network create", "--ingress", "",
 	 "the ingress network is built in and does not need to be created"},
 	{"network create", "--ip-range", "",

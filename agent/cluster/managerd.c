@@ -285,7 +285,7 @@ static bool take_over_managerd(struct managerd *m)
 
 static int make_dirs(struct managerd *m, struct sw_error *err)
 {
-	SW_ALLOW_BLOCKING(); /* safe: this syncs one directory, and only after a promotion */
+	SW_ALLOW_BLOCKING(); /* safe: one fsync, and only when the node becomes a manager */
 	const struct managerd_env *env = &m->env;
 	sw_autofree char *sock_dir = sw_asprintf("%s/manager", env->run_dir);
 	sw_autofree char *link_path = sw_asprintf("%s/manager.sock", env->run_dir);

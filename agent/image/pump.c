@@ -19,7 +19,7 @@ struct chunk {
 struct pump {
 	const struct pump_ops *ops;
 	void *arg;
-	struct rpc_stream *stream; /* NULL once the RPC client has disconnected */
+	struct rpc_stream *stream; /* NULL once the call has ended */
 	uv_async_t wakeup;
 	struct sw_timer stall_timer; /* runs while the stream is full */
 	struct sw_refcount refcount;
@@ -175,7 +175,8 @@ static void pump_on_stall_timeout(struct sw_timer *t)
 {
 	struct pump *pump = container_of(t, struct pump, stall_timer);
 
-	sw_warn("canceling a transfer, because the receiver has stopped reading");
+	sw_warn("canceling a transfer, because the receiver has stopped reading",
+		SW_ID("node", rpc_stream_peer(pump->stream)->node_id));
 	rpc_stream_cancel(pump->stream); /* pump_on_stream_end will stop the thread */
 }
 

@@ -1,7 +1,7 @@
 /**
  * A pump carries bytes from a producer thread to an RPC stream. The buffer between the two is
  * bounded, so a slow stream slows the thread down. The thread is canceled when the RPC client
- * disconnects.
+ * disconnects, or when the stream stalls (see `stall_timeout_ms`).
  */
 #pragma once
 

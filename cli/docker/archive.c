@@ -66,7 +66,7 @@ static json_t *stat_path_and_prepare_copy(struct request *r, struct copy_call *c
 	c->start.stat = false;
 	line = sw_strndup(reply->data.len > 0 ? (const char *)reply->data.data : "",
 			  reply->data.len);
-	/* The reply is "MODE SIZE MTIME LINK_TARGET". */
+	/* The reply is "MODE SIZE MTIME LINK_TARGET", or empty if the path does not exist. */
 	if (sscanf(line, "%u %18lld %11lld %n", &mode, &size, &mtime_s, &link_target_offset) != 3) {
 		sw_fail(&r->err, SW_ENOTFOUND, "Could not find the file %s in container %s", path,
 			r->name_from_url);
