@@ -21,7 +21,7 @@ struct docker_sockets;
 int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_sockets **ret,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Call this for each of a container's mounts before creating the container. If the source is
+ * Before creating a container, call this for each mount of a Docker API socket. If the source is
  * Docker's default socket path and nothing exists there, the mount is changed to use our socket. If
  * the mount then refers to one of our sockets, swarm-dockerd is started.
  */

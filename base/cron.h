@@ -26,9 +26,9 @@ struct sw_cron {
 	/* One bit mask per field: bit n is set if the value n matches. */
 	uint64_t second, minute;
 	uint32_t hour, day, month, weekday;
-	/* whether the corresponding field begins with '*' or '?' */
-	bool day_has_wildcard, weekday_has_wildcard;
-	bool matches_every_hour; /* all 24 hours match */
+	bool day_has_wildcard;     /* the day-of-month field begins with '*' or '?' */
+	bool weekday_has_wildcard; /* the day-of-week field begins with '*' or '?' */
+	bool matches_every_hour;   /* all 24 hours match */
 };
 
 enum { SW_CRON_TEXT_SIZE = 256 }; /* the maximum size of an expression, including the NUL */

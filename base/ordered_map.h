@@ -58,7 +58,8 @@ static inline size_t ordered_map_count(const struct ordered_map *m)
 
 struct ordered_map_iter {
 	const struct ordered_map *map;
-	size_t chunk_index, slot;   /* the next entry: its chunk, and its position in that chunk */
+	size_t chunk_index;         /* the chunk that holds the next entry */
+	size_t slot;                /* the next entry's position in that chunk */
 	struct ordered_map_key key; /* key of the entry that ordered_map_next last returned */
 };
 

@@ -8,8 +8,8 @@
 
 #include <jansson.h>
 
-/* Limits on how deeply templates and values can nest, and on a function's argument count. */
-enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
+enum { TEMPLATE_MAX_DEPTH = 16 };             /* how deeply templates and values can nest */
+enum { TEMPLATE_MAX_ARGS = 8 };               /* the maximum number of arguments to a function */
 enum { TEMPLATE_MAX_STRING_BYTES = 1 << 20 }; /* the maximum length of a string value */
 
 struct template_function {

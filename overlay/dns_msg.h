@@ -8,11 +8,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* sizes in bytes; DNS_DEFAULT_UDP_SIZE is the limit for a UDP message without EDNS */
+/* sizes in bytes */
 enum {
 	DNS_NAME_SIZE = 256,
 	DNS_MESSAGE_MAX = 65535,
-	DNS_DEFAULT_UDP_SIZE = 512,
+	DNS_DEFAULT_UDP_SIZE = 512, /* the limit for a UDP message without EDNS */
 	DNS_HEADER_SIZE = 12
 };
 /* record types, and the Internet class */

@@ -54,7 +54,8 @@ struct gate {
 	uint32_t (*get_local_address)(void *arg, uint64_t task_id);
 	void *arg;
 	uint64_t generation;
-	uint64_t layout_generation;    /* the last generation in which ports or nodes changed */
+	/* the last generation in which the nodes or any service's layout changed */
+	uint64_t layout_generation;
 	uint64_t nodes_generation;     /* the last generation in which nodes changed */
 	uint64_t rebuild_generation;   /* the last generation that required new tables */
 	uint32_t node_number;          /* this node's number in the ingress network; 0 = none yet */

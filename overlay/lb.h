@@ -53,7 +53,7 @@ struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
 	uint32_t mark, mask;   /* matches if (conntrack mark & mask) == mark; both 0 = any */
 	uint16_t port;         /* 0 = any */
-	/* Set when the backend is gone rather than draining. If false, only UDP matches. */
+	/* If false, only UDP matches. True when the backend or node is gone, not just draining. */
 	bool all_protocols;
 };
 /**

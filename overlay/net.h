@@ -104,7 +104,7 @@ struct net_sandbox_spec {
 	uint64_t task_id;
 	const Pb__TaskNetwork *const *networks; /* the task's addresses; may be empty */
 	size_t n_networks;
-	/* attach the sandbox to the egress bridge; false if all its networks are internal */
+	/* allow outbound traffic; false if all of the sandbox's networks are internal */
 	bool has_egress;
 	const struct net_port *ports; /* published in host mode */
 	size_t n_ports;

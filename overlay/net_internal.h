@@ -49,10 +49,10 @@ struct sandbox {
 	char *path;
 	bool dirty;                /* must be included in the next batch */
 	bool has_egress;           /* attached to the egress bridge in the gate */
-	Pb__TaskNetwork *networks; /* shallow copies of the networks in its spec */
-	/* for each network, the generation (version) of this sandbox's load-balancing rules */
+	Pb__TaskNetwork *networks; /* shallow copies of net_sandbox_spec.networks */
+	/* for each network, the generation (lb.h) of the load-balancing rules in this sandbox */
 	uint64_t *lb_generations;
-	/* the kernel's nftables change counter, as of our last update; 0 = unknown */
+	/* the kernel's count of nftables changes, as of our last update; 0 = unknown */
 	uint32_t nft_generation;
 	size_t n_networks;
 	struct net_port *ports;
@@ -100,23 +100,24 @@ struct host_networking {
 	bool gate_takeover_attempted; /* we have tried to take over an earlier agent's rules */
 	bool gate_uses_saved_state;   /* the ingress view came from gate_load_saved_state */
 	/* The gate's generation increases with each change to its rules. */
-	uint64_t gate_saved_layout_generation; /* generation of the saved port and node lists */
+	uint64_t gate_saved_layout_generation; /* gate_layout_generation() at the last save */
 	uint64_t gate_applied_generation;      /* generation of the rules in the kernel */
 	/* the version of the ingress view last passed to on_applied */
 	uint64_t gate_reported_version;
 	/* An nft generation is the kernel's count of the nftables changes in one namespace. */
 	int nft_generation_fd;         /* socket for reading the host's nft generation */
 	uint32_t gate_nft_generation;  /* as of our last update */
-	uint32_t host_nft_generation;  /* as of the last tick */
+	uint32_t host_nft_generation;  /* as of the last time that `tick_timer` fired */
 	bool has_legacy_iptables;      /* the host also has iptables-legacy rules */
-	uint32_t iptables_fingerprint; /* for detecting changes to those rules */
+	uint32_t iptables_fingerprint; /* for detecting changes to the iptables-legacy rules */
 	char *firewall_error;          /* why the host's firewall may block our traffic, or empty */
 	uint32_t last_egress_offset;   /* the most recently allocated egress offset */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	void (*on_mtu_change)(void *arg);
 	void *arg;
-	struct ordered_map networks, sandboxes; /* keyed by network ID and by task ID */
+	struct ordered_map networks;            /* network ID -> struct network */
+	struct ordered_map sandboxes;           /* task ID -> struct sandbox */
 	struct ordered_map used_egress_offsets; /* the offsets that sandboxes occupy */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
@@ -205,7 +206,7 @@ void gate_record_result(struct host_networking *net, const struct sync_batch *ba
 /** Loads or creates this host's key, or records why the host can't encrypt. */
 void wireguard_init_key(struct host_networking *net);
 void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch);
-/** Returns this node's number in the view, or 0 if the number is not known. */
+/** Returns this node's number (NodePeer.number) from the view, or 0 if it is not known. */
 uint32_t net_own_node_number(const struct host_networking *net, const struct view *v);
 
 /* net_lb.c: virtual IPs in the sandboxes */
@@ -256,7 +257,7 @@ bool network_is_blocked_by_removal(const struct host_networking *net,
 				   const struct network *network);
 /** Arranges for a batch to be submitted soon. */
 void net_schedule_batch(struct host_networking *net);
-/** Marks everything dirty, so that it is compared with the kernel again. */
+/** Marks all desired state as dirty, so that it is compared with the kernel's state again. */
 void net_mark_all_dirty(struct host_networking *net);
 
 /* net_mtu.c */

@@ -34,9 +34,8 @@ enum {
 	PLAN_NET_VXLAN_INDEX = 1000001,  /* a network's vxlan0 */
 	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
 	PLAN_ETH0_INDEX = 2,             /* eth0; eth1 and the others follow */
-	/* Base indexes of the overflow bridges, and of the veth pairs that connect them to gw0. */
 	PLAN_OVERFLOW_BRIDGE_BASE_INDEX = 900000,
-	PLAN_OVERFLOW_VETH_BASE_INDEX = 800000,
+	PLAN_OVERFLOW_VETH_BASE_INDEX = 800000, /* veth pairs that link overflow bridges to gw0 */
 	/* A bridge has at most 1,023 ports, and gw0 also needs one per overflow bridge. */
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
@@ -78,21 +77,18 @@ struct kernel_neigh {
 	uint8_t mac[6];
 };
 
-/** A forwarding entry: frames for `mac` go to the node with this IPv4 address. */
+/** A forwarding entry: frames for `mac` go to the node at `node_address` (IPv4). */
 struct kernel_fdb_entry {
 	uint8_t mac[6];
 	uint32_t node_address;
 };
 
-/**
- * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbors) belong to its
- * VXLAN device.
- */
+/** The state of one namespace. */
 struct netns_state {
 	struct kernel_link *links;
 	struct kernel_addr *addrs;
-	struct kernel_neigh *neighs;
-	struct kernel_fdb_entry *fdb;
+	struct kernel_neigh *neighs;  /* the VXLAN device's neighbor entries */
+	struct kernel_fdb_entry *fdb; /* the VXLAN device's forwarding entries */
 	size_t n_links, cap_links, n_addrs, cap_addrs, n_neighs, cap_neighs, n_fdb, cap_fdb;
 	uint32_t gateways[ADDR_N_FAMILIES]; /* next hops of the default routes, 0 = none */
 };
@@ -108,8 +104,9 @@ bool link_is_foreign_bridge(const struct netns_state *host_state, int index);
 
 /* ---- desired state ---- */
 
-struct remote_endpoint {                /* an endpoint on another node */
-	uint32_t address, node_address; /* IPv4 addresses of the endpoint and of its host */
+struct remote_endpoint {       /* an endpoint on another node */
+	uint32_t address;      /* the endpoint's IPv4 address */
+	uint32_t node_address; /* the IPv4 address of the endpoint's node */
 };
 
 /** A network's namespace. */
@@ -139,7 +136,7 @@ struct desired_sandbox_state {
 	bool has_ipv6;    /* egress supports IPv6 as well */
 };
 
-/** The gate, and the host's end of the link between the host and the gate. */
+/** Settings for the gate, and for the link between the host and the gate. */
 struct host_net_config {
 	uint32_t gateway;   /* address of gw0, the sandboxes' gateway; the same on every node */
 	uint8_t prefix_len; /* in bits */
@@ -148,9 +145,9 @@ struct host_net_config {
 	char interface_to_gate[PLAN_NAME_SIZE];   /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
 	bool has_ipv6;                            /* this host has IPv6 */
-	/* the port that all nodes' agents listen on, which is blocked for containers; 0 = none */
+	/* the port that all agents listen on; containers may not connect to it; 0 = none */
 	uint16_t agent_port;
-	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to it are dropped */
+	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to this port are dropped */
 	uint16_t encrypted_vxlan_port;
 	uint32_t node_number; /* this node's number in the ingress network; 0 = none yet */
 	uint32_t vni;         /* VXLAN network identifier of the mesh */

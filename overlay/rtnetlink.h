@@ -33,7 +33,8 @@ int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct netns_s
 
 /** File descriptors of the namespaces that a step may need. */
 struct rtnetlink_namespaces {
-	int outer_fd, inner_fd; /* for example, a bridge's namespace and a container's */
+	int outer_fd; /* PLAN_OUTER_NETNS: for example, a bridge's namespace */
+	int inner_fd; /* PLAN_INNER_NETNS: for example, a container's namespace */
 };
 
 /**

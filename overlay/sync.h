@@ -6,7 +6,11 @@
  * network namespaces that the batch affects.
  *
  * A sandbox is a container's network namespace. The gate is the namespace that routes outbound
- * traffic (egress) and traffic to published ports. An `nft_generation` is the kernel's count of the
+ * traffic (egress) and traffic to published ports. A view is the managers' description of a
+ * network.
+ *
+ * A generation is a count of rule changes. We keep our own generations for the load-balancing rules
+ * (lb.h) and for the gate's rules (gate.h). An `nft_generation` is the kernel's count of the
  * nftables changes in one namespace.
  *
  * There are two appliers. The main applier creates and updates namespaces, and the cleanup applier
@@ -26,7 +30,7 @@
 /** A network whose namespace is to be created or updated. */
 struct sync_network {
 	struct desired_network_state desired;
-	uint64_t version; /* version of the network description that the managers sent */
+	uint64_t version; /* version of the network's view */
 	bool is_encrypted;
 	struct sw_error err; /* the result; its code is 0 on success */
 };
@@ -45,11 +49,15 @@ struct sync_sandbox {
 
 struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
-	char *path, *commands; /* the sandbox's mount point, and nftables commands; owned */
+	char *path;     /* the sandbox's mount point; owned */
+	char *commands; /* nftables commands; owned */
 	/* connections that match these filters are terminated after the update; owned */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, flow_filters_capacity;
-	/* for each of the sandbox's networks, the version number of its new rules (lb.h); owned */
+	/*
+	 * The generations of the load-balancing rules that this update installs, one for each of
+	 * the sandbox's networks; owned.
+	 */
 	uint64_t *lb_generations;
 	uint32_t nft_generation; /* result: the nftables generation after this update */
 	struct sw_error err;
@@ -57,8 +65,9 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 
 struct sync_wireguard { /* settings for the WireGuard interface, if any network needs one */
 	bool should_configure;
-	uint32_t node_number, mtu; /* `node_number` determines this node's WireGuard address */
-	char *config;              /* the configuration, including the private key; owned */
+	uint32_t node_number; /* determines this node's WireGuard address */
+	uint32_t mtu;
+	char *config; /* the configuration, including the private key; owned */
 	struct sw_error err;
 };
 
@@ -71,8 +80,8 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, flow_filters_capacity;
-	/* version numbers of the new rules (gate.h) and of the ingress network */
-	uint64_t rules_generation, ingress_version;
+	uint64_t rules_generation; /* generation of the rules that this update installs */
+	uint64_t ingress_version;  /* version of the ingress network's view */
 	/* the nftables generation as of our last update; the applier stores the new one here */
 	uint32_t nft_generation;
 	bool rules_changed_externally; /* result: another program changed the rules */
@@ -105,7 +114,7 @@ struct sync_batch {
 	struct host_net_config host; /* the batch owns host.peers */
 	struct sync_gate_update gate;
 	struct sync_wireguard wireguard;
-	struct ingress_port *ingress_ports; /* owned: ports published on every node */
+	struct ingress_port *ingress_ports; /* ports published on every node; owned */
 	size_t n_ingress_ports;
 	const char *run_dir, *name_prefix; /* these outlive the batch */
 	struct sync_network *networks;
@@ -123,12 +132,8 @@ struct sync_batch {
 	bool is_cleanup;               /* the batch only removes namespaces and closes sockets */
 	bool is_host_teardown;         /* the batch also removes the gate and the host's rules */
 	struct sw_error err;           /* result of the changes on the host */
-	/*
-	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any
-	 * error that occurred while opening the host's firewall to our traffic.
-	 */
-	bool has_legacy_iptables;
-	struct sw_error firewall_err;
+	bool has_legacy_iptables;      /* result: the host has iptables-legacy rules */
+	struct sw_error firewall_err;  /* result of opening the host's firewall to our traffic */
 	/* incremented as a memory barrier whenever the batch passes to another thread */
 	atomic_uint n_handovers;
 };

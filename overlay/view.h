@@ -27,8 +27,8 @@ struct view {
 	/* Addresses not yet applied to the kernel: address → the view version that added it. */
 	struct ordered_map pending_addresses;
 	/*
-	 * IDs of the services whose settings or endpoints have changed. The code that updates the
-	 * load-balancing rules clears this set.
+	 * IDs of the services whose settings or endpoints have changed. lb_refresh and gate_refresh
+	 * clear this set.
 	 */
 	struct ordered_map changed_services;
 	bool all_services_changed; /* set when a snapshot arrives */

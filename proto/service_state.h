@@ -26,8 +26,8 @@ bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
 	uint64_t running, desired; /* numbers of tasks */
-	/* `converged` is true if a service is in its desired state, or if a job has completed. */
-	bool converged, failed, rolled_back;
+	bool converged; /* the service is in its desired state or, if it is a job, has completed */
+	bool failed, rolled_back;
 };
 
 /**

@@ -20,7 +20,7 @@ struct call_env {
 	struct vol_store *volumes;
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *state_dir, *hostname;
-	const uint64_t *node_id; /* 0 while this node is not in a cluster */
+	const uint64_t *node_id; /* *node_id is 0 while this node is not in a cluster */
 };
 
 /* Called by managers. Programs on this host may also call all of these except probe_on_call. */
@@ -47,8 +47,9 @@ void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 /** Limits the number of concurrent calls of one kind. */
 struct call_kind {
-	const char *plural_name;   /* the name in error messages, such as "exec sessions" */
-	unsigned max_open, n_open; /* the limit on open calls, and the current count */
+	const char *plural_name; /* the name in error messages, such as "exec sessions" */
+	unsigned max_open;       /* the most calls that may be open at once */
+	unsigned n_open;         /* calls that are open now */
 };
 
 /**

@@ -15,8 +15,10 @@
 #include <sys/types.h>
 
 struct identity {
-	/* Certificate, private key and root certificates (PEM); NULL if not in a cluster. */
-	char *cert, *key, *ca;
+	/* The next three strings are PEM text, or NULL if this node is not in a cluster. */
+	char *cert; /* the node's certificate */
+	char *key;  /* the node's private key */
+	char *ca;   /* the CA's root certificates */
 	uint64_t node_id, cluster_id;
 	Pb__NodeRole role;                   /* the role stated in the certificate */
 	int64_t not_before_ms, not_after_ms; /* the certificate's validity, in wall-clock time */
@@ -47,8 +49,8 @@ static inline bool identity_is_valid_at(const struct identity *identity, int64_t
 /** Returns SW_ENOTFOUND when no identity is stored. An expired certificate is not an error. */
 int identity_load(const char *dir, struct identity *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes the identity to disk, and makes the key readable by `group`, so that the manager process
- * can read it. All of the identity_write functions perform blocking I/O.
+ * Writes the identity to disk, and makes the key readable by `group`, because the manager process
+ * needs the key. All of the identity_write functions perform blocking I/O.
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;

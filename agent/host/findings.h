@@ -22,8 +22,9 @@ struct host_port_status {
 
 /** The result of probing one manager of the cluster that this host is joining. */
 struct host_manager_probe {
-	char *address, *error;    /* `error` is NULL or a phrase such as "is not responding" */
-	bool drops_large_packets; /* small packets get through, but full-size ones don't */
+	char *address;
+	char *error;                    /* NULL, or a phrase such as "is not responding" */
+	bool drops_large_packets;       /* small packets get through, but full-size ones don't */
 	int64_t clock_ahead_of_ours_ms; /* negative if the manager's clock is behind ours */
 };
 

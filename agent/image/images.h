@@ -22,7 +22,8 @@ struct images_env {
 	const char *state_dir, *run_dir;
 	/* The remaining members are used only by builds. */
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
-	const char *runtime, *shim; /* the executables of the OCI runtime and of swarm-shim */
+	const char *runtime;                /* the OCI runtime's executable */
+	const char *shim;                   /* path of swarm-shim */
 	const char *cgroup_parent;
 };
 

@@ -36,9 +36,7 @@ void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg);
 /** Schedules a report without waiting for it. Call this when an image may have been added. */
 void peers_schedule_report(struct peers *p);
 
-/**
- * These handle calls from other nodes: the first returns an image's metadata, and the second
- * streams a layer. `arg` points to the `struct peers` instance.
- */
+/** Sends an image's metadata to the calling node. `arg` points to the `struct peers`. */
 void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Streams a layer to the calling node. `arg` points to the `struct peers`. */
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

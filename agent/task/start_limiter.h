@@ -14,7 +14,8 @@
 
 struct start_limiter {
 	struct sw_list waiting;
-	unsigned n_granted, limit; /* how many permits are currently granted, and the maximum */
+	unsigned n_granted; /* permits that are currently granted */
+	unsigned limit;     /* the most permits that may be granted at once */
 };
 
 /** Each task embeds one of these. */

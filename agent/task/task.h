@@ -18,15 +18,15 @@
 enum task_step {
 	STEP_IDLE, /* nothing has been created yet */
 	STEP_PULLING,
-	STEP_JOINING_NETWORKS, /* its network namespace is being created */
+	STEP_JOINING_NETWORKS, /* the task's network namespace is being created */
 	STEP_CREATING,
 	STEP_CREATED,
 	STEP_STARTING,
 	STEP_RUNNING,
-	STEP_STOPPING,         /* it is being stopped; task_on_exit comes next */
-	STEP_AWAITING_RESTART, /* its container has exited, and may be restarted (restart.c) */
-	STEP_ENDED,            /* its container is kept to preserve the log */
-	STEP_CLEANING_UP,      /* its container is being removed */
+	STEP_STOPPING,         /* the task is being stopped; task_on_exit comes next */
+	STEP_AWAITING_RESTART, /* the container has exited, and may be restarted (restart.c) */
+	STEP_ENDED,            /* the container is kept to preserve the log */
+	STEP_CLEANING_UP,      /* the container is being removed */
 	STEP_REMOVED,
 };
 
@@ -41,22 +41,19 @@ struct task {
 	enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
 	unsigned n_stall_checks;          /* consecutive checks that saw that step */
 	struct rt_container *container;
-	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
+	/* The path of the task's network namespace; "" = the host's; "none" = no network. */
 	char *netns;
 	bool holds_sandbox;    /* its sandbox (network namespace) exists or is being created */
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool unassigned;       /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
-	bool stopped_manually; /* tasks_stop_container has been called since its last start */
-	bool should_run;       /* for `docker run` containers: the user wants it to run */
+	bool stopped_manually; /* tasks_stop_container was called since the task last started */
+	bool should_run;       /* for a `docker run` container: the user wants it to run */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for another task in the same slot to stop */
-	/*
-	 * Monotonic times. `up_since_ms` is when the task last started; for a task with a health
-	 * check, it is when the task became healthy. `restart_at_ms` is when its next restart is
-	 * due.
-	 */
-	uint64_t up_since_ms, restart_at_ms;
+	/* Monotonic time at which the task last started or, with a health check, became healthy. */
+	uint64_t up_since_ms;
+	uint64_t restart_at_ms; /* monotonic time at which the next restart is due */
 	struct stop_delay stop_delay;
 	struct start_permit permit;    /* its permit to create a container (start_limiter.h) */
 	uint32_t n_failed_cleanups;    /* failed attempts to remove its container */
@@ -67,8 +64,8 @@ struct task {
 	uint64_t probe_at_ms;    /* when `probe` started, or when the next probe is due */
 	bool probe_failing;      /* the last probe failed */
 	int64_t started_wall_ms; /* wall clock: when the container was last started */
-	uint64_t record_digest;  /* digest of its record on disk, or 0 if none was saved */
-	char *health_error;      /* why it is being stopped as unhealthy, or NULL */
+	uint64_t record_digest;  /* digest of the task's record on disk; 0 = none saved */
+	char *health_error;      /* why the task is being stopped as unhealthy, or NULL */
 };
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
@@ -100,8 +97,8 @@ void task_stop_when_idle(struct task *t);
  */
 void task_report_health(struct task *t, const char *probe_output);
 /**
- * Fills in the description of the task's sandbox (its own network namespace). Returns false if the
- * task uses the host's network or has no network. The caller frees ret->ports.
+ * Fills in the spec of the task's sandbox (network namespace). Returns false if the task uses the
+ * host's network or has no network. The caller frees ret->ports.
  */
 bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret);
 /** Whether the task needs its own network namespace, connected to the cluster's networks. */

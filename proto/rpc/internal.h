@@ -24,12 +24,12 @@
 
 enum {
 	RPC_QUEUE_BYTES = 512 * 1024,      /* send queue limit, per stream and per connection */
-	RPC_STREAM_WINDOW_BYTES = 1 << 20, /* HTTP/2 flow-control windows */
-	RPC_CONN_WINDOW_BYTES = 4 << 20,
-	RPC_MAX_STREAMS = 1000, /* concurrent calls per connection */
+	RPC_STREAM_WINDOW_BYTES = 1 << 20, /* HTTP/2 flow-control window of a stream */
+	RPC_CONN_WINDOW_BYTES = 4 << 20,   /* HTTP/2 flow-control window of a connection */
+	RPC_MAX_STREAMS = 1000,            /* concurrent calls per connection */
 	/*
-	 * The limit for a peer without a certificate. Such a peer is normally a joining node, which
-	 * makes only one call at a time.
+	 * Concurrent calls for an anonymous peer (one without a certificate). Such a peer is
+	 * normally a joining node, which makes only one call at a time.
 	 */
 	RPC_MAX_ANONYMOUS_STREAMS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
@@ -111,8 +111,9 @@ struct conn {
 	} uv;
 	uv_connect_t connect_req;
 	/*
-	 * Enforces the handshake timeout. After the handshake, a client uses it for keepalives, and
-	 * a server uses it to disconnect a peer that is anonymous or no longer trusted.
+	 * Enforces the handshake timeout. After the handshake, a client uses this timer for
+	 * keepalives, and a server uses it to disconnect a peer that is anonymous or no longer
+	 * trusted.
 	 */
 	struct sw_timer timer;
 	struct sw_refcount refcount;
@@ -230,8 +231,8 @@ enum phase {
 enum direction_state {
 	DIRECTION_OPEN,
 	/*
-	 * For outgoing data, the last message is queued but not yet sent. For incoming data, it has
-	 * been received but not yet handled.
+	 * For outgoing data, the last message is queued but not yet sent. For incoming data, the
+	 * last message has been received but not yet handled.
 	 */
 	DIRECTION_ENDING,
 	DIRECTION_ENDED,
@@ -283,9 +284,10 @@ struct rpc_stream {
 	struct sw_strmap headers;
 	char *path, *grpc_message, *content_type;
 	bool is_post;
-	int http_status, grpc_status; /* 0 and -1, respectively, until they are received */
-	int swarm_code;               /* our own error code, from the swarm-code trailer */
-	uint64_t timeout_ms;          /* from grpc-timeout */
+	int http_status;     /* 0 until received */
+	int grpc_status;     /* -1 until received */
+	int swarm_code;      /* our own error code, from the swarm-code trailer */
+	uint64_t timeout_ms; /* from grpc-timeout */
 
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
 };
@@ -319,8 +321,9 @@ void stream_detach(struct rpc_stream *s);
 void stream_send_ignoring_queue_limit(struct rpc_stream *s, const void *p, size_t n);
 /** Client: submits the request's headers on s->conn. Returns the stream ID (< 0 on failure). */
 int stream_start_request(struct rpc_stream *s);
-/** nghttp2's callbacks use the next two functions to fill `in` and to drain `out`. */
+/** Appends received bytes to s->in. Called from an nghttp2 callback. */
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n);
+/** Moves up to `n` bytes from s->out to `buf`. Called from an nghttp2 callback. */
 ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags);
 /** Records one received header. Returns false if the headers exceed RPC_MAX_HEADER_BYTES. */
 bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
@@ -365,8 +368,8 @@ struct rpc_server {
 	bool needs_admission_recheck; /* call admission_recheck_now after the reactor's next run */
 	struct sw_list forwarded_calls; /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;        /* how long a call waits for a leader */
-	/* the length of `forwarded_calls`, and the total size of those calls' requests */
-	size_t n_forwarded_calls, buffered_request_bytes;
+	size_t n_forwarded_calls;
+	size_t buffered_request_bytes;     /* total size of the requests in `forwarded_calls` */
 	struct sw_strmap calls_per_caller; /* caller -> number of calls in `forwarded_calls` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;

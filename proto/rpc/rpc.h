@@ -39,7 +39,7 @@ enum rpc_role {
 	RPC_ROLE_VIEWER = 32, /* a read-only operator */
 };
 
-/** Whether the role belongs to a person rather than a node. */
+/** Whether the role belongs to an operator (possibly a read-only one) rather than a node. */
 static inline bool rpc_role_is_operator_or_viewer(enum rpc_role role)
 {
 	return role == RPC_ROLE_OPERATOR || role == RPC_ROLE_VIEWER;
@@ -249,12 +249,12 @@ struct rpc_channel_options {
 	 * if the server does not trust our root CA.
 	 */
 	bool fail_fast;
-	/**
-	 * With `allow_any_node`, the server may be any node in the cluster, not just a manager.
-	 * With `node_id`, it must be the node with that ID, so that messages never reach a
-	 * different node that has taken over the address.
-	 */
+	/** If set, the server may be any node in the cluster, not just a manager. */
 	bool allow_any_node;
+	/**
+	 * If not 0, the server must be the node with this ID, and need not be a manager. Messages
+	 * then never reach a different node that has taken over the address.
+	 */
 	uint64_t node_id;
 	/**
 	 * Decides whether to accept the server, like rpc_server_options.admit_peer. No calls are
