@@ -58,7 +58,8 @@ struct enrollment {
 	char *advertise_option;     /* the address or interface that the user gave, or "" */
 	char *listen_address;       /* where this node's manager listens */
 	char *token;                /* the join token */
-	char *key, *ca;             /* this node's private key and the cluster's root certificate */
+	char *key;                  /* this node's private key */
+	char *ca;                   /* the cluster's root certificate */
 	char **managers;            /* addresses of the managers to try */
 	size_t manager_index;       /* index into `managers` */
 	struct sw_timer poll_timer; /* `init` polls the new manager until it answers */

@@ -35,7 +35,8 @@ struct assignees {
 
 /* The state of one evaluation. */
 struct eval {
-	const char *begin, *p; /* the template's text, and the current position in it */
+	const char *begin;                      /* the template's text */
+	const char *p;                          /* the current position in the text */
 	const struct template_options *options; /* set only by template_render_strict */
 	struct sw_buf *out;
 	struct sw_error *err;

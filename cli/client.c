@@ -41,10 +41,10 @@ struct client {
 	struct rpc_stream *stream;
 	const struct client_stream_ops *ops;
 	void *arg;
-	bool finished; /* the call has ended */
-	bool canceled; /* client_cancel_call was called */
-	/* `interrupted` is set when a signal arrives, and `half_closed` when we finish sending. */
-	bool interrupted, half_closed;
+	bool finished;    /* the call has ended */
+	bool canceled;    /* client_cancel_call was called */
+	bool interrupted; /* a signal has arrived */
+	bool half_closed; /* we have finished sending */
 	struct sw_error status;
 	uv_timer_t tick_timer, slow_call_timer;
 	bool warned_about_quorum; /* the user was warned that quorum is lost */

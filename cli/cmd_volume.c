@@ -16,7 +16,8 @@
 #include <stdio.h>
 
 struct volume {
-	char **nodes, **tasks;      /* the nodes that have the volume, and the tasks that use it */
+	char **nodes;               /* the nodes that have the volume */
+	char **tasks;               /* the tasks that use the volume */
 	const Pb__VolumeSpec *spec; /* NULL unless the volume was declared with `volume create` */
 };
 

@@ -13,8 +13,8 @@
 /** The latest known state of the services that are being watched. */
 struct observed_state {
 	struct ordered_map services, tasks; /* Pb__Service and Pb__Task messages, keyed by ID */
-	/* The current time and the time when we began watching, both by the managers' clock. */
-	int64_t now_ms, watch_start_ms;
+	int64_t now_ms;                     /* the current time, by the managers' clock */
+	int64_t watch_start_ms;             /* when we began watching, by the managers' clock */
 	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */
 	/* The user requested a rollback, so completing it counts as success. */
 	bool rollback_requested;

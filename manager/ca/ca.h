@@ -50,8 +50,8 @@ struct ca_bootstrap {
 	const char *ca_cert, *ca_key; /* PEM */
 	const char *manager_address;  /* host:port of the first manager */
 	char *const *address_pools;   /* NULL-terminated; defaults to 10.0.0.0/8 */
-	/* If 0, subnet_size (a prefix length) defaults to 20, and vxlan_port to 4789. */
-	uint32_t subnet_size, vxlan_port;
+	uint32_t subnet_size;         /* a prefix length; 0 selects the default, 20 */
+	uint32_t vxlan_port;          /* 0 selects the default, 4789 */
 	Pb__Availability availability;
 };
 /** Records the node's latest certificate in `n`. */

@@ -78,9 +78,9 @@ struct consensus_transport {
 struct consensus_options {
 	const char *dir; /* holds the log, snapshots and key; created with mode 0700 */
 	uint64_t raft_id;
-	const char *address; /* this member's address */
-	/* the heartbeat interval and election timeout; 0 selects the defaults, 100 and 400 */
-	uint64_t heartbeat_ms, election_timeout_ms;
+	const char *address;          /* this member's address */
+	uint64_t heartbeat_ms;        /* the heartbeat interval; 0 selects the default, 100 */
+	uint64_t election_timeout_ms; /* 0 selects the default, 400 */
 	struct consensus_fsm fsm;
 	struct consensus_transport transport;
 	uint64_t seed; /* for the random election timeouts */

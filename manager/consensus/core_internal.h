@@ -30,7 +30,9 @@ struct disk_op {
 struct transfer {
 	uint64_t peer_id;
 	char address[128];
-	uint64_t index, size, offset; /* the snapshot's index and size; the current chunk's start */
+	uint64_t index;  /* the snapshot's log index */
+	uint64_t size;   /* the snapshot's size in bytes */
+	uint64_t offset; /* where the current chunk starts */
 	void *snapshot;
 	uint64_t started_ms;    /* when the transfer began */
 	uint64_t first_sent_ms; /* when the current chunk was first sent */
@@ -40,10 +42,13 @@ struct transfer {
 
 /** A snapshot being received. */
 struct incoming_snapshot {
-	uint64_t leader_id, term; /* ID and term of the leader that sends it */
+	uint64_t leader_id; /* the leader that is sending the snapshot */
+	uint64_t term;      /* that leader's term */
 	struct consensus_snapshot_meta meta;
 	uint8_t *data;
-	size_t len, cap, total_bytes; /* bytes received, allocated and expected */
+	size_t len;         /* bytes received */
+	size_t cap;         /* bytes allocated */
+	size_t total_bytes; /* bytes expected */
 };
 
 enum change_kind { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE };
@@ -89,7 +94,8 @@ struct consensus_core {
 
 	struct disk_op *disk_ops; /* in order of seq */
 	size_t n_disk_ops, cap_disk_ops;
-	uint64_t queued_seq, durable_seq; /* the last queued and the last durable operation */
+	uint64_t queued_seq;  /* sequence number of the last queued operation */
+	uint64_t durable_seq; /* sequence number of the last durable operation */
 
 	/*
 	 * Set if the term or vote could not be written. All work is then suspended. The `held_`

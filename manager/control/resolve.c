@@ -35,7 +35,8 @@ struct resolve_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__ImageResolveRequest *request;
 	Pb__ImageResolveReply *reply;
-	size_t next_index, n_pending; /* the next image to look up, and the lookups in flight */
+	size_t next_index;                   /* the next image to look up */
+	size_t n_pending;                    /* lookups in flight */
 	struct sw_strmap unresponsive_hosts; /* registries that did not answer */
 };
 

@@ -22,8 +22,9 @@ struct overview {
 	struct store *store;
 	struct store_watcher watcher;
 	Pb__OverviewRequest *request;
-	struct tally tally;          /* the task counts */
-	struct axis nodes, services; /* the grid's columns and rows */
+	struct tally tally;   /* the task counts */
+	struct axis nodes;    /* the grid's columns */
+	struct axis services; /* the grid's rows */
 	bool nodes_sorted, services_sorted;
 	/*
 	 * Finding the closest fit means checking every node, so it is done for only a few tasks,

@@ -12,8 +12,9 @@ enum { EVENTS_TO_KEEP = 2000, EVENTS_PER_TX_MAX = 100 };
 
 struct event {
 	const char *kind, *action;
-	uint64_t object_id;         /* the object's ID, or 0 if there is no object */
-	const char *name, *message; /* the object's name, and a description of what happened */
+	uint64_t object_id;  /* the object's ID, or 0 if there is no object */
+	const char *name;    /* the object's name */
+	const char *message; /* describes what happened */
 	/**
 	 * The object before and after the change; either may be NULL. They are compared to produce
 	 * the event's attributes, such as "replicas.new".

@@ -16,7 +16,8 @@ enum { N_RECENT_DIGESTS = 256 };
 struct store {
 	struct table tables[STORE_KIND_COUNT];
 	struct store_watcher *watchers;
-	uint64_t index, digest; /* the last applied Raft index, and a hash of the state */
+	uint64_t index;  /* the last applied Raft index */
+	uint64_t digest; /* a hash of the state */
 	/* A ring buffer: the digest for Raft index i is in slot i % N_RECENT_DIGESTS. */
 	struct {
 		uint64_t index, digest;

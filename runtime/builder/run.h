@@ -21,9 +21,10 @@ struct run_mount { /* one --mount flag */
 struct run {
 	struct step *step;
 	char **argv, **env;
-	const char *network;   /* "default", "none" or "host" */
-	char *script;          /* the text of a heredoc that starts with "#!", or NULL */
-	char *id, *bundle_dir; /* the container's ID, and the path of its OCI bundle */
+	const char *network; /* "default", "none" or "host" */
+	char *script;        /* the text of a heredoc that starts with "#!", or NULL */
+	char *id;            /* the container's ID */
+	char *bundle_dir;    /* path of the container's OCI bundle */
 	struct run_mount *mounts;
 	size_t n_mounts;
 	/* Used by run_mounts.c while the command runs: */

@@ -84,8 +84,8 @@ struct bld_options {
 	const char *network;       /* "default" (or ""), "none" or "host" */
 	const char *platform;      /* "" means this machine's platform */
 	int64_t source_date_epoch; /* in seconds, or IMG_KEEP_TIMESTAMPS if unset */
-	/* Limits for each RUN step, in bytes and in billionths of a CPU; 0 means no limit. */
-	uint64_t memory, nano_cpus;
+	uint64_t memory;           /* memory limit of each RUN step, in bytes; 0 = no limit */
+	uint64_t nano_cpus; /* CPU limit of each RUN step, in billionths of a CPU; 0 = no limit */
 };
 
 /**

@@ -49,8 +49,9 @@ struct rt {
 struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also stored on disk */
-	char *dir, *log_path;    /* its directory and its log file */
-	char *secrets_dir;       /* the directory of its secrets and configs */
+	char *dir;               /* the container's directory */
+	char *log_path;
+	char *secrets_dir; /* the directory of its secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */

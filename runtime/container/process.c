@@ -48,7 +48,8 @@ struct rt_process {
 	void *ctx;
 	char *dir;
 	struct sw_child exec_command; /* the OCI runtime, running as our child */
-	int listen_fd, connection_fd; /* console.sock, and the runtime's connection to it */
+	int listen_fd;                /* listens on console.sock */
+	int connection_fd;            /* the OCI runtime's connection to console.sock */
 	uv_poll_t listen_poll, connection_poll;
 	bool is_listen_poll_open, is_connection_poll_open;
 	struct sw_timer stop_timer;

@@ -23,12 +23,9 @@ struct rt_config_input {
 	const struct Pb__TaskSpec *task;
 	const struct img_config *image_config;
 	const struct rt_user *user;
-	/*
-	 * `rootfs` is the mount point of the root file system, and `cgroup` is the path of the
-	 * container's cgroup. `netns` is the path of a network namespace, "" for the host's, or
-	 * "none" for a new one.
-	 */
-	const char *rootfs, *netns, *cgroup;
+	const char *rootfs; /* the mount point of the root file system */
+	const char *netns;  /* a network namespace's path; "" = the host's; "none" = a new one */
+	const char *cgroup; /* the path of the container's cgroup */
 	/*
 	 * The directory that contains the file "hostname". The two flags below say whether it also
 	 * contains "hosts" and "resolv.conf".

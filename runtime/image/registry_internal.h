@@ -48,13 +48,14 @@ struct registry_call {
 	img_sink sink;             /* receives a blob's bytes; may be NULL */
 	void *sink_ctx;
 	struct sw_buf response_body; /* unused if the response went to `sink` */
-	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
-	char *response_content_type, *challenge, *digest;
-	int64_t retry_after_s;  /* the response's Retry-After delay, or 0 */
-	int64_t received_bytes; /* how much of the blob has arrived so far */
-	int64_t blob_size;      /* expected size of the blob; 0 or -1 if not known */
-	long status;            /* the HTTP status, or 0 if there was no response */
-	int sink_rc;            /* the result of the last call to `sink` */
+	char *response_content_type; /* the response's Content-Type header */
+	char *challenge;             /* the response's WWW-Authenticate header */
+	char *digest;                /* the response's Docker-Content-Digest header */
+	int64_t retry_after_s;       /* the response's Retry-After delay, or 0 */
+	int64_t received_bytes;      /* how much of the blob has arrived so far */
+	int64_t blob_size;           /* expected size of the blob; 0 or -1 if not known */
+	long status;                 /* the HTTP status, or 0 if there was no response */
+	int sink_rc;                 /* the result of the last call to `sink` */
 	struct sw_error sink_err;
 	bool resumed;       /* the request has a Range header */
 	int64_t skip_bytes; /* bytes to discard if the server ignored that header */

@@ -156,8 +156,9 @@ static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_er
 struct upload {
 	struct img_registry *registry;
 	int fd;
-	uint64_t size, offset; /* the size of the blob, and where the next chunk starts */
-	char *location;        /* the URL from the registry's last response */
+	uint64_t size;   /* the size of the blob */
+	uint64_t offset; /* where the next chunk starts */
+	char *location;  /* the URL from the registry's last response */
 	char *chunk;
 	struct img_retry retry;
 };

@@ -18,9 +18,10 @@
 #include <stdint.h>
 
 struct img_unpack_result {
-	char digest[72];                /* "sha256:…" of the compressed bytes */
-	char diff_id[72];               /* digest of the same bytes, decompressed */
-	uint64_t compressed_size, size; /* in bytes, compressed and decompressed */
+	char digest[72];          /* "sha256:…" of the compressed bytes */
+	char diff_id[72];         /* digest of the same bytes, decompressed */
+	uint64_t compressed_size; /* in bytes */
+	uint64_t size;            /* in bytes, after decompression */
 };
 
 struct img_unpack;

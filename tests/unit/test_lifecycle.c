@@ -70,8 +70,10 @@ static char records_dir[] = "/tmp/test_lifecycle.XXXXXX";
 
 static struct {
 	struct rt_container containers[MAX_TASKS];
-	char failing_op[16], refused_op[16], held_op[16]; /* set by "fail", "refuse" and "hold" */
-	struct rt_exec_result probe_result;               /* the result of every probe */
+	char failing_op[16];                                    /* set by the "fail" command */
+	char refused_op[16];                                    /* set by the "refuse" command */
+	char held_op[16];                                       /* set by the "hold" command */
+	struct rt_exec_result probe_result;                     /* the result of every probe */
 	bool no_image, no_network, verbose, has_published_port; /* see the command "set" */
 	unsigned n_connections, n_queued; /* each container's total and queued connections */
 	uint64_t last_output_ms;

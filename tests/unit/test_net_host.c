@@ -55,11 +55,12 @@ static struct fixture {
 	uv_loop_t loop;
 	struct host_networking *net;
 	struct applier appliers[APPLIER_COUNT];
-	struct sw_buf out;     /* the results of the current line */
-	bool use_kernel;       /* batches change the real kernel instead of being simulated */
-	uint64_t view_version; /* the last version that send_view generated */
-	/* the arguments of the commands "show", "fail" and "hold" */
-	char **shown_parts, **failing_parts, **paused_appliers;
+	struct sw_buf out;      /* the results of the current line */
+	bool use_kernel;        /* batches change the real kernel instead of being simulated */
+	uint64_t view_version;  /* the last version that send_view generated */
+	char **shown_parts;     /* the arguments of the "show" command */
+	char **failing_parts;   /* the arguments of the "fail" command */
+	char **paused_appliers; /* the arguments of the "hold" command */
 } fixture;
 
 #define PRINT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)

@@ -25,10 +25,11 @@ static struct fixture {
 	struct sw_rand rand;
 	struct probes *probes;
 	struct task tasks[N_TASKS];
-	unsigned n_checks_started, n_health_reports; /* calls to rt_exec and task_report_health */
-	char health_text[512];                       /* from the last report */
-	rt_exec_done_fn on_check_done;               /* the callback of the latest check */
-	void *check_ctx; /* that check's task, passed to on_check_done */
+	unsigned n_checks_started;     /* calls to rt_exec */
+	unsigned n_health_reports;     /* calls to task_report_health */
+	char health_text[512];         /* from the last report */
+	rt_exec_done_fn on_check_done; /* the callback of the latest check */
+	void *check_ctx;               /* that check's task, passed to on_check_done */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */
