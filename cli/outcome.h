@@ -12,9 +12,10 @@
 
 /** The latest known state of the services that are being watched. */
 struct observed_state {
-	struct ordered_map services, tasks; /* Pb__Service and Pb__Task messages, keyed by ID */
-	int64_t now_ms;                     /* the current time, by the managers' clock */
-	int64_t watch_start_ms;             /* when we began watching, by the managers' clock */
+	struct ordered_map services; /* service ID -> Pb__Service */
+	struct ordered_map tasks;    /* task ID -> Pb__Task */
+	int64_t now_ms;              /* the current time, by the managers' clock */
+	int64_t watch_start_ms;      /* when we began watching, by the managers' clock */
 	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */
 	/* The user requested a rollback, so completing it counts as success. */
 	bool rollback_requested;

@@ -4,8 +4,8 @@
  * --env-add and --env-rm for `update`.
  *
  * Unless stated otherwise, the columns are: name, placeholder for the value, setter, help text. The
- * setter is the function that applies the option. Setters are listed without their prefix,
- * flag_set_ or flag_set_bool_ (see service_flags_internal.h).
+ * setter is the function that applies the option. Setters are listed without their prefix, such as
+ * flag_set_ or flag_add_ (see service_flags_internal.h).
  */
 #pragma once
 

@@ -149,7 +149,7 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
  * and sets *err.
  */
 struct member_link *links_find_leader(const struct manager *m, struct sw_error *err);
-/** Like links_find_leader, but returns the channel for calls to the leader. */
+/** Like links_find_leader, but returns the link's `forwarding_channel`. */
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err);
 
 /* membership.c */

@@ -49,7 +49,7 @@ struct compose_loader {
 	 * instead of Compose's.
 	 */
 	bool uses_stack_deploy_rules;
-	bool has_chosen_rules; /* true once the field above has been decided */
+	bool has_chosen_rules; /* `uses_stack_deploy_rules` has been decided */
 };
 
 /**

@@ -53,7 +53,8 @@ struct yaml_node {
 	size_t len;                 /* length of `text` */
 	struct yaml_node **items;   /* sequence: its items */
 	struct yaml_pair *pairs;    /* mapping: its pairs */
-	size_t n_children, cap;     /* length and capacity of `items` or `pairs` */
+	size_t n_children;          /* length of `items` or `pairs` */
+	size_t cap;                 /* capacity of `items` or `pairs` */
 };
 
 /** Reads the documents of a YAML stream one by one. */

@@ -6,7 +6,8 @@
 
 struct embedded_file {
 	const char *name;
-	const char *data, *end; /* the first byte, and one past the last */
+	const char *data; /* the file's first byte */
+	const char *end;  /* one past the file's last byte */
 };
 
 /** Terminated by an entry whose name is NULL. */

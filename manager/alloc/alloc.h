@@ -49,7 +49,7 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 			    const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks for conflicts among services that are created or changed together. No two of them may
- * request the same address. Two may publish the same port only if both use host mode.
+ * request the same address. Two services may publish the same port only if both use host mode.
  */
 int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
 			      struct sw_error *err) SW_MUST_CHECK;

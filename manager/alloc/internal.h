@@ -24,9 +24,10 @@ enum {
  */
 struct address_map {
 	uint64_t network_id;
-	uint32_t subnet, size; /* size counts every address in the subnet */
-	uint64_t *used;        /* bitmap of the addresses in use */
-	uint64_t *claimed;     /* bitmap of the addresses claimed by services */
+	uint32_t subnet;
+	uint32_t size;     /* the total number of addresses in the subnet */
+	uint64_t *used;    /* bitmap of the addresses in use */
+	uint64_t *claimed; /* bitmap of the addresses claimed by services */
 	/* where the next search starts, so that freed addresses are not reused immediately */
 	uint32_t next_offset;
 };
@@ -83,7 +84,7 @@ void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
 void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id);
 /**
  * Reserves the addresses that services have claimed in this network. Call this after creating the
- * network's address map. If `tx` is not NULL, the services that it adds or changes also count.
+ * network's address map. If `tx` is not NULL, the services that `tx` adds or changes also count.
  */
 void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */

@@ -64,9 +64,12 @@ struct consensus_frame {
 		} vote_result;
 		struct consensus_snapshot_chunk {
 			uint64_t index, last_term, conf_index;
-			uint64_t total_bytes, offset; /* both refer to the whole snapshot */
-			const uint8_t *conf, *data;   /* the configuration, and this chunk's data */
-			uint32_t conf_len, len;       /* the sizes of `conf` and `data` in bytes */
+			uint64_t total_bytes; /* the size of the whole snapshot */
+			uint64_t offset;      /* where this chunk starts in the snapshot */
+			const uint8_t *conf;  /* the encoded configuration */
+			const uint8_t *data;  /* this chunk's data */
+			uint32_t conf_len;    /* bytes in `conf` */
+			uint32_t len;         /* bytes in `data` */
 		} snapshot;
 		struct consensus_timeout_now {
 			uint64_t last_index, last_term;

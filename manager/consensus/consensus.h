@@ -27,7 +27,7 @@ struct consensus_member {
 	bool voter;
 	bool self;
 	bool leader;
-	bool reachable; /* we have heard from it within the last two election timeouts */
+	bool reachable; /* we have heard from the member in the last two election timeouts */
 	bool caught_up; /* as far as the leader knows, its log is nearly up to date */
 };
 
@@ -79,7 +79,7 @@ struct consensus_options {
 	const char *dir; /* holds the log, snapshots and key; created with mode 0700 */
 	uint64_t raft_id;
 	const char *address;          /* this member's address */
-	uint64_t heartbeat_ms;        /* the heartbeat interval; 0 selects the default, 100 */
+	uint64_t heartbeat_ms;        /* time between heartbeats; 0 selects the default, 100 */
 	uint64_t election_timeout_ms; /* 0 selects the default, 400 */
 	struct consensus_fsm fsm;
 	struct consensus_transport transport;

@@ -60,7 +60,8 @@ void consensus_snapshot_meta_copy(struct consensus_snapshot_meta *to,
  * between the snapshot and the first entry.
  */
 struct consensus_disk_state {
-	uint64_t term, vote; /* `vote` is the ID of the member that we voted for, or 0 */
+	uint64_t term;
+	uint64_t vote; /* the ID of the member that we voted for, or 0 */
 	struct consensus_snapshot_meta snapshot;
 	uint64_t first_index;
 	struct consensus_entry **entries;

@@ -30,9 +30,9 @@ struct disk_op {
 struct transfer {
 	uint64_t peer_id;
 	char address[128];
-	uint64_t index;  /* the snapshot's log index */
-	uint64_t size;   /* the snapshot's size in bytes */
-	uint64_t offset; /* where the current chunk starts */
+	uint64_t index;  /* the index of the snapshot's last entry */
+	uint64_t size;   /* the size of the whole snapshot, in bytes */
+	uint64_t offset; /* where the current chunk starts in the snapshot */
 	void *snapshot;
 	uint64_t started_ms;    /* when the transfer began */
 	uint64_t first_sent_ms; /* when the current chunk was first sent */
@@ -46,9 +46,9 @@ struct incoming_snapshot {
 	uint64_t term;      /* that leader's term */
 	struct consensus_snapshot_meta meta;
 	uint8_t *data;
-	size_t len;         /* bytes received */
-	size_t cap;         /* bytes allocated */
-	size_t total_bytes; /* bytes expected */
+	size_t len;         /* bytes received so far */
+	size_t cap;         /* bytes allocated for `data` */
+	size_t total_bytes; /* the size of the whole snapshot */
 };
 
 enum change_kind { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE };
@@ -94,22 +94,21 @@ struct consensus_core {
 
 	struct disk_op *disk_ops; /* in order of seq */
 	size_t n_disk_ops, cap_disk_ops;
-	uint64_t queued_seq;  /* sequence number of the last queued operation */
-	uint64_t durable_seq; /* sequence number of the last durable operation */
+	uint64_t queued_seq;  /* the `seq` of the last queued operation */
+	uint64_t durable_seq; /* the `seq` of the last durable operation */
 
 	/*
 	 * Set if the term or vote could not be written. All work is then suspended. The `held_`
-	 * fields keep the output of libraft's last step: the update, its log entries, and the
-	 * destination address of each message.
+	 * fields keep the output of libraft's last step.
 	 */
 	bool stalled;
 	struct raft_update held_update;
-	struct consensus_entry **held_entries;
+	struct consensus_entry **held_entries; /* the log entries of `held_update` */
 	size_t n_held_entries;
-	char **held_addresses;
+	char **held_addresses; /* the destination of each message in `held_update` */
 
-	/* `restart_pending`: libraft is due to be started or restarted. */
-	bool had_fatal_error, restart_pending;
+	bool had_fatal_error;
+	bool restart_pending;               /* libraft is due to be started or restarted */
 	bool installing_snapshot;           /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
@@ -125,11 +124,10 @@ struct consensus_core {
 	 * configuration. This is the index of the first delayed entry, or 0.
 	 */
 	uint64_t delayed_write_index;
-	/*
-	 * The delayed write takes place once the new voter has received the entry. If the deadline
-	 * passes first, we restart libraft.
-	 */
-	uint64_t awaited_voter_id, delayed_write_deadline_ms;
+	/* The delayed write takes place once this new voter has received the entry. */
+	uint64_t awaited_voter_id;
+	/* If the write is still delayed at this time, we restart libraft. */
+	uint64_t delayed_write_deadline_ms;
 	/* S12: entries at or after this index are not sent until they are on our own disk. */
 	uint64_t delayed_send_index;
 

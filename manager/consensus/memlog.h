@@ -8,9 +8,11 @@
 
 struct memlog {
 	struct consensus_entry **entries; /* a ring buffer */
-	size_t cap, head, n_entries;      /* `head` is the slot of the oldest entry */
-	size_t bytes;                     /* total size of the entries */
-	uint64_t first_index;             /* the log index of the oldest entry */
+	size_t cap;
+	size_t head; /* the position of the oldest entry in `entries` */
+	size_t n_entries;
+	size_t bytes;         /* total size of the entries */
+	uint64_t first_index; /* the log index of the oldest entry */
 	uint64_t snapshot_index, snapshot_term;
 };
 

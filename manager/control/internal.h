@@ -12,7 +12,10 @@ struct control {
 	struct store_watcher store_watcher;
 	struct sw_refcount refcount;             /* delays freeing this struct */
 	struct sw_deferred deferred_write_retry; /* retries the waiting writes */
-	/* Rejects a waiting write just before its deadline, to tell the caller what blocked it. */
+	/*
+	 * Rejects a waiting write just before its deadline, so that the caller learns what blocked
+	 * the write.
+	 */
 	struct sw_timer write_deadline_timer;
 	/* Writes that are waiting for the state to change, or for other writes to finish. */
 	struct sw_list waiting_writes;
@@ -157,7 +160,10 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 					size_t node_index);
 
 /* cluster.c */
-/** The longest lifetime of any certificate issued so far. */
+/**
+ * The longest lifetime of any certificate issued so far, or the current setting for node
+ * certificates if that is longer.
+ */
 uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c);
 
 /* usage.c */

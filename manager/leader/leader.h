@@ -6,7 +6,7 @@
  * orchestrators, the allocator and the scheduler, in that order. These steps share one transaction,
  * so a single Raft entry creates a new service's tasks, gives them addresses and places them on
  * nodes. A pass also releases draining tasks: it lets them stop after all nodes have stopped
- * sending them traffic.
+ * sending them new connections.
  *
  * Only one pass is in flight at a time, so each sees the outcome of the previous one. Other writes
  * to the store continue meanwhile, and a pass that conflicts with them is simply computed again.

@@ -43,5 +43,5 @@ void restart_turns_begin_term(struct restart_turns *t, uint64_t mono_ms);
 /** Returns NULL if the requesting manager may restart now, or else the reason it must wait. */
 const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
 				  uint64_t mono_ms);
-/** Ends the node's turn. Call this when its manager has started. */
+/** Ends the node's turn. Call this when the node's manager has restarted. */
 void restart_turns_release(struct restart_turns *t, uint64_t node_id);

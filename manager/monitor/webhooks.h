@@ -13,7 +13,7 @@
 struct webhooks;
 
 /**
- * The caller owns `refcount`. The new object keeps it above zero until webhooks_close has
+ * The caller owns `refcount`. The new object keeps the count above zero until webhooks_close has
  * been called and the last request has finished.
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,

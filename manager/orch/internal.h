@@ -80,8 +80,8 @@ Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t);
 /** Returns an editable copy of the service. The view uses that copy from then on. */
 Pb__Service *service_view_edit_service(struct service_view *v);
 /**
- * Whether the task's node is no longer available, because it has been removed, is down, or is past
- * its drain deadline.
+ * Whether the task's node is lost: the node has been removed, is down, or is past its drain
+ * deadline.
  */
 bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 /**
@@ -91,7 +91,10 @@ bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t);
 /** Whether the task's node is drained, or is excluded by the placement constraints. */
 bool service_view_is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t);
-/** Whether the task is meant to be running, has not ended, and is on an available node. */
+/**
+ * Whether the task is meant to be running, has not ended, and is not on a lost node. A task that
+ * must move (see above) is live only if it is already running.
+ */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
 bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
@@ -151,8 +154,8 @@ void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__Task
 
 /* slot.c */
 /**
- * Finds the slot's tasks that are dead or whose node is no longer available, and sets their desired
- * state to SHUTDOWN. Marks the tasks of removed nodes as ORPHANED.
+ * Finds the slot's tasks that are no longer live, and sets their desired state to SHUTDOWN.
+ * Marks the tasks of removed nodes as ORPHANED.
  */
 void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
 /**

@@ -23,7 +23,8 @@ enum axis_priority {
 
 struct axis_item {
 	uint64_t id;
-	char *group, *name;          /* group: e.g. a service's stack or a node's zone */
+	char *group; /* such as a service's stack or a node's zone */
+	char *name;
 	enum axis_priority priority; /* set before axis_arrange */
 	int line; /* set by axis_arrange; AXIS_HIDDEN if the item is outside the range shown */
 };
@@ -31,8 +32,9 @@ struct axis_item {
 struct axis_line {
 	/* the item's ID or, for a fold, a number that counts down from UINT64_MAX - 1 */
 	uint64_t key;
-	size_t first, last; /* indexes of its first and last items */
-	uint32_t n_items;   /* does not count items in first..last that have their own lines */
+	size_t first;     /* index of the line's first item */
+	size_t last;      /* index of the line's last item */
+	uint32_t n_items; /* does not count items in first..last that have their own lines */
 	bool is_fold;
 };
 

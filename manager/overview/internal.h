@@ -14,7 +14,7 @@ enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name *
 struct closest_fit {
 	uint64_t task_id;
 	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */
-	double fit_score;          /* ratio of free to requested resources, or -1 */
+	double fit_score;          /* the node's sched_fit_score, or -1 if no node was found */
 	char text[TEXT_BYTES_MAX]; /* names the node and what it lacks; "" if no node was found */
 };
 

@@ -6,9 +6,10 @@
  *
  * Nodes are ranked as in Docker. A node is ranked last if the task's revision (its version of the
  * service's task spec) has failed there five times in five minutes. Among the other nodes, the best
- * is the one with the fewest tasks of this revision or an equivalent one. Ties go to the node with
- * the fewest tasks of the service, then the fewest tasks overall, then the smallest share of its
- * resources reserved. A service's spread preferences take precedence over this ranking.
+ * is the one with the fewest tasks of this revision's family (the revisions that differ only in
+ * placement or pull policy). Ties go to the node with the fewest tasks of the service, then the
+ * fewest tasks overall, then the smallest share of its resources reserved. A service's spread
+ * preferences take precedence over this ranking.
  *
  * If the cluster uses bin packing (Cluster.placement), a task that reserves resources is placed on
  * the fullest node that has room for it, so that whole nodes stay free for large tasks. Tasks that

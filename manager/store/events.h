@@ -31,8 +31,8 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
- * Records which operator made the request. `actor` is stored in each new event, in each new version
- * of a stack, and in each service or stack that the transaction marks for removal.
+ * Records which operator made the request. `actor` is stored in each new event, in each new
+ * generation of a stack, and in each service or stack that the transaction marks for removal.
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**

@@ -17,7 +17,7 @@ struct store {
 	struct table tables[STORE_KIND_COUNT];
 	struct store_watcher *watchers;
 	uint64_t index;  /* the last applied Raft index */
-	uint64_t digest; /* a hash of the state */
+	uint64_t digest; /* a digest (hash) of the current state */
 	/* A ring buffer: the digest for Raft index i is in slot i % N_RECENT_DIGESTS. */
 	struct {
 		uint64_t index, digest;

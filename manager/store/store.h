@@ -128,12 +128,12 @@ void store_snapshot_end(struct store_snapshot *snap);
 /* ---- queries ---- */
 /** The Raft index of the last applied command. */
 uint64_t store_applied_index(const struct store *s);
-/** A hash of the state. Equal states have equal digests, regardless of their history. */
+/** A digest (hash) of the state. Equal states have equal digests, regardless of their history. */
 uint64_t store_digest(const struct store *s);
 /**
  * Compares `digest`, which comes from another store, with the digest that this store had at Raft
- * index `index`. Returns false if they are equal, or if this store does not know its digest for
- * that index.
+ * index `index`. Returns true if they differ. Returns false if they are equal, or if this store
+ * does not know its digest for that index.
  */
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);

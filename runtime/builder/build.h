@@ -20,13 +20,14 @@ struct build {
 	struct bld_program stage_defs;    /* its instructions, grouped into stages */
 	char **global_args;               /* the ARGs before the first FROM, as NAME=value */
 	char source_date_rfc3339[32];     /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
-	char *mounts_dir, *secrets_dir;   /* directories that hold mount points and secret files */
+	char *mounts_dir;                 /* holds the mount points */
+	char *secrets_dir;                /* holds the files of the build's secrets */
 	struct stage *stages;             /* one per stage of stage_defs */
 	pthread_mutex_t lock;
 	pthread_cond_t step_or_stage_ended;
 	unsigned n_free_step_slots; /* how many more steps may run concurrently */
 	unsigned last_step_number;  /* steps are numbered to identify them in events */
-	char **held_layers;         /* digests of the layers to release when the build ends */
+	char **held_layers;         /* diff IDs of the layers to release when the build ends */
 	char **pinned_images;       /* IDs of the images to unpin when the build ends */
 	struct bld_warnings warnings;
 	/* These fields record the first failure. Steps may read `failed` without the lock. */

@@ -1,6 +1,7 @@
 /**
  * The state of a Dockerfile stage: the configuration and layers of the image built so far, and the
- * variables in scope. These functions do no I/O.
+ * variables in scope. A layer is identified by its diff ID, the digest of its uncompressed archive.
+ * These functions do no I/O.
  */
 #pragma once
 

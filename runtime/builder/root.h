@@ -22,9 +22,9 @@ struct bld_root {
 };
 
 /**
- * Mounts `layers`, a list of diff IDs with the lowest layer first. The caller must protect the
- * layers from removal, by calling either img_store_hold_layer for each layer or img_store_pin for
- * their image. The mount point is created in `mounts_dir`.
+ * Mounts `layers`, a list of diff IDs (see runtime/image/store.h) with the lowest layer first. The
+ * caller must protect the layers from removal, by calling either img_store_hold_layer for each
+ * layer or img_store_pin for their image. The mount point is created in `mounts_dir`.
  */
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;

@@ -24,7 +24,7 @@ struct run {
 	const char *network; /* "default", "none" or "host" */
 	char *script;        /* the text of a heredoc that starts with "#!", or NULL */
 	char *id;            /* the container's ID */
-	char *bundle_dir;    /* path of the container's OCI bundle */
+	char *bundle_dir;    /* the path of the container's OCI bundle */
 	struct run_mount *mounts;
 	size_t n_mounts;
 	/* Used by run_mounts.c while the command runs: */

@@ -42,9 +42,10 @@ struct bld_event {
  */
 struct bld_host {
 	struct img_store *store;
-	const char *run_dir;        /* in /run; holds mounts, secrets and OCI runtime state */
-	const char *cache_dir;      /* for RUN --mount=type=cache */
-	const char *runtime, *shim; /* paths of the OCI runtime and the swarm-shim helper program */
+	const char *run_dir;   /* in /run; holds mounts, secrets and OCI runtime state */
+	const char *cache_dir; /* for RUN --mount=type=cache */
+	const char *runtime;   /* the path of the OCI runtime */
+	const char *shim;      /* the path of the swarm-shim helper program */
 	const char *cgroup_parent;
 	unsigned max_parallel_steps; /* how many steps may run at once; 0 means the default, 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
@@ -84,8 +85,8 @@ struct bld_options {
 	const char *network;       /* "default" (or ""), "none" or "host" */
 	const char *platform;      /* "" means this machine's platform */
 	int64_t source_date_epoch; /* in seconds, or IMG_KEEP_TIMESTAMPS if unset */
-	uint64_t memory;           /* memory limit of each RUN step, in bytes; 0 = no limit */
-	uint64_t nano_cpus; /* CPU limit of each RUN step, in billionths of a CPU; 0 = no limit */
+	uint64_t memory;           /* limit for each RUN step, in bytes; 0 means none */
+	uint64_t nano_cpus; /* limit for each RUN step, in billionths of a CPU; 0 means none */
 };
 
 /**

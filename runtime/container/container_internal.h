@@ -17,8 +17,9 @@ enum rt_queue_kind { RT_QUEUE_RUNTIME, RT_QUEUE_FILE_SYSTEM, RT_QUEUE_COUNT };
 
 /** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
 struct rt_op_queue {
-	struct sw_list waiting_ops;      /* list of struct rt_op */
-	unsigned n_running, max_running; /* current and maximum number of running operations */
+	struct sw_list waiting_ops; /* list of struct rt_op */
+	unsigned n_running;         /* how many operations are running */
+	unsigned max_running;       /* how many operations may run at once */
 };
 
 /** Manages all the containers on this node. rt_open creates it. */
@@ -50,12 +51,12 @@ struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also stored on disk */
 	char *dir;               /* the container's directory */
-	char *log_path;
-	char *secrets_dir; /* the directory of its secrets and configs */
+	char *log_path;          /* the container's log file */
+	char *secrets_dir;       /* holds the container's secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
-	pid_t pid;            /* the PID of its main process */
+	pid_t pid;            /* the PID of the container's main process */
 	int pid_fd;           /* a pidfd for that process, or -1 */
 	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
 	struct sw_child shim; /* the parent of the container's main process */
@@ -64,7 +65,7 @@ struct rt_container {
 	bool is_killing_leftovers;   /* the shim has exited, but processes are still alive */
 	uint64_t poll_delay_ms;      /* delay until the next check for those processes */
 	const char *activity;        /* the current operation, for display; may be NULL */
-	bool is_mounting;            /* its volumes are being mounted */
+	bool is_mounting;            /* the container's volumes are being mounted */
 	void *ctx;
 };
 
@@ -111,10 +112,11 @@ struct rt_op {
 	pid_t pid;
 	/* private to ops.c */
 	/*
-	 * Duplicates of the pidfds for the main process and the shim. The event loop may close the
-	 * originals at any time.
+	 * A duplicate of the main process's pidfd, because the event loop may close the original at
+	 * any time.
 	 */
-	int pid_fd, shim_pid_fd;
+	int pid_fd;
+	int shim_pid_fd; /* a duplicate of the shim's pidfd, for the same reason */
 	struct sw_list link;
 	struct sw_job job;
 	unsigned stage; /* index of the operation's current stage */

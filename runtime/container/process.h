@@ -17,12 +17,9 @@ struct rt_process;
 struct rt_process_spec {
 	char *const *argv;
 	char *const *env; /* extra NAME=value pairs, NULL-terminated; may be NULL */
-	/*
-	 * The user (as USER[:GROUP]) and the working directory. If either is NULL or empty, the
-	 * container's setting applies.
-	 */
-	const char *user, *cwd;
-	bool tty; /* use a terminal instead of the three descriptors below */
+	const char *user; /* USER[:GROUP]; NULL or "" selects the container's user */
+	const char *cwd;  /* NULL or "" selects the container's working directory */
+	bool tty;         /* use a terminal instead of the three descriptors below */
 	/*
 	 * With `detach`, on_end is called as soon as the process has started, and the process
 	 * continues on its own. This can't be combined with `tty`.

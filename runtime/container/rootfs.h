@@ -14,7 +14,8 @@ struct rt_bundle_args {
 	const struct rt_spec *spec;
 	const char *dir;         /* the container's directory; created if it is missing */
 	const char *secrets_dir; /* tmpfs directory for secrets and configs; created if needed */
-	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
+	const char *shim;        /* the path of the swarm-shim helper program */
+	const char *cgroup_parent;
 	struct img_store *images;
 	struct vol_store *volumes;
 	struct rt_seccomp_cache *seccomp_cache; /* compiled seccomp profiles, or NULL */

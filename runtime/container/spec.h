@@ -24,7 +24,8 @@ struct rt_config_input {
 	const struct img_config *image_config;
 	const struct rt_user *user;
 	const char *rootfs; /* the mount point of the root file system */
-	const char *netns;  /* a network namespace's path; "" = the host's; "none" = a new one */
+	/* the path of a network namespace, "" for the host's, or "none" for a new one */
+	const char *netns;
 	const char *cgroup; /* the path of the container's cgroup */
 	/*
 	 * The directory that contains the file "hostname". The two flags below say whether it also

@@ -19,7 +19,8 @@ struct img_puller {
 };
 
 struct img_pull {
-	struct sw_list link, waiters; /* `waiters` lists the callers waiting for the result */
+	struct sw_list link;
+	struct sw_list waiters; /* the callers that are waiting for the result */
 	struct img_puller *puller;
 	char *name; /* the full reference */
 	char *auth; /* registry credentials, or NULL */

@@ -48,9 +48,9 @@ struct registry_call {
 	img_sink sink;             /* receives a blob's bytes; may be NULL */
 	void *sink_ctx;
 	struct sw_buf response_body; /* unused if the response went to `sink` */
-	char *response_content_type; /* the response's Content-Type header */
-	char *challenge;             /* the response's WWW-Authenticate header */
-	char *digest;                /* the response's Docker-Content-Digest header */
+	char *response_content_type; /* Content-Type header of the response */
+	char *challenge;             /* WWW-Authenticate header of the response */
+	char *digest;                /* Docker-Content-Digest header of the response */
 	int64_t retry_after_s;       /* the response's Retry-After delay, or 0 */
 	int64_t received_bytes;      /* how much of the blob has arrived so far */
 	int64_t blob_size;           /* expected size of the blob; 0 or -1 if not known */

@@ -60,9 +60,9 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a name from an image. The image is removed too if it has no other tag. If `name` is an
- * ID, removes the image and all its names. Returns SW_EPRECOND if the image would be removed but is
- * pinned.
+ * Removes a name from an image. The image is removed too, unless it has another name with a tag. If
+ * `name` is an ID, removes the image and all its names. Returns SW_EPRECOND if the image would be
+ * removed but is pinned.
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 struct img_unpack_result {
-	char digest[72];          /* "sha256:…" of the compressed bytes */
+	char digest[72];          /* digest of the compressed bytes: "sha256:…" */
 	char diff_id[72];         /* digest of the same bytes, decompressed */
 	uint64_t compressed_size; /* in bytes */
 	uint64_t size;            /* in bytes, after decompression */

@@ -23,8 +23,9 @@ struct output_stream {    /* the container's standard output or standard error *
 struct logfile {
 	const char *path; /* if NULL, all output is discarded */
 	int fd;
-	long long size, max_size; /* the current file's size and size limit, in bytes */
-	int max_files;            /* how many files to keep, including the current one */
+	long long size;     /* the current file's size, in bytes */
+	long long max_size; /* the size limit for each file, in bytes */
+	int max_files;      /* how many files to keep, including the current one */
 };
 
 void log_open(struct logfile *l);

@@ -15,7 +15,8 @@ struct sandbox {
 	const char *directory; /* the transcripts' directory, relative to tests/data */
 	const struct transcript_command *commands;
 	size_t n_commands;
-	void (*begin)(void), (*end)(void); /* called before and after each transcript */
+	void (*begin)(void); /* called before each transcript */
+	void (*end)(void);   /* called after each transcript */
 };
 
 /**

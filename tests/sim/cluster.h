@@ -69,8 +69,9 @@ struct manager {
 	struct overview *overview;
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
-	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
-	bool is_leader, was_leader;  /* `was_leader` is the value of `is_leader` at the last tick */
+	uint64_t epoch;        /* identifies the manager's latest period as leader, or 0 if none */
+	bool is_leader;
+	bool was_leader;             /* the value of `is_leader` at the last tick */
 	uint32_t max_format_version; /* the newest format version that its software supports */
 	size_t n_writes;             /* operators' writes in progress */
 	bool has_exclusive_write;    /* one of those writes must run alone */
@@ -83,11 +84,11 @@ struct agent {
 	/* the ID that the node will get if its pending join request succeeds, or 0 */
 	uint64_t next_node_id;
 	uint32_t max_format_version; /* the newest format version that its software supports */
-	int manager_index;           /* the manager it is attached to, or -1 */
+	int manager_index;           /* the manager that this agent is attached to, or -1 */
 	/* the `epoch` of the last leader to which this agent sent all task statuses, or 0 */
 	uint64_t statuses_sent_epoch;
 	uint64_t next_attach_ms, next_report_ms;
-	uint64_t restart_at_ms; /* when it restarts after a kill */
+	uint64_t restart_at_ms; /* when the agent restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct ordered_map endpoints;
 	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
@@ -96,8 +97,9 @@ struct agent {
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool is_down;                 /* the host is down */
 	bool is_cut_off;              /* cut off from all managers */
-	uint64_t credentials_version; /* identifies its latest registry credentials, or 0 */
-	bool is_network_stuck;        /* it applies no network changes, but otherwise works */
+	uint64_t credentials_version; /* version of the agent's registry credentials, or 0 */
+	/* the agent applies no network changes, but otherwise works */
+	bool is_network_stuck;
 };
 
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
@@ -106,16 +108,16 @@ struct expected_service { /* what operators expect of a service after their ackn
 	uint64_t replicas; /* as of the last acknowledged write */
 	bool creation_acked, removal_acked;
 	bool outcome_unknown;   /* a write may or may not have been applied */
-	bool had_failing_image; /* it had a failing image when the calm phase began */
+	bool had_failing_image; /* the service had a failing image when the calm phase began */
 	uint64_t min_healthy;   /* the fewest healthy tasks allowed in the calm phase */
-	uint64_t tasks_digest;  /* a saved hash of its live tasks, to detect replacements */
+	uint64_t tasks_digest;  /* a digest of the service's live tasks, to detect replacements */
 	bool task_failed; /* the simulator has made one of its tasks crash or turn unhealthy */
 };
 
 struct expected_file { /* what operators expect of a secret or config */
 	Pb__Kind kind;
 	char name[16];
-	uint64_t acked_version_id; /* the last acknowledged version */
+	uint64_t acked_version_id; /* the ID of the last acknowledged version */
 	bool outcome_unknown;      /* a later write may or may not have been applied */
 };
 
@@ -137,8 +139,8 @@ struct world {
 	uint64_t n_deploys_checked;   /* the number of acknowledged deploys that were checked */
 	uint64_t job_ids[2];          /* [0] is a plain job, [1] a scheduled one */
 	uint64_t stateful_service_id; /* created by cluster_volumes.c */
-	uint64_t global_service_id, device_service_id,
-		dependent_service_id;  /* created by cluster_services.c */
+	/* These three services are created by cluster_services.c. */
+	uint64_t global_service_id, device_service_id, dependent_service_id;
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
 	uint64_t last_node_id;         /* the highest node ID assigned so far */
 	uint64_t n_credential_changes; /* counts changes to the registry's credentials */

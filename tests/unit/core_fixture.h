@@ -29,10 +29,12 @@ struct sent_frame {
 
 static struct core_fixture {
 	struct consensus_core *core;
-	uint64_t now_ms, id;                          /* `id` is the core's Raft ID */
-	uint64_t term, vote;                          /* as stored on disk */
-	uint64_t queued_write_seq, durable_write_seq; /* sequence numbers of disk operations */
-	bool slow_disk;                               /* writes wait for complete_disk_writes() */
+	uint64_t now_ms;
+	uint64_t id;                /* the core's Raft ID */
+	uint64_t term, vote;        /* as stored on disk */
+	uint64_t queued_write_seq;  /* sequence number of the last queued disk operation */
+	uint64_t durable_write_seq; /* sequence number of the last durable disk operation */
+	bool slow_disk;             /* writes wait for complete_disk_writes() */
 	size_t n_entries_written;
 	uint64_t last_written_index;
 	struct sent_frame sent[MAX_SENT_FRAMES];
@@ -448,7 +450,7 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
 
 /*
  * Makes the core the leader with the votes of `voter` and `second_voter` (which may be 0), and
- * commits the no-op entry that begins its term.
+ * commits the barrier (the empty entry that begins the core's term).
  */
 static inline void become_leader_with_votes_from(uint64_t voter, uint64_t second_voter)
 {

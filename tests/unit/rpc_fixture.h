@@ -59,10 +59,10 @@ struct world {
 	unsigned n_connects, n_disconnects;
 	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader_channel;
-	bool no_leader,                 /* the cluster has no leader */
-		follower_became_leader, /* second_server, a follower, now leads */
-		refuse_all;             /* admit() refuses every caller */
-	enum rpc_role role_override;    /* the role that admit() assigns, or 0 for no change */
+	bool no_leader;              /* the cluster has no leader */
+	bool follower_became_leader; /* second_server, a follower, now leads */
+	bool refuse_all;             /* admit() refuses every caller */
+	enum rpc_role role_override; /* the role that admit() assigns, or 0 for no change */
 	/* admit() marks the caller as unconfirmed: the cluster does not list it as a manager yet */
 	bool managers_are_unconfirmed;
 	unsigned n_leader_lookups;

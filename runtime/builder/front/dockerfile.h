@@ -19,7 +19,9 @@ enum {
 
 /** A 1-based position in the file. Columns count bytes, and column 0 means the whole line. */
 struct bld_pos {
-	int line, last_line, column; /* an instruction may extend from `line` to `last_line` */
+	int line;
+	int last_line; /* differs from `line` if an instruction spans several lines */
+	int column;
 };
 
 struct bld_heredoc {

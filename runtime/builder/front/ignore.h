@@ -10,7 +10,7 @@
 
 struct bld_ignore;
 
-/* Limits on a .dockerignore file: its size in bytes, and the number of patterns. */
+/* Limits on a .dockerignore file. */
 enum { BLD_IGNORE_FILE_MAX_BYTES = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
