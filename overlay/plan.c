@@ -38,7 +38,7 @@ bool plan_invalidates_netns_state(const struct plan *p)
 	return false;
 }
 
-/* The result may end in a preposition, because error messages append the interface's name. */
+/* Returns the PHRASE for an error message of the form "can't PHRASE INTERFACE". */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {

@@ -18,7 +18,7 @@
 #include "proto/task_state.h"
 
 /* A timer callback restarts or stops at most this many tasks, since each can take milliseconds. */
-enum { DUE_BATCH_MAX = 16 };
+enum { TASKS_PER_CALLBACK_MAX = 16 };
 
 /*
  * Only a few containers are created at a time, so a task may have to wait for a permit to start. A
@@ -37,7 +37,7 @@ struct tasks {
 	struct ordered_map configs;         /* config ID -> Pb__Config */
 	struct ordered_map network_ids;     /* set of IDs of the networks known to this node */
 	struct ordered_map networks;        /* network ID -> Pb__Network */
-	struct sw_timer due_timer;          /* fires at the earliest next_due_ms of any task */
+	struct sw_timer due_timer;          /* fires when a task is due to restart or stop */
 	struct sw_timer stall_timer;        /* checks for tasks that are stuck in a step */
 	struct probes *probes;              /* runs the tasks' health checks */
 	void (*on_all_removed)(void *);
@@ -70,13 +70,13 @@ void tasks_rearm_timer(struct tasks *tasks)
  * Restarts or stops the tasks that are due. A task is skipped if it already has an operation in
  * progress.
  */
-static void tasks_on_due(struct sw_timer *timer)
+static void tasks_on_due_timer(struct sw_timer *timer)
 {
 	struct tasks *tasks = container_of(timer, struct tasks, due_timer);
 	struct ordered_map due_tasks = {0};
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 	uint64_t now_ms = sw_mono_ms();
-	unsigned n_left_in_batch = DUE_BATCH_MAX;
+	unsigned n_left_in_batch = TASKS_PER_CALLBACK_MAX;
 
 	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (next_due_ms(t) <= now_ms && !t->busy)
@@ -168,7 +168,7 @@ struct tasks *tasks_new(const struct tasks_env *env)
 	start_limiter_init(&tasks->start_limiter, uv_available_parallelism());
 	sw_deferred_init(&tasks->deferred_wakeup, env->loop, NULL,
 			 tasks_on_permit_or_slot_released);
-	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due);
+	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due_timer);
 	sw_timer_init(&tasks->stall_timer, env->loop, NULL, tasks_on_stall_check);
 	sw_timer_set(&tasks->stall_timer, STALL_CHECK_INTERVAL_MS);
 	return tasks;
@@ -196,21 +196,20 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 		sw_warn("failed to save a task record", SW_ID("task", t->id), SW_ERR(&err));
 }
 
+/*
+ * A task's saved record lets a restarted agent recognize the container. The record also holds the
+ * task's spec, and says how the task ended.
+ */
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
 	/*
-	 * Tasks that are still waiting to begin are not saved: a restarted agent would have nothing
-	 * to take over. Also, if a thousand tasks arrive at once, saving them all would delay the
-	 * start of the first container.
+	 * A queued task need not be saved, because it has no container yet. Also, if a thousand
+	 * tasks arrive at once, saving them all would delay the start of the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || start_permit_is_queued(&t->permit);
 	/* Once a task is being removed, how it ended no longer matters. */
 	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 
-	/*
-	 * The record lets a restarted agent recognize the container. It also holds the task's spec,
-	 * and says how the task ended.
-	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    (!task_state_info(t->status.state)->live && !being_removed))
 		tasks_save_record(tasks, t);
