@@ -364,6 +364,7 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	int inner_index = PLAN_ETH0_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
 	/* Network ID 0 means the egress interface. */
 	bool should_isolate = desired->network_id == 0;
+	bool is_isolated;
 	static const struct netns_state empty_state;
 	char inner_name[PLAN_NAME_SIZE];
 	uint8_t mac[6];
@@ -396,9 +397,10 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	}
 	/*
 	 * Isolation is a setting of the bridge port. It needs its own step, because the port exists
-	 * only after the interface has joined the bridge.
+	 * only after the interface has joined the bridge. Moving to another bridge resets it.
 	 */
-	if (outer_link == NULL ? should_isolate : outer_link->isolated != should_isolate) {
+	is_isolated = outer_link != NULL && outer_link->master == master && outer_link->isolated;
+	if (is_isolated != should_isolate) {
 		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_veth_name);
 		s->network_id = desired->network_id;
 		s->isolated = should_isolate;

@@ -134,6 +134,8 @@ static void apply_link_step(struct netns_state *s, const struct plan_step *step)
 	assert_non_null(l); /* an earlier step must have created it */
 	l->up = true;
 	l->mtu = step->mtu != 0 ? step->mtu : l->mtu;
+	if (step->master != 0 && step->master != l->master)
+		l->isolated = false; /* the kernel creates a new bridge port */
 	l->master = step->master != 0 ? step->master : l->master;
 	if (step->mtu == 0 && step->master == 0)
 		l->isolated = step->isolated;
