@@ -107,6 +107,12 @@ static void record_stale_flow(struct gate *g, struct flow_filter filter)
 	g->stale_flows[g->n_stale_flows++] = (struct gate_stale_flow){g->generation + 1, filter};
 }
 
+void gate_end_flows_to(struct gate *g, uint32_t local_address)
+{
+	record_stale_flow(g, (struct flow_filter){.backend = local_address, .all_protocols = true});
+	g->generation++;
+}
+
 static void record_node_or_port_removal(struct gate *g, struct gate_removal removal)
 {
 	removal.generation = g->generation + 1;

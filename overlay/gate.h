@@ -48,6 +48,11 @@ void gate_forget_task(struct gate *g, uint64_t task_id);
  * for round-robin balancing.
  */
 void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t round_robin_offset);
+/**
+ * Starts a new generation, in which all connections to `local_address` are stale. gate_refresh does
+ * this for the tasks that leave the view, but it can't know about an earlier agent's tasks.
+ */
+void gate_end_flows_to(struct gate *g, uint32_t local_address);
 /** Returns this node's number, or 0 if it has none yet. */
 uint32_t gate_node_number(const struct gate *g);
 /** Returns the sorted list of other nodes' gates, which is valid until the next refresh. */

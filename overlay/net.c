@@ -521,6 +521,7 @@ static void free_sandboxes_and_networks(struct host_networking *net)
 static void net_free(struct host_networking *net)
 {
 	ordered_map_fini(&net->used_egress_offsets);
+	ordered_map_fini(&net->inherited_offsets);
 	ordered_map_fini(&net->removals_in_progress);
 	ordered_map_fini(&net->tasks_awaiting_next_batch);
 	ordered_map_fini(&net->tasks_awaiting_current_batch);
@@ -669,6 +670,7 @@ static void submit_teardown(struct host_networking *net)
 			net, sync_network_path(net->run_dir, network->view->network_id),
 			network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved_state(net);
+	net_release_inherited_addresses(net);
 	wireguard_delete_key(net->run_dir);
 	batch->host = net->host;
 	batch->is_host_teardown = true;

@@ -21,10 +21,6 @@ static struct network *find_ingress(const struct host_networking *net)
 	return network_get(net, PB__NETWORK_ID__NETWORK_INGRESS);
 }
 
-/*
- * Returns the address of the task's sandbox (its network namespace) in the gate's subnet, or 0.
- * `egress_offset` counts from the subnet's base address, which is the gateway's address minus 1.
- */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
 	const struct host_networking *net = arg;
@@ -33,7 +29,7 @@ uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 	return sandbox != NULL && sandbox->egress_offset != 0 &&
 			       (sandbox->state == SANDBOX_READY ||
 				sandbox->state == SANDBOX_CREATING)
-		       ? net->host.gateway - 1 + sandbox->egress_offset
+		       ? net_egress_address(net, sandbox->egress_offset)
 		       : 0;
 }
 
@@ -123,6 +119,7 @@ void gate_load_saved_state(struct host_networking *net)
 	view_merge(network_get_or_add(net, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_update(net);
+	net_reserve_inherited_addresses(net);
 }
 
 void gate_remove_saved_state(const struct host_networking *net)
@@ -192,6 +189,8 @@ void gate_record_result(struct host_networking *net, const struct sync_batch *ba
 		net->gate_nft_generation =
 			batch->gate.err.code == 0 ? batch->gate.nft_generation : 0;
 		gate_trim_history(net->gate, net->gate_applied_generation);
+		if (batch->gate.err.code == 0)
+			net_release_inherited_addresses(net);
 	}
 	if (batch->gate.rules_changed_externally) {
 		sw_info("rules in the gate were changed by another program");

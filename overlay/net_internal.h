@@ -47,9 +47,10 @@ struct sandbox {
 	enum sandbox_state state;
 	uint32_t egress_offset; /* position of its address in the egress subnet; 0 = none */
 	char *path;
-	bool dirty;                /* must be included in the next batch */
-	bool has_egress;           /* attached to the egress bridge in the gate */
-	Pb__TaskNetwork *networks; /* shallow copies of net_sandbox_spec.networks */
+	bool dirty;                 /* must be included in the next batch */
+	bool has_egress;            /* attached to the egress bridge in the gate */
+	bool has_inherited_address; /* see net_inherit.c */
+	Pb__TaskNetwork *networks;  /* shallow copies of net_sandbox_spec.networks */
 	/* for each network, the generation (lb.h) of the load-balancing rules in this sandbox */
 	uint64_t *lb_generations;
 	/* the kernel's count of nftables changes, as of our last update; 0 = unknown */
@@ -119,6 +120,7 @@ struct host_networking {
 	struct ordered_map networks;            /* network ID -> struct network */
 	struct ordered_map sandboxes;           /* task ID -> struct sandbox */
 	struct ordered_map used_egress_offsets; /* the offsets that sandboxes occupy */
+	struct ordered_map inherited_offsets;   /* the offsets that net_inherit.c has reserved */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
 	 * `removals_after_batch` while a batch deletes the rules that refer to it. Finally it is
@@ -172,6 +174,8 @@ bool sandbox_can_be_configured(const struct host_networking *net, const struct s
 /** The DNS resolver's callback (dns_get_views_fn). Stores a task's network views in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct host_networking *net, uint64_t task_id, uint32_t egress_offset);
+/** Returns the address at this position in the egress subnet. */
+uint32_t net_egress_address(const struct host_networking *net, uint32_t egress_offset);
 /** Adds the sandbox's desired state to the batch. */
 void batch_add_sandbox(const struct host_networking *net, const struct sandbox *sandbox,
 		       struct sync_batch *batch);
@@ -201,6 +205,12 @@ void gate_load_saved_state(struct host_networking *net);
 void gate_remove_saved_state(const struct host_networking *net);
 void batch_add_gate(struct host_networking *net, struct sync_batch *batch);
 void gate_record_result(struct host_networking *net, const struct sync_batch *batch);
+
+/* net_inherit.c: the addresses that an earlier agent's rules may refer to */
+/** Call this at startup, after find_existing_namespaces, if the gate already has rules. */
+void net_reserve_inherited_addresses(struct host_networking *net);
+/** Call this once the gate's rules have been replaced and its stale connections ended. */
+void net_release_inherited_addresses(struct host_networking *net);
 
 /* net_wireguard.c: the WireGuard interface */
 /** Loads or creates this host's key, or records why the host can't encrypt. */

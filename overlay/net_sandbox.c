@@ -30,6 +30,11 @@ char *sandbox_path(const struct host_networking *net, uint64_t task_id, uint32_t
 			   egress_offset);
 }
 
+uint32_t net_egress_address(const struct host_networking *net, uint32_t egress_offset)
+{
+	return net->host.gateway - 1 + egress_offset;
+}
+
 void sandbox_free(struct host_networking *net, struct sandbox *sandbox)
 {
 	(void)net;
@@ -49,6 +54,8 @@ void sandbox_discard(struct host_networking *net, struct sandbox *sandbox)
 	if (sandbox->state == SANDBOX_WAITING && sandbox->egress_offset != 0)
 		ordered_map_remove(&net->used_egress_offsets,
 				   ordered_map_id_key(sandbox->egress_offset));
+	if (sandbox->has_inherited_address)
+		gate_end_flows_to(net->gate, net_egress_address(net, sandbox->egress_offset));
 	if (sandbox->state != SANDBOX_WAITING)
 		net_queue_namespace_removal(net, take_ptr(&sandbox->path), sandbox->task_id,
 					    sandbox->egress_offset,
@@ -107,7 +114,8 @@ static int allocate_egress_offset(struct host_networking *net, uint32_t *ret, st
 		else
 			offset = i - main_bridge_max_offset + 1;
 		if (offset > max_offset ||
-		    ordered_map_has(&net->used_egress_offsets, ordered_map_id_key(offset)))
+		    ordered_map_has(&net->used_egress_offsets, ordered_map_id_key(offset)) ||
+		    ordered_map_has(&net->inherited_offsets, ordered_map_id_key(offset)))
 			continue;
 		ordered_map_set(&net->used_egress_offsets, ordered_map_id_key(offset), net);
 		net->last_egress_offset = *ret = offset;
@@ -343,7 +351,7 @@ void batch_add_sandbox(const struct host_networking *net, const struct sandbox *
 	if (!sandbox->has_egress)
 		return;
 	interface = &item->desired.interfaces[item->desired.n_interfaces++];
-	interface->address = net->host.gateway - 1 + sandbox->egress_offset;
+	interface->address = net_egress_address(net, sandbox->egress_offset);
 	interface->prefix_len = net->host.prefix_len;
 	interface->mtu = net->host.mtu;
 	plan_egress_veth_name(interface->outer_veth_name, net->name_prefix, sandbox->egress_offset);
@@ -365,7 +373,7 @@ void batch_add_ports(const struct host_networking *net, const struct sandbox *sa
 			.published = p->published,
 			.target = p->target,
 			.binding = p->binding,
-			.address = net->host.gateway - 1 + sandbox->egress_offset};
+			.address = net_egress_address(net, sandbox->egress_offset)};
 	}
 }
 

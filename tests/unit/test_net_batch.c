@@ -755,6 +755,55 @@ static void a_failed_gate_update_is_retried_and_success_is_reported_once(void **
 	fixture_fini(&f);
 }
 
+/* Returns the egress offset that the first sandbox of a newly started agent would get. */
+static uint32_t first_free_offset(struct host_networking *net)
+{
+	const struct net_sandbox_spec spec = {.task_id = 9, .has_egress = true};
+	uint32_t offset;
+
+	net->last_egress_offset = 0;
+	net_sandbox_create(net, &spec, NULL, NULL);
+	offset = sandbox_get(net, 9)->egress_offset;
+	net_sandbox_remove(net, 9);
+	return offset;
+}
+
+static void an_inherited_address_is_not_reused_until_the_gate_is_updated(void **state)
+{
+	static const int error_codes[] = {SW_EIO, 0};
+	char directory[] = "/tmp/net-batch-XXXXXX";
+	struct sandbox *leftover = sw_new(struct sandbox);
+	struct fixture f;
+
+	(void)state;
+	fixture_init_with_gate(&f, mkdtemp(directory), NULL);
+	f.net.closing = true;
+	f.net.host.gateway = 0xac120001;
+	*leftover = (struct sandbox){.task_id = 3, .state = SANDBOX_LEFTOVER, .egress_offset = 2};
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(3), leftover);
+	net_reserve_inherited_addresses(&f.net);
+	net_remove_leftovers(&f.net);
+	for (size_t i = 0; i < SW_COUNT(error_codes); i++) {
+		struct sync_batch *batch = sync_batch_new("/run/x", "x");
+
+		assert_int_equal(first_free_offset(&f.net), 3);
+		batch_add_gate(&f.net, batch);
+		assert_int_equal(batch->gate.n_flow_filters, 1);
+		assert_int_equal(batch->gate.flow_filters[0].backend, 0xac120002);
+		batch->gate.err.code = error_codes[i];
+		gate_record_result(&f.net, batch);
+		sync_batch_free(batch);
+	}
+	assert_int_equal(first_free_offset(&f.net), 2);
+	gate_remove_saved_state(&f.net);
+	assert_int_equal(rmdir(directory), 0);
+	free(f.net.queued_removals);
+	ordered_map_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.used_egress_offsets);
+	gate_free(f.net.gate);
+	fixture_fini(&f);
+}
+
 static void a_service_missing_from_a_snapshot_loses_its_rules(void **state)
 {
 	Pb__NetworkView empty_snapshot = PB__NETWORK_VIEW__INIT;
@@ -799,6 +848,7 @@ int main(void)
 		cmocka_unit_test(a_gate_callback_waits_for_the_batch_that_contains_its_change),
 		cmocka_unit_test(a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_success_is_reported_once),
+		cmocka_unit_test(an_inherited_address_is_not_reused_until_the_gate_is_updated),
 		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),
 	};
 
