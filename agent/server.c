@@ -17,7 +17,7 @@
  * file descriptors are left for containers.
  */
 enum { MAX_CONNECTIONS = 512 };
-/* The roster is the list of managers and revoked certificates. */
+/* Limits the size of the roster, which is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
 /* A request for an image or a layer needs room only for a digest and an offset. */
 enum { MAX_IMAGE_REQUEST_BYTES = 1024 };

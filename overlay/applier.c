@@ -27,8 +27,8 @@ enum { FIRST_APPLIER_FD = STDERR_FILENO + 1 };
 struct applier {
 	uv_thread_t thread;
 	uv_poll_t poll;
-	/* the two ends of the socket pair; `thread_fd` is a descriptor in the appliers' table */
-	int loop_fd, thread_fd;
+	int loop_fd;   /* the event loop's end of the socket pair */
+	int thread_fd; /* the applier's end, in the appliers' descriptor table */
 	struct sync_context context;
 	void (*on_done)(void *arg, struct sync_batch *batch);
 	void (*on_stopped)(void *arg);

@@ -18,7 +18,7 @@ struct dns_stream {
 	/* the incoming message */
 	uint8_t length_prefix[LENGTH_PREFIX_BYTES];
 	uint8_t *message;  /* NULL until the length prefix is complete */
-	size_t n_received; /* bytes of the length prefix, and then of the message */
+	size_t n_received; /* bytes read into `length_prefix` or, later, into `message` */
 };
 
 struct outgoing_message {

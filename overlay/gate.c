@@ -352,9 +352,10 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 }
 
 /*
- * Other nodes may learn of a task's readiness earlier or later than this node does, so they may
- * send connections here while no local task is ready. Those connections go to the best-ranked local
- * tasks, even if these are draining or starting.
+ * Works out which nodes and local tasks get the service's connections. Other nodes may learn of a
+ * task's readiness earlier or later than this node does, so they may send connections here while no
+ * local task is ready. Those connections go to the best-ranked local tasks, even if these are
+ * draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
 					  const Pb__ServiceView *service_view, uint64_t self_id)

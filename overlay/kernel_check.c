@@ -68,8 +68,8 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 		"table netdev t { chain c { type filter hook egress device "
 		"\"lo\" priority 0; }\n}\n";
 	/*
-	 * `interface_to_gate` leads to the "gate" namespace. The gate routes outbound traffic. It
-	 * also routes the traffic that arrives at published ports.
+	 * `interface_to_gate` leads to the "gate" namespace. The gate routes outbound traffic and
+	 * traffic to published ports.
 	 */
 	const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1 */
 					     .prefix_len = 16,

@@ -83,7 +83,7 @@ static int compare_backends(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Omits endpoints on nodes that are down, because connections to them would be lost. */
+/* Omits endpoints on nodes that are down, because connections to those endpoints would be lost. */
 static size_t collect_backends(const struct view *v, uint64_t service_id, struct backend **ret)
 {
 	struct ordered_map_iter it =

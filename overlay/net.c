@@ -87,18 +87,14 @@ static void adjust_removal_count(struct host_networking *net, uint64_t id, enum 
 		ordered_map_remove(&net->removals_in_progress, key);
 }
 
-/*
- * Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1).
- * `removal->egress_offset_or_vni` holds a network's VNI, or the position of a sandbox's address in
- * the egress subnet.
- */
+/* Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1). */
 static void track_removal(struct host_networking *net, const struct sync_removal *removal,
 			  intptr_t delta)
 {
 	adjust_removal_count(net, removal->id,
 			     removal->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
 	if (!removal->is_sandbox)
-		adjust_removal_count(net, removal->egress_offset_or_vni, REMOVAL_VNI, delta);
+		adjust_removal_count(net, removal->vni, REMOVAL_VNI, delta);
 }
 
 bool net_is_removing(const struct host_networking *net, uint64_t id, enum removal_kind kind)
@@ -120,17 +116,28 @@ bool network_is_blocked_by_removal(const struct host_networking *net, const stru
 		 net_is_removing(net, 0, REMOVAL_VNI)));
 }
 
-void net_queue_namespace_removal(struct host_networking *net, char *owned_path, uint64_t id,
-				 uint32_t egress_offset_or_vni, bool is_sandbox)
+static void queue_removal(struct host_networking *net, struct sync_removal removal)
 {
 	sw_grow(net->queued_removals, net->cap_queued_removals, net->n_queued_removals + 1);
-	net->queued_removals[net->n_queued_removals] =
-		(struct sync_removal){.path = owned_path,
-				      .id = id,
-				      .egress_offset_or_vni = egress_offset_or_vni,
-				      .is_sandbox = is_sandbox};
-	track_removal(net, &net->queued_removals[net->n_queued_removals++], 1);
+	net->queued_removals[net->n_queued_removals++] = removal;
+	track_removal(net, &removal, 1);
 	net_schedule_batch(net);
+}
+
+void net_queue_sandbox_removal(struct host_networking *net, struct sandbox *sandbox)
+{
+	queue_removal(net, (struct sync_removal){.path = take_ptr(&sandbox->path),
+						 .id = sandbox->task_id,
+						 .egress_offset = sandbox->egress_offset,
+						 .is_sandbox = true});
+}
+
+static void queue_network_removal(struct host_networking *net, uint64_t network_id, uint32_t vni)
+{
+	queue_removal(net,
+		      (struct sync_removal){.path = sync_network_path(net->run_dir, network_id),
+					    .id = network_id,
+					    .vni = vni});
 }
 
 /* Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
@@ -366,9 +373,9 @@ static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_removals; i++) {
 		const struct sync_removal *removal = &batch->removals[i];
 
-		if (removal->is_sandbox && removal->egress_offset_or_vni != 0)
+		if (removal->egress_offset != 0)
 			ordered_map_remove(&net->used_egress_offsets,
-					   ordered_map_id_key(removal->egress_offset_or_vni));
+					   ordered_map_id_key(removal->egress_offset));
 		track_removal(net, removal, -1);
 	}
 	bool had_removals = batch->n_removals > 0;
@@ -472,9 +479,7 @@ void net_forget_network(struct host_networking *net, uint64_t network_id)
 		return;
 	vni = network->view->network != NULL ? network->view->network->vni : 0;
 	network_free(network);
-	net_queue_namespace_removal(net, sync_network_path(net->run_dir, network_id), network_id,
-				    vni,
-				    /* is_sandbox */ false);
+	queue_network_removal(net, network_id, vni);
 }
 
 void net_remove_leftovers(struct host_networking *net)
@@ -661,14 +666,10 @@ static void submit_teardown(struct host_networking *net)
 
 	batch = batch != NULL ? batch : sync_batch_new(net->run_dir, net->name_prefix);
 	while ((sandbox = ordered_map_next(&it)) != NULL)
-		net_queue_namespace_removal(net, sw_strdup(sandbox->path), sandbox->task_id,
-					    sandbox->egress_offset,
-					    /* is_sandbox */ true);
+		net_queue_sandbox_removal(net, sandbox);
 	it = ordered_map_begin(&net->networks);
 	while ((network = ordered_map_next(&it)) != NULL)
-		net_queue_namespace_removal(
-			net, sync_network_path(net->run_dir, network->view->network_id),
-			network->view->network_id, 0, /* is_sandbox */ false);
+		queue_network_removal(net, network->view->network_id, /* vni */ 0);
 	gate_remove_saved_state(net);
 	net_release_inherited_addresses(net);
 	wireguard_delete_key(net->run_dir);

@@ -92,9 +92,9 @@ void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The exception is the ingress network, once this node has an address in it. The
-		 * rules for published ports must then be applied first, and net_gate.c reports the
-		 * result.
+		 * The exception is the ingress network, once this node has an address in it. That
+		 * network is reported by net_gate.c, after the rules for published ports have been
+		 * applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -125,9 +125,10 @@ static void add_sandboxes_in_state(struct host_networking *net, enum sandbox_sta
 }
 
 /*
- * When a task starts, the load-balancing rules must be updated in every sandbox on the task's
- * networks. Updating hundreds of sandboxes takes longer than creating a new one. These updates are
- * therefore limited to a third of the applier's time while new sandboxes are waiting.
+ * Besides adding the dirty sandboxes, this function decides whether to update all the others. When
+ * a task starts, the load-balancing rules must be updated in every sandbox on the task's networks.
+ * Updating hundreds of sandboxes takes longer than creating a new one. These updates are therefore
+ * limited to a third of the applier's time while new sandboxes are waiting.
  */
 void batch_add_sandboxes(struct host_networking *net, struct sync_batch *batch)
 {

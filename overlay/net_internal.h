@@ -255,9 +255,8 @@ int find_existing_namespaces(struct host_networking *net, struct sw_error *err) 
 struct network *network_get(const struct host_networking *net, uint64_t id);
 /** Returns the network with this ID, creating it if necessary. */
 struct network *network_get_or_add(struct host_networking *net, uint64_t id);
-/** Queues a namespace for removal. The parameters are the members of struct sync_removal. */
-void net_queue_namespace_removal(struct host_networking *net, char *owned_path, uint64_t id,
-				 uint32_t egress_offset_or_vni, bool is_sandbox);
+/** Queues the sandbox's namespace for removal. Takes ownership of sandbox->path. */
+void net_queue_sandbox_removal(struct host_networking *net, struct sandbox *sandbox);
 bool net_is_removing(const struct host_networking *net, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the

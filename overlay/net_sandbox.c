@@ -57,9 +57,7 @@ void sandbox_discard(struct host_networking *net, struct sandbox *sandbox)
 	if (sandbox->has_inherited_address)
 		gate_end_flows_to(net->gate, net_egress_address(net, sandbox->egress_offset));
 	if (sandbox->state != SANDBOX_WAITING)
-		net_queue_namespace_removal(net, take_ptr(&sandbox->path), sandbox->task_id,
-					    sandbox->egress_offset,
-					    /* is_sandbox */ true);
+		net_queue_sandbox_removal(net, sandbox);
 	sandbox_free(net, sandbox);
 }
 

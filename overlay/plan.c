@@ -43,7 +43,7 @@ const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {
 		[PLAN_DEL_LINK] = "remove interface",
-		[PLAN_SELECT_LINK_TO_DEL] = "select interface for removal",
+		[PLAN_SELECT_LINK_TO_DEL] = "prepare to remove interface",
 		[PLAN_DEL_SELECTED_LINKS] = "remove interfaces",
 		[PLAN_ADD_BRIDGE] = "create bridge",
 		[PLAN_ADD_VXLAN] = "create VXLAN device",
@@ -397,7 +397,8 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	}
 	/*
 	 * Isolation is a setting of the bridge port. It needs its own step, because the port exists
-	 * only after the interface has joined the bridge. Moving to another bridge resets it.
+	 * only after the interface has joined the bridge. The setting is lost when the interface
+	 * moves to another bridge.
 	 */
 	is_isolated = outer_link != NULL && outer_link->master == master && outer_link->isolated;
 	if (is_isolated != should_isolate) {

@@ -146,8 +146,8 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 }
 
 /*
- * An overflow bridge holds sandboxes that do not fit on gw0. This function returns the number in
- * such a bridge's name: 7 for "gw7".
+ * Returns the number in an overflow bridge's name: 7 for "gw7". An overflow bridge holds sandboxes
+ * that do not fit on gw0.
  */
 static unsigned overflow_bridge_number(const char *name)
 {

@@ -494,9 +494,6 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 /*
  * Removes the sandboxes' egress interfaces in bulk. Their other interfaces are removed along with
  * the sandbox or the network.
- *
- * For a sandbox, `egress_offset_or_vni` is the position of its address in the egress subnet, or 0
- * if the sandbox has no egress interface.
  */
 static void remove_egress_links(struct sync_context *ctx, const struct sync_batch *batch)
 {
@@ -506,11 +503,11 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 	struct sw_error err;
 
 	for (size_t i = 0; i < batch->n_removals; i++) {
-		if (!batch->removals[i].is_sandbox || batch->removals[i].egress_offset_or_vni == 0)
+		if (batch->removals[i].egress_offset == 0)
 			continue;
 		plan_egress_veth_name(
 			plan_add_step(&plan, PLAN_SELECT_LINK_TO_DEL, PLAN_OUTER_NETNS, NULL)->name,
-			batch->name_prefix, batch->removals[i].egress_offset_or_vni);
+			batch->name_prefix, batch->removals[i].egress_offset);
 		if (plan.n_steps % REMOVAL_GROUP_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
 	}

@@ -90,14 +90,11 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 
 /** A namespace to remove. */
 struct sync_removal {
-	char *path;  /* owned */
-	uint64_t id; /* ID of the task or the network */
-	/*
-	 * For a sandbox, the position of its address in the egress subnet. For a network, its VXLAN
-	 * network identifier (VNI). 0 = none or unknown.
-	 */
-	uint32_t egress_offset_or_vni;
-	bool is_sandbox; /* true for a sandbox, false for a network */
+	char *path;             /* owned */
+	uint64_t id;            /* ID of the task or the network */
+	uint32_t egress_offset; /* position of a sandbox's address in the egress subnet, or 0 */
+	uint32_t vni;           /* a network's VXLAN network identifier, or 0 if unknown */
+	bool is_sandbox;        /* true for a sandbox, false for a network */
 };
 
 /**

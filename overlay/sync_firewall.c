@@ -125,8 +125,8 @@ static const struct ip_family {
 };
 
 /*
- * Reads the table names from /proc. Asking iptables to list the filter table would create that
- * table if it did not exist.
+ * Reads the table names from /proc, because asking iptables to list the filter table would create
+ * that table if it did not exist.
  */
 static bool has_filter_table(const struct ip_family *family)
 {

@@ -12,8 +12,8 @@ enum { HISTORY_MAX_BYTES = 64 * 1024 }; /* about 150 events */
 struct event_history {
 	const struct tasks *tasks;
 	struct sw_list entries; /* struct entry, oldest first */
-	/* A watch receives the events of one task; a reader receives those of all tasks. */
-	struct sw_list watches, readers;
+	struct sw_list watches; /* each receives the events of one task */
+	struct sw_list readers; /* each receives the events of all tasks */
 	size_t n_bytes;
 };
 

@@ -89,8 +89,8 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 }
 
 /*
- * Data that is still in the kernel's buffer counts as unsent output, because on a busy host the
- * drain timer may fire before the loop has read the pending output.
+ * Whether any output has yet to be sent. Data that is still in the kernel's buffer counts too,
+ * because on a busy host the drain timer may fire before the loop has read the pending output.
  */
 static bool has_unsent_output(const struct relay *r)
 {
@@ -250,7 +250,7 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 		rc = start_process(e, start, &err);
 	}
 	if (rc == 0 && e->tty)
-		rpc_stream_set_paused(e->call.stream, true); /* until there is a terminal */
+		rpc_stream_set_paused(e->call.stream, true); /* until the terminal is ready */
 	else if (rc != 0 && e->process == NULL)
 		exec_finish(e, &err);
 }

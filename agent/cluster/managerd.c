@@ -219,8 +219,8 @@ static char **add_join_options(char **argv, char *const *managers)
 /* ---- taking over a running manager ---- */
 
 /*
- * Checks the executable rather than the process name. The manager is started with fexecve, so at
- * first its process name is just a file descriptor number.
+ * Whether the process is a swarm-managerd, judging by its executable rather than its name. The
+ * manager is started with fexecve, so at first its process name is just a file descriptor number.
  */
 static bool is_managerd(pid_t pid)
 {

@@ -42,8 +42,9 @@ struct renewer {
 /* One attempt to obtain and install a certificate, or to install new root certificates. */
 struct renewal {
 	struct renewer *owner;
-	struct sw_job job;           /* writes the files */
-	char *key, *cert, *ca;       /* `ca` holds the root certificates */
+	struct sw_job job; /* writes the files */
+	char *key, *cert;
+	char *ca;                    /* the root certificates */
 	bool roots_only;             /* only `ca` has changed */
 	struct rpc_channel *channel; /* used if the certificate is expired or untrusted */
 	char *manager_address;       /* the address that `channel` connects to */
@@ -57,9 +58,9 @@ static void managerd_on_stopped(void *arg)
 }
 
 /*
- * The role in the certificate decides whether the manager runs. If the node has become a worker,
- * its manager is stopped and the manager's state is deleted. After a later promotion, the manager
- * therefore joins Raft as a new member.
+ * Starts or stops the manager, depending on the role in the certificate. If the node has become a
+ * worker, its manager is stopped and the manager's state is deleted. After a later promotion, the
+ * manager therefore joins Raft as a new member.
  */
 static void apply_role(const struct renewer_env *env)
 {

@@ -53,8 +53,9 @@ struct session {
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
 	 * The version of the newest cluster state that this node has received. This field starts at
-	 * 0 (unknown), which makes the manager ask the leader for the current version. The version
-	 * on disk can't be used, because the previous agent process may have seen a newer one.
+	 * 0 (unknown), which makes the manager ask the leader for the current version. A version
+	 * saved on disk would not be reliable, because the previous agent process may have seen a
+	 * newer one.
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */
@@ -301,7 +302,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		apply_assignments(s, m->assignments);
 	if (m->assignments_part.len > 0)
 		receive_assignments_part(s, m);
-	if (m->has_role) /* the message includes a role */
+	if (m->has_role)
 		s->env.on_role(s->env.arg, m->role);
 }
 

@@ -559,7 +559,7 @@ static void build_on_wakeup(uv_async_t *h)
 	peers_report_images(call->env->peers, build_on_image_reported, call);
 }
 
-/* Takes the Dockerfile from the request if it is there, and from the build context otherwise. */
+/* Takes the Dockerfile from the request or, if the request has none, from the build context. */
 static int load_dockerfile(struct build_call *call, struct sw_error *err)
 {
 	const Pb__BuildStart *start = call->start_message;

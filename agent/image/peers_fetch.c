@@ -25,8 +25,11 @@ struct piece {
 /* A request from a pull thread. It lives on that thread's stack while the thread waits. */
 struct peer_request {
 	struct sw_list link;
-	/* FETCH_LOCATION asks who has an image; FETCH_METADATA gets its config and manifest. */
-	enum { FETCH_LOCATION, FETCH_METADATA, FETCH_LAYER } kind;
+	enum {
+		FETCH_LOCATION, /* asks which nodes have an image */
+		FETCH_METADATA, /* gets an image's config and manifest */
+		FETCH_LAYER
+	} kind;
 	struct peers *peers;
 	const char *peer_address;
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */

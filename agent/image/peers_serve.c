@@ -99,7 +99,7 @@ struct upload {              /* a layer that is being sent to another node */
 	struct peers *peers;
 	uint64_t node_id;       /* the other node */
 	char *diff_id;          /* the digest of the uncompressed layer */
-	uint64_t bytes_to_skip; /* the other node already has these */
+	uint64_t bytes_to_skip; /* how many bytes the other node already has */
 	img_sink sink;          /* queues data for sending */
 	void *sink_ctx;
 	const atomic_bool *cancel;

@@ -735,7 +735,7 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	 * The container's processes may be blocked on a file server that is temporarily down.
 	 * Return to STEP_ENDED, so that task_check_for_stall triggers another attempt.
 	 */
-	if (err != NULL && !tasks_is_removing_all(t->tasks) &&
+	if (err != NULL && !tasks_are_all_being_removed(t->tasks) &&
 	    ++t->n_failed_cleanups < CLEANUP_ATTEMPTS_MAX) {
 		t->step = STEP_ENDED;
 		return;

@@ -168,7 +168,7 @@ uint64_t task_restart_due_ms(const struct task *t);
 
 /* tasks.c: functions for the other files in this directory. */
 /** Whether tasks_remove_all has been called and is still in progress. */
-bool tasks_is_removing_all(const struct tasks *tasks);
+bool tasks_are_all_being_removed(const struct tasks *tasks);
 /** The first task with an ID greater than `after_id`, or NULL. */
 struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id);
 /**

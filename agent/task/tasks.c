@@ -134,7 +134,10 @@ void tasks_release_permit(struct tasks *tasks, struct task *t)
 		sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
-/* The result is also stored in t->awaits_slot, so that the task is woken when the slot is free. */
+/*
+ * Whether another task in t's slot has yet to stop. The result is also stored in t->awaits_slot, so
+ * that `t` is woken when the slot is free.
+ */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
 {
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
@@ -197,8 +200,9 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 }
 
 /*
- * A task's saved record lets a restarted agent recognize the container. The record also holds the
- * task's spec, and says how the task ended.
+ * Saves the task's record while the task is being prepared, and again once it has ended. The record
+ * lets a restarted agent recognize the container. The record also holds the task's spec, and says
+ * how the task ended.
  */
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
@@ -411,8 +415,8 @@ static void mark_unassigned(struct task *t, struct ordered_map *changed_tasks)
 }
 
 /* A task that is missing from a snapshot is no longer assigned to this node. */
-static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
-				  struct ordered_map *changed_tasks)
+static void mark_unlisted_tasks_unassigned(struct tasks *tasks, const Pb__Assignments *m,
+					   struct ordered_map *changed_tasks)
 {
 	struct ordered_map listed = {0};
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
@@ -498,7 +502,7 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 		if (m->tasks[i]->task != NULL)
 			apply_task(tasks, m->tasks[i], &changed_tasks);
 	if (m->snapshot)
-		remove_unlisted_tasks(tasks, m, &changed_tasks);
+		mark_unlisted_tasks_unassigned(tasks, m, &changed_tasks);
 	for (size_t i = 0; i < m->n_removed_tasks; i++) {
 		struct task *t =
 			ordered_map_get(&tasks->tasks, ordered_map_id_key(m->removed_tasks[i]));
@@ -554,7 +558,7 @@ struct probes *tasks_get_probes(const struct tasks *tasks)
 	return tasks->probes;
 }
 
-bool tasks_is_removing_all(const struct tasks *tasks)
+bool tasks_are_all_being_removed(const struct tasks *tasks)
 {
 	return tasks->on_all_removed != NULL;
 }

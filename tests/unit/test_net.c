@@ -196,7 +196,7 @@ static void networking_works_with_a_thousand_open_files(void **state)
 	struct fixture f;
 
 	(void)state;
-	setrlimit(RLIMIT_NOFILE, &limit);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		fds[i] = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	assert_true(fds[SELECT_FD_LIMIT - 1] >= SELECT_FD_LIMIT);

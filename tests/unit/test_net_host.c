@@ -192,7 +192,8 @@ static void print_batch(const struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_removals && is_shown("removals"); i++)
 		PRINT("remove %s, %s %u\n", batch->removals[i].path,
 		      batch->removals[i].is_sandbox ? "offset" : "vni",
-		      batch->removals[i].egress_offset_or_vni);
+		      batch->removals[i].is_sandbox ? batch->removals[i].egress_offset
+						    : batch->removals[i].vni);
 }
 
 /* ---- replacements for the log and the applier threads ---- */
