@@ -17,8 +17,8 @@ enum { ENTRIES_PER_BATCH = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
 /* A file that the builder lacks. */
 struct missing_file {
-	/* `entry_index` is the file's position in the file list of its build context. */
-	uint32_t context_index, entry_index;
+	uint32_t context_index; /* the build context that the file belongs to */
+	uint32_t entry_index;   /* the file's position in that context's file list */
 };
 
 /*

@@ -26,7 +26,8 @@ struct step {
 };
 
 struct build_progress {
-	bool redraw_in_place, quiet; /* with `quiet`, only warnings are shown */
+	bool redraw_in_place;
+	bool quiet; /* only warnings are shown */
 	struct step *steps;
 	size_t n_steps, cap_steps;
 	int n_drawn_lines; /* the height of the previous frame, which the next one overwrites */

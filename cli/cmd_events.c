@@ -21,7 +21,8 @@ enum { LINE_MAX_BYTES = 1 << 16, FILTERS_MAX = 32 };
 struct event_watcher {
 	struct cli *cli;
 	struct client *client;
-	int64_t since_ms, until_ms; /* Unix times; until_ms is INT64_MAX if there is no end */
+	int64_t since_ms; /* Unix time */
+	int64_t until_ms; /* Unix time, or INT64_MAX if there is no end */
 	const char *filters[FILTERS_MAX];
 	size_t n_filters;
 	bool caught_up; /* all past events have arrived */

@@ -79,7 +79,10 @@ static const char *matching_reference_pattern(const struct cli *cli, const char 
 	return "";
 }
 
-/* The fields under "FilterOnly" can be matched by --filter, but are never printed. */
+/*
+ * Builds the table row for one of the image's names. The fields under "FilterOnly" can be matched
+ * by --filter, but are never printed.
+ */
 static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, const char *name)
 {
 	char size[32], created_ago[48];

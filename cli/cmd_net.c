@@ -164,7 +164,7 @@ static void add_summary_row(struct report *r, const Pb__NetCheckPort *port,
 	add_row(r, port, "*", "*", text);
 }
 
-/* `probes` must be sorted by target node. */
+/* Counts one port's probes by outcome. `probes` must be sorted by target node. */
 static struct probe_counts count_outcomes(const struct probe *probes, size_t n)
 {
 	struct probe_counts counts = {0};
@@ -187,7 +187,7 @@ static struct probe_counts count_outcomes(const struct probe *probes, size_t n)
 	return counts;
 }
 
-/* `probes` must contain only the probes of `port`. */
+/* Adds the table rows for one port. `probes` must contain only the probes of `port`. */
 static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 			  const struct probe *probes, size_t n)
 {

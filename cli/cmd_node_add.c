@@ -100,8 +100,8 @@ static int append_join_command(struct cli *cli, struct sw_buf *script, struct sw
 }
 
 /*
- * The script is passed on standard input, which keeps the join token out of ssh's command line and
- * sudo's log.
+ * Runs `script` on `host` as root. The script is passed on standard input, which keeps the join
+ * token out of ssh's command line and sudo's log.
  */
 static int run_over_ssh(const struct cli *cli, const char *host, const struct sw_buf *script,
 			struct sw_error *err)

@@ -382,12 +382,11 @@ struct log_printer {
 	bool is_single_container; /* the argument names one container, so lines get no prefix */
 	bool interrupted;
 	/*
-	 * Long lines arrive in pieces. These two fields describe the line that is partly printed:
-	 * its destination (stdout or stderr) and the task that wrote it. `partial_line_file` is
-	 * NULL if there is no such line.
+	 * Long lines arrive in pieces. While a line is only partly printed, this is the line's
+	 * destination (stdout or stderr). Otherwise it is NULL.
 	 */
 	FILE *partial_line_file;
-	uint64_t partial_line_task_id;
+	uint64_t partial_line_task_id; /* the task that wrote the partly printed line */
 };
 
 static void end_partial_line(struct log_printer *l)

@@ -73,7 +73,10 @@ static void print_names(const char *verb, char *const *names, size_t n)
 		printf("%s %s\n", verb, names[i]);
 }
 
-/* `source` says where the applied spec came from. */
+/*
+ * Prints the reply's warnings, and the objects that are being created, updated or removed. `source`
+ * says where the applied spec came from.
+ */
 static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
 	for (size_t i = 0; i < r->n_warnings; i++)

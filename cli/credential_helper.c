@@ -24,7 +24,10 @@
 
 enum { MAX_OUTPUT_BYTES = 64 * 1024 };
 
-/* On success, ret_fds[0] reads from the helper's stdout, and ret_fds[1] writes to its stdin. */
+/*
+ * Starts the helper. On success, ret_fds[0] reads from the helper's stdout, and ret_fds[1] writes
+ * to its stdin.
+ */
 static int spawn_helper(const char *program, const char *action, int ret_fds[2], pid_t *ret_pid,
 			struct sw_error *err)
 {
@@ -152,7 +155,10 @@ int credential_helper_erase(const char *name, const char *server, struct sw_erro
 	struct helper_result result;
 	int rc = run_helper(name, "erase", server, &result, err);
 
-	/* The protocol has no error codes, so Docker also recognizes this error by its text. */
+	/*
+	 * It is not an error if the credentials are already gone. The protocol has no error codes,
+	 * so we recognize that case by its message, as Docker does.
+	 */
 	if (rc == 0 && result.exit_status != 0 &&
 	    strstr(result.output, "credentials not found") == NULL)
 		return report_failure(name, "erase", result.output, err);

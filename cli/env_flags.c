@@ -20,7 +20,10 @@ int env_flag_parse(const char *text, char **ret, struct sw_error *err)
 	return 0;
 }
 
-/* A line with a name but no value is skipped unless that variable is set in our environment. */
+/*
+ * Parses one line of an env file. A line with a name but no value is skipped unless that variable
+ * is set in our environment.
+ */
 static int parse_line(const char *line, env_variable_fn on_variable, void *arg,
 		      struct sw_error *err)
 {

@@ -22,7 +22,10 @@ static bool has_service_prefix(const Pb__Service *s, const char *ref, const char
 	return true;
 }
 
-/* The longest matching name wins, because both "shop" and "shop.web" may be services. */
+/*
+ * Finds the service whose name is a prefix of `ref`. The longest matching name wins, because
+ * both "shop" and "shop.web" may be services.
+ */
 static const Pb__Service *find_referenced_service(const struct object_list *services,
 						  const char *ref, const char **ret_suffix)
 {
@@ -42,8 +45,8 @@ static const Pb__Service *find_referenced_service(const struct object_list *serv
 }
 
 /*
- * `suffix` is the part after "SERVICE.": a slot, a node ID prefix or a hostname. An empty suffix
- * matches any task.
+ * Whether the task matches `suffix`, which is the part after "SERVICE.": a slot, a node ID prefix
+ * or a hostname. An empty suffix matches any task.
  */
 static bool matches_slot_or_node(const Pb__Task *t, const char *suffix,
 				 const struct object_list *nodes)

@@ -97,7 +97,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 			continue;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING &&
 		    t->state_ms < observed->watch_start_ms)
-			continue; /* it was stopped before we began watching */
+			continue; /* the task was stopped before we began watching */
 		if (t->message[0] != 0 &&
 		    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))

@@ -10,10 +10,9 @@
 #include "proto/msg.h"
 
 /*
- * With Docker Compose, a bind mount refers to a directory on the local host. In a cluster, the
- * mount refers to a directory on whichever node runs the task. The list
- * `relative_bind_mount_positions` says where the stack file declares bind mounts with a relative
- * source path.
+ * Warns about each bind mount that has a relative source path, if the cluster has several nodes.
+ * With Docker Compose, such a mount refers to a directory on the local host. In a cluster, the
+ * mount refers to a directory on whichever node runs the task.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)

@@ -39,8 +39,8 @@ static char *target_path(const char *option, const char *value)
 }
 
 /*
- * An option may replace one of the service's existing mounts, secrets or configs, but giving the
- * same target path twice on one command line is a mistake.
+ * Fails if the command line gives the same target path twice. An option may still replace one of
+ * the service's existing mounts, secrets or configs.
  */
 static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 {

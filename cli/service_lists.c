@@ -493,8 +493,9 @@ ADD(port)
 }
 
 /*
- * `value` is TARGET[/PROTOCOL], or anything else that --publish-add accepts. As in Docker, the
- * published port is not compared: 8080:80 matches every port whose target is 80.
+ * Whether a port matches the value of --publish-rm. `value` is TARGET[/PROTOCOL], or anything else
+ * that --publish-add accepts. As in Docker, the published port is not compared: 8080:80 matches
+ * every port whose target is 80.
  */
 static bool port_matches(const ProtobufCMessage *m, const char *value)
 {

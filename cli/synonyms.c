@@ -79,7 +79,10 @@ static const struct {
 	 "to free space now, use \"swarmctl image prune --all\" and \"swarmctl volume prune\""},
 };
 
-/* A row whose command is "" describes a global option. */
+/*
+ * Docker's options that we don't support, each with advice for the user. A row whose command is ""
+ * describes a global option.
+ */
 static const struct {
 	const char *command, *option, *short_option, *advice;
 } unsupported_options[] = {

@@ -23,8 +23,8 @@ static size_t text_width(const char *s, size_t n)
 }
 
 /*
- * Unlike Go's tabwriter, this function does not restart the alignment after a line without tabs,
- * because our tables have no such lines.
+ * Aligns tab-separated text in columns. Unlike Go's tabwriter, this function does not restart the
+ * alignment after a line without tabs, because our tables have no such lines.
  */
 static void align_columns(const char *text, struct sw_buf *out)
 {

@@ -35,8 +35,8 @@ struct wait {
 	struct cli *cli;
 	struct client *client;
 	/*
-	 * The object whose removal we are waiting for. The ID is 0 if we are waiting for services
-	 * to converge instead.
+	 * The object whose removal we are waiting for. `removal_id` is 0 if we are waiting for
+	 * services to converge instead.
 	 */
 	Pb__Kind removal_kind;
 	uint64_t removal_id;
@@ -220,7 +220,10 @@ struct log_tail {
 	bool heading_printed;
 };
 
-/* The heading is printed with the first line, so a task that has no output gets no heading. */
+/*
+ * Prints one line of a task's log. The heading is printed with the first line, so a task that has
+ * no output gets no heading.
+ */
 static void print_log_line(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;

@@ -81,7 +81,10 @@ static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 	return sw_strdup(text != NULL ? text : "");
 }
 
-/* These messages begin with a verb, because diag_report prints the key's path before them. */
+/*
+ * Warns about the keys under `build:` that have no effect. The messages begin with a verb, because
+ * diag_report prints the key's path before them.
+ */
 static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_node *build,
 				    const struct compose_path *path)
 {

@@ -14,40 +14,49 @@
 
 #include <stdio.h>
 
-/*
- * The four tables below list keys that get special treatment. Each entry names a section of the
- * schema and a key in that section. Values are printed as absolute paths for the keys in
- * `absolute_paths`, and as quoted byte counts for the keys in `sizes_as_strings`.
- */
-static const struct {
+/* Identifies a key of the schema. The tables below list the keys that get special treatment. */
+struct key_ref {
 	const char *section, *key;
-} absolute_paths[] = {{"secrets", "file"}, {"configs", "file"}},
-  sizes_as_strings[] = {{"limits", "memory"},
-			{"reservations", "memory"},
-			{"services", "mem_reservation"}},
-  /* Numbers and durations that are omitted if they are 0. */
-	omitted_if_zero[] = {{"ports[]", "published"},
-			     {"ports[]", "target"},
-			     {"limits", "pids"},
-			     {"placement", "max_replicas_per_node"},
-			     {"update_config", "delay"},
-			     {"update_config", "monitor"},
-			     {"update_config", "max_failure_ratio"},
-			     {"tmpfs", "size"}},
-  /*
-   * Keys that the loader has already applied. If they were printed, the output could be
-   * deployed only from the same directory and with the same --profile options.
-   */
-	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
+};
 
-#define IS_LISTED(table, section, key) \
-	is_key_listed((const char *const *)(table), SW_COUNT(table), section, key)
+/* Paths that are printed in absolute form. */
+static const struct key_ref absolute_paths[] = {{"secrets", "file"}, {"configs", "file"}};
 
-/* `table` holds `n` pairs of strings: a section and a key. */
-static bool is_key_listed(const char *const *table, size_t n, const char *section, const char *key)
+/* Sizes that are printed as quoted byte counts. */
+static const struct key_ref sizes_as_strings[] = {
+	{"limits", "memory"},
+	{"reservations", "memory"},
+	{"services", "mem_reservation"},
+};
+
+/* Numbers and durations that are omitted if they are 0. */
+static const struct key_ref omitted_if_zero[] = {
+	{"ports[]", "published"},
+	{"ports[]", "target"},
+	{"limits", "pids"},
+	{"placement", "max_replicas_per_node"},
+	{"update_config", "delay"},
+	{"update_config", "monitor"},
+	{"update_config", "max_failure_ratio"},
+	{"tmpfs", "size"},
+};
+
+/*
+ * Keys that the loader has already applied. If they were printed, the output could be deployed only
+ * from the same directory and with the same --profile options.
+ */
+static const struct key_ref omitted_once_resolved[] = {
+	{"services", "env_file"},
+	{"services", "profiles"},
+};
+
+#define IS_LISTED(table, section, key) is_key_listed(table, SW_COUNT(table), section, key)
+
+static bool is_key_listed(const struct key_ref *table, size_t n, const char *section,
+			  const char *key)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(table[2 * i], section) && sw_streq(table[2 * i + 1], key))
+		if (sw_streq(table[i].section, section) && sw_streq(table[i].key, key))
 			return true;
 	return false;
 }
@@ -210,7 +219,7 @@ static bool may_default_to_true(const char *key)
 	       sw_streq(key, "create_host_path");
 }
 
-/* Returns NULL if the key is redundant and should be omitted. */
+/* Returns the node to print as a key's value, or NULL if the key is redundant. */
 static struct yaml_node *render_value(struct compose_loader *l,
 				      const struct schema_section *section,
 				      const struct schema_key *k, struct yaml_node *n,

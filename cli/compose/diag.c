@@ -33,7 +33,7 @@ struct diag {
 	struct message *messages;
 	size_t n_messages, cap_messages;
 	size_t n_errors, n_warnings;
-	bool last_message_stored; /* false if it was dropped because a limit was reached */
+	bool last_message_stored; /* false if a limit caused the last message to be dropped */
 };
 
 struct diag *diag_new(void)

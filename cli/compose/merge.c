@@ -335,10 +335,10 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 }
 
 /*
- * A null does not replace a list or a mapping, because it is often accidental: for example,
- * `deploy:` is null if all of its contents are commented out. The schema check turns some nulls,
- * such as a network with no settings, into empty mappings. This function treats those mappings as
- * nulls too.
+ * Whether `override` is a null that must leave `base` unchanged. A null does not replace a list or
+ * a mapping, because nulls are often accidental: for example, `deploy:` is null if all of its
+ * contents are commented out. The schema check turns some nulls, such as a network with no
+ * settings, into empty mappings. Those mappings count as nulls too.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {

@@ -372,7 +372,10 @@ static int compare_by_text(const void *pa, const void *pb)
 	return strcmp((*a)->text, (*b)->text);
 }
 
-/* Mappings have no order, so the result is sorted by name, as in Docker. */
+/*
+ * Converts a mapping of extra hosts to a list. Mappings have no order, so the result is sorted by
+ * name, as in Docker.
+ */
 static struct yaml_node *hosts_from_map(struct schema_checker *c, const struct yaml_node *n,
 					const struct compose_path *path)
 {

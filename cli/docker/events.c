@@ -17,18 +17,16 @@ enum { PAST_EVENTS_TIMEOUT_MS = 10000, BUFFERED_EVENTS_MAX = 10000 };
 enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
 
 struct events_state {
-	int64_t since_ms, until_ms;  /* Unix times; until_ms is 0 if there is no end time */
+	int64_t since_ms;            /* Unix time */
+	int64_t until_ms;            /* Unix time, or 0 if there is no end */
 	bool include_cluster_events; /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned streams_catching_up;
 	/* events in JSON, held until the response starts; sorted by time, then by arrival */
 	struct ordered_map buffered_events;
-	bool replaying; /* the manager is sending past events, which may be duplicates */
-	/*
-	 * The ID and time of the latest cluster event. A reopened stream resumes from there.
-	 */
-	uint64_t last_event_id;
-	int64_t resume_from_ms;
+	bool replaying;         /* the manager is sending past events, which may be duplicates */
+	uint64_t last_event_id; /* the ID of the latest cluster event */
+	int64_t resume_from_ms; /* the Unix time from which a reopened manager stream resumes */
 };
 
 /* ---- filters ---- */

@@ -265,9 +265,9 @@ void exec_start(struct request *r)
 /* ---- attach ---- */
 
 /*
- * As soon as the client gets our headers, it starts the container. To avoid missing any output, we
- * send the headers only after the agent's first message has arrived. r->state points to a boolean
- * that is true if the container has a terminal.
+ * Relays the container's output to the client. As soon as the client gets our headers, it starts
+ * the container. To avoid missing any output, we send the headers only after the agent's first
+ * message has arrived. r->state points to a boolean that is true if the container has a terminal.
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {

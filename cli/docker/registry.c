@@ -94,8 +94,9 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 }
 
 /*
- * The response begins with the agent's first message, which arrives only after the image has been
- * found. A missing image or a wrong password can therefore be reported as an HTTP status.
+ * Relays the pull's progress to the client. The response does not begin until the agent's first
+ * message arrives, and the agent sends that message only after it has found the image. A missing
+ * image or a wrong password can therefore be reported as an HTTP status.
  *
  * r->state holds the ID of the image that had this name before the pull, or "".
  */

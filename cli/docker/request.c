@@ -197,8 +197,8 @@ static void request_on_timer(struct sw_timer *t)
 }
 
 /*
- * Content-Type is not checked, because clients don't always set it. A body that is null or missing
- * is treated as an empty object.
+ * Parses the request's body as JSON. Content-Type is not checked, because clients don't always set
+ * it. A body that is null or missing is treated as an empty object.
  */
 static void request_on_body(struct http_request *http, const char *body, size_t n, void *arg)
 {

@@ -201,8 +201,8 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
 }
 
 /*
- * A revision is one version of a service's task spec. Revisions that differ only in their placement
- * or pull policy belong to the same family.
+ * Returns the ID of the revision's family. A revision is one version of a service's task spec.
+ * Revisions that differ only in their placement or pull policy belong to the same family.
  */
 static uint64_t revision_family_id(const struct request *r, uint64_t revision_id)
 {

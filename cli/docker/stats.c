@@ -22,12 +22,14 @@ enum { PROC_FILE_BYTES_MAX = 16 << 10, COMMAND_BYTES_TOTAL_MAX = 4 << 20 };
 
 struct sample {
 	int64_t wall_ms;
-	uint64_t monotonic_ns, cpu_ns; /* cpu_ns is the CPU time that the container has used */
+	uint64_t monotonic_ns;
+	uint64_t cpu_ns; /* the CPU time that the container has used */
 };
 
 /*
- * Clients compute CPU usage by dividing total_usage by system_cpu_usage, which is the elapsed time
- * multiplied by the number of processors.
+ * Returns a sample's CPU statistics in Docker's format. Clients compute CPU usage by dividing
+ * total_usage by system_cpu_usage, which is the elapsed time multiplied by the number of
+ * processors.
  */
 static json_t *cpu_stats(const struct sample *s)
 {
@@ -138,7 +140,10 @@ static char *read_proc_file(const char *pid, const char *file)
 	return text;
 }
 
-/* Returns NULL if the process has exited. Adds the length of its command to *command_bytes. */
+/*
+ * Returns the table row for one process, or NULL if the process has exited. Adds the length of the
+ * process's command to *command_bytes.
+ */
 static json_t *process_row(const char *pid, size_t *command_bytes)
 {
 	sw_autofree char *stat_line = read_proc_file(pid, "stat"),

@@ -13,7 +13,10 @@
 
 enum { MEMBERSHIP_TIMEOUT_MS = 120000 }; /* for creating, joining or leaving a cluster */
 
-/* Returns "" on the read-only socket, whose clients must not see join tokens. */
+/*
+ * Returns the join token for `role`. Returns "" on the read-only socket, whose clients must not see
+ * join tokens.
+ */
 static const char *await_join_token(struct request *r, Pb__NodeRole role, bool rotate)
 {
 	Pb__JoinTokenRequest req = PB__JOIN_TOKEN_REQUEST__INIT;

@@ -162,8 +162,8 @@ void volumes_remove(struct request *r)
 }
 
 /*
- * Named volumes are removed only if the filter all=true is given and this node is a manager. A
- * worker can't tell whether a service still needs a named volume.
+ * Removes unused volumes. Named volumes are removed only if the filter all=true is given and this
+ * node is a manager. A worker can't tell whether a service still needs a named volume.
  */
 void volumes_prune(struct request *r)
 {

@@ -149,7 +149,10 @@ static json_t *mounts_json(const Pb__ContainerSpec *spec)
 
 /* ---- networks ---- */
 
-/* `key` has the form "80/tcp". Port 0 is written as an empty string. */
+/*
+ * Adds a host address and port to the bindings of one container port. `key` has the form "80/tcp".
+ * Port 0 is written as an empty string.
+ */
 static void add_binding(json_t *ports, const char *key, const char *address, uint32_t port)
 {
 	if (!json_is_array(json_object_get(ports, key)))

@@ -302,8 +302,8 @@ static void redact_environment(json_t *list)
 }
 
 /*
- * Any option of a volume or log driver may be a credential, such as a CIFS password or a Splunk
- * token.
+ * Blanks all the options of a volume or log driver, because any of them may be a credential, such
+ * as a CIFS password or a Splunk token.
  */
 static void redact_options(json_t *options)
 {

@@ -189,8 +189,9 @@ static int check_fields(const json_t *json, json_t *warnings, struct sw_error *e
 }
 
 /*
- * The rules for service names are stricter than those for container names. If the container's name
- * is not a valid service name, the service's name is made from a hash of the container's name.
+ * Sets the names of the container and of its service. The rules for service names are stricter than
+ * those for container names. If the container's name is not a valid service name, the service's
+ * name is made from a hash of the container's name.
  */
 static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
@@ -267,7 +268,7 @@ static int read_restart_policy(const json_t *json, Pb__ServiceSpec *s, struct sw
 
 /* ---- mounts ---- */
 
-/* Returns NULL if the spec already has a mount at `target`. */
+/* Adds a mount and returns it. Returns NULL if the spec already has a mount at `target`. */
 static Pb__Mount *add_mount(Pb__ContainerSpec *c, Pb__MountType type, const char *target)
 {
 	Pb__Mount *m;
@@ -372,8 +373,8 @@ static int read_networks(const json_t *json, Pb__ServiceSpec *s, struct sw_error
 }
 
 /*
- * `key` has the form "80/tcp". If the binding is missing or has no host port, the managers choose
- * the host port.
+ * Publishes one container port. `key` has the form "80/tcp". If the binding is missing or has no
+ * host port, the managers choose the host port.
  */
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)

@@ -91,7 +91,8 @@ static const struct map config_ref_map = {config_ref_rows, .read = read_config_r
 
 /* Maps our security options to the fields of Docker's Privileges object. */
 static const struct {
-	const char *option, *json_path, *mode; /* if `mode` is NULL, the JSON value is a boolean */
+	const char *option, *json_path;
+	const char *mode; /* the string at `json_path`, or NULL if the value there is a boolean */
 } privilege_options[] = {
 	{"no-new-privileges", "Privileges.NoNewPrivileges", NULL},
 	{"seccomp=unconfined", "Privileges.Seccomp.Mode", "unconfined"},

@@ -14,7 +14,8 @@ import {
 import { usedFraction } from './usage.js';
 
 // Networks are drawn as vertical lines. At most MAX_NETWORK_LANES lines fit side by side.
-const MAX_NETWORK_LANES = 5, NO_TASKS = {};
+const MAX_NETWORK_LANES = 5;
+const NO_TASKS = {};
 const RESOURCES = [
 	{ key: 'cpu', title: 'CPU', reservedFraction: column => column.reserved_nano_cpus / column.nano_cpus },
 	{ key: 'memory', title: 'Memory', reservedFraction: column => column.reserved_memory / column.memory },

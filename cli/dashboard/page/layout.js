@@ -1,9 +1,11 @@
 // Lays out the columns of the board (the grid of services and nodes) for a given width.
 import { stripPrefix, sum } from './text.js';
 
-// Three columns have a fixed width: service names (LABEL_PX), networks (NETWORKS_PX), and tasks that have no node
-// (UNPLACED_PX). A node's column must be at least ROOMY_COLUMN_PX wide to show a full name.
-const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_WIDTH_PX = 7, ROOMY_COLUMN_PX = 72;
+const LABEL_PX = 300; // the width of the column of service names
+const NETWORKS_PX = 60; // the width of the column of network lines
+const UNPLACED_PX = 36; // the width of the column for tasks that have no node
+const ROOMY_COLUMN_PX = 72; // a node's column must be at least this wide to show a full name
+const CHARACTER_WIDTH_PX = 7;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');
 
@@ -18,7 +20,7 @@ export function computeLayout(columns, width) {
 	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
 	// Normally there is one section per group. A group is a zone, or a common hostname prefix such as "fra-b".
-	// However, if a whole group is folded into one column, the sections use shorter prefixes, such as "fra".
+	// However, if a whole group is collapsed into one column, the sections use shorter prefixes, such as "fra".
 	const useShorterPrefixes =
 		columns.some(({ heading }) => heading.folded_range && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {
