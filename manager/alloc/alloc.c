@@ -124,9 +124,9 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 }
 
 /*
- * Each node has a number that identifies it in the ingress network. A removed node's number is
- * reused as late as possible. The other nodes may still be tracking the removed node's connections,
- * and must not attribute them to a new node.
+ * Tracks a node's routes and its number, which identifies the node in the ingress network. A
+ * removed node's number is reused as late as possible, because the other nodes may still be
+ * tracking the removed node's connections, and must not attribute them to a new node.
  */
 static void allocator_node_changed(struct allocator *a, const Pb__Node *old, const Pb__Node *new)
 {

@@ -374,8 +374,8 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 }
 
 /*
- * The warning is rate-limited, because anybody can trigger it, and a flood of warnings could fill
- * the disk.
+ * Logs that a certificate request was refused. The warning is rate-limited, because anybody can
+ * trigger it, and a flood of warnings could fill the disk.
  */
 static void warn_about_refusal(struct ca *c, const struct rpc_stream *s, const struct sw_error *err)
 {

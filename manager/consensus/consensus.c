@@ -72,10 +72,12 @@ struct consensus {
 	struct sw_timer timer;
 	struct sw_deferred next_turn; /* schedules run_turn */
 	uv_async_t disk_signal;       /* signaled by the disk thread */
-	/* Requests move from `pending` (not yet submitted) to `in_flight` to `answered`. */
-	struct sw_list events, pending, in_flight, answered;
-	size_t n_unanswered;  /* requests in `pending` and `in_flight` */
-	size_t inbound_bytes; /* total size of the frames in `events` */
+	struct sw_list events;        /* struct consensus_event: calls to handle in the next turn */
+	struct sw_list pending;       /* requests that have not been submitted yet */
+	struct sw_list in_flight;     /* submitted requests that have no result yet */
+	struct sw_list answered;      /* requests whose callbacks are due */
+	size_t n_unanswered;          /* requests in `pending` and `in_flight` */
+	size_t inbound_bytes;         /* total size of the frames in `events` */
 	bool in_turn, closing, torn_down, had_fatal_error, disk_failing;
 	done_cb membership_cb; /* callback of the membership change in progress */
 	void *membership_arg;

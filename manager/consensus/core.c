@@ -291,9 +291,10 @@ static void apply_committed(struct consensus_core *c)
 }
 
 /*
- * Taking a snapshot means writing the whole state, so we wait until the new entries take up as
- * many bytes as the last snapshot. That keeps the cost per entry independent of the state's size. A
- * snapshot is taken earlier if the log reaches its size limit.
+ * A snapshot is due once there are `snapshot_after_entries` new entries, and they take up as many
+ * bytes as the last snapshot. Taking a snapshot means writing the whole state, so the second
+ * condition keeps the cost per entry independent of the state's size. A snapshot is due in any case
+ * once the new entries take up `snapshot_after_bytes`.
  */
 static bool is_snapshot_due(const struct consensus_core *c)
 {

@@ -26,7 +26,8 @@ struct consensus_disk {
 	struct disk_job *batch;        /* jobs being written */
 	struct disk_job *finished;     /* written jobs, to be freed on the event loop's thread */
 	uint64_t durable_seq;          /* sequence number of the last job that reached the disk */
-	bool stopping, batch_failing;  /* `batch_failing`: the most recent batch write failed */
+	bool stopping;
+	bool batch_failing; /* the most recent batch could not be written */
 	struct sw_error batch_error;
 	bool term_write_failing; /* the term and vote could not be written */
 	struct sw_error term_write_error;

@@ -165,10 +165,10 @@ static void open_reservations(struct disk_db *d)
 /* ---- the mark file: a transaction count kept outside the database ---- */
 
 /*
- * SQLite can lose commits silently: recovery of a WAL stops at the first bad frame, and without the
- * WAL the database reverts to the last checkpoint. The mark file, written after each commit,
- * reveals such a loss. It holds the number of commits and, as a check, that number's bitwise
- * complement.
+ * Records the number of commits outside the database. SQLite can lose commits silently: recovery of
+ * a WAL stops at the first bad frame, and without the WAL the database reverts to the last
+ * checkpoint. The mark file, written after each commit, reveals such a loss. The file holds the
+ * number of commits and, as a check, that number's bitwise complement.
  */
 static int write_mark(struct disk_db *d, struct sw_error *err)
 {

@@ -101,7 +101,7 @@ static void try_submit_change(struct consensus_core *c, int role, enum change_st
  */
 static bool is_caught_up(const struct consensus_core *c, uint64_t id)
 {
-	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* libraft only reads it here */
+	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* libraft does not modify *r here */
 	raft_index match_index = 0;
 
 	return raft_state(r) == RAFT_LEADER && raft_match_index(r, id, &match_index) == 0 &&
@@ -266,7 +266,7 @@ bool consensus_core_is_established_leader(const struct consensus_core *c)
 
 uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **ret_address)
 {
-	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_leader does not modify it */
+	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_leader does not modify *r */
 	const char *address = NULL;
 	raft_id id = 0;
 

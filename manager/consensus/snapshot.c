@@ -27,8 +27,8 @@ static const char magic[8] = "SWSNAP1\n";
 
 struct snapshot_file {
 	int fd;
-	/* `index` is the last log index in the snapshot; `size` is the decrypted size in bytes. */
-	uint64_t index, size;
+	uint64_t index;               /* the last log index in the snapshot */
+	uint64_t size;                /* the decrypted size in bytes */
 	struct seal *seal;            /* the encryption key and cipher state */
 	uint64_t cached_chunk_number; /* the chunk in `plain`, or UINT64_MAX if none */
 	size_t cached_len;

@@ -173,7 +173,7 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now)
  */
 static uint64_t next_election_due(const struct consensus_core *c)
 {
-	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role does not modify it */
+	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role does not modify *r */
 	uint64_t due_ms = raft_timeout(&c->raft);
 
 	if (raft_role(r) != RAFT_VOTER)

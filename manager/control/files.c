@@ -138,7 +138,7 @@ static int build_create_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 	return 0;
 }
 
-/* If the request has no data, only the labels change. */
+/* Updates a secret or config. If the request has no data, only the labels change. */
 static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 			   const ProtobufCMessage *spec, ProtobufCMessage *reply,
 			   struct sw_error *err)

@@ -99,7 +99,10 @@ static void send_notice(struct log_reader *r, const char *text)
 	forward_message(r, &line.base);
 }
 
-/* `reason` follows the node's name in the notice, as in "node n1 is down". */
+/*
+ * Sends the reader a notice that a node's lines are missing. `reason` follows the node's name in
+ * the notice, as in "node n1 is down".
+ */
 static void report_missing_lines(struct source *src, const char *reason)
 {
 	const Pb__Node *node = store_node(src->log_reader->control->env.store, src->node_id);
@@ -118,8 +121,8 @@ static void report_missing_lines(struct source *src, const char *reason)
 /* ---- positions in the tasks' logs ---- */
 
 /*
- * Returns NULL unless the task is assigned to the source's node. This stops a hostile node from
- * using up our memory by inventing task IDs.
+ * Returns the position in a task's log, or NULL if the task is not assigned to the source's node.
+ * That check stops a hostile node from using up our memory by inventing task IDs.
  */
 static struct position *find_or_add_position(struct source *src, uint64_t task_id)
 {

@@ -167,7 +167,8 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	const Pb__Image *known_image = ctl_find_image(call->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
-	struct sw_error err = {0}, node_problem; /* a problem such as "is down" */
+	struct sw_error err = {0};
+	struct sw_error node_problem; /* a phrase such as "is down" */
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {

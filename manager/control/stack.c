@@ -261,7 +261,10 @@ static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 		return NULL;
 	while (removed[current])
 		current++;
-	/* This service might not be in a cycle, so follow its dependencies, which lead into one. */
+	/*
+	 * The service at `current` might only depend on a cycle. Follow its dependencies far enough
+	 * to be sure of ending up inside that cycle.
+	 */
 	while (n_remaining-- > 0)
 		current = blocker[current];
 	return spec->services[current];
@@ -448,8 +451,9 @@ static uint64_t stack_digest(const struct store *store, const char *name)
 }
 
 /*
- * A dry run builds the complete transaction, and then discards it. If the caller has reviewed a
- * plan, `expected_digest` is the digest that came with the plan. Otherwise it is 0.
+ * Deploys the stack or, in a dry run, only describes the changes in a plan. A dry run builds the
+ * complete transaction, and then discards it. If the caller has reviewed a plan, `expected_digest`
+ * is the digest that came with the plan. Otherwise it is 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
 			 bool prune, bool dry_run, uint64_t expected_digest,

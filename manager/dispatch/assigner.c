@@ -387,9 +387,10 @@ static void unref_revision(struct agent_session *s, uint64_t id)
 }
 
 /*
- * A task is sent even if it has already ended, so that the agent does not delete the data that the
- * task left on the node. If a task has already ended when it is first sent, it takes no reference
- * to its revision. The agent does not keep revisions for such tasks.
+ * Adds a task to the message. A task is sent even if it has already ended, so that the agent does
+ * not delete the data that the task left on the node. If a task has already ended when it is first
+ * sent, it takes no reference to its revision, because the agent does not keep revisions for such
+ * tasks.
  */
 static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task *t)
 {

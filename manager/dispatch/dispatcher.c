@@ -357,7 +357,10 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 	sw_refcount_release(&d->refcount);
 }
 
-/* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
+/*
+ * Adds the nodes' reports to the batch. Nodes take turns, so that a node with a constant backlog
+ * does not hold up the others.
+ */
 static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *batch, bool with_heartbeats)
 {
 	struct ordered_map_iter it =

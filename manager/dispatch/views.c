@@ -275,8 +275,9 @@ static const Pb__Node *next_node_with_address(const struct store *s, const char 
 }
 
 /*
- * A reinstalled host appears as two nodes with the same address. Views include only the node that
- * is up. If both nodes are down, the newer one is included.
+ * Whether another node with the same address takes the place of `n` in the views. A reinstalled
+ * host appears as two nodes with the same address. Views include only the node that is up. If both
+ * nodes are down, the newer one is included.
  */
 static bool is_superseded(const struct store *s, const Pb__Node *n)
 {
@@ -427,7 +428,7 @@ static void add_endpoint(const struct store *store, Pb__NetworkView *view, const
 	msg_add(&view->endpoints, &view->n_endpoints, e);
 }
 
-/* This function and the next two either add an item to the view or list the item as removed. */
+/* Adds the task's endpoint to the view, or lists the endpoint as removed. */
 static void view_update_endpoint(const struct assigner *a, Pb__NetworkView *view, uint64_t task_id)
 {
 	const Pb__Task *t = store_task(a->store, task_id);
@@ -439,6 +440,7 @@ static void view_update_endpoint(const struct assigner *a, Pb__NetworkView *view
 		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
 }
 
+/* Adds the service to the view, or lists the service as removed. */
 static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 				uint64_t service_id)
 {
@@ -468,6 +470,7 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 	msg_add(&view->services, &view->n_services, service_view);
 }
 
+/* Adds the node to the view as a peer, or lists the peer as removed. */
 static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, uint64_t node_id)
 {
 	const Pb__Node *n = store_node(a->store, node_id);

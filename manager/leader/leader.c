@@ -27,8 +27,9 @@
  */
 enum { MAX_CHANGES_PER_PASS = 2000 };
 /*
- * The agent sends a report each time it restarts the container of a running task. These reports are
- * batched, so that even many crash-looping tasks cause only a few Raft entries per second.
+ * How long a report may be held back for batching. The agent sends a report each time it restarts
+ * the container of a running task. These reports are batched, so that even many crash-looping tasks
+ * cause only a few Raft entries per second.
  */
 enum { MAX_BATCH_DELAY_MS = 250 };
 /*

@@ -9,8 +9,11 @@
 #include "manager/monitor/payload.h"
 #include "proto/cluster.h"
 
-/* Events are collected for BATCH_DELAY_MS, so that they can be sent together. */
-enum { BATCH_DELAY_MS = 2000, MAX_RETRY_DELAY_MS = 60000, POST_TIMEOUT_S = 30 };
+enum {
+	BATCH_DELAY_MS = 2000, /* how long events are collected, to be sent together */
+	MAX_RETRY_DELAY_MS = 60000,
+	POST_TIMEOUT_S = 30,
+};
 
 /*
  * A sender delivers one webhook's events in HTTP POST requests ("posts"). Senders are matched

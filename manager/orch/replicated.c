@@ -98,10 +98,10 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 }
 
 /*
- * New slots get the lowest free numbers; the number of a slot that is being removed counts as free.
- * If an old task is still stopping in such a slot, the agent waits for that task to end, and then
- * gives the old task's volumes and name to the new task. This function assumes that v->slots is
- * sorted by number.
+ * Adds the missing slots. New slots get the lowest free numbers; the number of a slot that is being
+ * removed counts as free. If an old task is still stopping in such a slot, the agent waits for that
+ * task to end, and then gives the old task's volumes and name to the new task. This function
+ * assumes that v->slots is sorted by number.
  */
 static void add_slots(struct service_view *v, uint64_t n_missing)
 {

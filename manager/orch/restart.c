@@ -12,7 +12,10 @@
 
 enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_LIFETIME_MS = 60 * 1000 };
 
-/* `lost` means that the task did not end by itself, for example because its node went down. */
+/*
+ * Whether the policy's restart condition lets the task be replaced. `lost` means that the task did
+ * not end by itself, for example because its node went down.
+ */
 static bool condition_allows_restart(const Pb__RestartPolicy *p, const Pb__Task *t, bool lost)
 {
 	Pb__RestartCondition c = p != NULL ? p->condition : PB__RESTART_CONDITION__RESTART_ANY;
@@ -54,7 +57,10 @@ static uint64_t restart_delay_ms(const Pb__RestartPolicy *p, uint32_t n_doubling
 	return delay_ms < MAX_DELAY_MS ? delay_ms : MAX_DELAY_MS;
 }
 
-/* `state_ms` is the time of the last state change, and `running_ms` is when the task first ran. */
+/*
+ * How long an ended task lived: from when it first ran (or was created, if it never ran) until its
+ * last change of state.
+ */
 static int64_t lifetime_ms(const Pb__Task *t)
 {
 	return t->state_ms - (t->running_ms != 0 ? t->running_ms : t->created_ms);

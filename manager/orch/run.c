@@ -84,8 +84,8 @@ static void stop_other_tasks(struct service_view *v, const struct slot *s,
 }
 
 /*
- * A completed task of a job is never restarted: for jobs, the restart condition "any" means
- * "on-failure".
+ * Starts or retries the task of one slot, and counts the slot in `tally`. A completed task is never
+ * restarted, because for jobs the restart condition "any" means "on-failure".
  */
 static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally,
 			       const struct slot *s)
@@ -143,7 +143,7 @@ static bool may_create_task(struct service_view *v, const struct slot_counts *ta
 	return tally->live == 0 || !service_view_tx_is_full(v);
 }
 
-/* New slots get higher numbers than all earlier ones. */
+/* Adds slots to a run of a replicated job. New slots get higher numbers than all earlier ones. */
 static void add_slots(struct service_view *v, const struct run_view *rv, const Pb__JobRun *run,
 		      struct slot_counts *tally)
 {

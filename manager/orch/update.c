@@ -32,9 +32,10 @@
 enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct slot_tally {
-	size_t n_old, n_busy, n_slots, n_failed; /* a "new" slot counts only in `n_slots` */
-	int64_t latest_start_ms;                 /* start time of the newest running task */
-	const Pb__Task *failed_task; /* NULL unless a task actually failed or restarted */
+	size_t n_slots;                 /* all slots that take part in the update */
+	size_t n_old, n_busy, n_failed; /* slots in each state; see the top of this file */
+	int64_t latest_start_ms;        /* start time of the newest running task */
+	const Pb__Task *failed_task;    /* NULL unless a task actually failed or restarted */
 };
 
 static bool is_rolling_back(const Pb__Service *s)
@@ -252,7 +253,10 @@ static void stop_replaced_tasks(struct service_view *v)
 	}
 }
 
-/* While no update is in progress, only tasks that must move are replaced. */
+/*
+ * Creates replacements for outdated tasks, in at most `max_slots` slots. While no update is in
+ * progress, only tasks that must move are replaced.
+ */
 static void start_replacements(struct service_view *v, size_t max_slots)
 {
 	bool updating = service_is_updating(v->service);

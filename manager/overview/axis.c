@@ -109,8 +109,8 @@ static bool *choose_unfolded_items(const struct axis *a, struct span span, size_
 }
 
 /*
- * Normally each group becomes a fold. If there is only one group, or there are too many groups, the
- * folds are chunks of equal length instead.
+ * Divides the span's items into folds. Normally each group becomes a fold. If there is only one
+ * group, or there are too many groups, the folds are chunks of equal length instead.
  */
 static void add_folds(struct axis *a, struct span span, size_t max_lines)
 {

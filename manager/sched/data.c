@@ -115,8 +115,9 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 }
 
 /*
- * A node that was unreachable may be late in reporting that a task has started. If a newer task in
- * the same slot has started elsewhere in the meantime, the newer task's node has the data.
+ * Whether a newer task in the same slot has already started. This can happen if the node of `t` was
+ * unreachable, and is late in reporting that `t` has started. In that case, the newer task's node
+ * has the data.
  */
 static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -400,7 +401,10 @@ static char *describe_node_problem(const struct node_info *n, int failed_filter_
 				   n->node->spec->availability == PB__AVAILABILITY__DRAIN
 					   ? "drained"
 					   : "paused");
-	/* Omit any trailing " %s" in the reason: it is a placeholder for the number of nodes. */
+	/*
+	 * Omit any trailing " %s" in the reason, because that is a placeholder for the number of
+	 * nodes.
+	 */
 	return sw_asprintf("can't take the task: %.*s",
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }

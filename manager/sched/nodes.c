@@ -69,8 +69,9 @@ uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, ui
 }
 
 /*
- * A revision is a version of a service's task spec. Revisions that differ only in placement or pull
- * policy form a family, whose tasks are interchangeable.
+ * Returns the key under which a node's tasks of the revision's family are counted. A revision is a
+ * version of a service's task spec. Revisions that differ only in placement or pull policy form a
+ * family, whose tasks are interchangeable.
  */
 static struct ordered_map_key family_key(const Pb__Revision *r, uint64_t node_id)
 {
@@ -231,8 +232,8 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 }
 
 /*
- * The node's usage starts at zero: either the node is new and has no tasks, or the caller is
- * sched_reset, which counts the tasks afterward.
+ * Starts tracking a node. Its usage begins at zero, because either the node is new and has no
+ * tasks, or the caller is sched_reset, which counts the tasks afterward.
  */
 static void add_node(struct sched *s, const Pb__Node *node)
 {

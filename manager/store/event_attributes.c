@@ -22,7 +22,7 @@ static void add_change(Pb__Event *e, const char *key, const char *old, const cha
 		msg_kv_set(&e->attributes, &e->n_attributes, new_key, new);
 }
 
-/* `value_names` holds the name of each value of the enum. */
+/* Like add_change, but for an enum. `value_names` holds the name of each value. */
 static void add_enum_change(Pb__Event *e, const char *key, const char *const *value_names,
 			    size_t old, size_t new)
 {
