@@ -111,7 +111,10 @@ static bool integer_from_json(const json_t *json, int64_t min, int64_t max, size
 	return true;
 }
 
-/* Returns NULL on success, or else a description of the expected value. */
+/*
+ * Parses a scalar into the field at `p`. Returns NULL on success, or else a description of the
+ * expected value.
+ */
 static const char *scalar_from_json(const ProtobufCFieldDescriptor *f, const json_t *json, void *p)
 {
 	const char *text = json_string_value(json);

@@ -166,8 +166,9 @@ void http_add_header(struct http_request *r, const char *name, const char *value
 }
 
 /*
- * `framing` is the Content-Length or Transfer-Encoding header line, or empty. `close_after` is set
- * if the connection ends with this response.
+ * Sends the response's status line and headers. `framing` is the Content-Length or
+ * Transfer-Encoding header line, or empty. `close_after` is set if the connection ends with this
+ * response.
  */
 static void response_begin(struct http_request *r, int status, const char *content_type,
 			   const char *framing, bool close_after)

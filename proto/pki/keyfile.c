@@ -105,8 +105,8 @@ int keyfile_read_with_secret(const char *secret, const char *path, char **ret, s
 }
 
 /*
- * Overwriting is best effort: flash memory and copy-on-write file systems may still keep the old
- * blocks.
+ * Overwrites the file with zeros if it has no links left. This is only a best effort, because flash
+ * memory and copy-on-write file systems may still keep the old blocks.
  */
 static void wipe_unlinked_file(int fd)
 {

@@ -29,7 +29,8 @@ struct rpc_channel {
 	struct sw_refcount refcount; /* the channel is freed when its last handle has closed */
 	struct rpc_channel_options options;
 	char *address;
-	struct sw_list conns, waiting; /* `waiting` holds the calls that have no connection yet */
+	struct sw_list conns;
+	struct sw_list waiting; /* the calls that have no connection yet */
 	size_t n_conns, n_waiting;
 	struct conn *current; /* the connection for new calls (perhaps still connecting), or NULL */
 	struct sw_timer retry_timer;

@@ -63,11 +63,10 @@ struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
 	return p;
 }
 
-/*
- * A call that is waiting for a leader is retried every LEADER_POLL_MS. Retries stop no later than
- * DEADLINE_MARGIN_MS before the caller's deadline.
- */
-enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
+enum {
+	LEADER_POLL_MS = 50,      /* how often a call is retried while it waits for a leader */
+	DEADLINE_MARGIN_MS = 100, /* retries stop at least this long before the caller's deadline */
+};
 /*
  * Requests are kept in memory in case they must be retried. That memory must be limited, because
  * certificate requests are forwarded too, and they may come from unauthenticated callers.

@@ -147,7 +147,10 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t 
 
 /* ---- Sending ---- */
 
-/* With `trailers_only`, the status is the whole response: no headers or messages precede it. */
+/*
+ * Sends the call's status. With `trailers_only`, the status is the whole response: no headers or
+ * messages precede it.
+ */
 static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 {
 	const struct sw_error *err = s->trailer_status;

@@ -28,7 +28,10 @@ struct rpc_tls {
 
 /* ---- Building a context ---- */
 
-/* The empty passphrase ("") keeps OpenSSL from prompting for one. */
+/*
+ * Loads our certificate chain and key. The PEM functions are given an empty passphrase (""), so
+ * that OpenSSL never prompts for one.
+ */
 static int load_cert_and_key(SSL_CTX *ctx, const char *cert_pem, const char *key_pem,
 			     struct sw_error *err)
 {
