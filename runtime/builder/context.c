@@ -189,8 +189,8 @@ static const struct entry *find_entry(const struct bld_context *c, const char *p
 /* ---- the pool ---- */
 
 /*
- * The mode is part of the file name, because the files in a tree are hard links into the pool, and
- * all links to a file have the same mode.
+ * Returns the path of the entry's content in the pool. The mode is part of the file name, because
+ * the files in a tree are hard links into the pool, and all links to a file have the same mode.
  */
 static char *pool_path(const struct bld_context *c, const struct entry *e)
 {
@@ -541,8 +541,8 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 }
 
 /*
- * Symbolic links are created after all directories and files, so that no directory or file is
- * created through a link.
+ * Creates the tree in `dir`. Symbolic links are created after all directories and files, so that no
+ * directory or file is created through a link.
  */
 static int make_tree(const struct bld_context *c, const char *dir, struct sw_error *err)
 {

@@ -183,7 +183,7 @@ static bool is_host_platform(const char *platform)
 	return matches;
 }
 
-/* The base of a stage is another stage, "scratch", or an image. */
+/* Loads the stage's base, which is another stage, "scratch", or an image. */
 static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error *err)
 {
 	struct build *b = stage->build;

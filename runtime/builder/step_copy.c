@@ -30,12 +30,13 @@ struct copy_instr {
 	char **patterns; /* the source paths, with variables expanded; NULL if there are none */
 	char *dest;      /* absolute; a trailing slash is kept */
 	char *owner;     /* "user:group", or NULL to keep the owner */
-	struct bld_mode mode;               /* the parsed form of mode_text */
-	char *mode_text;                    /* the value of --chmod, or NULL to keep the mode */
-	bool keep_parents, unpack_archives; /* --parents and --unpack */
-	struct bld_ignore *exclude;         /* the --exclude patterns, or NULL */
-	char **urls;                        /* the sources that are URLs */
-	char **heredocs; /* two strings for each heredoc: its name, then its text */
+	struct bld_mode mode;       /* the parsed form of mode_text */
+	char *mode_text;            /* the value of --chmod, or NULL to keep the mode */
+	bool keep_parents;          /* --parents */
+	bool unpack_archives;       /* --unpack */
+	struct bld_ignore *exclude; /* the --exclude patterns, or NULL */
+	char **urls;                /* the sources that are URLs */
+	char **heredocs;            /* two strings for each heredoc: its name, then its text */
 	struct download {
 		char *name, *data;
 		size_t size;

@@ -66,7 +66,10 @@ static void prepare_command(struct run *r)
 	sw_buf_fini(&command);
 }
 
-/* As in Docker, proxy settings need no ARG and are not part of the cache key. */
+/*
+ * Returns the build's proxy variables. As in Docker, they need no ARG and are not part of the cache
+ * key.
+ */
 static char **proxy_env(const struct step *s)
 {
 	static const char *const names[] = {"http_proxy", "https_proxy", "ftp_proxy", "no_proxy",
@@ -239,8 +242,8 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 }
 
 /*
- * The error message includes the last line of the output, unless the build uses secrets, which that
- * line might reveal.
+ * Reports that the command failed. The error message includes the last line of the output, unless
+ * the build uses secrets, which that line might reveal.
  */
 static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {

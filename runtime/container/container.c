@@ -40,9 +40,9 @@ const char *rt_state_name(enum rt_state s)
 /* ---- container exit ---- */
 
 /*
- * A container's processes can outlive its shim if the shim was killed, or if the container shares
- * the host's PID namespace. In a shared namespace, the kernel does not kill the container's other
- * processes when its main process exits.
+ * A container's processes can outlive the shim in two cases: if the shim was killed, or if the
+ * container shares the host's PID namespace. In a shared namespace, the kernel does not kill the
+ * container's other processes when the main process exits.
  */
 bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd)
 {

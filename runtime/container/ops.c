@@ -165,8 +165,8 @@ static int start_container(struct rt_op *op)
 }
 
 /*
- * The shim writes the file "exit" just before it terminates, so the container's directory must not
- * be removed while the shim is running.
+ * Waits for the shim to exit. The shim writes the file "exit" just before it terminates, so the
+ * container's directory must not be removed while the shim is running.
  */
 static void wait_for_shim(const struct rt_op *op)
 {

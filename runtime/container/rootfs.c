@@ -139,8 +139,8 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 }
 
 /*
- * The directory "merged" is the overlay's mount point. The directory "empty" serves as the lower
- * layer if the image has no layers.
+ * Creates the bundle's directories. The directory "merged" is the overlay's mount point. The
+ * directory "empty" serves as the lower layer if the image has no layers.
  */
 static int make_dirs(const struct rt_bundle_args *args, struct sw_error *err)
 {

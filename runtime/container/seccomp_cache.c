@@ -19,7 +19,8 @@
  * Containers with the same capabilities get the same seccomp profile, so a host sees just a handful
  * of profiles. The cache can therefore be small.
  */
-enum { CACHED_PROFILES_MAX = 32, PROGRAM_MAX_BYTES = 1 << 20, ARCH_NAME_MAX = 32 };
+enum { CACHED_PROFILES_MAX = 32 };
+enum { PROGRAM_MAX_BYTES = 1 << 20, ARCH_NAME_MAX = 32 };
 
 struct rt_seccomp_cache {
 	uv_mutex_t lock;

@@ -314,7 +314,7 @@ static int build_process(const struct config_draft *d, const json_t *caps, json_
 		json_object_set_new(process, "apparmorProfile",
 				    json_string(d->input->apparmor_profile));
 	/*
-	 * Set oomScoreAdj even if it is 0: otherwise containers would inherit this daemon's
+	 * Set oomScoreAdj even if it is 0, because otherwise containers would inherit this daemon's
 	 * protection from the OOM killer.
 	 */
 	json_object_set_new(process, "oomScoreAdj", json_integer(d->spec->oom_score_adj));
@@ -355,9 +355,9 @@ static void add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 }
 
 /*
- * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
- * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them.
+ * Adds the mounts that the task asks for. Shallow targets are mounted first, so that /a does not
+ * hide /a/b. The tmpfs mounts come from d->spec, and the bind mounts from d->input. The volumes and
+ * bind mounts in d->spec are skipped, because d->input already includes them.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {

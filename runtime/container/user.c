@@ -69,7 +69,10 @@ struct lookup {
 	char *found_name;     /* the name in the matching passwd line */
 };
 
-/* The fields are name:password:uid:gid:comment:home:shell. */
+/*
+ * If this passwd line is the one being looked up, fills in the result and returns true. The fields
+ * are name:password:uid:gid:comment:home:shell.
+ */
 static bool match_passwd(char **fields, void *ctx)
 {
 	struct lookup *lookup = ctx;
@@ -88,7 +91,7 @@ static bool match_passwd(char **fields, void *ctx)
 	return true;
 }
 
-/* The fields are name:password:gid:members. */
+/* Like match_passwd, for a line of the group file. The fields are name:password:gid:members. */
 static bool match_group(char **fields, void *ctx)
 {
 	struct lookup *lookup = ctx;

@@ -50,7 +50,7 @@ static int parse_doc(const struct parse_ctx *c, const void *text, size_t len, js
 	return 0;
 }
 
-/* Leaves *ret unchanged if the field is absent or null. */
+/* Copies a string field to *ret. Leaves *ret unchanged if the field is absent or null. */
 static int get_str(const struct parse_ctx *c, const json_t *object, const char *key, char **ret)
 {
 	const json_t *value = json_object_get(object, key);

@@ -103,7 +103,10 @@ static void discard_part(struct img_partial *p)
 {
 	p->discarded = true;
 	unlink(p->path);
-	/* Free the space now: the disk may be full, and unpacking the download needs room too. */
+	/*
+	 * Free the space now, because the disk may be full, and unpacking the download needs room
+	 * too.
+	 */
 	(void)!ftruncate(p->fd, 0);
 }
 

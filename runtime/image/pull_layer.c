@@ -39,8 +39,8 @@ bool img_pull_find_peers(struct img_pull *pull)
 {
 	const struct img_peer_ops *ops = pull->puller->options.peer_ops;
 	/*
-	 * Search by image ID if the registry has supplied one: managers know the ID of every image
-	 * in the cluster, but may not know all of an image's names.
+	 * Search by image ID if the registry has supplied one, because managers know the ID of
+	 * every image in the cluster, but may not know all of an image's names.
 	 */
 	const char *image_id = pull->manifest.config.digest;
 	struct img_location found = {0};
@@ -182,12 +182,13 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	const char *last_part_writer;
 	int64_t peak_part_size; /* the largest size that the part file has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
-	/*
-	 * The next two fields are set when a resumed download turns out to be corrupt. Either the
-	 * saved bytes or the new ones may be at fault. `suspect` is the peer that sent the saved
-	 * bytes. That peer is blamed if a fresh download of the whole layer then succeeds.
-	 */
+	/* the error from a resumed download that turned out to be corrupt; its code is 0 if none */
 	struct sw_error suspect_error;
+	/*
+	 * The peer that sent the bytes from which the corrupt download resumed. Either those bytes
+	 * or the new ones may be at fault, so this peer is blamed only if a fresh download of the
+	 * whole layer succeeds.
+	 */
 	const char *suspect;
 };
 
@@ -216,7 +217,9 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 		}
 		if (rc == SW_ECORRUPT) {
 			fetch->excluded[peer_index] = true;
-			/* Clear the suspect: `peer` may have caused the earlier error too. */
+			/*
+			 * Clear the suspect, because `peer` may have caused the earlier error too.
+			 */
 			fetch->suspect_error.code = 0;
 			ops->on_corrupt(ops->ctx, peer, fetch->diff_id, err);
 		} else if (rc == 0 && fetch->suspect_error.code != 0) {
@@ -307,7 +310,7 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 
 		img_partial_close(attempt.part, is_resumable(rc));
 		/*
-		 * If a resumed download is corrupt, start over: the part file may have been
+		 * If a resumed download is corrupt, start over, because the part file may have been
 		 * damaged, for example by a power failure.
 		 */
 		if (rc != SW_ECORRUPT || attempt.resume_offset == 0)

@@ -84,7 +84,10 @@ static char *digest_of(const char *text)
 	return sw_asprintf("sha256:%s", sw_sha256_hex(text, strlen(text), hex));
 }
 
-/* The image's original manifest can't be reused, because the archive's layers are uncompressed. */
+/*
+ * Builds a manifest for the archive. The image's original manifest can't be reused, because the
+ * archive's layers are uncompressed.
+ */
 static char *build_manifest(const struct img_image *image, size_t config_len, json_t *layers)
 {
 	json_t *m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",

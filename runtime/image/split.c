@@ -439,7 +439,8 @@ struct rebuilder {
 	ZSTD_DStream *zstd;
 	unsigned char compressed[64 << 10], decompressed[128 << 10];
 	ZSTD_inBuffer zstd_in;
-	size_t decompressed_len, read_offset; /* both refer to `decompressed` */
+	size_t decompressed_len; /* bytes in `decompressed` */
+	size_t read_offset;      /* the next byte to read from `decompressed` */
 	img_sink sink;
 	void *ctx;
 	struct sw_error *err;

@@ -43,7 +43,8 @@ struct img_store {
 	atomic_uint_fast64_t change_count;
 	struct sw_strmap damaged_layers; /* diff IDs of layers that failed verification */
 	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
-	struct sw_strmap pins, holds;    /* image ID or diff ID -> count, cast to a pointer */
+	struct sw_strmap pins;           /* image ID -> count, cast to a pointer */
+	struct sw_strmap holds;          /* diff ID -> count, cast to a pointer */
 };
 
 static void lock_store(struct img_store *s)

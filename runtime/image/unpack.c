@@ -19,8 +19,10 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-/* STALL_TIMEOUT_MS is far longer than any write should take, even on a busy disk. */
-enum { STALL_TIMEOUT_MS = 120000, SOCKET_BUFFER_BYTES = 1 << 20 };
+enum {
+	STALL_TIMEOUT_MS = 120000, /* far longer than any write should take, even on a busy disk */
+	SOCKET_BUFFER_BYTES = 1 << 20,
+};
 
 struct img_unpack {
 	pid_t child_pid;

@@ -30,16 +30,14 @@ struct log_reader {
 	int fd; /* -1 if the next file must be opened */
 	ino_t inode;
 	off_t read_offset;
-	size_t budget_bytes; /* how much more the current call to log_reader_next may read */
-	/* searching for the start */
-	bool searching;
+	size_t budget_bytes;   /* how much more the current call to log_reader_next may read */
+	bool searching;        /* the starting point has not been found yet */
 	bool skip_older_files; /* all records in the older files are too old */
 	off_t min_offset;      /* in this file, the records before this offset are too old */
 	int64_t n_lines;       /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
 	ino_t end_inode;
 	off_t end_offset;
-	/* reading */
 	size_t unread_offset, unread_len; /* the part of `buf` that has not been returned yet */
 	char buf[LINE_MAX_LEN * 2];
 };

@@ -304,8 +304,8 @@ void vol_release(struct vol_store *s, const char *container_id)
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
 		 * If another container still uses the volume, there is nothing to unmount. Don't
-		 * even claim the volume: the claim may be held by a thread that is waiting for a
-		 * file server.
+		 * even claim the volume, because the claim may be held by a thread that is waiting
+		 * for a file server.
 		 */
 		if (find_usage_record(s, *name) != NULL)
 			continue;
@@ -344,8 +344,8 @@ static int copy_bytes(int from_fd, int to_fd)
 }
 
 /*
- * A running container that shares the volume could replace any file with a symbolic link, so this
- * function takes a descriptor instead of a path.
+ * Gives a file the owner, mode and times in `st`. A running container that shares the volume could
+ * replace any file with a symbolic link, so this function takes a descriptor instead of a path.
  */
 static int set_attributes(int fd, const struct stat *st)
 {
@@ -381,7 +381,7 @@ static int copy_link(int from_dir_fd, int to_dir_fd, const char *name, const str
 	return utimensat(to_dir_fd, name, times, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
 }
 
-/* Skips devices, FIFOs and sockets, which hold no data. */
+/* Copies a directory recursively. Skips devices, FIFOs and sockets, which hold no data. */
 static int copy_tree(int from_dir_fd, int to_dir_fd, int depth)
 {
 	DIR *d = fdopendir(dup(from_dir_fd));

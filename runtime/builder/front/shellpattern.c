@@ -11,7 +11,11 @@
 #include "base/str.h"
 
 enum { STEPS_MAX = 20000000, RESULT_MAX_BYTES = 1 << 20 };
-enum { ANY_STRING = 0x110000, ANY_CHAR }; /* the wildcards * and ?; not valid code points */
+/* The wildcards. Their values lie beyond the last Unicode code point. */
+enum {
+	ANY_STRING = 0x110000, /* "*" */
+	ANY_CHAR,              /* "?" */
+};
 enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
 struct decoded_text { /* an invalid UTF-8 byte counts as one character */
@@ -21,7 +25,8 @@ struct decoded_text { /* an invalid UTF-8 byte counts as one character */
 
 struct matcher {
 	const struct decoded_text *pattern, *value;
-	bool *current, *next; /* the reachable pattern positions, before and after a character */
+	bool *current; /* the pattern positions that the match has reached so far */
+	bool *next;    /* the positions that the match reaches after one more character */
 	uint64_t n_steps;
 };
 
