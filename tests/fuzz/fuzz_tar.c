@@ -52,8 +52,8 @@ static uint8_t next_byte(struct input *in)
 }
 
 /*
- * Reads a length byte, and then that many bytes into `field`. If the length byte's top bit is set,
- * the name's last byte is repeated to fill the field.
+ * Reads a length byte, and then reads a name of that length into `field`. If the length byte's top
+ * bit is set, the name's last byte is repeated to fill the field.
  */
 static void read_name(struct input *in, uint8_t *field)
 {

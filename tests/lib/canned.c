@@ -50,7 +50,10 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 	if (text == NULL)
 		return false;
 	code_name_len = strcspn(text, " ");
-	/* The first word of `text` names an error code. Codes count down from SW_EINTERNAL. */
+	/*
+	 * Find the error code whose name is the first word of `text`. Codes count down from
+	 * SW_EINTERNAL.
+	 */
 	while (strncmp(sw_code_name(code), text, code_name_len) != 0 ||
 	       sw_code_name(code)[code_name_len] != 0)
 		code--;

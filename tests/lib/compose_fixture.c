@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-/* `pairs` alternates between names and values. */
+/* Returns the value for `name`, or NULL. `pairs` alternates between names and values. */
 static const char *find_value(const char *const *pairs, const char *name)
 {
 	for (; pairs && *pairs; pairs += 2)

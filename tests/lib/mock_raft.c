@@ -155,7 +155,7 @@ static void complete_request(void *arg)
 	free(r);
 }
 
-/* The request succeeds at once, unless `wait_for_commit` is set. */
+/* Creates a request. It succeeds at once, unless `wait_for_commit` is set. */
 static struct request *request_new(bool wait_for_commit, request_cb cb, void *arg)
 {
 	struct request *r = sw_new(struct request);

@@ -338,7 +338,7 @@ static struct rpc_stream *find_stream(const char *label)
 	abort_not_found("stream", label);
 }
 
-/* `args` is "ROLE [NODE [forwarded]]". It describes the caller of later incoming calls. */
+/* Sets the caller of later incoming calls. `args` is "ROLE [NODE [forwarded]]". */
 void mock_rpc_set_caller(char *args)
 {
 	const char *role = transcript_next_word(&args), *node = transcript_next_word(&args);

@@ -60,8 +60,8 @@ static bool read_more(int fd, struct request *r)
 }
 
 /*
- * Returns false at the end of the stream, or if the client starts a TLS handshake. Clients try
- * HTTPS first, and fall back to HTTP when the connection closes.
+ * Reads one request. Returns false at the end of the stream, or if the client starts a TLS
+ * handshake. Clients try HTTPS first, and fall back to HTTP when the connection closes.
  */
 static bool read_request(int fd, struct request *r)
 {
@@ -106,7 +106,10 @@ static void append_response_head(struct sw_buf *out, const char *status, const c
 
 /* ---- the registry ---- */
 
-/* Creates the item if needed. Its content is replaced unless `append` is set. */
+/*
+ * Writes `n` bytes to the item at `path`, creating the item if needed. The bytes replace the item's
+ * content unless `append` is set.
+ */
 static void store_item(bool append, const char *path, const char *content_type, const void *p,
 		       size_t n)
 {

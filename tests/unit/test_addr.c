@@ -113,7 +113,10 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 	return n;
 }
 
-/* Interface 0 is on an overlay network. Interface 1 leads to the gate, for outbound traffic. */
+/*
+ * Returns a sandbox with two interfaces. Interface 0 is on an overlay network. Interface 1 leads to
+ * the gate, for outbound traffic.
+ */
 static struct desired_sandbox_state make_sandbox(struct desired_interface_state interfaces[2],
 						 bool has_ipv6)
 {

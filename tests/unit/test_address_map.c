@@ -16,8 +16,9 @@
 enum { NETWORK_ID = 1, SUBNET = 0x0a000100, MAX_SUBNET_SIZE = 256, N_STEPS = 20000 };
 
 struct model {
+	bool used[MAX_SUBNET_SIZE];
 	/* A claimed address is set aside: only a request for that specific address can get it. */
-	bool used[MAX_SUBNET_SIZE], claimed[MAX_SUBNET_SIZE];
+	bool claimed[MAX_SUBNET_SIZE];
 	uint32_t size, search_start;
 };
 

@@ -216,7 +216,7 @@ static void a_node_number_is_not_reused_after_its_node_is_removed(void **state)
 	world_free(w);
 }
 
-/* A task that needs two addresses but can get only one must not hold on to that one. */
+/* If a task needs two addresses and only one is available, the task must get neither. */
 static void a_task_gets_all_its_addresses_or_none(void **state)
 {
 	struct world *w = world_new();

@@ -256,8 +256,8 @@ static void an_agent_is_not_sent_its_own_status_reports(void **state)
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
 	/*
-	 * The agent is not told to stop the task until `may_stop` is set. The leader sets it once
-	 * all nodes have stopped routing new connections to the task.
+	 * The agent is not told to stop the task until `may_stop` is set. The leader sets that flag
+	 * once all nodes have stopped routing new connections to the task.
 	 */
 	expect_auth_sent(f, PULLING_NODE, "-");
 	tx = store_tx_new(f->store, 1);
@@ -275,7 +275,7 @@ static void count_wakeup(void *arg, uint64_t node_id)
 	++*(unsigned *)arg;
 }
 
-static void a_session_is_not_woken_again_until_it_has_sent_everything(void **state)
+static void a_session_is_not_woken_again_until_all_its_messages_are_sent(void **state)
 {
 	struct fixture *f = *state;
 	unsigned n_wakeups = 0;
@@ -486,7 +486,7 @@ static void a_noncanonical_address_is_not_announced(void **state)
 
 /*
  * The acked index is the Raft index up to which a node has acknowledged its views. The leader uses
- * it to decide when a task may stop, and when a task counts as reachable.
+ * this index to decide when a task may stop, and when a task counts as reachable.
  */
 static void the_acked_index_advances_only_when_the_agent_acknowledges(void **state)
 {
@@ -568,7 +568,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_agent_is_not_sent_its_own_status_reports, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_session_is_not_woken_again_until_it_has_sent_everything, setup, teardown),
+			a_session_is_not_woken_again_until_all_its_messages_are_sent, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_node_without_a_session_is_ignored, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(only_one_node_is_announced_for_an_address, setup,

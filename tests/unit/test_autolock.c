@@ -40,7 +40,10 @@ static void autolock_on_enabled(void *arg)
 	n_times_enabled++;
 }
 
-/* Only managers receive an unlock key; on a worker, `unlock_key` is empty. */
+/*
+ * Applies the cluster's autolock setting to the node. Only managers receive an unlock key; on a
+ * worker, `unlock_key` is empty.
+ */
 static void apply_setting(bool enabled, const char *unlock_key)
 {
 	Pb__Autolock setting = PB__AUTOLOCK__INIT;
@@ -66,7 +69,10 @@ static bool private_key_is_plaintext(void)
 	return memmem(file, n, PRIVATE_KEY, strlen(PRIVATE_KEY)) != NULL;
 }
 
-/* Simulates a reboot by discarding the autolock setting and the decrypted disk key. */
+/*
+ * Simulates a reboot by discarding the autolock setting and the decrypted disk key. Returns whether
+ * `unlock_key` then unlocks the node.
+ */
 static bool unlocks_after_reboot(const char *unlock_key)
 {
 	autolock_discard_secrets(autolock);

@@ -51,7 +51,7 @@ void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, 
 	fake.deferred_rc = rc;
 }
 
-/* A pass is one iteration of the leader's loop. */
+/* The real function schedules a pass (one iteration of the leader's loop). */
 void manager_set_pass_timer(struct manager *m)
 {
 	(void)m;

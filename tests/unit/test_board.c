@@ -163,7 +163,7 @@ static void a_line_that_becomes_shorter_counts_as_changed(void **state)
 	assert_string_equal(sw_buf_str(&b), "web updating\n");
 }
 
-static void without_a_terminal_only_changes_are_printed(void **state)
+static void only_changes_are_printed_if_there_is_no_terminal(void **state)
 {
 	struct board_row rows[3];
 	struct sw_buf before = SW_BUF_INIT(1 << 16), after = SW_BUF_INIT(1 << 16),
@@ -208,7 +208,7 @@ int main(void)
 		cmocka_unit_test(control_characters_and_invalid_utf8_are_replaced),
 		cmocka_unit_test(the_name_column_grows_to_at_most_40_characters),
 		cmocka_unit_test(a_line_that_becomes_shorter_counts_as_changed),
-		cmocka_unit_test(without_a_terminal_only_changes_are_printed),
+		cmocka_unit_test(only_changes_are_printed_if_there_is_no_terminal),
 		cmocka_unit_test(wrapped_lines_are_counted),
 	};
 

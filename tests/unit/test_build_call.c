@@ -16,11 +16,9 @@
 #include <sys/statvfs.h>
 
 static struct images_env env;
-/*
- * The callbacks that complete the pending image pull and the pending creation of a sandbox. A
- * sandbox is the network namespace in which a build runs.
- */
+/* Completes the pending image pull. */
 static img_pull_done_fn pull_done_cb;
+/* Completes the pending creation of a sandbox (the network namespace in which a build runs). */
 static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
@@ -214,8 +212,8 @@ static void do_hold_or_release_reports(char *args)
 		report_done_cb(take_ptr(&report_arg));
 }
 
-/* Networking is available only while a node is in a cluster. */
-static void do_set_network(char *args)
+/* Turns networking on or off. A real node has networking only while it is in a cluster. */
+static void do_set_networking(char *args)
 {
 	networking = sw_streq(args, "on") ? (struct host_networking *)&env : NULL;
 }
@@ -257,7 +255,7 @@ static const struct transcript_command commands[] = {
 	/* hold|release: delays reports, or completes the delayed one */
 	{"reports", do_hold_or_release_reports},
 	/* on|off: sets whether networking is available */
-	{"network", do_set_network},
+	{"network", do_set_networking},
 	/* full|free: sets whether the disk is full */
 	{"disk", do_set_disk_state},
 	/* DIRECTORY: cleans up after interrupted builds */

@@ -65,7 +65,10 @@ static void assert_dest_file_text(const char *path, const char *expected)
 	assert_string_equal(text, expected);
 }
 
-/* `expected` is "MODE UID:GID", with the mode in octal. A negative `mtime` is not compared. */
+/*
+ * Checks a file's mode, owner and modification time. `expected` is "MODE UID:GID", with the mode in
+ * octal. A negative `mtime` is not compared.
+ */
 static void assert_attributes(const char *path, const char *expected, time_t mtime)
 {
 	sw_autofree char *actual = NULL;

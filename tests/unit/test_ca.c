@@ -15,8 +15,10 @@
 
 #include <cmocka.h>
 
-/* The peer's ID, and when its certificate was signed. */
-enum { NODE_ID = 7, SIGNED_AT_MS = 5000 };
+enum {
+	NODE_ID = 7,         /* the peer's ID */
+	SIGNED_AT_MS = 5000, /* when the peer's certificate was signed */
+};
 
 struct fixture {
 	struct store *store;

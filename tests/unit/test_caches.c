@@ -252,7 +252,8 @@ static void pruning_continues_after_errors_and_reports_the_first_error(void **st
 	free(make_cache("a", 1000));
 	for (int i = 1; i <= 2; i++) {
 		/*
-		 * This directory can't be removed: with a leading dot, its name would be too long.
+		 * This directory can't be removed, because adding the leading dot would make its
+		 * name too long.
 		 */
 		sw_autofree char *dir = sw_asprintf("%s/%d%0254d", cache_root, i, 0);
 

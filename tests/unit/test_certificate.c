@@ -1,8 +1,8 @@
 // links: manager
 /*
  * Tests how a manager loads its certificate. If the certificate has expired, the manager makes a
- * copy with a later expiry date, and signs it with the root CA's key. That key is stored in the
- * Raft log. This file simulates Raft by defining its own consensus_* functions.
+ * copy with a later expiry date, and signs the copy with the root CA's key. That key is stored in
+ * the Raft log. This file simulates Raft by defining its own consensus_* functions.
  */
 #include "base/clock.h"
 #include "tests/unit/manager_fixture.h"

@@ -46,7 +46,8 @@ static void write_file(const char *host, const char *name, const char *text)
 }
 
 /*
- * Loads the certificates for `host`. Of the three search paths, only certs_dir holds certificates.
+ * Loads the certificates for `host`. Of the three directories that are searched, only certs_dir
+ * holds certificates.
  */
 static int load_certs(const char *host, struct img_certs *certs)
 {

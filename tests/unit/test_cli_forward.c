@@ -345,7 +345,7 @@ static void queued_data_is_still_delivered_after_the_call_ends(void **state)
 			 0);
 }
 
-static void client_data_sent_after_the_call_ends_is_dropped(void **state)
+static void client_data_is_dropped_once_the_call_has_ended(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, wait_for_call, task_sends_until_paused,
 			     end_call_successfully, client_sends_late_data, client_reads_until_eof,
@@ -383,7 +383,7 @@ int main(void)
 		cmocka_unit_test(flow_control_works_in_both_directions),
 		cmocka_unit_test(listeners_set_reuseaddr_and_connections_set_nodelay),
 		cmocka_unit_test(queued_data_is_still_delivered_after_the_call_ends),
-		cmocka_unit_test(client_data_sent_after_the_call_ends_is_dropped),
+		cmocka_unit_test(client_data_is_dropped_once_the_call_has_ended),
 		cmocka_unit_test(sigterm_ends_the_command_even_if_data_is_still_queued),
 		cmocka_unit_test(a_failure_on_either_side_ends_only_that_connection),
 		cmocka_unit_test(an_interrupt_cancels_open_calls),

@@ -41,8 +41,8 @@ static struct rpc_stream {
 	/* Each call receives the messages in this list that match its reply type. */
 	const ProtobufCMessage *const *replies;
 	const struct rpc_method *method;
-	/* Uploads are written to upload_fd; downloads are served from download_fd. */
-	int upload_fd, download_fd;
+	int upload_fd;   /* receives the data that the command uploads */
+	int download_fd; /* supplies the data that the command downloads */
 } peer;
 
 int usleep(useconds_t us)

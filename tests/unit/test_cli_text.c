@@ -274,7 +274,8 @@ static void live_progress_fits_the_terminal(void **state)
 {
 	static const struct {
 		struct winsize size;
-		int columns, first_step; /* the expected width, and the first step shown */
+		int columns;    /* the expected width */
+		int first_step; /* the first step that should be shown */
 	} rows[] = {
 		{{.ws_row = 10, .ws_col = 21}, 21, 10},
 		{{.ws_row = 10, .ws_col = 20}, 80, 3}, /* too narrow: 80x24 is assumed */

@@ -448,8 +448,8 @@ static void exec_with_a_terminal_keeps_its_stream_open_for_resize_messages(void 
 }
 
 /*
- * An observer is a set of callbacks that monitor a build. If its should_continue callback returns
- * false, the build is canceled.
+ * Cancels a build by returning false. This function is the should_continue callback of an observer,
+ * which is a set of callbacks that monitor a build.
  */
 static bool never_continue(void *arg)
 {
@@ -518,8 +518,8 @@ static void a_build_sends_no_files_until_the_list_of_needed_files_is_complete(vo
 }
 
 /*
- * The dashboard resolves image names to digests over a separate connection. It collects any
- * warnings in a buffer, to show them on its web page.
+ * Checks the callback that resolves image names to digests for the dashboard. The callback uses a
+ * separate connection, and collects warnings in a buffer so that the web page can show them.
  */
 static void check_image_resolution(const struct dashboard_config *config)
 {

@@ -349,7 +349,8 @@ static struct {
 	struct sw_buf objects; /* for the rest of the transcript */
 	struct sw_buf answers; /* for the next command only */
 	char *input;
-	char *variable, *saved_value; /* the variable that an "env" line set, and its old value */
+	char *variable;    /* the environment variable that an "env" line set */
+	char *saved_value; /* the previous value of `variable` */
 	bool no_reruns;
 } script = {.objects = SW_BUF_INIT(CANNED_TEXT_MAX / 2),
 	    .answers = SW_BUF_INIT(CANNED_TEXT_MAX / 2)};

@@ -667,8 +667,8 @@ static void normalize_compose(json_t *config)
 }
 
 /*
- * The case's "at" member gives the position that the error message must start with. Its "words"
- * member lists strings that the message must contain.
+ * Checks the error message in `output`. The message must start with the position in the case's "at"
+ * member, and must contain every string in the case's "words" member.
  */
 static char *check_error_message(const json_t *test_case, const char *output)
 {

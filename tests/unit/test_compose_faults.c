@@ -24,7 +24,9 @@ static const char *stub_getenv(void *arg, const char *name)
 	return NULL;
 }
 
-/* `arg` is a NULL-terminated list of alternating file names and contents. */
+/*
+ * Pretends to read a file. `arg` is a NULL-terminated list of alternating file names and contents.
+ */
 static int stub_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {

@@ -207,8 +207,8 @@ static void services_in_inactive_profiles_are_left_out(void **state)
 							     NULL};
 	const struct {
 		struct fixture fixture;
-		/* how many services should load, and how many dependencies "web" should have */
-		size_t n_services, n_dependencies;
+		size_t n_services;     /* how many services should load */
+		size_t n_dependencies; /* how many dependencies "web" should have */
 	} rows[] = {
 		{{.files = files}, 1, 0},
 		{{.files = files, .profiles = data_profile}, 2, 1},

@@ -78,7 +78,7 @@ static void COMPOSE_PROJECT_NAME_expands_to_the_stack_name(void **state)
 
 /* ---- files ---- */
 
-static void files_are_found_as_compose_finds_them(void **state)
+static void stack_files_are_found_in_the_same_way_as_in_compose(void **state)
 {
 	static const char *const files[] = {
 		"compose.yml",
@@ -213,7 +213,7 @@ static void the_first_file_decides_whether_compose_or_stack_deploy_rules_apply(v
 
 /* ---- environment ---- */
 
-static void under_compose_rules_the_environment_key_overrides_every_env_file(void **state)
+static void the_environment_key_overrides_every_env_file_under_compose_rules(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",   "services: {a: {image: x, environment: {A: own, E: ''}}}",
@@ -492,7 +492,7 @@ int main(void)
 		cmocka_unit_test(dotenv_supplies_variables),
 		cmocka_unit_test(an_unset_variable_is_reported_once),
 		cmocka_unit_test(COMPOSE_PROJECT_NAME_expands_to_the_stack_name),
-		cmocka_unit_test(files_are_found_as_compose_finds_them),
+		cmocka_unit_test(stack_files_are_found_in_the_same_way_as_in_compose),
 		cmocka_unit_test(
 			the_override_file_comes_from_the_same_directory_as_the_compose_file),
 		cmocka_unit_test(COMPOSE_FILE_can_be_set_in_dotenv),
@@ -500,7 +500,7 @@ int main(void)
 		cmocka_unit_test(additional_yaml_documents_are_merged),
 		cmocka_unit_test(
 			the_first_file_decides_whether_compose_or_stack_deploy_rules_apply),
-		cmocka_unit_test(under_compose_rules_the_environment_key_overrides_every_env_file),
+		cmocka_unit_test(the_environment_key_overrides_every_env_file_under_compose_rules),
 		cmocka_unit_test(an_env_file_may_have_crlf_line_endings),
 		cmocka_unit_test(a_dependency_that_must_run_to_completion_becomes_a_job),
 		cmocka_unit_test(container_names_and_links_become_aliases),

@@ -31,7 +31,7 @@ static bool line_is_accepted(const char *prefix, const char *line)
 	return rc == 0;
 }
 
-/* Each row has a valid line and an invalid one. */
+/* Checks that the first line of each row is accepted, and that the second is refused. */
 static void check_rows(const char *prefix, const char *const rows[][2], size_t n)
 {
 	for (size_t i = 0; i < n; i++) {

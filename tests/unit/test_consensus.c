@@ -480,7 +480,7 @@ static void a_database_with_a_flipped_bit_is_refused(void **state)
 	snprintf(path, sizeof path, "%s/raft.db", members[1].dir);
 	assert_int_equal(stat(path, &st), 0);
 	/*
-	 * Damage to an unused database page goes unnoticed, so the member may start. If it does,
+	 * Damage to an unused database page goes unnoticed, so the member may start. In that case,
 	 * all entries must be intact.
 	 */
 	for (off_t offset = 300; offset < st.st_size; offset += st.st_size / 20, n_attempts++) {

@@ -44,7 +44,8 @@ static struct rt_process *process;     /* the latest process started by "exec" o
 static struct rt_exec *probe;          /* the latest health probe; probes run through rt_exec */
 static struct sw_error last_error;
 static bool operation_done, process_or_probe_done, terminal_received;
-static int client_fds[4][2], n_clients; /* each attached client's stdout and stderr */
+static int client_fds[4][2]; /* each attached client's stdout and stderr */
+static int n_clients;
 
 /* Returns true if `rc` is 0. Otherwise prints last_error and returns false. */
 static bool check_result(int rc)

@@ -77,7 +77,8 @@ static struct {
 	/* Per call: */
 	char *concurrent_edit; /* the arguments of a pending "meanwhile" line */
 	struct transcript *transcript;
-	struct sw_buf replies, changes; /* the call's replies and store changes, as text */
+	struct sw_buf replies; /* the call's replies, as text */
+	struct sw_buf changes; /* the call's changes to the store, as text */
 	unsigned n_calls_ended;
 	unsigned n_handles_closed;
 } fixture;

@@ -444,7 +444,7 @@ static void statuses_for_tasks_of_other_nodes_are_ignored(void **state)
 	assert_int_equal(f->n_statuses_received, 1);
 }
 
-static void expect_end(struct fixture *f, int code)
+static void expect_session_end(struct fixture *f, int code)
 {
 	while (!f->session_ended)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -469,7 +469,7 @@ static void long_node_descriptions_are_refused(void **state)
 	hello.description = &description;
 	m.hello = &hello;
 	assert_true(rpc_stream_send(f->stream, &m.base));
-	expect_end(f, SW_ETOOBIG);
+	expect_session_end(f, SW_ETOOBIG);
 	assert_non_null(strstr(f->end_status.msg, "the limit is 65536"));
 }
 
@@ -485,7 +485,7 @@ static void a_flood_of_empty_statuses_is_refused(void **state)
 		encoded[2 * i + 1] = 0;
 	}
 	assert_true(rpc_stream_send_packed(f->stream, encoded, 2 * N_EMPTY));
-	expect_end(f, SW_EINVAL);
+	expect_session_end(f, SW_EINVAL);
 }
 
 static void an_oversized_message_from_an_agent_ends_its_session(void **state)
@@ -493,7 +493,7 @@ static void an_oversized_message_from_an_agent_ends_its_session(void **state)
 	struct fixture *f = *state;
 
 	assert_true(send_statuses(f, 1, 1, 3 << 20));
-	expect_end(f, SW_ETOOBIG);
+	expect_session_end(f, SW_ETOOBIG);
 }
 
 static void a_worker_does_not_get_the_unlock_key(void **state)
@@ -615,7 +615,7 @@ static void a_manager_that_cannot_reach_the_leader_disconnects_its_agents(void *
 	await_text(f, &f->leader_log, node_id_text);
 	flush_messages(f);
 	mono_shift_ms += 10000;
-	expect_end(f, SW_EUNAVAIL);
+	expect_session_end(f, SW_EUNAVAIL);
 }
 
 static void reopen_session(struct fixture *f, const char *hello)
@@ -634,14 +634,14 @@ static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 	 * the agent has already seen a newer version of the store than the manager has.
 	 */
 	reopen_session(f, "hello { last_version: 1000 }");
-	expect_end(f, SW_ECANCELED);
+	expect_session_end(f, SW_ECANCELED);
 	f->session_ended = false;
 	mono_shift_ms += 3000;
-	expect_end(f, SW_EUNAVAIL);
+	expect_session_end(f, SW_EUNAVAIL);
 	assert_int_equal(f->n_credentials_received, 1);
 	put_object(f, PB__KIND__KIND_NODE, f->node_id, NULL);
 	reopen_session(f, "hello { }");
-	expect_end(f, SW_ENOTFOUND);
+	expect_session_end(f, SW_ENOTFOUND);
 }
 
 int main(void)

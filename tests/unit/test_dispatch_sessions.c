@@ -734,8 +734,8 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 
 /*
  * A network's version is a store index. A node's applied index is the lowest acked version among
- * the node's out-of-date networks. If no network is out of date, the store's current index is used
- * instead.
+ * the node's out-of-date networks. If no network is out of date, the applied index is the store's
+ * current index.
  */
 static void the_applied_index_of_a_node_is_its_oldest_network_version(void **state)
 {

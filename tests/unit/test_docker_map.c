@@ -125,11 +125,10 @@ static void every_docker_field_survives_a_round_trip(void **state)
 static void an_update_preserves_the_fields_that_docker_does_not_have(void **state)
 {
 	static const struct {
-		/*
-		 * The test converts the `stored` spec to JSON, sets `path` to `value`, and converts
-		 * the JSON back. `expected` is NULL if the spec must be unchanged.
-		 */
-		const char *stored, *path, *value, *expected;
+		const char *stored;   /* the spec to convert to JSON, edit and convert back */
+		const char *path;     /* the JSON field to edit */
+		const char *value;    /* the new value of that field */
+		const char *expected; /* the resulting spec, or NULL if it must be unchanged */
 	} cases[] = {
 		{MINIMAL_TASK "depends_on { service: 'db' }", "Mode.Replicated.Replicas", "5",
 		 MINIMAL_TASK "replicas: 5 depends_on { service: 'db' }"},

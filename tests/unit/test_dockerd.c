@@ -174,7 +174,10 @@ static void add_build_context(struct sw_buf *b)
 	assert_int_equal(pclose(tar), 0);
 }
 
-/* `failing_call_number` selects the call that should fail, counting from 1; 0 for none. */
+/*
+ * Prepares the fake manager for the next request. `failing_call_number` selects the call that
+ * should fail, counting from 1; 0 for none.
+ */
 static void reset_fake_manager(unsigned failing_call_number)
 {
 	snprintf(fake_manager->canned.response_lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),

@@ -54,16 +54,14 @@ static void expect_no_change(const char *listing)
 		fail_msg("expected no change for\n%s\ngot\n%s", listing, text);
 }
 
-/*
- * These macros are used to build listings. OUR_RULES holds the two rules of our chain, and OUR_JUMP
- * is the rule in FORWARD that jumps to our chain. OUR_CHAIN_ENDING_IN is a whole listing, in which
- * `rule` replaces the second rule of our chain.
- */
+/* The two rules of our chain, as they appear in a listing. */
 #define OUR_RULES                           \
 	"-A swarm-abc -o abcup -j ACCEPT\n" \
 	"-A swarm-abc -i abcup -j ACCEPT\n"
+/* A whole listing, in which `rule` replaces the second rule of our chain. */
 #define OUR_CHAIN_ENDING_IN(rule) \
 	"-P FORWARD DROP\n" OUR_JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
+/* The rule in FORWARD that jumps to our chain. */
 #define OUR_JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
 
 static void only_chains_that_drop_packets_by_default_get_a_jump(void **state)

@@ -19,11 +19,10 @@
 
 #include <cmocka.h>
 
-/* VIP is a service's virtual IP address, and a backend is one of the service's tasks. */
 enum {
 	CLIENT_IP = 0x0a090001,
-	VIP = 0x0a090002,
-	BACKEND_IP = 0x0a090003,
+	VIP = 0x0a090002,        /* a service's virtual IP address */
+	BACKEND_IP = 0x0a090003, /* a backend is one of the service's tasks */
 	OTHER_BACKEND_IP = 0x0a090004
 };
 

@@ -282,7 +282,7 @@ static void idempotent_calls_are_retried(void **state)
 	assert_int_equal(w->bytes_received, 5);
 }
 
-/* The old leader is up but silent: it has been cut off from the other managers. */
+/* The old leader is up but silent, because it has been cut off from the other managers. */
 static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -319,7 +319,7 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 
 /*
  * The follower believes that its own address is the leader's. The call comes back marked as
- * forwarded, so the follower refuses it.
+ * forwarded, so the follower refuses the call.
  */
 static void forwarding_does_not_loop(void **state)
 {

@@ -149,7 +149,7 @@ int fsync(int fd)
 	return strcmp(sync_log, sync_failure_trigger) == 0 ? -1 : 0;
 }
 
-static void writes_are_synced_reads_are_size_limited_and_locks_are_exclusive(void **state)
+static void writes_are_synced_and_reads_are_bounded_and_locks_are_exclusive(void **state)
 {
 	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
 			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
@@ -220,7 +220,7 @@ static void short_writes_are_resumed_and_the_old_file_survives_a_full_disk(void 
 	assert_false(sw_path_exists("a.tmp"));
 }
 
-static void a_failed_sync_fails_the_write(void **state)
+static void a_write_fails_if_its_sync_fails(void **state)
 {
 	(void)state;
 	assert_int_equal(sw_mkdir_p("d", 0700, NULL), 0);
@@ -343,7 +343,8 @@ static void removal_does_not_follow_links(void **state)
  * ENOENT, the directory is actually removed before the call fails.
  */
 static struct unlink_fault {
-	int nth_call, error; /* calls are counted from 1 */
+	int nth_call; /* counts from 1 */
+	int error;
 } unlink_fault;
 
 /*
@@ -458,13 +459,13 @@ int main(void)
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			writes_are_synced_reads_are_size_limited_and_locks_are_exclusive, setup,
+			writes_are_synced_and_reads_are_bounded_and_locks_are_exclusive, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			short_writes_are_resumed_and_the_old_file_survives_a_full_disk, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_failed_sync_fails_the_write, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_write_fails_if_its_sync_fails, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_socket_needs_an_existing_directory_and_gets_the_requested_mode, setup,
 			teardown),

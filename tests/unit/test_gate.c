@@ -72,8 +72,8 @@ static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 
 /*
  * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node only once, when the view first shows it as down. A connection routed there after that
- * would never be ended, and would hang.
+ * that node only once, when the view first shows the node as down. If a later connection were
+ * routed to the node, nothing would end that connection, and it would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {

@@ -75,8 +75,8 @@ static bool has_image(struct img_store *s, const char *id)
 }
 
 /*
- * /proc/self/task has one entry per thread, so the count is higher while the garbage collector's
- * thread exists.
+ * Counts the entries in /proc/self/task. Each thread has an entry, so the count is higher while the
+ * garbage collector's thread exists.
  */
 static unsigned count_proc_task_entries(void)
 {

@@ -15,9 +15,9 @@
 
 #include <sys/statvfs.h>
 
-/* The garbage collector removes images when disk usage exceeds the watermark. */
-enum { MAX_IMAGES = 32, WATERMARK_PERCENT = 85, HOUR_MS = 3600 * 1000 };
-enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
+enum { MAX_IMAGES = 32, HOUR_MS = 3600 * 1000 };
+enum { WATERMARK_PERCENT = 85 }; /* above this disk usage, the garbage collector removes images */
+enum { PERCENT_PER_IMAGE = 3 };  /* disk space freed by removing one image */
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
 static size_t n_images;
@@ -181,8 +181,9 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 }
 
 /*
- * A layer's content is its own name, sent two bytes at a time. There are two exceptions: "large"
- * consists of 256 KiB of zeros followed by "end", and "endless" goes on until the sink fails.
+ * Sends a fake layer to `sink`. The layer's content is its own name, sent two bytes at a time.
+ * There are two exceptions: "large" consists of 256 KiB of zeros followed by "end", and "endless"
+ * goes on until the sink fails.
  */
 int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink sink, void *ctx,
 			   struct sw_error *err)

@@ -124,7 +124,7 @@ static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 	assert_int_equal(send_report(w, OTHER_MANAGER, false, make_change(2, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	assert_int_equal(store_image(w->store, 1)->n_names, 0);
-	/* A node that reconnects might report outdated names. Such names are ignored. */
+	/* A node that reconnects might report outdated image names. Such names are ignored. */
 	assert_int_equal(send_report(w, MANAGER, true, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	/* A name that is assigned on a worker is valid only on that worker. */

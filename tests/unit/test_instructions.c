@@ -447,7 +447,10 @@ static char *mask_varying_details(const char *s)
 		const char *hex = sw_skip_prefix(s, "sha256:");
 		size_t n = 1; /* the length of the text to mask, or 1 to copy one character */
 
-		/* The first two prefixes are JSON keys: the rest of the line is masked too. */
+		/*
+		 * The first two prefixes are JSON keys. After either key, the rest of the line is
+		 * masked too.
+		 */
 		for (size_t i = 0; i < SW_COUNT(masked_prefixes); i++)
 			if (sw_skip_prefix(s, masked_prefixes[i]) != NULL)
 				n = i < 2 ? strcspn(s, "\n") : strlen(masked_prefixes[i]);

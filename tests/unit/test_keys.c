@@ -409,7 +409,8 @@ static char *deploy_and_pack(const char *text, bool should_deploy, struct sw_buf
 }
 
 /*
- * A key with a `subsection` just contains other keys, so it has no value of its own to store.
+ * Returns whether the key's value must reach the store. A key with a `subsection` just contains
+ * other keys, so it has no value of its own to store.
  */
 static bool should_be_stored(const char *path, const struct schema_key *k)
 {

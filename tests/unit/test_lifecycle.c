@@ -75,7 +75,8 @@ static struct {
 	char held_op[16];                                       /* set by the "hold" command */
 	struct rt_exec_result probe_result;                     /* the result of every probe */
 	bool no_image, no_network, verbose, has_published_port; /* see the command "set" */
-	unsigned n_connections, n_queued; /* each container's total and queued connections */
+	unsigned n_connections; /* how many connections each container has had */
+	unsigned n_queued;      /* the length of each container's accept queue */
 	uint64_t last_output_ms;
 } host;
 

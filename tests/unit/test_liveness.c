@@ -11,11 +11,13 @@
 
 #include <cmocka.h>
 
+enum { LAST_NODE = 3 }; /* node IDs run from 1 to LAST_NODE */
+
 /*
- * Node IDs run from 1 to LAST_NODE. GRACE_MS is the grace period at the default heartbeat interval:
- * how long a node may be silent before it is considered dead.
+ * The grace period is how long a node may be silent before it is considered dead. GRACE_MS is its
+ * length at the default heartbeat interval.
  */
-enum { LAST_NODE = 3, GRACE_MS = 4000 };
+enum { GRACE_MS = 4000 };
 
 struct fixture {
 	struct store *store;
@@ -109,7 +111,7 @@ static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **s
 	fixture_free(&f);
 }
 
-static void a_host_that_goes_silent_after_refusing_connections_is_dead(void **state)
+static void a_host_is_dead_if_it_goes_silent_after_refusing_connections(void **state)
 {
 	struct fixture f = fixture_new();
 
@@ -287,7 +289,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_node_is_dead_after_the_grace_period),
 		cmocka_unit_test(a_host_that_refuses_connections_is_alive_for_a_limited_time),
-		cmocka_unit_test(a_host_that_goes_silent_after_refusing_connections_is_dead),
+		cmocka_unit_test(a_host_is_dead_if_it_goes_silent_after_refusing_connections),
 		cmocka_unit_test(a_shorter_heartbeat_interval_restarts_the_grace_period),
 		cmocka_unit_test(a_stalled_leader_does_not_declare_nodes_dead),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),

@@ -42,7 +42,8 @@
 enum { TEXT_MAX = 4 << 20, MAX_SINGLE_LINE_LEN = 120, DAY_MS = 24 * 3600 * 1000 };
 
 static struct {
-	char *ca_cert, *ca_key, *key, *csr; /* `key` and `csr` belong to node n1 */
+	char *ca_cert, *ca_key;
+	char *key, *csr; /* these belong to node n1 */
 	struct manager *manager;
 	char **join_addresses; /* the addresses of the managers to join */
 	struct store_watcher watcher;

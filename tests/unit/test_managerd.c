@@ -27,8 +27,8 @@
 
 #include <cmocka.h>
 
-/* STRAY_FD is a file descriptor that the manager must not inherit. */
-enum { TIMEOUT_MS = 20000, TEST_UID = 60001, TEST_GID = 60002, STRAY_FD = 99 };
+enum { TIMEOUT_MS = 20000, TEST_UID = 60001, TEST_GID = 60002 };
+enum { STRAY_FD = 99 }; /* a file descriptor that the manager must not inherit */
 
 struct fixture {
 	uv_loop_t loop;
@@ -529,7 +529,7 @@ static void a_start_is_retried_if_the_socket_link_cannot_be_created(void **state
 	run_until_start_count(f, 1);
 }
 
-static void without_a_manager_no_signal_is_sent(void **state)
+static void no_signal_is_sent_if_no_manager_is_running(void **state)
 {
 	struct fixture *f = *state;
 
@@ -693,7 +693,7 @@ int main(int argc, char **argv)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_start_is_retried_if_the_socket_link_cannot_be_created, setup, teardown),
-		cmocka_unit_test_setup_teardown(without_a_manager_no_signal_is_sent, setup,
+		cmocka_unit_test_setup_teardown(no_signal_is_sent_if_no_manager_is_running, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			the_backoff_is_reset_after_more_than_a_second_of_uptime, setup, teardown),

@@ -253,7 +253,8 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 static void a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere(void **state)
 {
 	static const struct {
-		const char *destination, *receiver; /* the address before and after NAT */
+		const char *destination; /* the address before NAT */
+		const char *receiver;    /* the address after NAT */
 		uint16_t port;
 		bool is_stale;
 	} cases[] = {

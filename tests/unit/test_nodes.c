@@ -69,8 +69,8 @@ static void the_last_manager_cannot_be_demoted(void **state)
 	assert_int_equal(demote(w, SECOND_MANAGER), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "is the last manager"));
 	/*
-	 * The demoted node can't be promoted again yet: it still has a manager's certificate and a
-	 * Raft vote.
+	 * The demoted node can't be promoted again yet, because it still has a manager's
+	 * certificate and a Raft vote.
 	 */
 	assert_int_equal(
 		update_node(w, FIRST_MANAGER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__ACTIVE),

@@ -15,7 +15,8 @@
 #include <cmocka.h>
 
 struct fixture {
-	char dir[40], path[60]; /* `path` is the configuration file, or a file for stdout */
+	char dir[40];
+	char path[60]; /* the configuration file, or a file that captures stdout */
 	/* the values of the options */
 	char *name, *level, *listen, **labels;
 	bool quiet;

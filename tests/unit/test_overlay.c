@@ -178,7 +178,7 @@ static void a_one_letter_name_can_be_qualified(void **state)
 	assert_int_equal(lookup(f, "a.net", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
-static void without_a_virtual_ip_a_name_resolves_to_the_tasks(void **state)
+static void a_service_without_a_virtual_ip_resolves_to_its_tasks(void **state)
 {
 	struct zone_result r = lookup(*state, "shop_db", DNS_A, ZONE_ANSWER);
 
@@ -322,8 +322,11 @@ static void a_service_that_reappears_is_added_again(void **state)
 	assert_non_null(strstr(rules, "10.0.0.11"));
 }
 
-/* This happens if a service switches to dnsrr and back while the node is disconnected. */
-static void a_changed_vip_replaces_the_whole_table(void **state)
+/*
+ * A node sees a service's VIP change if the service switches to DNS round robin (dnsrr) and back
+ * while the node is disconnected.
+ */
+static void the_whole_table_is_replaced_when_a_vip_changes(void **state)
 {
 	struct fixture *f = *state;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
@@ -606,7 +609,7 @@ int main(void)
 		TEST(the_hostname_of_a_container_resolves_to_its_address),
 		TEST(a_name_can_be_qualified_by_its_network),
 		TEST(a_one_letter_name_can_be_qualified),
-		TEST(without_a_virtual_ip_a_name_resolves_to_the_tasks),
+		TEST(a_service_without_a_virtual_ip_resolves_to_its_tasks),
 		TEST(a_task_that_is_not_ready_is_left_out_of_answers),
 		TEST(a_lookup_waits_until_the_view_is_applied),
 		TEST(addresses_resolve_to_names),
@@ -616,7 +619,7 @@ int main(void)
 		TEST(a_change_rewrites_only_the_affected_rules),
 		TEST(a_service_without_backends_refuses_connections),
 		TEST(a_service_that_reappears_is_added_again),
-		TEST(a_changed_vip_replaces_the_whole_table),
+		TEST(the_whole_table_is_replaced_when_a_vip_changes),
 		TEST(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
 		TEST(all_connections_to_a_node_are_dropped_when_it_goes_down),
 		TEST(stale_flows_are_recorded_once),

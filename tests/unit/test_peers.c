@@ -29,12 +29,9 @@
 enum { PIECE_SIZE = 128 << 10, N_PIECES = 64 };
 
 static struct {
-	/*
-	 * Each test has a `struct world`, which holds its event loop, RPC server and client. The
-	 * worlds are never freed (see main), so they are kept in `all_worlds` to stop the leak
-	 * sanitizer from reporting them.
-	 */
-	struct world *world, *all_worlds[3];
+	struct world *world; /* the current test's event loop, RPC server and client */
+	/* Keeps the worlds, which are never freed (see main), from being reported as leaks. */
+	struct world *all_worlds[3];
 	size_t n_worlds;
 	atomic_uint n_queue_overflows; /* how many times the send queue was full */
 	size_t next_piece;
@@ -405,7 +402,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	peers_report_images(target_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 2);
 
-	/* If the store can't be read, nothing is sent: an empty report would be wrong. */
+	/* If the store can't be read, nothing is sent, because an empty report would be wrong. */
 	sw_buf_reset(&fixture.report_log);
 	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
 	rename_table(source_dir, "images", "hidden");

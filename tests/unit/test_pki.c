@@ -373,7 +373,7 @@ static void only_identical_secrets_compare_equal(void **state)
 
 /*
  * The time of issue must be exact, because agents rely on it. Each agent has a list of managers.
- * It trusts an unlisted manager only if that manager's certificate is newer than the list.
+ * The agent trusts an unlisted manager only if that manager's certificate is newer than the list.
  */
 static void the_time_of_issue_is_not_backdated(void **state)
 {
@@ -489,10 +489,10 @@ static void an_ambiguous_role_is_refused(void **state)
 static void subject_fields_must_be_present_and_not_too_long(void **state)
 {
 	static const struct {
-		/*
-		 * `index` is the field's position in the subject. A `length` of -1 omits the field.
-		 */
-		int index, nid, length, code;
+		int index;  /* the field's position in the subject */
+		int nid;    /* OpenSSL's ID for the field */
+		int length; /* -1 omits the field */
+		int code;   /* the expected result */
 	} cases[] = {
 		{0, NID_organizationName, 32, 0},         {0, NID_organizationName, 33, SW_EINVAL},
 		{0, NID_organizationName, -1, SW_EINVAL}, {2, NID_commonName, 64, 0},

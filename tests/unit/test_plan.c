@@ -23,10 +23,8 @@
 
 #include <cmocka.h>
 
-/*
- * Three container addresses (10.9.0.1 to 10.9.0.3) and two node addresses (10.0.0.1 and 10.0.0.2).
- */
-enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C, NODE = 0x0a000001, OTHER_NODE };
+enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C }; /* container addresses: 10.9.0.1 to 10.9.0.3 */
+enum { NODE = 0x0a000001, OTHER_NODE };       /* node addresses: 10.0.0.1 and 10.0.0.2 */
 
 /*
  * Checks the steps that turn the `existing` forwarding entries into the `desired` ones. In

@@ -169,8 +169,8 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 }
 
 /*
- * A plan involves up to two namespaces, such as the two sides of a veth pair. `step->side` says
- * whether the step runs in the `outer` or the `inner` one.
+ * Applies one step of a plan. A plan involves up to two namespaces, such as the two sides of a veth
+ * pair. `step->side` says whether the step runs in the `outer` or the `inner` one.
  */
 static void apply_step(const struct plan_step *step, struct netns_state *outer,
 		       struct netns_state *inner)
@@ -289,8 +289,8 @@ static void plan_object(const char *object, struct plan *p, struct netns_state *
 		plan_net_changes(&fixture.desired_net, &fixture.net, p);
 	} else if (sw_streq(object, "sandbox")) {
 		/*
-		 * The sandbox's first interface connects to the gate; a second would connect to a
-		 * network.
+		 * The sandbox's first interface connects to the gate; a second interface would
+		 * connect to a network.
 		 */
 		*ret_inner = &fixture.sandbox;
 		for (size_t i = 0; i < fixture.desired_sandbox.n_interfaces; i++)

@@ -25,7 +25,7 @@
 #include <cmocka.h>
 
 #define IMAGE_NAME "localhost:1/team/app:1" /* nothing listens on that port */
-/* The image's only layer holds one file of random bytes. */
+/* The image's only layer holds one file of FILE_SIZE random bytes. */
 enum { FILE_SIZE = 4 << 20, MAX_LAYER_SIZE = FILE_SIZE + (1 << 20), MAX_NODES = 3 };
 
 static struct {
@@ -35,7 +35,8 @@ static struct {
 	char *config;
 	bool from_registry;          /* the image came from a registry, not from a build */
 	bool all_nodes_forge_config; /* every node sends a forged configuration */
-	char *image_name, *manifest; /* optional; the default name is IMAGE_NAME */
+	char *image_name;            /* NULL means IMAGE_NAME */
+	char *manifest;              /* may be NULL */
 	const char *forging_node;    /* if set, only this node forges the configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */

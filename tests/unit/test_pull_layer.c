@@ -25,7 +25,7 @@
 
 #include <cmocka.h>
 
-/* The layer holds one file of random bytes. */
+/* The layer holds one file of FILE_SIZE random bytes. */
 enum { FILE_SIZE = 4 << 20, MAX_LAYER_SIZE = FILE_SIZE + (1 << 20), PART_SIZE = 2 << 20 };
 
 static struct {
@@ -84,8 +84,9 @@ static int send_compressed_layer(img_sink sink, void *sink_ctx, struct sw_error 
 }
 
 /*
- * The next letter of the script selects the outcome: u (unavailable), p (some progress, then
- * unavailable), c (corrupt data), z (compressed data), f (our disk is full) or k (OK).
+ * Simulates a node's answer to a request. The next letter of `fixture.script` selects one of these
+ * outcomes: u (unavailable), p (some progress, then unavailable), c (corrupt data), z (compressed
+ * data), f (our disk is full) or k (OK).
  */
 static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,

@@ -10,8 +10,8 @@
 #include "manager/leader/propagation.h"
 #include "tests/unit/leader_fixture.h"
 
-/* MAX_EDITS limits how many tasks one call to propagation_run may change. */
-enum { NETWORK_ID = 77, MAX_EDITS = 100 };
+enum { NETWORK_ID = 77 };
+enum { MAX_EDITS = 100 }; /* how many tasks one call to propagation_run may change */
 
 static void add_network(struct world *w)
 {

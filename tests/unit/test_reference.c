@@ -207,8 +207,9 @@ static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state
 static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 {
 	static const struct {
-		bool skip_defaults;          /* use img_ref_parse_without_defaults */
-		const char *name, *expected; /* `expected` is a full name or an error message */
+		bool skip_defaults; /* use img_ref_parse_without_defaults */
+		const char *name;
+		const char *expected; /* the full name, or an error message */
 	} rows[] = {
 		{false, "index.docker.io/app", "docker.io/library/app"},
 		{false, "A/app", "A/app"},
@@ -312,7 +313,7 @@ static int parse_document(const char *type, const char *doc, size_t n, struct sw
 	return rc;
 }
 
-/* If `type` is NULL, each case specifies its document type. */
+/* Runs the test cases in `file`. If `type` is NULL, each case specifies its document type. */
 static void run_document_cases(const char *file, const char *type)
 {
 	json_t *json = load_cases(file), *test_case;

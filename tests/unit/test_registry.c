@@ -64,8 +64,8 @@ static struct {
 } server;
 
 /*
- * The server acts as the mirror when addressed as 127.0.0.1, and as the registry itself when
- * addressed as localhost.
+ * Answers one request. The server acts as the mirror when addressed as 127.0.0.1, and as the
+ * registry itself when addressed as localhost.
  */
 static void respond(int fd, const char *request)
 {

@@ -245,11 +245,12 @@ static char *issue_certificate(const char *csr)
 	return cert;
 }
 
-/*
- * A node can request a certificate for a new key or for its current key. If it can't authenticate,
- * it sends an anonymous request with its old certificate attached.
- */
-enum request_kind { NEW_KEY, SAME_KEY, WITH_OLD_CERTIFICATE };
+/* The ways in which a node can request a certificate. */
+enum request_kind {
+	NEW_KEY,
+	SAME_KEY,
+	WITH_OLD_CERTIFICATE, /* an anonymous request, from a node that can't authenticate */
+};
 
 /* Answers the pending request with a certificate, and checks that the node installs it. */
 static void grant_request(enum request_kind expected)

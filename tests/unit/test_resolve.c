@@ -131,7 +131,7 @@ static void the_digest_changes_only_if_the_content_has_changed(void **state)
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
 
-static void after_a_failed_lookup_a_warning_says_which_version_will_run(void **state)
+static void the_warning_about_a_failed_lookup_says_which_version_will_run(void **state)
 {
 	(void)state;
 	lookup.error = "down";
@@ -193,7 +193,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_digest_changes_only_if_the_content_has_changed),
-		cmocka_unit_test(after_a_failed_lookup_a_warning_says_which_version_will_run),
+		cmocka_unit_test(the_warning_about_a_failed_lookup_says_which_version_will_run),
 		cmocka_unit_test(a_pinned_image_is_kept_without_a_lookup),
 		cmocka_unit_test(keeping_the_deployed_version_does_not_need_the_registry),
 	};

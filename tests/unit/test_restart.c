@@ -59,7 +59,7 @@ static void a_long_run_resets_the_backoff(void **state)
 	}
 }
 
-static void restarts_stop_after_too_many_in_a_row(void **state)
+static void the_number_of_consecutive_restarts_is_limited(void **state)
 {
 	struct task t = new_task();
 	uint64_t delay_ms, min_delay_ms = 1000;
@@ -95,7 +95,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_long_run_resets_the_backoff),
-		cmocka_unit_test(restarts_stop_after_too_many_in_a_row),
+		cmocka_unit_test(the_number_of_consecutive_restarts_is_limited),
 		cmocka_unit_test(attempts_on_other_nodes_count_toward_max_attempts),
 	};
 

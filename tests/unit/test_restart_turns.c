@@ -13,8 +13,9 @@
 #include <cmocka.h>
 
 /*
- * There are three managers, and node 1 is the leader. The two managers other than `node_id` are
- * caught up: they are running and have the whole Raft log.
+ * Returns a request from the manager `node_id`. There are three managers, and node 1 is the leader.
+ * The two managers other than `node_id` are caught up: they are running and have the whole Raft
+ * log.
  */
 static struct turn_request request_from(uint64_t node_id)
 {
@@ -40,7 +41,7 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 	assert_null(restart_turns_request(&t, &node2, now_ms));
 	assert_null(restart_turns_request(&t, &node2, now_ms)); /* a retry after a lost reply */
 	assert_non_null(restart_turns_request(&t, &node3, now_ms));
-	restart_turns_release(&t, 3); /* ignored: it is not node 3's turn */
+	restart_turns_release(&t, 3); /* ignored, because it is not node 3's turn */
 	assert_non_null(restart_turns_request(&t, &node3, now_ms));
 	restart_turns_release(&t, 2);
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));

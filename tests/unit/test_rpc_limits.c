@@ -337,7 +337,7 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes, 0);
 	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES;
 	call_and_expect(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
-	/* This leaves just enough room for the request, which packs to 7 bytes. */
+	/* Leave just enough room for the request, which packs to 7 bytes. */
 	newest_conn(w->server)->unhandled_bytes =
 		RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_PREFIX_BYTES - 7;
 	call_and_expect(w, UNARY, 0, "");

@@ -38,7 +38,8 @@ static struct sockaddr_in6 make_sockaddr(struct in6_addr address, uint16_t port)
 
 struct helper {
 	pid_t pid;
-	int command_fd, reply_fd; /* the test's ends of the pipes to and from the helper */
+	int command_fd; /* the test writes commands to this pipe */
+	int reply_fd;   /* the test reads replies from this pipe */
 };
 
 /* The client's results, in shared memory. */

@@ -12,7 +12,7 @@
 
 enum { ASSIGNED_NODE = 1, OTHER_NODE };
 
-static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void **state)
+static void statuses_are_truncated_and_must_come_from_the_assigned_node(void **state)
 {
 	struct store *s = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
@@ -135,7 +135,7 @@ static void an_accepted_description_can_be_unpacked(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(statuses_are_truncated_and_accepted_only_from_the_assigned_node),
+		cmocka_unit_test(statuses_are_truncated_and_must_come_from_the_assigned_node),
 		cmocka_unit_test(the_size_of_a_node_description_is_limited),
 		cmocka_unit_test(the_number_of_generic_resources_is_limited),
 		cmocka_unit_test(an_accepted_description_can_be_unpacked),

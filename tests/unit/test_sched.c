@@ -757,7 +757,7 @@ static void a_moving_task_does_not_count_toward_max_replicas(void **state)
 
 /*
  * Resources are freed when a task has exited, not when it is asked to stop. The waiting task must
- * get them even if the scheduler runs between the stop request and the exit.
+ * get the resources even if the scheduler runs between the stop request and the exit.
  */
 static void freed_resources_go_to_a_waiting_task(void **state)
 {

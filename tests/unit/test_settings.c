@@ -286,7 +286,10 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 	}
 }
 
-/* `text` lists the fields to change, in protobuf's text format. "-FIELD" clears a field. */
+/*
+ * Updates the cluster's settings. `text` lists the fields to change, in the format of
+ * lib/msg_text.h. "-FIELD" clears a field.
+ */
 static int edit_settings(struct world *w, const char *text)
 {
 	sw_automsg Pb__Cluster *c = read_settings(w);

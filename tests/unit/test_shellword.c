@@ -82,8 +82,8 @@ static const char *get_same_value_for_any_var(void *ctx, const char *name)
 static void words_are_expanded_according_to_the_options(void **state)
 {
 	static const struct {
-		/* `result` is the expanded text, or the end of the error message. */
-		const char *text, *result;
+		const char *text;
+		const char *result; /* the expanded text, or the end of the error message */
 		struct bld_shell_options shell;
 	} rows[] = {
 		{"$u ${u} ${u/a/b} ${u//a/b}",

@@ -502,7 +502,7 @@ static void mounts_are_parsed(void **state)
 
 /* ---- other values ---- */
 
-/* A file reference is the value of a --secret or --config flag. */
+/* Checks the parsing of a file reference (the value of a --secret or --config flag). */
 static bool check_file_ref(const json_t *test_case)
 {
 	Pb__FileRef *r = NULL;

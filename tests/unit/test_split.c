@@ -131,8 +131,8 @@ static int rebuild_and_remove(struct sw_error *err)
 
 /*
  * Each row gives the first entry of an archive. The second entry is an empty file called "last".
- * Each row is also tried with "last" added twice: an archive with a duplicate name can never be
- * rebuilt.
+ * Each row is also tried with "last" added twice, to check that an archive with a duplicate name
+ * can never be rebuilt.
  */
 static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 {

@@ -562,8 +562,8 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 }
 
 /*
- * A pull may continue after its task is stopped, since other tasks may share it. The stopped task
- * ignores the result.
+ * A pull may continue after its task is stopped, since other tasks may share the pull. The stopped
+ * task ignores the result.
  */
 static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void **state)
 {
@@ -647,7 +647,7 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 }
 
 /*
- * A container that is restarted in place keeps its files and networks: the image is not pulled
+ * A container that is restarted in place keeps its files and networks, so the image is not pulled
  * again, nor are the networks joined again.
  */
 static void a_container_that_exits_is_restarted_in_place(void **state)

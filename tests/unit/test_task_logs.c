@@ -142,7 +142,7 @@ static struct rpc_stream *request_logs(struct world *w, const struct call_env *e
 	return s;
 }
 
-static int reset_tasks_and_setup(void **state)
+static int setup_without_tasks(void **state)
 {
 	memset(&tasks, 0, sizeof tasks);
 	return setup(state);
@@ -298,19 +298,19 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_tail_limit_applies_to_each_task_separately,
-						reset_tasks_and_setup, teardown),
+						setup_without_tasks, teardown),
 		cmocka_unit_test_setup_teardown(
 			follow_mode_picks_up_new_tasks_and_the_last_lines_of_ended_tasks,
-			reset_tasks_and_setup, teardown),
+			setup_without_tasks, teardown),
 		cmocka_unit_test_setup_teardown(
-			the_log_of_a_task_stays_open_until_the_task_has_ended,
-			reset_tasks_and_setup, teardown),
-		cmocka_unit_test_setup_teardown(a_long_log_arrives_in_full, reset_tasks_and_setup,
+			the_log_of_a_task_stays_open_until_the_task_has_ended, setup_without_tasks,
+			teardown),
+		cmocka_unit_test_setup_teardown(a_long_log_arrives_in_full, setup_without_tasks,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_log_of_a_removed_task_is_closed,
-						reset_tasks_and_setup, teardown),
+						setup_without_tasks, teardown),
 		cmocka_unit_test_setup_teardown(skipping_many_damaged_lines_does_not_block_the_loop,
-						reset_tasks_and_setup, teardown),
+						setup_without_tasks, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -430,7 +430,7 @@ static void tasks_move_to_a_node_that_returns(void **state)
 }
 
 /*
- * A task is not moved to a less loaded node that has no room for it. Rebalancing must never
+ * A task is not moved to a less loaded node that has no room for it, because rebalancing must never
  * reduce the number of running replicas.
  */
 static void rebalancing_ignores_full_nodes(void **state)

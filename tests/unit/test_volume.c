@@ -119,8 +119,8 @@ static void a_bind_mounted_directory_can_be_read_only(void **state)
 }
 
 /*
- * A path in the kernel's mount table may differ from the path that was passed to mount(): links are
- * resolved and spaces are escaped.
+ * A path in the kernel's mount table may differ from the path that was passed to mount(), because
+ * links are resolved and spaces are escaped.
  */
 static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void **state)
 {
@@ -262,7 +262,8 @@ static void only_a_generated_name_is_anonymous(void **state)
 static void populating_handles_missing_directories_conflicts_and_deep_trees(void **state)
 {
 	static const struct {
-		const char *script, *expected_error; /* `expected_error` is NULL on success */
+		const char *script;
+		const char *expected_error; /* NULL if populating must succeed */
 	} rows[] = {
 		{"mkdir to", NULL},
 		{"mkdir to; : >from", NULL},

@@ -28,14 +28,18 @@
 
 enum { MINUTE_MS = 60 * 1000 };
 
-/*
- * One event of a scripted watch stream. PUT and DELETE report that `object` was stored or removed.
- * SYNC completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK
- * disconnects the stream once, whereas OUTAGE also makes every reconnection fail. After END, the
- * clock keeps advancing until the command stops waiting.
- */
+/* One step in the script of a watch stream. */
 struct step {
-	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
+	enum {
+		END,       /* keeps advancing the clock until the command stops waiting */
+		PUT,       /* reports that `object` was stored */
+		DELETE,    /* reports that `object` was removed */
+		SYNC,      /* completes a snapshot */
+		TICK,      /* advances the clock */
+		BREAK,     /* disconnects the stream once */
+		OUTAGE,    /* disconnects the stream, and makes every reconnection fail */
+		INTERRUPT, /* simulates Ctrl-C */
+	} action;
 	void *object;
 };
 
@@ -61,7 +65,7 @@ static struct {
 	unsigned n_streams;
 } fake;
 
-/* cli_option_value and cli_flag_is_on return the values of command-line options. */
+/* The next two functions simulate the command-line options --timeout and --quiet. */
 const char *cli_option_value(const struct cli *cli, const char *name)
 {
 	(void)cli;

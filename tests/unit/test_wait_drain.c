@@ -23,8 +23,9 @@ enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
 
 static struct {
 	unsigned n_streams;
-	bool stream_canceled, task_remains; /* if task_remains is set, task 2 never exits */
-	bool every_stream_breaks;           /* if false, only the first stream breaks */
+	bool stream_canceled;
+	bool task_remains;        /* task 2 never exits */
+	bool every_stream_breaks; /* if false, only the first stream breaks */
 	unsigned n_ticks;
 } fake;
 
