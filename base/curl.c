@@ -51,7 +51,7 @@ static int load_library(struct sw_error *err)
 	return 0;
 }
 
-/* If loading fails, the next call tries again, because the library may be installed later. */
+/* If libcurl can't be loaded, the next call tries again, in case it has been installed since. */
 int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err)
 {
 	int rc;

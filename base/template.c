@@ -384,7 +384,8 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	}
 	if (!e->skipping && !is_check_only(e))
 		return fail_at(e, "invalid arguments for %s", name);
-	*ret = json_null(); /* no error, because the arguments may not be real values */
+	/* When skipping or only checking, the arguments may be placeholders, so don't fail. */
+	*ret = json_null();
 	return 0;
 }
 

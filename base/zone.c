@@ -37,9 +37,11 @@ struct sw_zone {
 	int32_t initial_offset; /* applies until the first transition */
 	struct transition *transitions;
 	size_t n_transitions;
-	/* The file's footer describes all times after the last transition. */
-	bool has_footer, has_dst;
-	int32_t standard_offset, dst_offset; /* seconds east of UTC; DST is daylight saving time */
+
+	/* The rest comes from the file's footer, which covers times after the last transition. */
+	bool has_footer;
+	bool has_dst;                        /* the zone has daylight saving time (DST) */
+	int32_t standard_offset, dst_offset; /* seconds east of UTC */
 	/* A rule's time of day is given in the local time that applies before the change. */
 	struct dst_rule dst_start, dst_end;
 };
@@ -314,7 +316,7 @@ int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s)
 		return utc_if_old;
 	if (sw_zone_offset(z, utc_if_new) == new_offset)
 		return utc_if_new;
-	/* The time was skipped. Search between the two candidates for the moment of the change. */
+	/* The clocks jumped over `local_s`. Search between the two candidates for the jump. */
 	for (lo = utc_if_new, hi = utc_if_old; lo + 1 < hi;) {
 		int64_t mid = lo + (hi - lo) / 2;
 
