@@ -66,7 +66,7 @@ echo
 
 build n1 -t "$registry/bench/three:1" "$work_dir/three-layers" >/dev/null
 layer_bytes=$(cat "$work_dir"/three-layers/*.tar | wc -c)
-# The registry keeps its data between runs, and a push skips any layer that the repository already has.
+# Deletes the repository from the registry. Otherwise, a push would skip the layers that an earlier run has uploaded.
 remove_repository() { rm -rf "$repo_dir/build/lab-registry/docker/registry/v2/repositories/bench/three"; }
 measure "push of three layers, $((layer_bytes / 1000000)) MB" "" remove_repository \
 	ctl n1 image push "$registry/bench/three:1"

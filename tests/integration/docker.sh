@@ -46,7 +46,7 @@ docker_netns() {
 	echo "/proc/$(run_docker "$1" inspect -f '{{.State.Pid}}' \
 		"$(run_docker "$1" ps -q --filter name="$2".)")/ns/net"
 }
-# docker_address NODE SERVICE NETWORK: prints that task's address on an overlay network.
+# docker_address NODE SERVICE NETWORK: prints the overlay address of the Docker service's task on NODE.
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
 docker_has_running_tasks() { # SERVICE COUNT: succeeds if that many tasks of the Docker service are running
 	[ "$(run_docker n1 service ps "$1" --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)" = "$2" ]

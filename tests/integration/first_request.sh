@@ -6,8 +6,8 @@ set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_deploys=${1:-25}
-# The latency limit is scaled up on a busy machine. Even then, a lost packet fails the test, because the client
-# (request_client.py) detects the loss.
+# The latency limit is scaled up on a busy machine. A higher limit can't hide a lost packet, because the client
+# (request_client.py) reports such a loss as an error.
 MAX_LATENCY_MS=${MAX_LATENCY_MS:-900}
 
 cat >"$work_dir/caller.yml" <<'YML'

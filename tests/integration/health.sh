@@ -5,8 +5,9 @@ set -uo pipefail
 LAB=${LAB:-health}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# The next two functions print the states and errors of a service's tasks. Only `all_task_states` includes ended tasks.
+# task_states SERVICE: prints the state and error of each task that should be running
 task_states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
+# all_task_states SERVICE: like task_states, but includes tasks that have ended
 all_task_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
 # node_and_pid SERVICE: prints "NODE PID" for the container of the service's first task

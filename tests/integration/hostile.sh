@@ -87,7 +87,7 @@ run_stranger_attacks() {
 		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 3):2378" 1200
 		check "ports can still be published while an agent is flooded with idle connections" \
 			within 15 ctl n1 service update -q --publish-add 8080:80 web
-		within 15 ctl n1 service update -d --publish-rm 80 web # the service may still be changing
+		within 15 ctl n1 service update -d --publish-rm 80 web # retried, as the service may still be changing
 		stop_attack
 		# shellcheck disable=SC2086
 		start_attack $launcher "${hostile_py[@]}" unfinished "$(node_ip 2):2377" 1024

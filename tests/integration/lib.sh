@@ -133,12 +133,13 @@ count_running() { # NODE SERVICE: asks the node how many of the service's tasks 
 has_running_tasks() { # NODE SERVICE COUNT: succeeds if exactly COUNT tasks are running
 	output_is "$3" count_running "$1" "$2"
 }
-# `current_leader`, `node_state` and `node_is` query n1 by default. An optional last argument selects another node.
+# current_leader [VIA-NODE]: prints the leader's hostname. VIA-NODE is the node to ask (n1 by default).
 current_leader() {
 	ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'
 }
+# node_state NODE [VIA-NODE]: prints the state of NODE, such as "ready" or "down".
 node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
-node_is() { output_is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE
+node_is() { output_is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE [VIA-NODE]
 # manager_state NODE: prints "leader", "reachable" or "unreachable" for a manager, and nothing for a worker.
 manager_state() { ctl n1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
 # nodes_of_service SERVICE: lists the nodes on which the service has a task that should be running.

@@ -33,7 +33,7 @@ struct driver {
 	struct rt *rt;
 	struct img_store *images;
 	struct vol_store *volumes;
-	int n_containers; /* the loop stops once all are removed */
+	int n_containers; /* the event loop stops when this count drops to 0 */
 	int exit_status;
 };
 

@@ -231,8 +231,8 @@ async function testHostileText(page) {
 }
 
 async function testFailures(page, server) {
-	// Each list has one entry per connection, oldest first. managerHistory holds the managers' node names.
-	const managerHistory = [], sockets = [];
+	const sockets = []; // the page's connections, oldest first
+	const managerHistory = []; // for each connection, the node name of the manager that served it
 
 	page.on('websocket', socket => {
 		sockets.push(socket);

@@ -38,10 +38,11 @@ struct managed_task { /* the managers' record of a task */
 	uint64_t id;
 	uint32_t slot;
 	const char *image;
-	Pb__TaskState desired, last_sent_desired; /* last_sent_desired is 0 if never sent */
-	Pb__TaskState highest_state;              /* the highest state ever reported */
-	Pb__TaskState last_state; /* the last state reported since the agent started */
-	bool awaits_restart;      /* the agent is going to restart the container */
+	Pb__TaskState desired;
+	Pb__TaskState last_sent_desired; /* 0 if the task has never been sent to the agent */
+	Pb__TaskState highest_state;     /* the highest state ever reported */
+	Pb__TaskState last_state;        /* the last state reported since the agent started */
+	bool awaits_restart;             /* the agent is going to restart the container */
 };
 
 /* The simulated node, and what the managers know about it. */

@@ -474,8 +474,8 @@ void check_final_state(struct world *w)
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service lacks a virtual IP", expected->id, svc->n_vips);
 		/*
-		 * A service can end up with a failing image: if the service has no tasks during the
-		 * update, the image is never tried, so the update is never rolled back.
+		 * Skip a service that is left with a failing image. That happens if the service has
+		 * no tasks during an update, because the image is then never tried or rolled back.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_healthy_tasks(w, leader->store, expected->id) != svc->spec->replicas)

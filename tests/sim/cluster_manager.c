@@ -49,7 +49,7 @@ static void apply_entry(void *arg, uint64_t index, const struct consensus_entry 
 	complete_proposal(m, index, e->term, rc);
 	if (index >= MAX_COMPARED_INDEX)
 		return;
-	digest = store_digest(m->store) | 1; /* never 0, which means "no digest yet" */
+	digest = store_digest(m->store) | 1; /* never 0, because 0 means "no digest yet" */
 	if (w->state_digests[index] == 0)
 		w->state_digests[index] = digest;
 	else if (w->state_digests[index] != digest)

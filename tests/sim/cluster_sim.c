@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Keeps only the first failure. `a` and `b` are any two numbers that help with debugging. */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 {
 	if (w->failure[0] == 0)

@@ -37,8 +37,8 @@ struct node {
 	struct cluster *cluster;
 	int host_number;
 	struct sim_member raft;
-	/* the replicated state is just a digest of the applied entries */
-	uint64_t digest, applied_index;
+	uint64_t digest; /* a digest of the applied entries, which serves as the replicated state */
+	uint64_t applied_index;
 	enum membership membership;
 	struct {
 		int target_host_number; /* the member that this leader is adding or removing */

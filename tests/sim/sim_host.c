@@ -336,7 +336,7 @@ static void finish_start(struct rt_container *c)
 	}
 	start_program(c);
 	if (sw_streq(c->image, IMAGE_CRASHING) && sim_chance(c->host->sim, 30))
-		end_program(c, 1); /* it crashes before its start is reported */
+		end_program(c, 1); /* the program crashes before its start is reported */
 	finish_op(c, c->state, NULL);
 }
 
@@ -458,7 +458,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 		return;
 	if (h->ops->on_stop != NULL && !c->last_health_check_failed)
 		h->ops->on_stop(h->arg, c->task_id);
-	c->healthy_at_ms = UINT64_MAX; /* it accepts no more connections */
+	c->healthy_at_ms = UINT64_MAX; /* the program accepts no more connections */
 	schedule_exit(c, random_delay(c->host, MAX_STOP_MS), EXIT_SIGTERM);
 }
 
@@ -534,10 +534,22 @@ unsigned rt_accept_queue_length(pid_t pid)
 const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
-	/* The numbers are the interval, timeout, start period, start interval and retries. */
-	static const struct rt_health_config slow_check = {argv,           3000, 1000,
-							   MAX_WARM_UP_MS, 300,  3},
-					     quick_check = {argv, 500, 200, 500, 200, 2};
+	static const struct rt_health_config slow_check = {
+		.argv = argv,
+		.interval_ms = 3000,
+		.timeout_ms = 1000,
+		.start_period_ms = MAX_WARM_UP_MS,
+		.start_interval_ms = 300,
+		.retries = 3,
+	};
+	static const struct rt_health_config quick_check = {
+		.argv = argv,
+		.interval_ms = 500,
+		.timeout_ms = 200,
+		.start_period_ms = 500,
+		.start_interval_ms = 200,
+		.retries = 2,
+	};
 
 	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &slow_check
 	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick_check

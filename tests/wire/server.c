@@ -28,13 +28,11 @@ static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- Server stream: sends the same message `count` times ---- */
 
-/*
- * The state of a streaming call. A server stream sends `count` copies of `data`. A client stream
- * uses only `count`, which holds the number of messages received.
- */
+/* The state of a streaming call. A client stream uses only `count`. */
 struct call_state {
-	ProtobufCBinaryData data;
-	uint32_t n_sent, count;
+	ProtobufCBinaryData data; /* the payload of each message to send */
+	uint32_t n_sent;
+	uint32_t count; /* messages to send (server stream) or received so far (client stream) */
 };
 
 static void send_remaining_messages(struct rpc_stream *s, void *arg)

@@ -11,9 +11,9 @@ unset DOCKER_CONTEXT DOCKER_API_VERSION DOCKER_TLS_VERIFY
 # docker_cli ARG...: runs the docker CLI. Like all clients here, it talks to n1 unless via_node selects another node.
 docker_cli() { timeout 300 "$docker_path" "$@"; }
 via_node() { DOCKER_HOST=unix://$run_dir/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
-# api PATH [CURL_OPTION...]: sends a request to the Docker API, and prints the response's body. http_status takes the
-# same arguments, but prints the response's status code.
+# api PATH [CURL_OPTION...]: sends a request to the Docker API, and prints the response's body.
 api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; }
+# http_status PATH [CURL_OPTION...]: like `api`, but prints the response's status code.
 http_status() { api "$@" -o /dev/null -w '%{http_code}'; }
 via_read_only_socket() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...
 # python_client NAME [ARG...]: runs a function from clients.py under Debian's Python, which has docker-py.
