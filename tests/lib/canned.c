@@ -7,6 +7,7 @@
 #include "proto/msg.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 char *canned_next_line(const char **cursor, const char *keyword, const char *name)
 {
@@ -56,7 +57,10 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 	 */
 	while (strncmp(sw_code_name(code), text, code_name_len) != 0 ||
 	       sw_code_name(code)[code_name_len] != 0)
-		code--;
+		if (sw_streq(sw_code_name(--code), "SW_E?")) {
+			fprintf(stderr, "unknown error code in \"refuse %s %s\"\n", method, text);
+			abort();
+		}
 	sw_fail(ret_err, code, "%s", text + code_name_len + (text[code_name_len] == ' '));
 	/* Blanks out the "refuse" line with '#' characters, so that it is used only once. */
 	for (char *p = c->response_lines + (cursor - c->response_lines) - 1;
