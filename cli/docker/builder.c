@@ -51,12 +51,13 @@ static int unpack_context(const struct builder *b, const char *dir, struct sw_er
 	const int fds[] = {b->fd, -1, stderr_fd, dir_fd}; /* the child's fds 0 to 3 */
 	pid_t pid;
 
+	if (stderr_fd < 0 || dir_fd < 0)
+		return sw_fail_sys(err, errno, "can't unpack the build context");
 	if (sw_spawn(argv, fds, SW_COUNT(fds), &pid, err) != 0)
 		return err->code;
 	if (sw_child_wait(pid) != 0) {
 		(void)!pread(stderr_fd, stderr_text, sizeof stderr_text - 1, 0);
-		return sw_fail(err, SW_EINVAL, "the build context is not a valid tar archive: %s",
-			       stderr_text);
+		return sw_fail(err, SW_EINVAL, "can't unpack the build context: %s", stderr_text);
 	}
 	/* Discard whatever follows the end of the archive. */
 	while (read(b->fd, padding, sizeof padding) > 0)

@@ -336,8 +336,8 @@ static void an_invalid_build_context_is_refused_with_a_reason(void **state)
 		false, "POST /build HTTP/1.0\r\nContent-Length: 3\r\n\r\nbad", &(struct sw_buf){0});
 
 	(void)state;
-	assert_non_null(strstr(response, "not a valid tar archive: "));
-	assert_null(strstr(response, "not a valid tar archive: \"}"));
+	assert_non_null(strstr(response, "can't unpack the build context: "));
+	assert_null(strstr(response, "can't unpack the build context: \"}"));
 }
 
 static void builds_leave_no_files_behind(void **state)
@@ -346,7 +346,7 @@ static void builds_leave_no_files_behind(void **state)
 
 	(void)state;
 	assert_response("POST /build HTTP/1.0\r\nContent-Length: 3\r\n\r\nbad",
-			"not a valid tar archive");
+			"can't unpack the build context");
 	assert_int_equal(rmdir(builds_dir), 0);
 	/* A directory left behind by a crash is removed at the next start. */
 	assert_int_equal(mkdir(builds_dir, 0700), 0);
