@@ -188,7 +188,7 @@ check "n1 connects to another node over IPv6" \
 	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp fd77::2 9000 | grep -q '^remote fd77::1 '"
 check "n2, which runs the task, connects via n1 over IPv6" \
 	bash -c "on_node n2 python3 $integration_dir/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::2 '"
-check "a connection to [::1] is refused at once, so that clients that use 'localhost' fall back to 127.0.0.1" \
+check "a connection to [::1] is refused at once, so that clients using 'localhost' fall back to 127.0.0.1" \
 	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp ::1 9000 | grep -q Refused"
 check "n2 reaches its own port over UDP" \
 	bash -c "on_node n2 python3 $integration_dir/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"
@@ -223,9 +223,10 @@ check "the port is closed on another node, and over IPv4" \
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask_from_outside tcp 192.168.77.1 9700 | grep -q '^iface $client_ip ' &&
 	ask_from_outside tcp fd77::3 9700 | grep -q '^iface $client_ip6 '"
-check "a port bound to one interface is closed on all others, even if the named interface is missing" bash -c \
-	"ask_from_outside tcp 192.168.77.1 9701 | grep -q Refused &&
-	on_node n1 python3 $integration_dir/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
+check "a port bound to one interface is closed on the others" \
+	output_matches Refused on_node n1 python3 "$integration_dir/echo.py" ask tcp 127.0.0.1 9700
+check "a port bound to a nonexistent interface stays closed" \
+	output_matches Refused ask_from_outside tcp 192.168.77.1 9701
 check "a port can be bound to both an interface and an address" \
 	bash -c "ask_from_outside tcp 192.168.77.3 9702 | grep -q '^iface $client_ip ' &&
 	ask_from_outside tcp 192.168.77.1 9702 | grep -q Refused"
@@ -269,7 +270,6 @@ check "TCP and UDP are refused at once over IPv6" \
 check "the routing mesh refuses connections if the task is not listening" bash -c \
 	"ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 &&
 	within 10 bash -c \"ask_from_outside tcp 192.168.77.1 9600 | grep -q Refused\" &&
-	ask_from_outside udp 192.168.77.1 9600 >/dev/null;
 	ask_from_outside tcp 192.168.77.1 9600 | grep -q Refused && ask_from_outside tcp fd77::1 9600 | grep -q Refused"
 
 echo "== 'swarmctl net check' probes the published ports"
@@ -333,7 +333,7 @@ check "two services publish ports that the client is already sending to" bash -c
 		--publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 &&
 	ctl n1 service create --name late2 $create_options \
 		--publish published=9801,target=9000,protocol=udp busybox sleep 100000"
-within 10 has_running_tasks n1 late1 1 && within 10 has_running_tasks n1 late2 1
+for s in late1 late2; do check "service $s is running" within 10 has_running_tasks n1 $s 1; done
 check_udp_reply() { # TITLE SERVER-NAME PORT
 	check "$1" within 5 bash -c \
 		"ask_from_outside udp 192.168.77.3 $3 42000 | grep -q '^$2 $client_ip 42000 ' &&
@@ -356,9 +356,9 @@ check "a second service on the same port is refused, and the error names the por
 echo "== packet sizes"
 for bytes in 1400 8000; do
 	check "a datagram of $bytes bytes passes both ways" \
-		within 4 bash -c "ask_from_outside udp 192.168.77.1 9001 0 $bytes | grep -q ' $bytes'"
+		within 4 bash -c "ask_from_outside udp 192.168.77.1 9001 0 $bytes | grep -qw $bytes"
 	check "a datagram of $bytes bytes passes both ways over IPv6" \
-		within 8 bash -c "ask_from_outside udp fd77::1 9001 0 $bytes | grep -q ' $bytes'"
+		within 8 bash -c "ask_from_outside udp fd77::1 9001 0 $bytes | grep -qw $bytes"
 done
 
 cat >"$work_dir/path_mtu.py" <<'PY'
@@ -404,7 +404,7 @@ echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab_script" cut n2
-check "only the task's node, n2, is down" \
+check "n2, which runs the task, is the only node that is down" \
 	within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
 check "'net check' reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
 # This check is retried, because probes are routed to n2 until its tasks are removed from the load-balancing rules.

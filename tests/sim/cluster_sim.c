@@ -121,7 +121,7 @@ static void bootstrap_cluster(struct world *w)
 
 		world_run(w, 1000, false);
 		leader = find_leader(w);
-		if (leader == NULL)
+		if (leader == NULL || created)
 			continue;
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 		Pb__Cluster *c = sw_new(Pb__Cluster);

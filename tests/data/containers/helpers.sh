@@ -1,5 +1,8 @@
 # shellcheck shell=sh disable=SC2016
 # Shell functions for the transcripts in this directory.
+
+# prepare_host: creates a fake cgroup hierarchy, and the program that each fake container runs. That program reads
+# commands from descriptor 6, and writes a line to descriptor 7 when it is ready.
 prepare_host() {
 	mkdir cgroup
 	if grep -q '^0::' /proc/self/cgroup; then : >cgroup/cgroup.controllers; else ln -s . cgroup/memory; fi
