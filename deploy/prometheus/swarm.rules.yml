@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. Each cluster needs a scrape job of its own.
-# Some metrics come only from the leader. The rules group them by scrape job, so an election does not reset an alert.
+# Some metrics come only from the leader. The rules group those metrics by scrape job, so that an election does not
+# reset an alert.
 groups:
   - name: swarm
     rules:
