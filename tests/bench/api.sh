@@ -1,7 +1,7 @@
 #!/bin/bash
 # Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time that
 # `docker service ls` takes. The last measurement is repeated with Docker's own daemon, for comparison.
-# SERVICES (default 1000) and TASKS (default 10000) set the sizes.
+# SERVICES (default 1000) and TASKS (default 10000) set how many services and tasks are created.
 # Each line of output shows what is measured, the result, and the target, if there is one.
 #
 # These helpers come from integration/lib.sh and integration/api/lib.sh:

@@ -3,8 +3,8 @@
  *
  * A sandbox is a container's network namespace. The benchmark creates sandboxes, but starts no
  * containers. It reports the time until the first sandbox is ready, the time until all of them are
- * ready, and the CPU time per sandbox in each batch of a hundred. The CPU time should not grow from
- * batch to batch. With "shared", the sandboxes belong to tasks of one service on one network, and
+ * ready, and the CPU time per sandbox in each group of a hundred. The CPU time should not grow from
+ * group to group. With "shared", the sandboxes belong to tasks of one service on one network, and
  * each task is added to that network's endpoints. The benchmark needs root, and runs in private
  * network and mount namespaces.
  */

@@ -22,7 +22,7 @@ connect_time_s() { on_node n1 curl -s -o /dev/null -w '%{time_connect}\n' http:/
 start_lab 3 3
 # Each link adds 60 ms in each direction, and a round trip crosses two links twice.
 for n in n1 n2 n3; do check "$n gets a slow link" "$lab_script" slow $n 60; done
-check "the managers have a leader" within 60 ctl n1 config create first "$0"
+check "the cluster accepts a write over the slow links" within 60 ctl n1 config create first "$0"
 print_row "round trip" \
 	"$({ connect_time_s; connect_time_s; connect_time_s; } | sort -n |
 		awk 'NR == 1 { printf "%.0f ms", $1 * 1000 }')"

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Starts a thousand containers of one service on one node, then adds a hundred stacks, each with a network and a
 # port. Measures time and memory use, to show whether any cost grows faster than the number of containers.
-# The environment variables REPLICAS (default 1000) and STACKS (default 100) set the sizes. If NETWORK is set, the
-# service joins that network.
+# The environment variables REPLICAS (default 1000) and STACKS (default 100) set those two numbers. If NETWORK is set,
+# the service joins that network.
 # Each line of output shows what is measured, the result, and the target, if there is one.
 #
 # These helpers come from integration/lib.sh:

@@ -4,7 +4,7 @@
 # service has a health check, since without one a task would get connections before its server is listening.
 # UPDATES (default 100) is the number of updates, and RATE (default 1000) is the number of requests per second.
 # CLIENT_PORTS narrows the clients' range of source ports; with "20000 22000", each port is reused within seconds.
-# Each line of output shows what is measured, the result, and any target value.
+# Each line of output shows what is measured, the result, and the target, if there is one.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host

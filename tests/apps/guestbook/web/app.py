@@ -1,4 +1,4 @@
-"""The guest book's web service: uses PostgreSQL to store the rows and files that tests/apps/client.py sends."""
+"""The guest book's web service. It uses PostgreSQL to store the rows and files that tests/apps/client.py sends."""
 import os
 
 import flask
@@ -12,7 +12,7 @@ password = open("/run/secrets/db_password").read()
 
 
 def query(statement, *values):
-    """Runs one statement in its own transaction and connection."""
+    """Runs one statement in its own transaction, on a new connection."""
     connection = psycopg2.connect(os.environ["DATABASE"], password=password, connect_timeout=5)
     try:
         with connection, connection.cursor() as cursor:

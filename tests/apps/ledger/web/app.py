@@ -1,4 +1,4 @@
-"""The ledger's web service: uses a Redis cluster to store the rows and files that tests/apps/client.py sends."""
+"""The ledger's web service. It uses a Redis cluster to store the rows and files that tests/apps/client.py sends."""
 import flask
 import redis.cluster
 
