@@ -1,7 +1,8 @@
 #!/bin/bash
 # Hosts change their addresses ("move"), as happens with DHCP. First the managers move one at a time, while writes
-# continue. Then two managers swap addresses, and a host moves without a reboot. Finally all nodes move at once. They
-# find each other again in two ways: first through a host name given with --manager, and then with `swarmctl rejoin`.
+# continue. Then two managers swap addresses, and a host moves without a reboot. Finally, all nodes move at once, twice.
+# The first time, they find each other through a host name given with --manager. The second time, they need
+# `swarmctl rejoin`.
 set -uo pipefail
 LAB=${LAB:-moved}
 export SWARM_ADVERTISE=eth0 # deploy/lab passes this to init and join as the address to advertise

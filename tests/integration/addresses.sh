@@ -41,7 +41,7 @@ networks:
   net: { ipam: { config: [ { subnet: 10.77.0.0/24, gateway: 10.77.0.254 } ] }, driver_opts: { com.docker.network.driver.mtu: "1300" } }
 YML
 fixed_addresses() { for n in n1 n2; do task_address $n subnet_fixed; done | sort | tr '\n' ' '; }
-check "the two replicas get the requested address and the next one" \
+check "one replica gets the requested address, and the other gets the next address" \
 	output_is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
 check "a task without a fixed address gets one in the subnet" \
 	output_matches '^10\.77\.0\.' task_address n1 subnet_dynamic
@@ -94,7 +94,7 @@ networks:
   internal_net: { internal: true }
   bridge_net: { driver: bridge }
 YML
-check "internal: there is no egress" not in_task_netns n1 kinds_internal ip route get 192.168.77.254
+check "internal: there is no egress route" not in_task_netns n1 kinds_internal ip route get 192.168.77.254
 check "internal: the other node's task is reachable" \
 	in_task_netns n1 kinds_internal python3 - "$(task_address n2 kinds_internal | cut -d/ -f1)" <<'PY'
 import socket, sys
@@ -118,7 +118,7 @@ except ConnectionRefusedError:
 except OSError:
     sys.exit(1)
 PY
-check "bridge: egress works" in_task_netns n1 kinds_bridged ip route get 192.168.77.254
+check "bridge: there is an egress route" in_task_netns n1 kinds_bridged ip route get 192.168.77.254
 task_pid() { list_containers "$1" | awk -v id="$2" 'index($1, id) { print $2; exit }'; } # NODE TASK-ID
 host_task_id=$(ctl n1 service ps kinds_host --no-trunc -q | head -n 1)
 none_task_id=$(ctl n1 service ps kinds_none --no-trunc -q | head -n 1)

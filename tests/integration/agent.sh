@@ -58,6 +58,7 @@ check "the task is replaced even if its shim was killed while the agent was down
 check "the old task's process has already exited" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
+# Give n2 a DNS server that never answers.
 printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work_dir/resolv.conf"
 on_node n2 mount --bind "$work_dir/resolv.conf" /etc/resolv.conf
 on_node n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.9", 53)); time.sleep(300)' &

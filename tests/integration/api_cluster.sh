@@ -29,7 +29,7 @@ check "'init' prints the join command" \
 check "'init' applies --task-history-limit" output_is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
 for n in n2 n3; do check "$n joins as a manager" output_matches "as a manager" join_swarm $n manager; done
 check "n4 joins as a worker" output_matches "as a worker" join_swarm n4 worker
-check "there is one leader" \
+check "one manager is the leader, and the other two are reachable" \
 	within 120 output_is "Leader Reachable Reachable" sorted docker_cli node ls --format '{{.ManagerStatus}}'
 check "all nodes are ready" \
 	within 120 output_is "Ready Ready Ready Ready" sorted docker_cli node ls --format '{{.Status}}'
@@ -172,7 +172,7 @@ sed -i /shm_size/d "$work_dir/stack.yml"
 check "docker deploys a new stack" docker_cli stack deploy -c "$work_dir/stack.yml" s2
 check "its services are running" \
 	within 120 output_is "1/1 2/2" sorted docker_cli stack services s2 --format '{{.Replicas}}'
-check "swarmctl lists it" output_is s2 ctl n1 stack ls --format '{{.Name}}'
+check "swarmctl lists the stack" output_is s2 ctl n1 stack ls --format '{{.Name}}'
 old_tasks=$(task_ids s2) old_revisions=$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)
 check "docker deploys it again" \
 	docker_cli stack deploy $(cli_has_detach && echo --detach=false) -c "$work_dir/stack.yml" s2
@@ -185,11 +185,12 @@ check "depends_on is still there" output_is '"s2_data"' service_field s2_web '.S
 web_task_ids() { sorted docker_cli service ps -q s2_web; }
 old_tasks=$(web_task_ids)
 sed 's/command: sleep 100000/command: sleep 200000\n    shm_size: 32m/' "$work_dir/stack.yml" >"$work_dir/changed.yml"
-data_settings() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
+sleep_time_and_shm_size() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
 check "swarmctl changes one service" ctl n1 stack deploy -c "$work_dir/changed.yml" s2
-check "its command and shm_size have changed" output_is '["200000",33554432]' data_settings
-check "docker reverts the change" docker_cli stack deploy -c "$work_dir/stack.yml" s2
-check "the service keeps shm_size, which Docker's API can't express" output_is '["100000",33554432]' data_settings
+check "its command and shm_size have changed" output_is '["200000",33554432]' sleep_time_and_shm_size
+check "docker deploys the original file again" docker_cli stack deploy -c "$work_dir/stack.yml" s2
+check "the command is reverted, but shm_size is kept, because Docker's API can't express it" \
+	output_is '["100000",33554432]' sleep_time_and_shm_size
 check "the update completes" \
 	within 120 output_is completed docker_cli service inspect -f '{{.UpdateStatus.State}}' s2_data
 check "the other service has kept its tasks" output_is "$old_tasks" web_task_ids
@@ -216,9 +217,10 @@ check "the demo's stack file is deployed, using the image built in the cluster" 
 check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
 old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
 check "a second deploy succeeds" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
-check "the second deploy replaces no tasks" \
+check "the second deploy changes no revision" \
 	output_is "$old_revisions" echo "$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)"
-check "'stack rm' waits if asked to" docker_cli stack rm $(cli_has_detach && echo --detach=false) s3
+check "'stack rm' succeeds, with --detach=false if the CLI has that option" \
+	docker_cli stack rm $(cli_has_detach && echo --detach=false) s3
 check "the stack is gone" within 120 output_is "" ctl n1 stack ls -q
 
 echo "== services"
@@ -271,8 +273,8 @@ build_and_push() { # VERSION
 	printf 'FROM busybox\nLABEL v=%s\n' "$1" | docker_cli build -q -t $registry/app - &&
 		docker_cli push $registry/app && docker_cli rmi $registry/app
 }
-check "a wrong password is refused" within 60 fails_with "401|unauthorized" login mule
-check "a request to create a service is also refused if the registry password is wrong" \
+check "'login' fails with a wrong password" within 60 fails_with "401|unauthorized" login mule
+check "creating a service also fails with a wrong password" \
 	output_is 401 http_status /services/create \
 	-d "{\"TaskTemplate\":{\"ContainerSpec\":{\"Image\":\"$registry/app\"}}}" \
 	-H "X-Registry-Auth: $(echo '{"username":"gordon","password":"mule"}' | base64 -w 0)"
@@ -281,7 +283,7 @@ check "'login' succeeds" login horse
 check "'push' succeeds" build_and_push 1
 DOCKER_CONFIG=$work_dir/no-login check "a private base image needs a login" \
 	fails_with "401|unauthorized" via_node n2 docker_cli build - <<<"FROM $registry/app"
-check "the build uses the client's credentials" via_node n2 docker_cli build - <<<"FROM $registry/app"
+check "the same build succeeds with the client's credentials" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "a worker pulls the private image" docker_cli service create "${fast_rollout_options[@]}" \
 	--name app --with-registry-auth --constraint node.role==worker $registry/app sleep 100000
 check "the cluster has stored exactly one registry login" output_is $registry ctl n1 registry ls --format '{{.Name}}'
@@ -301,7 +303,7 @@ check "the other service is unchanged" output_is "$web_revision" service_field w
 echo "== the swarm's settings"
 swarm_object_version() { api /swarm | jq .Version.Index; }
 old_version=$(swarm_object_version)
-set_history_limit() { # LIMIT [QUERY]
+set_history_limit() { # LIMIT [QUERY]: sends an update based on $old_version, and prints the HTTP status
 	http_status "/swarm/update?version=$old_version${2-}" -d "{\"Orchestration\":{\"TaskHistoryRetentionLimit\":$1}}"
 }
 echo "correct horse battery" >"$work_dir/passphrase"
@@ -311,7 +313,8 @@ check "the backup changes the version that GET /swarm reports" \
 check "an update that rotates the unlock key is refused, because autolock is off" \
 	output_is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
 check "an update based on the version from before the backup is still accepted" output_is 200 set_history_limit 7
-check "that version is refused once a setting has changed" output_is 500 set_history_limit 8
+check "a second update based on that version is refused, because a setting has now changed" \
+	output_is 500 set_history_limit 8
 
 echo "== nodes"
 old_token=$(docker_cli swarm join-token -q worker)

@@ -38,7 +38,7 @@ check "'ps' filters by label" output_is "$local_id" docker_cli ps -aq --filter l
 check "'ps' finds nothing when the label does not match" \
 	output_is "" docker_cli ps -aq --filter label=com.docker.swarm.service.name=other
 check "'exec' returns the command's status" exits_with 7 docker_cli exec "$local_id" sh -c 'exit 7'
-check "'exec' keeps stdout and stderr apart" \
+check "'exec' keeps stdout and stderr separate" \
 	output_is out sh -c "'$docker_path' exec $local_id sh -c 'echo out; echo err >&2' 2>/dev/null"
 check "'exec' forwards a change of terminal size" \
 	exits_with 3 docker_in_terminal "$resize_script" exec -it "$local_id" sh
@@ -139,7 +139,7 @@ check "its volume can't be removed while in use" fails_with "in use" docker_cli 
 check "a file is created in the container" docker_cli exec w.1 touch /kept
 check "'stop' succeeds" docker_cli stop w.1
 check "the container has exited" output_is exited container_state w.1
-check "'cp' fails, and suggests starting the container" \
+check "'cp' from the stopped container fails, and suggests starting it" \
 	fails_with 'start "w.1" again' docker_cli cp w.1:/kept "$work_dir/"
 check "a second stop gives 304 (not modified)" output_is 304 http_status /containers/w.1/stop -X POST
 check "a container with --restart=always is started" \
@@ -156,9 +156,9 @@ check "after a reboot, the container with --restart=always runs again" within 12
 check "the node is ready" within 120 node_is n1 ready
 check "the stopped container can be started" docker_cli start w.1
 check "'restart' succeeds" docker_cli restart w.1
-check "its file is still there" docker_cli exec w.1 test -e /kept
-check "its server answers again" within 60 server_answers
-check "'rm' refuses a running container" fails_with "is running" docker_cli rm w.1
+check "the file created earlier is still in the container" docker_cli exec w.1 test -e /kept
+check "the server answers again" within 60 server_answers
+check "'rm' refuses to remove a running container" fails_with "is running" docker_cli rm w.1
 check "'rm -f' removes running containers" docker_cli rm -f w.1 always
 check "'volume rm' succeeds" docker_cli volume rm files
 check "a container with a health check is started" docker_cli run -d --name monitored --health-cmd 'test -e /healthy' \
@@ -223,7 +223,7 @@ done <<'TXT'
 501 POST /containers/create {"Image":"busybox","HostConfig":{"VolumesFrom":["a"]}}
 503 POST /swarm/init {}
 TXT
-check "truncated requests are refused" faulty_client send_bad_requests
+check "truncated, malformed and oversized requests are refused" faulty_client send_bad_requests
 check "the bad requests have changed nothing" within 60 output_is web ctl n1 service ls --format '{{.Name}}'
 check "the full-access socket allows only 256 connections" \
 	via_node n3 faulty_client open_too_many_connections 256
@@ -234,9 +234,9 @@ check "a filter with too many patterns is refused" \
 	output_matches "at most 32" \
 	via_read_only_socket api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" python_client create_large_services
-check "memory stays bounded when read-only clients request large lists and never read them" \
+check "if read-only clients request large lists and never read them, further requests are refused" \
 	via_read_only_socket faulty_client leave_large_responses_unread /services
-check "the lists are freed when their clients hang up" \
+check "requests are accepted again once those clients hang up" \
 	within 60 output_is 200 via_read_only_socket http_status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19} # named by create_large_services
 
@@ -309,7 +309,7 @@ run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running
 	timeout "$1" python3 "$integration_dir/api/faults.py" run_with_sockets "$work_dir/idle$1" \
 		"$(cat "$run_dir/bin")/swarm-dockerd" --run-dir "$run_dir/n4/run" --state-dir "$work_dir" --idle 10ms
 }
-check "swarm-dockerd keeps running while a container has its socket mounted" exits_with 124 run_idle_dockerd 2
+check "swarm-dockerd keeps running while docker.sock is mounted in a container" exits_with 124 run_idle_dockerd 2
 check "the service is removed" ctl n1 service rm web
 check "with no socket mounted, swarm-dockerd exits when it is idle" run_idle_dockerd 120
 finish_test

@@ -106,7 +106,7 @@ echo "== secrets"
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=atseashop.com -days 2 -keyout "$work_dir/key" -out "$work_dir/cert" 2>/dev/null
 openssl rand -hex 16 | tr -d '\n' >"$work_dir/password"
 openssl rand -hex 16 >"$work_dir/token"
-check "a deploy without the secrets is refused, and the error names them" \
+check "a deploy without the secrets is refused, and the error names a missing secret" \
 	output_matches "postgres_password" ctl n1 stack deploy -c "$shop_dir/docker-stack.yml" atsea
 check "no service was created" output_is "" ctl n1 service ls -q
 for name_and_file in revprox_cert=cert revprox_key=key postgres_password=password staging_token=token; do
@@ -161,7 +161,7 @@ check "the gateway is reachable from the application's task on n3" \
 	within 10 output_matches "token $token_digest" fetch_gateway_from_n3
 check "both application tasks answer through the proxy" output_is 2 count_answering_tasks n1
 check "a packet capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work_dir/pcap"
-check "the capture shows no plaintext from the payment network" not grep -qa "$token_digest" "$work_dir/pcap"
+check "the capture shows no plaintext from the encrypted payment network" not grep -qa "$token_digest" "$work_dir/pcap"
 check "no node stores the token on disk in plaintext" not grep -rqsF -f "$work_dir/token" "/var/lib/swarm-lab/$LAB"
 
 echo "== a broken application"

@@ -13,7 +13,8 @@ has_encrypted_keys() { # NODE
 unlock() { ctl "$1" unlock <<<"$2"; } # NODE KEY
 # reaches_state NODE STATE: waits until `info` reports the state. "attached" means connected to a manager.
 reaches_state() { within 120 output_matches "^State: $2" ctl "$1" info; }
-lists_password_secret() { within 120 output_is password ctl "$1" secret ls --format '{{.Name}}'; } # NODE
+# can_list_secrets NODE: waits until the manager lists the test's secret, which shows that the manager is unlocked.
+can_list_secrets() { within 120 output_is password ctl "$1" secret ls --format '{{.Name}}'; }
 
 start_lab 2 1
 check "a secret is created" ctl n1 secret create password - <<<hunter2
@@ -29,7 +30,7 @@ check "'cluster inspect' does not show the unlock key" not output_matches SWMKEY
 echo "== restarts"
 "$lab_script" kill n1 all
 "$lab_script" start n1
-check "without a reboot, the restarted daemons need no unlock key" lists_password_secret n1
+check "without a reboot, the restarted daemons need no unlock key" can_list_secrets n1
 "$lab_script" reboot n1 n2
 check "a reboot locks the manager" reaches_state n1 locked
 check "commands explain how to unlock the manager" output_matches 'swarmctl unlock' not ctl n1 node ls
@@ -38,7 +39,7 @@ check "/healthz reports that the manager is locked" \
 	within 60 output_matches locked on_node n1 curl -s http://127.0.0.1:9323/healthz
 check "a wrong key is refused" output_matches "invalid key" not unlock n1 "${unlock_key}x"
 check "the right key is accepted" unlock n1 "$unlock_key"
-check "the cluster's state is intact" lists_password_secret n1
+check "the cluster's state is intact" can_list_secrets n1
 check "the worker reconnects without an unlock key" reaches_state n2 attached
 
 echo "== a new unlock key"
@@ -62,7 +63,7 @@ echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false
 check "the disk key is no longer encrypted" within 120 not is_encrypted n1/identity/disk-key
 "$lab_script" reboot n1 n2
-check "the manager starts without an unlock key" lists_password_secret n1
+check "the manager starts without an unlock key" can_list_secrets n1
 check "the former manager starts without an unlock key" reaches_state n2 attached
 
 echo "== the unlock key is lost"

@@ -116,7 +116,7 @@ for name in STALLING_REPOS:
     noise = b"".join(hashlib.sha256(b"%s %d" % (name.encode(), i)).digest() for i in range(1 << 18))
     MANIFESTS[name] = make_manifest(make_tar(("noise", tarfile.REGTYPE, noise)))
 MANIFESTS["twolayers"] = merge_manifests(MANIFESTS["good"], MANIFESTS["twolayers"])
-STALL_OFFSET = 4 << 20  # half of such a layer
+STALL_OFFSET = 4 << 20  # half the size of a large layer
 BYTES_SENT = collections.Counter()  # blob bytes sent, per repository
 
 

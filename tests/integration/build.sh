@@ -6,7 +6,7 @@ LAB=${LAB:-build}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 
-expect_refused() { # TITLE PATTERN COMMAND...: checks that the command fails with output that matches the pattern
+expect_failure() { # TITLE PATTERN COMMAND...: checks that the command fails with output that matches the pattern
 	local title=$1 pattern=$2
 	shift 2
 	if "$@" >"$work_dir/out" 2>&1; then record_failure "$title: it was accepted"; return; fi
@@ -22,7 +22,7 @@ build() { # NODE ARGS...: builds an image on the node
 	ctl "$node" image build --progress plain "$@"
 }
 build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...: builds without a context
-output_has() { grep -qE "$1" "$work_dir/out"; } # PATTERN: searches the output of the last check
+last_output_has() { grep -qE "$1" "$work_dir/out"; } # PATTERN: searches the output of the last check
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE: prints the image's OCI index
 # has_no_build_leftovers NODE: succeeds if builds left no processes, mounts, bundles or secrets.
 # This test's sleep command and secret both contain the arbitrary number 4711, so that they are easy to search for.
@@ -86,9 +86,9 @@ check "an unused stage is not built" sh -c "! grep -q unused '$work_dir/first-bu
 check "both required stages are built" \
 	sh -c "grep -q 'front 3/3' '$work_dir/first-build.log' && grep -q 'back 3/5' '$work_dir/first-build.log'"
 start_ns=$(date +%s%N)
-check "the second build uses the cache" build n1 "${app_args[@]}"
+check "a second build succeeds" build n1 "${app_args[@]}"
 elapsed_ms=$((($(date +%s%N) - start_ns) / 1000000))
-if output_has 'DONE'; then
+if last_output_has 'DONE'; then
 	record_failure "a step was rebuilt: $(grep DONE "$work_dir/out" | head -n 1)"
 else
 	record_pass "nothing is rebuilt (it took $elapsed_ms ms)"
@@ -118,7 +118,7 @@ printf 'FROM app:1\nUSER root\nARG V\nENV V=$V\nENTRYPOINT []\nCMD ["sh","-c","t
 printf 'services:\n  web:\n    build: {context: web, args: {V: "1"}}\n    deploy: {replicas: 4}\n' >"$work_dir/stack/stack.yml"
 check "the stack is built and deployed on both nodes" \
 	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work_dir/stack/stack.yml" built
-check "the built image is running" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=1"
+check "the service runs the built image" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=1"
 check "a second deploy changes nothing" \
 	output_matches 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work_dir/stack/stack.yml" built
 sed -i 's/"1"/"2"/' "$work_dir/stack/stack.yml"
@@ -135,7 +135,7 @@ YML
 show_plan() { ctl n1 stack plan -c "$work_dir/stack/plan.yml" plan; }
 check "without --build, the plan suggests building a missing image" \
 	output_matches 'service plan_missing: to build its image, use .stack deploy --build' show_plan
-check "the plan makes no such suggestion for an existing image" \
+check "the plan does not suggest building an existing image" \
 	not output_matches 'warning.*(app:1|plan_present)' show_plan
 
 echo "== remote builds"
@@ -152,7 +152,7 @@ operator_ctl context import "$work_dir/ann.ctx" >/dev/null 2>&1
 operator_ctl context use ann >/dev/null 2>&1
 check "an operator can build from outside the cluster" \
 	operator_ctl image build -q -t from-operator:1 "$work_dir/stack/web"
-expect_refused "a build on an unknown node is refused" \
+expect_failure "a build on an unknown node is refused" \
 	'nosuch' operator_ctl image build -q --on nosuch "$work_dir/stack/web"
 
 echo "== secrets"
@@ -172,20 +172,20 @@ check "--iidfile writes the image ID" \
 check "'history' lists the steps" sh -c "'$lab_script' ctl n1 image history app:1 | grep -q 'COPY --from=front'"
 
 echo "== Dockerfiles that are refused"
-expect_refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
-expect_refused "a missing FROM" 'no build stage' build_inline 'RUN x\n'
-expect_refused "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
-expect_refused "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline 'FROM scratch\nCOPY nosuch /\n'
-expect_refused "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
-expect_refused "an unknown mount type" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
-expect_refused "a secret that was not given" \
+expect_failure "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
+expect_failure "a missing FROM" 'no build stage' build_inline 'RUN x\n'
+expect_failure "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
+expect_failure "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline 'FROM scratch\nCOPY nosuch /\n'
+expect_failure "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
+expect_failure "an unknown mount type" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
+expect_failure "a secret that was not given" \
 	'secret .nokey.' build_inline 'FROM app:1\nRUN --mount=type=secret,id=nokey,required=true true\n'
-expect_refused "a failing command (its exit status is reported)" \
+expect_failure "a failing command (its exit status is reported)" \
 	'exit code: 3' build_inline 'FROM app:1\nUSER root\nRUN exit 3\n'
-expect_refused "a required variable that is unset" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
-expect_refused "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
+expect_failure "a required variable that is unset" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
+expect_failure "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
 check "a build with a warning succeeds" build_inline 'FROM scratch\nENV a b\nCOPY <<E /x\nE\n'
-if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then
+if last_output_has 'Dockerfile:2: LegacyKeyValueFormat'; then
 	record_pass "the warning names its rule and line"
 else
 	record_failure "the warning does not name its rule and line"
@@ -196,21 +196,21 @@ mkdir -p "$work_dir/escape/d"
 ln -s /etc/passwd "$work_dir/escape/link"
 ln -s ../../../../../../etc "$work_dir/escape/d/up"
 printf 'FROM scratch\nCOPY . /x/\n' >"$work_dir/escape/Dockerfile"
-check "links are copied as links" build n1 -t out1 "$work_dir/escape"
+check "symbolic links that point outside the context can be copied" build n1 -t out1 "$work_dir/escape"
 if ctl n1 image build -q -o "$work_dir/escape-output" "$work_dir/escape" >/dev/null 2>&1 &&
 	[ "$(readlink "$work_dir/escape-output/x/link")" = /etc/passwd ]; then
-	record_pass "links keep their targets"
+	record_pass "a copied link keeps its target"
 else
 	record_failure "a link's target has changed"
 fi
 printf 'FROM scratch\nCOPY link /x\n' >"$work_dir/escape/Dockerfile"
-expect_refused "a source that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
+expect_failure "COPY does not follow a link to a file outside the context" 'not found' build n1 "$work_dir/escape"
 printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work_dir/escape/Dockerfile"
-expect_refused "a directory that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
+expect_failure "COPY does not follow a link to a directory outside the context" 'not found' build n1 "$work_dir/escape"
 printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work_dir/escape/Dockerfile"
 echo a >"$work_dir/escape/a"
 check "a link in the image is resolved within the image" build n1 "$work_dir/escape"
-[ ! -e /a ] && record_pass "no file escaped" || record_failure "a file escaped"
+[ ! -e /a ] && record_pass "the file was not written to the host" || record_failure "the file was written to the host"
 
 echo "== modification times"
 touch -d @1500000000 "$work_dir/escape/a"
@@ -219,18 +219,18 @@ printf 'FROM app:1\nUSER root\nCOPY a /a\nRUN touch /b\n%s\n' \
 check "files keep their modification times" \
 	env -u SOURCE_DATE_EPOCH "$lab_script" ctl n1 image build -q "$work_dir/escape"
 # This build has SOURCE_DATE_EPOCH=0, so the RUN step that checks the times must fail.
-expect_refused "SOURCE_DATE_EPOCH clamps the modification times" 'exit code' build n1 "$work_dir/escape"
+expect_failure "SOURCE_DATE_EPOCH clamps the modification times" 'exit code' build n1 "$work_dir/escape"
 
 echo "== networks and limits"
 check "a RUN step has a network interface and a DNS server" \
 	build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
 check "a step with --network=none has only a loopback interface" \
 	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
-expect_refused "a step can't use the host's network unless the build allows it" \
+expect_failure "a step can't use the host's network unless the build allows it" \
 	'start the build with --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
 check "a step gets the host's network if the build uses --network host" build_inline \
 	'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
-expect_refused "the memory limit is enforced" \
+expect_failure "the memory limit is enforced" \
 	'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
 check "a RUN step leaves none of the runtime's own files in the image" \
 	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab_script' ctl n1 image build -q -o '$work_dir/clean' - &&

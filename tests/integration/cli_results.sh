@@ -21,7 +21,7 @@ crash_script='echo reached the database; sleep 1; echo lost it; exit 3'
 check "if the task exits after a second, 'service create' fails and prints the task's last output" \
 	fails_with "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash_script"
 printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work_dir/crash.yml"
-check "if the task exits after a second, the first deploy of a stack fails too" \
+check "the first deploy of a stack also fails if its task exits after a second" \
 	fails_with "non-zero exit .3." ctl n1 stack deploy -c "$work_dir/crash.yml" crash
 ctl n1 service create --name stable --update-monitor 15s busybox sleep 1000000 >"$work_dir/stable"
 check "a stable service is reported as running, then as converged" \
@@ -67,7 +67,7 @@ s.accept()
 E
 python3 "$work_dir/accept_once.py" "$work_dir/run/agent.sock" &
 within 60 output_matches LISTEN ss -Hlx src "$work_dir/run/agent.sock"
-check "the command fails instead of waiting for the agent" \
+check "'image pull' fails instead of waiting for the agent to return" \
 	fails_with "no connection to" \
 	timeout 30 "$(cat "$run_dir/bin")/swarmctl" --run-dir "$work_dir/run" image pull busybox
 
@@ -92,7 +92,8 @@ host_port() { # SERVICE
 }
 check "each service gets its own ephemeral port" \
 	test "$(host_port one)" -ge 32768 -a "$(host_port two)" -ge 32768 -a "$(host_port one)" != "$(host_port two)"
-check "the task answers on that port" output_matches 404 on_node n1 curl -s "http://192.168.77.3:$(host_port two)/"
+check "the second service answers on its port" \
+	output_matches 404 on_node n1 curl -s "http://192.168.77.3:$(host_port two)/"
 check "the host's port 80 is free" not on_node n1 curl -s --max-time 2 "http://192.168.77.3/"
 check "'net check' does not report an ephemeral port as a failure" ctl n1 net check two
 
@@ -105,7 +106,7 @@ check "without --tail, 'logs' prints the existing lines and exits" \
 
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2
-check "the leave command warns that leaving would erase the cluster" \
+check "'leave' is refused, because it would erase the cluster" \
 	fails_with "last manager.*erases all.* 3 services" ctl n1 leave
 check "the node is still in the cluster" node_is n1 ready
 finish_test

@@ -32,7 +32,7 @@ list_containers >"$work_dir/before"
 check "20 containers are running" output_is 20 count_containers
 for n in n1 n4 n5; do "$lab_script" kill $n agent; done
 for n in n1 n4 n5; do "$lab_script" start $n; done
-check "the nodes are ready again" within 15 node_is n5 ready
+check "the last node to restart is ready again" within 15 node_is n5 ready
 check "all tasks are running" within 10 has_running_tasks n1 shop_web 20
 check "every container has kept its pid" output_is "$(cat "$work_dir/before")" list_containers
 check "the logs still include every task" \
@@ -144,7 +144,7 @@ check "nothing is running on the node" within 10 output_is 0 count_containers n5
 check "a mistyped token is refused with an explanation" \
 	output_matches token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
 old_token=$(ctl n1 join-token -q worker)
-check "a token is rotated" ctl n1 join-token --rotate -q worker
+check "the worker join token is rotated" ctl n1 join-token --rotate -q worker
 check "the old token is refused with an explanation" output_matches "token" \
 	ctl n5 join --token "$old_token" 192.168.77.1:2377
 check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377

@@ -62,7 +62,7 @@ check "the variables from env_file are set" \
 check "the bind mount's missing source directory was created" test -d "$work_dir/app/data"
 check "the included service is running" within 10 has_running_tasks n1 app_cache 1
 check "the included service's paths are relative to its own file" test -d "$work_dir/app/infra/state"
-check "'stack config' prints an equivalent stack" output_matches '^No changes' sh -c \
+check "deploying the output of 'stack config' changes nothing" output_matches '^No changes' sh -c \
 	"'$lab_script' ctl n1 stack config | '$lab_script' ctl n1 stack deploy --build -c - app"
 check "a service with an inactive profile is not created" output_matches 'no such' ctl n1 service ps app_debug
 check "a deploy with the profile succeeds" ctl n1 stack deploy --build --profile debug app

@@ -61,8 +61,8 @@ check "the password is not stored in plaintext on any node" \
 "$lab_script" kill n2 agent
 "$lab_script" start n2
 ctl n2 image rm -f $registry/private/web >/dev/null 2>&1
-check "a restarted agent receives the credentials again" ctl n1 service update --force -q s_web
-check "the agent pulls the image" within 30 has_running_tasks n1 s_web 2
+check "the tasks are replaced after n2's agent has restarted" ctl n1 service update --force -q s_web
+check "the restarted agent has the credentials to pull the image again" within 30 has_running_tasks n1 s_web 2
 
 echo "== credential helpers"
 mkdir "$work_dir/bin"
@@ -77,9 +77,9 @@ PATH=$work_dir/bin:$PATH
 echo '{"credHelpers": {"'$registry'": "lab"}}' >"$DOCKER_CONFIG/config.json"
 check "the credentials are removed from the cluster" ctl n1 registry rm $registry
 check "no registry is listed" output_is "" ctl n1 registry ls --format '{{.Name}}'
-check "a credential helper is called" \
+check "the stack is deployed with a credential helper configured" \
 	timeout "$(scaled_time_limit 60)" "$lab_script" ctl n1 stack deploy --with-registry-auth -c "$work_dir/stack.yml" s
-check "the call follows Docker's credential helper protocol" \
+check "the helper was asked for the registry's credentials" \
 	output_is "get $registry" head -n 1 "$work_dir/helper-calls"
 check "the cluster has stored the helper's credentials" output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "'login --cluster' works when a helper is configured" login gordon $password --cluster

@@ -35,7 +35,7 @@ check "a service is created" within 60 with_context ann service create -d --name
 check "the event identifies the operator who created the service" \
 	within 60 output_matches "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
 check "the viewer can read logs" within 120 output_matches hello with_context viewer service logs web
-check "status exits with 0" within 60 with_context viewer status
+check "'status' exits with 0" within 60 with_context viewer status
 for command in "service rm web" "exec web true" "join-token manager" "operator create other"; do
 	# shellcheck disable=SC2086
 	check "the viewer is not allowed to run '$command'" \
@@ -58,14 +58,14 @@ check "hosts report their resource usage" \
 label_request='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value":"page"}]}}'
 check "changes are refused without --write" \
 	output_matches "with --write" call_dashboard readonly NodeUpdate "$label_request"
-check "changes are refused with the viewer's context" \
+check "the viewer's changes are refused even with --write" \
 	within 60 output_matches "viewer.* is read-only" call_dashboard viewer NodeUpdate "$label_request"
-check "changes are accepted with --write" \
+check "ann's changes are accepted with --write" \
 	within 60 output_matches '"end":\{\}' call_dashboard writable NodeUpdate "$label_request"
 check "backups are refused even with --write" output_matches "does not allow this" call_dashboard writable Backup '{}'
 # shellcheck disable=SC2016
 stack_base64=$(echo 'services: { a: { image: busybox, environment: ["A=${SECRET:-unset}"] } }' | base64 -w0)
-check "loading a stack file pins its images to digests, and ignores the environment" \
+check "loading a stack file pins its images to digests, and ignores the laptop's environment" \
 	within 60 output_matches 'busybox:latest@sha256:.*A=unset' \
 	call_dashboard readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$stack_base64"'"}}'
 check "the service is removed" with_context ann service rm web
@@ -75,15 +75,15 @@ check "the event identifies the operator who removed the service" \
 echo "== node failures"
 "$lab_script" kill n3 all
 for node in n1 n2; do
-	check "status on $node reports the unresponsive manager" \
+	check "'status' on $node reports the unresponsive manager" \
 		within 120 output_matches "No answer from n3\." ctl $node status
 done
-check "status reports the node that is down" within 120 output_matches "^n3 is down" ctl n1 status
-check "status exits with 1" not ctl n1 status
+check "'status' reports the node that is down" within 120 output_matches "^n3 is down" ctl n1 status
+check "'status' exits with an error" not ctl n1 status
 check "the viewer is removed" within 60 ctl n1 operator rm viewer
 check "the viewer's access is revoked" within 60 output_matches revoked with_context viewer status
 "$lab_script" kill n2 all
-check "status works without a leader" within 120 output_matches "No leader" ctl n1 status
+check "'status' works without a leader" within 120 output_matches "No leader" ctl n1 status
 kill "${background_pids[@]}"
 wait "${background_pids[@]}" 2>/dev/null
 background_pids=()

@@ -79,7 +79,7 @@ def check_bad_requests():
         assert ws.receive() == code and ws.input.read() == b"", first_frame
     assert open_session().send([]).receive() == 1008
     assert "once: expected true or false" in open_session().send(call | {"message": {"once": 1}}).receive()
-    # Open as many calls as the server allows, then hang up.
+    # Open more calls than the server allows, wait for the error, and then hang up.
     watches = (call | {"id": i + 1, "call": "Watch", "message": {"kinds": ["KIND_EVENT"]}} for i in range(100))
     ws = open_session().send(*watches)
     while "open calls" not in ws.receive():

@@ -45,11 +45,11 @@ check "the stack is removed" ctl n1 stack rm two
 echo "== the database's node goes down"
 "$lab_script" kill "$data_node" all
 check "the node is down" within 15 node_is "$data_node" down
-wait_pattern="its volume .s_db. is on $data_node, which has been down since .* UTC."
-wait_pattern+=" To start with an empty volume elsewhere, run: swarmctl volume forget s_db"
+waiting_message="its volume .s_db. is on $data_node, which has been down since .* UTC."
+waiting_message+=" To start with an empty volume elsewhere, run: swarmctl volume forget s_db"
 check "'service ps' shows what the task is waiting for" \
-	within 10 output_matches "$wait_pattern" ctl n1 service ps --no-trunc s_db
-check "'swarmctl explain' gives the same reason" output_matches "$wait_pattern" ctl n1 explain s_db
+	within 10 output_matches "$waiting_message" ctl n1 service ps --no-trunc s_db
+check "'swarmctl explain' gives the same reason" output_matches "$waiting_message" ctl n1 explain s_db
 check "a service whose volume is only a cache (x-cache) moves to another node" within 15 has_running_tasks n1 s_scratch 1
 "$lab_script" start "$data_node"
 check "the database runs again when its node returns" within 30 has_running_tasks n1 s_db 1
@@ -94,7 +94,7 @@ ctl n1 service scale q=0 >/dev/null
 check "the service is scaled down and up again" ctl n1 service scale q=3
 check "each slot is on the same node as before" output_is "$placement_before" \
 	sh -c "'$lab_script' ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort"
-check "a slot has kept its data" within 5 output_is 2 count_rows q.2
+check "slot 2 has kept its data" within 5 output_is 2 count_rows q.2
 
 echo "== anonymous volumes"
 check "a task with an anonymous volume starts" ctl n1 service create --name anon --mount type=volume,target=/x busybox sleep 1000000

@@ -50,7 +50,7 @@ check "a build with a large context fails" fails_for_lack_of_space build n2 "$wo
 check "the lack of space is reported before the context is uploaded" \
 	output_matches 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' \
 	build n2 "$work_dir/big"
-check "a RUN step fails" \
+check "a RUN step that writes a large file fails" \
 	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
 check "no partial result is kept" within 10 has_no_partial_files
 check "an image that fits is built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
@@ -64,7 +64,7 @@ check "disk full: images can still be listed" has_image small:latest
 check "the service keeps running" has_running_tasks n1 steady 1
 "$lab_script" kill n2 agent
 check "disk full: the agent can restart" "$lab_script" start n2
-check "the agent adopts the running task" within 10 has_running_tasks n1 steady 1
+check "the task is still running after the restart" within 10 has_running_tasks n1 steady 1
 rm "$image_dir/filler"
 check "a push works once there is space" ctl n2 image push "$registry/disk/noise:1"
 ctl n2 image rm "$registry/disk/noise:1" >/dev/null
@@ -82,7 +82,7 @@ check "a prune does not remove the directory" prune_output_matches 'and 0 cache 
 check "the directory still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $build_pid
-check "now a prune removes the directory" prune_output_matches 'and 1 cache directory$'
+check "after the build, a prune removes the directory" prune_output_matches 'and 1 cache directory$'
 check "the directory is gone" cached_file_is_gone
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
 check "the build leaves no partial copy" within 10 has_no_partial_files
@@ -93,11 +93,11 @@ ctl n2 image prune -a --build-cache >/dev/null
 rm -rf "$image_dir"/pool/* # the files kept from earlier build contexts
 for i in one two three four; do build_random_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
-# Garbage collection keeps a service's current image and its previous one.
+# Garbage collection must keep both the service's current image (two:1) and its previous one (one:1).
 check "a service is updated from one:1 to two:1" ctl n1 service update -d --image two:1 kept
 check "a build creates a cache directory" \
 	build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
-check "the cache directory is kept" find_cached_file
+check "the cache directory remains after the build" find_cached_file
 check "n2 builds an image that no other node has" \
 	build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
@@ -114,6 +114,6 @@ for i in one two three own; do check "image '$i' is kept" has_image $i:1; done
 check "n1, which built the images, keeps them all" \
 	output_is 4 \
 	sh -c "'$lab_script' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
-check "the agent logged that disk usage exceeded the limit" grep -q 'exceeded the limit' "$run_dir/n2/agent.log"
+check "the agent logged that disk usage exceeded the watermark" grep -q 'exceeded the limit' "$run_dir/n2/agent.log"
 
 finish_test

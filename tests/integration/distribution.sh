@@ -31,9 +31,9 @@ echo "== nodes pull an image from another node, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work_dir/ctx"
 image_id=$(image_id_on n2 shop/app)
 check "another node pulls the image" within 5 ctl n3 image pull shop/app:1
-check "an unknown image name is reported" \
+check "pulling an unknown image gives an error" \
 	output_matches 'no node has the image.*registry' ctl n3 image pull shop/nothing:1
-check "both nodes have the same image ID" test "$(image_id_on n3 shop/app)" = "$image_id"
+check "the pulled image has the same ID as the original" test "$(image_id_on n3 shop/app)" = "$image_id"
 printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work_dir/s.yml"
 check "a service that uses the image runs on all nodes" \
 	ctl n1 stack deploy --timeout "$(scaled_time_limit 30)s" -c "$work_dir/s.yml" st
@@ -50,14 +50,15 @@ bytes_received() { on_node n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the directory "part".
 partial_download_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
 partial_download_exceeds() { [ "$(partial_download_size)" -gt "$1" ]; }
-# start_slow_pull TITLE: starts a pull on n3, stores its PID in $pull_pid, and waits until 8 MB have arrived.
+# start_slow_pull FAULT: starts a pull on n3, stores its PID in $pull_pid, and waits until 8 MB have arrived.
+# FAULT describes what the test will do next, and is used only in the check's title.
 start_slow_pull() {
 	remove_image n3 shop/app:1
 	within 10 lacks_image n3 shop/app
 	bytes_before=$(bytes_received)
 	ctl n3 image pull shop/app:1 >"$work_dir/client" 2>&1 &
 	pull_pid=$!
-	check "$1: the transfer has started" within 20 partial_download_exceeds 8000000
+	check "a transfer is under way before $1" within 20 partial_download_exceeds 8000000
 }
 layer_was_sent_once() { # succeeds if n3 has received only slightly more than the layer's size since start_slow_pull
 	local received=$(($(bytes_received) - bytes_before))
@@ -98,7 +99,7 @@ echo "== a node that serves corrupt data"
 remove_image n3 shop/app:1; remove_image n3 loaded:1
 check "the image is removed from n3" within 10 lacks_image n3 shop/app
 for f in "$(image_dir n2)"/l/*/noise; do printf 'corrupted' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
-check "the image is pulled from another node instead" within 10 ctl n3 image pull shop/app:1
+check "n2's copy is corrupt, so n3 gets the image from n1" within 10 ctl n3 image pull shop/app:1
 check "the received image has the right ID" test "$(image_id_on n3 shop/app)" = "$image_id"
 check "the received image has the right content" sh -c "cmp $work_dir/root/noise $(image_dir n3)/l/*/noise"
 remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
@@ -111,7 +112,7 @@ check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
 echo "== pulling from either a registry or another node"
 check "a rebuild repairs the corrupt layer" ctl n2 image build -q --no-cache -t "$registry/team/app:1" "$work_dir/ctx"
-check "the image is pushed" ctl n2 image push "$registry/team/app:1"
+check "the image is pushed to the registry" ctl n2 image push "$registry/team/app:1"
 check "a second push sends nothing" output_matches 'already exists' ctl n2 image push "$registry/team/app:1"
 ctl n2 image tag "$registry/team/app:1" "$registry/team/copy:1"
 check "a push under another name reuses the layers" \

@@ -154,7 +154,7 @@ check "Docker's service no longer answers on that port" within 5 not docker_serv
 touch "$work_dir/moved"
 wait $clients_pid
 check "every request was answered: $(cat "$work_dir/clients")" grep -q ' 0 failed' "$work_dir/clients"
-check "the stack is removed" ctl n1 stack rm m
+check "our service is removed" ctl n1 stack rm m
 check "Docker's service answers again" within 10 docker_service_works first one 8000
 
 echo "== our agents restart"

@@ -76,7 +76,7 @@ build_produces "bind: an rw mount is writable" out=changed -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=bind,source=src,target=/d,rw echo changed > /d/1.txt && cat /d/1.txt > /out
 D
-build_produces "bind: later steps do not see the changes" out=one -- "$ctx" <<'D'
+build_produces "bind: later steps do not see changes made through an rw mount" out=one -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=bind,source=src,target=/d,rw echo six > /d/1.txt
 RUN --mount=type=bind,source=src,target=/d cat /d/1.txt > /out
@@ -156,7 +156,7 @@ check "cache: a second build waits for a locked cache, and says so" \
 	within 60 grep -q 'waiting for the cache named test-locked' "$work_dir/second.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
-check "then the second build succeeds" wait $second_pid
+check "the waiting build then succeeds" wait $second_pid
 hold_cache locked
 "$lab_script" ctl n1 image build --progress plain -f - "$ctx" >"$work_dir/waiter.log" 2>&1 <<'D' &
 FROM base

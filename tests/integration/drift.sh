@@ -67,9 +67,10 @@ on_node n1 ip link del "$(on_node n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, 
 check "the published port answers again within half a minute" within 40 succeeds_repeatedly fetch_published_port
 check "the virtual IP answers again" within 40 succeeds_repeatedly fetch_vip
 for namespace in gate sandbox; do
-	check "the change in the $namespace was noticed" \
+	check "the agent logs the change to the $namespace's rules" \
 		output_matches "$namespace were changed by another program" cat "$run_dir/n1/agent.log"
 done
+# Deleting a table succeeds only if the table still exists.
 check "the repair keeps the other program's table on the host" on_node n1 nft delete table inet theirs
 check "the repair keeps the other program's table in a sandbox" in_sandbox nft delete table inet theirs
 check "the original rules are restored" output_is "$rules_before" \

@@ -81,7 +81,7 @@ check "there is a WireGuard interface" test -n "$wg_link"
 "$lab_script" kill n1 agent
 on_node n1 ip link del "$wg_link"
 fetch_from_task e_secretclient "$secret_web_ip" >"$work_dir/response" 2>&1
-check "nothing arrives once the WireGuard interface is deleted" test ! -s "$work_dir/response"
+check "a request gets no response once the WireGuard interface is deleted" test ! -s "$work_dir/response"
 check "nothing was sent in plaintext" \
 	bash -c "sleep 0.5; ! grep -q payload-of-secret $work_dir/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work_dir/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab_script" start n1

@@ -58,7 +58,8 @@ check "their certificates have been renewed" within 10 certificates_are_renewed 
 check "the stack is running" within 30 has_running_tasks n1 t_web 5
 check "the task with a volume is running on the node that has its data" within 20 output_is n5 nodes_of_service t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
-check "the removed worker leaves the cluster by itself" within 20 output_matches 'Swarm: inactive' ctl n6 info
+check "the removed worker learns of its removal, and becomes inactive" \
+	within 20 output_matches 'Swarm: inactive' ctl n6 info
 check "the cluster accepts changes" ctl n1 service scale t_web=7
 check "the removed worker can join again with a token" \
 	ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377

@@ -97,7 +97,7 @@ check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
 check "a manifest that does not match its digest is refused" \
 	output_matches "manifest .* does not match its digest" \
 	not ctl n1 image pull "$registry/good@sha256:$(printf '%064d' 1)"
-check "nothing was written outside the layer" test ! -e /tmp/swarm-escaped
+check "the image 'dotdot' wrote nothing outside its layer" test ! -e /tmp/swarm-escaped
 ctl n1 image pull $registry/link:1 >/dev/null 2>&1
 check "a symlink can't escape the layer" test ! -e /tmp/swarm-escaped
 check "a pull waits for a slow registry" ctl n1 image pull $registry/slow:1
@@ -109,17 +109,18 @@ check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
 check "the first node pulls an image before the rate limit applies" ctl n1 image pull $registry/second429:1
 check "a second node, which is rate-limited, gets the layer from the first node" \
 	timeout "$(scaled_time_limit 20)" "$lab_script" ctl n2 image pull $registry/second429:1
+# Both nodes pull the same image at once, and the registry tells one of them to wait 50 s.
 ctl n2 image pull $registry/parallel429:1 >"$work_dir/parallel429" 2>&1 &
 parallel_pid=$!
-check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
+check "n1's pull succeeds" \
 	timeout "$(scaled_time_limit 30)" "$lab_script" ctl n1 image pull $registry/parallel429:1
-check "n2's pull finishes without waiting for the registry" \
+check "n2's pull finishes without waiting out the rate limit" \
 	timeout "$(scaled_time_limit 30)" tail --pid=$parallel_pid -f /dev/null
 check "n2's pull succeeds" wait $parallel_pid
 check "an interrupted download resumes" ctl n1 image pull $registry/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \
 	output_matches "no node has the image" ctl n2 image pull $registry/noanswer:1
-check "the request is not retried endlessly" output_is 1 registry_get requests/noanswer/x
+check "the failed request is not retried" output_is 1 registry_get requests/noanswer/x
 ctl n1 image tag busybox $registry/denied/mine:1
 check "a rejected push is reported" \
 	output_matches "403 DENIED.*your plan ended" not ctl n1 image push $registry/denied/mine:1
@@ -168,7 +169,8 @@ check "an unknown user is reported" within 10 output_matches "nobodyhere" ctl n1
 check "a missing bind source is reported" \
 	within 10 output_matches "/no/such/directory" ctl n1 service ps --no-trunc faulty_nobind
 check "running out of memory is reported" within 15 output_matches "memory" ctl n1 service ps --no-trunc faulty_oom
-check "'swarmctl explain' says that no node has the label" within 10 output_matches "disk" ctl n1 explain faulty_nowhere
+check "'swarmctl explain' says that no node has the required label" \
+	within 10 output_matches "disk" ctl n1 explain faulty_nowhere
 check "'swarmctl explain' says that no node has enough resources" \
 	within 10 output_matches "cpu" ctl n1 explain faulty_big
 check "a port conflict is reported" within 10 output_matches "port already in use" ctl n1 stack ps --no-trunc faulty

@@ -87,22 +87,24 @@ check "the node's name, OS and architecture are expanded" \
 check "the task's name is expanded" output_is "s_web.1.$first_task_id" task_env_value s_web WHO
 check "a label is expanded" output_is front task_env_value s_web TIER
 check "text that is not a placeholder is unchanged" output_is '{ plain text }' task_env_value s_web PLAIN
-check "each slot has its own volume" output_matches "data-1" \
+check "the slot number is expanded in the volume's name" output_matches "data-1" \
 	sh -c "ls /var/lib/swarm-lab/$LAB/$first_task_node/volumes 2>/dev/null;
 	find /var/lib/swarm-lab/$LAB/$first_task_node -maxdepth 3 -name 'data-*'"
 check "the slot number is expanded in the mount path" test -d "$(task_root s_web 2)/data/2"
 check "a config template is expanded" \
 	output_is $'name=s_web slot=1\nfirst { plain text }' read_task_file s_web /etc/app.conf
-check "the second task has its own config" \
+check "the config template is expanded separately for the second task" \
 	output_is $'name=s_web slot=2\nlater { plain text }' read_task_file s_web /etc/app.conf 2
 check "a secret's template can include another secret" \
 	output_is "db://u:hunter2unique@$first_task_node" read_task_file s_web /run/url
 
 echo "== files"
 check "a secret has the default path, owner and mode" output_is "0 0 444 tmpfs" file_attributes s_web /run/secrets/pw
-check "owner and mode are as set in the stack file" output_is "33 34 440 tmpfs" file_attributes s_web /etc/app.conf
-check "an absolute target is used as given" output_is "0 0 400 tmpfs" file_attributes s_web /run/url
-check "the secret is read-only" not write_task_file s_web /run/secrets/pw
+check "a config has the owner and mode set in the stack file" \
+	output_is "33 34 440 tmpfs" file_attributes s_web /etc/app.conf
+check "a secret with an absolute target is mounted at that path" \
+	output_is "0 0 400 tmpfs" file_attributes s_web /run/url
+check "a secret is read-only" not write_task_file s_web /run/secrets/pw
 check "the secret's content is correct" output_is hunter2unique read_task_file s_web /run/secrets/pw
 check "the secret is not on the worker's disk" output_is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
 web_task_ids=$(task_ids s_web) other_task_ids=$(task_ids s_other)
@@ -123,7 +125,7 @@ sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work_dir/stack.yml"
 printf 'a\nb {{if}}' >"$work_dir/conf"
 check "a config with a syntax error is refused" \
 	output_matches 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work_dir/stack.yml" s
-check "nothing was changed" output_is "$web_task_ids" task_ids s_web
+check "the refused deploys replaced no tasks" output_is "$web_task_ids" task_ids s_web
 check "a service is created with -e HOSTNAME, which is unset on the client" \
 	env -u HOSTNAME "$lab_script" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
 check "the task has no HOSTNAME, not even from the node or the image" output_is "" task_env_value bare HOSTNAME

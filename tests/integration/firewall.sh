@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests the agent on hosts where ufw, dockerd or an administrator has set the firewall to drop traffic by default.
 # Published ports and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain.
-# Other programs' rules and containers must be untouched. All our rules must be gone once the node has left the cluster.
+# Other programs' rules and containers must be left alone. All our rules must be gone once the node leaves the cluster.
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -127,7 +127,7 @@ traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the hos
 		output_matches "^$1 $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
-for n in n1 n2 n3; do check "$n lets the traffic through" within 5 traffic_passes $n; done
+for n in n1 n2 n3; do check "$n lets our traffic through" within 5 traffic_passes $n; done
 
 echo "== the firewall is reloaded"
 check "n1: FORWARD is flushed, which removes our rule" on_node n1 iptables-nft -F FORWARD
@@ -213,13 +213,15 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "our rule is in firewalld's table" within 5 output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "our interface is added to the trusted zone" \
 		in_firewall_ns firewall-cmd --zone=trusted --add-interface="$our_interface"
-	check "our rule is no longer needed" within 5 not output_matches 'swarm-' on_node n2 nft list table inet firewalld
+	check "our rule is removed, because it is no longer needed" \
+		within 5 not output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "traffic still passes" within 5 traffic_passes n2
 	check "firewalld stops" in_firewall_ns sh -c 'kill $(cat /run/firewalld.pid)'
 	check "firewalld's rules are gone" within 10 not on_node n2 nft list table inet firewalld
 else
 	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work_dir/apt"))"
 fi
+# Give n3 a plain nftables firewall with the documented rules.
 on_node n3 nft -f - <<NFT
 table inet host {
 	chain input {

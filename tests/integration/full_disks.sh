@@ -34,7 +34,7 @@ check "the node reports its full disk" within 3 \
 if [ "$n_managers" -gt 1 ]; then
 	check "the cluster still accepts writes" \
 		timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
-	check "new tasks are running" within 10 has_running_tasks n1 more 1
+	check "a new task runs" within 10 has_running_tasks n1 more 1
 	ctl n1 service rm more >/dev/null
 fi
 
@@ -47,7 +47,7 @@ new_service_is_refused() {
 		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
 }
 check "a new service is refused, and the error names the node and the task" within 5 new_service_is_refused
-[ "$n_managers" = 1 ] || check "the service that fills the disks can be removed" \
+[ "$n_managers" = 1 ] || check "the global service that filled all disks can be removed" \
 	timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service rm everywhere
 check "the service that filled n1's disk is removed without delay" \
 	timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service rm greedy

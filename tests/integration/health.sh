@@ -100,14 +100,14 @@ node=${db_node_and_pid% *}
 "$lab_script" kill "$node" agent
 "$lab_script" start "$node"
 check "the node is back" within 20 node_is "$node" ready
-check "the container is the same" output_is "$db_node_and_pid" node_and_pid h_db
+check "db's container has kept running" output_is "$db_node_and_pid" node_and_pid h_db
 check "the task did not go back to the state 'starting'" not output_matches starting all_task_states h_db
 check "the task is healthy" within 10 output_matches '^running .*\(healthy\)' task_states h_db
 
 echo "== a task becomes unhealthy"
 task_id=$(task_ids h_db)
 rm "/proc/${db_node_and_pid#* }/root/ok"
-check "the failures are reported" within 20 output_matches 'no file' task_states h_db
+check "the failed health checks are reported" within 20 output_matches 'no file' task_states h_db
 check "the task is restarted in place" \
 	within 20 output_matches '"restarts": *1' sh -c "'$lab_script' ctl n1 task inspect $task_id"
 check "the task is shown as restarting, with the health check's output" \
@@ -123,25 +123,25 @@ echo "== health checks that hang or keep failing"
 check "'service create' reports an error if the health check fails and restarts are disabled" \
 	output_is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo custom error; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
-check "the failure is reported" output_matches 'unhealthy: custom error' cat "$work_dir/output"
-check "the task has failed with that reason" \
+check "the error includes the health check's output" output_matches 'unhealthy: custom error' cat "$work_dir/output"
+check "the failed task shows the same error" \
 	within 15 output_matches '^failed .*unhealthy: custom error' all_task_states bad
 check "its container is gone" within 5 not has_container bad
 check "a service is created with a health check that hangs" \
 	ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'sleep 12345 & sleep 12346' --health-interval 200ms --health-timeout 1s --health-retries 1 busybox sleep 100000
-check "the timeout is reported as the reason" \
+check "the task becomes unhealthy because the health check times out" \
 	within 15 output_matches 'unhealthy: no result within 1.0 s' all_task_states hangs
 check "a service is created with a health check that will hang later" \
 	ctl n1 service create -d --name slow --stop-grace-period 1s \
 	--health-cmd 'test -e /hang && sleep 12347; true' --health-interval 1s --health-start-interval 200ms --health-timeout 1s --health-retries 99 busybox sleep 100000
 check "the task is healthy at first" within 10 has_running_tasks n1 slow 1
 touch_in_container slow /hang
-check "then its health check hangs" within 10 output_matches 'no result within 1.0 s' task_states slow
+check "its health check now hangs, and times out" within 10 output_matches 'no result within 1.0 s' task_states slow
 rm "$(container_root slow)/hang"
 check "a health check that hangs is killed along with its children" within 5 output_is 0 count_processes 12347
 
-check "a service is created with a health check that hangs for a long time" \
+check "a service is created with a health check that hangs and has a one-hour timeout" \
 	ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
 	--health-cmd 'sleep 12348' --health-interval 1h --health-start-interval 1s --health-timeout 1h busybox sleep 100000
 check "the health check hangs" within 10 hanging_check_pid
@@ -152,7 +152,8 @@ check "a restarted agent kills the leftover health check" within 5 test ! -e "/p
 check "the restarted agent starts a new health check" within 10 hanging_check_pid
 ctl n1 service rm bad hangs slow long >/dev/null
 check "the health check ends when its container is removed" within 10 not hanging_check_pid
-check "an event reports the unhealthy task" output_matches 'unhealthy.*no file' ctl n1 events --since 10m --until now
+check "an event records that db was unhealthy earlier" \
+	output_matches 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
 echo "== a health check defined in the image"
 mkdir "$work_dir/img"

@@ -42,7 +42,7 @@ check "a port in use is an error if it was requested explicitly" \
 	fails_with '2377/tcp is in use by python3' ctl n2 host check "${host_check_args[@]}"
 host_check_args=()
 check "a program occupies port 4789" occupy_port n2 udp 4789
-check "the port conflict is an error" fails_with '4789/udp is in use by python3' ctl n2 host check
+check "the conflict on port 4789 is an error" fails_with '4789/udp is in use by python3' ctl n2 host check
 check "the conflict makes 'join' fail too" \
 	fails_with 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
 check "the error says what to do" fails_with '--skip-check ports' ctl n2 join --token "$token" 192.168.77.1:2377
@@ -87,7 +87,7 @@ check "a clock two hours behind is an error" \
 	fails_with 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1
 check "--skip-check rejects an unknown item" fails_with 'no such check' \
 	ctl n2 join --skip-check time --token "$token" 192.168.77.1:2377
-check "--skip-check lets the node join despite the port conflict" \
+check "--skip-check lets the node join despite the conflict on port 4789" \
 	ctl n2 join --skip-check ports --token "$token" 192.168.77.1:2377
 check "the new manager listens on the fallback port" within 20 on_node n1 bash -c '</dev/tcp/192.168.77.2/2387'
 finish_test

@@ -45,7 +45,7 @@ count_node_down_events() { ctl n1 events --since 10m --until now --filter type=n
 check_undisturbed() { # ATTACKER [ATTACK-FUNCTION]: checks that the attacks have not disturbed the cluster
 	attack_function=${2:-}
 	check "$1: the leader is unchanged" leader_is_unchanged
-	check "no other node went down" output_is 0 count_node_down_events
+	check "none of n1, n2 and n3 went down" output_is 0 count_node_down_events
 	check "no agent has died" \
 		output_is "$agent_pids_before" \
 		sh -c "cat $run_dir/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
@@ -102,20 +102,22 @@ echo "== the key of a demoted or removed manager"
 encode_config_request() { # NAME: prints a ConfigCreate request, in hex
 	printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"
 }
-create_config_as() { # NODE MANAGER-NUMBER NAME: calls that manager with the node's key, on behalf of an operator
+# create_config_as NODE MANAGER-NUMBER NAME: asks that manager to create a config. The call uses NODE's key, and claims
+# to be forwarded on behalf of an operator.
+create_config_as() {
 	"${run_outside_cluster[@]}" "${hostile_py[@]}" forward "$work_dir/$1" "$(node_ip "$2"):2377" \
 		/swarm.v1.Control/ConfigCreate "$(encode_config_request "$3")"
 }
 config_exists() { output_matches "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
 for i in 1 2 3; do create_config_as n1 $i good; done
-check "a manager can call on behalf of an operator" within 5 config_exists good
+check "a current manager's key can create a config on behalf of an operator" within 5 config_exists good
 check "n4 is demoted" ctl n1 node demote n4
 check "n4 is no longer a Raft member" within 20 output_is "" manager_state n4
 for i in 1 2 3; do create_config_as n4 $i "demoted$i"; done
 "$lab_script" kill n4 all
 check "n4 is removed" ctl n1 node rm --force n4
 for i in 1 2 3; do create_config_as n4 $i "removed$i"; done
-check "n4's key was refused both after its demotion and after its removal" \
+check "none of the calls made with n4's key created a config" \
 	output_is good ctl n1 config ls --format '{{.Name}}'
 check_undisturbed "a former manager"
 
@@ -146,7 +148,7 @@ stop_attack
 start_attack "${pose_as_n5[@]}" address "$(node_ip 1)"
 check "the attacker's claim to another node's address is refused" \
 	within 10 output_matches "$(node_ip 1) belongs to node" ctl n1 node inspect "$(ctl n1 node ls --format '{{.ID}} {{.Hostname}}' | awk '$2 == "stolen" { print $1 }')"
-check "the other node stays up" node_is n1 ready
+check "the node that owns the address stays up" node_is n1 ready
 stop_attack
 report_many_images() {
 	on_node n5 "${hostile_py[@]}" images "$work_dir/n5" "$(node_ip 1):2377" "$(node_ip 2):2377" "$(node_ip 3):2377"

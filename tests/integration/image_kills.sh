@@ -48,7 +48,7 @@ pull() { ctl n2 image pull "$1"; }
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
 print_oci_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
-time_command() { # COMMAND...: runs the command, and prints how many milliseconds it took
+measure_ms() { # COMMAND...: runs the command, and prints how many milliseconds it took
 	local start_ms
 	start_ms=$(now_ms)
 	"$@" >"$work_dir/out" 2>&1 || { cat "$work_dir/out" >&2; return 1; }
@@ -91,10 +91,10 @@ PY
 }
 
 start_lab 2 1
-build_ms=$(time_command build n1) || { record_failure "the first build failed"; exit 1; }
+build_ms=$(measure_ms build n1) || { record_failure "the first build failed"; exit 1; }
 expected_index=$(print_oci_index n1)
 ctl n1 image push "$registry/kill/app:1" >/dev/null || record_failure "the first push failed"
-pull_ms=$(time_command pull "$registry/kill/app:1") || { record_failure "the first pull failed"; exit 1; }
+pull_ms=$(measure_ms pull "$registry/kill/app:1") || { record_failure "the first pull failed"; exit 1; }
 echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
 
 ctl n1 image save "$registry/kill/app:1" >"$work_dir/app.tar"

@@ -100,7 +100,7 @@ check "skopeo reads the configuration" \
 check "skopeo copies the image" \
 	on_registry_host skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work_dir/layout:1"
 check "umoci unpacks the image" umoci unpack --image "$work_dir/layout:1" "$work_dir/bundle"
-check "umoci gets the same files" trees_are_equal "$work_dir/bundle/rootfs" "$work_dir/local"
+check "the unpacked files match the exported ones" trees_are_equal "$work_dir/bundle/rootfs" "$work_dir/local"
 check "podman runs the image" \
 	output_matches "$expected_output" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $podman_ulimits "$registry/team/ours:1"
 check "Docker pulls the image" run_docker pull -q "$registry/team/ours:1"
@@ -113,7 +113,7 @@ check "Docker loads the saved archive" run_docker load -i "$work_dir/ours.tar"
 check "Docker runs the loaded image" \
 	output_matches "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
 check "an OCI archive is written" ctl n1 image build -q -o "type=oci,dest=$work_dir/oci.tar" "$work_dir/ctx"
-check "podman runs the archive" \
+check "podman runs the image from that archive" \
 	sh -c "true && $(declare -f on_registry_host run_podman); LAB=$LAB work_dir=$work_dir; id=\$(run_podman pull -q oci-archive:$work_dir/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $podman_ulimits \$id | grep -q '$expected_output'"
 
 echo "== images from skopeo and umoci"

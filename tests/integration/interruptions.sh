@@ -35,7 +35,7 @@ check "the stack's service answers" within 10 port_answers_on n1
 echo "== a node dies in the middle of an update"
 ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/old"
 check "the update begins" ctl n1 service update -d -q --env-add N=2 shop_web
-check "one task is updated" within 20 prints_at_least 1 count_updated_tasks
+check "at least one task is updated" within 20 prints_at_least 1 count_updated_tasks
 "$lab_script" kill n3 all
 check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
@@ -62,7 +62,7 @@ within 5 output_matches '^big$' ctl "$other_node" stack ls --format '{{.Name}}' 
 wait $deploy_pid
 rc=$?
 check "the deploy command succeeds anyway ($(tail -n 1 "$work_dir/deploy"))" test $rc = 0
-check "the whole stack exists" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
+check "all 20 services exist" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
 check "a repeated deploy converges" ctl "$other_node" stack deploy -c "$work_dir/big.yml" big
 check "no service is duplicated" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
 check "there is a leader" \
@@ -161,7 +161,7 @@ blocked_command_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 output_matches "being removed" ctl n1 explain slow >/dev/null
-check "a new service can take the port of a removed service immediately" \
+check "a new service can take the port of a service that is still being removed" \
 	ctl n1 service create -d --name successor --publish 8085:80 nginx
 check "the new service answers on that port" within 4 http_get_succeeds n2 8085
 check "the old service is still being removed" output_matches "being removed" ctl n1 explain slow

@@ -66,9 +66,9 @@ check "operators are listed" output_matches ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
 stream_has_ended() { ! kill -0 "$stream_pid"; }
 check "the laptop's event stream is closed" within 5 stream_has_ended
-check "the laptop's context is refused" output_matches "revoked" laptop_ctl node ls
+check "the stolen context is refused" output_matches "revoked" laptop_ctl node ls
 check "a new context with the same name is issued" ctl n1 operator create ann -o "$work_dir/ann2.ctx"
-check "the old context is still refused" output_matches "revoked" laptop_ctl node ls
+check "the stolen context is still refused" output_matches "revoked" laptop_ctl node ls
 check "the new context is imported" laptop_ctl context import --name new "$work_dir/ann2.ctx"
 check "the new context works" output_matches n2 laptop_ctl --context new node ls
 finish_test

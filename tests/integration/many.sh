@@ -35,7 +35,7 @@ check "at most two thirds of the tasks have a sandbox by then" \
 	at_most "$(count_sandboxes)" $((replicas * 2 / 3))
 check "all $replicas replicas are running" within 120 output_is "$replicas" count_running_replicas
 check "the agent has not restarted" output_is "$agent_pid" pgrep -F "$run_dir/n1/agent.pid" -f swarm-agentd
-check "the agent uses few descriptors per container" \
+check "the agent uses at most $FDS_PER_CONTAINER descriptors per container" \
 	descriptors_at_most $((fds_before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
 check "a shim mounts only its own network namespace" output_is 1 max_namespaces_per_shim
 check "the service is removed" ctl n1 service rm many

@@ -44,7 +44,7 @@ check "no network is pending" wait_for_metric 'swarm_networks_pending 0'
 check "the metrics show that there is no backup yet" wait_for_metric 'swarm_backup_timestamp_seconds 0'
 echo "a long enough passphrase" >"$work_dir/passphrase"
 check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work_dir/passphrase" "$work_dir/backup"
-check "the backup is reported" within 120 output_matches '^swarm_backup_timestamp_seconds [1-9]' scrape
+check "the metrics show the time of the backup" within 120 output_matches '^swarm_backup_timestamp_seconds [1-9]' scrape
 check "Prometheus accepts the metrics" within 120 lint_metrics
 check "all metrics named in the alert rules and the docs exist" \
 	output_is "" unknown_metrics "$rules_file" "$repo_dir/docs/operate/monitoring.md"
@@ -67,7 +67,7 @@ check "events from before the webhook was added are not delivered" \
 	not output_matches service.create events_posted_to all
 check "the cluster records the last event delivered to each webhook" \
 	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].DeliveredIndex > .[1].DeliveredIndex'"
-check "the failing webhook is reported" wait_for_metric 'swarm_webhooks_failing 1'
+check "the metrics show the failing webhook" wait_for_metric 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"
 find_leader() { old_leader=$(current_leader) && [ -n "$old_leader" ]; }

@@ -79,7 +79,7 @@ for n in n1 n2 n3; do
 		background_pids+=($!)
 	done
 done
-# check_mtu SMALLEST-MTU: checks that each interface in each task has the smallest link MTU, minus the tunnel overhead.
+# check_mtu SMALLEST-MTU: checks that the MTU of every task's interfaces is SMALLEST-MTU minus the tunnel overhead.
 # VXLAN adds 50 bytes to each packet, and WireGuard adds another 80.
 check_mtu() {
 	local n

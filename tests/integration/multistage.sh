@@ -65,7 +65,7 @@ cp "$work_dir/out" "$work_dir/build.log"
 check "every step comes from the cache" output_is "" list_uncached_steps
 
 echo "== five replicas"
-check "the tasks are running" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" shop
+check "the stack is deployed" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" shop
 check "the tasks are spread over all nodes" service_node_count_is 3
 check "each task prints text from both the server and the front end" within 10 tasks_printed_welcome 5
 

@@ -75,9 +75,10 @@ check "a container that is on two networks reaches the service" \
 server_ip=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "the service's name does not resolve on another network" \
 	output_matches "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
-check "the task's address is unreachable from another network" \
+check "a server task's address is unreachable from another network" \
 	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
-check "the host can't reach the task's address" not "$lab_script" exec n2 curl -sf --max-time 2 "http://$server_ip/"
+check "that address is also unreachable from the task's own host" \
+	not "$lab_script" exec n2 curl -sf --max-time 2 "http://$server_ip/"
 check "a task on an internal network can't reach the outside" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
 check "a task on an ordinary network can reach the outside" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
 check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$server_ip"

@@ -104,11 +104,12 @@ check "other containers have a seccomp filter" task_output_matches plain 'grep S
 check "with 'pid: host', the task sees the host's processes" \
 	task_output_matches host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
 check "n1 is drained" ctl n1 node update --availability drain n1
-check "the unprivileged task moves to n2" within 30 output_is n2 nodes_of_service s_plain
-check "the privileged task has nowhere to go, so it stays until the drain times out" \
+check "an unprivileged task moves to n2" within 30 output_is n2 nodes_of_service s_plain
+check "the privileged task has nowhere to go, so it stays on n1 for now" \
 	output_is n1 nodes_of_service s_privileged
-check "'swarmctl explain' reports the missing permission" \
+check "'swarmctl explain' says that the task needs a node with 'allow = privileged'" \
 	output_matches 'allow = privileged' ctl n1 explain s_privileged
-check "'swarmctl explain' reports the missing device permission" output_matches 'allow = devices' ctl n1 explain s_fuse
+check "'swarmctl explain' says that the fuse task needs a node with 'allow = devices'" \
+	output_matches 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null
 finish_test

@@ -47,7 +47,7 @@ client_exists() { [ -n "$(task_netns n3 t_client)" ]; }
 
 start_lab 3 1
 check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
-check "n3 resolves the tasks that the managers list" within 5 dns_is_current
+check "n3's DNS records match the managers' list of tasks" within 5 dns_is_current
 for cut_seconds in ${CUTS:-2 5 20}; do
 	"$lab_script" cut n3
 	reconnect_at=$((SECONDS + cut_seconds))

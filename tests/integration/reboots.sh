@@ -39,31 +39,31 @@ in_task_netns() { # NODE COMMAND...: runs the command in the network namespace o
 	shift
 	on_node "$node" nsenter --net="${ns:-/none}" "$@"
 }
-node_answers() { # NODE: succeeds if the node's ports answer, and its global task can use DNS and virtual IPs
+node_network_works() { # NODE: succeeds if the node's ports answer, and its global task can use DNS and virtual IPs
 	local i=${1#n}
 	fetch "http://192.168.77.$i:8080/" && fetch "http://192.168.77.$i:8081/" &&
 		in_task_netns "$1" curl -sf -m 2 "http://$(in_task_netns "$1" busybox nslookup web 127.0.0.11 |
 			awk '/^Address/ { a = $NF } END { print a }')/" &&
 		[ "$(in_task_netns "$1" busybox nslookup tasks.web 127.0.0.11 | grep -c '^Address.* 10\.')" = 4 ]
 }
-all_nodes_answer() { node_answers n1 && node_answers n2 && node_answers n3; }
+network_works_everywhere() { node_network_works n1 && node_network_works n2 && node_network_works n3; }
 # count_starts NODE: prints how many times the node's global task has started, as recorded in its volume.
 count_starts() { fetch -m "$(scaled_time_limit 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start_lab 3 3
 check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
-check "all nodes answer" within 10 all_nodes_answer
+check "networking works on all nodes" within 10 network_works_everywhere
 
 echo "== a host is stopped and started"
 starts_before=$(count_starts n2)
 check "'host stop' succeeds" ctl n2 host stop
 check "'host stop' also succeeds a second time" ctl n2 host stop
-check "no container is left" output_is 0 count_containers n2
-check "the manager has stopped" not test -e "$run_dir/n2/run/manager.pid"
+check "no container is left on the host" output_is 0 count_containers n2
+check "the host's manager has stopped" not test -e "$run_dir/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
 "$lab_script" kill n2 agent
 "$lab_script" start n2
-check "all nodes answer again" within 60 all_nodes_answer
+check "networking works on all nodes again" within 60 network_works_everywhere
 check "the volume on n2 has kept its data" within 30 eval '[ "$(count_starts n2)" -gt "$starts_before" ]'
 
 echo "== restarted containers rejoin their networks"
@@ -84,21 +84,21 @@ pid=$(task_pid)
 "$lab_script" start n1
 kill -9 "$pid"
 check "the restarted agent brings back a container that crashes" within 15 has_new_process "$pid"
-check "the node answers" within 15 node_answers n1
+check "networking works on n1" within 15 node_network_works n1
 pid=$(task_pid)
 "$lab_script" kill n1 agent
 kill -9 "$pid"
 within 5 not kill -0 "$pid"
 "$lab_script" reboot n1
 check "a container that exited before a reboot is restarted" within 30 has_new_process "$pid"
-check "all nodes answer" within 30 all_nodes_answer
+check "networking works on all nodes" within 30 network_works_everywhere
 
 echo "== two managers reboot while the manager that created the cluster is down"
 "$lab_script" kill n1 all
 "$lab_script" reboot n2 n3
 check "the two managers elect a leader" within 20 output_matches 'n[23]' current_leader n2
 "$lab_script" reboot n1
-check "all nodes answer" within 30 all_nodes_answer
+check "networking works on all nodes" within 30 network_works_everywhere
 
 echo "== $rounds rounds, SEED=$SEED"
 slowest_seconds=0
@@ -109,7 +109,8 @@ for round in $(seq "$rounds"); do
 	# shellcheck disable=SC2086
 	"$lab_script" reboot $victims || { record_failure "round $round: $victims failed to reboot"; break; }
 	start_s=$SECONDS
-	check "round $round: all nodes answer after a reboot of $victims" within 60 all_nodes_answer
+	check "round $round: networking works on all nodes after a reboot of $victims" \
+		within 60 network_works_everywhere
 	[ $((SECONDS - start_s)) -gt $slowest_seconds ] && slowest_seconds=$((SECONDS - start_s))
 	check "round $round: the volume has kept its data" test "$(count_starts "${victims%% *}")" -gt "$starts_before"
 	[ $has_failed = 0 ] || break

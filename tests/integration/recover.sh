@@ -21,7 +21,7 @@ count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'le
 surviving_containers() { for n in n1 n4 n5; do list_containers $n; done; }
 
 start_lab 5 3
-check "a service is running on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "a service is deployed with one task on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "a secret is created" ctl n1 secret create key "$work_dir/stack.yml"
 token=$(ctl n1 join-token -q worker)
 check "recovery is refused while a majority of managers is up" \
@@ -29,7 +29,7 @@ check "recovery is refused while a majority of managers is up" \
 
 for round in $(seq "${ROUNDS:-1}"); do
 	echo "== round $round: two managers are gone"
-	check "the port answers everywhere" within 15 port_answers_on n1 n2 n3 n4 n5
+	check "the published port answers on every node" within 15 port_answers_on n1 n2 n3 n4 n5
 	surviving_containers >"$work_dir/before"
 	for n in n2 n3; do "$lab_script" kill $n all; done
 	check "a dry run of 'cluster recover' lists the missing managers" \
@@ -51,8 +51,9 @@ for round in $(seq "${ROUNDS:-1}"); do
 	echo "== round $round: the two missing managers come back"
 	for n in n2 n3; do "$lab_script" start $n; done
 	for n in n2 n3; do check "$n rejoins as a worker" within 30 node_is $n ready; done
-	check "there is one manager" output_is 1 count_managers
-	check "every container kept running" output_is "$(cat "$work_dir/before")" surviving_containers
+	check "n1 is still the only manager" output_is 1 count_managers
+	check "the surviving nodes still run the same containers" \
+		output_is "$(cat "$work_dir/before")" surviving_containers
 	check "n2 and n3 are promoted" ctl n1 node promote n2 n3
 	check "there are three managers again" within 30 output_is 3 count_managers
 	check "five tasks are running" within 40 has_running_tasks n1 shop_web 5

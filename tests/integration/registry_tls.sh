@@ -62,13 +62,13 @@ check "the error for a mismatched key names both files" \
 cp "$work_dir/ctx/Dockerfile" "$cert_dir/client.cert"
 check "the error for an invalid certificate names the file" output_matches "client\.cert.*no certificate" not push
 cp "$work_dir/pki/untrusted.crt" "$cert_dir/client.cert"
-check "the push fails if the registry rejects the certificate" output_matches "certificate|tls" not push
+check "the push fails if the registry rejects the client certificate" output_matches "certificate|tls" not push
 cp "$work_dir/pki/agent.crt" "$cert_dir/client.cert"
 cp "$work_dir/pki/agent.key" "$cert_dir/client.key"
 check "the push succeeds with the right CA and a valid client certificate" push
 cp "$work_dir/pki/untrusted.crt" "$cert_dir/a.cert"
 cp "$work_dir/pki/untrusted.key" "$cert_dir/a.key"
-check "the agent picks the certificate issued by a CA that the registry accepts" push
+check "given two client certificates, the agent picks the one that the registry trusts" push
 rm "$cert_dir"/client.*
 check "the push fails if the agent has only an untrusted certificate" output_matches "certificate" not push
 mv "$cert_dir/a.cert" "$cert_dir/client.cert"
@@ -77,8 +77,8 @@ cp "$work_dir/pki/agent.crt" "$cert_dir/z.cert"
 cp "$work_dir/pki/agent.key" "$cert_dir/z.key"
 ctl n1 image rm $registry/team/app:1 >/dev/null
 ctl n1 image prune -a --build-cache >/dev/null
-check "the pull succeeds" pull
-check "skopeo accepts the same directory" \
+check "a pull also picks the trusted client certificate" pull
+check "skopeo works with the same certificate directory" \
 	on_registry_host skopeo inspect --cert-dir "$cert_dir" "docker://$registry/team/app:1"
 rm "$cert_dir/second.crt"
 check "removing a CA takes effect immediately" output_matches "certificate" not push

@@ -34,5 +34,5 @@ check "install.sh refuses to run while it is still a template" \
 sed -i s/second/hacked/ www/Packages
 check "a modified package index is refused" output_matches "Hash Sum mismatch" not apt_update
 cp old-key.sources apt/etc/apt/sources.list.d/swarm.sources
-check "a signature by another key is refused" output_matches NO_PUBKEY not apt_update
+check "the repository is refused if apt trusts only the old key" output_matches NO_PUBKEY not apt_update
 finish_test

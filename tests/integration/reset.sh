@@ -39,7 +39,7 @@ hold_connection "over the overlay" "$vip" 7000 on_node n2 nsenter --net="$client
 hold_connection "through a published port on another node" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
 "$lab_script" kill n3 all
 for description in "over the overlay" "through a published port on another node"; do
-	check "the connection $description is reset when the server's node is down" \
+	check "the connection $description is reset after the server's node dies" \
 		within 15 output_matches ConnectionResetError cat "$work_dir/$description"
 done
 finish_test

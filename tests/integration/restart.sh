@@ -25,17 +25,18 @@ check "the tasks are unchanged when the agents are back" output_is "$tasks_befor
 check "every container kept running" output_is 4 count_containers
 check "'exec' works again" within 10 ctl n1 exec movable true
 
-echo "== the manager survives an agent crash, but is restarted if the agent restarts cleanly, as in an upgrade"
+echo "== a manager's agent crashes, and later restarts cleanly"
 manager_pid() { cat "$run_dir/n1/run/manager.pid"; }
 manager_has_restarted() { [ "$(manager_pid)" != "$1" ] && kill -0 "$(manager_pid)"; }
 old_pid=$(manager_pid)
 "$lab_script" kill n1 agent
 "$lab_script" start n1
-check "the manager keeps running" output_is "$old_pid" manager_pid
+check "the manager survives the agent's crash" output_is "$old_pid" manager_pid
+# A clean restart of the agent, as in an upgrade, restarts the manager too.
 agent_pid=$(cat "$run_dir/n1/agent.pid")
 kill -TERM "$agent_pid"
 within 5 not kill -0 "$agent_pid"
-check "the manager runs without its agent" kill -0 "$old_pid"
+check "the manager keeps running after its agent has exited cleanly" kill -0 "$old_pid"
 "$lab_script" start n1
 check "the new agent restarts the manager" within 10 manager_has_restarted "$old_pid"
 check "the new manager answers" within 10 ctl n1 node ls
@@ -63,7 +64,7 @@ echo "== a host loses power"
 "$lab_script" kill "$task_node" all
 SECONDS=0
 check "the node is marked as down" within 40 node_is "$task_node" down
-check "the node's task is running elsewhere" within 40 sh -c \
+check "the movable task is running on another node" within 40 sh -c \
 	"[ \"\$('$lab_script' ctl n1 service ps movable --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -v '^$task_node ' | grep -ci running)\" = 1 ]"
 check "the task moves without the grace period that a restarting agent gets" test $SECONDS -lt 60

@@ -26,7 +26,7 @@ check "a secret is created" ctl n1 secret create key "$work_dir/passphrase"
 token=$(ctl n1 join-token -q worker)
 
 echo "== making and checking a backup"
-check "any manager can make a backup" \
+check "the second manager makes a backup" \
 	output_matches "4 nodes, 1 stack, 2 services, 1 secret," run_backup n2 "$work_dir/backup"
 check "the file is readable only by its owner" output_is 600 stat -c %a "$work_dir/backup"
 check "a worker can't make a backup" output_matches "manager" not run_backup n3 "$work_dir/none"
@@ -64,7 +64,8 @@ check "the new machine restores the cluster" \
 	ctl n1 init --from-backup "$work_dir/backup" --passphrase-file "$work_dir/passphrase" \
 	--advertise-addr 192.168.77.1
 check "the join token is restored" output_is "$token" ctl n1 join-token -q worker
-check "the restored cluster has only the first secret" output_is key ctl n1 secret ls --format '{{.Name}}'
+check "the restored cluster has only the secret that was created before the backup" \
+	output_is key ctl n1 secret ls --format '{{.Name}}'
 check "the first worker finds the new manager" within 30 node_is n3 ready
 check "the second worker finds the new manager too" within 30 node_is n4 ready
 check "the workers' tasks are running" within 10 has_running_tasks n1 shop_web 2

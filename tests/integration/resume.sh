@@ -24,7 +24,7 @@ half_blob_bytes=$((4 << 20))
 interrupt_pull() { # REPOSITORY: kills the agent in the middle of a blob, and restarts it
 	ctl n1 image pull "$registry/$1:1" >"$work_dir/client" 2>&1 &
 	local pull_pid=$!
-	check "$1: half of the blob is kept" within 20 partial_size_is $half_blob_bytes
+	check "$1: half of the blob has been downloaded" within 20 partial_size_is $half_blob_bytes
 	"$lab_script" kill n1 agent
 	wait $pull_pid
 	"$lab_script" start n1 >/dev/null 2>&1 || record_failure "the agent failed to restart"
@@ -78,15 +78,16 @@ db.commit()' "$store/images.db" "$1"
 }
 # Changing the boot ID in the store's database makes it look as if the host has crashed.
 fake_host_crash() { query_store "UPDATE sync_state SET boot_id = 'another'" >/dev/null; }
-check "another image is pulled" ctl n1 image pull busybox
+check "an unrelated image is pulled" ctl n1 image pull busybox
 n_other_layers=$(count_layers)
 interrupt_pull twolayers
-check "completed layers are kept if the host did not crash" output_is $((n_other_layers + 1)) count_layers
+check "the interrupted pull's completed layer survives the agent's restart" \
+	output_is $((n_other_layers + 1)) count_layers
 mkdir "$work_dir/ctx"
 printf 'FROM scratch\nADD Dockerfile /\nCOPY missing-file /\n' >"$work_dir/ctx/Dockerfile"
 check "a build fails at its second step" output_matches "missing-file" not ctl n1 image build "$work_dir/ctx"
 check "the layer of its first step is kept" output_is $((n_other_layers + 2)) count_layers
-check "the other image is removed" ctl n1 image rm busybox
+check "the unrelated image is removed" ctl n1 image rm busybox
 check "untagged images are pruned" ctl n1 image prune
 check "the layers of the unfinished pull and build are still kept" output_is 2 count_layers
 "$lab_script" kill n1 agent
@@ -95,7 +96,7 @@ fake_host_crash
 check "those layers are dropped after a host crash, as they may not have been synced" output_is 0 count_layers
 check "cached build steps are dropped too" \
 	output_is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
-check "the pull resumes" ctl n1 image pull $registry/twolayers:1
+check "the interrupted pull is repeated, and succeeds" ctl n1 image pull $registry/twolayers:1
 printf 'FROM scratch\nADD Dockerfile /\n' >"$work_dir/ctx/Dockerfile"
 check "a build completes" ctl n1 image build -q -t complete:1 "$work_dir/ctx"
 "$lab_script" kill n1 agent

@@ -68,7 +68,7 @@ echo "== the node that was down returns"
 "$lab_script" start n4
 check "n4 is ready" within 30 node_is n4 ready
 check "n4 has a certificate from the new CA" within 10 not output_is "$old_ca_id" issuer_key_id n4
-check "every container kept running" \
+check "the containers on the other nodes kept running" \
 	output_is "$containers_before" eval 'for i in 1 2 3; do list_containers "n$i"; done | grep -F "$containers_before"'
 
 echo "== rotation with all nodes up, followed by a restart"
@@ -76,7 +76,7 @@ old_ca_id=$(issuer_key_id n1)
 check "the CA is rotated again" output_matches '4 of 4 nodes' ctl n2 ca rotate
 for i in 1 2 3 4; do "$lab_script" kill "n$i" agent; done
 for i in 1 2 3 4; do "$lab_script" start "n$i"; done
-check "the nodes reconnect" within 60 node_is n4 ready
+check "the worker is ready after all agents have restarted" within 60 node_is n4 ready
 check "n3 uses the new CA" not output_is "$old_ca_id" issuer_key_id n3
 
 echo "== rotation while a manager is cut off"
@@ -87,5 +87,5 @@ check "n3 is down" within 90 node_is n3 down
 check "the CA is rotated without n3" ctl n1 ca rotate
 "$lab_script" heal
 check "n3 gets a certificate from the new CA" within 120 not output_is "$old_ca_id" issuer_key_id n3
-check "n3 is a manager again" within 120 output_matches '^(reachable|leader)' manager_state n3
+check "n3's manager is reachable again" within 120 output_matches '^(reachable|leader)' manager_state n3
 finish_test

@@ -48,7 +48,7 @@ check "an invalid history limit is refused" \
 check "an invalid heartbeat period is refused" \
 	update_is_refused 'heartbeat 100ms: must be from 500ms to 5m' --dispatcher-heartbeat 100ms
 check "an invalid certificate expiry is refused" update_is_refused 'must be from 1h to' --cert-expiry 5m
-check "a partly valid update is refused" \
+check "an update with one valid and one invalid option is refused as a whole" \
 	update_is_refused 'must be from 1h to' --placement-strategy binpack --cert-expiry 5m
 check "a pool that overlaps an existing one is refused" \
 	update_is_refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
@@ -70,7 +70,7 @@ check "they are running on one node" runs_on_n_nodes packed 1
 check "a service without reservations is created" create_service unreserved --replicas 3
 check "its tasks are running" wait_until_running unreserved 3
 check "they are spread over three nodes despite binpack" runs_on_n_nodes unreserved 3
-check "the first service's tasks are not moved" runs_on_n_nodes spread 3
+check "the tasks that were placed under the spread strategy have not moved" runs_on_n_nodes spread 3
 check "there is nothing to rebalance" output_matches 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
 check "now there is something to rebalance" output_matches 'would move packed' ctl n1 rebalance --plan
@@ -98,7 +98,7 @@ check "a silent node is detected within three seconds" within 3 node_is n3 down
 check "the node comes back" within 10 node_is n3 ready
 
 echo "== address pools"
-check "a network is created from the first pool" ctl n1 network create -d overlay old_net
+check "a network is created from the default pool" ctl n1 network create -d overlay old_net
 check "the pool is replaced" ctl n1 update --addr-pool-add 172.30.0.0/16 --addr-pool-rm 10.0.0.0/8
 check "another network is created" ctl n1 network create -d overlay new_net
 check "its subnet comes from the new pool" within 5 output_matches '"Subnet": *"172\.30\.' inspect_network new_net
@@ -109,21 +109,22 @@ check "a node leaves" ctl n3 leave --force
 check "an invalid strategy is refused" \
 	output_matches 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
-check "an expiry that is too short is refused" output_matches 'must be from 1h to' ctl n3 init --cert-expiry 5m
+check "a certificate expiry that is too short is refused" \
+	output_matches 'must be from 1h to' ctl n3 init --cert-expiry 5m
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
 check "an invalid subnet size is refused" \
 	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
 n3_address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
-check "invalid pools are refused" \
+check "a pool that is too small is refused" \
 	output_matches "hold a /20 subnet" ctl n3 init --advertise-addr "$n3_address" --default-addr-pool 192.168.0.0/24
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
 check "valid settings are accepted" output_matches 'Swarm initialized' ctl n3 init --advertise-addr "$n3_address" \
 	--default-addr-pool 192.168.0.0/24 --default-addr-pool-mask-length 26 \
 	--task-history-limit 2 --placement-strategy binpack --cert-expiry 48h --dispatcher-heartbeat 2s
-check "the pools are applied" output_matches '192.168.0.0/24' get_setting AddressPools n3
+check "the pool is applied" output_matches '192.168.0.0/24' get_setting AddressPools n3
 check "the subnet size is applied" output_is 26 get_setting SubnetSize n3
 check "the history limit is applied" output_is 2 get_setting TaskHistoryLimit n3
 check "the strategy is applied" output_is '"binpack"' get_setting Placement n3
-check "the expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertLifetimeMs n3
+check "the certificate expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertLifetimeMs n3
 check "the heartbeat period is applied" output_is 2000 get_setting HeartbeatMs n3
 finish_test

@@ -81,7 +81,7 @@ check "the running task sees the new mount" task_output_matches box 'df -k /slav
 check "the task mounts a tmpfs under its rshared mount" \
 	in_task box 'mount -t tmpfs -o size=77k tmpfs /two-way/task-mount'
 check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/two-way/task-mount"
-check "with the default propagation, a task does not see the new mount" \
+check "with the default propagation, a task does not see the node's new mount" \
 	not task_output_matches web 'df -k /private/node-mount' '^tmpfs +80 '
 check "a tmpfs has the requested size and mode" task_output_matches box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
@@ -92,7 +92,8 @@ for p in 0 1; do
 	check "host-mode port 801$p of a dnsrr service answers" \
 		within 10 output_matches "host 8$p" run_outside_cluster curl -s -m 3 http://192.168.77.2:801$p/
 done
-check "the port is closed on the other node" not run_outside_cluster curl -s -m 3 http://192.168.77.1:8010/
+check "a host-mode port is closed on the node that does not run the task" \
+	not run_outside_cluster curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_riscv=1 >/dev/null
 check "'swarmctl explain' says that no node matches the platform" \
 	within 10 output_matches 'unsupported platform' ctl n1 explain k_riscv
@@ -119,7 +120,7 @@ networks:
   a: { ipam: { config: [ { subnet: 10.70.0.0/24 } ] } }
   b: { ipam: { config: [ { subnet: 10.70.0.128/25 } ] } }
 YML
-check "a gateway in another subnet is refused" \
+check "a gateway outside the network's subnet is refused" \
 	is_refused '4:3: networks\.a: network r_a: gateway 10\.9\.0\.1 is not a host address in subnet' <<'YML'
 services:
   s: { image: busybox, networks: [a] }
@@ -134,7 +135,8 @@ services:
 networks:
   n: { ipam: { config: [ { subnet: 10.70.0.0/24 } ] } }
 YML
-check "an unknown driver is refused" is_refused '4:16: networks\.n\.driver: "macvlan" is not supported' <<'YML'
+check "an unsupported network driver is refused" \
+	is_refused '4:16: networks\.n\.driver: "macvlan" is not supported' <<'YML'
 services:
   s: { image: busybox, networks: [n] }
 networks:
@@ -213,6 +215,6 @@ check "the named task is running" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
 check "'exec' works in the task" output_is here ctl n1 exec tool echo here
 check "'service rm' removes the task" ctl n1 service rm tool
-check "the other one-off tasks are gone" within 10 not output_matches "run_" ctl n1 service ls
+check "the earlier, unnamed one-off tasks are gone" within 10 not output_matches "run_" ctl n1 service ls
 ctl n1 stack rm a >/dev/null
 finish_test

@@ -48,7 +48,7 @@ check "no task is restarted" output_is "$tasks_before" task_ids st_app
 echo "== the tag moves in the registry"
 check "version two is pushed" push_version two
 check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled_time_limit 60)s" st_app
-check "every node is still running version one" output_is "one " running_versions st_app
+check "the tasks are still running version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
 check "the tasks are still running version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
@@ -56,23 +56,23 @@ check "the tasks are still running version one, because the image name is unchan
 	output_is "one " running_versions st_app
 check "'stack plan' shows the new digest" \
 	output_matches "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work_dir/stack.yml" st
-check "the stack is deployed" deploy
-check "every node is running version two" output_is "two " running_versions st_app
+check "the stack is deployed without --resolve-image" deploy
+check "every task is running version two" output_is "two " running_versions st_app
 check "version three is pushed" push_version three
 check "'service update --image' succeeds" \
 	ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
 check "every task is running version three" output_is "three " running_versions st_app
-check "--resolve-image rejects other values" \
+check "--resolve-image rejects an unknown value" \
 	output_matches "expected always, changed or never" deploy --resolve-image sometimes
 
 echo "== the tag moves in the cluster"
 check "the image is built again under the same name" \
 	sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n1 image build -q -t built/app:1 '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "every node is running the new image" output_is "b " running_versions st_built
+check "every task is running the new image" output_is "b " running_versions st_built
 tasks_before=$(task_ids st_built)
 sed -i "s|image: built/app:1|&\n    build: $work_dir/ctx|" "$work_dir/stack.yml"
-check "a deploy with --build produces the same image" deploy --build
+check "a deploy with --build and an unchanged Dockerfile succeeds" deploy --build
 check "no task is restarted" output_is "$tasks_before" task_ids st_built
 check "a deploy without --build succeeds" deploy
 check "no task is restarted" output_is "$tasks_before" task_ids st_built
@@ -99,8 +99,9 @@ check "the service that uses the registry is unaffected too" output_is "three " 
 
 echo "== an imported image, which has no manifest"
 tar -c -C /bin busybox >"$work_dir/root.tar"
-check "it is imported" ctl n1 image import "$work_dir/root.tar" imported:1
-check "it runs on another node" ctl n1 service create --timeout "$(scaled_time_limit 60)s" --name imported --constraint node.hostname==n3 \
+check "the image is imported on n1" ctl n1 image import "$work_dir/root.tar" imported:1
+check "the image runs on another node" \
+	ctl n1 service create --timeout "$(scaled_time_limit 60)s" --name imported --constraint node.hostname==n3 \
 	imported:1 /busybox sleep 100000
 
 echo "== a registry that is down"

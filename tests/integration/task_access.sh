@@ -78,9 +78,9 @@ for n in n1 n2 n3 n4; do
 done
 check "the command's exit status is passed on" exits_with 7 ctl n1 exec s_web.1 sh -c 'exit 7'
 check "a command killed by signal N gives status 128 + N" exits_with 143 ctl n1 exec s_web.1 sh -c 'kill -TERM $$'
-check "stdout is separate from stderr" \
+check "stdout carries only the command's stdout" \
 	output_is "out" sh -c "LAB=$LAB $lab_script ctl n1 exec s_web.1 sh -c 'echo out; echo err >&2' 2>/dev/null"
-check "stderr is separate from stdout" \
+check "stderr carries only the command's stderr" \
 	output_is "err" sh -c "LAB=$LAB $lab_script ctl n1 exec s_web.1 sh -c 'echo out; echo err >&2' 2>&1 >/dev/null"
 check "-e, -u and -w are applied" \
 	output_is "blue 65534 /tmp" ctl n3 exec -e COLOR=blue -u 65534 -w /tmp s_web.1 sh -c 'echo $COLOR $(id -u) $(pwd)'
@@ -108,7 +108,7 @@ check "a remote operator can use exec" output_is red remote_ctl --context joe ex
 check "a worker's local socket refuses exec" output_matches "not a manager|context" ctl n4 exec s_web.1 true
 
 echo "== exec with a terminal"
-check "job control and resizing work in a shell" exits_with 5 in_terminal 'expect #
+check "Ctrl-C and resizing work in a shell" exits_with 5 in_terminal 'expect #
 	type tty; stty size\n
 	expect /dev/pts/
 	expect 24 80
@@ -173,9 +173,10 @@ check "a copy between two local paths is refused" output_matches "must be TASK:P
 # A symbolic link in the container is resolved within the container, never on the host.
 echo host >"$work_dir/secret"
 ctl n1 exec s_web.1 sh -c "mkdir -p $work_dir && ln -s $work_dir/secret /tmp/escape && ln -s $work_dir /tmp/outside && ln -s ../../../../../../../../.. /tmp/up"
-check "a link can't escape the container" \
+check "'cp -L' does not follow a link to a file on the host" \
 	output_matches "No such file" ctl n1 cp -L s_web.1:/tmp/escape "$work_dir/local/escaped"
-check "a file written through a link stays in the container" ctl n1 cp "$work_dir/data" s_web.1:/tmp/outside/written
+check "a file is copied through a link whose target also exists on the host" \
+	ctl n1 cp "$work_dir/data" s_web.1:/tmp/outside/written
 check "nothing was written on the host" not ls "$work_dir/written"
 check "a link that points above the root resolves to the container's root" \
 	sh -c "LAB=$LAB $lab_script ctl n1 cp s_web.1:/tmp/up/bin - | tar -t | grep -q '^bin/'"
@@ -221,7 +222,7 @@ fetch_eight() {
 }
 check "eight concurrent connections each get their own data" output_is "$(seq 8)" eval 'fetch_eight | sort'
 check "a connection is closed if nothing is listening on the task's port" output_is "" send_bytes 18082 1
-check "the failure is reported" \
+check "port-forward reports the refused connection" \
 	within 10 grep -q "failed to connect to 127.0.0.1:9 in task .*refused" "$work_dir/forward"
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n2/run port-forward")
 check "port-forward exits on SIGTERM" \
@@ -234,7 +235,8 @@ check "'top' shows about 25% for a task that is limited to a quarter of a CPU" \
 	within 10 output_matches "^s_busy.1 n4 ([12][0-9]|3[0-5])\.[0-9]+% (3[0-9]|4[0-5])" run_top s_busy
 check "the task's memory limit is shown" output_matches "/ (105MB|100M)" run_top s_busy
 check "a task downloads 3 MB" ctl n1 exec s_chatty.1 wget -q -O /dev/null http://server/data
-check "the traffic is shown" output_matches "^s_server.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" run_top s_server
+check "'top' shows that the server has sent 3 MB" \
+	output_matches "^s_server.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" run_top s_server
 check "'top' can select a stack's tasks" output_matches "s_all n1" run_top s
 check "'top' can select a node's tasks" not output_matches " n[123] " run_top n4
 check "the table has the expected columns" \
@@ -264,16 +266,16 @@ check "-f shows tasks that start later, from their first line" within 20 grep -q
 echo "== a node is cut off"
 "$lab_script" cut n4
 SECONDS=0
-check "'swarmctl logs' does not wait for the unreachable node" exits_with 0 ctl n1 logs s_biglog
-check "the command returns promptly" [ $SECONDS -lt "$(scaled_time_limit 25)" ]
+check "'logs' succeeds although the task's node is unreachable" exits_with 0 ctl n1 logs s_biglog
+check "'logs' returns promptly" [ $SECONDS -lt "$(scaled_time_limit 25)" ]
 check "n4 is down" within 20 node_is n4 down
 check "'exec' reports that the node is down" output_matches "on node n4, which is down" \
 	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n4" { print $2; exit }')" true
 check "'top' also reports that the node is down" output_matches "^node n4 is down" ctl n2 top
-check "the logs command reports the unreachable node" \
+check "'logs' reports that the node is down" \
 	output_matches "node n4 is down: the logs of 1 task are missing" ctl n1 logs s_biglog
-check "'logs -f' reports the unreachable node too" \
+check "the 'logs -f' that was started earlier reports the missing logs too" \
 	within 10 grep -q "node n4 .*: the logs of .* missing" "$work_dir/follow"
 lines_before=$(wc -l <"$work_dir/follow")
 has_more_lines() { [ "$(wc -l <"$work_dir/follow")" -gt $((lines_before + 10)) ]; }
@@ -337,6 +339,7 @@ check "the removed node's certificate is refused" \
 "$lab_script" start n1
 check "the certificate is still refused after the agent restarts" \
 	within 15 output_matches ^refused call_method n4 Peer/Image image_request
-check "other nodes' calls are answered again" within 15 output_is 5 call_method n3 Peer/Image image_request
+check "the restarted agent accepts another node's certificate" \
+	within 15 output_is 5 call_method n3 Peer/Image image_request
 check "'exec' works again" within 15 output_matches . ctl n2 exec s_all.n1 hostname
 finish_test

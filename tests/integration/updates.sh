@@ -71,7 +71,8 @@ check "a rollback can't be combined with other changes" \
 	output_matches "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
 check "'service rollback' succeeds" ctl n1 service rollback shop_web
 check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect shop_web
-check "there is no earlier version to roll back to" output_matches "no earlier version" ctl n1 service rollback shop_web
+check "a second rollback is refused, because there is no earlier version" \
+	output_matches "no earlier version" ctl n1 service rollback shop_web
 check "removing a nonexistent variable gives only a warning" \
 	output_matches 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
 check "no task is replaced when a nonexistent port, constraint or resource is removed" \
@@ -116,13 +117,13 @@ check "the stack is deployed with new content for the secret" ctl n1 stack deplo
 check "the tasks see the new content" within 10 output_matches "goodbye two" ctl n1 service logs shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "'stack rollback' succeeds" ctl n1 stack rollback shop
-check "the old content is back" \
+check "the secret's old content is back" \
 	within 10 output_matches "one" sh -c "'$lab_script' ctl n1 service logs shop_web | tail -n 4"
 check "the history shows the failed generation" output_matches "failed" ctl n1 stack history shop
 check "an unknown generation is refused" output_matches "no generation 99" ctl n1 stack rollback shop 99
 printf three >"$work_dir/key"
 check "'secret update' succeeds" ctl n1 secret update shop_key "$work_dir/key"
-check "the services that use it are updated" within 30 output_matches " three" ctl n1 service logs shop_web
+check "the service that uses the secret is updated" within 30 output_matches " three" ctl n1 service logs shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "a secret that is too large is refused" \
 	output_matches "is too large .512000 bytes.: it must be under 512000" \
@@ -157,7 +158,7 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/order.yml" order
 check "'swarmctl explain' says what the application is waiting for" \
 	within 2 output_matches "waiting for service order_init to complete successfully" ctl n1 explain order_app
-check "the job is running" within 15 has_running_tasks n1 order_init 1
+check "the job that the application depends on is running" within 15 has_running_tasks n1 order_init 1
 check "the application is not running yet" has_running_tasks n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
 check "the application starts after the job has completed" within 15 has_running_tasks n1 order_app 1
@@ -197,8 +198,8 @@ ctl "$other_node" service rm tick >/dev/null
 echo "== one-off tasks"
 check "'stack run' returns the task's exit status" \
 	output_is 7 exit_status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
-check "the output is shown" output_matches "^from three" cat "$work_dir/output"
-check "the one-off service is removed" within 10 not output_matches "_run_" ctl n1 service ls
+check "the task's output is shown" output_matches "^from three" cat "$work_dir/output"
+check "the task's temporary service is removed" within 10 not output_matches "_run_" ctl n1 service ls
 
 echo "== redeploying during a removal"
 write_stack busybox one hello

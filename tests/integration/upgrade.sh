@@ -48,7 +48,7 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # direc
 [ -x "$new_release/swarm-agentd" ] || # start_lab does not build the new release
 	(cd "$repo_dir" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work_dir/build" ||
 	{ tail "$work_dir/build"; exit 1; }
-check "a service is running on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "a service is deployed with one task on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the cluster starts with format version 0.1" output_is 0.1 cluster_format_version
 touch "$work_dir/load"
 for n in 1 4; do # sends 20 requests a second to the current leader and to a worker, until $work_dir/load is removed
@@ -61,7 +61,7 @@ containers_before=$(list_containers)
 echo "== upgrade one node at a time"
 first_leader=$(current_leader)
 check "a worker is upgraded" install_release n4 "$new_release"
-check "the worker reports its release" within 10 output_is 0.2.0 release_of n4
+check "the worker reports the new release" within 10 output_is 0.2.0 release_of n4
 for n in n1 n2 n3; do
 	[ "$n" != "$first_leader" ] || continue
 	check "manager $n is upgraded" install_release "$n" "$new_release"
@@ -158,10 +158,10 @@ check "its agent logs the required release too" \
 	within 20 output_matches 'needs release 0.2 or later on all nodes: upgrade this node' agent_log_tail $follower
 check "$follower is upgraded again" install_release $follower "$new_release"
 check "the node is ready" within 60 node_is $follower ready n3 # asks n3 for the node's state
-check "it works as a manager" within 60 write_is_replicated upgraded-again
+check "new writes reach all managers again" within 60 write_is_replicated upgraded-again
 token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
 check "it is downgraded" install_release n4 "$old_release"
-check "it can't join with that release" \
+check "it can't rejoin with the old release" \
 	output_matches 'needs release 0.2 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
 finish_test

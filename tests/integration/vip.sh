@@ -132,7 +132,7 @@ rc=$?
 check "no request was lost through the published port: $(head -n 1 "$work_dir/load.port.out")" test $rc = 0
 sed -n '2,$p' "$work_dir/load.port.out" | sed 's/^/     /'
 
-echo "== a task is not stopped until it has accepted its queued connections"
+echo "== a task gets time to accept its queued connections before it is stopped"
 # queue.py PID TIMEOUT_MS runs in the task's network namespace. The script connects to its own listening socket,
 # waits for a line of input, and accepts the connection shortly afterward. Just before accepting, the script reports
 # whether the task's process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and

@@ -62,7 +62,7 @@ volumes:
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" s
 check "an empty volume is populated from the image" output_matches root read_file s_web /etc/passwd
-check "the files are on the node" test -e "$(data_dir n2 s_plain)/passwd"
+check "the copied files are in the volume's directory on the node" test -e "$(data_dir n2 s_plain)/passwd"
 check "a nocopy volume stays empty" output_is "" ls -A "$(data_dir n2 s_nocopy)"
 check "a tmpfs has the requested size and mode" output_matches '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem
 check "a file is written to the tmpfs" write_file s_web /mem/f shared
@@ -73,7 +73,7 @@ check "the bind mount is writable" write_file s_web /hostdir/new from-task
 check "the file appears on the host" output_is from-task cat "$work_dir/srv/new"
 check "a read-only bind mount shows the host's files" output_is from-host read_file s_web /readonly/file
 check "the read-only mount refuses writes" not write_file s_web /readonly/new x
-check "a template in the name is expanded" test -d "$(data_dir n2 s_web-1)"
+check "a template in a volume's name is expanded" test -d "$(data_dir n2 s_web-1)"
 check "'volume inspect' shows the label" output_matches keep ctl n1 volume inspect s_plain
 
 echo "== a subpath that is a symbolic link to /"
@@ -86,15 +86,15 @@ check "a task that uses the volume creates the link" create_link_to_root
 ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 \
 	--mount type=volume,source=s_mem,target=/x,volume-subpath=escape busybox sleep 100000 >/dev/null
 check "a task mounts the link as a subpath" within 10 has_running_tasks n1 attacker 1
-check "the task sees the volume" output_is shared read_file attacker /x/f
-check "the task does not see the host" not read_file attacker /x/etc/passwd
+check "the link resolves to the volume's root" output_is shared read_file attacker /x/f
+check "the task does not see the host's files" not read_file attacker /x/etc/passwd
 ctl n1 service rm attacker >/dev/null
 
 echo "== volume lifetime"
 check "a task writes data" write_file s_web /etc/saved kept
 "$lab_script" kill n2 agent
 check "the agent restarts" "$lab_script" start n2
-check "the restarted agent does not mount the tmpfs again" output_is 1 sh -c \
+check "the restarted agent does not mount the tmpfs a second time" output_is 1 sh -c \
 	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run_dir/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
 check "'volume ls' shows the nodes and tasks that use a volume" within 10 output_is 's_hostdir n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_hostdir --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
@@ -134,16 +134,16 @@ check "a service is created with a missing bind source" \
 	create_service_with_mount no_source type=bind,source=/no/such/place,target=/x
 check "the error names the path" \
 	within 20 task_is_rejected no_source 'bind mount source /no/such/place does not exist'
-check "a service is created with a missing device" \
+check "a service is created with a volume whose device is missing" \
 	create_service_with_mount no_device \
 	'type=volume,source=d1,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/no/dev'
 check "the error names the device" \
 	within 20 task_is_rejected no_device 'volume d1: device /no/dev does not exist'
-check "a service is created with an invalid option" \
+check "a service is created with an invalid volume option" \
 	create_service_with_mount bad_option 'type=volume,source=d2,target=/x,volume-opt=color=red'
 check "the error names the option" \
 	within 20 task_is_rejected bad_option 'driver option "color=red": the local driver accepts'
-check "a service is created with an unknown file system" \
+check "a service is created with an unknown file system type" \
 	create_service_with_mount bad_fs \
 	'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
 check "the error shows the attempted mount" \
@@ -153,7 +153,7 @@ check "a service is created with an NFS server given by name" \
 	'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
 check "the mount fails if no server answers, and the error describes the mount" \
 	within 60 task_is_rejected nfs 'volume d5: can.t mount ":/data" as type nfs'
-check "a service is created with a password in its mount options" \
+check "a service is created with a password in its CIFS mount options" \
 	create_service_with_mount cifs \
 	'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
 check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: can.t mount "//localhost/share" as type cifs'
@@ -190,8 +190,8 @@ check "'volume prune' keeps the anonymous volume while it is in use" output_is "
 check "the service that uses the anonymous volume is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" \
 	within 20 not output_matches "$anonymous_volume" ctl n1 volume ls
-check "'volume prune' removes nothing else" output_is "" ctl n1 volume prune
-check "a named volume is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
+check "'volume prune' finds nothing to remove" output_is "" ctl n1 volume prune
+check "the unused named volume has survived the prune" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right after 'stack rm'" output_is s_hostdir ctl n1 volume rm s_hostdir
 check "the volume's source directory is kept" output_is deep cat "$work_dir/srv/sub/file"

@@ -42,9 +42,7 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 			   err);
 }
 
-/*
- * Nodes are assigned to zones round-robin. Each region has five zones, such as "fra-a" to "fra-e".
- */
+/* Nodes are assigned to zones in turn. Each region has five zones, such as "fra-a" to "fra-e". */
 static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 {
 	static const char *const regions[] = {"fra", "ams", "lon", "mad", "par", "waw"};

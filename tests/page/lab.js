@@ -70,7 +70,7 @@ async function testChanges(page) {
 		await page.waitForVisible('pre', /payment URL: http:\/\/pay\s\[exit status 3\]/);
 		await screenshotAndCheckAccessibility(page, 'command');
 	});
-	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {
+	await step('a failed update raises an alert with the last log line, and can be rolled back', async () => {
 		await dropStackFile(page, '');
 		await confirmDialog(page, 'Deploy');
 		await page.waitForVisible('.alert-box', /shop_web cannot update.*config: PAYMENT_URL is not set/);
@@ -142,7 +142,7 @@ async function testAccess(page, server) {
 			await readOnlyPage.close();
 		}
 	});
-	await step('cross-origin requests are refused, and so is DNS rebinding to 127.0.0.1', async () => {
+	await step('another website can\'t reach the dashboard, even through DNS rebinding', async () => {
 		const attackerSite = http.createServer((_, response) => response.end('<!doctype html><body>'))
 			.listen(8099, '127.0.0.1');
 		const attackerPage = await newPage('http://127.0.0.1:8099/');
@@ -302,6 +302,7 @@ async function testFailures(page, server) {
 		await page.waitForVisible('.alert-box', `${currentManager} is down`);
 		assert.equal(await page.evaluate('rowsWhileDisconnected'), 1);
 		await page.waitForVisible('.event-list', new RegExp(`node ${currentManager} down.*stack shop created`));
+		// Kill a second manager, so that the cluster has no leader in the next step.
 		lab('kill', ['n1', 'n2', 'n3']
 			.find(node => node !== currentManager && node !== managerHistory.at(-1)), 'all');
 	});

@@ -107,7 +107,7 @@ async function testFortyNodes() {
 		await pressKeys(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.waitForVisible('#details h2', 'shop_web');
-		await pressKeys(page, 'v');
+		await pressKeys(page, 'v'); // opens the stack's history
 		await page.waitForVisible('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
 		await screenshotAndCheckAccessibility(page, 'versions');
 	});
@@ -128,7 +128,7 @@ async function testFortyNodes() {
 		assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
 		await page.evaluate(() => { document.documentElement.dataset.theme = ''; });
 	});
-	await step('when the manager hangs, the last known state stays visible, grayed out', async () => {
+	await step('when the manager hangs, the last known state stays visible under an outage notice', async () => {
 		manager.kill('SIGSTOP');
 		await page.waitForVisible('#outage', /No answer from .*Last updated at/);
 		assert.equal(await page.countElements('.service'), 10);

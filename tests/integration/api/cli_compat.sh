@@ -10,7 +10,7 @@ LAB=${LAB:-compat}
 
 node=n1
 registry=192.168.77.250:5001
-# $tool is the tool under test: "swarmctl" or "docker". This function runs it on $node.
+# docker ARG...: runs the tool under test on $node. $tool names that tool, and is either "swarmctl" or "docker".
 docker() { if [ "$tool" = docker ]; then via_node $node docker_cli "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 # quiet COMMAND...: runs the command, and prints its output only if it fails.

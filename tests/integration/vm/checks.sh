@@ -109,7 +109,7 @@ check "one node writes a file" within 30 write_file n1 files_app /nfs/greeting h
 check "the server has the file" output_is hello cat "$work_dir/nfs/greeting"
 check "the other node reads it" output_is hello read_file n2 files_app /nfs/greeting
 check "the stack is removed" ctl n1 stack rm files
-check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run_dir/n1/agent.pid")/mounts"
+check "the NFS volume is unmounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run_dir/n1/agent.pid")/mounts"
 check "the data remains on the server" output_is hello cat "$work_dir/nfs/greeting"
 rpc.nfsd 0
 kill "${background_pids[@]}"
