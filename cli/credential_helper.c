@@ -113,9 +113,11 @@ char *credential_helper_get(const char *name, const char *server)
 	reply = json_loads(result.output, 0, NULL);
 	user = json_string_value(json_object_get(reply, "Username"));
 	secret = json_string_value(json_object_get(reply, "Secret"));
+	/* A failed helper's output is shown only if it has no "Secret" field. */
 	if (result.exit_status == 0 && !sw_is_empty(user) && secret != NULL)
 		auth = credentials_encode(user, secret);
-	else if (result.exit_status != 0 && *result.output != 0)
+	else if (result.exit_status != 0 && *result.output != 0 &&
+		 strstr(result.output, "\"Secret\"") == NULL)
 		cli_warn(PROGRAM_PREFIX "%s has no credentials for %s: %.200s", name, server,
 			 result.output);
 	else

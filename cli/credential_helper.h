@@ -11,8 +11,8 @@ char *credentials_encode(const char *user, const char *password);
 
 /**
  * Asks the helper called `name` for the credentials to use with `server`. Returns "user:password"
- * in base64; the caller frees the result. If the helper fails, this function prints a warning with
- * the helper's output and returns NULL.
+ * in base64; the caller frees the result. If the helper fails, this function prints a warning and
+ * returns NULL.
  */
 char *credential_helper_get(const char *name, const char *server);
 
