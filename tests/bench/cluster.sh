@@ -57,18 +57,19 @@ YML
 
 # As a baseline, calls the OCI runtime directly to start COUNT containers, two at a time, and then to delete them.
 run_bare_runtime() { # COUNT
-	local bundle n=$1 i
+	local bundle n=$1 i status=0
 	bundle=$(mktemp -d)
-	mkdir -p "$bundle/root/bin" "$bundle/root/proc" "$bundle/root/dev" "$bundle/root/sys"
-	cp /bin/busybox "$bundle/root/bin/"
-	ln -s busybox "$bundle/root/bin/sleep"
+	mkdir -p "$bundle/rootfs/bin" "$bundle/rootfs/proc" "$bundle/rootfs/dev" "$bundle/rootfs/sys"
+	cp /bin/busybox "$bundle/rootfs/bin/"
+	ln -s busybox "$bundle/rootfs/bin/sleep"
 	(cd "$bundle" && "$runtime" spec &&
 		jq '.process.args = ["/bin/sleep", "100000"] | .process.terminal = false' config.json >edited &&
 		mv edited config.json)
 	xargs -a <(seq "$n") -P 2 -I{} \
-		"$runtime" run -d -b "$bundle" --pid-file "$bundle/pid{}" "bench-$$-{}" >/dev/null 2>&1
+		"$runtime" run -d -b "$bundle" --pid-file "$bundle/pid{}" "bench-$$-{}" >/dev/null 2>&1 || status=1
 	for ((i = 1; i <= n; i++)); do "$runtime" delete -f "bench-$$-$i" 2>/dev/null; done
 	rm -rf "$bundle"
+	return $status
 }
 
 start_lab 3 3
