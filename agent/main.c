@@ -138,6 +138,16 @@ static int open_notify_socket(void)
 	return connect(fd, (struct sockaddr *)&addr, (socklen_t)n) == 0 ? take_fd(&fd) : -1;
 }
 
+/* Logs that an option has an invalid value, and returns the exit status for that error. */
+static int report_bad_option(const char *name, const char *value, const char *expected)
+{
+	struct sw_error err;
+
+	sw_fail(&err, SW_EINVAL, "%s %s: expected %s", name, value, expected);
+	sw_err("bad options", SW_ERR(&err));
+	return 2;
+}
+
 int main(int argc, char **argv)
 {
 	static struct program program;
@@ -228,14 +238,11 @@ int main(int argc, char **argv)
 	}
 	sw_log_init("agent", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
-	if (!sw_parse_u64(disk_watermark, 100, &disk_watermark_percent)) {
-		sw_err("bad options", SW_STR("disk-watermark", disk_watermark));
-		return 2;
-	}
-	if (!sw_parse_u64(peer_port, 65535, &peer_port_number)) {
-		sw_err("bad options", SW_STR("peer-port", peer_port));
-		return 2;
-	}
+	if (!sw_parse_u64(disk_watermark, 100, &disk_watermark_percent))
+		return report_bad_option("disk-watermark", disk_watermark,
+					 "a percentage from 0 to 100");
+	if (!sw_parse_u64(peer_port, 65535, &peer_port_number))
+		return report_bad_option("peer-port", peer_port, "a port number from 0 to 65535");
 	options = (struct agent_options){
 		.disk_watermark_percent = (unsigned)disk_watermark_percent,
 		.peer_port = (unsigned)peer_port_number,
@@ -261,10 +268,8 @@ int main(int argc, char **argv)
 		.stall_detector = &program.stall_detector,
 		.docker_group = docker_group,
 	};
-	if (!unit_parse_bool(docker_socket_setting, &options.serve_docker_api)) {
-		sw_err("bad options", SW_STR("docker-socket", docker_socket_setting));
-		return 2;
-	}
+	if (!unit_parse_bool(docker_socket_setting, &options.serve_docker_api))
+		return report_bad_option("docker-socket", docker_socket_setting, "true or false");
 	if (parse_reservations(reserve_cpus, reserve_memory, &options, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;

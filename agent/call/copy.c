@@ -61,7 +61,8 @@ static void copy_maybe_finish(struct copy *c)
 		return;
 	if (failed)
 		sw_fail(&err, SW_EPRECOND, "%s",
-			*c->stderr_text != 0 ? c->stderr_text : "the copy was canceled");
+			*c->stderr_text != 0 ? c->stderr_text
+					     : "swarm-tar failed without giving a reason");
 	copy_finish(c, failed ? &err : NULL);
 }
 

@@ -247,7 +247,9 @@ int receiver_add_entries(struct receiver *r, const Pb__BuildEntries *batch, stru
 {
 	int rc = 0;
 
-	if (r->phase != RECEIVING_ENTRIES || batch->context >= r->n_contexts)
+	if (r->phase != RECEIVING_ENTRIES)
+		return sw_fail(err, SW_EINVAL, "received entries after the end of the file list");
+	if (batch->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received entries for an unknown context");
 	for (size_t i = 0; rc == 0 && i < batch->n_entries; i++) {
 		const Pb__BuildEntry *entry = batch->entries[i];

@@ -149,9 +149,11 @@ int ctl_tx_for_cluster_update(struct control *c, struct store_tx *tx, const Prot
 		return sw_fail(err, SW_ECONFLICT,
 			       "the cluster's settings have changed since they were read: read "
 			       "them again");
+	if (requested->format_version < old->format_version)
+		return sw_fail(err, SW_EPRECOND, "the cluster can't go back to format version %s",
+			       format_version_text(requested->format_version).text);
 	if (requested->format_version != old->format_version &&
-	    (requested->format_version == 0 ||
-	     requested->format_version != old->next_format_version))
+	    requested->format_version != old->next_format_version)
 		return sw_fail(err, SW_EPRECOND,
 			       "the cluster can't switch to format version %s now: "
 			       "not all nodes support it",

@@ -69,8 +69,10 @@ static int parse_number(struct step *s, const char *key, const char *value, int 
 	char *end;
 	unsigned long v = strtoul(value, &end, base);
 
-	if (*value == 0 || *end != 0 || v > UINT32_MAX)
+	if (*value == 0 || *end != 0)
 		return fail_invalid_mount(s, key, "is not a number");
+	if (v > UINT32_MAX)
+		return fail_invalid_mount(s, key, "is out of range");
 	*ret = (uint32_t)v;
 	return 0;
 }

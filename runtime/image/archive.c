@@ -333,7 +333,8 @@ static int load_docker_archive(struct loader *loader, struct sw_error *err)
 	if (!json_is_array(images) || json_array_size(images) == 0 ||
 	    json_array_size(images) > IMG_MANIFESTS_MAX)
 		rc = sw_fail(err, SW_EINVAL,
-			     "manifest.json in the archive is not a list of images");
+			     "manifest.json in the archive must list 1 to %d images",
+			     IMG_MANIFESTS_MAX);
 	for (size_t i = 0; rc == 0 && i < json_array_size(images); i++)
 		rc = load_docker_image(loader, json_array_get(images, i), err);
 	json_decref(images);
