@@ -22,7 +22,7 @@
 
 #define PROGRAM_PREFIX "docker-credential-"
 
-enum { MAX_OUTPUT_BYTES = 64 * 1024 };
+enum { MAX_OUTPUT_BYTES = 64 * 1024, MAX_REASON_BYTES = 200 };
 
 /*
  * Starts the helper. On success, ret_fds[0] reads from the helper's stdout, and ret_fds[1] writes
@@ -98,6 +98,17 @@ char *credentials_encode(const char *user, const char *password)
 	return auth;
 }
 
+/*
+ * Returns how much of a failed helper's output to show: its first line, or nothing if the output
+ * has a "Secret" field.
+ */
+static int reason_length(const char *output)
+{
+	size_t n = strstr(output, "\"Secret\"") == NULL ? strcspn(output, "\n") : 0;
+
+	return n < MAX_REASON_BYTES ? (int)n : MAX_REASON_BYTES;
+}
+
 char *credential_helper_get(const char *name, const char *server)
 {
 	struct helper_result result;
@@ -113,13 +124,11 @@ char *credential_helper_get(const char *name, const char *server)
 	reply = json_loads(result.output, 0, NULL);
 	user = json_string_value(json_object_get(reply, "Username"));
 	secret = json_string_value(json_object_get(reply, "Secret"));
-	/* A failed helper's output is shown only if it has no "Secret" field. */
 	if (result.exit_status == 0 && !sw_is_empty(user) && secret != NULL)
 		auth = credentials_encode(user, secret);
-	else if (result.exit_status != 0 && *result.output != 0 &&
-		 strstr(result.output, "\"Secret\"") == NULL)
-		cli_warn(PROGRAM_PREFIX "%s has no credentials for %s: %.200s", name, server,
-			 result.output);
+	else if (result.exit_status != 0 && reason_length(result.output) > 0)
+		cli_warn(PROGRAM_PREFIX "%s has no credentials for %s: %.*s", name, server,
+			 reason_length(result.output), result.output);
 	else
 		cli_warn(PROGRAM_PREFIX "%s has no credentials for %s", name, server);
 	json_decref(reply);
@@ -131,7 +140,7 @@ static int report_failure(const char *name, const char *action, const char *outp
 			  struct sw_error *err)
 {
 	return sw_fail(err, SW_EIO, "\"" PROGRAM_PREFIX "%s %s\" failed%s%.*s", name, action,
-		       *output != 0 ? ": " : "", (int)strcspn(output, "\n"), output);
+		       reason_length(output) > 0 ? ": " : "", reason_length(output), output);
 }
 
 int credential_helper_store(const char *name, const char *server, const char *user,
