@@ -22,7 +22,7 @@ struct event_watcher {
 	struct cli *cli;
 	struct client *client;
 	int64_t since_ms; /* Unix time */
-	int64_t until_ms; /* Unix time, or INT64_MAX if there is no end */
+	int64_t until_ms; /* Unix time, or INT64_MAX for no limit */
 	const char *filters[FILTERS_MAX];
 	size_t n_filters;
 	bool caught_up; /* all past events have arrived */

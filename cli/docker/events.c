@@ -18,7 +18,7 @@ enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
 
 struct events_state {
 	int64_t since_ms;            /* Unix time */
-	int64_t until_ms;            /* Unix time, or 0 if there is no end */
+	int64_t until_ms;            /* Unix time, or 0 for no limit */
 	bool include_cluster_events; /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned streams_catching_up;

@@ -100,9 +100,8 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 }
 
 /*
- * Adds the changed secrets or configs to the plan. A secret or config that is no longer wanted is
- * not deleted at once, but renamed to NAME~ID. The plan lists it as removed, unless a new object
- * replaces it.
+ * Adds the changed secrets or configs to the plan. An obsolete secret or config is not deleted at
+ * once, but renamed to NAME~ID. The plan lists it as removed, unless a new object replaces it.
  */
 static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 				    Pb__StackApplyReply *reply)
@@ -131,8 +130,8 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 }
 
 /*
- * Adds the changed networks or volumes to the plan. A network that is no longer wanted is retired:
- * it stays until nothing uses it. The plan lists such a network as removed.
+ * Adds the changed networks or volumes to the plan. An obsolete network is retired: it stays until
+ * nothing uses it. The plan lists such a network as removed.
  */
 static void plan_networks_or_volumes(const struct store_tx *tx, Pb__Kind kind,
 				     Pb__StackApplyReply *reply)
