@@ -48,20 +48,22 @@ check "'service ps' lists the tasks" \
 	sh -c "true; $(declare -f laptop_ctl); LAB=$LAB work_dir=$work_dir; laptop_ctl service ps -q shop_web | wc -l"
 check "'service logs' shows the output" within 10 output_matches "hello from web" laptop_ctl service logs shop_web
 check "the service is scaled up" laptop_ctl service scale shop_web=4
-check "'service inspect' shows the service" output_matches "shop_web" laptop_ctl service inspect shop_web
+check "'service inspect' shows the service" output_matches '"Name": "shop_web"' laptop_ctl service inspect shop_web
 check "'swarmctl explain' counts the running tasks" output_matches "4 of 4 tasks running" laptop_ctl explain shop_web
 echo s3cret >"$work_dir/s"
 check "'secret create' succeeds" laptop_ctl secret create s "$work_dir/s"
-check "the secret's value is not shown" not output_matches s3cret laptop_ctl secret inspect s
+check "the secret's value is not shown, even in base64" \
+	not output_matches "s3cret|$(printf s3cret | base64)" laptop_ctl secret inspect s
 check "'secret rm' succeeds" laptop_ctl secret rm s
 check "'swarmctl events' shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
 check "the stack is removed" laptop_ctl stack rm shop
 check "no containers are left" output_is 0 count_containers
 
 echo "== the laptop is stolen"
-laptop_ctl events >"$work_dir/events" 2>&1 &
+laptop_ctl events --since 10m >"$work_dir/events" 2>&1 &
 stream_pid=$!
 background_pids+=("$stream_pid")
+check "the laptop has an open event stream" within 10 grep -q shop_web "$work_dir/events"
 check "operators are listed" output_matches ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
 stream_has_ended() { ! kill -0 "$stream_pid"; }
