@@ -33,7 +33,7 @@ def request(address, port, method, path, body=None):
         content = response.read()
     finally:
         connection.close()
-    if response.status == 404:
+    if response.status == 404 and method == "GET":
         return None
     if response.status not in (200, 201):
         raise ValueError(f"status {response.status}")

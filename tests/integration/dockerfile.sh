@@ -177,7 +177,7 @@ RUN --mount=type=bind,source=src/1.txt,target=/b --mount=type=secret,id=key,targ
 USER 0
 RUN mv /o/out /out && rmdir /o
 D
-expect_refused "an ssh mount is refused" 'ssh' "$ctx" <<'D'
+expect_refused "an ssh mount is refused" 'ssh is not supported' "$ctx" <<'D'
 FROM base
 RUN --mount=type=ssh true
 D
@@ -192,7 +192,7 @@ build_produces "a correct checksum is accepted" a=fetched -- "$ctx" <<D
 FROM base
 ADD --checksum=sha256:$checksum $url/file.txt /a
 D
-expect_refused "a wrong checksum is refused" 'sha256:[0-9a-f]+' "$ctx" <<D
+expect_refused "a wrong checksum is refused" "is sha256:$checksum, not" "$ctx" <<D
 FROM base
 ADD --checksum=sha256:$(printf '0%.0s' $(seq 64)) $url/file.txt /a
 D
@@ -281,14 +281,15 @@ D
 build_produces "variables are expanded with modifiers" "out=d set  cd abX" -- "$ctx" <<'D'
 FROM base
 ENV S=abcd
-RUN echo "${U:-d} ${S:+set} ${U} ${S#ab} ab${U:-X}" > /out
+ENV RESULT="${U:-d} ${S:+set} ${U} ${S#ab} ab${U:-X}"
+RUN echo "$RESULT" > /out
 D
-build_produces "SHELL and a relative WORKDIR are applied" "out=-ec /a/b" -- "$ctx" <<'D'
+build_produces "SHELL and a relative WORKDIR are applied" "out=custom /a/b" -- "$ctx" <<'D'
 FROM base
-SHELL ["/bin/sh", "-ec"]
+SHELL ["/bin/env", "WHICH_SHELL=custom", "/bin/sh", "-c"]
 WORKDIR /a
 WORKDIR b
-RUN echo "-ec $(pwd)" > /out
+RUN echo "$WHICH_SHELL $(pwd)" > /out
 D
 expect_refused "SHELL with -e stops at the first failure" 'exit code: 1' "$ctx" <<'D'
 FROM base

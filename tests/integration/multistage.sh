@@ -54,8 +54,8 @@ cp "$work_dir/out" "$work_dir/build.log"
 check "all steps are cached" output_is "" list_uncached_steps
 echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after a change to the front end" build n1 -t atsea:2 "$app"
-if grep -A3 'RUN make$' "$work_dir/out" | grep -q CACHED; then
-	record_failure "the step 'RUN make' was cached, although it depends on the changed file"
+if ! grep -q 'RUN make$' "$work_dir/out" || grep -A3 'RUN make$' "$work_dir/out" | grep -q CACHED; then
+	record_failure "the step 'RUN make' did not run again, although it depends on the changed file"
 else
 	record_pass "the steps that read the changed file are rebuilt"
 fi

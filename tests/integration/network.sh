@@ -75,6 +75,7 @@ check "a container that is on two networks reaches the service" \
 server_ip=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "the service's name does not resolve on another network" \
 	output_matches "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
+check "the task on the other network can run commands" in_task n3 shop_stranger true
 check "a server task's address is unreachable from another network" \
 	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
 check "that address is also unreachable from the task's own host" \

@@ -82,6 +82,8 @@ check "skopeo works with the same certificate directory" \
 	on_registry_host skopeo inspect --cert-dir "$cert_dir" "docker://$registry/team/app:1"
 rm "$cert_dir/second.crt"
 check "removing a CA takes effect immediately" output_matches "certificate" not push
+cp "$work_dir/pki/server-ca.crt" "$cert_dir/second.crt"
+check "the push succeeds once the CA is back" push
 mv "$work_dir/certs.d/$registry" "$work_dir/certs.d/$registry_ip:5004"
 check "certificates for another port are not used" output_matches "certificate" not push
 

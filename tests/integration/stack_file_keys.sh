@@ -18,7 +18,7 @@ run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...
 is_refused() {
 	local pattern=$1
 	cat >"$work_dir/r.yml"
-	output_matches "r\.yml:$pattern" ctl n1 stack deploy -c "$work_dir/r.yml" r &&
+	output_matches "r\.yml:$pattern" not ctl n1 stack deploy -c "$work_dir/r.yml" r &&
 		not output_matches . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }
 start_lab 2 1

@@ -238,7 +238,8 @@ check "a task downloads 3 MB" ctl n1 exec s_chatty.1 wget -q -O /dev/null http:/
 check "'top' shows that the server has sent 3 MB" \
 	output_matches "^s_server.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" run_top s_server
 check "'top' can select a stack's tasks" output_matches "s_all n1" run_top s
-check "'top' can select a node's tasks" not output_matches " n[123] " run_top n4
+check "'top' can select a node's tasks" output_matches "^s_server.1 n4 " run_top n4
+check "the tasks of other nodes are then left out" not output_matches " n[123] " run_top n4
 check "the table has the expected columns" \
 	output_matches "^NAME +NODE +CPU % +MEM / LIMIT +MEM % +NET IN / OUT +PIDS" ctl n1 top
 check "the busiest task comes first" \
@@ -341,5 +342,5 @@ check "the certificate is still refused after the agent restarts" \
 	within 15 output_matches ^refused call_method n4 Peer/Image image_request
 check "the restarted agent accepts another node's certificate" \
 	within 15 output_is 5 call_method n3 Peer/Image image_request
-check "'exec' works again" within 15 output_matches . ctl n2 exec s_all.n1 hostname
+check "'exec' works again" within 15 output_is hello ctl n2 exec s_all.n1 echo hello
 finish_test

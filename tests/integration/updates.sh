@@ -60,7 +60,7 @@ check "'stack plan' does not replace any tasks" output_is "$web_tasks" task_ids 
 
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
-check "all tasks are new" not output_matches "$(head -n 1 <<<"$web_tasks")" task_ids shop_web
+check "all tasks are new" not output_matches "$(paste -sd '|' <<<"$web_tasks")" task_ids shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "the new tasks print the new greeting" within 10 output_matches goodbye ctl n1 service logs shop_web
 check "'service update' succeeds" \
