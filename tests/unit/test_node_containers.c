@@ -198,7 +198,7 @@ static int fixture_teardown(void **state)
 	return teardown(state);
 }
 
-static void a_name_takes_precedence_over_an_id_prefix(void **state)
+static void containers_are_selected_by_name_or_by_id_prefix(void **state)
 {
 	/* Each row has a request and its result. "12" means that tasks 1 and 2 are listed. */
 	static const char *const rows[][2] = {
@@ -206,6 +206,7 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 		{"after_id: 0000000000001", "2"},
 		{"ref: \"/web.4.0000000000001\"", "1"},
 		{"ref: 0000000000000001", "1"},
+		/* A name takes precedence over an ID prefix. */
 		{"ref: 00", "2"},
 		{"ref: 000", "SW_EINVAL"},
 		{"ref: web", "SW_ENOTFOUND"},
@@ -220,8 +221,9 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
-	 * After each request, the test emits these events. The exit code is incremented before each
-	 * event, so the N in "done N" is the number of events that preceded the reply.
+	 * After each request, the test emits these events. It increments the exit code before each
+	 * one. The N in "done N" is the exit code in the reply, so it shows how many events
+	 * preceded the reply.
 	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,
 						 TASK_EVENT_DESTROY};
@@ -268,7 +270,7 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 	}
 }
 
-static void a_start_request_fails_if_its_container_fails(void **state)
+static void a_start_request_fails_if_its_container_fails_or_is_removed(void **state)
 {
 	call_method(*state, ACT, "task_id: 0000000000002 action: ACTION_START");
 	msg_set_str(&containers[1]->status->message, "no such image");
@@ -300,6 +302,7 @@ static void clients_get_new_events_and_can_ask_for_recent_ones(void **state)
 	while (!sw_ends_with(sw_buf_str(&trace), "sync;"))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));
+	/* The history has kept only some of the 1000 earlier events. */
 	assert_in_range(w->n_client_messages, 100, 500);
 }
 
@@ -364,12 +367,13 @@ static void events_have_the_same_names_as_in_docker(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_name_takes_precedence_over_an_id_prefix,
+		cmocka_unit_test_setup_teardown(containers_are_selected_by_name_or_by_id_prefix,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_reply_waits_until_the_action_has_taken_effect,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_start_request_fails_if_its_container_fails,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_start_request_fails_if_its_container_fails_or_is_removed, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(clients_get_new_events_and_can_ask_for_recent_ones,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(

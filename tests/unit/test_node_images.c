@@ -560,8 +560,8 @@ static int setup(void **state)
 }
 
 /*
- * The session, `images_env.peers` and the image garbage collector are never freed, so the loop
- * cannot be closed.
+ * The loop cannot be closed, because the session, `images_env.peers` and the image garbage
+ * collector are never freed.
  */
 static int teardown(void **state)
 {

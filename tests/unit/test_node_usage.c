@@ -202,6 +202,7 @@ static void the_usage_report_includes_each_running_task(void **state)
 		      "bytes_received: 104 bytes_sent: 105 processes: 106 has_own_network: true } "
 		      "tasks { task_id: 0000000000003"));
 	assert_non_null(strstr(text, "cpu_ns: 301"));
+	/* web.2 has exited, and web.4 has no process. */
 	assert_null(strstr(text, "web.2"));
 	assert_null(strstr(text, "web.4"));
 	assert_null(strstr(text, "host {"));
@@ -286,7 +287,7 @@ static void a_failure_to_list_the_volumes_is_reported(void **state)
 	vol_list_fails = false;
 }
 
-static void pruning_removes_unused_volumes_and_lists_the_users_of_the_others(void **state)
+static void removal_deletes_unused_volumes_and_lists_the_users_of_the_others(void **state)
 {
 	char *names[] = {(char *)"old", (char *)"data", (char *)"none"};
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
@@ -313,7 +314,7 @@ int main(void)
 		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
 		cmocka_unit_test(a_volume_whose_tasks_are_stopping_is_marked_as_being_released),
 		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
-		cmocka_unit_test(pruning_removes_unused_volumes_and_lists_the_users_of_the_others),
+		cmocka_unit_test(removal_deletes_unused_volumes_and_lists_the_users_of_the_others),
 	};
 
 	reply_text.max = REPLY_BYTES_MAX;

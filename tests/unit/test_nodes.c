@@ -78,7 +78,7 @@ static void the_last_manager_cannot_be_demoted(void **state)
 	world_free(w);
 }
 
-static void removal_is_refused_for_a_manager_and_needs_force_for_a_live_worker(void **state)
+static void a_manager_cannot_be_removed_and_removing_a_live_worker_needs_force(void **state)
 {
 	struct world *w = world_new();
 
@@ -118,7 +118,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_last_manager_cannot_be_demoted),
 		cmocka_unit_test(
-			removal_is_refused_for_a_manager_and_needs_force_for_a_live_worker),
+			a_manager_cannot_be_removed_and_removing_a_live_worker_needs_force),
 		cmocka_unit_test(the_start_of_a_drain_is_recorded),
 	};
 

@@ -71,7 +71,7 @@ static void a_service_is_described_by_its_most_important_state(void **state)
 	}
 }
 
-static void changing_an_unscheduled_job_clears_its_last_run(void **state)
+static void a_run_of_an_old_revision_counts_only_for_a_scheduled_job(void **state)
 {
 	sw_automsg Pb__Service *s = READ_MSG(
 		service,
@@ -85,6 +85,7 @@ static void changing_an_unscheduled_job_clears_its_last_run(void **state)
 	assert_null(service_last_run(s));
 	msg_text_edit(s, "spec { schedule { } }");
 	assert_non_null(service_last_run(s));
+	/* A service that is not a job has no last run. */
 	s->spec->mode = PB__SERVICE_MODE__GLOBAL;
 	assert_false(service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED));
 	assert_string_equal(service_state_label(s, &(struct service_progress){0}), "starting");
@@ -373,7 +374,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
-		cmocka_unit_test(changing_an_unscheduled_job_clears_its_last_run),
+		cmocka_unit_test(a_run_of_an_old_revision_counts_only_for_a_scheduled_job),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
 		cmocka_unit_test(cluster_settings_are_accepted_only_up_to_their_limits),

@@ -107,7 +107,7 @@ static const char docker_caps[] =
 	" \"CAP_SETFCAP\"]";
 
 /* The rules of the seccomp profile are tested in test_seccomp_cache.c. */
-static void a_container_is_confined_as_in_docker(void **state)
+static void a_container_has_the_same_restrictions_as_in_docker(void **state)
 {
 	struct fixture f;
 	json_t *config;
@@ -185,7 +185,7 @@ static const char *mount_options(json_t *config, const char *target, char text[2
 	return text;
 }
 
-static void mounts_are_as_restricted_as_in_docker(void **state)
+static void mounts_have_the_same_restrictions_as_in_docker(void **state)
 {
 	static const struct {
 		const char *target, *options;
@@ -509,7 +509,7 @@ static void a_service_can_override_or_remove_env_variables_set_by_its_image(void
 	json_decref(config);
 }
 
-static void a_device_gets_only_the_requested_permissions(void **state)
+static void a_device_is_validated_and_gets_only_the_requested_permissions(void **state)
 {
 	Pb__Device device = PB__DEVICE__INIT;
 	struct sw_error err;
@@ -706,8 +706,8 @@ static void text_that_is_not_utf8_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_container_is_confined_as_in_docker),
-		cmocka_unit_test(mounts_are_as_restricted_as_in_docker),
+		cmocka_unit_test(a_container_has_the_same_restrictions_as_in_docker),
+		cmocka_unit_test(mounts_have_the_same_restrictions_as_in_docker),
 		cmocka_unit_test(bind_mounts_are_validated_and_sorted_by_depth),
 		cmocka_unit_test(the_seccomp_profile_covers_every_abi_of_the_machine),
 		cmocka_unit_test(all_socket_families_except_af_alg_and_af_vsock_are_allowed),
@@ -718,7 +718,7 @@ int main(void)
 		cmocka_unit_test(resource_limits_are_set),
 		cmocka_unit_test(open_files_are_limited_as_in_docker),
 		cmocka_unit_test(a_service_can_override_or_remove_env_variables_set_by_its_image),
-		cmocka_unit_test(a_device_gets_only_the_requested_permissions),
+		cmocka_unit_test(a_device_is_validated_and_gets_only_the_requested_permissions),
 		cmocka_unit_test(a_block_device_keeps_its_attributes),
 		cmocka_unit_test(setting_a_namespace_mode_to_host_shares_only_that_namespace),
 		cmocka_unit_test(settings_are_applied_on_a_host_with_swap_and_cgroup_v1),

@@ -3,8 +3,7 @@
  * Tests the orchestrators with scenarios from SwarmKit, Docker's implementation of swarm mode. The
  * scenarios are read from sched/orchestrator.json in SW_CASES_DIR. A scenario creates one
  * service, "web", and then runs a series of steps, each with an action ("do") and its expected
- * result ("expect"). `deviations` lists the scenarios in which we deliberately differ from
- * SwarmKit.
+ * result ("expect"). `deviations` lists the scenarios that we deliberately run in a modified form.
  *
  * The fixture (struct world) runs the leader's logic with simulated agents. Its helpers
  * count_running and count_tasks take a node ID as their second argument; 0 means all nodes.
@@ -18,7 +17,10 @@
 static const struct {
 	const char *name, *reason;
 } deviations[] = {
-	/* We reject constraints on node.name, so add_constraint uses node.role instead. */
+	/*
+	 * This scenario constrains node.name, which we reject. add_constraint uses node.role
+	 * instead.
+	 */
 	{"update-placement-only-keeps-tasks", "node.name is not a valid constraint key"},
 };
 
@@ -155,7 +157,7 @@ static void add_constraint(struct scenario_run *r)
 }
 
 /*
- * Reports the exit of one running task. If `exit_spec` specifies a slot, the task in that slot is
+ * Reports the exit of one running task. If `exit_spec` names a slot, the task in that slot is
  * chosen.
  */
 static void end_task(struct scenario_run *r, const json_t *exit_spec)

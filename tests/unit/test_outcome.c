@@ -165,7 +165,7 @@ static void scaling_up_a_stable_service_needs_no_monitor_period(void **state)
 	fixture_fini(&f);
 }
 
-static void scaling_down_waits_for_the_tasks_to_stop(void **state)
+static void scaling_down_waits_until_the_extra_tasks_are_told_to_stop(void **state)
 {
 	struct fixture f;
 
@@ -323,7 +323,7 @@ int main(void)
 		cmocka_unit_test(an_old_run_does_not_decide_the_outcome_of_a_changed_job),
 		cmocka_unit_test(healthy_tasks_need_no_monitor_period),
 		cmocka_unit_test(scaling_up_a_stable_service_needs_no_monitor_period),
-		cmocka_unit_test(scaling_down_waits_for_the_tasks_to_stop),
+		cmocka_unit_test(scaling_down_waits_until_the_extra_tasks_are_told_to_stop),
 		cmocka_unit_test(a_service_whose_tasks_keep_exiting_has_failed),
 		cmocka_unit_test(the_outcome_depends_on_the_service_and_its_tasks),
 	};

@@ -279,6 +279,7 @@ static void a_change_rewrites_only_the_affected_rules(void **state)
 	sw_autofree char *rules = NULL, *empty_update = rules_since(f, old_generation);
 
 	assert_string_equal(empty_update, "");
+	/* shop_db has no VIP, so its task does not appear in the rules. */
 	put_task(f, 3, DB_ID, "shop_db", 0x0a00000c, false);
 	assert_int_equal(lb_generation(f->lb), old_generation);
 	put_task(f, 2, WEB_ID, "shop_web", 0x0a00000b, false);
@@ -345,7 +346,10 @@ static void the_whole_table_is_replaced_when_a_vip_changes(void **state)
 	assert_non_null(strstr(rules, "{ 10.0.0.99 : jump"));
 }
 
-/* A flow is a TCP or UDP connection that the kernel tracks. */
+/*
+ * A flow is a TCP or UDP connection that the kernel tracks. A backend is drained by marking it as
+ * not ready.
+ */
 static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(void **state)
 {
 	struct fixture *f = *state;
@@ -540,8 +544,8 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 }
 
 /*
- * A single node with a small MTU lowers the MTU of all containers, unless that node is down or the
- * lowered MTU would be below the minimum for IPv6.
+ * One node with a small MTU normally lowers the MTU of all containers. An MTU is "tiny" if it would
+ * push the containers' MTU below the minimum for IPv6.
  */
 static void the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down(void **state)
 {
@@ -562,7 +566,7 @@ static void the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down(void **sta
 	assert_int_equal(low_mtu_node_id, 2);
 }
 
-static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)
+static void a_removed_service_stays_in_the_history_for_sandboxes_that_are_behind(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb);
@@ -628,7 +632,7 @@ int main(void)
 		TEST(a_service_is_removed_only_once),
 		TEST(a_service_without_tasks_can_reappear),
 		TEST(removing_a_service_removes_its_chain),
-		TEST(a_removed_service_is_kept_for_sandboxes_that_are_behind),
+		TEST(a_removed_service_stays_in_the_history_for_sandboxes_that_are_behind),
 		TEST(a_shared_alias_resolves_to_all_of_its_services),
 	};
 

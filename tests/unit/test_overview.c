@@ -228,7 +228,7 @@ static void a_paused_update_shows_the_tasks_of_both_revisions(void **state)
 	assert_true(fixture.reply->problems[0]->can_roll_back);
 }
 
-static void only_a_pending_task_with_a_message_counts_as_waiting(void **state)
+static void a_task_is_shown_as_starting_unless_it_is_pending_with_a_message(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PENDING");
@@ -321,7 +321,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 		if (n == 10)
 			assert_string_equal(fixture.reply->headline, "10 things need attention.");
 	}
-	/* When there are too many problems, only the first 24 are kept. */
+	/* The problem with "z" sorts after the first 24, so it is left out. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
 	assert_string_equal(build_reply()->problems[23]->title, "s24 missed a run");
 }
@@ -422,6 +422,7 @@ static void nodes_are_folded_by_group_if_the_groups_need_few_enough_columns(void
 	(void)state;
 	put_zones(6, 3);
 	assert_string_equal(columns_text(), "a, b, c, d, e, f");
+	/* Three nodes get a failed task, but there are spare columns for only two of them. */
 	for (unsigned id = 3; id <= 9; id += 3)
 		put_task(id, id, id, NEW_REV, FAILED);
 	assert_string_equal(columns_text(), "a, n3, b, n6, c, d, e, f");
@@ -552,7 +553,7 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 	assert_in_range(fixture.reply->n_rows, 2, 60);
 }
 
-static void many_tasks_are_counted_in_several_steps(void **state)
+static void building_a_reply_can_take_several_calls(void **state)
 {
 	const struct overview_context context = {.now_ms = fixture.now_ms};
 
@@ -572,6 +573,7 @@ static void a_fold_shows_a_generation_only_if_it_covers_a_single_stack(void **st
 			   sw_asprintf("stack_id: %s spec { name: s%u_web }", sw_id_format(id).text,
 				       id));
 	}
+	/* The first row covers several stacks, and the last row covers only one. */
 	assert_int_equal(build_reply()->rows[0]->generation, 0);
 	assert_int_equal(fixture.reply->rows[fixture.reply->n_rows - 1]->generation, 7);
 }
@@ -736,7 +738,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_the_tasks_of_both_revisions),
-		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
+		TEST(a_task_is_shown_as_starting_unless_it_is_pending_with_a_message),
 		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
 		TEST(only_running_tasks_count_as_desired_while_a_service_is_being_removed),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
@@ -756,7 +758,7 @@ int main(void)
 		TEST(services_outside_the_expanded_range_still_reserve_resources),
 		TEST(restoring_a_snapshot_replaces_the_counts),
 		TEST(the_overview_stays_bounded_in_a_mass_failure),
-		TEST(many_tasks_are_counted_in_several_steps),
+		TEST(building_a_reply_can_take_several_calls),
 		TEST(a_fold_shows_a_generation_only_if_it_covers_a_single_stack),
 		TEST(only_changes_are_sent),
 		TEST(only_tasks_that_need_replacing_are_counted_when_a_node_is_down),

@@ -55,7 +55,7 @@ static void only_a_new_passphrase_must_be_typed_twice(void **state)
 	assert_string_equal(*typed_answers, "never asked for");
 }
 
-static void decryption_fails_with_a_wrong_index_or_flag_or_salt(void **state)
+static void decryption_needs_the_right_index_flag_and_salt(void **state)
 {
 	struct passphrase_key *key = passphrase_key_from_secret("secret", "a", 1),
 			      *other_salt_key = passphrase_key_from_secret("secret", "b", 1);
@@ -77,7 +77,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_new_passphrase_must_be_typed_twice),
-		cmocka_unit_test(decryption_fails_with_a_wrong_index_or_flag_or_salt),
+		cmocka_unit_test(decryption_needs_the_right_index_flag_and_salt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

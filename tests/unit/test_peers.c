@@ -230,8 +230,8 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/*
-	 * Wait for a report to finish before closing the store, which the reporting thread reads.
-	 * The callback runs only after that thread has exited.
+	 * The thread that reports images reads the store, so wait for a report to finish before
+	 * closing the store. The callback runs only after that thread has exited.
 	 */
 	peers_report_images(peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
@@ -342,7 +342,7 @@ static void rename_table(const char *store_dir, const char *from, const char *to
 	sqlite3_close(db);
 }
 
-static void an_image_can_be_pulled_from_another_node(void **state)
+static void an_image_is_reported_to_the_manager_and_can_be_pulled_by_another_node(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -412,6 +412,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_string_equal(sw_buf_str(&fixture.report_log), "");
 	rename_table(source_dir, "hidden", "images");
 
+	/* The removal of an image is reported too. */
 	assert_int_equal(img_store_remove(source_env.store, "app:1", &err), 0);
 	n_reports_done = 0;
 	peers_report_images(source_peers, image_report_on_done, &n_reports_done);
@@ -435,7 +436,9 @@ int main(void)
 		cmocka_unit_test_setup(a_layer_larger_than_the_send_queue_arrives_intact, setup),
 		cmocka_unit_test_setup(an_image_is_served_only_to_nodes_that_the_manager_approves,
 				       setup),
-		cmocka_unit_test_setup(an_image_can_be_pulled_from_another_node, setup),
+		cmocka_unit_test_setup(
+			an_image_is_reported_to_the_manager_and_can_be_pulled_by_another_node,
+			setup),
 	};
 
 	alarm(300); /* kills this program if a polling loop never finishes */

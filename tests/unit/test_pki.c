@@ -137,7 +137,7 @@ static void an_expired_certificate_is_rejected(void **state)
  * A manager that has been switched off for months has to extend the validity of its own expired
  * certificate.
  */
-static void extending_a_certificate_changes_only_its_validity_period(void **state)
+static void extending_a_certificate_keeps_its_subject_and_time_of_issue(void **state)
 {
 	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
@@ -224,7 +224,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 	}
 }
 
-static void an_invalid_csr_is_not_signed(void **state)
+static void signing_fails_with_an_invalid_csr_or_the_wrong_ca_key(void **state)
 {
 	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
@@ -321,10 +321,9 @@ static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
 }
 
 /*
- * A peer that trusts only the old root (`ca->cert`) accepts a certificate issued by the new root
- * (`ca->other_cert`) if that certificate comes with the cross-signed copy of the new root. The
- * reverse does not hold: a peer that trusts only the new root rejects a certificate issued by the
- * old one.
+ * `ca->cert` is the old root, and `ca->other_cert` is the new one. A peer that trusts only the old
+ * root accepts a new certificate if it comes with the cross-signed copy of the new root. The
+ * reverse does not hold: a peer that trusts only the new root rejects an old certificate.
  */
 static void cross_signing_links_the_new_root_to_the_old_one(void **state)
 {
@@ -442,6 +441,7 @@ static void a_node_certificate_cannot_act_as_a_ca_or_have_its_validity_shortened
 			 0);
 	chain = sw_asprintf("%s%s", forged_cert, node_cert);
 	assert_int_equal(pki_check_cert_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
+	/* Asking for only one second of validity leaves the expiration date unchanged. */
 	assert_int_equal(pki_extend_validity(root, root_key, node_cert, 1000, &extended, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(node_cert, &before, &err)
 				 ?: pki_cert_info_from_pem(extended, &after, &err),
@@ -705,10 +705,10 @@ int main(void)
 		cmocka_unit_test(a_signed_certificate_has_the_given_subject),
 		cmocka_unit_test(no_certificate_outlives_its_root),
 		cmocka_unit_test(an_expired_certificate_is_rejected),
-		cmocka_unit_test(extending_a_certificate_changes_only_its_validity_period),
+		cmocka_unit_test(extending_a_certificate_keeps_its_subject_and_time_of_issue),
 		cmocka_unit_test(a_csr_proves_possession_of_the_key),
 		cmocka_unit_test(clocks_may_differ_by_an_hour),
-		cmocka_unit_test(an_invalid_csr_is_not_signed),
+		cmocka_unit_test(signing_fails_with_an_invalid_csr_or_the_wrong_ca_key),
 		cmocka_unit_test(a_token_contains_the_root_digest_and_a_secret),
 		cmocka_unit_test(a_root_matches_a_token_only_if_it_is_sent_alone),
 		cmocka_unit_test(the_error_says_what_is_wrong_with_a_mistyped_token),

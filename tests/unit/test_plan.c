@@ -60,7 +60,7 @@ static void expect_steps(const struct remote_endpoint *desired, size_t n_desired
 	plan_fini(&p);
 }
 
-static void only_entries_that_differ_are_changed(void **state)
+static void only_forwarding_entries_that_differ_are_changed(void **state)
 {
 	const struct remote_endpoint a_and_b[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
 				     b_moved[] = {{ADDR_A, NODE}, {ADDR_B, OTHER_NODE}},
@@ -314,7 +314,7 @@ static void foreign_routes_are_left_alone(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_entries_that_differ_are_changed),
+		cmocka_unit_test(only_forwarding_entries_that_differ_are_changed),
 		cmocka_unit_test(only_a_container_bridge_counts_as_foreign),
 		cmocka_unit_test(the_order_of_entries_does_not_matter),
 		cmocka_unit_test(a_link_that_differs_is_repaired_or_replaced),

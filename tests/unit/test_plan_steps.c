@@ -315,11 +315,12 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	}
 	plan_object(object, &remaining, &outer, &inner);
 	/*
-	 * The host's end of the veth pair gets its address only in this second round.
+	 * Some steps appear only in this second plan, such as giving the host's end of the uplink
+	 * its address.
 	 *
-	 * Every plan repeats the steps that add routes, rules and neighbors, so those steps are
-	 * not printed again. We recognize them because they are the only steps for which
-	 * plan_invalidates_netns_state returns false.
+	 * Every plan repeats the steps that add routes, rules and neighbors, so those steps are not
+	 * printed again. They are the only steps for which plan_invalidates_netns_state returns
+	 * false.
 	 */
 	for (size_t i = 0; i < remaining.n_steps; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};

@@ -223,17 +223,18 @@ static void nothing_is_sent_after_the_deadline(void **state)
 	batch_free(b);
 }
 
-/* A TCP connection to a multicast address fails at once, without sending anything. */
 static void a_local_failure_is_reported_with_its_reason(void **state)
 {
 	struct batch *b = batch_new();
 	struct rlimit file_limit;
 
 	(void)state;
+	/* A TCP connection to a multicast address fails at once, without sending anything. */
 	add_probe(b, "224.0.0.9", UINT16_MAX, PB__PROTOCOL__TCP);
 	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
 	assert_string_equal(b->results[0]->error, "Network is unreachable");
+	/* With no descriptors available, the probe can't even open a socket. */
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &file_limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, file_limit.rlim_max}), 0);
 	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 60000, -1);

@@ -339,7 +339,7 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 	assert_owner_and_mode(secrets_dir, ".", 0, 0, S_IFDIR | 0700);
-	/* A secret's file is named after its index in the spec. */
+	/* A secret's file is named after its index in the spec. The setuid bit is dropped. */
 	assert_owner_and_mode(secrets_dir, "0", 5, 6, S_IFREG | 0440);
 	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_access(config, secret.path), "ro");
@@ -368,6 +368,7 @@ static void the_layer_paths_must_fit_in_the_overlay_mount_options(void **state)
 	task.container = &container;
 	image_copy.layer_dirs = (char *[]){long_path, NULL};
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), SW_ETOOBIG);
+	/* Short paths fit. The top layer is listed first. */
 	image_copy.layer_dirs = (char *[]){"/bottom", "/top", NULL};
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	assert_non_null(strstr(overlay_options, "lowerdir=/top:/bottom,"));
@@ -418,6 +419,7 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 
 	(void)state;
 	assert_int_equal(vol_store_open(dir, &store, &err), 0);
+	/* A volume's name can't lead outside the store. */
 	assert_int_not_equal(vol_acquire(store, "../outside", NULL, "a", &outside_path, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(volume_users); i++) {
 		sw_autofree char *path = NULL;
@@ -428,6 +430,7 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	}
 	vol_release(store, "a");
 	assert_int_equal(vol_remove_anonymous(store, "a", &err), 0);
+	/* The other container's volume is still in use, so it can't be removed. */
 	assert_int_not_equal(vol_remove(store, volume_of_ab, &err), 0);
 	assert_int_equal(vol_list(store, &remaining, &err), 0);
 	assert_int_equal(sw_strv_len(remaining), 2);
@@ -484,9 +487,7 @@ static void each_of_many_layers_gets_a_separate_directory(void **state)
 
 		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 		split_file_path = sw_asprintf("%s.split", layer_dir);
-		/*
-		 * Put a file in the directory, so that a clash of directory names causes an error.
-		 */
+		/* With a file in each directory, a clash of directory names causes an error. */
 		file_path = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_file_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file_path, "", 0, 0600, &err), 0);

@@ -144,7 +144,7 @@ static void canceling_a_check_makes_room_for_another(void **state)
 {
 	(void)state;
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
-	probes_stop_for_task(fixture->probes, fixture->check_ctx); /* stops checking that task */
+	probes_stop_for_task(fixture->probes, fixture->check_ctx); /* the latest check's task */
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT + 1);
 	assert_int_equal(fixture->n_health_reports, 0);
 }

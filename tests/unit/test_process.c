@@ -139,7 +139,7 @@ static void ignored_and_blocked_signals_are_reset(void **state)
 	assert_string_equal(out, "");
 }
 
-static void a_child_in_our_process_group_stays_in_our_session(void **state)
+static void a_child_gets_a_new_session_unless_it_joins_our_process_group(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct sw_error err;
@@ -372,7 +372,7 @@ int main(void)
 		cmocka_unit_test(a_closed_descriptor_is_an_error),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),
-		cmocka_unit_test(a_child_in_our_process_group_stays_in_our_session),
+		cmocka_unit_test(a_child_gets_a_new_session_unless_it_joins_our_process_group),
 		cmocka_unit_test(the_status_is_the_exit_code_or_128_plus_the_signal),
 		cmocka_unit_test(a_missing_program_is_an_error),
 		cmocka_unit_test(a_status_can_be_read_without_waiting),

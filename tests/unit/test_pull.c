@@ -409,6 +409,7 @@ static void a_pull_stops_once_all_of_its_callers_have_canceled(void **state)
 	img_pull_cancel(puller, &n_canceled[2]);
 	while (n_canceled[2] == 0)
 		uv_run(&loop, UV_RUN_ONCE);
+	/* The shared pull is still running, because its second caller has not canceled yet. */
 	assert_int_equal(n_canceled[0], 0);
 	img_pull_cancel(puller, &n_canceled[1]);
 	while (n_canceled[1] == 0)
@@ -578,11 +579,11 @@ static void the_sender_of_a_corrupt_part_file_is_still_blamed_after_a_retry(void
 		(struct node){.n_good_calls = 1, .n_failing_calls = 1, .fail_after_bytes = 2500000};
 	assert_string_equal(run_pull().msg, "");
 	/*
-	 * The second node sends the rest of the layer, and the layer then fails verification. The
-	 * next call to that node starts from the beginning and is cut off.
+	 * Node "b" sends the rest of the layer, which then fails verification. The next call to "b"
+	 * starts from the beginning and is cut off.
 	 */
 	assert_int_equal(fixture.nodes[1].n_calls, 2);
-	assert_int_equal(fixture.nodes[0].n_calls, 2); /* the first node completes the download */
+	assert_int_equal(fixture.nodes[0].n_calls, 2); /* node "a" completes the download */
 	expect_layer_stored_and_nodes_blamed("a");
 }
 

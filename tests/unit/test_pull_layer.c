@@ -255,6 +255,7 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 	assert_int_equal(pull_from_nodes("cuuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.node_log, "a!bbbbb");
 	assert_true(fixture.paused_ms > 0);
+	/* The "p" is progress, so the count of failed attempts starts again. */
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.node_log, "a!bbbbbbbbb");
 	/*

@@ -240,7 +240,7 @@ static void a_permanently_refused_blob_mount_is_not_retried(void **state)
 	img_registry_free(r);
 }
 
-static void after_a_failed_chunk_the_upload_resumes_at_the_reported_offset(void **state)
+static void after_a_failed_chunk_the_client_asks_where_to_resume(void **state)
 {
 	struct sw_error err = {0};
 
@@ -278,7 +278,7 @@ static void a_lost_response_is_not_an_error_if_the_blob_was_stored(void **state)
 
 	(void)state;
 	refuse(PUT_UPLOAD, 1, "502 Bad Gateway\r\n");
-	registry.response_after_refusals = "404 Not Found\r\n"; /* this upload no longer exists */
+	registry.response_after_refusals = "404 Not Found\r\n"; /* the retry finds no upload */
 	assert_int_equal(push(&err), SW_ENOTFOUND);
 	registry.n_requests[PUT_UPLOAD] = 0;
 	registry.has_blob = true;
@@ -392,7 +392,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_REGISTRY(a_blob_mount_is_retried_when_the_registry_is_busy),
 		WITH_REGISTRY(a_permanently_refused_blob_mount_is_not_retried),
-		WITH_REGISTRY(after_a_failed_chunk_the_upload_resumes_at_the_reported_offset),
+		WITH_REGISTRY(after_a_failed_chunk_the_client_asks_where_to_resume),
 		WITH_REGISTRY(the_final_put_is_retried_when_the_registry_is_busy),
 		WITH_REGISTRY(the_final_put_is_retried_even_without_a_retry_after_header),
 		WITH_REGISTRY(a_lost_response_is_not_an_error_if_the_blob_was_stored),

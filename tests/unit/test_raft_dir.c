@@ -467,6 +467,7 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 	assert_int_equal(snapshot_load(".", seal, 8, 2 * MIB, &fixture.snapshot,
 				       &fixture.snapshot_size, NULL),
 			 SW_ECORRUPT);
+	/* A snapshot that can't be synced leaves no file behind. */
 	snapshot_remove(".", 8);
 	sync_fails = true;
 	assert_int_not_equal(snapshot_write(".", seal, 8, supply_next_quarter, &quarter, NULL), 0);

@@ -146,6 +146,7 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 	close_all();
 	assert_int_equal(
 		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL), 0);
+	/* "S" is the snapshot, which already covers entries 9 and 10 ("ab"). */
 	expect_new_group(12, 7, "Scd!");
 }
 

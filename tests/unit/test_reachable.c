@@ -238,16 +238,16 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
 	propagation_reset(propagation);
-	/*
-	 * propagation_set_applied_index returns true only if the index has changed.
-	 */
+	/* propagation_set_applied_index returns true only if the index has changed. */
 	assert_true(propagation_set_applied_index(propagation, 2, 7));
+	/* Neither a change to the node nor an event with the same ID clears the index. */
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
 	propagation_on_change(propagation, &change, w->log_index);
 	propagation_on_change(propagation,
 			      &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2},
 			      w->log_index);
 	assert_false(propagation_set_applied_index(propagation, 2, 7));
+	/* Removing the node clears the index. */
 	change.new = NULL;
 	propagation_on_change(propagation, &change, w->log_index);
 	assert_true(propagation_set_applied_index(propagation, 2, 7));

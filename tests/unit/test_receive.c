@@ -185,6 +185,7 @@ static void files_that_arrive_during_a_write_are_not_lost(void **state)
 		send_file(f, i);
 	assert_false(stream.paused);
 	run_jobs(f);
+	/* Once all files have arrived, further chunks are refused. */
 	receiver_on_writable(f->receiver);
 	assert_int_equal(
 		receiver_add_file_chunk(f->receiver, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),

@@ -108,6 +108,7 @@ static void a_health_check_needs_a_known_type_and_a_command(void **state)
 	struct rt_health_config health = rt_health_merge(NULL, &image);
 
 	(void)state;
+	/* The image's check is valid. Its shell is empty, so the default shell is used. */
 	assert_int_equal(sw_strv_len(health.argv), 3);
 	assert_string_equal(health.argv[0], "/bin/sh");
 	assert_int_equal(health.interval_ms, 365ULL * 24 * 3600 * 1000); /* capped at a year */
@@ -117,7 +118,7 @@ static void a_health_check_needs_a_known_type_and_a_command(void **state)
 	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown_type}).argv);
 }
 
-static void the_record_lists_only_named_volumes(void **state)
+static void bind_mounts_and_anonymous_volumes_are_not_recorded_as_volumes(void **state)
 {
 	Pb__Mount bind = PB__MOUNT__INIT, anonymous = PB__MOUNT__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
@@ -225,8 +226,9 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_health_check_needs_a_known_type_and_a_command,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(the_record_lists_only_named_volumes, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			bind_mounts_and_anonymous_volumes_are_not_recorded_as_volumes, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_record_from_an_earlier_release_is_loaded, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_exit_file_is_trusted_only_if_it_is_complete,

@@ -119,7 +119,10 @@ static void incomplete_records_are_dropped(void **state)
 		sw_autofree uint8_t *bytes = NULL;
 		size_t n = msg_pack(&record->base, &bytes);
 
-		/* The record is written once in full, and once without its last byte. */
+		/*
+		 * Each row lacks a required field. It is written once as it is, and once without
+		 * its last byte.
+		 */
 		for (size_t n_omitted = 0; n_omitted <= 1; n_omitted++) {
 			assert_int_equal(
 				sw_write_file_nosync(path, bytes, n - n_omitted, 0600, NULL), 0);

@@ -261,8 +261,8 @@ static void a_reference_has_at_most_1024_characters(void **state)
 }
 
 /*
- * Upstream's ParseNamed function accepts only canonical names. A name is canonical if it is
- * unchanged after being parsed and then formatted with img_ref_format_full.
+ * The "TestParseNamed" cases accept only canonical names. A name is canonical if parsing it and
+ * then formatting it with img_ref_format_full leaves it unchanged.
  */
 static void names_are_split_into_domain_and_path(void **state)
 {

@@ -83,6 +83,7 @@ static void a_fixed_address_must_be_valid_and_used_by_only_one_task(void **state
 		       "x", "10.9.0.9") "}"},
 	      {0, "spec { name: a replicas: 1" TASK_ON_NETWORK("x", "10.9.0.254") "}"},
 	      {0, "spec { name: all mode: GLOBAL" TASK_ON_NETWORK("x", "") "}"});
+	/* Scaling is refused for a global service, and for an excessive number of replicas. */
 	STEPS(service_scale, id, {SW_EPRECOND, "ref: all replicas: 2"},
 	      {SW_EINVAL, "ref: a replicas: 1000001"});
 	world_free(w);

@@ -167,7 +167,7 @@ static int request_manifest(char **mirrors)
 
 enum { N_MIRRORS = 20 }; /* all mirrors are tried before the registry itself */
 
-static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
+static void a_token_for_a_mirror_is_not_sent_to_the_registry(void **state)
 {
 	sw_autofree char *mirror_url = sw_asprintf("http://127.0.0.1:%u", server.port);
 	char *mirrors[N_MIRRORS + 1] = {NULL};
@@ -193,7 +193,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_localhost_is_insecure_by_default),
-		cmocka_unit_test_setup_teardown(a_token_for_a_mirror_is_sent_only_to_that_mirror,
+		cmocka_unit_test_setup_teardown(a_token_for_a_mirror_is_not_sent_to_the_registry,
 						start_server, stop_server),
 		cmocka_unit_test_setup_teardown(the_target_of_a_redirect_cannot_obtain_the_password,
 						start_server, stop_server),

@@ -190,7 +190,7 @@ static void wrong_or_missing_credentials_are_reported(void **state)
 	assert_null(result.id);
 }
 
-static void an_image_survives_a_round_trip_with_interrupted_downloads(void **state)
+static void an_image_survives_a_round_trip_despite_an_interrupted_download(void **state)
 {
 	struct img_image *image = NULL;
 	struct sw_error err;
@@ -216,7 +216,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(existing_blobs_are_not_uploaded_again),
 		cmocka_unit_test(wrong_or_missing_credentials_are_reported),
-		cmocka_unit_test(an_image_survives_a_round_trip_with_interrupted_downloads),
+		cmocka_unit_test(an_image_survives_a_round_trip_despite_an_interrupted_download),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -395,8 +395,8 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	fixture.manager_is_outdated = true;
 	restarter_schedule_if_outdated(restarter);
 	/*
-	 * For the first 100 s, the leader tells this manager to wait. For the next 60 s, there is
-	 * no reply.
+	 * The first request gets no reply. After that, the leader tells this manager to wait until
+	 * 100 s have passed. Then there is no reply for 60 s, so the manager restarts anyway.
 	 */
 	for (int second = 0; second < 100 + 60; second++) {
 		assert_int_equal(fixture.n_manager_restarts, 0);
@@ -404,6 +404,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 		answer_call(second > 0 && second < 100 ? &r.base : NULL, 0);
 	}
 	assert_int_equal(fixture.n_manager_restarts, 1);
+	/* A manager that is granted its turn restarts at once. */
 	r.granted = true;
 	restarter_schedule_if_outdated(restarter);
 	fire_timer();
@@ -564,6 +565,7 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 	(void)state;
 	fake_now_ms += 81 * DAY_MS;
 	fire_timer();
+	/* The node has asked for a certificate for a new key, but gets its old certificate back. */
 	reissue_certificate();
 	finish_job();
 	assert_int_equal(fixture.n_tls_installs, 0);
@@ -575,12 +577,14 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **state)
 {
 	(void)state;
+	/* The node begins to leave before the reply arrives. */
 	renewer_on_cert_rejected(fixture.renewer);
 	fixture.identity.leaving = true;
 	reissue_certificate();
 	assert_null(fixture.job);
 	fire_timer();
 	assert_null(fixture.request);
+	/* The node leaves while the new certificate is being saved. */
 	fixture.identity.leaving = false;
 	renewer_on_cert_rejected(fixture.renewer);
 	reissue_certificate();

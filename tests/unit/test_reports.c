@@ -52,7 +52,10 @@ static const Pb__Task *start_task(struct world *w)
 
 static void each_status_change_is_stored(void **state)
 {
-	/* Each row: a reported status, and the text expected in the stored task. */
+	/*
+	 * Each row has a reported status and the text expected in the stored task. NULL means that
+	 * the task does not change.
+	 */
 	static const char *const rows[][2] = {
 		{"state: TASK_RUNNING", NULL},
 		{"state: TASK_STARTING message: \"late\"", NULL},

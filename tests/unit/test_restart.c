@@ -47,7 +47,7 @@ static bool fail_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret
 	return task_schedule_restart_if_allowed(t, &failure, ret_delay_ms);
 }
 
-static void a_long_run_resets_the_backoff(void **state)
+static void a_container_that_runs_for_a_minute_resets_the_backoff(void **state)
 {
 	struct task t = new_task();
 	uint64_t delay_ms;
@@ -94,7 +94,7 @@ static void attempts_on_other_nodes_count_toward_max_attempts(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_long_run_resets_the_backoff),
+		cmocka_unit_test(a_container_that_runs_for_a_minute_resets_the_backoff),
 		cmocka_unit_test(the_number_of_consecutive_restarts_is_limited),
 		cmocka_unit_test(attempts_on_other_nodes_count_toward_max_attempts),
 	};

@@ -62,6 +62,7 @@ static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 
 	(void)state;
 	assert_null(restart_turns_request(&t, &node2, 1000));
+	/* Node 2 does not come back, so node 3 must wait even after node 2's turn has expired. */
 	node3.n_caught_up = 1;
 	assert_non_null(restart_turns_request(&t, &node3, 1000 + 10 * RESTART_TURN_MAX_MS));
 	node3.n_caught_up = 2;

@@ -1,5 +1,5 @@
 // links: image
-/* Tests when, and how many times, a registry request is retried. */
+/* Tests which errors cause a registry request to be retried, and how long the retry waits. */
 #include "base/error.h"
 #include "runtime/image/retry.h"
 

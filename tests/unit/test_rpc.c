@@ -31,7 +31,7 @@ static void unary_calls_work_over_tls(void **state)
 	assert_int_equal(w->bytes_received, 5 + 900);
 }
 
-static void streams_of_all_kinds_work(void **state)
+static void bidirectional_and_client_streams_work(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 5000, &client_ops, w);
@@ -496,7 +496,7 @@ static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state
 	assert_int_equal(w->n_ended_client_calls, 1);
 }
 
-static void health_can_be_checked_and_watched(void **state)
+static void health_can_be_watched_and_checking_an_unknown_service_fails(void **state)
 {
 	struct world *w = *state;
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
@@ -692,7 +692,7 @@ int main(void)
 	cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
 		TEST(unary_calls_work_over_tls),
-		TEST(streams_of_all_kinds_work),
+		TEST(bidirectional_and_client_streams_work),
 		TEST(a_slow_reader_throttles_the_sender),
 		TEST(a_sender_can_ask_to_be_notified_when_its_queue_is_empty),
 		TEST(errors_keep_their_code_and_text),
@@ -715,7 +715,7 @@ int main(void)
 		TEST(callers_on_a_unix_socket_have_the_local_role),
 		TEST(many_quick_cancellations_do_not_close_the_connection),
 		TEST(the_number_of_calls_waiting_for_a_connection_is_limited),
-		TEST(health_can_be_checked_and_watched),
+		TEST(health_can_be_watched_and_checking_an_unknown_service_fails),
 		cmocka_unit_test(no_message_type_contains_itself),
 		cmocka_unit_test(timeouts_are_parsed_and_status_texts_are_percent_encoded),
 		cmocka_unit_test(messages_are_framed),

@@ -186,7 +186,7 @@ static void a_forwarded_call_needs_all_three_forwarding_headers(void **state)
 	expect_calls_ended(w, 5, SW_EAUTH, "the caller's role is none");
 }
 
-static void metadata_excludes_transport_headers(void **state)
+static void metadata_excludes_transport_headers_and_is_limited_in_size(void **state)
 {
 	static const char *const names[] = {
 		"te",     "user-agent", "grpc-encoding", "grpc-accept-encoding", "accept-encoding",
@@ -270,15 +270,18 @@ static void a_handler_learns_how_its_call_ended(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
+	/* The handler is told that its call has ended even if its stream is paused. */
 	start_held_call(w);
 	rpc_stream_set_paused(w->unanswered_stream, true);
 	reply_with_text(w->unanswered_stream, "done");
 	RUN_UNTIL(w->n_ended_server_calls == 1 && w->n_ended_client_calls == 1);
+	/* Finishing with an error drops the message that is still queued. */
 	start_held_call(w);
 	assert_true(send_reply(w->unanswered_stream, 1));
 	stream_finish_with_error(w->unanswered_stream, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 2, SW_EIO, "");
-	assert_int_equal(w->n_client_messages, 1); /* The queued message was dropped. */
+	assert_int_equal(w->n_client_messages, 1);
+	/* A call that has been answered counts as a success, even if its connection then fails. */
 	start_held_call(w);
 	reply_with_text(w->unanswered_stream, "done");
 	conn_fail(w->unanswered_stream->conn, &(struct sw_error){.code = SW_EIO});
@@ -446,8 +449,8 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 }
 
 /*
- * Starts a watch that stores each serving status in `*status`. When the watch ends, its error code
- * is stored there.
+ * Starts a watch that stores each serving status in `*status`. When the watch ends, it stores its
+ * error code there instead.
  */
 static struct rpc_stream *watch_health(struct world *w, const char *service, int *status)
 {
@@ -505,7 +508,7 @@ int main(void)
 		TEST(the_status_from_a_third_party_grpc_server_is_understood),
 		TEST(only_grpc_post_requests_are_served),
 		TEST(a_forwarded_call_needs_all_three_forwarding_headers),
-		TEST(metadata_excludes_transport_headers),
+		TEST(metadata_excludes_transport_headers_and_is_limited_in_size),
 		TEST(extreme_header_values_are_converted_correctly),
 		TEST(nothing_is_sent_after_a_call_has_finished),
 		TEST(a_handler_learns_how_its_call_ended),

@@ -258,12 +258,15 @@ static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state
 	sw_autofree char *other_ca = NULL, *other_key = NULL;
 
 	start_server(w);
+	/* A client without a root accepts any server. */
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
 	call_and_expect(w, PUBLIC, 0, "");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
+	/* A client with another CA's root refuses the server. */
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
 	call_and_expect(w, PUBLIC, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
+	/* A client with the right root refuses a server from another cluster. */
 	w->second_server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->second_server, "127.0.0.1:0", tls, NULL), 0);
 	rpc_tls_unref(tls);
@@ -366,8 +369,10 @@ static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connect
 			 *chain = sw_asprintf("%s%s", cert, cross_signed_root);
 
 	start_server(w);
+	/* The server has only the old root, so the new certificate alone is not enough. */
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	call_and_expect(w, UNARY, SW_EAUTH, "does not trust our certificate");
+	/* With the cross-signed root, the client connects. It then installs the new root. */
 	REOPEN_CHANNEL(.tls = rpc_tls_new(chain, key, w->ca, NULL));
 	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, new_ca, NULL), 0);
 	advance_clock(w, 20000);

@@ -90,9 +90,9 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 	struct conn *c = NULL;
 
 	/*
-	 * A peer may have 128 connections. This loop adds 127 with the client's name and role, and
-	 * two that do not count because their role or name differs. The client's own connection is
-	 * then the 128th, and the next one is refused.
+	 * A peer may have 128 connections. This loop adds 127 with the client's name and role. It
+	 * also adds two that do not count, because their role or name differs. The client's own
+	 * connection is then the 128th, and the next one is refused.
 	 */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");

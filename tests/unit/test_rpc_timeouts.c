@@ -38,6 +38,7 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 		}
 		advance_clock(w, cases[i].ping_timeout_ms - 1);
 		call_and_expect(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
+		/* The server stops reading, so the next ping goes unanswered. */
 		uv_read_stop(&newest_conn(w->server)->uv.stream);
 		advance_clock(w, cases[i].idle_ms - 1);
 		advance_clock(w, 1);
@@ -337,9 +338,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
 		w->channel_closed = false;
 		REOPEN_CHANNEL(.address = addresses[i]);
-		/*
-		 * Run the channel's event dispatcher (its reactor), so that it starts connecting.
-		 */
+		/* Run the channel's event dispatcher, so that it starts connecting. */
 		reactor_run(start_call(w, &methods[UNARY])->reactor);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 		RUN_UNTIL(w->channel_closed);
@@ -355,26 +354,31 @@ static void the_error_says_why_a_connection_was_lost(void **state)
 	struct conn *c;
 	int fd;
 
+	/* The server closes the TCP connection. */
 	start_held_call(w);
 	uv_fileno(&w->unanswered_stream->conn->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	expect_calls_ended(w, 1, SW_EUNAVAIL, closed_message);
+	/* The server ends the TLS session. */
 	start_held_call(w);
 	SSL_shutdown(w->unanswered_stream->conn->ssl);
 	conn_schedule_flush(w->unanswered_stream->conn);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, closed_message);
+	/* The server resets the connection. */
 	start_held_call(w);
 	uv_fileno(&w->unanswered_stream->conn->uv.handle, &fd);
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
 		   sizeof(struct linger));
 	conn_fail(w->unanswered_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 3, SW_EUNAVAIL, "lost: read");
+	/* The client can't write to its socket. */
 	c = start_held_call(w)->conn;
 	uv_read_stop(&c->uv.stream);
 	uv_fileno(&c->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	start_call(w, &methods[UNARY]);
 	expect_calls_ended(w, 5, SW_EUNAVAIL, "lost: write");
+	/* The client can't write to its TLS session. */
 	SSL_set_shutdown(start_held_call(w)->conn->ssl, SSL_SENT_SHUTDOWN);
 	start_call(w, &methods[UNARY]);
 	expect_calls_ended(w, 7, SW_EUNAVAIL, "lost: TLS write");

@@ -30,7 +30,8 @@ static void statuses_are_truncated_and_must_come_from_the_assigned_node(void **s
 	sanitized_status = sanitize_status(s, ASSIGNED_NODE, &reported_status);
 	assert_int_equal(strlen(sanitized_status->message), AGENT_STATUS_TEXT_MAX);
 	msg_free(&sanitized_status->base);
-	reported_status.task_id = TASK_ID + 1000; /* a task not yet known to this manager */
+	/* A status for a task that this manager does not know yet is accepted from any node. */
+	reported_status.task_id = TASK_ID + 1000;
 	reported_status.message = (char *)"starting";
 	sanitized_status = sanitize_status(s, OTHER_NODE, &reported_status);
 	assert_string_equal(sanitized_status->message, "starting");
@@ -76,6 +77,7 @@ static void the_number_of_generic_resources_is_limited(void **state)
 	assert_int_equal(check_description_limits(&d, &err), 0);
 	resources.n_generic++;
 	assert_int_equal(check_description_limits(&d, &err), SW_ETOOBIG);
+	/* A resource without a kind is invalid. */
 	resources.n_generic = 2;
 	resource.kind = (char *)"";
 	assert_int_equal(check_description_limits(&d, &err), SW_EINVAL);

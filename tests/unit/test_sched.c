@@ -199,6 +199,7 @@ static void our_extended_constraint_operators_work(void **state)
 			assert_int_equal(constraint_matches_node(&constraint, n), cases[i].matches);
 		constraint_fini(&constraint);
 	}
+	/* A misspelled key passes the parser, but constraint_check_key refuses it. */
 	struct constraint constraint;
 	struct sw_error err;
 	assert_int_equal(constraint_parse("node.lables.zone == a", &constraint, &err), 0);

@@ -441,6 +441,9 @@ static void a_task_adopts_only_an_unused_volume_copy_on_an_existing_node(void **
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
 	put_service(2, WITH_VOLUME, "");
+	/*
+	 * Copy 1 is on a missing node, and copy 2 is in use. The service that used copy 3 is gone.
+	 */
 	PUT(VOLUME_COPY, 1, "name: photos node_id: 9 last_used_ms: 30");
 	PUT(VOLUME_COPY, 2,
 	    "name: photos node_id: 1 last_used_ms: 20 users { service_id: 2 slot: 1 }");

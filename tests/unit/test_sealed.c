@@ -97,6 +97,7 @@ static void an_upgraded_program_is_copied_again(void **state)
 	assert_non_null(f->sealed);
 	assert_int_equal(linkat(AT_FDCWD, f->program_path, AT_FDCWD, backup_path, 0), 0);
 	install_program(f, "/bin/echo");
+	/* The old copy runs until the refresh. After that, echo runs and prints its argument. */
 	expect_output(f, "/memfd:program (deleted)\n");
 	rt_sealed_copy_refresh(f->sealed);
 	expect_output(f, "/proc/self/exe\n");
@@ -130,6 +131,7 @@ static void only_a_changed_and_readable_program_is_copied_again(void **state)
 	sw_autofree char *run_dir = sw_asprintf("%s/run", f->dir),
 			 *stale_link = sw_asprintf("%s/program", run_dir);
 
+	/* No copy can be made while the run directory is missing. */
 	assert_null(rt_sealed_copy_new(f->program_path, run_dir));
 	assert_int_equal(mkdir(run_dir, 0700), 0);
 	assert_int_equal(symlink("/left/by/an/earlier/agent", stale_link), 0);

@@ -66,8 +66,9 @@ static int try_syscalls(const char *bpf_base64, bool is_chroot_allowed)
 	if (personality(0xffffffff) == -1 || personality(READ_IMPLIES_EXEC) != -1)
 		return 9;
 	/*
-	 * The filter must refuse the namespace flags with EPERM. CLONE_THREAD without CLONE_SIGHAND
-	 * is invalid, so even if the filter allows a call, the kernel rejects it with EINVAL.
+	 * The filter must refuse the namespace flags with EPERM. No call creates a thread:
+	 * CLONE_THREAD without CLONE_SIGHAND is invalid, so any call that passes the filter fails
+	 * with EINVAL.
 	 */
 	for (long flag = CLONE_NEWNS; flag <= CLONE_NEWNET; flag <<= 1)
 		if (syscall(SYS_clone, flag | CLONE_THREAD, 0L, 0L, 0L, 0L) != -1 ||

@@ -318,6 +318,7 @@ static void manager_addresses_are_saved_once_for_each_change(void **state)
 	for (int i = 0; i < 2; i++)
 		receive_from_manager((Pb__ManagerMessage){.managers = managers, .n_managers = 2});
 	assert_int_equal(f->n_address_saves, 1);
+	/* Nothing is saved while the node is leaving the cluster. */
 	f->identity.leaving = true;
 	receive_from_manager((Pb__ManagerMessage){.managers = managers, .n_managers = 1});
 	assert_int_equal(f->n_address_saves, 1);

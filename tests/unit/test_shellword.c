@@ -146,6 +146,7 @@ static void the_cost_of_pattern_matching_is_bounded(void **state)
 	assert_int_equal(bld_pattern_replace(value, "?", value, true, &result, NULL), SW_ETOOBIG);
 	assert_int_equal(bld_pattern_trim(value, pattern, false, true, &result, NULL), 0);
 	free(result);
+	/* A byte that is not valid UTF-8 counts as one character. */
 	assert_int_equal(bld_pattern_replace("\xc3z", "?", ".", true, &result, NULL), 0);
 	assert_string_equal(result, "..");
 }
@@ -162,6 +163,7 @@ static void word_nesting_and_size_are_bounded(void **state)
 		sw_buf_add_str(&b, "${a:-");
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
 	sw_buf_reset(&b);
+	/* Many substitutions in a row do not count as nesting. */
 	for (int i = 0; i <= BLD_WORD_MAX_DEPTH; i++)
 		sw_buf_add_str(&b, "${a}");
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), 0);

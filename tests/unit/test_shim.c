@@ -316,6 +316,7 @@ static void a_runtime_error_is_reported(void **state)
 static void a_container_does_not_inherit_ignored_signals(void **state)
 {
 	(void)state;
+	/* Signal 13 is SIGPIPE. */
 	run_container("signal 13\nout survived\n", "log_files=2");
 	assert_null(strstr(fixture.log, "survived"));
 }
@@ -414,6 +415,9 @@ static void disconnected_clients_do_not_count_toward_the_attach_limit(void **sta
 	(void)state;
 	assert_int_equal(mkfifo(fifo, 0600), 0);
 	shim_pid = start_shim(script, "attach=1");
+	/*
+	 * Each real client follows a disconnected one. Only the last real client is over the limit.
+	 */
 	for (int i = 0; i <= ATTACH_CLIENTS_MAX; i++) {
 		attach_client(NULL);
 		attach_client(clients[i]);

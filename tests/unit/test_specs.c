@@ -223,7 +223,7 @@ static void ages_are_printed(void **state)
 }
 
 /* The duration formats are taken from Go's documentation. */
-static void durations_are_parsed(void **state)
+static void durations_are_parsed_and_printed(void **state)
 {
 	static const struct {
 		const char *in, *out;
@@ -646,7 +646,7 @@ int main(void)
 		cmocka_unit_test(files_are_checked_against_the_schema),
 		cmocka_unit_test(sizes_are_parsed_and_printed),
 		cmocka_unit_test(ages_are_printed),
-		cmocka_unit_test(durations_are_parsed),
+		cmocka_unit_test(durations_are_parsed_and_printed),
 		cmocka_unit_test(a_command_line_is_split_into_words),
 		cmocka_unit_test(malformed_ports_are_refused),
 		cmocka_unit_test(ports_are_parsed),

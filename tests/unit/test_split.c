@@ -92,6 +92,7 @@ static void an_archive_is_rebuilt_byte_for_byte(void **state)
 		assert_int_equal(img_split_rebuild("split", "files", buf_sink, &rebuilt, &err), 0);
 		assert_int_equal(rebuilt.len, tar_len);
 		assert_memory_equal(rebuilt.data, tar, tar_len);
+		/* Rebuilding fails once an unpacked file has been changed. */
 		assert_int_equal(truncate("files/a", 1), 0);
 		assert_int_not_equal(img_split_rebuild("split", "files", buf_sink, &rebuilt, &err),
 				     0);

@@ -31,7 +31,7 @@ static void only_stalls_of_at_least_a_second_are_counted(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	sw_stall_detector_start(&detector, &loop);
-	/* The timer does not normally keep the loop alive, so the test calls uv_ref on it. */
+	/* The detector's timer does not keep the loop alive, but this test needs it to. */
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&detector.timer.uv);
 	assert_int_equal(stalled_ms_after_late_tick(&detector, &loop, 999), 0);

@@ -14,7 +14,7 @@ static const char *find_broken_rule(Pb__Kind kind, void *before, void *after)
 	return invariants_check_change(&c);
 }
 
-static void the_state_of_a_task_only_advances(void **state)
+static void a_task_never_moves_backward_or_changes_its_slot_or_node(void **state)
 {
 	static const struct {
 		const char *broken_rule; /* part of the rule's text; NULL if none is broken */
@@ -82,6 +82,7 @@ static void the_virtual_ip_of_a_service_never_changes(void **state)
 	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 	new_vip->address = 101;
 	assert_non_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
+	/* The rule does not apply to a service that uses DNS round robin. */
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
 	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_VIP;
@@ -89,7 +90,7 @@ static void the_virtual_ip_of_a_service_never_changes(void **state)
 	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 }
 
-static void node_numbers_and_subnets_never_change(void **state)
+static void node_numbers_subnets_and_vnis_never_change_once_assigned(void **state)
 {
 	Pb__Node node = PB__NODE__INIT, renumbered_node = PB__NODE__INIT;
 	Pb__Network net = PB__NETWORK__INIT, changed_net = PB__NETWORK__INIT;
@@ -148,9 +149,9 @@ static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_state_of_a_task_only_advances),
+		cmocka_unit_test(a_task_never_moves_backward_or_changes_its_slot_or_node),
 		cmocka_unit_test(the_virtual_ip_of_a_service_never_changes),
-		cmocka_unit_test(node_numbers_and_subnets_never_change),
+		cmocka_unit_test(node_numbers_subnets_and_vnis_never_change_once_assigned),
 		cmocka_unit_test(changes_are_discarded_if_the_leader_breaks_a_rule),
 	};
 

@@ -104,7 +104,7 @@ static void the_second_of_two_conflicting_transactions_changes_nothing(void **st
 	store_free(s);
 }
 
-static void names_are_unique_but_can_be_reused_in_the_same_transaction(void **state)
+static void a_name_is_unique_but_can_be_freed_and_reused_in_one_transaction(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
@@ -167,6 +167,7 @@ static void ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids(void *
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		0);
+	/* The second service has the same ID prefix, and its name is the first service's ID. */
 	store_tx_create(
 		tx, PB__KIND__KIND_SERVICE,
 		new_service(LAST_ID_WITH_PREFIX - 1, sw_id_format(LAST_ID_WITH_PREFIX).text));
@@ -181,7 +182,7 @@ static void ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids(void *
 						  NULL),
 			 0);
 	assert_int_equal(object->id, LAST_ID_WITH_PREFIX);
-	/* Tasks have no names. */
+	/* A prefix also works for tasks, which have no names. */
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_TASK, "000000000001", &object, NULL), 0);
 	store_free(s);
@@ -243,7 +244,7 @@ static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t ch
 	return n;
 }
 
-static void a_snapshot_survives_a_round_trip(void **state)
+static void a_snapshot_survives_a_round_trip_unless_it_is_damaged(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
@@ -509,8 +510,11 @@ static void fields_from_a_later_release_survive_an_edit(void **state)
 	store_free(s);
 }
 
-/* Skipping the log entry instead of stopping would make this manager diverge from the others. */
-static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
+/*
+ * The manager stops on SW_EUNSUPP. If it skipped the log entry instead, it would diverge from the
+ * others.
+ */
+static void an_object_of_an_unknown_kind_is_reported_as_unsupported(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
@@ -564,7 +568,7 @@ static void create_cluster(struct store *s, uint32_t format_version)
  * The data format may be upgraded while a manager is down. That manager later learns the new
  * format version from the log or from a snapshot.
  */
-static void a_manager_stops_if_it_does_not_support_the_data_format(void **state)
+static void a_newer_data_format_is_reported_as_unsupported(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *outdated_store = store_new();
 	static uint8_t buf[4096];
@@ -705,13 +709,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(objects_have_a_version_and_timestamps),
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
-		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
+		cmocka_unit_test(a_name_is_unique_but_can_be_freed_and_reused_in_one_transaction),
 		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
 		cmocka_unit_test(ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
-		cmocka_unit_test(a_snapshot_survives_a_round_trip),
+		cmocka_unit_test(a_snapshot_survives_a_round_trip_unless_it_is_damaged),
 		cmocka_unit_test(a_snapshot_contains_every_kind_of_object),
 		cmocka_unit_test(watchers_see_the_old_and_the_new_object),
 		cmocka_unit_test(watchers_are_notified_of_a_restored_snapshot),
@@ -720,9 +724,9 @@ int main(void)
 		cmocka_unit_test(restoring_data_that_is_not_a_snapshot_leaves_the_state_alone),
 		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_reported_as_damaged),
 		cmocka_unit_test(fields_from_a_later_release_survive_an_edit),
-		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
+		cmocka_unit_test(an_object_of_an_unknown_kind_is_reported_as_unsupported),
 		cmocka_unit_test(the_error_for_an_entry_from_a_later_release_names_that_release),
-		cmocka_unit_test(a_manager_stops_if_it_does_not_support_the_data_format),
+		cmocka_unit_test(a_newer_data_format_is_reported_as_unsupported),
 		cmocka_unit_test(digests_are_compared_at_the_same_index),
 		cmocka_unit_test(changes_to_revocations_and_operators_affect_access_checks),
 		cmocka_unit_test(an_edit_conflicts_with_a_removal_in_either_order),

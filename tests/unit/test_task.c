@@ -483,9 +483,7 @@ static int teardown(void **state)
 	return sw_remove_tree(fixture->dir, &err);
 }
 
-/*
- * Assigns a task whose image is already present, and advances it until it requests a container.
- */
+/* Assigns a task whose image is present, and runs the task until it requests a container. */
 static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
 	fixture->has_image = true;

@@ -258,6 +258,7 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	run_until(w, &received.n_lines, 2);
 	write_line(0, "next");
 	write_line(1, "last");
+	/* The second task is removed. */
 	tasks.count = 1;
 	tasks.all_ended = true;
 	run_until(w, &received.n_lines, 4);
@@ -290,6 +291,7 @@ static void skipping_many_damaged_lines_does_not_block_the_loop(void **state)
 	request_logs(w, &env, &request);
 	run_until(w, &received.n_ended_streams, 1);
 	assert_string_equal(received.text, "web.1:last ");
+	/* The agent returned to the event loop after one read, instead of reading the whole log. */
 	assert_int_equal(tasks.n_reads_in_first_scan, 1);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }

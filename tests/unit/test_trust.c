@@ -36,7 +36,7 @@ static struct rpc_peer make_peer(enum rpc_role role, uint64_t node_id, const cha
 	return (struct rpc_peer){.role = role, .node_id = node_id, .name = name};
 }
 
-static void removed_nodes_are_refused(void **state)
+static void removed_nodes_and_operators_are_refused(void **state)
 {
 	struct trust *t = trust_new();
 	struct rpc_peer removed_node = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
@@ -90,7 +90,7 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 
 	(void)state;
 	p.issued_ms = ROSTER_TIME_MS - 1;
-	/* This node has just joined and has no roster yet. */
+	/* Before the node has a roster, it accepts any manager. */
 	assert_int_equal(trust_check_manager(t, &(struct rpc_peer){.name = "no-issue-time"}, &err),
 			 0);
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);
@@ -147,7 +147,7 @@ static void open_connections_are_checked_against_each_new_roster(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(removed_nodes_are_refused),
+		cmocka_unit_test(removed_nodes_and_operators_are_refused),
 		cmocka_unit_test(a_former_manager_counts_as_a_worker),
 		cmocka_unit_test(assignments_from_a_former_manager_are_refused),
 		cmocka_unit_test(an_older_roster_is_ignored),

@@ -152,6 +152,7 @@ static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
 
 static void numbers_are_printed_as_in_docker(void **state)
 {
+	/* Each case has an input and its printed form, or "" if the input is invalid. */
 	static const char *const cases[][2] = {
 		{"1.50", "1.5"},        {"0x10", "16"}, {"1e3", "1000"},    {"+1E+2", "100"},
 		{"-12.345", "-12.345"}, {"0.0", "0"},   {"1e-4", "0.0001"}, {"1.5e-5", "1.5e-05"},

@@ -245,7 +245,7 @@ static void the_update_delay_is_the_minimum_gap_between_task_starts(void **state
 	world_free(w);
 }
 
-static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **state)
+static void a_drain_replaces_every_task_and_follows_the_update_order(void **state)
 {
 	for (int start_first = 0; start_first < 2; start_first++) {
 		struct world *w = world_with_replicas(6);
@@ -622,7 +622,7 @@ int main(void)
 		cmocka_unit_test(a_failure_after_the_monitor_period_does_not_fail_the_update),
 		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
 		cmocka_unit_test(the_update_delay_is_the_minimum_gap_between_task_starts),
-		cmocka_unit_test(a_drain_keeps_the_replica_count_and_follows_the_update_order),
+		cmocka_unit_test(a_drain_replaces_every_task_and_follows_the_update_order),
 		cmocka_unit_test(a_drain_without_spare_capacity_waits_for_its_deadline),
 		cmocka_unit_test(a_start_first_update_may_exceed_max_replicas_per_node),
 		cmocka_unit_test(a_node_that_is_down_does_not_delay_an_update),

@@ -59,7 +59,7 @@ static void a_field_name_must_be_a_whole_word_at_the_start_of_a_line(void **stat
 	assert_int_equal(rt_usage_parse_field("", "cache"), 0);
 }
 
-static void network_counters_are_read_from_the_namespace_of_the_process(void **state)
+static void only_a_process_with_its_own_namespace_has_network_counters(void **state)
 {
 	struct rt_usage u;
 	int ready_pipe[2];
@@ -155,7 +155,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(traffic_is_summed_over_all_interfaces_except_loopback),
-		cmocka_unit_test(network_counters_are_read_from_the_namespace_of_the_process),
+		cmocka_unit_test(only_a_process_with_its_own_namespace_has_network_counters),
 		cmocka_unit_test(a_field_name_must_be_a_whole_word_at_the_start_of_a_line),
 		cmocka_unit_test(an_exited_process_has_zero_usage),
 		cmocka_unit_test(both_cgroup_versions_are_read),

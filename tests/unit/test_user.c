@@ -87,7 +87,7 @@ static void long_lines_and_excess_groups_are_ignored(void **state)
 	rt_user_fini(&u);
 }
 
-static void supplementary_groups_are_added_once(void **state)
+static void supplementary_groups_are_added_once_and_unknown_names_are_refused(void **state)
 {
 	char *extra_groups[] = {(char *)"video", (char *)"audio", (char *)"77", NULL},
 	     *unknown_group[] = {(char *)"x", NULL};
@@ -112,7 +112,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(users_and_groups_are_looked_up_by_name_or_id),
 		cmocka_unit_test(long_lines_and_excess_groups_are_ignored),
-		cmocka_unit_test(supplementary_groups_are_added_once),
+		cmocka_unit_test(supplementary_groups_are_added_once_and_unknown_names_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

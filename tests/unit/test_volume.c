@@ -158,9 +158,10 @@ enum { N_THREADS = 8, N_ROUNDS = 100 };
 static struct vol_store *shared_store;
 
 /*
- * Repeatedly uses two volumes, releases them, and tries to remove one. Returns non-NULL on failure.
+ * Repeatedly acquires two volumes, releases them, and tries to remove one of them. Returns non-NULL
+ * on failure.
  */
-static void *use_and_remove(void *arg)
+static void *acquire_release_and_remove(void *arg)
 {
 	char *options[] = {(char *)"type=tmpfs", (char *)"device=tmpfs", NULL};
 	const char *user = arg;
@@ -197,7 +198,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(vol_store_open(dir, &shared_store, &err), 0);
 	for (int i = 0; i < N_THREADS; i++)
-		pthread_create(&threads[i], NULL, use_and_remove, (void *)users[i]);
+		pthread_create(&threads[i], NULL, acquire_release_and_remove, (void *)users[i]);
 	for (int i = 0; i < N_THREADS; i++) {
 		void *failure;
 

@@ -240,7 +240,7 @@ static void several_slots_can_leave_a_node_in_one_transaction(void **state)
 	world_free(w);
 }
 
-static void a_slot_can_start_on_two_nodes_in_one_transaction(void **state)
+static void a_slot_that_starts_twice_in_one_transaction_uses_only_the_later_copy(void **state)
 {
 	struct world *w = world_new();
 	uint64_t service_id = create_database(w);
@@ -269,7 +269,8 @@ int main(void)
 		cmocka_unit_test(a_late_report_does_not_change_the_recorded_data_location),
 		cmocka_unit_test(a_task_goes_to_the_node_that_used_its_volume_most_recently),
 		cmocka_unit_test(several_slots_can_leave_a_node_in_one_transaction),
-		cmocka_unit_test(a_slot_can_start_on_two_nodes_in_one_transaction),
+		cmocka_unit_test(
+			a_slot_that_starts_twice_in_one_transaction_uses_only_the_later_copy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -259,6 +259,7 @@ static void a_wait_respects_its_timeout(void **state)
 		assert_int_equal(wait_with_default_stream(&elapsed_ms), SW_ETIMEOUT);
 		assert_in_range(elapsed_ms, rows[i].timeout_ms, rows[i].timeout_ms + 200);
 	}
+	/* A timeout needs a unit. */
 	fake.timeout = "90";
 	assert_int_equal(wait_with_default_stream(&elapsed_ms), SW_EINVAL);
 }
@@ -514,9 +515,11 @@ static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 	fake.shows_progress = true;
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
+	/* The object is already gone when the wait begins. */
 	assert_int_equal(run_script(PB__KIND__KIND_STACK, SCRIPT({SYNC, NULL})), 0);
 	assert_int_equal(fake.request.stack_id, 5);
 	assert_int_equal(fake.request.service_id, 0);
+	/* The object is removed during the wait. */
 	assert_int_equal(run_script(service_kind, SCRIPT({PUT, &web.service}, {SYNC, NULL},
 							 {DELETE, &web.service})),
 			 0);
@@ -524,9 +527,11 @@ static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 	assert_int_equal(fake.request.stack_id, 0);
 	assert_int_equal(fake.request.service_id, 5);
 	assert_int_equal(fake_now_ms, started_ms);
+	/* The object is removed while the stream is disconnected. */
 	assert_int_equal(run_script(service_kind, SCRIPT({PUT, &web.service}, {SYNC, NULL},
 							 {BREAK, NULL}, {SYNC, NULL})),
 			 0);
+	/* Only other objects are removed. */
 	assert_int_equal(
 		run_script(service_kind,
 			   SCRIPT({PUT, &db.service}, {PUT, &web.service}, {SYNC, NULL},
@@ -534,6 +539,7 @@ static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 		SW_ETIMEOUT);
 	assert_string_equal(fake.err.msg, "web is still being removed");
 	assert_string_equal(fake.printed, "");
+	/* The user presses Ctrl-C. */
 	assert_int_equal(run_script(service_kind, SCRIPT({INTERRUPT, NULL})), 0);
 	assert_int_equal(fake.exit_status, EXIT_INTERRUPTED);
 }

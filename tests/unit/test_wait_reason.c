@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-static void each_step_has_a_description(void **state)
+static void each_step_in_which_a_task_can_get_stuck_has_a_description(void **state)
 {
 	static const enum task_step steps[] = {STEP_PULLING, STEP_JOINING_NETWORKS, STEP_CREATING,
 					       STEP_CREATED, STEP_STARTING,         STEP_STOPPING};
@@ -53,7 +53,7 @@ static void the_most_specific_reason_is_reported(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_step_has_a_description),
+		cmocka_unit_test(each_step_in_which_a_task_can_get_stuck_has_a_description),
 		cmocka_unit_test(running_and_ended_tasks_have_no_wait_reason),
 		cmocka_unit_test(the_most_specific_reason_is_reported),
 	};
