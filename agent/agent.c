@@ -156,7 +156,10 @@ static uint32_t parse_ipv4(const char *s)
 static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
-	/* The gate is the namespace that routes outbound traffic and traffic to published ports. */
+	/*
+	 * The gate is the network namespace that routes outbound traffic and traffic to published
+	 * ports.
+	 */
 	sw_autofree char *interface_to_gate = net_uplink_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL

@@ -143,10 +143,10 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	bool reused_sockets;
 
 	if (o->docker_group != NULL && group == NULL)
-		return sw_fail(
-			err, SW_EINVAL,
-			"docker-group %s: there is no such group; create it with addgroup --system",
-			o->docker_group);
+		return sw_fail(err, SW_EINVAL,
+			       "docker-group %s: there is no such group; "
+			       "create it with \"addgroup --system\"",
+			       o->docker_group);
 	*ret = d = sw_new(struct docker_sockets);
 	d->loop = loop;
 	d->options = o;

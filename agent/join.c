@@ -535,7 +535,10 @@ static void request_root_certs(struct enrollment *enrollment)
 	const struct rpc_channel_options o = {
 		.address = enrollment->managers[enrollment->manager_index],
 		.tls = enrollment->tls,
-		/* Keep trying the last manager in the list, because it may still be starting. */
+		/*
+		 * If this manager is down, move on to the next one at once. If there is no next
+		 * one, keep trying, because this manager may still be starting.
+		 */
 		.fail_fast = enrollment->managers[enrollment->manager_index + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	rpc_call_unary(enrollment->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,

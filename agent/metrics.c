@@ -30,10 +30,10 @@ struct metrics {
 	struct sw_timer listen_retry_timer;
 	bool listen_failure_logged;
 	/*
-	 * Calls that the manager has not answered yet, including those whose HTTP client has
-	 * disconnected.
+	 * The number of scrapes that are waiting for this node's manager to answer. A scrape is
+	 * counted even if its HTTP client has disconnected.
 	 */
-	unsigned n_pending_calls;
+	unsigned n_pending_scrapes;
 };
 
 /* An HTTP request that is waiting for the manager's metrics. */
@@ -136,7 +136,7 @@ static void scrape_on_manager_reply(const ProtobufCMessage *reply, const struct 
 	(void)status;
 	reply_to_scrape(&s->owner->env, s->request, (const Pb__MetricsReply *)reply);
 	rpc_channel_close(s->channel, NULL, NULL);
-	s->owner->n_pending_calls--;
+	s->owner->n_pending_scrapes--;
 	free(s);
 }
 
@@ -150,7 +150,7 @@ static void request_manager_metrics(struct metrics *m, struct http_request *r)
 
 	*s = (struct scrape){m, r, rpc_channel_new(m->env.loop, &o)};
 	query.health_only = is_health_request(r);
-	m->n_pending_calls++;
+	m->n_pending_scrapes++;
 	rpc_call_unary(s->channel, &metrics_method, &query.base, CALL_TIMEOUT_MS,
 		       scrape_on_manager_reply, s);
 }
@@ -166,7 +166,7 @@ static void metrics_on_request(struct http_request *r, void *arg)
 		http_reply_text(r, 405, "method not allowed: use GET");
 	} else if (!is_manager(&m->env)) {
 		reply_to_scrape(&m->env, r, NULL);
-	} else if (m->n_pending_calls >= MAX_CONNECTIONS) {
+	} else if (m->n_pending_scrapes >= MAX_CONNECTIONS) {
 		http_reply_text(r, 503, "too many requests are waiting for the manager: try again");
 	} else {
 		request_manager_metrics(m, r);

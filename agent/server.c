@@ -82,8 +82,9 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	const struct server *s = arg;
 
 	/*
-	 * Once the node has left, it refuses every call from a peer. TLS still trusts the former
-	 * cluster's root certificate, but we no longer know which certificates were revoked.
+	 * Once this node has left its cluster, peers get no role, so all their calls are refused.
+	 * TLS alone would not keep them out, because it still trusts the cluster's root
+	 * certificate.
 	 */
 	if (s->has_left) {
 		peer->role = RPC_ROLE_NONE;

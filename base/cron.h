@@ -5,10 +5,11 @@
  *	@yearly @monthly @weekly @daily @hourly
  *
  * A field is a comma-separated list. Each element is "*", "N" or "A-B", with an optional "/STEP".
- * Months and weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. As in standard
- * cron, if neither day-of-month nor day-of-week begins with "*", a day needs to match only one of
- * the two. If there are only five fields, the seconds field defaults to 0. The character "?"
- * may be used in place of "*".
+ * Months and weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. The character
+ * "?" may be used in place of "*". If there are only five fields, the seconds field defaults to 0.
+ *
+ * As in standard cron, a day matches if either its day of the month or its day of the week matches.
+ * However, if one of these fields begins with "*", both must match.
  *
  * Daylight saving time needs special rules for expressions that name specific hours. If a clock
  * change skips a scheduled time, the expression is due at the moment of the change. If a scheduled

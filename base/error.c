@@ -134,9 +134,9 @@ int sw_code_to_grpc(int code)
 int sw_code_from_grpc(int status)
 {
 	/*
-	 * Several of our codes share RESOURCE_EXHAUSTED, and several share UNAVAILABLE, so these
-	 * two statuses are mapped explicitly. Any other status maps to the first matching row of
-	 * the table.
+	 * A gRPC status normally maps to the first row of the table that has that status.
+	 * RESOURCE_EXHAUSTED and UNAVAILABLE appear in several rows, so their codes are chosen
+	 * explicitly.
 	 */
 	switch (status) {
 	case 0:

@@ -34,8 +34,8 @@ int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CH
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Like sw_mkdir_p, but fsyncs the parent of each directory that it creates. Otherwise a power
- * failure could lose the new directory, along with any files that were synced inside it.
+ * Like sw_mkdir_p, but fsyncs the parent of each directory that it creates. Without the fsync, the
+ * new directory could vanish in a power failure, along with any files that were synced inside it.
  */
 int sw_mkdir_p_durable(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 

@@ -10,8 +10,8 @@ static inline void sw_json_cleanup(json_t **j)
 #define sw_autojson __attribute__((cleanup(sw_json_cleanup)))
 
 /**
- * Returns a JSON array of the strings. The encoding is not checked here, because the check would
- * silently drop any string that is not valid UTF-8. Such a string makes json_dumps fail instead.
+ * Returns a JSON array of the strings. A string that is not valid UTF-8 is added too, and later
+ * makes json_dumps fail. That is safer than silently dropping the string.
  */
 static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {

@@ -90,8 +90,8 @@ static void insert_chunk(struct ordered_map *m, size_t chunk_index,
 }
 
 /*
- * Splits a full chunk. If the new key goes at the end of the map, the old chunk is left almost
- * full, so that keys inserted in ascending order (as when sorted data is loaded) waste no space.
+ * Splits a full chunk. `appending` means that the key being inserted is the largest in the map. In
+ * that case, the old chunk is left almost full, so that loading sorted data wastes no space.
  */
 static void split_chunk(struct ordered_map *m, size_t chunk_index, bool appending)
 {

@@ -24,8 +24,8 @@ int sw_spawn(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 
 /**
  * Like sw_spawn, but starts the program in a new process group instead of a new session. Use it for
- * short commands. The kernel may give each session its own share of CPU time (autogroup); a large
- * number of commands in separate sessions would then starve their parent.
+ * short commands. If the kernel's autogroup feature is on, each session gets an equal share of CPU
+ * time, so many commands in separate sessions would starve their parent.
  */
 int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 				  struct sw_error *err) SW_MUST_CHECK;

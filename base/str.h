@@ -78,5 +78,5 @@ static inline void sw_strv_cleanup(char ***v)
 #define sw_autostrv __attribute__((cleanup(sw_strv_cleanup)))
 /** Splits `s` at each `sep`. If `s` is empty, the result holds one empty string. */
 char **sw_strv_split(const char *s, char sep);
-/** Whether name[i] starts a word other than the first, such as "Status" in "TLSStatus". */
+/** Whether name[i] starts a new word, as "Status" does in "TLSStatus". False if `i` is 0. */
 bool sw_is_camel_case_boundary(const char *name, size_t i);

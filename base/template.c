@@ -178,9 +178,9 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 
 /*
- * Whether the JSON object represents a Go struct. We assume that it does if all its keys begin with
- * a capital letter. Other objects, such as labels, are maps, in which a missing key is not an
- * error.
+ * Whether the JSON object represents a Go struct rather than a map (such as labels). We assume that
+ * it does if all its keys begin with a capital letter. The difference matters because a template
+ * may refer to a missing map key, but not to a missing struct field.
  */
 static bool is_go_struct(const json_t *v)
 {

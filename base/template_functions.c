@@ -146,7 +146,7 @@ static json_t *fn_print(json_t *const *args, size_t n)
 /*
  * Formats one printf argument and appends it to `b`. A missing argument is passed as NULL. The text
  * at `p` begins with a format specifier such as "%-5s", whose final letter is called the verb.
- * Every verb other than d, f and q is treated as s. Returns the text that follows the specifier.
+ * Verbs other than %d, %f and %q are treated as %s. Returns the text that follows the specifier.
  */
 static const char *append_printf_arg(const char *p, const json_t *v, struct sw_buf *b)
 {

@@ -42,7 +42,7 @@ struct sw_zone {
 	bool has_footer;
 	bool has_dst;                        /* the zone has daylight saving time (DST) */
 	int32_t standard_offset, dst_offset; /* seconds east of UTC */
-	/* A rule's time of day is given in the local time that applies before the change. */
+	/* A rule's time of day is what local clocks show just before they change. */
 	struct dst_rule dst_start, dst_end;
 };
 

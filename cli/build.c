@@ -354,8 +354,8 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
 }
 
 /*
- * Registers the image's tags with the managers. The client must do this, because the builder may
- * have run on a worker, and workers can't tag images for the cluster.
+ * Registers the image's tags with the managers. The builder can't do this itself, because it may be
+ * on a worker node, and workers are not allowed to tag images for the cluster.
  */
 static int register_tags(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
 {

@@ -15,8 +15,8 @@ struct build_request {
 	bool live_progress; /* redraw the progress display in place (needs a terminal) */
 	bool quiet;         /* show only warnings */
 	/*
-	 * If true, the request goes to a manager, which forwards it to start->node, or to any node
-	 * if start->node is empty.
+	 * If true, the request goes to a manager, which forwards it to the node named in
+	 * start->node. If that name is empty, the manager chooses a node.
 	 */
 	bool via_manager;
 	int output_fd; /* file descriptor for --output, or -1 */

@@ -79,9 +79,9 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
 
 /**
  * Opens another channel on the client's loop. The channel connects to this host's manager or, if a
- * context is in use, to one of the context's managers. Increment `attempt` to select the context's
- * next manager. Calls fail immediately while the chosen manager is down. *ret_name is set to the
- * manager's name, for use in messages. The caller closes the channel and frees the name.
+ * context is in use, to one of the context's managers. `attempt` selects which one: increment it to
+ * try the next manager. Calls fail immediately while the chosen manager is down. *ret_name is set
+ * to the manager's name, for use in messages. The caller closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 

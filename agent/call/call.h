@@ -23,21 +23,21 @@ struct call_env {
 	const uint64_t *node_id; /* *node_id is 0 while this node is not in a cluster */
 };
 
-/* Called by managers. Programs on this host may also call all of these except probe_on_call. */
+/* Handlers for calls from managers. All but the last also serve programs on this host. */
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /*
- * Called by operators, through a manager. Programs on this host may also call exec_on_call and
- * copy_on_call.
+ * Handlers for calls that a manager forwards from an operator. The exec and copy handlers also
+ * serve programs on this host.
  */
 void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void port_forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* Called only by programs on this host. */
+/* Handlers that serve only programs on this host. */
 void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

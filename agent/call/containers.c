@@ -74,7 +74,10 @@ void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	/* The reply also lists the networks, except ingress, which has the lowest ID. */
+	/*
+	 * The reply lists every network except the ingress network. That network has the lowest ID,
+	 * so the listing starts after it.
+	 */
 	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 

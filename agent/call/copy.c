@@ -28,7 +28,7 @@ struct copy {
 	int pidfd;
 	int wait_status; /* from waitpid */
 	uv_poll_t exit_poll;
-	bool got_first_message; /* the caller's first message has arrived */
+	bool got_start_message; /* the caller has sent a start message, valid or not */
 	bool child_running;     /* the child has not been reaped yet */
 	struct stdio io;
 	size_t stderr_len;
@@ -56,7 +56,7 @@ static void copy_maybe_finish(struct copy *c)
 	struct sw_error err;
 	bool failed = !WIFEXITED(c->wait_status) || WEXITSTATUS(c->wait_status) != 0;
 
-	if (c->call.stream == NULL || !c->got_first_message || c->child_running ||
+	if (c->call.stream == NULL || !c->got_start_message || c->child_running ||
 	    !stdio_output_has_ended(&c->io))
 		return;
 	if (failed)
@@ -181,13 +181,13 @@ static void copy_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		stdio_write(&c->io, STDIO_IN, m->data.data, m->data.len);
 		return;
 	}
-	if (m->part_case != PB__COPY_REQUEST__PART_START || c->got_first_message ||
+	if (m->part_case != PB__COPY_REQUEST__PART_START || c->got_start_message ||
 	    m->start->location == NULL || *m->start->path == 0)
 		rc = sw_fail(&err, SW_EINVAL,
 			     "expected a single start message that names a task and a path");
 	if (rc == 0)
 		rc = copy_start(c, m->start, &err);
-	c->got_first_message = true;
+	c->got_start_message = true;
 	if (rc == 0)
 		return;
 	if (c->child_running)
@@ -200,7 +200,7 @@ static void copy_on_half_close(struct rpc_stream *s, void *arg)
 	struct copy *c = arg;
 
 	(void)s;
-	if (!c->got_first_message) {
+	if (!c->got_start_message) {
 		call_reject_missing_request(&c->call);
 		copy_maybe_close(c);
 	} else {

@@ -12,8 +12,8 @@ enum { HISTORY_MAX_BYTES = 64 * 1024 }; /* about 150 events */
 struct event_history {
 	const struct tasks *tasks;
 	struct sw_list entries; /* struct entry, oldest first */
-	struct sw_list watches; /* each receives the events of one task */
-	struct sw_list readers; /* each receives the events of all tasks */
+	struct sw_list watches; /* struct event_history_watch; each follows one task */
+	struct sw_list readers; /* struct reader; each follows all tasks */
 	size_t n_bytes;
 };
 

@@ -5,8 +5,8 @@
  *	awaiting the start message → running → ended (sending the last output) → exit reported
  *
  * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
- * output, and if the command stops reading its input, we pause the stream. Unless the command is
- * detached, it gets SIGHUP and then SIGKILL when the caller disconnects.
+ * output, and if the command stops reading its input, we pause the stream. If the caller
+ * disconnects, the command gets SIGHUP and then SIGKILL. A detached command keeps running.
  */
 #include "agent/call/stdio.h"
 
@@ -167,8 +167,9 @@ static void command_on_end(const struct rt_process_result *result, void *ctx)
 	e->ended = true;
 	e->exit_reply.exit_code = result->code;
 	/*
-	 * If the command failed to start, report why. A command that is connected to pipes needs no
-	 * such report, because the reason has already been written to its standard error.
+	 * If the command failed to start, the exit reply says why. That is needed only if the
+	 * command has a terminal or is detached. In other cases, the caller has already received
+	 * the reason on standard error.
 	 */
 	if (!result->started && (e->tty || e->detach))
 		snprintf(e->reason, sizeof e->reason, "%s", result->reason);

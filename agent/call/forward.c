@@ -23,8 +23,8 @@
 #include <sys/socket.h>
 
 /*
- * If the task's listen queue is full, TCP retries after 1, 3 and 7 seconds. This timeout allows for
- * all three retries.
+ * If the task's listen queue is full, the kernel tries to connect again after 1, 3 and 7 seconds.
+ * This timeout allows for all three retries.
  */
 enum { CONNECT_TIMEOUT_MS = 10000 };
 

@@ -142,9 +142,9 @@ static bool flush_unsent_line(struct subscription *sub)
 static int read_next_line(struct subscription *sub, struct task_log *log)
 {
 	/*
-	 * If the request sets `until_tasks_end`, a log is followed only until its task ends. Check
-	 * whether the task has ended, and only then read. If we read first, the container could
-	 * write more and exit between the two steps, and its last lines would be lost.
+	 * If the request sets `until_tasks_end`, a log is followed only until its task ends. We
+	 * must check whether the task has ended before we read. Otherwise, the container could
+	 * write more and exit between the read and the check, and its last lines would be lost.
 	 */
 	bool stop_at_eof =
 		!sub->request->follow || (sub->request->until_tasks_end &&
@@ -214,7 +214,7 @@ static void send_lines(struct subscription *sub)
 			break;
 		case LOG_AGAIN:
 			n_idle_logs = 0;
-			/* log_reader_next has reached its read limit, so yield now. */
+			/* The reader did a lot of work without finding a line, so yield. */
 			n_lines = LINES_PER_BATCH;
 			break;
 		default:

@@ -1,5 +1,5 @@
 /*
- * Handles the Peer.Probe call, which is this host's part of a network check. The request lists
+ * Handles the Peer.Probe call, which a manager makes during `swarmctl net check`. The request lists
  * published ports, and this host tests whether it can reach them. The probes run on a separate
  * thread, and are canceled if the caller disconnects.
  */

@@ -147,7 +147,7 @@ static void record_result(struct port_probe *probe, struct attempt *attempt, uin
 
 /* ---- attempts ---- */
 
-/* Returns an errno on failure. Otherwise returns 0, and poll reports the result later. */
+/* Returns 0 or an errno value. If the probe was sent, poll reports its result later. */
 static int send_probe(int fd, const Pb__ProbeTarget *t, const union address *a, socklen_t addr_len)
 {
 	if (connect(fd, &a->any, addr_len) != 0 && errno != EINPROGRESS)
@@ -172,9 +172,6 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 			    addr_len == 0 ? "invalid address or port" : "unsupported protocol");
 		return;
 	}
-	/*
-	 * If `only_if_local` is set, the target is probed only if its address belongs to this host.
-	 */
 	if (t->only_if_local && !is_host_address(&addr)) {
 		result->outcome = PB__PROBE_OUTCOME__PROBE_NOT_LOCAL;
 		return;

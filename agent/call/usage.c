@@ -19,7 +19,8 @@ struct usage_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	/*
-	 * Disk usage is reported for the file system of this directory. NULL when measuring tasks.
+	 * A directory on the disk to measure. It is NULL if the call asks about tasks rather than
+	 * the host.
 	 */
 	const char *state_dir;
 	Pb__NodeUsage *reply;

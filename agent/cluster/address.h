@@ -12,8 +12,8 @@ enum {
 
 /**
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. If `text` is
- * NULL or empty, the result is this host's address; in that case, the host must have exactly one
- * non-loopback address.
+ * NULL or empty, this function looks up the host's address, and fails unless there is exactly one.
+ * Loopback addresses don't count.
  */
 int host_address_parse(const char *text, unsigned default_port, char ret_ip[64], unsigned *ret_port,
 		       struct sw_error *err) SW_MUST_CHECK;

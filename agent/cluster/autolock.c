@@ -76,8 +76,8 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		rc = write_decrypted_disk_key(a, disk_key, err);
 	pki_free_secret(disk_key);
 	/*
-	 * The agent may have been killed after it rewrote the private key, but before it set the
-	 * file's group.
+	 * Set the group of the private key again, in case the agent was killed between rewriting
+	 * the file and setting its group.
 	 */
 	if (rc == 0 && sw_path_exists(a->private_key_path))
 		rc = chgrp_to_manager(a, a->private_key_path, err);
@@ -166,7 +166,11 @@ static void apply_setting(struct autolock *a)
 	struct sw_error err;
 	int rc = 0;
 
-	/* Only managers receive the unlock key; a worker receives just the `enabled` flag. */
+	/*
+	 * Only managers receive the unlock key, and only while autolock is on. If this node has a
+	 * disk key but received no unlock key, then either the node was demoted or autolock was
+	 * turned off.
+	 */
 	if (!sw_is_empty(a->setting->key))
 		rc = enable_autolock(a, a->setting->key, &err);
 	else if (sw_path_exists(a->stored_disk_key_path))

@@ -22,8 +22,8 @@ struct autolock_env {
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
-	 * Called when autolock has been enabled and the disk key is available. The manager must
-	 * then use the disk key to encrypt the key that protects its Raft log.
+	 * Called when autolock has been enabled and the disk key is available. The manager has a
+	 * separate key for its Raft log, and must now encrypt it with the disk key.
 	 */
 	void (*on_enabled)(void *arg);
 	void *arg;

@@ -59,9 +59,9 @@ struct egress_route *egress_read_routes(size_t *ret_n)
 }
 
 /*
- * Returns the first route that overlaps the subnet. `egress_interface` carries the containers'
- * outbound traffic. If `via_egress_interface` is set, only routes through that interface are
- * considered; otherwise, only routes through other interfaces are considered.
+ * Returns the first route that overlaps the subnet. If `via_egress_interface` is true, the route
+ * must go through `egress_interface`, which carries the containers' outbound traffic. If it is
+ * false, the route must go through some other interface.
  */
 static const struct egress_route *
 find_overlapping_route(const struct egress_route *routes, size_t n_routes, uint32_t address,

@@ -22,9 +22,10 @@ struct egress_route {
 struct egress_route *egress_read_routes(size_t *ret_n);
 
 /**
- * Chooses the egress subnet. Keeps the `previous` subnet if it is still free, or if our containers
- * already use it. Otherwise, or if `previous` is NULL, chooses the first free subnet. A subnet
- * counts as used by our containers if it is routed through `egress_interface`. Does no I/O.
+ * Chooses the egress subnet. The `previous` subnet, if not NULL, is kept in two cases:
+ * - It is still free.
+ * - It is routed through `egress_interface`, which means that our containers already use it.
+ * Otherwise, the first free subnet is chosen. Does no I/O.
  */
 void egress_choose_subnet(const char *previous, const char *egress_interface,
 			  const struct egress_route *routes, size_t n_routes,

@@ -32,7 +32,7 @@ struct identity {
 	char *address;     /* the local address that `advertise` resolves to */
 	char *listen;      /* address:port to listen on while this node is a manager */
 	bool locked;       /* the node is waiting for its unlock key; no other field is set */
-	bool leaving;      /* the node is leaving: nothing more may be written or renewed */
+	bool leaving;      /* the node is leaving or stopping: don't save or renew the identity */
 	bool node_stopped; /* `swarmctl host stop` has finished; implies `leaving` */
 };
 

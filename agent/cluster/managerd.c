@@ -44,7 +44,7 @@ struct managerd {
 	uv_poll_t exit_poll;
 	bool should_run;
 	bool stopping; /* the process was told to stop; no new one starts until it has exited */
-	/* Delete the manager's state once the process exits, even if a restart follows. */
+	/* The manager's state must be deleted once the process exits, even if a restart follows. */
 	bool wipe_requested;
 	bool wiping; /* the manager's state is being deleted */
 	struct sw_job wipe_job;
@@ -163,7 +163,7 @@ static void managerd_on_process_exit(uv_poll_t *p, int status, int events)
 
 	(void)status;
 	(void)events;
-	/* waitpid fails for a manager that we took over, because it is not our child. */
+	/* If an earlier agent started the manager, it is not our child, so waitpid fails. */
 	m->exit_status = waitpid(m->pid, &wait_status, WNOHANG) != m->pid ? -1
 			 : WIFEXITED(wait_status)                         ? WEXITSTATUS(wait_status)
 						  : 128 + WTERMSIG(wait_status);

@@ -1,10 +1,10 @@
 /**
  * Runs swarm-managerd for as long as this node is a manager, and restarts the process if it exits.
  *
- * The manager keeps running when the agent exits, and the next agent process adopts it. A graceful
- * stop of the agent may be part of an upgrade, so after such a stop the manager is considered
- * outdated and must be restarted too (restarter.h). A single struct managerd lasts for the life of
- * the program.
+ * The manager keeps running when the agent exits, and the next agent process adopts it. If the
+ * agent is stopped gracefully, it may be about to be upgraded. It therefore marks the manager as
+ * outdated, and the next agent process restarts the manager (restarter.h). A single struct managerd
+ * lasts for the life of the program.
  */
 #pragma once
 

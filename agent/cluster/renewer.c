@@ -46,7 +46,7 @@ struct renewal {
 	char *key, *cert;
 	char *ca;                    /* the root certificates */
 	bool roots_only;             /* only `ca` has changed */
-	struct rpc_channel *channel; /* used if the certificate is expired or untrusted */
+	struct rpc_channel *channel; /* opened only if our certificate is expired or untrusted */
 	char *manager_address;       /* the address that `channel` connects to */
 	struct sw_error err;
 };
@@ -234,9 +234,11 @@ static bool cert_is_unusable(const struct renewer *r)
 
 /*
  * Creates the signing request, normally with a new key. If the certificate is unusable, or the root
- * certificate is being rotated, the existing key is reused instead. This matters if the agent is
- * killed before it writes the new certificate. When the agent restarts, the managers may no longer
- * trust the old certificate, but they can still recognize the node by its key.
+ * certificate is being rotated, the existing key is reused instead.
+ *
+ * Reusing the key matters if the agent is killed before it saves the new certificate. By the time
+ * the agent restarts, the managers may no longer trust the old certificate, but they can still
+ * recognize the node by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)

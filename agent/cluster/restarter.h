@@ -17,8 +17,8 @@ struct restarter;
 struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**
- * Starts asking the leader for permission to restart the manager, if the manager is marked as
- * outdated. An outdated manager might still be running the previous release. Call this function
- * after starting the manager.
+ * If the manager is marked as outdated, starts asking the leader for permission to restart it. An
+ * outdated manager is one that may still be running the previous release. Call this function after
+ * starting the manager.
  */
 void restarter_schedule_if_outdated(struct restarter *r);

@@ -52,10 +52,10 @@ struct session {
 	uint64_t detached_at_ms; /* when the node last detached, or 0 if it never has */
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
-	 * The version of the newest cluster state that this node has received. This field starts at
-	 * 0 (unknown), which makes the manager ask the leader for the current version. A version
-	 * saved on disk would not be reliable, because the previous agent process may have seen a
-	 * newer one.
+	 * The version of the newest assignments that this node has received. It is sent in the
+	 * hello message, so that a lagging manager does not answer with older assignments. After
+	 * the agent restarts, the version is 0 (unknown), and the manager asks the leader for the
+	 * current one.
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */

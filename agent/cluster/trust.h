@@ -26,9 +26,11 @@ int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
  * Decides whether `peer` may connect to the agent's server. Returns SW_EAUTH if the peer was
- * removed from the cluster. A demoted node that still has a manager's certificate is treated as a
- * worker, so it can no longer forward other clients' calls. Operators (the cluster's users) are
- * refused: their calls must go through a manager, because only managers have the list of operators.
+ * removed from the cluster.
+ *
+ * A demoted node is treated as a worker, even if it still has a manager's certificate. Operators
+ * (the cluster's users) are refused. They must call through a manager, because only the managers
+ * have the list of operators.
  */
 int trust_admit_peer(const struct trust *t, struct rpc_peer *peer,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -141,7 +141,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 	/* The agent listens on `peer_port` for calls from other nodes. */
 	read_port_owner(&facts->ports[HOST_PORT_AGENT], query->peer_port, /* is_udp */ false,
 			"the kernel");
-	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
+	/* Several VXLAN devices can share this port, so a kernel socket is not a conflict. */
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, /* is_udp */ true, NULL);
 	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, /* is_udp */ true,
 			"another WireGuard interface");

@@ -121,7 +121,7 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 		     ports[HOST_PORT_AGENT].number, program);
 	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
 		FAIL("%u/udp is in use by %s; choose another port for the whole cluster with "
-		     "swarmctl init --data-path-port",
+		     "\"swarmctl init --data-path-port\"",
 		     ports[HOST_PORT_VXLAN].number, program);
 	if ((program = ports[HOST_PORT_WIREGUARD].used_by) != NULL)
 		WARN("%u/udp is in use by %s; tasks in encrypted networks can't run here",
@@ -211,9 +211,9 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
 }
 
 /*
- * Returns the address pool that contains `address`, or NULL. Also returns NULL if this host has a
- * non-default route to the address: the cluster never allocates a subnet that overlaps one of the
- * host's routes, so such an address is safe.
+ * Returns the address pool in which a new network could conflict with `address`, or NULL. An
+ * address is safe if one of this host's routes covers it, because the cluster never allocates a
+ * subnet that overlaps a route. The default route does not count.
  */
 static const char *find_conflicting_pool(const struct host_facts *facts, uint32_t address)
 {

@@ -38,7 +38,7 @@ struct host_facts {
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
 	struct host_port_status ports[HOST_PORT_COUNT];
-	bool user_chose_manager_port;    /* the manager's port was chosen by the user */
+	bool user_chose_manager_port;    /* if so, the fallback port is never used */
 	char **chains_that_drop_packets; /* firewall chains that drop forwarded packets */
 	char *firewall_error;            /* why the firewall may block container traffic */
 	bool clock_unsynchronized;
@@ -47,7 +47,7 @@ struct host_facts {
 	char *overlayfs_error; /* why overlayfs does not work in the state directory */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state directory */
-	char **pools;                /* address pools of the new cluster */
+	char **pools;                /* address pools, if a cluster is being created */
 	char **resolvers;            /* addresses of name servers */
 	struct egress_route *routes; /* this host's routes */
 	size_t n_routes;

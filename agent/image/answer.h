@@ -14,9 +14,9 @@ struct answer_job {
 	ProtobufCMessage *reply;   /* set by `make_reply` on success; freed with msg_free */
 	struct sw_error err;       /* set by `make_reply` on failure */
 	/**
-	 * Optional: the module that tells the managers which images this node has. If it is set,
-	 * the images are reported before the reply is sent, because the client's next request may
-	 * depend on that report.
+	 * If `make_reply` changes this node's images, it can set this field. The images are then
+	 * reported to the managers before the reply is sent, so that the client can use them at
+	 * once.
 	 */
 	struct peers *report_images_via;
 	/* for answer.c only */
@@ -26,13 +26,13 @@ struct answer_job {
 	bool is_removal; /* counts toward the limit on concurrent removals */
 };
 
-/** For lookups that take milliseconds: `make_reply` runs on the shared thread pool. */
+/** Runs `make_reply` in the shared thread pool. Use this for work that takes milliseconds. */
 void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 			   const ProtobufCMessage *request,
 			   void (*make_reply)(struct answer_job *));
 /**
- * For removals, which may delete gigabytes: `make_reply` runs on its own thread. The call is
- * refused if too many removals are running.
+ * Runs `make_reply` on its own thread. Use this to remove images or volumes, which can be slow. The
+ * call is refused if too many removals are running.
  */
 void answer_removal_call_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 				       const ProtobufCMessage *request,

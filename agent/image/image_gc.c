@@ -16,9 +16,9 @@
  * cache directories in use. Then it removes images, oldest first.
  *
  * An image is kept if a container uses it, or if the current or previous revision of a service
- * refers to it. A tagged image that was built or loaded in the cluster is removed only if another
- * node keeps a copy. Only the managers know about revisions and copies, so no image is removed
- * unless a manager can be reached.
+ * refers to it. A tagged image that was built or loaded in the cluster may not be in any registry,
+ * so it is removed only if another node keeps a copy. The collector must ask a manager about
+ * revisions and copies. If no manager answers, all images are kept.
  */
 #include "agent/image/image_gc.h"
 

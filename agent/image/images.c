@@ -1,7 +1,7 @@
 /*
- * Handles the agent's local API calls for stored images: list, inspect, tag, push and so on. A call
- * with a single reply builds that reply on another thread (see answer.h). A streaming call forwards
- * a thread's output to the caller (see pump.h).
+ * Handles the agent's local API calls for stored images: list, inspect, tag, push and so on. The
+ * work is done on other threads. Calls with a single reply use answer.h, and calls that stream
+ * their output use pump.h.
  */
 #include "agent/image/images.h"
 

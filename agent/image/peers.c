@@ -1,4 +1,4 @@
-/* Sets up image sharing between nodes. Each node reports its images to the managers. */
+/* Sets up image sharing between nodes. The other peers_*.c files do the work. */
 #include "agent/image/peers_internal.h"
 
 struct peers *peers_new(const struct peers_env *env)

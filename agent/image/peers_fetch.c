@@ -33,7 +33,10 @@ struct peer_request {
 	struct peers *peers;
 	const char *peer_address;
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
-	/* The pull's cancellation flag. The thread sets this pointer to NULL to abandon a layer. */
+	/*
+	 * Points to the pull's cancellation flag. To cancel just this layer's transfer, the thread
+	 * sets the pointer to NULL.
+	 */
 	const atomic_bool *cancel;
 	/* the answer */
 	bool done;

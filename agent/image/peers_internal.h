@@ -34,7 +34,7 @@ struct peers {
 	struct sw_error listing_error;
 	uint64_t change_count_at_listing; /* img_store_change_count() when `images` was read */
 	uint64_t change_count_at_report;  /* the same count, as of the last successful report */
-	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
+	struct sw_strmap reported_images; /* image ID -> hash of the details last reported */
 	bool reporting;         /* a report is being prepared or has not been answered yet */
 	bool full_report_sent;  /* if false, the next report lists all images */
 	struct sw_list waiters; /* callers of peers_report_images that are still waiting */

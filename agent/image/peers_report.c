@@ -1,7 +1,7 @@
 /*
  * Reports this node's images to the managers. A timer checks whether the image store has changed.
  * If it has, a thread lists the stored images, and the differences from the last report are sent to
- * a manager. `struct peers` holds the state for sharing images with other nodes.
+ * a manager.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"
@@ -195,7 +195,10 @@ static void image_listing_on_done(struct sw_job *j)
 	pb__image_report__init(r);
 	r->full = !p->full_report_sent;
 	fill_report(p, r);
-	/* A report that has reached the limit may be incomplete, so send a full one instead. */
+	/*
+	 * If the list of changes has reached the limit, some may be missing. Start over, and report
+	 * all images instead of the changes.
+	 */
 	if (!r->full && r->n_images == CHANGES_PER_REPORT_MAX) {
 		p->full_report_sent = false;
 		msg_free(&r->base);

@@ -9,7 +9,7 @@
 
 enum {
 	UPLOADS_MAX = 16, /* the maximum number of layers being sent at once */
-	/* An honest node fetches at most this many layers at once (runtime/image/pull.c). */
+	/* A well-behaved node fetches at most this many layers at once (runtime/image/pull.c). */
 	UPLOADS_PER_NODE_MAX = 12,
 	AUTHORIZE_TIMEOUT_MS = 5000
 };

@@ -24,9 +24,10 @@ enum {
 
 /*
  * The disk counts as full once its free space drops below FULL_THRESHOLD_BYTES. It stays full until
- * the free space reaches RECOVERY_THRESHOLD_BYTES. On a small disk, both thresholds are lower: the
- * "full" threshold is the disk's size divided by SMALL_DISK_DIVISOR, and the recovery threshold is
- * twice that.
+ * the free space reaches RECOVERY_THRESHOLD_BYTES.
+ *
+ * To allow for small disks, the first threshold is capped at the disk's size divided by
+ * SMALL_DISK_DIVISOR, and the second at twice that.
  */
 #define FULL_THRESHOLD_BYTES     ((uint64_t)32 << 20)
 #define RECOVERY_THRESHOLD_BYTES ((uint64_t)64 << 20)

@@ -1,5 +1,5 @@
 /*
- * Restarts exited containers in place, if their restart policy allows it. "In place" means that the
+ * Decides whether and when to restart an exited container in place. "In place" means that the
  * container still belongs to the same task, and keeps its files, log and addresses. The managers
  * see no new task, only changes to the `restarts` count and the `restarting` flag in the task's
  * status.
@@ -14,8 +14,8 @@
  * - A task whose policy limits the attempts per time window, because the managers count those
  *   attempts.
  *
- * A standalone container (one created by `docker run`) is never replaced, so its node never
- * gives up.
+ * A standalone container (one created by `docker run`) is never replaced, so this node never gives
+ * up on restarting it.
  */
 #include "agent/task/task.h"
 

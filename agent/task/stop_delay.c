@@ -4,8 +4,8 @@
  * Returns how long the task has gone without a new connection. `n_connections` is the number of
  * connections so far.
  *
- * A late poll adds no more than two poll intervals to the idle time, because a host that is busy
- * enough to delay a poll may be delaying connections too.
+ * If a poll is late, the host is probably overloaded, and connections may be delayed too. Each poll
+ * therefore adds at most two poll intervals to the idle time.
  */
 static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_connections)
 {

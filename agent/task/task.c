@@ -72,9 +72,11 @@ static void send_status(void *arg)
 }
 
 /*
- * Tells the network layer whether the task accepts connections. Returns true if `accepting` is set
- * but traffic to the published ports is not yet forwarded to the task. The status report must then
- * wait: send_status will be called as soon as forwarding begins.
+ * Tells the network layer whether the task accepts connections.
+ *
+ * A task that begins to accept connections must not be reported until its published ports work. If
+ * they don't work yet, this function returns true, and the network layer calls send_status once
+ * they do.
  */
 static bool set_accepting(struct task *t, bool accepting)
 {
@@ -454,9 +456,9 @@ static void begin_container_creation(struct task *t)
 static const char health_wait_message[] = "waiting for its health check";
 
 /*
- * Starts the probes. If the task belongs to a service, its reported state does not change until a
- * probe succeeds: a new task stays STARTING, and a task that was RUNNING before a restart stays
- * RUNNING, with `restarting` set.
+ * Starts the probes. A service's task keeps its reported state until a probe succeeds. For a new
+ * task, that state is STARTING. For a task that was healthy before a restart, it is RUNNING, with
+ * `restarting` set.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -611,8 +613,8 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 	 * A task that was healthy must pass its health check again after the restart. An unhealthy
 	 * task stays unhealthy until the restart.
 	 *
-	 * If the task has a health check, its reported state does not change. This prevents it
-	 * from appearing as RUNNING before it has ever been healthy.
+	 * If the task has a health check, its reported state does not change. Otherwise, a task
+	 * that has never been healthy would appear as RUNNING.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;

@@ -46,12 +46,15 @@ struct task {
 	bool holds_sandbox;    /* its sandbox (network namespace) exists or is being created */
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool unassigned;       /* it is no longer assigned to this node, and must be cleaned up */
-	bool stop_requested;   /* it is being stopped because task_should_stop is true */
+	bool stop_requested;   /* it is being stopped for good (see task_should_stop) */
 	bool stopped_manually; /* tasks_stop_container was called since the task last started */
 	bool should_run;       /* for a `docker run` container: the user wants it to run */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for another task in the same slot to stop */
-	/* Monotonic time at which the task last started or, with a health check, became healthy. */
+	/*
+	 * The monotonic time at which the task last started. If the task has a health check, this
+	 * is the time at which it became healthy.
+	 */
 	uint64_t up_since_ms;
 	uint64_t restart_at_ms; /* monotonic time at which the next restart is due */
 	struct stop_delay stop_delay;
@@ -177,8 +180,9 @@ struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id);
  */
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
 /**
- * Returns true if the container needs secrets or configs that no manager has sent since this agent
- * started. task_advance is called when they arrive.
+ * Whether the container must wait for its secrets and configs. They are not stored on disk, so a
+ * restarted agent lacks them until a manager sends them again. task_advance is called when they
+ * arrive.
  */
 bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c);
 const Pb__Secret *tasks_find_secret(const struct tasks *tasks, uint64_t id);

@@ -200,9 +200,9 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 }
 
 /*
- * Saves the task's record while the task is being prepared, and again once it has ended. The record
- * lets a restarted agent recognize the container. The record also holds the task's spec, and says
- * how the task ended.
+ * Saves the task's record at two stages. It is first saved while the task is being prepared, so
+ * that a restarted agent can recognize the container. It is saved again when the task has ended, to
+ * preserve the outcome.
  */
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
@@ -348,8 +348,9 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 }
 
 /*
- * Drops the networks that no task uses. Called after a snapshot, because networks may have been
- * removed while this node was disconnected from the managers.
+ * Drops the networks that no task uses. This is done whenever a manager sends the full list of
+ * assignments, because networks may have been removed while this node was disconnected from the
+ * managers.
  */
 static void drop_unused_networks(struct tasks *tasks)
 {

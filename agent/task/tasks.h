@@ -3,11 +3,12 @@
  * that exist here, and acts on the difference.
  *
  * task.c advances each task one step at a time. Operations on images, networks and containers are
- * asynchronous, and their callbacks run on the loop. Each task is recorded on disk, so a restarted
- * agent can continue without a manager. Secrets and configs are kept only in memory, and the
- * managers send them again whenever the agent reconnects. A single `struct tasks` lasts for the
- * life of the program. When the agent exits, the containers keep running. A restarted agent
- * takes them over.
+ * asynchronous, and their callbacks run on the loop. A single `struct tasks` lasts for the life of
+ * the program.
+ *
+ * When the agent exits, the containers keep running. Each task is recorded on disk, so a restarted
+ * agent can take it over without a manager. Secrets and configs are kept only in memory, and the
+ * managers send them again whenever the agent reconnects.
  */
 #pragma once
 
