@@ -126,9 +126,9 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 }
 
 /*
- * Renews the certificate in the user's context file, because a rotation invalidates every
- * operator's certificate. The old certificate can still be used for this call, because open
- * connections stay usable for a short time after the rotation.
+ * A rotation invalidates every operator's certificate, so this function writes a new one to the
+ * user's context file. It requests the certificate over the connection that is already open, which
+ * stays usable for a short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {

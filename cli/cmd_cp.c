@@ -150,7 +150,7 @@ static int open_local_side(struct cp *c, struct sw_error *err)
 	int fds[2], rc;
 
 	if (sw_streq(c->local_path, "-") && !c->is_upload)
-		return 0; /* the data is written as it arrives */
+		return 0; /* cp_on_message writes directly to stdout */
 	if (sw_streq(c->local_path, "-")) {
 		rc = terminal_open_pollable(STDIN_FILENO, &fds[0], err);
 		return rc != 0 ? rc : open_relay(c, fds[0], err);
@@ -184,8 +184,8 @@ static int wait_for_transfer(struct cp *c, struct sw_error *err)
 	if (c->has_thread)
 		pthread_join(c->thread, NULL);
 	/*
-	 * A failure on either side also makes the other side fail. If the call succeeded or we
-	 * canceled it, the local error is the root cause, so we report it.
+	 * A local failure can make the RPC call fail, and vice versa. Report the local error only
+	 * if it is the root cause: that is, if the call succeeded or we canceled it.
 	 */
 	if (c->local_rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
 		*err = c->local_err;

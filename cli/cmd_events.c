@@ -50,9 +50,11 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
  * Applies --filter. A filter may name any key of the row. Docker's filters are accepted too:
  * event=ACTION, TYPE=NAME and TYPE=ID, where TYPE is the object's type, as in service=web.
  *
- * The row has no keys for Docker's filters, so we add them temporarily under the special key
- * "FilterOnly", which filter_row_matches also searches. TYPE=NAME and TYPE=ID can't share one JSON
- * object, so TYPE=ID goes in a second "FilterOnly" object, nested inside the first.
+ * To support Docker's filters, we temporarily add their keys to the row, inside an object named
+ * "FilterOnly". filter_row_matches searches such objects too. The name and the ID need the same
+ * key, so the ID is nested one level deeper. For example:
+ *
+ *   {"Event": "create", "service": NAME, "FilterOnly": {"service": ID}}
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {

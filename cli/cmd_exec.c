@@ -83,7 +83,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	const Pb__ExecReply *reply = (const Pb__ExecReply *)msg;
 	struct exec *e = arg;
 
-	/* These writes block, so if our output is read slowly, the command is slowed down too. */
+	/* These writes block, so a slow reader of our output also slows down the command. */
 	if (terminal_write(STDOUT_FILENO, reply->out.data, reply->out.len, &e->call_status) != 0 ||
 	    terminal_write(STDERR_FILENO, reply->err.data, reply->err.len, &e->call_status) != 0)
 		rpc_stream_cancel(s);

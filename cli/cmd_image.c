@@ -63,9 +63,11 @@ static bool matches_name_argument(const struct cli *cli, const char *full_name)
 
 /*
  * Checks the image against each `--filter reference=PATTERN`, and returns the first pattern that
- * matches, or "" if none does. The general filtering code (filter.c) does not support wildcards, so
- * the caller puts the returned pattern in the row's "Reference" field, where filter.c finds an
- * exact match.
+ * matches, or "" if none does.
+ *
+ * This is how wildcards are supported, since the general filtering code (filter.c) knows nothing
+ * about them. The caller stores the pattern itself in the row's "Reference" field. That field then
+ * equals the filter's value, so filter.c keeps the row.
  */
 static const char *matching_reference_pattern(const struct cli *cli, const char *full_name)
 {

@@ -208,9 +208,8 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 	if (counts.n_passed == 0 && counts.n_failed == 0) {
 		r->n_unprobed_ports++;
 		add_row(r, port, "-", "-",
-			counts.n_inapplicable > 0
-				? "none of the responding nodes has this address"
-				: "none of the nodes that could probe this port responded");
+			counts.n_inapplicable > 0 ? "none of the responding nodes has this address"
+						  : "not probed: no suitable node responded");
 	} else if (counts.n_failed == 0 && !show_all) {
 		add_summary_row(r, port, &counts);
 	}

@@ -238,8 +238,9 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 }
 
 /*
- * Retries on two transient errors: a node can't be promoted until an earlier demotion has finished
- * (SW_EUNAVAIL), and the node's record may have changed since we read it (SW_ECONFLICT).
+ * Retries after two kinds of transient error. SW_EUNAVAIL occurs if a node is promoted before its
+ * earlier demotion has finished. SW_ECONFLICT occurs if the node's record has changed since we read
+ * it.
  */
 static int update_node_with_retry(struct cli *cli, const char *ref, const char *role,
 				  struct sw_error *err)

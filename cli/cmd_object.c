@@ -333,7 +333,7 @@ static int create_secret_or_config(struct cli *cli, const struct object_kind *k,
 	return rc;
 }
 
-/* If the spec has no data, only the labels change. */
+/* Sends the new spec to the managers. If the spec has no data, only the labels change. */
 static int update_secret_or_config(struct cli *cli, const struct object_kind *k, Pb__SecretSpec *s,
 				   struct sw_error *err)
 {
@@ -384,7 +384,7 @@ int cmd_secret_or_config_update(struct cli *cli, struct sw_error *err)
 		rc = client_get(c, k->pb_kind, cli->args[0], &object, err);
 	if (rc == 0 && cli->n_args == 2)
 		rc = read_file_or_stdin(cli->args[1], &data, &len, err);
-	/* The managers would interpret empty data as "unchanged". */
+	/* Refuse an empty file, because the managers take empty data to mean "unchanged". */
 	if (rc == 0 && cli->n_args == 2 && len == 0) {
 		rc = sw_fail(err, SW_EINVAL, "%s is empty: expected the new content of %s",
 			     sw_streq(cli->args[1], "-") ? "standard input" : cli->args[1],

@@ -25,7 +25,7 @@ struct one_off_run {
 	Pb__Task *task;      /* the most recently received version of the task */
 	uint64_t raft_index; /* the Raft index of that version */
 	bool wait_for_exit;  /* wait until the task ends, not just until it starts */
-	bool wait_is_over;   /* the task has ended, or is running and `wait_for_exit` is false */
+	bool wait_is_over;   /* the task has reached the awaited state */
 	bool job_removed;    /* the job was removed while this command was watching it */
 	bool interrupted;
 };

@@ -143,15 +143,17 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
-	/* If there is no old webhook, old_index will be the index of the new one. */
 	size_t old_index = cluster_find_webhook(c, url);
+	bool has_old_webhook = old_index < c->n_webhooks;
 	Pb__Webhook *w = sw_new(Pb__Webhook);
 
 	pb__webhook__init(w);
 	msg_set_str(&w->url, url);
 	msg_add(&c->webhooks, &c->n_webhooks, w);
+	if (!has_old_webhook)
+		return 0;
 	w->delivered_index = c->webhooks[old_index]->delivered_index;
-	return c->webhooks[old_index] != w ? remove_webhook(c, url, err) : 0;
+	return remove_webhook(c, url, err);
 }
 
 /* Handles --webhook-only, which selects the events to post to the URL given with --webhook-add. */

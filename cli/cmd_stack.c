@@ -75,7 +75,7 @@ static void print_names(const char *verb, char *const *names, size_t n)
 
 /*
  * Prints the reply's warnings, and the objects that are being created, updated or removed. `source`
- * says where the applied spec came from.
+ * names the origin of the stack's spec, such as "the file".
  */
 static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
@@ -177,7 +177,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		print_changes(cli, r, "the rollback target");
 	stack_id = r->stack_id;
 	msg_free(&r->base);
-	/* A stack rollback is carried out as ordinary service updates, not service rollbacks. */
+	/* A stack rollback redeploys an old spec, so each service gets an ordinary update. */
 	return plan_only || cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, stack_id, 0 /* all services */,

@@ -60,8 +60,8 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 
 /*
  * Returns the text for the ERROR column: the task's message in quotes, or "". The message is
- * normally hidden if the task has shut down or is running as intended. It is always shown if the
- * task has a health status or is waiting to be restarted.
+ * normally hidden if the task has shut down or is running as intended. As an exception, a task that
+ * has a health status or is waiting to be restarted always shows its message.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {

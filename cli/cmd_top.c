@@ -52,8 +52,8 @@ static double compute_cpu_percent(const Pb__UsageReply *previous_reading, const 
 }
 
 /*
- * `ref` may be the name of a task, service, stack or node, or a prefix of a task's ID. Task names
- * have the form [STACK_]SERVICE.SLOT.
+ * Whether the argument `ref` selects the task. `ref` may be the name of a task, service, stack or
+ * node, or a prefix of a task's ID. Task names have the form [STACK_]SERVICE.SLOT.
  */
 static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
 {

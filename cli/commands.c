@@ -369,8 +369,7 @@ static const struct cli_option volume_create_options[] = {
 };
 
 static const struct cli_option dashboard_options[] = {
-	{"port", 'p', "PORT",
-	 "Local port to listen on, bound to 127.0.0.1 (default: any free port)"},
+	{"port", 'p', "PORT", "Port to listen on at 127.0.0.1 (default: any free port)"},
 	{"write", 0, NULL,
 	 "Allow changes: running commands, deploying, rolling back, scaling and draining"},
 	{0},

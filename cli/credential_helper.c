@@ -99,8 +99,9 @@ char *credentials_encode(const char *user, const char *password)
 }
 
 /*
- * Returns how much of a failed helper's output to show: its first line, or nothing if the output
- * has a "Secret" field.
+ * Returns how many bytes of a failed helper's output to show as the reason for the failure.
+ * Normally the first line is shown. Output with a "Secret" field is never shown, since it may
+ * contain a password.
  */
 static int reason_length(const char *output)
 {

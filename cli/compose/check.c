@@ -150,9 +150,9 @@ static bool check_pair_value(struct schema_checker *c, struct yaml_node *n,
 }
 
 /*
- * Under some keys, such as `environment` and `labels`, a name may be listed without a value.
- * Returns true if the missing value stays null until it is filled in from the environment. Returns
- * false if it becomes "".
+ * Decides what happens to a name that is listed without a value. Under `environment` and `args`,
+ * the value stays null, so that it can later be filled in from the environment. Under other keys,
+ * such as `labels`, the value becomes "".
  */
 static bool missing_value_stays_null(const struct schema_key *k)
 {
@@ -379,7 +379,10 @@ static bool check_entry(struct schema_checker *c, const struct schema_section *s
 	if (n == NULL)
 		return false;
 	pair->value = n;
-	/* Some keys are ignored by `docker stack deploy`, but take effect under Compose's rules. */
+	/*
+	 * Warn if the key is ignored. Some keys are ignored only when we follow the rules of
+	 * `docker stack deploy`, as we do for files that declare version 3.x.
+	 */
 	if (k->support == SCHEMA_IGNORED &&
 	    (c->uses_stack_deploy_rules || !k->ignored_only_by_stack_deploy))
 		diag_report(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);

@@ -12,8 +12,9 @@
 struct schema_checker {
 	struct yaml_pool *pool;
 	struct diag *diag;
-	unsigned minor_version;       /* 8 if the file has `version: 3.8` */
-	bool uses_stack_deploy_rules; /* the rules of `docker stack deploy` apply, not Compose's */
+	unsigned minor_version; /* 8 if the file has `version: 3.8` */
+	/* Interpret the file as `docker stack deploy` does, not as `docker compose` does. */
+	bool uses_stack_deploy_rules;
 };
 
 /** Checks and normalizes the mapping `root` in place. Reports errors and drops invalid values. */

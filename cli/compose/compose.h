@@ -85,9 +85,9 @@ struct compose_result {
 	struct compose_object_position *object_positions; /* one for each object in the spec */
 	size_t n_object_positions;
 	/*
-	 * A NULL-terminated list with one position for each bind mount whose source is a relative
-	 * path. The caller warns about these mounts, because the directory might not exist on other
-	 * hosts.
+	 * Where the stack files declare bind mounts with relative source paths, as a
+	 * NULL-terminated list. The caller warns about these mounts, because the directory might
+	 * not exist on other hosts.
 	 */
 	char **relative_bind_mount_positions;
 };

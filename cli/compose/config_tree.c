@@ -42,8 +42,8 @@ static const struct key_ref omitted_if_zero[] = {
 };
 
 /*
- * Keys that the loader has already applied. If they were printed, the output could be deployed only
- * from the same directory and with the same --profile options.
+ * Keys that are omitted because the loader has already applied them. Printing them would make the
+ * output depend on the current directory and on the --profile options.
  */
 static const struct key_ref omitted_once_resolved[] = {
 	{"services", "env_file"},
@@ -317,8 +317,8 @@ struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = latest_version;
 	/*
-	 * Declaring a version selects the rules of `docker stack deploy`, so the output declares
-	 * one only if the input was read under those rules.
+	 * When the output is deployed, its `version` key will decide which rules apply. Print that
+	 * key only if the input was read under the rules of `docker stack deploy`.
 	 */
 	if (l->uses_stack_deploy_rules)
 		yaml_set(l->pool, out, "version", yaml_new_string(l->pool, version, root));

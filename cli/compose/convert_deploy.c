@@ -227,9 +227,12 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 }
 
 /*
- * Sets *field to `value`. A resource can be given in two places: under the service (`key`, such as
- * "cpus") and under deploy.resources (`deploy_key`). If both are set, they must agree.
- * `deploy_text` is the text under `deploy_key`, or NULL if that key is not set.
+ * Applies a resource setting that appears directly under the service, such as `cpus`, by storing
+ * its `value` in *field.
+ *
+ * The same resource may also be set under deploy.resources, as `deploy_key`. In that case,
+ * `deploy_text` is the text found there, *field already holds its value, and the two values must
+ * agree. Otherwise `deploy_text` is NULL.
  */
 static void set_resource_field(struct converter *c, const struct yaml_node *service,
 			       const char *key, uint64_t value, const char *deploy_text,

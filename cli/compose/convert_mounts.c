@@ -35,11 +35,13 @@ static void resolve_volume(struct converter *c, Pb__Mount *m, const struct yaml_
 	key = sw_strdup(m->source);
 	name = object_full_name(c, volume, key);
 	msg_set_str(&m->source, name);
-	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy value */);
+	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy value: the map is a set */);
 	if (object_is_external(volume))
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
-	/* `x-cache` marks a volume whose data is expendable, so tasks are not tied to its node. */
+	/*
+	 * `x-cache` marks the data as expendable, so tasks need not stay on the node that holds it.
+	 */
 	m->cache = convert_bool(volume, "x-cache");
 	convert_key_values(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
 	convert_key_values(volume, "labels", &m->labels, &m->n_labels);
@@ -109,9 +111,7 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
-		/*
-		 * Each stack file has a scope, which holds the base directory for relative paths.
-		 */
+		/* Resolve the path against the base directory of its stack file. */
 		sw_autofree char *absolute_path = scope_resolve_path(
 			scope_of_yaml_node(c->loader, yaml_get(entry, "source")), source);
 

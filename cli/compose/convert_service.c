@@ -111,7 +111,8 @@ static void attach_network(struct converter *c, Pb__ServiceSpec *out, const char
 		msg_set_str(&out->task->network_mode, name);
 		return;
 	}
-	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy value */);
+	sw_strmap_set(&c->used_networks, network_key,
+		      (void *)c /* dummy value: the map is a set */);
 	attachment = NEW_MESSAGE(Pb__NetworkAttachment, PB__NETWORK_ATTACHMENT__INIT);
 	msg_set_str(&attachment->name, name);
 	convert_strings(settings, "aliases", &attachment->aliases, &attachment->n_aliases);

@@ -34,7 +34,8 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Sets *ret_minor to the file's minor version. That version determines which keys are valid.
+ * Sets *ret_minor to the file's minor version, which determines the valid keys. Reports an error
+ * and returns false if the version is not supported.
  *
  * If the first stack file declares version 3.x, all files are read under the rules of `docker stack
  * deploy`. Otherwise Compose's rules apply, and *ret_minor is always the latest minor version.
@@ -67,8 +68,9 @@ static bool read_version(struct compose_loader *l, const struct yaml_node *root,
 }
 
 /*
- * Turns the old form `external: {name: x}` into `name: x`. normalize_external has already replaced
- * the mapping with a scalar "true", but left the mapping's pairs attached to that scalar.
+ * Finishes converting the old form `external: {name: x}` to the two keys `external: true` and
+ * `name: x`. The first step was done by normalize_external (normalize.c), which set `external` to
+ * "true" and saved the old contents in external->pairs.
  */
 static void convert_external_name(struct compose_loader *l, struct yaml_node *object,
 				  const char *kind, const char *object_key)

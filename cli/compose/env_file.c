@@ -144,6 +144,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	struct compose_path key_path = {path, "env_file", 0};
 	struct sw_strmap all_variables = {0};
 	size_t n_values = 0;
+	bool is_within_limit;
 
 	if ((files == NULL || files->has_reset_tag) &&
 	    (environment == NULL || environment_is_reset))
@@ -166,13 +167,9 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->has_override_tag =
 		environment_is_reset || (environment && environment->has_override_tag);
-	/*
-	 * The variables count toward the limit on the stack's size (YAML_VALUES_MAX). `n_values`
-	 * is the total for all variables, so it is added only in the first iteration.
-	 */
-	for (size_t i = 0;
-	     loader_add_to_value_count(l, n_values, merged) && i < all_variables.n_entries;
-	     i++, n_values = 0)
+	/* The variables count toward the limit on the stack's size (YAML_VALUES_MAX). */
+	is_within_limit = loader_add_to_value_count(l, n_values, merged);
+	for (size_t i = 0; is_within_limit && i < all_variables.n_entries; i++)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_string(l->pool, all_variables.entries[i].key,
 						 all_variables.entries[i].value),

@@ -13,9 +13,8 @@ struct base_file {
 	const char *path;                   /* NULL for the current document */
 
 	/*
-	 * A list of the file's YAML documents, with aliases and variables expanded. Each service is
-	 * validated only when another service extends it. For the current document, the list has
-	 * just one item: the `services` mapping.
+	 * A list of the file's YAML documents, with aliases and variables expanded. For the current
+	 * document, the list instead holds a single item: the `services` mapping.
 	 */
 	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service, already merged with its base */
@@ -40,8 +39,8 @@ static struct yaml_node *resolve_extends(struct compose_loader *l, struct base_f
 /* ---- services in other files ---- */
 
 /*
- * Loads a base file. `file_node` is the value of the key `extends.file`. A file is read only once
- * for each set of variables (each scope).
+ * Loads a base file. `file_node` is the value of the key `extends.file`. The result is cached, but
+ * the file is read again if it is needed with a different set of variables.
  */
 static struct base_file *load_base_file(struct compose_loader *l,
 					const struct base_file *referring_file,
@@ -164,9 +163,8 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * Merging copies the base, and the copied values count toward YAML_VALUES_MAX. The first
-	 * call adds 0, so it only checks the limit. That avoids walking the base's tree when the
-	 * limit is already exceeded.
+	 * Merging copies the base's values, which count toward YAML_VALUES_MAX. Counting them takes
+	 * time, so we first check whether the limit is already exceeded, by adding 0.
 	 */
 	if (base && loader_add_to_value_count(l, 0, extends) &&
 	    loader_add_to_value_count(l, tree_value_count(base), extends))

@@ -1,9 +1,9 @@
 /**
  * Expands variables in values. The forms are $V, ${V}, ${V:-default}, ${V:?error} and
  * ${V:+alternative}; the last three may omit the colon. $$ is a literal dollar sign. The text after
- * ":-", ":?" or ":+" may itself contain ${…}, as in Compose. Within that text, a $ without braces
- * is an ordinary character, as in Docker, so that ${PASSWORD:-$2y$05$…} leaves the password hash
- * intact.
+ * ":-", ":?" or ":+" may itself contain ${…}, as in Compose. Within that text, however, a $ without
+ * braces is an ordinary character, as in Docker. A default value can therefore be a password hash,
+ * as in ${PASSWORD:-$2y$05$…}.
  */
 #pragma once
 

@@ -42,7 +42,7 @@ struct compose_loader {
 	size_t n_values;              /* number of YAML values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
-	/* the file position of each bind mount whose source is a relative path */
+	/* Where the stack files declare bind mounts with relative source paths. */
 	char **relative_bind_mount_positions;
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply

@@ -44,11 +44,10 @@ void loader_collect_object_positions(struct compose_loader *l, const char *stack
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++) {
 			const struct yaml_pair *pair = &map->pairs[i];
-			/*
-			 * Services (k == 0) can't have an explicit `name`, but other objects can.
-			 */
-			sw_autofree char *name =
-				object_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
+			bool is_service = sw_streq(sections[k].key, "services");
+			/* Services can't have an explicit `name`, but other objects can. */
+			sw_autofree char *name = object_full_name(
+				&c, is_service ? NULL : pair->value, pair->key->text);
 
 			record_position(l, sections[k].key, sections[k].kind, name, pair->key,
 					&ret->object_positions[ret->n_object_positions++]);

@@ -285,8 +285,8 @@ static struct yaml_node *merge_maps(struct compose_loader *l, const struct compo
 
 		old = yaml_get_pair(result, pair->key->text);
 		/*
-		 * A value tagged !reset stays in the tree until merge_finalize, because the result
-		 * may later be merged over another file or service.
+		 * The tag !reset deletes a key. The tagged value is kept until merge_finalize,
+		 * because a later merge may have to delete the same key from another base.
 		 */
 		if (old && (pair->value->has_reset_tag || old->value->has_reset_tag))
 			old->value = pair->value;
@@ -335,10 +335,12 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 }
 
 /*
- * Whether `override` is a null that must leave `base` unchanged. A null does not replace a list or
- * a mapping, because nulls are often accidental: for example, `deploy:` is null if all of its
- * contents are commented out. The schema check turns some nulls, such as a network with no
- * settings, into empty mappings. Those mappings count as nulls too.
+ * Whether `override` should be ignored because it is null. A null never replaces a list or a
+ * mapping, because nulls are often accidental. For example, `deploy:` is null if all of its
+ * contents are commented out.
+ *
+ * The schema check turns some nulls, such as a network with no settings, into empty mappings. Those
+ * mappings count as nulls too.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {

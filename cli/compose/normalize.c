@@ -106,8 +106,8 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 			port = port_to_long_form(c, ports[i], item);
 		}
 		/*
-		 * The list has the same size limit as a mapping. Allow one extra item, so that
-		 * check_list_length reports the error.
+		 * Stop appending once the list is one item over its size limit. The caller then
+		 * reports that the list is too long.
 		 */
 		if (list->n_children <= YAML_MAP_KEYS_MAX)
 			yaml_append_item(c->pool, list, port);

@@ -1,6 +1,6 @@
 /*
- * Applies the `profiles` key: a service that lists profiles is left out of the stack unless one of
- * its profiles is activated with --profile or COMPOSE_PROFILES.
+ * Applies the `profiles` key: a service that lists profiles is deployed only if at least one of
+ * them is activated with --profile or COMPOSE_PROFILES.
  */
 #include "base/mem.h"
 #include "base/str.h"

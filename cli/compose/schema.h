@@ -36,8 +36,10 @@ enum schema_support {
 	SCHEMA_REFUSED, /* rejected, with an error that gives a reason or an alternative */
 };
 
-/* Special values of schema_key.since_minor_version. The latest file format is version 3.13. */
-enum { SCHEMA_SINCE_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
+enum {
+	SCHEMA_LATEST_MINOR = 13,        /* the latest file format is version 3.13 */
+	SCHEMA_SINCE_COMPOSE_SPEC = 255, /* see schema_key.since_minor_version */
+};
 
 struct schema_key {
 	const char *name;
@@ -61,9 +63,8 @@ struct schema_key {
 	bool required;
 	bool nullable;
 	/*
-	 * If set, a SCHEMA_IGNORED key is ignored only in files that declare version 3.x, which
-	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules, under
-	 * which the key takes effect and causes no warning.
+	 * Restricts SCHEMA_IGNORED to files that declare version 3.x, which follow the rules of
+	 * `docker stack deploy`. In other files, the key takes effect, as it does in Compose.
 	 */
 	bool ignored_only_by_stack_deploy;
 };

@@ -78,7 +78,11 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 			    error_pos.line, error_pos.col, err.msg);
 	else if (rc && referrer)
 		diag_report(s->loader->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
-	else if (rc) /* pass "" as the file's text, so that the error can't reveal a password */
+	else if (rc)
+		/*
+		 * Errors normally quote the faulty line, which here may contain a password. To
+		 * hide the line, we register the file with "" as its text.
+		 */
 		diag_report_at(s->loader->diag, DIAG_ERROR,
 			       loader_add_source(s->loader, s, absolute, "", 0), error_pos.line,
 			       error_pos.col, NULL, "%s", loader_describe_read_error(&err));

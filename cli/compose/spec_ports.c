@@ -115,12 +115,14 @@ int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n_por
 	}
 	colon = strrchr(text, ':');
 	if (colon) {
+		char *colon_after_ip;
+
 		*colon = 0;
 		published_text = text;
-		ip = strrchr(text, ':'); /* at first, `ip` points to the colon after the address */
-		if (ip) {
-			*ip = 0;
-			published_text = ip + 1;
+		colon_after_ip = strrchr(text, ':');
+		if (colon_after_ip) {
+			*colon_after_ip = 0;
+			published_text = colon_after_ip + 1;
 			ip = text;
 		}
 	}

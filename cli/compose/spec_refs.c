@@ -106,7 +106,7 @@ int spec_parse_network(const char *s, Pb__NetworkAttachment **ret, struct sw_err
 	else
 		rc = for_each_option_field(s, parse_network_field, network, err);
 	if (rc == 0 && *network->name == 0)
-		rc = sw_fail(err, SW_EINVAL, "network \"%s\" has no name", s);
+		rc = sw_fail(err, SW_EINVAL, "name is required in \"%s\"", s);
 	if (rc) {
 		msg_free(&network->base);
 		return rc;
@@ -263,10 +263,15 @@ static size_t registry_host_length(const char *s, size_t n)
 	return host_len == 9 && memcmp(s, "localhost", 9) == 0 ? host_len : 0;
 }
 
-/*
- * Skips Docker Hub's host name, and the "library/" prefix of its official images. In the code
- * below, 8 is strlen("library/").
- */
+/* Skips "library/" if `path` names an official image, such as "library/nginx". */
+static const char *skip_library_prefix(const char *path)
+{
+	const char *name = sw_skip_prefix(path, "library/");
+
+	return name && !strchr(name, '/') ? name : path;
+}
+
+/* Skips Docker Hub's host name, and the "library/" prefix of its official images. */
 static const char *skip_docker_hub_prefix(const char *s)
 {
 	static const char *const hosts[] = {"docker.io/", "index.docker.io/"};
@@ -275,10 +280,9 @@ static const char *skip_docker_hub_prefix(const char *s)
 		const char *rest = sw_skip_prefix(s, hosts[i]);
 
 		if (rest)
-			return sw_skip_prefix(rest, "library/") && !strchr(rest + 8, '/') ? rest + 8
-											  : rest;
+			return skip_library_prefix(rest);
 	}
-	return sw_skip_prefix(s, "library/") && !strchr(s + 8, '/') ? s + 8 : s;
+	return skip_library_prefix(s);
 }
 
 int spec_normalize_image(const char *s, char **ret, struct sw_error *err)

@@ -1,8 +1,8 @@
 sw_library(dashboard DEPS compose http rpc PACKAGES ${WSLAY} PkgConfig::JANSSON PkgConfig::OPENSSL)
 
 file(GLOB page_files CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/page/*)
-# Keep only the glyphs for Latin-1, the ellipsis and the arrows. --name-IDs=* preserves the fonts' copyright and license
-# notices.
+# Shrink the fonts by keeping only the glyphs for Latin-1, the ellipsis and the arrows. The option --name-IDs=*
+# preserves the fonts' copyright and license notices.
 foreach(font B612-Regular.otf B612-Bold.otf)
 	add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${font}
 		COMMAND ${HB_SUBSET} ${B612_FONT_DIR}/${font} --unicodes=20-7e,a0-ff,2026,2190-2193 --name-IDs=* --output-file=${font}

@@ -90,7 +90,10 @@ static void session_send(struct browser_session *s, json_int_t id, const char *f
 	websocket_send(s->socket, text);
 }
 
-/* Sends a last message to the page, unless `owned_message` is NULL, and then ends the call. */
+/*
+ * Ends one of the page's calls. If `owned_message` is given, it is sent as the final reply and the
+ * call succeeds. Otherwise the call ends with `status`.
+ */
 static void session_end_call(struct browser_session *s, json_int_t id, json_t *owned_message,
 			     const struct sw_error *status)
 {

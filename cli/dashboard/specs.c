@@ -8,10 +8,10 @@
 #include <limits.h>
 
 /*
- * We tell the stack file loader that the uploaded files are in UPLOAD_DIR, although no such
- * directory exists. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to
- * somewhere below UPLOAD_ROOT. The UPLOAD_ROOT prefix therefore identifies the paths that were
- * relative in the stack file.
+ * The stack file loader needs a directory against which to resolve relative paths. Files uploaded
+ * from the browser have none, so we use the fictitious UPLOAD_DIR. It is deeply nested, so that
+ * even a path such as "../../x" stays below UPLOAD_ROOT. If a resolved path begins with
+ * UPLOAD_ROOT, we therefore know that it was relative in the stack file.
  */
 #define UPLOAD_ROOT "/(uploaded)"
 #define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"

@@ -1,9 +1,9 @@
 /*
- * Makes non-blocking RPCs for the handlers of Docker API requests. The first time a handler asks
- * for something, the RPC is started and the handler gets nothing back. When the answer arrives, it
- * is cached and the handler runs again from the beginning. Cached answers are returned in the order
- * in which they were requested, so a handler must ask for the same things in the same order on
- * every run.
+ * Makes non-blocking RPCs for the handlers of Docker API requests. The first time a handler calls
+ * an await_* function, the function starts an RPC and returns without a result. When the answer
+ * arrives, it is cached and the handler runs again from the beginning. This time, the same call
+ * returns the cached answer. Answers are matched to calls by their order, so a handler must make
+ * the same calls in the same order on every run.
  */
 #include "base/assert.h"
 #include "cli/docker/request.h"

@@ -264,7 +264,7 @@ static void read_key_value_param(struct request *r, const char *parameter, char 
 
 /*
  * Docker clients send the credentials for every registry that they are logged in to. Invalid
- * credentials are skipped rather than refused, because the build may not need them.
+ * credentials are skipped without an error, because the build may not need them.
  */
 static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 {

@@ -229,7 +229,10 @@ void containers_list(struct request *r)
 	sw_autojson json_t *image_cache = json_object();
 	json_t *list = json_array();
 
-	/* Fetch all the images first, so that the list is built only on the handler's last run. */
+	/*
+	 * Each image fetch makes this handler run again. Fetch all the images first, so that the
+	 * list is built only once.
+	 */
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
 		get_container_image(r, containers[i], image_cache);
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL &&

@@ -80,10 +80,11 @@ static void free_buffered_events(struct request *r)
 }
 
 /*
- * Sends the HTTP headers unless they have already been sent, and then sends the buffered events.
- * Ends the response if the `until` time has passed. A client that has received the headers assumes
- * that it will miss no further events, so we normally send nothing until the streams have caught
- * up.
+ * Starts the response if necessary, and sends the buffered events. Ends the response if the `until`
+ * time has passed.
+ *
+ * A client that has received the HTTP headers expects to see every later event. This function is
+ * therefore normally called only after the streams have caught up.
  */
 static void flush_events(struct request *r)
 {
@@ -135,12 +136,12 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 	if (update->action == PB__WATCH_EVENT__ACTION__SYNC) {
 		/*
 		 * SYNC means that a stream has sent all its past events. Only the manager sets
-		 * time_ms. Since `from_manager` is 0 or 1, it also serves as the index of the
-		 * stream (AGENT_STREAM or MANAGER_STREAM).
+		 * time_ms, so that field tells us which stream this is.
 		 */
 		bool from_manager = update->time_ms != 0;
+		unsigned stream_index = from_manager ? MANAGER_STREAM : AGENT_STREAM;
 
-		state->streams_catching_up &= ~(1U << from_manager);
+		state->streams_catching_up &= ~(1U << stream_index);
 		state->replaying &= !from_manager;
 		state->resume_from_ms = state->resume_from_ms ?: update->time_ms;
 	}
@@ -202,10 +203,10 @@ void events_start_stream(struct request *r)
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
-	 * With `until` but no `since`, all past events are needed. A resume time of 0 would skip
-	 * them, so 1 (the value of include_past) is used instead.
+	 * A resume time of 0 means "no past events". To ask for all past events, we resume from
+	 * 1 ms after the epoch.
 	 */
-	state.resume_from_ms = state.since_ms ?: message.include_past;
+	state.resume_from_ms = state.since_ms ?: (message.include_past ? 1 : 0);
 	state.streams_catching_up = 1U << AGENT_STREAM | (unsigned)state.include_cluster_events
 								 << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);

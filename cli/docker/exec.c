@@ -265,9 +265,12 @@ void exec_start(struct request *r)
 /* ---- attach ---- */
 
 /*
- * Relays the container's output to the client. As soon as the client gets our headers, it starts
- * the container. To avoid missing any output, we send the headers only after the agent's first
- * message has arrived. r->state points to a boolean that is true if the container has a terminal.
+ * Relays the container's output to the client. r->state points to a boolean that is true if the
+ * container has a terminal.
+ *
+ * `docker run` starts the container as soon as it receives our HTTP headers. We therefore delay the
+ * headers until the agent's first message shows that we are attached. Otherwise the earliest output
+ * could be lost.
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {

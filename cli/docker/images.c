@@ -21,9 +21,9 @@ static const void *await_image_rpc(struct request *r, enum cli_method method, co
 			? await_rpc_with_timeout(r, method, &req, 0 /* no timeout */)
 			: await_rpc(r, method, &req);
 	/*
-	 * Clients recognize a missing image by this exact message. An invalid name counts as
-	 * missing too, because `docker inspect` tries each of its arguments as an image name, even
-	 * an argument that names another kind of object.
+	 * Clients recognize a missing image by the exact words "No such image". When inspecting, we
+	 * give the same answer for an invalid image name, so that `docker inspect NAME` goes on to
+	 * look for other kinds of objects.
 	 */
 	if (r->err.code == SW_ENOTFOUND ||
 	    (r->err.code == SW_EINVAL && method == METHOD_ImageInspect))

@@ -1,8 +1,9 @@
-// The board has a row for each service and a column for each node. It is rebuilt when the rows or columns change,
-// and otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
+// The board has a row for each service and a column for each node. It is rebuilt when the rows or columns change, and
+// otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
 //
-// Each row and column has a `heading` that describes it. If several services or nodes are collapsed into one row or
-// column, its `heading.folded_range` is set. For a row, `heading.group` is the name of the service's stack.
+// Each row and column has a `heading` that describes it. In a large cluster, several services may be collapsed into one
+// row, or several nodes into one column. The heading then has a `folded_range`, which says what was collapsed. For a
+// row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
 import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';

@@ -63,8 +63,8 @@ export function setExpandedGroups(groups) {
 }
 
 /**
- * Sets the search text. If any row or column is a collapsed group, this also restarts the overview stream, so that
- * each match gets its own row or column.
+ * Sets the search text. Some matches may be hidden in collapsed groups. If there are such groups, we request a new
+ * overview, in which each match has its own row or column.
  */
 export function setSearch(text) {
 	const { rows = [], columns = [] } = cluster.overview ?? {};
@@ -111,7 +111,8 @@ function followOverview() {
 	return new Promise((resolve, reject) => {
 		overviewAbortController.signal.onabort = resolve;
 		stream('Overview', request, reply => {
-			// Messages that were queued while the computer was asleep are stale.
+			// A reply that arrives after the deadline is stale, so we reconnect. This happens when the
+			// computer wakes from sleep.
 			if (Date.now() > overviewDeadlineMs)
 				return connection.close();
 			overviewDeadlineMs = Date.now() + SILENCE_TIMEOUT_MS;

@@ -10,7 +10,7 @@ const OUTPUT_CHARS_MAX = 100e3;
 const toArgv = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {
-	// The reply to Explain includes the service's running tasks.
+	// Use the manager's Explain method to list the service's running tasks.
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)

@@ -13,8 +13,8 @@ export class Connection {
 	#helloResolvers = Promise.withResolvers();
 
 	/**
-	 * Resolves to the server's hello message. In it, `manager` is the manager's name, and `write` says whether changes
-	 * are allowed. Rejects with the code WRONG_KEY or NO_SERVER.
+	 * Resolves to the server's first message, { manager, write }: the manager's name, and whether changes are
+	 * allowed. If the connection fails, the promise rejects with the code WRONG_KEY or NO_SERVER.
 	 */
 	hello = this.#helloResolvers.promise;
 

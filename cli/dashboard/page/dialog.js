@@ -53,8 +53,8 @@ export const renderPlanItem = (name, changes, effect) =>
 /**
  * Shows a change, and applies it when the user confirms. `verb` is the label of the confirmation button, and
  * `command()` returns the equivalent command line. `plan(signal)` resolves to { title, body, apply }, a preview of the
- * change. If the `apply` function is missing, there is nothing to confirm. The plan is recomputed when `form` is
- * edited, and after `apply` fails.
+ * change. `apply` is a function that makes the change; it is missing if there is nothing to do. The plan is recomputed
+ * whenever the user edits the optional `form`, and after `apply` fails.
  */
 export function proposeChange({ title, verb, command, form, plan }) {
 	const body = html('div'), errorSlot = html('div.full-width'), readOnlyNote = html('p.full-width.muted'),

@@ -114,7 +114,8 @@ function laneElement(marks, now, percentPerCharacter) {
 }
 
 function timeline(events, now, width) {
-	// Where points overlap, only the first is drawn, so a stack's events must precede its services' events.
+	// Of several overlapping points, only the first is drawn. Order the events so that a stack takes priority over
+	// its services.
 	const orderedEvents = ['node', 'stack', 'service', 'task'].flatMap(kind =>
 		events.filter(event => event.kind === kind));
 	const marks = [...Map.groupBy(orderedEvents, event => event.object_id).values()]

@@ -10,7 +10,7 @@ const CHARACTER_WIDTH_PX = 7;
 export const narrowScreen = matchMedia('(max-width: 760px)');
 
 /**
- * Groups the columns into sections, and gives each column a label and a position in the CSS grid. For example, node
+ * Divides the columns into sections, and gives each column a label and a position in the CSS grid. For example, node
  * fra-b-07 gets the label "07" in the section "fra-b". The layout is `roomy` if the columns are wide enough for full
  * names.
  */
@@ -19,8 +19,9 @@ export function computeLayout(columns, width) {
 	const sectionGapPx = narrowScreen.matches ? 4 : 12;
 	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
-	// Normally there is one section per group. A group is a zone, or a common hostname prefix such as "fra-b".
-	// However, if a whole group is collapsed into one column, the sections use shorter prefixes, such as "fra".
+	// Each node belongs to a group: its zone, or a shared hostname prefix such as "fra-b". Normally each group gets
+	// its own section. In a large cluster, however, a single column may stand for a whole group. The columns are
+	// then divided into sections by a shorter prefix, such as "fra".
 	const useShorterPrefixes =
 		columns.some(({ heading }) => heading.folded_range && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {

@@ -4,12 +4,13 @@ import { copyableCommand, html, setChildren } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
-// The Explain RPC lists at most this many of a service's tasks. For larger services, logs are shown one task at a time.
+// The pane gets its list of tasks from the manager's Explain method, which returns at most this many. The choice
+// "All tasks" is offered only for services with fewer tasks.
 const TASKS_MAX = 100;
 
 /**
- * Applies an ANSI style (SGR) sequence to `style`. Extended color codes (256-color and RGB) are replaced with code
- * 99, which has no effect.
+ * Applies an ANSI style (SGR) sequence to `style`. Extended colors (256-color and RGB) are not supported. To skip them,
+ * we replace each one with the unused code 99.
  */
 function applyStyleCodes(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {

@@ -20,7 +20,7 @@ function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 	let isFetching = false;
 
 	async function refresh() {
-		// dataChanged needs an element to associate the data with. Any element would do, so we use errorBox.
+		// dataChanged remembers one value per element. Here errorBox serves only as the key for that value.
 		if (isFetching ||
 			!dataChanged(errorBox,
 				[watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_INTERVAL_MS)]))
@@ -77,7 +77,7 @@ function shortageChart({ reservation: requested, nodes, count: nodeCount }) {
 			html('small.muted', `${format(node[`free_${resource}`])} free`),
 		]),
 		nodeCount > nodes.length && [html('span', `${formatNumber(nodeCount - nodes.length)} more`),
-			html('small.muted', 'with at most this much free')]);
+			html('small.muted', 'with the same amount or less')]);
 }
 
 /** Shows why a group of nodes can't run a task. `refusal` is an ExplainRefusal (proto/control.proto). */
