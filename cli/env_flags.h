@@ -5,8 +5,8 @@
 
 /**
  * Converts an --env argument to the form NAME=VALUE. If the argument is only a name, the value
- * comes from this process's environment. A name that is not set there is returned
- * unchanged. The caller frees *ret.
+ * comes from this process's environment. If the variable is not set there, *ret is just the name.
+ * The caller frees *ret.
  */
 int env_flag_parse(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

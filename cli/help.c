@@ -62,10 +62,11 @@ static size_t max_option_width(const struct cli_option *option, size_t width)
 }
 
 /*
- * Searches the array that starts at `option`. Returns the option that follows `name` in
- * alphabetical order, or NULL.
+ * Returns the option that follows `name` in alphabetical order, or NULL if there is none. `option`
+ * points to the start of an unsorted array.
  */
-static const struct cli_option *option_after(const struct cli_option *option, const char *name)
+static const struct cli_option *next_option_by_name(const struct cli_option *option,
+						    const char *name)
 {
 	const struct cli_option *next = NULL;
 
@@ -78,8 +79,8 @@ static const struct cli_option *option_after(const struct cli_option *option, co
 
 static void add_options_help(const struct cli_option *options, size_t width, struct sw_buf *out)
 {
-	for (const struct cli_option *o = option_after(options, ""); o != NULL;
-	     o = option_after(options, o->name)) {
+	for (const struct cli_option *o = next_option_by_name(options, ""); o != NULL;
+	     o = next_option_by_name(options, o->name)) {
 		sw_autofree char *text = format_option(o);
 
 		sw_buf_addf(out, "  %c%c%s %-*s  %s\n", o->letter != 0 ? '-' : ' ',

@@ -10,8 +10,8 @@
 #include <jansson.h>
 
 /**
- * Lists this host's containers, newest first. Unless `ref` is "", the list holds only the container
- * that `ref` identifies.
+ * Lists this host's containers, newest first. If `ref` is not empty, the list holds only the
+ * container that `ref` identifies.
  */
 int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
@@ -22,7 +22,7 @@ int host_get_image(struct cli *cli, const char *ref, json_t **ret,
 int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finds the task that a container belongs to. `ref` may be the full ID or the name of any task's
- * container, or the short ID of a container on this host. Returns false for any other `ref`.
+ * Finds the task that a container belongs to. `ref` is the container's name or full ID. A short ID
+ * works only for a container on this host. Returns false if `ref` is none of these.
  */
 bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret_task_id);

@@ -3,7 +3,7 @@
  * healthy counts as ready only after it has stayed up for the "monitor period".
  *
  * Task states are numbered in lifecycle order, so `desired > TASK_RUNNING` means that the task
- * should stop. Jobs are the exception: their tasks run to TASK_COMPLETE.
+ * should stop. A job's task ends in TASK_COMPLETE if it succeeds.
  */
 #include "cli/outcome.h"
 
@@ -60,8 +60,8 @@ static bool task_is_up(const Pb__Task *t)
 }
 
 /*
- * Whether a task of the current revision had already been up for the monitor period when we began
- * watching the service. If so, the service's other tasks need not wait out that period.
+ * Whether the current revision had proved stable before we began watching: one of its tasks had
+ * already been up for the monitor period. If so, the other tasks need not wait out that period.
  */
 static bool has_proved_stable(const struct observed_state *observed, const Pb__Service *s)
 {

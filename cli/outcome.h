@@ -1,8 +1,8 @@
 /**
  * Decides whether a new or changed service has converged, has failed, or is still in progress. A
- * task counts as ready once it is reachable and has either passed its health check or stayed up for
- * its service's monitor period (--update-monitor). This module does no I/O; wait.c supplies the
- * data.
+ * task counts as ready once it is both reachable over the network and stable. It is stable once it
+ * has passed its health check or has stayed up for the monitor period (--update-monitor). This
+ * module does no I/O; wait.c supplies the data.
  */
 #pragma once
 
@@ -25,11 +25,7 @@ struct observed_state {
 struct outcome_tally {
 	uint64_t n_running; /* the number of running tasks or, for a job, of completed tasks */
 	uint64_t n_desired;
-	/*
-	 * The number of tasks that are reachable over the network and are either healthy or past
-	 * the monitor period.
-	 */
-	uint64_t n_ready;
+	uint64_t n_ready;             /* the number of tasks that are reachable and stable */
 	const Pb__Task *problem_task; /* the latest task to report a failure or a delay */
 };
 

@@ -202,7 +202,7 @@ char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 					    ? protocols[ports[i]->protocol]
 					    : "?";
 
-		/* List only host-mode ports for a task, and only the other ports for a service. */
+		/* Host-mode ports belong to a task; all other ports belong to the service. */
 		if (is_host_mode != (t != NULL))
 			continue;
 		sw_buf_addf(&b, "%s%s:%u->%u/%s", b.len > 0 ? ", " : "",

@@ -56,8 +56,8 @@ void *cli_find_by_id(const struct object_list *list, uint64_t id);
 /** Converts labels to a JSON object. */
 json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n);
 /**
- * Formats the ports that are published on every node, as in "*:80->8080/tcp, …". If a task `t` is
- * given, formats the ports that the task publishes on its own node (host mode) instead.
+ * Formats ports, as in "*:80->8080/tcp, …". If `t` is NULL, lists the ports that are published on
+ * every node. Otherwise lists those that the task `t` publishes on its own node (host mode).
  */
 char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */

@@ -146,7 +146,10 @@ int registry_auth_save(const char *host, const char *user, const char *password,
 		return rc;
 	remove_entries(config, host);
 	json_object_set(json_object_get(config, "auths"), key, entry);
-	/* The new entry is empty, so this finds the credsStore helper if one is configured. */
+	/*
+	 * The empty entry must be added first: without it, find_credential_helper ignores
+	 * credsStore.
+	 */
 	helper = find_credential_helper(config, host);
 	if (helper != NULL) {
 		rc = credential_helper_store(helper, key, user, password, err);

@@ -26,8 +26,9 @@ int resolve_policy_from_text(const char *text, enum resolve_policy *ret, struct 
 }
 
 /*
- * Returns the image of the deployed service that has the same name as `spec`. Returns NULL unless
- * that image is pinned to a digest and has the name and tag that `spec` asks for.
+ * Returns the pinned image that the service described by `spec` currently runs. Returns NULL if the
+ * service is not deployed, if its image has no digest, or if `spec` asks for a different image name
+ * or tag.
  */
 static const char *find_deployed_image(const struct object_list *deployed_services,
 				       const Pb__ServiceSpec *spec)
@@ -144,7 +145,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		const char *deployed_image = find_deployed_image(deployed_services, specs[i]);
 
 		if (needs_lookup(*image, deployed_image, policy))
-			sw_strmap_set(&image_names, *image, cli); /* `cli` is a dummy value */
+			sw_strmap_set(&image_names, *image, cli); /* only the key matters */
 		else if (deployed_image != NULL)
 			msg_set_str(image, deployed_image);
 	}

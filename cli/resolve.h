@@ -20,8 +20,8 @@ int resolve_policy_from_text(const char *text, enum resolve_policy *ret,
 			     struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds a digest to each image that has none. A service in `deployed_services` gets a new digest
- * only if its tag has changed, or if a lookup shows that the tag now points to another image.
+ * Adds a digest to each image that has none. A service in `deployed_services` keeps its current
+ * digest, unless its spec names a different tag or a lookup shows that the tag has moved.
  *
  * Prints a warning for each image that can't be resolved. If that leaves a service without a
  * digest, the nodes will pull its image by tag.

@@ -39,8 +39,8 @@ static char *target_path(const char *option, const char *value)
 }
 
 /*
- * Fails if the command line gives the same target path twice. An option may still replace one of
- * the service's existing mounts, secrets or configs.
+ * Fails if the command line gives the same target path twice. A target that the service already has
+ * is not an error: the option replaces that mount, secret or config.
  */
 static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 {
@@ -66,9 +66,7 @@ static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 
 #define MODE_BIT(name) (1u << PB__SERVICE_MODE__##name)
 
-/*
- * Options that have no effect in some service modes.
- */
+/* Options that have no effect in some service modes. */
 static const struct {
 	const char *prefix; /* matched against the start of the option's name */
 	unsigned modes;     /* the modes in which the option has no effect (MODE_BIT values) */

@@ -82,8 +82,9 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 }
 
 /*
- * If a capability is both added and dropped, --cap-add wins. The exception is `--cap-drop RESET`,
- * which clears the list and always applies.
+ * Whether `option` is a --cap-drop for a capability that is also given with --cap-add. In that
+ * case, --cap-add wins. `--cap-drop RESET`, which clears the list of dropped capabilities, is never
+ * overridden.
  */
 static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_parsed_option *option)
 {
@@ -209,5 +210,5 @@ void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t
 	clear_string_list(c->command, &c->n_command);
 	for (size_t i = 0; i < n_words; i++)
 		msg_add_str(&c->command, &c->n_command, words[i]);
-	c->command_set = n_words > 0; /* whether a command was given */
+	c->command_set = n_words > 0;
 }

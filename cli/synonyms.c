@@ -9,8 +9,8 @@
 
 /*
  * Other names for our commands: Docker's, and those of earlier releases. The first matching row
- * applies. If that row's `our_name` is empty, the matched words are dropped. A row that maps a name
- * to itself prevents a later, more general row from changing that name.
+ * applies. An empty `our_name` drops the matched words, so "container logs" becomes "logs". The
+ * rows that map a name to itself exempt that name from this rule.
  */
 static const struct {
 	const char *other_name, *our_name;

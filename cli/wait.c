@@ -239,7 +239,7 @@ static void print_log_line(const ProtobufCMessage *m, void *arg)
 }
 
 /* Prints the last log lines of failing tasks, which usually explain why they exited. */
-static void print_log_tails(struct wait *w)
+static void print_logs_of_failing_tasks(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = print_log_line,
 					      .timeout_ms = LOG_TIMEOUT_MS};
@@ -254,8 +254,9 @@ static void print_log_tails(struct wait *w)
 		struct sw_error ignored;
 
 		/*
-		 * Show the task with the most recent problem. If that task has a health check or
-		 * has never run (`running_ms` is 0), show a task that is in a crash loop instead.
+		 * Prefer the task with the most recent problem, provided that it has run
+		 * (`running_ms` is set) and has no health check. Otherwise fall back to a task that
+		 * is in a crash loop.
 		 */
 		if (problem_task != NULL && problem_task->running_ms != 0 &&
 		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
@@ -434,7 +435,7 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 		cli->exit_status = EXIT_INTERRUPTED;
 	} else if (rc == 0 && (w.timed_out || w.any_service_failed)) {
 		print_why_not_converged(&w);
-		print_log_tails(&w);
+		print_logs_of_failing_tasks(&w);
 		rc = fail_not_converged(&w, err);
 	}
 	clear_objects(&w.observed.services);

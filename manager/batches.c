@@ -114,7 +114,10 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 	*p = (struct pending_batch){m, cb, cb_arg};
 	if (m->is_leader)
 		apply_reports(m, batch);
-	/* There is no link if we are the leader (err.code is then 0) or if no leader is known. */
+	/*
+	 * Without a link to the leader, there is nothing to send. Either we are the leader, and
+	 * err.code is 0, or no leader is known.
+	 */
 	if (leader_link == NULL) {
 		manager_defer(m, batch_finish_deferred, p, err.code);
 		return;

@@ -63,7 +63,7 @@ static int load_cert_info(struct manager *m, const char *cert_pem, struct sw_err
 
 /*
  * A search for the private key of the root CA that this node trusts. The key is in the Pb__Cluster
- * object, which is a row of the replicated state.
+ * object, which is part of the replicated state.
  */
 struct ca_key_search {
 	const char *ca_pem;   /* the text of ca.pem, which begins with the trusted root */
@@ -96,9 +96,12 @@ static void ca_key_search_on_entry(void *arg, uint64_t index, const uint8_t *dat
 }
 
 /*
- * After a restart, no entries are applied until there is a leader, so the cluster's row might still
- * be in an unapplied entry of the Raft log. The entry need not be committed, because the row is
- * used only if it holds a root CA that this node already trusts. The caller frees the result.
+ * Returns a copy of the cluster object whose root CA matches `ca_pem`, or NULL. The caller frees
+ * the result.
+ *
+ * The unapplied entries of the Raft log are searched too, because after a restart, nothing is
+ * applied until there is a leader. Even an uncommitted entry is safe to use, since this node
+ * already trusts that root CA.
  */
 static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, const char *ca_pem)
 {

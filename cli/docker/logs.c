@@ -94,8 +94,8 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 
 /*
  * Streams the log of the service or task `id`. `seen_version` is the version that the object had
- * when we looked it up. A lagging manager does not answer until it has that version.
- * With `until_task_ends`, the stream ends when the task does.
+ * when we looked it up. A manager that lags behind waits until it has that version before it
+ * answers. With `until_task_ends`, the stream ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_task_ends)

@@ -17,7 +17,7 @@
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, MALLOC_TRIM_DELAY_MS = 1000 };
 /*
  * The agent serves at most 256 log streams, and each connection may use one. The read-only socket
- * accepts fewer connections than that, so that its clients can't use up all the streams.
+ * has a lower connection limit, so that its clients can't use up all the streams.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 
@@ -70,7 +70,7 @@ static void program_on_containers_page(const ProtobufCMessage *m, const struct s
 	else if (page != NULL && page->more)
 		fetch_containers(p, page->containers[page->n_containers - 1]->assignment->task->id);
 	else
-		_exit(0); /* the agent keeps the sockets open, so clients can still connect */
+		_exit(0); /* the agent keeps the sockets open, and restarts us on demand */
 }
 
 static void fetch_containers(struct program *p, uint64_t after_task_id)

@@ -43,8 +43,8 @@ void registry_save_credentials_from_request(struct request *r, const char *image
 		return;
 	check_login(r, host, auth);
 	/*
-	 * Ignore all errors except authentication errors: other nodes may be able to reach the
-	 * registry even if this one can't.
+	 * Give up only if the registry rejected the credentials. Other errors are ignored, because
+	 * other nodes may be able to reach the registry even if this one can't.
 	 */
 	if (r->err.code != SW_EAUTH)
 		request_ignore_error(r, 0 /* any error */);
@@ -98,7 +98,8 @@ static void send_status_line(struct request *r, const char *prefix, const char *
  * message arrives, and the agent sends that message only after it has found the image. A missing
  * image or a wrong password can therefore be reported as an HTTP status.
  *
- * r->state holds the ID of the image that had this name before the pull, or "".
+ * r->state holds the ID of the image that had the requested name before the pull, or "" if there
+ * was none.
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {

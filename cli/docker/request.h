@@ -89,7 +89,7 @@ struct request {
 	struct rpc_stream *streams[REQUEST_STREAMS_MAX];
 	struct sw_timer timer;
 	enum reply_format reply_format;
-	bool output_buffer_full; /* the output buffer is full because the client reads slowly */
+	bool output_buffer_full; /* the client is not reading the response fast enough */
 
 	/* Private to request.c, await.c and reply.c. */
 	struct rpc_answer **answers;
@@ -173,8 +173,8 @@ void request_retry_in(struct request *r, uint64_t delay_ms);
 void request_poll_for(struct request *r, const char *awaited);
 
 /**
- * Returns all objects of a kind or, if `service_id` is not 0, those of that service. Where the
- * other await_* functions would return NULL, this one returns an empty list.
+ * Returns all objects of a kind or, if `service_id` is not 0, those of that service. The list is
+ * empty while the request is waiting, and after it has failed.
  */
 struct object_list await_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *await_object(struct request *r, Pb__Kind kind, const char *ref);

@@ -17,8 +17,8 @@
 
 /*
  * Fails the request with `reason`. Docker's CLI exits with status 127 if the message contains
- * "executable file not found", and with 126 if it contains "permission denied". Those phrases come
- * from runc, so this function rewrites crun's messages to match.
+ * "executable file not found", and with 126 if it contains "permission denied". Those are runc's
+ * phrases. crun words the same errors differently, so its messages are rewritten to match.
  */
 static void report_create_error(struct request *r, const char *reason)
 {
@@ -53,7 +53,7 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 		    NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
-		/* On a timeout, this text follows the words "timed out waiting for". */
+		/* If polling times out, the error is "timed out waiting for" plus this text. */
 		request_poll_for(r, "the container to be created: find its service with "
 				    "\"swarmctl service ls\", then run \"swarmctl explain\"");
 	}
@@ -171,9 +171,9 @@ void containers_resize(struct request *r)
 /* ---- wait ---- */
 
 /*
- * The agent's first message confirms that the agent has begun to wait. We then send the response
- * headers. Once the client has the headers, it can start the container and be sure to see the
- * container exit.
+ * The agent's first message confirms that the agent has begun to wait. Only then do we send the
+ * response headers. A client that starts the container after receiving the headers therefore cannot
+ * miss its exit.
  */
 static void wait_call_on_message(struct request *r, const ProtobufCMessage *m)
 {

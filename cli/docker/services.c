@@ -231,7 +231,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 		       : sw_asprintf("%s.%s.%s", s->spec->name, sw_id_format(t->node_id).text,
 				     sw_id_format(t->id).text);
 	/*
-	 * If `lists` holds only one service, that service already matches the `service` filter.
+	 * If `lists` holds only one service, tasks_list has already applied the `service` filter.
 	 * Docker's internal `_up-to-date` filter selects the tasks that use the current spec.
 	 */
 	if (!passes_common_filters(r, s, t->id, name) ||

@@ -99,7 +99,10 @@ void stats_send_resource_usage(struct request *r)
 	if (is_first_sample)
 		r->state = sw_new(struct sample);
 	j = stats_json(c, node_usage, r->state);
-	/* A non-streamed response needs two samples to show CPU usage, unless `one-shot` is set. */
+	/*
+	 * CPU usage is computed from two samples, so a non-streamed response waits for the second
+	 * one, unless the client set `one-shot`.
+	 */
 	if (!is_streaming && (!is_first_sample || request_bool_param(r, "one-shot"))) {
 		reply_json(r, 200, take_ptr(&j));
 		return;

@@ -73,11 +73,12 @@ void swarm_unlock(struct request *r)
 }
 
 /*
- * Applies Docker's `spec` to the settings in `stored`.
+ * Updates the cluster's settings from Docker's `spec`. `stored` holds the current settings.
  *
- * The update fails with a conflict if the managers have changed the cluster object in the meantime.
- * In that case, this function discards the last two answers (the failed update and the settings),
- * which frees `stored`. The handler then runs again and rereads the settings. For this to work,
+ * The update fails with a conflict if the cluster object has changed since `stored` was read. This
+ * function then discards the answers to both the read and the update, so that the handler repeats
+ * both calls on its next run. Discarding the answers frees `stored`.
+ *
  * `stored` must come from the handler's most recent await_* call.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)

@@ -22,8 +22,8 @@
 
 /**
  * The extra input for a conversion: related objects, and options that select which fields to write.
- * If `networks`, `revisions` or `cluster` is not provided, the JSON fields that depend on it are
- * omitted.
+ * `networks`, `revisions` and `cluster` are optional; without them, the JSON fields that depend on
+ * them are omitted.
  */
 struct docker_json_context {
 	struct object_list networks, revisions; /* borrowed; sorted by ID */
@@ -111,8 +111,8 @@ struct docker_create_context {
 	json_t *warnings; /* an array that receives a message for each setting that has no effect */
 };
 /**
- * Converts the body of POST /containers/create to the spec of a service whose only task runs that
- * container on the node given by context->node_id.
+ * Converts the body of POST /containers/create to a service spec. The service has a single task,
+ * which runs the container on the node context->node_id.
  */
 int docker_parse_container(const json_t *j, const struct docker_create_context *context,
 			   Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -161,10 +161,10 @@ static void normalize_networks(json_t *j, const struct docker_json_context *json
 }
 
 /*
- * A client's changes are merged into the stored spec. If the client removes UpdateConfig or
- * RollbackConfig, that section may still survive the merge, because it also holds the progress
- * deadline, a field that Docker lacks. The section's parallelism would then be 0, which means "all
- * at once", so this function restores the default.
+ * Resets the parallelism of UpdateConfig or RollbackConfig if the client's request omits that
+ * section. The section can survive the merge with the stored spec, because it also holds the
+ * progress deadline, which Docker's clients never see. Its parallelism would then be 0, which means
+ * "all at once".
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -210,8 +210,8 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 					     ? s->job->history[s->job->n_history - 1]
 					     : NULL;
 	/*
-	 * While waiting for a job, a client reads the iteration number once, perhaps before the
-	 * run has begun. The number must therefore include a run that is about to begin.
+	 * A client that waits for a job reads JobIteration (the number of the run) only once,
+	 * perhaps before the run has begun. We therefore count a run that is about to begin.
 	 */
 	bool has_pending_run = s->spec->schedule == NULL &&
 			       (last_run == NULL || last_run->revision_id != s->revision_id);

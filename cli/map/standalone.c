@@ -190,10 +190,10 @@ static int check_fields(const json_t *json, json_t *warnings, struct sw_error *e
 
 /*
  * Sets the names of the container and of its service. The rules for service names are stricter than
- * those for container names. If the container's name is not a valid service name, the service's
- * name is made from a hash of the container's name.
+ * those for container names. If `name` is not a valid service name, the service is named after a
+ * hash of it.
  */
-static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
+static int set_names(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	size_t n =
 		strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
@@ -349,7 +349,7 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 	attachment = msg_new(&pb__network_attachment__descriptor);
 	msg_set_str(&attachment->name, name);
 	msg_add(&s->task->networks, &s->task->n_networks, attachment);
-	/* The container's name must resolve even if the service's name differs (see read_name). */
+	/* The container's name must resolve even if the service's name differs (see set_names). */
 	if (!sw_streq(s->name, s->task->standalone->name))
 		msg_add_str(&attachment->aliases, &attachment->n_aliases,
 			    s->task->standalone->name);
@@ -443,7 +443,7 @@ int docker_parse_container(const json_t *json, const struct docker_create_contex
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_from_json(&standalone_map, json, t->standalone, err) != 0 ||
 	    check_fields(json, context->warnings, err) != 0 ||
-	    read_name(context->name, s, err) != 0 || read_container_config(json, s, err) != 0 ||
+	    set_names(context->name, s, err) != 0 || read_container_config(json, s, err) != 0 ||
 	    read_limits_and_logging(json, s, err) != 0 || read_restart_policy(json, s, err) != 0 ||
 	    read_mounts(json, s, err) != 0 || read_networks(json, s, err) != 0)
 		return err->code;

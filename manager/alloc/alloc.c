@@ -125,8 +125,8 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 
 /*
  * Tracks a node's routes and its number, which identifies the node in the ingress network. A
- * removed node's number is reused as late as possible, because the other nodes may still be
- * tracking the removed node's connections, and must not attribute them to a new node.
+ * removed node's number is reused as late as possible. Other nodes may still hold connections to
+ * the removed node, and must not mistake them for connections to a new one.
  */
 static void allocator_node_changed(struct allocator *a, const Pb__Node *old, const Pb__Node *new)
 {

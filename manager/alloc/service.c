@@ -174,8 +174,8 @@ static void mark_ports(struct allocator *a, uint64_t service_id, Pb__PortConfig 
 }
 
 /*
- * Whether the service's spec still requests this assigned port. An entry in the spec that has no
- * published port is matched by its target port.
+ * Whether the service's spec still requests this assigned port. If an entry in the spec leaves the
+ * published port unset, the target ports are compared instead.
  */
 static bool still_requests_port(const Pb__Service *s, const Pb__PortConfig *assigned)
 {
@@ -248,8 +248,8 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
- * keeps the port stable across updates. A port is not reused if another entry of the spec requests
- * it explicitly, or if it is already assigned to an earlier entry (`assigned`).
+ * keeps the port stable across updates. A port is not reused if the spec requests it explicitly
+ * elsewhere, or if it is in `assigned`, the list of ports that this update has assigned so far.
  */
 static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
 				   Pb__PortConfig *const *assigned, size_t n_assigned)
@@ -512,19 +512,18 @@ int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw
 	int rc = 0;
 
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		uint32_t port_or_address;
-		const Pb__ServiceSpec *other = find_port_conflict(&ingress_ports, &host_mode_ports,
-								  specs[i], &port_or_address);
+		uint32_t port, address;
+		const Pb__ServiceSpec *other =
+			find_port_conflict(&ingress_ports, &host_mode_ports, specs[i], &port);
 
 		if (other != NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "service %s: port %u is already published by service %s",
-				     specs[i]->name, port_or_address, other->name);
-		else if ((other = find_address_conflict(&claims, specs[i], &port_or_address)) !=
-			 NULL)
+				     specs[i]->name, port, other->name);
+		else if ((other = find_address_conflict(&claims, specs[i], &address)) != NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "service %s: address %s is already requested by service %s",
-				     specs[i]->name, allocator_format_ip(port_or_address).text,
+				     specs[i]->name, allocator_format_ip(address).text,
 				     other->name);
 	}
 	return rc;

@@ -56,10 +56,11 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 }
 
 /*
- * Checks a peer that presents a manager's certificate. A demoted peer is treated as a worker.
- * However, our own state may be older than the certificate, if we were offline or have only just
- * joined. In that case the peer is marked as unconfirmed. We still accept Raft messages from an
- * unconfirmed peer, because its vote may be needed to elect a leader.
+ * Checks a peer that presents a manager's certificate. If our state does not list the peer as a
+ * manager, there are two explanations. The peer may have been demoted, and is then treated as a
+ * worker. Or our state may be older than the certificate, because we were offline or have only just
+ * joined. The peer is then marked as unconfirmed. We still accept Raft messages from an unconfirmed
+ * peer, because its vote may be needed to elect a leader.
  */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
@@ -162,9 +163,9 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether this certificate has the same key as the last certificate issued to the node. After a CA
- * rotation, an attacker who has the previous CA's key could forge any certificate, but would not
- * have the node's key.
+ * Whether this certificate has the same key as the last certificate issued to the node. This
+ * identifies the node even after a CA rotation, when the previous CA's signature can no longer be
+ * trusted.
  */
 static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *cert_info)
 {
@@ -320,8 +321,8 @@ static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_
 /*
  * `n_ca_rotations` counts the CA rotations that took place before `cert` was signed.
  *
- * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
- * demoted one, even when our own state is stale.
+ * admit_manager relies on manager_cert_signed_ms: if a peer presents a manager's certificate that
+ * was signed after that time, our own state must be out of date.
  */
 void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t n_ca_rotations)
 {

@@ -1,9 +1,9 @@
 /*
  * Runs a Raft member on an event loop. Requests and incoming frames are queued, and `run_turn`
- * handles them later, in the current or the next turn (iteration) of the loop. That function first
- * passes the following to the Raft logic in core.c: completed disk writes, frames from peers, a
- * batch of proposals, and timeouts. Then it runs the callbacks that are due. As a result, no
- * callback ever fires inside the call that queued its work.
+ * handles them later, in the current or the next turn (iteration) of the loop. run_turn first feeds
+ * the Raft logic (core.c) with completed disk writes, frames from peers, proposals and timeouts.
+ * Then it runs the callbacks that are due. As a result, no callback ever fires inside the call that
+ * queued its work.
  */
 #include "manager/consensus/consensus.h"
 
@@ -27,13 +27,12 @@ enum { MAX_UNANSWERED_REQUESTS = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
 /*
- * A request whose callback has not run yet. It is either a proposal (from consensus_propose) or a
- * reader (from consensus_barrier, whose caller is waiting to read the state). The results of
- * membership changes are delivered through this struct too.
+ * A request whose callback has not run yet. It is either a proposal (consensus_propose) or a read
+ * request (consensus_barrier). This struct also delivers the results of membership changes.
  */
 struct consensus_request {
 	struct sw_list link;
-	struct consensus_entry *entry; /* the proposed entry, or NULL for a reader */
+	struct consensus_entry *entry; /* the proposed entry, or NULL for a read request */
 	uint64_t index, term;
 	int status;
 	done_cb cb;
@@ -370,12 +369,13 @@ static void handle_events(struct consensus *c)
 }
 
 /*
- * Moves the pending proposals (or, if `move_proposals` is false, the pending readers) to
- * `in_flight`, which stays sorted by index. Proposals get consecutive indexes, starting at `index`.
- * Readers all get `index`. If `rc` is an error, the requests fail with that error instead.
+ * Moves one kind of request from `pending` to `in_flight`, which stays sorted by index. If
+ * `move_proposals` is true, it moves the proposals, and numbers them from `index` upward. Otherwise
+ * it moves the read requests, which all get `index`. If `rc` is an error, the requests fail with
+ * that error instead.
  */
-static void move_pending(struct consensus *c, bool move_proposals, uint64_t index, uint64_t term,
-			 int rc)
+static void move_to_in_flight(struct consensus *c, bool move_proposals, uint64_t index,
+			      uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &c->pending) {
 		struct consensus_request *req = sw_list_entry(l, struct consensus_request, link);
@@ -394,8 +394,8 @@ static void move_pending(struct consensus *c, bool move_proposals, uint64_t inde
 }
 
 /*
- * Submits all of this turn's proposals in one batch. If readers are waiting, one barrier (an empty
- * entry) is appended for all of them.
+ * Submits all of this turn's proposals in one batch. If read requests are waiting, one barrier (an
+ * empty entry) is appended for all of them.
  */
 static void submit_pending(struct consensus *c)
 {
@@ -421,8 +421,8 @@ static void submit_pending(struct consensus *c)
 	if (rc == 0)
 		rc = consensus_core_propose(c->core, sw_mono_ms(), entries, n_entries, &first_index,
 					    &term);
-	move_pending(c, true, first_index, term, rc);                  /* the proposals */
-	move_pending(c, false, first_index + n_entries - 1, term, rc); /* the readers */
+	move_to_in_flight(c, true, first_index, term, rc);                  /* the proposals */
+	move_to_in_flight(c, false, first_index + n_entries - 1, term, rc); /* the read requests */
 	if (barrier != NULL)
 		consensus_entry_unref(barrier);
 	free(entries);

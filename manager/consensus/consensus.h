@@ -1,8 +1,8 @@
 /**
- * A `struct consensus` is one member of the cluster's Raft group. It drives libraft
- * through raft_step and works around libraft's flaws. It keeps the log in SQLite, and sends Raft
- * messages (frames) through a transport that the caller provides. No code outside this directory
- * includes raft.h.
+ * A `struct consensus` is one member of the cluster's Raft group. It drives libraft through
+ * raft_step and works around libraft's flaws. It keeps the log in SQLite, and sends Raft messages
+ * (frames) through a transport that the caller provides. No code outside this directory includes
+ * raft.h.
  *
  * This module does not interpret proposals: they are opaque bytes, and the state machine gets them
  * back in the same order on every member. Call this module only from the loop's thread. Disk writes
@@ -28,13 +28,13 @@ struct consensus_member {
 	bool self;
 	bool leader;
 	bool reachable; /* we have heard from the member in the last two election timeouts */
-	bool caught_up; /* as far as the leader knows, its log is nearly up to date */
+	bool caught_up; /* the member's log is nearly up to date, according to the leader */
 };
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. Only consensus_open, consensus_bootstrap_from_state and consensus_recover call the
- * state machine synchronously.
+ * loop's thread. They normally run from the event loop, but consensus_open,
+ * consensus_bootstrap_from_state and consensus_recover call them directly.
  */
 struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */

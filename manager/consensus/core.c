@@ -291,10 +291,9 @@ static void apply_committed(struct consensus_core *c)
 }
 
 /*
- * A snapshot is due once there are `snapshot_after_entries` new entries, and they take up as many
- * bytes as the last snapshot. Taking a snapshot means writing the whole state, so the second
- * condition keeps the cost per entry independent of the state's size. A snapshot is due in any case
- * once the new entries take up `snapshot_after_bytes`.
+ * A snapshot is due once the new entries take up `snapshot_after_bytes`. It is also due after
+ * `snapshot_after_entries` new entries, but only if they take up at least as much space as the last
+ * snapshot. A snapshot writes out the whole state, so a larger state should be written less often.
  */
 static bool is_snapshot_due(const struct consensus_core *c)
 {
@@ -375,7 +374,10 @@ static void report_entries_written(struct consensus_core *c, uint64_t last_index
 
 	if (c->restart_pending || c->installing_snapshot)
 		return;
-	/* S4: after the log is truncated, a completed write may have nothing new to report. */
+	/*
+	 * S4: if the log was truncated, a completed write may contain no entries that are still
+	 * valid.
+	 */
 	if (guard_enabled(c, GUARD_TRIM_PENDING_WRITES) && last_index <= c->durable_index)
 		return;
 	c->durable_index = last_index;
@@ -636,9 +638,10 @@ static void record_contact(struct consensus_core *c, uint64_t sender_id)
 }
 
 /*
- * A removed member keeps asking for votes until it learns of its removal. If `f` is such a request,
- * this function replies with CONSENSUS_FRAME_REMOVED and returns true. Only an established leader
- * (one that has applied an entry of its own term) can be sure that the sender is not a member.
+ * A removed member keeps asking for votes until it learns of its removal. If `f` is a vote request
+ * from such a member, this function replies with CONSENSUS_FRAME_REMOVED and returns true. Only an
+ * established leader (one that has applied an entry of its own term) can be sure that the sender is
+ * not a member.
  */
 static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, const char *address,
 			      const struct consensus_frame *f)
@@ -659,9 +662,9 @@ static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, cons
  * Whether we are known to have been in a committed configuration. Being a voter counts as proof,
  * because a member is promoted only after its addition is committed.
  *
- * A removal notice applies only to a former member. However, we may receive a notice while we are
- * still joining, if a leader failed before it committed our addition. In that case we ignore the
- * notice, because we will be added again.
+ * A removal notice is ignored unless this is true. A member that is still joining can receive such
+ * a notice if a leader failed before committing the addition. That member will simply be added
+ * again.
  */
 static bool was_member(const struct consensus_core *c)
 {

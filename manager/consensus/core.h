@@ -149,9 +149,11 @@ struct consensus_core_options {
 	/*
 	 * A snapshot is taken when the log has grown by snapshot_after_bytes (default 64 MiB). One
 	 * is also taken after snapshot_after_entries new entries (default 8192), provided that they
-	 * add up to at least the size of the previous snapshot. The snapshot_keep_* fields limit
-	 * how much of the log is kept afterward (default 4096 entries or 16 MiB). A value of 0
-	 * selects the default. The whole log is held in memory.
+	 * add up to at least the size of the previous snapshot.
+	 *
+	 * The snapshot_keep_* fields limit how much of the log is kept afterward (default 4096
+	 * entries or 16 MiB). The whole log is held in memory. In all four fields, 0 selects the
+	 * default.
 	 */
 	uint64_t snapshot_after_entries, snapshot_keep_entries;
 	size_t snapshot_after_bytes, snapshot_keep_bytes;

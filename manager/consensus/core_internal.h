@@ -143,8 +143,9 @@ struct consensus_core {
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
 	/*
-	 * The value of raft.election_timer_start when we last postponed an election because this
-	 * process was starved of CPU time.
+	 * An election is postponed if this process was starved of CPU time. This field records
+	 * raft.election_timer_start at that moment, so that the same election is not postponed
+	 * twice.
 	 */
 	uint64_t postponed_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */

@@ -24,7 +24,7 @@
 
 #define REJOIN_ADVICE "remove this manager's data directory and rejoin the cluster as a new manager"
 
-/* The temporary name of the file "mark" (see write_mark), used until create_files has finished. */
+/* The file "mark" (see write_mark) has this name until create_files has finished. */
 #define NEW_MARK_NAME "mark.new"
 
 /* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */
@@ -138,8 +138,9 @@ static void reserve_space(struct disk_db *d)
 	for (size_t i = 0; i < SW_COUNT(d->reservations); i++) {
 		struct reservation *r = &d->reservations[i];
 		/*
-		 * We use lseek to get the size. On Linux 6.13 and later, fstat would force the next
-		 * write to update the inode.
+		 * We get the size with lseek rather than fstat. On Linux 6.13 and later, fstat
+		 * would force the next write to update the file's timestamp, which makes the commit
+		 * slower.
 		 */
 		off_t size = lseek(r->fd, 0, SEEK_END);
 

@@ -89,11 +89,13 @@ void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index
 }
 
 /*
- * S17: after asking us to send a snapshot, libraft waits for the follower to accept or reject that
- * snapshot's index. Meanwhile, libraft's heartbeats refer to the newest snapshot. If a newer
- * snapshot is taken during the transfer, or the follower's answer is lost, no rejection ever names
- * the awaited index, and nothing is sent until the snapshot times out. To avoid that wait, we
- * treat an overdue snapshot as lost, and rewrite the next rejection to name the awaited index.
+ * S17: after asking us to send a snapshot, libraft sends the follower no entries until it gets an
+ * answer that names the snapshot's index. Such an answer may never come: it can get lost, and once
+ * a newer snapshot has been taken, heartbeats name that snapshot instead. libraft then waits until
+ * its request times out.
+ *
+ * To avoid that wait, we treat an overdue snapshot as lost, and rewrite the follower's next
+ * rejection to name the index that libraft is waiting for.
  */
 void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
 					       struct consensus_frame *f)
@@ -136,8 +138,8 @@ void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 
 /*
  * S16: if we reject entries because the preceding entry in our log has a conflicting term, we
- * report a lower last index. The leader then skips back over that whole term in one round trip. The
- * reported index is never below our commit index.
+ * report that our log ends just before that term. The leader then skips back over the whole term in
+ * one round trip. The reported index is never below our commit index.
  */
 static void guard_add_conflict_hint(const struct consensus_core *c,
 				    struct raft_append_entries_result *r)

@@ -22,9 +22,9 @@ static void end_change(struct consensus_core *c, int status, uint64_t index)
 }
 
 /*
- * Returns the address to record for the existing member `s`. libraft refuses duplicate addresses,
- * so if the member being added has the same address as `s`, this function returns a placeholder.
- * The placeholder remains until `s` reports its new address.
+ * Returns the address to record for the existing member `s`. The member being added may have taken
+ * over the address of `s`. libraft refuses duplicate addresses, so `s` then gets a placeholder
+ * until it reports its new address.
  */
 static const char *address_to_record(const struct consensus_core *c, const struct raft_server *s,
 				     char buf[64])

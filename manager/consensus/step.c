@@ -26,7 +26,7 @@ static void send_append(struct consensus_core *c, const struct raft_message *m)
 		request->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, request->n_entries)
 				       : NULL;
 
-	/* S12: an entry that reduces two voters to one is sent only after we have written it. */
+	/* S12: a change from two voters to one is sent only after it is on our own disk. */
 	if (c->delayed_send_index != 0 && last_index >= c->delayed_send_index)
 		last_index = prev_index >= c->delayed_send_index ? prev_index
 								 : c->delayed_send_index - 1;
@@ -136,10 +136,12 @@ static void hold_entries(struct consensus_core *c, struct raft_update *u)
 }
 
 /*
- * S12: detects when this leader changes the number of voters from one to two, or from two to one.
- * In the first case, we delay writing the change until the new voter has received it. Without this
- * delay, a crash could leave us with the only copy, and no member could then become leader. In the
- * second case, we delay sending the change until we have written it.
+ * S12: handles two membership changes that need special care on the leader.
+ *
+ * When going from one voter to two, we delay writing the change until the new voter has received
+ * it. Otherwise a crash could leave us with the only copy, and no member could then become leader.
+ *
+ * When going from two voters to one, we delay sending the change until we have written it.
  */
 static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t index,
 					 const struct consensus_entry *e)

@@ -126,8 +126,8 @@ static void tick_failover(struct consensus_core *c)
 
 /*
  * A leader steps down if it does not hear from a majority within an election timeout. A leader that
- * is starved of CPU time sends nothing and so gets no replies. The lost time is therefore added to
- * its timeout.
+ * is starved of CPU time sends nothing and so gets no replies. The time that it spent starved is
+ * therefore added to its timeout.
  */
 static void extend_step_down_deadline(struct consensus_core *c)
 {

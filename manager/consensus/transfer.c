@@ -48,7 +48,7 @@ static void snapshot_transfer_free(struct consensus_core *c, struct transfer *t)
  * Returns the list link that points to the peer's transfer. If the peer has no transfer, the link
  * points to NULL.
  */
-static struct transfer **snapshot_transfer_find_link(struct consensus_core *c, uint64_t peer_id)
+static struct transfer **find_transfer_link(struct consensus_core *c, uint64_t peer_id)
 {
 	struct transfer **link = &c->transfers;
 
@@ -87,7 +87,7 @@ uint64_t snapshot_transfer_take_lost_snapshot_index(struct consensus_core *c, ui
 	uint64_t index;
 
 	if (req == NULL || req->index == 0 || c->now < req->deadline_ms ||
-	    *snapshot_transfer_find_link(c, peer_id) != NULL)
+	    *find_transfer_link(c, peer_id) != NULL)
 		return 0;
 	index = req->index;
 	req->index = 0;
@@ -136,7 +136,7 @@ static void snapshot_transfer_send_chunk(struct consensus_core *c, struct transf
 void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const char *address,
 			     uint64_t index)
 {
-	struct transfer **link = snapshot_transfer_find_link(c, peer_id);
+	struct transfer **link = find_transfer_link(c, peer_id);
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	struct transfer *t;
 
@@ -170,7 +170,7 @@ void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const c
 void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 			      const struct consensus_frame *f)
 {
-	struct transfer **link = snapshot_transfer_find_link(c, sender_id);
+	struct transfer **link = find_transfer_link(c, sender_id);
 	struct transfer *t = *link;
 
 	if (t == NULL || t->index != f->ack.index || f->term != raft_current_term(&c->raft))
@@ -181,7 +181,8 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 	}
 	/*
 	 * A late acknowledgment of an earlier chunk is ignored. But if the peer still reports an
-	 * earlier offset after CHUNK_RETRY_MS, the peer must have restarted and lost its chunks.
+	 * earlier offset after CHUNK_RETRY_MS, it must have restarted and lost its chunks, so we go
+	 * back to that offset.
 	 */
 	if (f->ack.received_bytes < t->offset && c->now < t->first_sent_ms + CHUNK_RETRY_MS)
 		return;

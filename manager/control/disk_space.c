@@ -1,8 +1,8 @@
 /*
- * When too many managers have a full disk, calls that add stacks, services, secrets or configs are
- * refused. The error names one of those managers. A manager whose disk is full can write only to
- * the space that it reserved in advance (manager/consensus/disk_db.c). That space is kept for small
- * writes, such as those that remove objects.
+ * Refuses to add stacks, services, secrets or configs when too many managers have a full disk. The
+ * error names one of those managers. A manager whose disk is full can write only to the space that
+ * it reserved in advance (manager/consensus/disk_db.c). That space is kept for small writes, such
+ * as those that remove objects.
  */
 #include "manager/control/internal.h"
 

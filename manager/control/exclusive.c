@@ -71,9 +71,9 @@ static bool claims_resources(const struct store_tx *tx)
 			return true;
 	it = (struct store_iter){0};
 	/*
-	 * A stack is created implicitly, with generation 0, when a new object has a label that
-	 * names the stack (stack_label.c). Two concurrent writes with the same label would each
-	 * create that stack.
+	 * A stack's name is a resource too. If a new object has a label that names an unknown
+	 * stack, that stack is created with generation 0 (stack_label.c). Two concurrent writes
+	 * with the same label would otherwise each create the stack.
 	 */
 	while (store_tx_next_changed_object(tx, PB__KIND__KIND_STACK, &it, &id, &edited))
 		if (edited != NULL && store_stack(s, id) == NULL &&

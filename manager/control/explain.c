@@ -246,9 +246,9 @@ static struct ordered_map_key slot_key(const Pb__Task *t)
 }
 
 /*
- * Whether to list task `t`. `running_task` is the task that is running in the same slot, or NULL. A
- * failed task is listed only if its slot has no running task, or if the failed task was meant to
- * replace `running_task`. Other failures can be seen with `service ps`.
+ * Whether to list task `t`. A task that is meant to run is listed if it is not running, or is
+ * unhealthy. A failed task is listed if its slot has no running task, or if it was meant to replace
+ * that task. `running_task` is the slot's running task, or NULL.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {

@@ -65,7 +65,7 @@ void image_name_batch_add(struct image_name_batch *batch, const char *name, uint
 /*
  * Decides whether an image keeps `name`, which it currently has. The image loses the name only if
  * the batch assigns it to another image and `keep_existing` is false. If the image keeps the name,
- * any assignment of that name is marked with `skip`.
+ * this function also marks the name's assignment as one to skip.
  */
 static bool decide_whether_to_keep_name(const struct image_name_batch *batch, const char *name,
 					uint64_t image_id, bool keep_existing)
