@@ -91,6 +91,9 @@ static int read_config(const struct sw_option *table, const char *path,
 		if (option == NULL)
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option \"%s\"", path,
 				       line_number, name);
+		if (equals == NULL && option->kind != SW_OPTION_FLAG)
+			return sw_fail(err, SW_EINVAL, "%s: line %d: option \"%s\" needs a value",
+				       path, line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
 		    ordered_map_has(command_line_options,
 				    ordered_map_id_key((uint64_t)(option - table))))

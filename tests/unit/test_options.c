@@ -95,6 +95,8 @@ static void unknown_and_malformed_options_are_refused(void **state)
 
 	assert_int_equal(parse(f, "\nlevels = warn\n", no_args), SW_EINVAL);
 	assert_non_null(strstr(f->err.msg, "line 2"));
+	assert_int_equal(parse(f, "name\n", no_args), SW_EINVAL);
+	assert_non_null(strstr(f->err.msg, "line 1: option \"name\" needs a value"));
 	assert_int_equal(parse(f, "", abbreviated_option), SW_EINVAL);
 	assert_int_equal(parse(f, "", option_without_value), SW_EINVAL);
 	assert_int_equal(parse(f, "", positional_arg), SW_EINVAL);
