@@ -16,14 +16,14 @@ int sw_parse_listen_address(const char *address, struct sockaddr_storage *ret, s
 	size_t host_len;
 
 	if (colon == NULL || !sw_parse_u64(colon + 1, 65535, &port))
-		return sw_fail(err, SW_EINVAL, "%s is not of the form address:port", address);
+		return sw_fail(err, SW_EINVAL, "%s is not in the form address:port", address);
 	host_len = (size_t)(colon - address);
 	if (host_len >= 2 && address[0] == '[' && address[host_len - 1] == ']') {
 		host_start++;
 		host_len -= 2;
 	}
 	if (host_len >= sizeof host)
-		return sw_fail(err, SW_EINVAL, "%s is not of the form address:port", address);
+		return sw_fail(err, SW_EINVAL, "%s is not in the form address:port", address);
 	memcpy(host, host_start, host_len);
 	host[host_len] = 0;
 	memset(ret, 0, sizeof *ret);

@@ -10,7 +10,7 @@ void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rp
 	struct call *c;
 
 	if (kind->n_open >= kind->max_open) {
-		sw_fail(&err, SW_EFULL, "node %s already has %u %s open: try again later",
+		sw_fail(&err, SW_EFULL, "node %s has reached its limit of %u %s: try again later",
 			env->hostname, kind->n_open, kind->plural_name);
 		rpc_stream_finish(s, &err);
 		return NULL;

@@ -24,8 +24,7 @@ static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_e
 			sw_buf_fini(&b);
 			return n < 0 ? sw_fail_sys(err, errno, "can't read standard input")
 				     : sw_fail(err, SW_ETOOBIG,
-					       "standard input is larger than %zu bytes",
-					       max_bytes);
+					       "the input is larger than %zu bytes", max_bytes);
 		}
 	}
 	*ret_len = b.len;

@@ -183,7 +183,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 		return "a mapping";
 	if (n->kind == YAML_SEQ)
 		return "a list";
-	return yaml_is_null(n) ? "an empty value" : "a single value";
+	return yaml_is_null(n) ? "null" : "a single value";
 }
 
 size_t yaml_node_value_count(const struct yaml_node *n)

@@ -168,7 +168,7 @@ static int call_start(struct browser_session *s, json_int_t id, const char *meth
 	if (method != NULL && (request = msg_from_json(method->request_type, message, err)) == NULL)
 		return err->code;
 	if (method == NULL || access_policy_for_call(method_name, request) == ALLOW_NEVER)
-		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this %s call",
+		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this call to %s",
 			       method_name);
 	if (access_policy_for_call(method_name, request) == ALLOW_IN_WRITE_MODE &&
 	    !s->dashboard->config.allow_writes)

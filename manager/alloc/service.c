@@ -590,8 +590,8 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 			       spec->name, attachment->name);
 	if (first <= subnet || first - subnet + n_addresses >= 1ULL << (32 - prefix_len))
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: the address range starting at %s (for %u task%s) is "
-			       "not within subnet %s of network %s",
+			       "service %s: the address range starting at %s (for %u task%s) does "
+			       "not fit in the usable part of subnet %s (network %s)",
 			       spec->name, attachment->ipv4_address, (unsigned)n_addresses,
 			       n_addresses == 1 ? "" : "s", ipam->subnet, attachment->name);
 	gateway = inet_pton(AF_INET, ipam->gateway, &parsed_gateway) == 1

@@ -137,6 +137,10 @@ int ctl_tx_for_node_remove(struct control *c, struct store_tx *tx, const Protobu
 		return rc;
 	node = (const Pb__Node *)object;
 	((Pb__IdReply *)reply)->id = node->id;
+	if (node->raft_id != 0 && node->spec->role == PB__NODE_ROLE__WORKER)
+		return sw_fail(err, SW_EPRECOND,
+			       "node %s is still being demoted: try again shortly",
+			       store_object_name(PB__KIND__KIND_NODE, object));
 	if (node->raft_id != 0)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is a manager: demote it first (swarmctl node demote %s)",

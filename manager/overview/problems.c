@@ -45,8 +45,10 @@ static struct number_text format_number(uint64_t n)
 /* Returns a phrase such as "1 of 3 tasks is" or "2 of 3 tasks are". The caller frees it. */
 static char *format_count_with_verb(uint64_t count, uint64_t total, const char *noun)
 {
+	if (total == 1 && count <= 1)
+		return sw_asprintf("The only %s %s", noun, count == 1 ? "is" : "is not");
 	return sw_asprintf("%s of %s %s%s %s", format_number(count).text, format_number(total).text,
-			   noun, total == 1 ? "" : "s", count == 1 || total == 1 ? "is" : "are");
+			   noun, total == 1 ? "" : "s", count == 1 ? "is" : "are");
 }
 
 /*
@@ -160,9 +162,9 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 
 	problem->task_id = task_id_for_logs(t);
 	if (n_restarts > 0)
-		problem_add_detail(problem, "%u restart%s so far%s%s", n_restarts,
-				   n_restarts == 1 ? "" : "s", t->message[0] != 0 ? ": " : ".",
-				   t->message);
+		problem_add_detail(problem, "%u restart%s so far%s%s%s", n_restarts,
+				   n_restarts == 1 ? "" : "s", t->message[0] != 0 ? ": " : "",
+				   t->message, sw_ends_with(t->message, ".") ? "" : ".");
 	else
 		problem_add_sentence(problem, t->message);
 	problem_add_running_count(problem, v);

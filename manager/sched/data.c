@@ -353,7 +353,7 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
 
 static const char *hostname_of(const struct node_info *n)
 {
-	return n->node->description != NULL ? n->node->description->hostname : "a node";
+	return n->node->description != NULL ? n->node->description->hostname : "an unnamed node";
 }
 
 char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *tx,

@@ -83,7 +83,8 @@ static int parse_size(struct step *s, const char *value, uint64_t *ret)
 	int64_t bytes;
 
 	if (!unit_parse_bytes(value, 1024, &bytes) || bytes < 0)
-		return fail_invalid_mount(s, "size", "must be a number of bytes, such as 64m");
+		return fail_invalid_mount(s, "size",
+					  "is invalid or too large: expected a value such as 64m");
 	*ret = (uint64_t)bytes;
 	return 0;
 }

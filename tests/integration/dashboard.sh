@@ -51,7 +51,7 @@ check "all three dashboards listen on the loopback address only" \
 check "requests with a bad Host, Origin, key or WebSocket frame are refused" \
 	within 180 call_dashboard readonly bad-requests
 check "a wrong key is reported in the terminal" grep -q "wrong key" "$work_dir/readonly.log"
-check "the overview counts the tasks" within 60 output_matches '"headline":"1 of 1 task is running."' \
+check "the overview counts the tasks" within 60 output_matches '"headline":"The only task is running."' \
 	call_dashboard readonly Overview '{"once":true}'
 check "hosts report their resource usage" \
 	within 60 output_matches '"disk_used":[1-9]' call_dashboard viewer Usage '{"host_only":true}'

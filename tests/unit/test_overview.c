@@ -308,7 +308,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 {
 	(void)state;
 	put_web("replicas: 1", "");
-	assert_string_equal(build_reply()->headline, "1 of 1 task is running.");
+	assert_string_equal(build_reply()->headline, "The only task is running.");
 	put_web("replicas: 100", "");
 	assert_string_equal(build_reply()->headline, "2 of 100 tasks are running.");
 	/* Each of these jobs has missed a run. At most 24 problems are listed. */
@@ -688,7 +688,7 @@ static void a_problem_states_its_cause_and_suggests_a_command(void **state)
 	put_task(2, 2, 2, NEW_REV, FAILED "attempt: 2 restarts: 1 message: \"exit 1\"");
 	assert_string_equal(
 		details_text(),
-		"3 restarts so far: exit 1 1 of 2 tasks is running. swarmctl service logs web");
+		"3 restarts so far: exit 1. 1 of 2 tasks is running. swarmctl service logs web");
 	put_web("", "update { state: ROLLBACK_PAUSED } prev_spec { }");
 	assert_string_equal(details_text(), "1 of 2 tasks is running. swarmctl explain web");
 	put_web("", "removing: true");

@@ -481,8 +481,8 @@ static void a_task_that_is_waiting_for_its_data_is_not_rewritten_on_every_pass(v
 	/* `home_node_id` is the node that holds the task's volume. */
 	assert_int_equal(store_task(fixture.store, 1)->home_node_id, 2);
 	/* The message says "a node" because node 2 has no description, and thus no hostname. */
-	assert_non_null(
-		strstr(store_task(fixture.store, 1)->message, "is on a node, which has been down"));
+	assert_non_null(strstr(store_task(fixture.store, 1)->message,
+			       "is on an unnamed node, which has been down"));
 	sched_retry_waiting_tasks(fixture.sched);
 	sched_run(fixture.sched, fixture.tx, 100);
 	assert_true(store_tx_is_empty(fixture.tx));

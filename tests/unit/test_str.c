@@ -93,7 +93,7 @@ static void a_listen_address_with_an_overlong_host_is_refused(void **state)
 
 	(void)state;
 	assert_int_equal(sw_parse_listen_address(address, &parsed, &err), SW_EINVAL);
-	assert_non_null(strstr(err.msg, "is not of the form address:port"));
+	assert_non_null(strstr(err.msg, "is not in the form address:port"));
 }
 
 static void a_listening_port_cannot_be_shared_but_can_be_reused_after_a_restart(void **state)
