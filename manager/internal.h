@@ -122,7 +122,7 @@ int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's key file, if the agent has turned autolock on. */
 void manager_encrypt_raft_key(struct manager *m);
 /**
- * If the current certificate has expired, loads the one on disk. If that has expired too, tries to
+ * If the certificate in use has expired, loads the one on disk. If that has expired too, tries to
  * extend its validity. Also calls manager_encrypt_raft_key, and schedules itself to run again in a
  * minute.
  */
@@ -145,8 +145,8 @@ const char *links_member_address(const struct manager *m, const struct consensus
 /** Implements consensus_transport.send. */
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 /**
- * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
- * and sets *err.
+ * Returns the link to the leader. If we are the leader, returns NULL without an error. If there is
+ * no leader, returns NULL and sets *err.
  */
 struct member_link *links_find_leader(const struct manager *m, struct sw_error *err);
 /** Like links_find_leader, but returns the link's `forwarding_channel`. */
@@ -200,8 +200,8 @@ void hosts_cancel_probes(struct manager *m);
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
 void batches_on_agent_reports(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
- * Abandons the batch that is in flight to the former leader, because that call could hang and so
- * delay the nodes' heartbeats.
+ * Stops waiting for the former leader to acknowledge a batch. The answer might never come, and the
+ * nodes' heartbeats can't be forwarded in the meantime.
  */
 void batches_on_leader_changed(struct manager *m);
 /** Sends a batch to the leader. On success, cb gets the last Raft index that the leader applied. */

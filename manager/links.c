@@ -80,8 +80,8 @@ static void link_on_state_change(struct rpc_channel *c, bool up, const struct sw
 }
 
 /*
- * Checks the peer of an outgoing connection. Without this check, we would send the Raft log to a
- * removed manager that has taken over a member's address.
+ * Checks the peer of an outgoing connection. Without this check, a removed manager could obtain the
+ * Raft log by taking over a member's address.
  */
 static int admit_link_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
@@ -174,9 +174,9 @@ static void link_change_address(struct member_link *l, const char *address)
 }
 
 /*
- * Adopts the member's address from the Raft configuration, but only if that address has changed.
- * When the configuration changes for another reason, it may still list this member's old address.
- * That address must not override one that the member has announced since.
+ * Adopts the member's address from the Raft configuration, but only if the previous configuration
+ * listed a different address. An address that is merely repeated may be outdated, so it must not
+ * override one that the member has announced.
  */
 static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)

@@ -323,8 +323,9 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	if (is_leader != m->is_leader)
 		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
 	/*
-	 * A new leader learns `leader_id` first; `is_leader` becomes true in a later call. That
-	 * call needs to know whether the leaderless period was long, so record it now.
+	 * When we win an election, this function runs twice: first with only `leader_id` set, and
+	 * later with `is_leader` set too. The second call needs to know whether the cluster was
+	 * without a leader for a long time, so the first call records that.
 	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
@@ -355,7 +356,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	if (m->server != NULL)
 		rpc_server_leader_changed(m->server);
 	if (leader_id != 0)
-		batches_on_leader_changed(m); /* the batches carry the nodes' status reports */
+		batches_on_leader_changed(m); /* stop waiting for the former leader's reply */
 	if (m->dispatcher != NULL && leader_id != 0)
 		dispatcher_resend_reports(m->dispatcher);
 	if (is_leader) {
@@ -375,7 +376,7 @@ static void manager_on_members_update(struct sw_deferred *deferred)
 
 	if (m->refcount.closing || m->consensus == NULL)
 		return;
-	links_update(m); /* the links are the connections to the other managers */
+	links_update(m); /* connect to new managers, and disconnect from removed ones */
 	if (m->dispatcher != NULL)
 		dispatcher_on_managers_changed(m->dispatcher);
 	membership_reconcile(m);

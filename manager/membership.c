@@ -201,7 +201,10 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->format_version = req->format_version;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	/* Managers take turns restarting. The caller is running again, so its turn is over. */
+	/*
+	 * After an upgrade, managers restart one at a time. If the caller was the one restarting,
+	 * the next manager may now go ahead.
+	 */
 	restart_turns_release(&m->restart_turns, node_id);
 	/* A member whose Raft ID is not in its node object is treated as a new member. */
 	member.voter &= n->raft_id == req->raft_id;
@@ -358,8 +361,8 @@ static void clear_membership(struct manager *m, const Pb__Node *n)
 	Pb__Node *edited = store_tx_edit(tx, PB__KIND__KIND_NODE, n->id);
 
 	/*
-	 * The `role` field reflects the node's certificate, so it is left unchanged until the node
-	 * requests a new certificate.
+	 * We leave `role` alone: it records the role in the node's certificate, and changes only
+	 * when the node requests a new certificate.
 	 */
 	edited->raft_id = 0;
 	msg_set_str(&edited->manager_address, "");

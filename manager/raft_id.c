@@ -20,8 +20,8 @@
 #define RETIRED_SUFFIX ".removed"
 
 /*
- * Moves the Raft log out of the way if the ID has been retired. This function can safely run again
- * after a crash, because the retired ID's file is deleted only in the last step.
+ * Moves the Raft log out of the way if raft_id_retire has renamed the ID's file. The renamed file
+ * is deleted last, so if we crash partway, the next start finishes the job.
  */
 static int move_retired_log_aside(const char *state_dir, struct sw_error *err)
 {

@@ -2,9 +2,8 @@
  * Stores a manager's Raft ID next to its Raft log. A manager that is removed from the Raft group
  * retires its ID, and starts again with a new ID and an empty log.
  *
- * When a node is demoted, its agent deletes the manager's state directory, which contains the ID.
- * Even so, the ID must be retired, because the node may be promoted again before the directory is
- * deleted.
+ * Normally the ID disappears anyway, because the agent of a demoted node deletes the manager's
+ * state directory. Retiring the ID matters if the node is promoted again before that happens.
  */
 #pragma once
 

@@ -158,9 +158,9 @@ int recovery_schedule_for_next_start(void *arg, struct sw_error *err)
 }
 
 /*
- * The marker is emptied first, because an unlink alone is not durable: a power failure could bring
- * the marker back, and the next start would drop the managers that have joined since. An empty
- * marker is ignored.
+ * Empties the marker before unlinking it, because a power failure could undo the unlink. An empty
+ * marker is ignored. An intact one would trigger another recovery, which would drop any managers
+ * that had joined in the meantime.
  */
 static int remove_marker(const char *path, struct sw_error *err)
 {

@@ -36,9 +36,10 @@ struct applier {
 };
 
 /*
- * A reply from an applier to the event loop. A batch may open a DNS resolver socket in each
- * container's sandbox (network namespace). The applier sends one reply for each such socket, with
- * the descriptor attached, and then a final reply to report that the batch is finished.
+ * A reply from an applier to the event loop. While applying a batch, the applier may open DNS
+ * resolver sockets in the containers' sandboxes (network namespaces). The applier sends one reply
+ * for each such socket, with the descriptor attached, and then a final reply to report that the
+ * batch is finished.
  */
 struct applier_reply {
 	struct sync_batch *batch;

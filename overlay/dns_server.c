@@ -168,8 +168,8 @@ void dns_server_close(struct dns_server *server)
 }
 
 /*
- * Half of IN_FLIGHT_MAX is reserved for sandboxes that are not busy, so that a flood of queries
- * from one sandbox can't starve the others.
+ * A busy sandbox's new queries are refused once the server has reached half of IN_FLIGHT_MAX, so
+ * that a flood of queries from one sandbox can't starve the others.
  */
 static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 {

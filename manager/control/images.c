@@ -224,8 +224,8 @@ static int check_report(const Pb__ImageReport *report, struct sw_error *err)
 }
 
 /*
- * A full report lists all of the node's images. If it omits an image, this function removes the
- * node from that image's row. Returns how many images are still recorded for the node.
+ * If the report is a full one (it lists all of the node's images), removes the node from the rows
+ * of all other images. Returns how many images are still recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *report)
 {
@@ -442,8 +442,8 @@ static void images_on_check_access(struct rpc_stream *s, const ProtobufCMessage 
 
 /*
  * Whether another node is responsible for keeping the image. That duty falls to the first ready
- * node in the image's list. A caller that has not reported the image yet is treated as the last
- * node in that list.
+ * node in the image's list. If the calling node has not reported the image yet, it is treated as
+ * the last node in that list.
  */
 static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uint64_t caller_id)
 {

@@ -71,7 +71,10 @@ void ctl_logs_close(struct control *c);
 bool ctl_write_is_exclusive(const struct store_tx *tx);
 
 /* disk_space.c */
-/** If at least half of the managers have a full disk, refuses writes that enlarge the state. */
+/**
+ * If at least half of the managers have a full disk, this function refuses any write that would
+ * enlarge the state.
+ */
 int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 
@@ -113,8 +116,8 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 /**
  * A request that is sent to several nodes' agents in parallel. The answers that arrive within
  * `timeout_ms` are combined in `reply`, which ask_nodes.c sends to the caller and then frees.
- * Finally, this struct is passed to free(), so an enclosing struct must have the ctl_fanout as its
- * first member.
+ * Finally, ask_nodes.c calls free() on this struct. If this struct is embedded in another, it must
+ * therefore be the first member.
  */
 struct ctl_fanout {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -187,8 +190,8 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
  */
 struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object *object);
 /**
- * Like ctl_redacted_copy, but if the stream's caller is a viewer (a read-only operator), also hides
- * the URLs of webhooks, which often contain a token.
+ * Like ctl_redacted_copy, but also hides the webhooks' URLs from viewers (read-only operators),
+ * because such URLs often contain a token.
  */
 struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
 					 const struct store_object *object);
@@ -284,7 +287,7 @@ static inline bool ctl_caller_has_seen_spec(uint64_t read_version, uint64_t spec
 	       (read_version >= spec_version && read_version < version);
 }
 
-/* plan.c: lists, in readable form, what the transaction would change. */
+/* plan.c: describes in readable form what the transaction would change. */
 void ctl_describe_changes(const struct store_tx *tx, Pb__StackApplyReply *reply);
 
 /* generation.c: each deployed version of a stack is called a generation. */

@@ -152,8 +152,8 @@ static bool position_advance(struct position *p, int64_t time_ms)
 }
 
 /*
- * Prepares for a reopened stream. Returns the time of the oldest position, or INT64_MAX if there
- * are no positions.
+ * Prepares the positions to skip the lines that a reopened stream will repeat. Returns the oldest
+ * timestamp among them, or INT64_MAX if there are no positions.
  */
 static int64_t rewind_positions(struct source *src)
 {
@@ -417,9 +417,9 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 }
 
 /*
- * Whether we must still wait for our store to reach the latest Raft index that the reader has seen.
- * Until then, the requested task may be missing from our store, or may appear not to have started
- * yet.
+ * Whether to wait for our store to catch up with the latest Raft index that the reader has seen.
+ * Until it catches up, the requested task may be missing from our store, or may appear not to have
+ * started yet.
  */
 static bool must_wait_for_store(const struct log_reader *r)
 {

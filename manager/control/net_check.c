@@ -11,9 +11,9 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * This margin is added to the time that an agent needs for its probes. One second of the margin is
- * for the reply: an agent stops probing a second before the deadline, and sends the results it has
- * so far. The rest allows for slow machines.
+ * This margin is added to the time that an agent needs for its probes. An agent stops probing one
+ * second before the deadline, so that it has time to send its results. The margin covers that
+ * second, and also allows for slow machines.
  */
 enum { TIMEOUT_MARGIN_MS = 3000 };
 

@@ -52,9 +52,9 @@ int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const Protobu
 			       "node %s is the last manager: promote another node first",
 			       store_object_name(PB__KIND__KIND_NODE, object));
 	/*
-	 * A node can't be promoted while it is still being demoted. `spec->role` is only the
-	 * desired role: a demotion is complete once the node has left the Raft group and the role
-	 * in its certificate (`role`) has changed.
+	 * A node can't be promoted while it is still being demoted. `old->spec->role` is only the
+	 * desired role. The demotion is complete once the node has left the Raft group and has a
+	 * worker's certificate (`old->role`).
 	 */
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER &&
 	    (old->raft_id != 0 || old->role == PB__NODE_ROLE__MANAGER))
@@ -209,8 +209,8 @@ int ctl_tx_for_join_token_get(struct control *c, struct store_tx *tx, const Prot
 }
 
 /*
- * Removes the operator if its certificate predates the last CA rotation, so that a new certificate
- * can be issued. Returns true if the operator was removed.
+ * Removes an operator's record if the operator's certificate predates the last CA rotation. A new
+ * certificate can then be issued under the same name. Returns true if the record was removed.
  */
 static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *cluster,
 					uint64_t id)

@@ -179,11 +179,12 @@ int ctl_check_volume_unused(const struct control *c, const char *volume, struct 
 }
 
 /*
- * A VolumeCopy records that a node has data for a volume. This function removes the volume's copies
- * for which `matches` returns true, and returns how many it removed.
+ * A VolumeCopy is a record that says that a node has data for a volume. This function removes each
+ * of the volume's records for which `matches` returns true. It returns the number removed.
  */
-static size_t remove_copies(struct control *c, struct store_tx *tx, const char *volume,
-			    bool (*matches)(const struct control *c, const Pb__VolumeCopy *copy))
+static size_t remove_copy_records(struct control *c, struct store_tx *tx, const char *volume,
+				  bool (*matches)(const struct control *c,
+						  const Pb__VolumeCopy *copy))
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -206,8 +207,8 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 }
 
 /*
- * Selects the copies that `volume forget` removes: those on unavailable nodes. While such a copy
- * exists, tasks that need the volume must wait for the node to return.
+ * Selects the records that `swarmctl volume forget` removes: those of unavailable nodes. While such
+ * a record exists, tasks that need the volume must wait for the node to return.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {
@@ -230,7 +231,7 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 
 		if (in_use_rc != 0)
 			return in_use_rc;
-		if (remove_copies(c, tx, name, match_all) > 0)
+		if (remove_copy_records(c, tx, name, match_all) > 0)
 			rc = 0;
 	}
 	if (rc != 0)
@@ -248,7 +249,7 @@ int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const Proto
 	const char *name = ((const Pb__Ref *)m)->ref;
 
 	(void)reply;
-	if (remove_copies(c, tx, name, is_on_unavailable_node) == 0)
+	if (remove_copy_records(c, tx, name, is_on_unavailable_node) == 0)
 		return sw_fail(
 			err, SW_ENOTFOUND,
 			"volume \"%s\" has no data on any node that is down, drained or paused",

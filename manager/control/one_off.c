@@ -1,9 +1,9 @@
 /*
  * Creates one-off tasks. `swarmctl stack run` derives the task's spec from a service, whereas
- * `swarmctl run` supplies a spec of its own. Either way, the manager stores a job whose only task
- * is never retried. The job's Service.one_off flag tells orch/jobs.c to remove the job an hour
- * after it has ended. Standalone containers (from `docker run`) are created here too, but they do
- * not expire in this way.
+ * `swarmctl run` supplies a spec of its own. Either way, the manager creates a job with a single
+ * task, which is never retried. It also sets the job's `one_off` flag, so that orch/jobs.c removes
+ * the job an hour after the job ends. Standalone containers (from `docker run`) are created here
+ * too, but they do not expire in this way.
  */
 #include "manager/control/internal.h"
 

@@ -75,8 +75,8 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
 }
 
 /*
- * Asks the leader which managers are unreachable. Returns false if it is too soon to ask again, if
- * we are the leader, or if there is no leader.
+ * Asks the leader which managers are unreachable. Returns true if the query was sent. It is not
+ * sent if the last query was too recent, if we are the leader, or if there is no leader.
  */
 static bool reader_query_leader(struct reader *r)
 {

@@ -46,6 +46,7 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const struct control *c = arg;
 
 	(void)m;
+	/* If the caller is another manager, also give it the IDs of all unreachable managers. */
 	r.unreachable_ids = unreachable_ids;
 	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, CLUSTER_MANAGERS_MAX);
 	     i < n; i++)

@@ -5,7 +5,7 @@
  *
  * A local image is one that was built or loaded in the cluster. If it was never pushed, it takes
  * precedence over a registry's image of the same name, because anyone could have published an image
- * under that name. The reply includes a warning if both images exist.
+ * under that name. The reply includes a warning if the two images differ.
  */
 #include "manager/control/internal.h"
 
@@ -47,15 +47,16 @@ struct lookup {
 
 /*
  * Returns the digest by which all nodes identify the image's content. This is normally the digest
- * of its manifest. The image ID is used instead if the image was loaded without a manifest, or if
- * only a worker has reported the digest (a hostile worker could report another image's digest).
+ * of its manifest. The image ID is used instead if the image has no manifest, or if only a worker
+ * has reported the digest. A worker's report is not trusted, because it could give the digest of
+ * another image.
  */
 static const char *digest_of(const Pb__Image *image)
 {
 	return *image->digest != 0 && !image->digest_unconfirmed ? image->digest : image->image_id;
 }
 
-/* A pushed image has the additional name "repository@sha256:…". */
+/* Pushing an image gives it an additional name of the form "repository@sha256:…". */
 static bool was_pushed(const Pb__Image *image, const char *full_name)
 {
 	size_t repo_len = (size_t)(strrchr(full_name, ':') - full_name);

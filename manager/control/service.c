@@ -205,9 +205,9 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 }
 
 /*
- * Saves the current spec as the rollback target. If an update is already running, the existing
- * target is kept instead, but gets the replica count of `new_spec`. Either way, s->spec is
- * consumed, so the caller must replace it.
+ * Moves s->spec to s->prev_spec, which is the spec that a rollback restores. If an update is
+ * already running, s->prev_spec is kept instead, and only takes on the replica count of `new_spec`.
+ * In both cases, the caller must then assign a new s->spec.
  */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *new_spec)
 {
@@ -530,7 +530,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
 	Pb__ServiceSpec *previous = take_ptr(&s->prev_spec);
 	begin_update(c, tx, s, previous);
-	/* Only one previous version is kept, and the rollback has consumed it. */
+	/* A rollback can't itself be rolled back, so drop the spec that begin_update has saved. */
 	msg_free(s->prev_spec != NULL ? &s->prev_spec->base : NULL);
 	s->prev_spec = NULL;
 	s->prev_revision_id = 0;

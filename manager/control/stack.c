@@ -262,8 +262,8 @@ static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 	while (removed[current])
 		current++;
 	/*
-	 * The service at `current` might only depend on a cycle. Follow its dependencies far enough
-	 * to be sure of ending up inside that cycle.
+	 * The service at `current` may be outside the cycle. After following `n_remaining`
+	 * dependencies from there, we are sure to be inside it.
 	 */
 	while (n_remaining-- > 0)
 		current = blocker[current];

@@ -3,9 +3,9 @@
  * by a label on each object. The stack's own record is therefore created along with the first such
  * object, and is removed along with the last.
  *
- * ctl_find_or_create_stack and ctl_remove_stack_if_empty edit the record even if nothing in it
- * changes. Concurrent writes to a stack therefore conflict and are retried. As a result, an object
- * can't join a stack that another write has just found empty.
+ * One write must not add an object to a stack while another write removes that stack for being
+ * empty. To prevent this, ctl_find_or_create_stack and ctl_remove_stack_if_empty mark the record as
+ * edited even if nothing in it changes. The two writes then conflict, and one of them is retried.
  */
 #include "manager/control/internal.h"
 

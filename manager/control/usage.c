@@ -55,7 +55,7 @@ static void record_node_reply(struct ctl_fanout *fanout, size_t index, const Pro
 		msg_set_str(&(*entry)->error, error);
 		return;
 	}
-	/* The answer is attributed to the queried node, whatever ID and name it claims. */
+	/* Overwrite the ID and name in the answer, so that a node can't pose as another. */
 	answer = msg_clone(m);
 	answer->node_id = (*entry)->node_id;
 	msg_set_str(&answer->node, (*entry)->node);

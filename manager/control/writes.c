@@ -18,8 +18,8 @@ enum {
 	MAX_ATTEMPTS = 20, /* how many times a write is attempted if it keeps conflicting */
 	DEADLINE_CHECK_INTERVAL_MS = 250, /* how often to check the waiting writes' deadlines */
 	/*
-	 * How long before its deadline a waiting write fails. Failing early gives the caller the
-	 * reason for the wait, rather than a bare timeout.
+	 * A write that is still waiting fails this long before its deadline. Failing early gives
+	 * the caller the reason for the wait, rather than a bare timeout.
 	 */
 	DEADLINE_MARGIN_MS = 750,
 };

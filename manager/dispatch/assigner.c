@@ -388,9 +388,7 @@ static void unref_revision(struct agent_session *s, uint64_t id)
 
 /*
  * Adds a task to the message. A task is sent even if it has already ended, so that the agent does
- * not delete the data that the task left on the node. If a task has already ended when it is first
- * sent, it takes no reference to its revision, because the agent does not keep revisions for such
- * tasks.
+ * not delete the data that the task left on the node.
  */
 static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task *t)
 {
@@ -414,7 +412,11 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (ordered_map_has(&s->sent_tasks, ordered_map_id_key(t->id)))
 		return;
 	if (task_has_ended(t)) {
-		/* The task holds no reference, so store `s` in place of a revision ID. */
+		/*
+		 * The agent does not need the revision of a task that has ended, so we take no
+		 * reference to that revision. The map's values can't be NULL, so `s` serves as a
+		 * placeholder for the revision ID.
+		 */
 		ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id), s);
 		return;
 	}
@@ -435,7 +437,7 @@ static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64
 
 	if (revision_id == NULL)
 		return;
-	if (revision_id != s) /* add_task stores `s` if the task holds no reference */
+	if (revision_id != s) /* `s` is add_task's placeholder for "no revision" */
 		unref_revision(s, (uint64_t)(uintptr_t)revision_id);
 	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
@@ -534,7 +536,10 @@ void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t ne
 		net->acked_version = version;
 }
 
-/* A view's version is the Raft index at which the view was built. */
+/*
+ * This function compares view versions with Raft indexes. That works because a view's version is
+ * the Raft index at which the view was built.
+ */
 uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 {
 	struct agent_session *s = session_of(a, node_id);

@@ -9,9 +9,9 @@
  * builds the message. Only the affected sessions are touched: a task is sent to its own node, and
  * an endpoint is sent to the nodes that use its network.
  *
- * If a running task must stop, its agent is notified only after the leader has released the task
- * (allowed it to stop). The leader releases a task when all nodes have stopped sending it new
- * connections (manager/leader/propagation.h).
+ * An agent is not told to stop a running task until the leader has released that task. The leader
+ * does so when all nodes have stopped sending new connections to the task
+ * (manager/leader/propagation.h).
  */
 #pragma once
 
@@ -34,9 +34,8 @@ void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, u
 /**
  * Starts a session for a node's agent, beginning with a snapshot. `agent_raft_index` is the Raft
  * index of the newest state that the agent has received (Assignments.version). The agent is sent
- * nothing until this manager's store has reached that index. If the agent were sent an older state,
- * it would stop the tasks that are missing from that state, and would send connections to tasks
- * that have been released.
+ * nothing until this manager's store has reached that index. An older state would make the agent
+ * stop its newest tasks, and send connections to tasks that may already have stopped.
  *
  * An agent that does not know this index (because the agent has just started) passes
  * ASSIGNER_INDEX_UNKNOWN. Such an agent is sent nothing until assigner_set_leader_raft_index has
@@ -75,7 +74,7 @@ void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t ne
 			       uint64_t version);
 /**
  * Returns the Raft index up to which the node has acknowledged all its network views. If the node
- * has acknowledged everything, the result is the store's index. The node sends no new connections
- * to a task that was withdrawn from the views at or before the returned index.
+ * has acknowledged everything, the result is the store's index. If a task was withdrawn from the
+ * views at or before the returned index, the node no longer sends new connections to that task.
  */
 uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id);

@@ -35,8 +35,8 @@ struct agent_session {
 	bool wake_is_pending;
 	struct ordered_map dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/*
-	 * (task, 0) -> the task's revision ID. If the task ended before it was first sent, the
-	 * value is a pointer to this session, as a placeholder.
+	 * (task, 0) -> the task's revision ID. A task that has already ended is sent without its
+	 * revision. For such a task, the value is only a placeholder (a pointer to this session).
 	 */
 	struct ordered_map sent_tasks;
 	struct ordered_map revision_refs;      /* (revision, 0) -> how many sent tasks use it */

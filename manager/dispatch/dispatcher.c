@@ -81,7 +81,7 @@ struct dispatcher {
 	bool is_reporting;               /* a report to the leader is in flight */
 	uint64_t reported_at_ms;         /* when the last report was sent */
 	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one succeeded */
-	uint64_t first_node_id;    /* the node that the next report begins with */
+	uint64_t first_node_id;    /* the next report begins at this node ID */
 	Pb__StatusBatch *report_in_flight;
 	void (*on_closed)(void *);
 	void *on_closed_arg;
@@ -280,8 +280,8 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 	r->node_id = s->node_id;
 	r->applied_index = assigner_acked_index(s->dispatcher->assigner, s->node_id);
 	/*
-	 * The description may have been lost in a change of leader, or overwritten by the node's
-	 * old session on another manager.
+	 * Resend the node's description if the store has a different one. Ours may have been lost
+	 * in a change of leader, or overwritten by the node's old session on another manager.
 	 */
 	if (s->heard_from_agent && s->description != NULL && !is_description_stored(s))
 		s->description_sent = false;
@@ -445,9 +445,9 @@ static void check_held_back_sessions(struct dispatcher *d)
 
 /*
  * Ends the sessions if this manager can't reach a leader, so that the agents try other managers,
- * which may still be in contact with a leader. Even the local agent's session is ended, because the
- * other managers may have rotated the CA. In that case, this manager needs a new certificate to
- * rejoin the cluster, and the local agent must get that certificate from another manager.
+ * which may still be in contact with a leader. We end even the local agent's session: if the other
+ * managers have rotated the CA, we can't rejoin them until that agent has fetched a new certificate
+ * from one of them.
  */
 static void end_sessions_if_isolated(struct dispatcher *d)
 {
@@ -725,10 +725,11 @@ static bool advances_task_state(const struct dispatcher *d, const Pb__TaskStatus
 }
 
 /*
- * A session may be stale: if a host changes its address, the old connection stays open here until
- * it times out, while the agent is already reporting to another manager. Task states never move
- * backwards, so it is always safe to resend a status that is ahead of the stored state. The other
- * statuses are resent only after the agent's next message has shown that the session is alive.
+ * We must not resend outdated statuses from a dead session. (If a host changes its address, its old
+ * session stays open here until it times out, while the agent is already reporting to another
+ * manager.) Task states never move backwards, so it is always safe to resend a status that is ahead
+ * of the stored state. The other statuses are resent only after the agent's next message has shown
+ * that the session is alive.
  */
 void dispatcher_resend_reports(struct dispatcher *d)
 {

@@ -42,9 +42,9 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 			       "this host has %zu generic resources; at most %d are allowed",
 			       reported->resources->n_generic, GENERIC_RESOURCES_MAX);
 	/*
-	 * Empty list entries are tiny when packed, but not in memory. Thousands of them would make
-	 * the node's record too large for msg_unpack. A single empty entry is allowed, because
-	 * agent.conf may have a blank label.
+	 * Empty list entries take almost no space when packed, so thousands of them would pass the
+	 * size check below. Unpacking them would then need more memory than msg_unpack allows. A
+	 * single empty entry is allowed, because agent.conf may have a blank label.
 	 */
 	if (count_empty_entries(reported) > 1)
 		return sw_fail(err, SW_EINVAL,

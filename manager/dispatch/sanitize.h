@@ -23,8 +23,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);
 /**
  * Returns SW_ETOOBIG if the description is too large or has too many generic resources. Returns
- * SW_EINVAL if its lists of labels, resources, routes and privileges have more than one empty entry
- * in total. An empty entry is tiny when packed, but takes much more memory once it is unpacked.
+ * SW_EINVAL if it has more than one empty entry among its labels, resources, routes and privileges.
  */
 int check_description_limits(const Pb__NodeDescription *reported,
 			     struct sw_error *err) SW_MUST_CHECK;

@@ -349,8 +349,8 @@ void views_rebuild_from_store(struct assigner *a)
 /* ---- messages ---- */
 
 /*
- * Accepts only the canonical notation, and returns 0 for anything else. The leader compares
- * addresses as strings, so it would miss a duplicate address that is written in another notation.
+ * Parses an IPv4 address in canonical notation, and returns 0 for anything else. Other notations
+ * must be refused, because the leader detects duplicate addresses by comparing strings.
  */
 static uint32_t parse_ipv4(const char *s)
 {

@@ -33,9 +33,9 @@ enum { MAX_CHANGES_PER_PASS = 2000 };
  */
 enum { MAX_BATCH_DELAY_MS = 250 };
 /*
- * Whenever a service changes, a pass reads all of the service's tasks. That is costly for a large
- * service, so the reports about its starting tasks are batched. The delay grows in proportion to
- * the number of replicas.
+ * Whenever one task of a service changes, the next pass reads all of the service's tasks. That is
+ * costly for a large service, so the reports about its starting tasks are batched. The delay grows
+ * in proportion to the number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
 /* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
@@ -218,8 +218,8 @@ bool leader_is_leading(const struct leader *l)
 /* ---- inputs ---- */
 
 /*
- * How long the status may be held back to be batched with others. There is no delay for a task that
- * has ended, or that changes state during a rolling update.
+ * How long the status may be held back to be batched with others. There is no delay if the task has
+ * ended, or if it changes state during a rolling update.
  */
 static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const Pb__TaskStatus *s)
 {

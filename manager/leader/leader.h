@@ -5,8 +5,8 @@
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in that order. These steps share one transaction,
  * so a single Raft entry creates a new service's tasks, gives them addresses and places them on
- * nodes. A pass also releases draining tasks: it lets them stop after all nodes have stopped
- * sending them new connections.
+ * nodes. A pass also allows a task to shut down once all nodes have stopped sending new connections
+ * to that task.
  *
  * Only one pass is in flight at a time, so each sees the outcome of the previous one. Other writes
  * to the store continue meanwhile, and a pass that conflicts with them is simply computed again.

@@ -168,8 +168,9 @@ static uint64_t grace_ms(const struct liveness *l)
 }
 
 /*
- * A host that refuses connections is still up, so its agent is given time to restart. Returns the
- * listening time by which the agent must be back, or 0 if the host has not refused a connection.
+ * If a host refuses connections, the host is up and only its agent is missing. The agent is then
+ * given time to restart. Returns the listening time by which the agent must be back, or 0 if the
+ * host has not refused a connection.
  */
 static uint64_t agent_restart_deadline(const struct liveness *l, const struct contact *c)
 {

@@ -20,7 +20,7 @@ struct liveness;
 
 enum {
 	LIVENESS_GRACE_HEARTBEATS = 4, /* heartbeat periods for which a node may be silent */
-	/* if liveness_set_time is not called for longer than this, the leader counts as paused */
+	/* If calls to liveness_set_time are further apart than this, the leader was paused. */
 	LIVENESS_MAX_TICK_INTERVAL_MS = 500,
 	/* how long a new leader waits for missing nodes while other nodes are still reconnecting */
 	LIVENESS_NEW_LEADER_WAIT_MS = 60000,

@@ -4,15 +4,16 @@
  * know that it is about to stop. The nodes learn this from their network views. A view is the list
  * of one network's endpoints.
  *
- * In the views, a task's endpoint starts accepting connections at the log entry that marks the task
- * as running, and starts draining at the entry that asks the task to stop. Each node applies its
- * views to its kernel, and reports the log index that it has reached (NodeReport.applied_index).
+ * Two Raft log entries change a task's endpoint in the views. At the entry that marks the task as
+ * running, the endpoint starts receiving new connections. At the entry that asks the task to stop,
+ * the endpoint stops receiving them. Each node applies its views to its kernel, and reports the log
+ * index that it has reached (NodeReport.applied_index).
  *
- * The wait ends once all ready nodes that use one of the task's networks have reached the task's
- * log entry. If the task publishes an ingress port, every ready node must reach that entry. A
- * starting task is then marked as reachable. A stopping task is marked with Task.may_stop, and only
- * then is its agent told to stop it. Nodes that are down don't count, and nothing waits longer than
- * PROPAGATION_TIMEOUT_MS.
+ * The wait ends once all ready nodes that use one of the task's networks have reached the entry
+ * that changed the endpoint. If the task publishes an ingress port, every ready node must reach
+ * that entry. A starting task is then marked as reachable. A stopping task is marked with
+ * Task.may_stop, and only then is its agent told to stop it. Nodes that are down don't count, and
+ * nothing waits longer than PROPAGATION_TIMEOUT_MS.
  *
  * The waits are derived from the store, so a new leader can take them over. Their timeouts then
  * start again. This module does no I/O.

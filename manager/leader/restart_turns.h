@@ -1,7 +1,8 @@
 /**
  * After an upgrade, managers restart one at a time. That way the others keep a majority, and if the
- * new release fails to start, only one manager goes down. The agent on each manager's host keeps
- * asking the leader for a turn until it gets one. The leader restarts last.
+ * new release fails to start, only one manager goes down. On each manager's host, the agent keeps
+ * asking the leader for permission to restart the manager. That permission is called a turn. The
+ * leader restarts last.
  *
  * Only the leader knows whose turn it is. A new leader waits before it grants the first turn,
  * because its predecessor may be restarting. This module does no I/O.

@@ -16,8 +16,8 @@ enum {
 };
 
 /*
- * A sender delivers one webhook's events in HTTP POST requests ("posts"). Senders are matched
- * by position with the webhooks in the Cluster object.
+ * A sender delivers one webhook's events in HTTP POST requests ("posts"). The first sender serves
+ * the cluster's first webhook, and so on.
  */
 struct sender {
 	struct webhooks *owner;

@@ -24,7 +24,7 @@ unsigned webhooks_count_failing(const struct webhooks *w);
 /** Cancels the requests in flight, and stops proposing changes to the store. */
 void webhooks_close(struct webhooks *w);
 /**
- * Frees `w`. The caller must first call webhooks_close, and then wait until `refcount` is zero and
- * all of the changes that `w` proposed have succeeded or failed.
+ * Frees `w`. Before that, call webhooks_close and wait for `refcount` to reach zero. Any change
+ * that `w` has proposed to the store must also have been committed or refused.
  */
 void webhooks_free(struct webhooks *w);

@@ -92,10 +92,9 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 }
 
 /*
- * Chooses the youngest task that has run long enough, because older tasks have built up more state
- * that a move would lose. A task has run long enough if it started no later than `latest_start_ms`.
- * For each task that is still too young, *ret_retry_at_ms is lowered to the time when that task
- * will be old enough.
+ * Chooses a task to move off the node. Tasks that started after `latest_start_ms` are too young to
+ * move; *ret_retry_at_ms is lowered to the time when the first of them will be old enough. Of the
+ * other tasks, the youngest is chosen, because it has the least state to lose.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
 				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,
@@ -169,8 +168,8 @@ void rebalancer_reconcile(struct service_view *v)
 	if (v->service->spec->rebalance != PB__REBALANCE__REBALANCE_ON_JOIN)
 		return;
 	/*
-	 * Only one task moves at a time, and orch_plan_moves sees only the committed state. So
-	 * wait until no task is moving or starting.
+	 * Wait until no task is moving or starting, so that only one task moves at a time.
+	 * orch_plan_moves can't check this, because it does not see the current transaction.
 	 */
 	for (size_t i = 0; i < v->n_tasks; i++)
 		if (task_counts_as_replica(v->tasks[i]) &&

@@ -1,7 +1,7 @@
 /*
  * Implements depends_on: a service gets no tasks until its dependencies are ready. Each dependency
- * has a condition (started, healthy or completed), which needs to be met only once, so a dependency
- * that fails later does not stop the service.
+ * has a condition (started, healthy or completed). The conditions need to be met only once: if a
+ * dependency fails later, the service keeps running.
  */
 #include "manager/orch/internal.h"
 

@@ -42,7 +42,7 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 			     v->orch->placement.task_may_stay(v->revision->task, n);
 
 	if (s != NULL && !is_being_removed(s)) {
-		/* A paused node is not eligible, but keeps its live task, even an outdated one. */
+		/* A paused node gets no new task, but keeps any live task that it has. */
 		if (task_may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
 				      slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
 			slot_reconcile(v, s);

@@ -80,8 +80,8 @@ Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t);
 /** Returns an editable copy of the service. The view uses that copy from then on. */
 Pb__Service *service_view_edit_service(struct service_view *v);
 /**
- * Whether the task's node is lost: the node has been removed, is down, or is past its drain
- * deadline.
+ * Whether the task's node is lost. A node is lost if it has been removed, is down, or is past its
+ * drain deadline.
  */
 bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 /**
@@ -92,14 +92,15 @@ bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t
 /** Whether the task's node is drained, or is excluded by the placement constraints. */
 bool service_view_is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t);
 /**
- * Whether the task is meant to be running, has not ended, and is not on a lost node. A task that
- * must move (see above) is live only if it is already running.
+ * A task is live if it is meant to be running, has not ended, and is not on a lost node. A task
+ * that must move (see above) is live only if it is already running.
  */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
 bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
 /**
- * Whether the task has a revision of the current family, and may stay on its node.
+ * A task is current if its revision is in the current family and it may stay on its node. Any other
+ * task is outdated.
  */
 bool service_view_task_is_current(const struct service_view *v, const Pb__Task *t);
 /**

@@ -1,9 +1,9 @@
 /*
- * Starts the runs of a job and keeps their history. Without a schedule, each revision (version) of
- * the service has one run, which begins at once. With a schedule, each tick (a time that matches
- * the schedule) gets a run. The time of the next tick is stored with the service, and is updated in
- * the same transaction that begins a run, so a change of leader can't lose or repeat a run. Ticks
- * that get no run are counted as missed, and the reason is stored too.
+ * Starts the runs of a job and keeps their history. A job without a schedule runs once for each
+ * revision (version) of its spec. A job with a schedule runs at each tick, that is, at each time
+ * that matches the schedule. The time of the next tick is stored with the service, and is updated
+ * in the same transaction that begins a run, so a change of leader can't lose or repeat a run.
+ * Ticks that get no run are counted as missed, and the reason is stored too.
  */
 #include "manager/orch/internal.h"
 

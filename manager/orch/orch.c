@@ -178,8 +178,8 @@ static void remove_service(struct service_view *v)
 
 /*
  * A standalone container (created by `docker run`) keeps its single task even if its node is down
- * or drained, because its files are on that node. If the task was rejected, the client that created
- * the container reads the reason and removes the container.
+ * or drained, because its files are on that node. If the node rejected the task, `auto_remove` is
+ * ignored, so that the client can read the error. The client then removes the container itself.
  */
 static void standalone_reconcile(struct service_view *v)
 {

@@ -49,8 +49,9 @@ static void remove_task(struct service_view *v, size_t i)
 }
 
 /*
- * In a job, a completed task does not count as history: if it were trimmed, the slot's work would
- * be done again. run.c removes such a task together with the rest of its slot.
+ * Whether the task is part of the slot's history, and may therefore be trimmed. A job's completed
+ * task must stay, or else the slot's work would be done again. run.c later removes that task
+ * together with the rest of its slot.
  */
 static bool counts_as_history(const Pb__Task *t)
 {
@@ -108,8 +109,8 @@ void reaper_reconcile(struct service_view *v)
 
 	/*
 	 * Revisions are checked before tasks are removed, so that a revision outlives its last task
-	 * by one transaction. The revision is still needed to look up the resources that the task
-	 * held.
+	 * by one transaction. When that task is removed, its revision is needed to find out which
+	 * resources to release.
 	 */
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)

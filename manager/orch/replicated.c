@@ -63,8 +63,9 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 }
 
 /*
- * Returns the slot's current task. Returns the outdated task instead if there is no current task,
- * or if only the outdated task is running.
+ * During an update, a slot may have both an outdated task and a current one. The slot is normally
+ * ranked by the current task. The outdated task is used if it is the only task, or the only one
+ * that is running.
  */
 static const Pb__Task *task_to_rank_by(struct service_view *v, const struct slot *s)
 {

@@ -87,8 +87,8 @@ static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead
 		n++;
 	}
 	/*
-	 * Older tasks may have been removed from the history, so the dead task's attempt number may
-	 * be higher than the number of failures counted above.
+	 * The count above may be too low, because old tasks are removed from the store. The dead
+	 * task's attempt number still includes them.
 	 */
 	if ((n > 1 || (n == 1 && no_other_ended_tasks)) && dead_task->attempt > n)
 		n = dead_task->attempt + 1;
@@ -113,8 +113,8 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 	    attempts_so_far(v, s, p, dead_task) >= p->max_attempts)
 		return false;
 	/*
-	 * If the task ran long enough, the attempt number starts again at 1, unless the policy
-	 * limits the number of attempts.
+	 * The attempt number starts again at 1 after a long-lived task, but only if the policy
+	 * allows unlimited attempts.
 	 */
 	*ret_attempt = lost ? dead_task->attempt
 		       : ran_long_enough && (p == NULL || p->max_attempts == 0)

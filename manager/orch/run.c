@@ -135,8 +135,8 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct sl
 }
 
 /*
- * A run without live tasks would appear to have finished, so such a run gets one task even if the
- * transaction is full.
+ * Normally no task is created once the transaction is full. The exception is a run that has no live
+ * tasks, because that run would otherwise appear to have finished.
  */
 static bool may_create_task(struct service_view *v, const struct slot_counts *tally)
 {

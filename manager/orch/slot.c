@@ -59,9 +59,9 @@ static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the task was told to stop but has not ended yet. A task must not block its successor
- * forever, so this returns false if the task's node is lost, or if the task has overrun its grace
- * period by STOP_MARGIN_MS.
+ * Whether the task was told to stop but has not ended yet. A stopping task holds up its successor,
+ * but must not do so forever. It therefore no longer counts as stopping once its node is lost, or
+ * once it has overrun its grace period by STOP_MARGIN_MS.
  */
 static bool is_stopping(struct service_view *v, const Pb__Task *t)
 {
@@ -118,7 +118,7 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
-	/* A task that is moving to another node keeps running until its successor is running. */
+	/* When rebalancing moves a task, that task keeps running until its successor is running. */
 	return update_uses_start_first(v) ||
 	       (outdated != NULL && outdated->moving &&
 		service_view_task_in_current_family(v, outdated) &&

@@ -274,7 +274,10 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 		else if (service_view_task_in_current_family(v, old) && !old->moving)
-			/* The move continues even if the node becomes eligible again. */
+			/*
+			 * Make sure that the move finishes, even if the task is later allowed to
+			 * stay on its node.
+			 */
 			service_view_edit_task(v, old)->moving = true;
 		service_view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0,
 					 wait_for_predecessor);

@@ -60,7 +60,8 @@ static void add_columns(struct reply_builder *b)
 }
 
 /*
- * While a row is being filled, it has a cell for each column, plus a final cell for unplaced tasks.
+ * Adds a row with a cell for each column, plus a final cell for unplaced tasks. The cells that stay
+ * empty are dropped later.
  */
 static void add_empty_row(struct reply_builder *b, size_t line)
 {

@@ -10,7 +10,10 @@
 
 enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
-/** A cache entry that describes the node that comes closest to having room for a waiting task. */
+/**
+ * A waiting task's closest fit is the node that comes nearest to having room for the task. This
+ * struct caches a description of that node.
+ */
 struct closest_fit {
 	uint64_t task_id;
 	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */

@@ -53,8 +53,8 @@ static char *format_count_with_verb(uint64_t count, uint64_t total, const char *
 
 /*
  * Inserts a new problem after all problems that are at least as urgent, and takes ownership of
- * `title`. The list has one spare entry beyond PROBLEMS_MAX, so the caller always gets a problem to
- * fill in. A problem that ends up in the spare entry is dropped later.
+ * `title`. If the list is full, the least urgent problem goes into a spare entry at the end, and is
+ * dropped later. The caller therefore always gets a problem to fill in.
  */
 static Pb__Problem *insert_problem(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
 				   char *title)

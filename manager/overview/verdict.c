@@ -60,8 +60,8 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 		return;
 	if (class == TALLY_RUNNING) {
 		/*
-		 * A running task is troubled only if it has crashed often. It must stay up for a
-		 * while to count as recovered.
+		 * The task has crashed often, but is running now. Its failure counts as persistent
+		 * until the task has stayed up for a while.
 		 */
 		persistent = now_ms - task_up_since_ms(task) < STEADY_STATE_MS;
 	} else {

@@ -209,8 +209,9 @@ static void consider_copy(struct home_search *search, const Pb__VolumeCopy *c, c
 }
 
 /*
- * Considers every copy of the volume, including those that the current transaction creates. Those
- * matter when one transaction records both the start and the end of a task.
+ * Considers every copy of the volume, including those that the current transaction creates. The new
+ * copies matter if a task ends right after starting, because its replacement may be placed in the
+ * same transaction that records the start.
  */
 static void consider_copies(struct home_search *search, const char *volume)
 {
@@ -244,10 +245,9 @@ static const Pb__Revision *lookup_revision(const struct home_search *search, uin
 }
 
 /*
- * A shared volume should exist on only one node, whereas an unshared volume has a separate copy on
- * every node where the task's service runs. A volume counts as shared if another service in the
- * stack also uses it. However, a service that limits its replicas per node may need several nodes,
- * so none of its volumes count as shared.
+ * Whether another service in the stack also uses the volume. If so, all tasks that use the volume
+ * should run on one node. A service that limits its replicas per node may need several nodes, so
+ * for such a service the result is always false.
  */
 static bool volume_is_shared(const struct home_search *search, const char *volume)
 {

@@ -73,9 +73,9 @@ struct sched_filter {
 	bool (*accepts)(const struct sched *s, const struct task_group *g,
 			const struct node_info *n);
 	/**
-	 * The reason for a refusal. A trailing %s is replaced with a phrase such as "on 2 nodes".
-	 * If `starts_with_count` is set, there is no %s, and the count ("2 nodes") precedes the
-	 * reason.
+	 * The reason for a refusal. If `starts_with_count` is set, a count such as "2 nodes" is put
+	 * in front of the reason. Otherwise the reason ends in %s, which is replaced with a phrase
+	 * such as "on 2 nodes".
 	 */
 	const char *reason;
 	bool starts_with_count;
@@ -159,8 +159,8 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
 				   Pb__Task *t);
 /**
- * Chooses and reserves a free port on the node for each of the revision's host-mode ports that has
- * no published port number.
+ * A host-mode port may be published without a number. For each such port in the revision, this
+ * function chooses and reserves a free port on the node.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

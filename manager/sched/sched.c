@@ -273,8 +273,8 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 /*
  * Leaves the task waiting, because a filter has refused the node that holds the task's data (its
- * home node). `unavailable_node_id` is the home node's ID if that node is unavailable, or 0 if it
- * was refused for another reason. This value is stored in the task's `home_node_id`.
+ * home node). The task's `home_node_id` is set only while that node is unavailable, so pass 0 as
+ * `unavailable_node_id` if the node was refused for any other reason.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			       const char *reason)

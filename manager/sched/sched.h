@@ -4,12 +4,12 @@
  * The scheduler does no I/O. It follows the store's changes to track each node's usage (resources,
  * ports, tasks by service), so the cost of sched_run depends only on what has changed.
  *
- * Nodes are ranked as in Docker. A node is ranked last if the task's revision (its version of the
- * service's task spec) has failed there five times in five minutes. Among the other nodes, the best
- * is the one with the fewest tasks of this revision's family (the revisions that differ only in
- * placement or pull policy). Ties go to the node with the fewest tasks of the service, then the
- * fewest tasks overall, then the smallest share of its resources reserved. A service's spread
- * preferences take precedence over this ranking.
+ * Nodes are ranked as in Docker. Each task has a revision, which is a version of its service's task
+ * spec. Revisions that differ only in placement or pull policy form a family. A node is ranked last
+ * if tasks of the same revision have failed there five times in five minutes. Among the other
+ * nodes, the best is the one with the fewest tasks of the same family. Ties go to the node with the
+ * fewest tasks of the service, then the fewest tasks overall, then the smallest share of its
+ * resources reserved. A service's spread preferences take precedence over this ranking.
  *
  * If the cluster uses bin packing (Cluster.placement), a task that reserves resources is placed on
  * the fullest node that has room for it, so that whole nodes stay free for large tasks. Tasks that

@@ -12,8 +12,8 @@
  */
 Pb__NodeRole access_effective_role(const Pb__Node *n);
 /**
- * Whether the certificate issued to `cert_name` is revoked. Removing a node or an operator revokes
- * its certificate.
+ * Whether the certificate issued to `cert_name` is revoked. Removing a node revokes the node's
+ * certificate.
  */
 bool access_is_revoked(const struct store *s, const char *cert_name);
 /**

@@ -139,8 +139,8 @@ static const struct {
 
 /*
  * If the transaction deletes the service or stack `id`, returns the operator who requested its
- * removal; otherwise returns NULL. The operator's name is kept in the service or stack, because the
- * deletion and its event come some time after the request.
+ * removal; otherwise returns NULL. The deletion happens some time after the request, so
+ * events_set_actor has saved the operator's name in `removed_by`.
  */
 static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 {

@@ -27,7 +27,7 @@ struct store {
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
 void store_item_unref(struct store_item *item);
-/** Returns NULL if there is no such object. The caller does not receive a reference. */
+/** Returns NULL if there is no such object. The item's reference count is not incremented. */
 struct store_item *store_get_item(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Inserts or replaces an object, without notifying the watchers. */
 void store_put(struct store *s, struct store_item *owned_item);

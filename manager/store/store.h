@@ -74,7 +74,7 @@ struct store_change {
 	const struct store_object *old, *new;
 };
 
-/** A watcher is notified of each row of a command, in order, after the whole command is applied. */
+/** After a whole command has been applied, each watcher is told about every changed object. */
 struct store_watcher {
 	void (*on_change)(void *arg, const struct store_change *c, uint64_t index);
 	/** Called when a snapshot has replaced the whole state, so the watcher must start over. */
