@@ -8,7 +8,8 @@
  * until one of its addresses becomes reachable, but for no more than a few seconds.
  *
  * The resolver starts listening on TCP in a sandbox only when it first sends a truncated answer
- * there. Until then, the port is free for the container, which may be a name server itself.
+ * there, which makes the client retry over TCP. Until then, TCP port 53 is free for the container,
+ * which may be a name server itself.
  */
 #pragma once
 

@@ -148,8 +148,9 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 /*
  * Deletes the entries that were found, and arranges for their TCP clients to receive a reset. A
  * reset must carry the right sequence number, which can only be learned from the client, so we
- * provoke the client into sending a "challenge ACK" (see challenge.h). That packet does not belong
- * to any tracked connection, so our nftables rules reject it with a reset (lb.c, gate_text.c).
+ * provoke the client into sending a "challenge ACK" (see challenge.h). Because the entry is gone,
+ * that packet belongs to no tracked connection, and our nftables rules reject it with a reset
+ * (lb.c, gate_text.c).
  */
 static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, struct sw_error *err)
 {

@@ -163,8 +163,8 @@ static void record_stale_node_flows(struct gate *g, uint32_t node_number)
 
 /*
  * Updates the list of other nodes' gates. Returns true if the list or this node's number has
- * changed. Any other node with this host's address is skipped. Such a node is left over from before
- * the host was reinstalled, and no longer has a gate.
+ * changed. If the view lists a second node with this host's address, that node is skipped: it is
+ * left over from before the host was reinstalled, and no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
@@ -298,8 +298,8 @@ static void record_stale_service_flows(struct gate *g, const struct gate_service
 		if (!contains_u32(new->backends, new->n_backends, old->backends[i]))
 			record_stale_flow(g, (struct flow_filter){.backend = old->backends[i]});
 	/*
-	 * If a task is gone, end all its flows: connection attempts are then retried, and open
-	 * connections are reset.
+	 * If a task is gone, end its flows regardless of protocol. Open connections are then reset,
+	 * and clients that are still connecting can reach another task.
 	 */
 	for (size_t i = 0; i < old->n_local_addresses; i++)
 		if (!contains_u32(new->local_addresses, new->n_local_addresses,

@@ -49,8 +49,9 @@ void gate_forget_task(struct gate *g, uint64_t task_id);
  */
 void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t round_robin_offset);
 /**
- * Starts a new generation, in which all connections to `local_address` are stale. gate_refresh does
- * this for the tasks that leave the view, but it can't know about an earlier agent's tasks.
+ * Marks all connections to `local_address` as stale (see gate_collect_stale_flows), and starts a
+ * new generation. Call this when removing a task that an earlier run of the agent started. For
+ * other tasks, gate_refresh marks the connections automatically.
  */
 void gate_end_flows_to(struct gate *g, uint32_t local_address);
 /** Returns this node's number, or 0 if it has none yet. */

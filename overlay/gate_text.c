@@ -99,9 +99,10 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
  * "peer_marks" translates another gate's MAC address into a mark. The sets "own_address" and
  * "own_address6" hold this node's addresses in the ingress network.
  *
- * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
- * ensures that the choice is made only once. We use jump rather than goto because the rules that
- * follow the choice still have to mark the flow's packets.
+ * "ct state new" matches every packet of a flow that has not had a reply yet, so the rules also
+ * match "ct mark 0" to ensure that a node is chosen only once. The chain "choose" is entered with
+ * jump rather than goto, because a later rule in "arriving" must still copy the connection's mark
+ * to the packet.
  */
 static const char static_chains[] =
 	"chain choose { meta l4proto . th dport vmap @node_pickers; }\n"
@@ -118,9 +119,9 @@ static const char static_chains[] =
 	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @task_pickers\n"
 	"}\n"
 	/*
-	 * Errors and resets that originate here carry the mark of the packet that caused them.
-	 * Instead of following that packet's route, they must go back to the host or to the node
-	 * that the connection came from.
+	 * ICMP errors and TCP resets that originate in the gate carry the mark of the packet that
+	 * caused them. Instead of following that packet's route, they must go back to the host or
+	 * to the node that the connection came from.
 	 */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
@@ -255,10 +256,10 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 }
 
 /*
- * The format of a command that adds or flushes an empty chain. The chain's name contains the hash
- * returned by append_tables. When the agent takes over a gate from an earlier run, it begins by
- * flushing this chain. If the existing tables differ from ours, no chain has this name, and the
- * takeover fails.
+ * The agent may take over a gate from an earlier run only if that gate's tables match ours. To
+ * allow this check, the hash returned by append_tables is stored in the name of an empty chain. A
+ * takeover begins by flushing that chain, which fails if the existing chain has a different hash in
+ * its name. The "%s" below is "add" or "flush".
  */
 static const char hash_chain_format[] = "%s chain inet gate tables_%016" PRIx64 "\n";
 

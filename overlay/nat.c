@@ -182,8 +182,8 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
  *
  * Containers must not reach the address of any node's gate (node_mesh_address). They must not send
  * VXLAN packets to a node, because they could then impersonate other containers. Nor may they
- * connect to agents, which serve only managers and other agents. Containers may connect to
- * managers, however, because an operator's program may run in a container.
+ * connect to an agent's port, which is meant only for managers and other agents. Containers may
+ * connect to managers, however, because an operator's program may run in a container.
  */
 static void append_drop_rules(const struct host_net_config *host, enum addr_family f,
 			      struct sw_buf *out)
@@ -232,7 +232,8 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
  * preserved. It is replaced if it is a loopback address or the address of a local container (ours
  * or another program's), because replies to such an address would not return through this host. Our
  * source NAT must run before Docker's. Otherwise, Docker would masquerade its containers' packets
- * with the address of the host's gate interface, and that address is the same on every node.
+ * with the address of the host's gate interface. That address is the same on every node, so replies
+ * from other nodes could not find their way back.
  */
 static void append_forward_and_snat_chains(const struct host_net_config *host, enum addr_family f,
 					   struct sw_buf *out)

@@ -103,8 +103,9 @@ bool net_is_removing(const struct host_networking *net, uint64_t id, enum remova
 }
 
 /*
- * VNI 0 stands for a network left by an earlier run of the agent. That network's real VNI is not
- * known, so every overlay network must wait until the removal has finished.
+ * A network must wait while another network with the same VNI is being removed. If an earlier run
+ * of the agent left a network behind, its VNI is unknown and is recorded as 0. Removing such a
+ * network blocks every overlay network.
  */
 bool network_is_blocked_by_removal(const struct host_networking *net, const struct network *network)
 {

@@ -123,9 +123,9 @@ void net_sandbox_create(struct host_networking *net, const struct net_sandbox_sp
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this as soon as a task starts or stops accepting connections. The next view also reports the
- * change, but too late: other nodes may get that view first, and forward connections to a new task
- * before this node is ready for them.
+ * Call this as soon as a task starts or stops accepting connections. Waiting for the next view to
+ * report the change would not be safe: other nodes might get that view first, and forward
+ * connections to a new task before this node is ready for them.
  *
  * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`
  * (which may be NULL) is called after the update, provided that the sandbox still exists. A later

@@ -92,8 +92,8 @@ void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The exception is the ingress network, once this node has an address in it. That
-		 * network is reported by net_gate.c, after the rules for published ports have been
+		 * The ingress network is an exception: if this node has an address in it,
+		 * net_gate.c reports it later, after the rules for published ports have been
 		 * applied.
 		 */
 		view_mark_applied(network->view, network->view->version);

@@ -8,7 +8,8 @@
  * to that address.
  *
  * Replacing the rules requires a manager, and the agent may restart again before it reaches one.
- * The inherited addresses are therefore saved on tmpfs, as an array of their offsets in the subnet.
+ * The inherited addresses are therefore saved on tmpfs, as an array of their offsets in the
+ * containers' subnet (the egress subnet).
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -35,7 +36,10 @@ static void load_offsets(struct host_networking *net)
 	for (size_t i = 0; i + sizeof offset <= size; i += sizeof offset) {
 		memcpy(&offset, data + i, sizeof offset);
 		ordered_map_set(&net->inherited_offsets, ordered_map_id_key(offset), net);
-		/* If a sandbox still has the address, sandbox_discard ends the connections. */
+		/*
+		 * End the connections to an unused address now. If a container still has the
+		 * address, sandbox_discard ends them when the container is removed.
+		 */
 		if (!ordered_map_has(&net->used_egress_offsets, ordered_map_id_key(offset)))
 			gate_end_flows_to(net->gate, net_egress_address(net, offset));
 	}

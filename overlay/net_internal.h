@@ -49,7 +49,7 @@ struct sandbox {
 	char *path;
 	bool dirty;                 /* must be included in the next batch */
 	bool has_egress;            /* attached to the egress bridge in the gate */
-	bool has_inherited_address; /* see net_inherit.c */
+	bool has_inherited_address; /* an earlier run assigned its address (net_inherit.c) */
 	Pb__TaskNetwork *networks;  /* shallow copies of net_sandbox_spec.networks */
 	/* for each network, the generation (lb.h) of the load-balancing rules in this sandbox */
 	uint64_t *lb_generations;
@@ -120,7 +120,7 @@ struct host_networking {
 	struct ordered_map networks;            /* network ID -> struct network */
 	struct ordered_map sandboxes;           /* task ID -> struct sandbox */
 	struct ordered_map used_egress_offsets; /* the offsets that sandboxes occupy */
-	struct ordered_map inherited_offsets;   /* the offsets that net_inherit.c has reserved */
+	struct ordered_map inherited_offsets;   /* the offsets that an earlier run assigned */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
 	 * `removals_after_batch` while a batch deletes the rules that refer to it. Finally it is

@@ -75,8 +75,9 @@ void net_lb_record_results(struct host_networking *net, struct sync_batch *batch
 		struct sandbox *sandbox = sandbox_get(net, result->task_id);
 
 		/*
-		 * Skip a sandbox that was removed while the batch ran. A sandbox in
-		 * SANDBOX_WAITING was removed too, and has since been requested again.
+		 * Skip a sandbox that was removed while the batch ran. The state SANDBOX_WAITING
+		 * means that the sandbox was removed and then requested again, so the result does
+		 * not apply to it.
 		 */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;

@@ -38,7 +38,7 @@ bool plan_invalidates_netns_state(const struct plan *p)
 	return false;
 }
 
-/* Returns the PHRASE for an error message of the form "can't PHRASE INTERFACE". */
+/* Returns a phrase for error messages, such as "create bridge" in "can't create bridge br0". */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {

@@ -97,8 +97,8 @@ void netns_state_fini(struct netns_state *s);
 const struct kernel_link *netns_state_find_link(const struct netns_state *s, const char *name);
 /**
  * Whether the interface is another program's bridge for containers, such as docker0. A bridge
- * doesn't count if it leads to other hosts: that is, if one of the host's own interfaces is among
- * its ports, or if it shares a subnet with the host's gateway.
+ * doesn't count if it leads to other hosts: that is, if a physical interface is attached to it, or
+ * if its subnet contains the host's default gateway.
  */
 bool link_is_foreign_bridge(const struct netns_state *host_state, int index);
 

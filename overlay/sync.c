@@ -141,9 +141,9 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 
 	for (size_t i = 0; i < p->n_steps && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
-		bool is_inner = s->side == PLAN_INNER_NETNS || s->op == PLAN_ADD_VETH;
+		bool uses_inner_socket = s->side == PLAN_INNER_NETNS || s->op == PLAN_ADD_VETH;
 		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? ctx->host.rtnl
-					 : is_inner              ? inner->rtnl
+					 : uses_inner_socket     ? inner->rtnl
 								 : outer->rtnl;
 
 		if (previous_rtnl != NULL && rtnl != previous_rtnl)
@@ -414,10 +414,10 @@ static bool is_nft_socket(int fd)
 }
 
 /*
- * A libnftables context opens a socket in the current namespace but does not expose it. Closing the
- * socket takes 10 ms, so we keep it open for now by holding on to a duplicate of its descriptor.
- * The socket normally gets the lowest free descriptor; if another thread took that number first, we
- * can't find the socket, and nft_ctx_free closes it at once.
+ * nft_ctx_free closes the context's socket, which takes 10 ms. To postpone that cost, we keep the
+ * socket open by duplicating its descriptor. libnftables does not expose the descriptor, so we rely
+ * on the socket getting the lowest free number. If another thread takes that number first, we can't
+ * find the socket, and nft_ctx_free closes it at once.
  */
 int run_nft_and_defer_close(struct sync_close_list *sockets_to_close, const char *commands,
 			    struct sw_error *err)

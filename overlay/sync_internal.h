@@ -107,7 +107,7 @@ struct sync_context {
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/* What we last loaded into the host's tables (nat.h). Each string is NULL if not known. */
 	char *nat_base_commands;   /* the commands that created the tables */
-	char *nat_port_commands;   /* the commands for published ports and foreign subnets */
+	char *nat_port_commands;   /* the commands for ports and other programs' subnets */
 	char *nat_listing;         /* the tables as nftables listed them afterward */
 	bool can_skip_udp_cleanup; /* the loaded NAT rules publish no UDP ports */
 };

@@ -432,8 +432,8 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
-		 * Hashes can collide, so skip the endpoint if none of its names equals `name`. The
-		 * service's name and aliases count only if the service has no virtual IP.
+		 * Hashes can collide, so skip the endpoint if all of its names differ from `name`.
+		 * The service's name and aliases count only if the service has no virtual IP.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;

@@ -29,7 +29,7 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
  * Whether `a` and `b` are equal apart from the fields `webhooks`, `version` and `updated_ms`. Those
- * fields change whenever a delivery to a webhook is recorded. Returns false if either argument is
- * NULL.
+ * fields change whenever the cluster records a webhook delivery, even though no setting has
+ * changed. Returns false if either argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -18,7 +18,7 @@ struct container_id container_id(uint64_t task_id)
 	struct container_id id;
 
 	sw_sha256_of(&big_endian_id, sizeof big_endian_id, digest);
-	/* The container ID is the task ID, padded with bytes from the task ID's hash. */
+	/* The container ID is this hash, with its first eight bytes replaced by the task ID. */
 	memcpy(digest, &big_endian_id, sizeof big_endian_id);
 	sw_hex(digest, sizeof digest, id.text);
 	return id;

@@ -204,11 +204,11 @@ static void free_texts(char **texts, uint32_t n)
 }
 
 /*
- * Whether `a` and `b` have the same first `n` elements in the repeated field `f`. Always true if
- * the elements are not messages.
+ * Compares the `n` submessages in the repeated field `f`, including the fields that format_message
+ * leaves out. Returns true if they are equal, or if `f` does not hold messages.
  */
-static bool same_message_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
-				  const ProtobufCFieldDescriptor *f, uint32_t n)
+static bool submessages_equal(const ProtobufCMessage *a, const ProtobufCMessage *b,
+			      const ProtobufCFieldDescriptor *f, uint32_t n)
 {
 	ProtobufCMessage *const *a_elements = *(ProtobufCMessage * *const *)field_pointer(a, f);
 	ProtobufCMessage *const *b_elements = *(ProtobufCMessage * *const *)field_pointer(b, f);
@@ -237,7 +237,7 @@ static void diff_list(struct diff *d, const char *path, const ProtobufCMessage *
 	n_changes += emit_missing(d, path, "+ ", new, n_new, old, n_old);
 	if (n_changes == 0 && !same_texts(old, new, n_old))
 		emit_change(d, path, "", "reordered", NULL);
-	else if (n_changes == 0 && !same_message_elements(a, b, f, n_old))
+	else if (n_changes == 0 && !submessages_equal(a, b, f, n_old))
 		emit_change(d, path, "", "same entries, new content", NULL);
 	free_texts(old, n_old);
 	free_texts(new, n_new);

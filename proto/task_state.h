@@ -65,9 +65,9 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * Returns the published port number of `p`, a host-mode port at index `i` in the task's list of
- * ports. If the spec sets no number, a number is chosen when the task is placed. Until then, the
- * result is 0.
+ * Returns the host port on which the task publishes `p`. `i` is the index of `p` in the task's list
+ * of ports. If `p` does not specify a host port, one is chosen when the task is placed on a node.
+ * Until then, the result is 0.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

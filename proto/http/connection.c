@@ -74,9 +74,9 @@ static void connection_read(struct http_connection *c)
 	else
 		sw_buf_add(&c->in, bytes, (size_t)n);
 	/*
-	 * New bytes restart the timeout: the timer is stopped here, and the next step sets it
-	 * again. This does not apply to the head (the request line and headers): the whole head
-	 * must arrive within one timeout period.
+	 * The whole head (the request line and headers) must arrive within one timeout period.
+	 * After the head, each read restarts the timeout: the timer is stopped here, and the next
+	 * step sets it again.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->timeout_timer);
@@ -259,8 +259,8 @@ static void connection_close(struct http_connection *c)
 }
 
 /*
- * Called when all output has been written. Only now is the next request parsed, so that a client
- * that never reads can't fill the queue.
+ * Called when all output has been written. The next request is not parsed until this point.
+ * Otherwise a client could fill the output queue by sending requests without reading the responses.
  */
 static void connection_on_drained(struct http_connection *c)
 {

@@ -35,8 +35,8 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 
 		if (fd < 0 && errno != EAGAIN) {
 			/*
-			 * Pause listening, so that the event loop does not spin. The socket stays
-			 * readable while we are out of file descriptors.
+			 * We are probably out of file descriptors. The socket stays readable in
+			 * that case, so pause listening to keep the event loop from spinning.
 			 */
 			uv_poll_stop(&s->poll);
 			sw_timer_set(&s->accept_retry_timer, ACCEPT_RETRY_MS);

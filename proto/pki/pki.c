@@ -442,7 +442,7 @@ int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cer
 	if (X509_check_private_key(ca, signing_key) != 1)
 		return pki_openssl_error(err, SW_EINVAL,
 					 "the CA's key does not match its certificate");
-	/* Never shorten the validity period at either end, because our clock may be wrong. */
+	/* Our clock may be wrong, so never shorten the validity period at either end. */
 	if (unix_seconds(X509_get0_notBefore(x509)) < not_before_s)
 		not_before_s = unix_seconds(X509_get0_notBefore(x509));
 	if (unix_seconds(X509_get0_notAfter(x509)) > not_after_s)

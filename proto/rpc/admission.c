@@ -3,9 +3,8 @@
  *
  * A connection is anonymous until its peer has presented a certificate. Anybody can open anonymous
  * connections, so their number is limited. When the limit is reached, the server evicts the oldest
- * one whose peer has sent nothing. If every peer has sent something, it evicts the oldest of all.
- * An old anonymous connection is unlikely to be legitimate, because a handshake takes only
- * milliseconds.
+ * anonymous connection, preferring those on which nothing has been received. An old anonymous
+ * connection is unlikely to be legitimate, because a handshake takes only milliseconds.
  *
  * A certificate records the role that its owner had at the time of signing. The current role is
  * determined by the server's `admit_peer` callback, which is called when a connection begins, and

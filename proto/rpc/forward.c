@@ -242,8 +242,9 @@ static void upstream_on_writable(struct rpc_stream *s, void *arg)
 }
 
 /*
- * Whether the call ended with a timeout, a revocation, or a status from the upstream server. Any
- * other failure means that the call was cut off.
+ * Whether the call has a definite result: the upstream server sent a status, the deadline passed,
+ * or our certificate was revoked. Any other failure means that the call was interrupted, for
+ * example by a lost connection.
  */
 static bool has_final_status(const struct rpc_stream *upstream, const struct sw_error *status)
 {

@@ -104,7 +104,8 @@ static int h2_on_frame_recv(nghttp2_session *h2, const nghttp2_frame *f, void *a
 	case NGHTTP2_PING:
 		/*
 		 * A graceful shutdown (conn_drain) sends a PING and waits for the answer. Only
-		 * servers drain, and they send no other PINGs, so the payload needs no check.
+		 * servers do this, and they send no other PINGs, so any answer must be for that
+		 * PING.
 		 */
 		if ((f->hd.flags & NGHTTP2_FLAG_ACK) != 0)
 			c->drain_acked = c->draining;

@@ -121,8 +121,8 @@ struct conn {
 	struct rpc_tls *tls;
 	/* tls->version when the peer was last verified; used to detect new certificates */
 	unsigned tls_config_version;
-	BIO *in;                   /* from the wire; owned by ssl */
-	BIO *out;                  /* to the wire; owned by ssl if there is one */
+	BIO *in;                   /* received bytes; owned by `ssl` */
+	BIO *out;                  /* bytes to send; owned by `ssl` if TLS is used */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */

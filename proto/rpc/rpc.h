@@ -252,8 +252,8 @@ struct rpc_channel_options {
 	/** If set, the server may be any node in the cluster, not just a manager. */
 	bool allow_any_node;
 	/**
-	 * If not 0, the server must be the node with this ID, and need not be a manager. Messages
-	 * then never reach a different node that has taken over the address.
+	 * If not 0, the server must be the node with this ID, and need not be a manager. This
+	 * prevents messages from reaching a different node that has taken over the address.
 	 */
 	uint64_t node_id;
 	/**
@@ -306,11 +306,13 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
  * client without one has RPC_ROLE_NONE.
  *
  * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
- * `ca_pem` and belongs to the same cluster. Without `ca_pem`, the client accepts any server and
- * gives it RPC_ROLE_NONE. The server's answers must then be checked by other means. For example, a
- * joining node checks the server's root certificate against the digest in the join token. For a
- * client without a certificate, `cert_pem` and `key_pem` are NULL. To connect to a node that is not
- * a manager, set `allow_any_node` or `node_id` in the channel's options.
+ * `ca_pem` and belongs to the same cluster. To connect to a node that is not a manager, set
+ * `allow_any_node` or `node_id` in the channel's options. For a client without a certificate,
+ * `cert_pem` and `key_pem` are NULL.
+ *
+ * If `ca_pem` is NULL, the client accepts any server and gives it RPC_ROLE_NONE. The server's
+ * answers must then be checked by other means. For example, a joining node checks the server's root
+ * certificate against the digest in the join token.
  *
  * Only TLS 1.3 is supported, with the ALPN protocol "h2".
  */

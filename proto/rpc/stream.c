@@ -289,8 +289,8 @@ bool stream_can_send(const struct rpc_stream *s)
 static void fail_call(struct rpc_stream *s, const struct sw_error *err);
 
 /*
- * Schedules transmission if the message was queued. Fails the call if the message was too big to
- * queue.
+ * Called after an attempt to queue a message. Schedules transmission if the attempt succeeded.
+ * Otherwise the message was too big, and the call fails.
  */
 static void schedule_send_or_fail(struct rpc_stream *s, bool was_queued)
 {
