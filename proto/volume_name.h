@@ -12,8 +12,8 @@ char *anonymous_volume_name(const char *container_id, size_t mount_index);
 /** Returns the container ID in `name`, or NULL if there is none. The caller frees the ID. */
 char *anonymous_volume_owner(const char *name);
 /**
- * Whether `name` is the name of a task's anonymous volume. The runtime uses a task's ID as the
- * container's ID, so CONTAINER must be a valid task ID. This rules out user-chosen names such as
- * "anon-uploads-1".
+ * Whether `name` is the name of a task's anonymous volume. A task's container has the same ID as
+ * the task, so the CONTAINER part of the name must be a valid task ID. This rules out user-chosen
+ * names such as "anon-uploads-1".
  */
 bool volume_name_is_anonymous(const char *name);

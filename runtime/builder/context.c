@@ -356,9 +356,9 @@ static void hash_entry(struct sw_sha256 *hash, const struct entry *e, const char
 }
 
 /*
- * Hashes everything below a directory. A binary search finds the directory's first entry. For a
- * directory "a", it looks for "a/" rather than "a", because a sibling such as "a.b" sorts between
- * the two.
+ * Hashes everything below a directory. A binary search finds the directory's first entry. The
+ * search key has a trailing slash, because a sibling such as "a.b" sorts between the directory "a"
+ * and its contents, "a/...".
  */
 static void hash_dir_contents(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
 			      const struct bld_ignore *exclude)
@@ -484,8 +484,8 @@ static int make_parents(int root_fd, const char *path, struct sw_error *err)
 }
 
 /*
- * File systems limit the number of hard links to a file (65,000 on ext4). At the limit, the pool's
- * file is replaced with a fresh copy. Existing links still refer to the old file.
+ * Replaces a file in the pool with a fresh copy. This is needed when the file has reached the file
+ * system's limit on hard links (65,000 on ext4). Existing links still refer to the old file.
  */
 static int replace_with_copy(const char *path, struct sw_error *err)
 {

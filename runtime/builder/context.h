@@ -47,8 +47,8 @@ int bld_context_finalize(struct bld_context *c, struct sw_error *err) SW_MUST_CH
  */
 size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
 /**
- * Stores the next chunk of a missing file. `is_last` marks the last chunk, after which the file is
- * checked against its digest.
+ * Stores the next chunk of a missing file. `index` comes from bld_context_find_missing. After the
+ * last chunk (`is_last`), the file is checked against its digest.
  */
 int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p, size_t n,
 			    bool is_last, struct sw_error *err) SW_MUST_CHECK;

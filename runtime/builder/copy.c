@@ -148,8 +148,9 @@ static void copy_xattr(const char *name, const void *value, size_t len, void *ar
 }
 
 /*
- * Returns the file's modification time from o->mtime_provider, or else from `st`.
- * `rel_path` is the file's path relative to o->source.
+ * Returns the modification time that the build context (o->mtime_provider) has recorded for the
+ * file. If there is none, returns the time in `st`. `rel_path` is the file's path relative to
+ * o->source.
  */
 static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_path,
 			    const struct stat *st)
@@ -354,8 +355,8 @@ static bool dest_is_dir(const struct bld_copy_options *o, const char *dest)
 }
 
 /*
- * Like open_parent, for a file's destination. The destination is `dest`, or dest/NAME if `dest` is
- * a directory (NAME is the base name of `source`).
+ * Calls open_parent on the path that the file `source` will be copied to. If `dest` is a directory,
+ * that path is `dest` plus the base name of `source`. Otherwise, it is `dest` itself.
  */
 static int open_dest_parent(const struct bld_copy_options *o, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)

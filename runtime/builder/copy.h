@@ -17,7 +17,7 @@ struct bld_copy_options {
 	uid_t uid, gid;       /* used if set_owner is true */
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
-	/* Supplies the modification times. If this is NULL, the times on disk are used. */
+	/* The build context to take modification times from, or NULL to use the times on disk. */
 	const struct bld_context *mtime_provider;
 	const char *source;               /* the path being copied; set by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */

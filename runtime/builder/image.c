@@ -329,8 +329,8 @@ static json_t *command_json(const struct apply_ctx *a, size_t first)
 }
 
 /*
- * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. The
- * temporary key "swarm.cmd" records that this stage has set CMD.
+ * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. To tell the
+ * two apart, CMD adds the key "swarm.cmd" to the document; bld_image_to_json omits that key.
  */
 static int apply_cmd_or_entrypoint(struct apply_ctx *a)
 {
@@ -537,7 +537,7 @@ char **bld_image_take_onbuild_triggers(struct bld_image *image)
 		if (json_is_string(trigger))
 			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
-	/* A new stage is starting, and it has not set CMD yet. */
+	/* This function is called at the start of a stage, so the stage has not set CMD yet. */
 	json_object_del(image->oci_config, "swarm.cmd");
 	return triggers;
 }

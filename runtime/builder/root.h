@@ -14,11 +14,12 @@ struct bld_root {
 	char *path;        /* the path of the root on the host */
 	char *mount_point; /* NULL if nothing is mounted */
 	/*
-	 * the overlay's upper directory, which receives all changes; NULL if the root is read-only
+	 * The overlay's upper directory, which receives all changes. It is NULL if the root is
+	 * read-only.
 	 */
 	char *upper_dir;
 	char *work_dir;        /* the overlay's work directory; NULL if the root is read-only */
-	char *empty_lower_dir; /* an empty directory if there are no layers; otherwise NULL */
+	char *empty_lower_dir; /* the lower directory if there are no layers; otherwise NULL */
 };
 
 /**
@@ -42,9 +43,9 @@ void bld_root_close(struct bld_root *r, char **ret_upper_dir);
 void bld_root_remove_leftovers(const char *mounts_dir);
 
 /**
- * Calls openat2 inside the root. On failure, returns -1 and sets errno. Always pass O_PATH, because
- * the path may lead to a device, which must not be opened. To read a file, use sw_open_regular_file
- * instead.
+ * Calls openat2 inside the root. On failure, returns -1 and sets errno. `flags` must include
+ * O_PATH: the path may lead to a device, and a normal open of a device can have side effects. To
+ * read a file, use sw_open_regular_file instead.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 /** Calls stat inside the root. Returns false on failure. */

@@ -427,10 +427,7 @@ static int compare_cache_mounts(const void *a, const void *b)
 	return cmp != 0 ? cmp : (int)y->sharing - (int)x->sharing;
 }
 
-/*
- * Opens the cache. Retries while bld_cache_open returns 1, which means that another step holds the
- * lock.
- */
+/* Opens the cache, waiting for as long as another step holds its lock. */
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;

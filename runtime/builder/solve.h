@@ -52,7 +52,8 @@ struct bld_host {
 	int (*get_image)(void *ctx, const char *name, bool pull, struct img_image **ret,
 			 struct sw_error *err);
 	/**
-	 * Returns the network namespace path and the resolv.conf text (possibly "") for RUN steps.
+	 * Provides the network for RUN steps: the path of a network namespace, and the text of
+	 * resolv.conf, which may be "".
 	 */
 	int (*get_network)(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
 			   struct sw_error *err);
@@ -97,7 +98,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	      struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * If this program was killed during a build, it may have left processes, mounts and secrets behind.
- * This function removes them. Call it before the first build.
+ * Removes the processes, mounts and secrets that remain if this program was killed during a build.
+ * Call it before the first build.
  */
 void bld_remove_leftovers(const char *run_dir, const char *runtime);

@@ -98,9 +98,9 @@ static int hash_matching_files(struct step *s, const struct bld_root *root, cons
 }
 
 /*
- * A build context is uploaded with the digests of its files, so bld_context_digest doesn't need to
- * read the files. That function returns SW_EUNSUPP if a path passes through a symbolic link. In
- * that case, and for layers, the files are read and hashed here.
+ * Files in layers must be read and hashed. Files in a build context usually need not be read,
+ * because the client has sent their digests. The exception is a path that passes through a symbolic
+ * link, for which bld_context_digest returns SW_EUNSUPP.
  */
 int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
 			  const struct bld_ignore *exclude, char hex[65])

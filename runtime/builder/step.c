@@ -103,8 +103,8 @@ const char *step_history_timestamp(const struct step *s)
 }
 
 /*
- * A hold keeps the image store from removing a layer. This function records the held layer, so that
- * the hold can be released when the build ends.
+ * Records that the build has put a hold on a layer, which keeps the image store from removing the
+ * layer. The recorded holds are released when the build ends.
  */
 static void record_held_layer(struct build *b, const char *diff_id)
 {

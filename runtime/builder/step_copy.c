@@ -477,8 +477,8 @@ int step_execute_copy(struct step *s)
 	if (rc == 0)
 		rc = fill_cache_key(s, &c);
 	/*
-	 * With --link, the files are copied into an empty file system. That is not done if --chown
-	 * is given, because --chown may need the image's /etc/passwd.
+	 * With --link, the files are copied into an empty file system. --link is ignored if --chown
+	 * is given, because looking up the owner may require the image's /etc/passwd.
 	 */
 	if (rc == 0)
 		rc = step_add_layer(

@@ -29,9 +29,11 @@ enum {
 /* ---- the command and its cache key ---- */
 
 /*
- * Sets r->argv. If the instruction is just "RUN <<EOF", the shell runs the heredoc. A heredoc that
- * begins with "#!" is instead stored in r->script and executed directly. If the instruction has a
- * command, as in "RUN cat <<EOF", the shell passes the heredoc to that command.
+ * Sets r->argv to the command to run.
+ *
+ * If the instruction is just "RUN <<EOF", the heredoc is a script for the shell. If that script
+ * begins with "#!", it is instead stored in r->script, to be executed directly. In an instruction
+ * such as "RUN cat <<EOF", the heredoc is the command's input.
  */
 static void prepare_command(struct run *r)
 {

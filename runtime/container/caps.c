@@ -126,7 +126,10 @@ int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, s
 		return rc;
 	for (size_t c = 0; c < SW_COUNT(known_caps); c++)
 		cap_set[c] = known_caps[c].is_default || privileged;
-	/* As in Docker, cap_add wins over cap_drop, except that "add ALL, drop X" drops X. */
+	/*
+	 * As in Docker, a capability that is in both lists is kept. However, if cap_add contains
+	 * "ALL", cap_drop can still remove individual capabilities.
+	 */
 	if (includes_keyword_all(cap_add, n_add) && !includes_keyword_all(cap_drop, n_drop)) {
 		rc = update_cap_set(cap_add, n_add, true, cap_set, err);
 		if (rc == 0)

@@ -21,8 +21,8 @@ unsigned rt_accept_queue_length(pid_t pid);
  */
 uint64_t rt_total_connection_count(pid_t pid);
 
-/** Computes rt_accept_queue_length from the contents of /proc/net/tcp. */
+/** Like rt_accept_queue_length, but reads `tcp`, a stream in the format of /proc/net/tcp. */
 unsigned rt_parse_accept_queue_length(FILE *tcp);
 
-/** Computes rt_total_connection_count from the contents of /proc/net/snmp. */
+/** Like rt_total_connection_count, but reads `snmp`, a stream in the format of /proc/net/snmp. */
 uint64_t rt_parse_total_connection_count(FILE *snmp);

@@ -67,15 +67,16 @@ static void mark_exited(struct rt_container *c)
 }
 
 /*
- * Reports the exit only when no process is left, because the container that replaces this one may
- * use the same volumes.
+ * Kills any leftover processes, and reports the container's exit once they are all gone. An earlier
+ * report could let a replacement container start while those processes are still using its volumes.
  */
 static void finish_exit(struct rt_container *c)
 {
 	c->is_killing_leftovers = rt_kill_leftover_processes(c, c->pid_fd);
 	if (c->is_killing_leftovers) {
 		/*
-		 * A process that is waiting for a network file system can take a long time to exit.
+		 * Check again later, at growing intervals. A killed process can take a long time to
+		 * exit if it is waiting for a network file system.
 		 */
 		c->poll_delay_ms = c->poll_delay_ms == 0 ? RT_POLL_MIN_MS : c->poll_delay_ms * 2;
 		c->poll_delay_ms =

@@ -64,8 +64,8 @@ struct rt_spec {
 	const char *image;               /* a reference or ID in the image store */
 	const struct Pb__TaskSpec *task; /* with placeholders such as {{.Node.ID}} expanded */
 	/*
-	 * NULL selects the task's hostname. If the task has none, the first 12 characters of `id`
-	 * are used.
+	 * If this is NULL, the hostname in `task` is used. If that is empty too, the hostname is
+	 * the first 12 characters of `id`.
 	 */
 	const char *hostname;
 	/*

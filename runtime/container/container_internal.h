@@ -110,13 +110,12 @@ struct rt_op {
 	struct sw_error err;
 	struct img_image *image;
 	pid_t pid;
-	/* private to ops.c */
 	/*
-	 * A duplicate of the main process's pidfd, because the event loop may close the original at
-	 * any time.
+	 * The remaining fields are private to ops.c. The two pidfds are duplicates, because the
+	 * event loop may close the originals at any time.
 	 */
-	int pid_fd;
-	int shim_pid_fd; /* a duplicate of the shim's pidfd, for the same reason */
+	int pid_fd;      /* a pidfd for the container's main process */
+	int shim_pid_fd; /* a pidfd for the shim */
 	struct sw_list link;
 	struct sw_job job;
 	unsigned stage; /* index of the operation's current stage */

@@ -20,8 +20,8 @@ enum {
 #define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000)
 
 /*
- * Returns the first nonzero argument, capped at DURATION_MAX_MS. This function is also used for the
- * retry count, which is always below the cap.
+ * Chooses a duration or the retry count: returns the first nonzero argument. The result is capped
+ * at DURATION_MAX_MS, a limit that only durations can reach.
  */
 static uint64_t choose_setting(uint64_t from_task, uint64_t from_image, uint64_t fallback)
 {

@@ -403,7 +403,7 @@ void rt_op_enqueue(struct rt_op op)
 	queued->shim_pid_fd = duplicate_fd(sw_child_is_watched(&c->shim) ? c->shim.pidfd : -1);
 	if (op.kind == RT_OP_CREATE) {
 		copy_spec(&queued->spec, &spec);
-		/* Skip the first stage if there is nothing to mount. */
+		/* Skip stage 0 (mount_volumes) if none of the mounts can be on a file server. */
 		queued->stage = has_named_volumes_or_binds(spec.task->container) ? 0 : 1;
 	}
 	enqueue_stage(queued);

@@ -364,9 +364,9 @@ static bool signal_process(const struct rt_process *p, int sig)
 	    ppid != p->exec_command.pid)
 		return false;
 	/*
-	 * Signal the whole process group, unless the runtime's exec command is the group's leader.
-	 * `pgid` may differ from `pid`, because crun makes an intermediate process the group's
-	 * leader.
+	 * If the process is still in the exec command's process group, signal only the process.
+	 * Otherwise, signal its whole group. The group's ID may differ from `pid`, because crun
+	 * makes an intermediate process the group's leader.
 	 */
 	if (pgid > 1 && pgid != p->exec_command.pid)
 		(void)kill((pid_t)-pgid, sig);

@@ -42,8 +42,8 @@ struct rt_process_result {
 /** The caller's callbacks. */
 struct rt_process_ops {
 	/**
-	 * Called once if `tty` is set, with the master side of the terminal. The callback owns
-	 * `fd`.
+	 * Receives the master side of the terminal. Called once, and only if `tty` is set. The
+	 * callback owns `fd`.
 	 */
 	void (*on_terminal)(int fd, void *ctx);
 	/** Called exactly once, as the last callback. The rt_process is freed afterward. */

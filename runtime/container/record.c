@@ -147,8 +147,9 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 }
 
 /*
- * The cgroup's path is stored in a file of its own, because rewriting container.json would be slow:
- * file systems such as ext4 flush a new file to disk when it is renamed over an existing one.
+ * The cgroup's path is not known until after container.json has been written, so the path gets a
+ * file of its own. Rewriting container.json would be slow: file systems such as ext4 flush a new
+ * file to disk when it is renamed over an existing one.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err)
 {

@@ -85,8 +85,8 @@ static char *read_image_file(const struct img_image *image, const char *path)
 						  PASSWD_FILE_MAX_BYTES);
 
 		/*
-		 * ENXIO means a whiteout, which marks the file as deleted. EIO means an unreadable
-		 * file. Both hide any copy in a lower layer.
+		 * Stop searching if this layer marks the file as deleted (ENXIO), or has a copy
+		 * that can't be read (EIO). Either way, any copy in a lower layer is hidden.
 		 */
 		if (text != NULL || errno == ENXIO || errno == EIO)
 			return text;
@@ -270,7 +270,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 			rc = acquire_volume(volumes, m, m->source, s->id, &path, err);
 		/*
 		 * Access the path now, and ignore the result. If its file server is unresponsive,
-		 * we want to block here rather than at a later stage of creating the container.
+		 * it is better to block here. Blocking later would tie up one of the few threads
+		 * that run the OCI runtime.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);

@@ -1,7 +1,8 @@
 /*
  * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. Running from a copy prevents
- * containers from overwriting the installed program. Without our copy, the runtime would copy
- * itself every time it ran. Our copy is executed through a symbolic link to /proc/PID/fd/N.
+ * containers from overwriting the installed program. The runtime normally makes such a copy itself
+ * on every run; we save time by making it only once. The copy is executed through a symbolic link
+ * to /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 

@@ -1,7 +1,7 @@
 /*
  * Builds Docker's default seccomp profile as JSON for the OCI config. Unlisted system calls fail
- * with EPERM. clone3 fails with ENOSYS, so that libc falls back to clone, whose flags can be
- * checked.
+ * with EPERM. The exception is clone3, whose flags seccomp can't inspect. It fails with ENOSYS,
+ * which makes libc fall back to clone.
  */
 #include "runtime/container/profile.h"
 
@@ -458,8 +458,8 @@ static void add_conditional_rules(const json_t *caps, json_t *rules)
 					       arg_condition(personalities[i], 0, "SCMP_CMP_EQ")));
 	/*
 	 * All address families are allowed except AF_ALG (the kernel's crypto API) and AF_VSOCK
-	 * (which reaches the hypervisor). This takes three rules: one for the families below
-	 * AF_ALG, one for the family between the two, and one for those above AF_VSOCK.
+	 * (which reaches the hypervisor). Their numbers are 38 and 40, so the three rules allow
+	 * families below 38, family 39, and families above 40.
 	 */
 	json_array_append_new(rules, new_rule(single_name_array("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_ALG, 0, "SCMP_CMP_LT")));

@@ -127,8 +127,8 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 			seccomp_syscall_resolve_name(json_string_value(json_array_get(names, i)));
 
 		/*
-		 * If this version of libseccomp does not know the system call, the profile's
-		 * default action applies, just as it would if the OCI runtime compiled the profile.
+		 * Skip system calls that this version of libseccomp does not know, as the OCI
+		 * runtime would. The profile's default action applies to them.
 		 */
 		if (syscall_nr != __NR_SCMP_ERROR &&
 		    seccomp_rule_add_array(ctx, action, syscall_nr, n_args, &cmp) < 0)

@@ -28,7 +28,7 @@ enum {
 	DEFAULT_NOFILE_HARD = 524288,
 	PTS_MAJOR = 136, /* the major number of the devices in /dev/pts */
 	PATH_DEPTH_MAX = 2048,
-	ANNOTATION_BYTES_MAX = 4 << 20, /* larger than any spec */
+	ANNOTATION_BYTES_MAX = 4 << 20, /* more than any task's spec can need */
 };
 
 static const char *const masked_paths[] = {
@@ -356,8 +356,8 @@ static void add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 
 /*
  * Adds the mounts that the task asks for. Shallow targets are mounted first, so that /a does not
- * hide /a/b. The tmpfs mounts come from d->spec, and the bind mounts from d->input. The volumes and
- * bind mounts in d->spec are skipped, because d->input already includes them.
+ * hide /a/b. The tmpfs mounts come from d->spec. All other mounts, including volumes, have already
+ * been prepared as bind mounts in d->input.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {
@@ -543,9 +543,9 @@ static json_t *build_resources(const struct config_draft *d)
 }
 
 /*
- * Returns the propagation mode for the container's root, or NULL if no bind mount needs one. Unless
- * a mode is set for the root, the OCI runtime makes all mounts private, so nothing can propagate
- * between the host and a bind mount.
+ * Returns the propagation mode for the container's root, or NULL if no bind mount needs one.
+ * Without a mode for the root, the OCI runtime makes all mounts private, which would defeat a bind
+ * mount's own propagation mode.
  */
 static const char *root_propagation(const struct config_draft *d)
 {

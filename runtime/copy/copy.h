@@ -15,9 +15,9 @@
 
 /**
  * Writes the file or directory at `path` to `fd` as a tar stream. All names in the stream begin
- * with the last component of the path, or with "." if the path ends in "/." (which selects a
- * directory's contents without the directory itself). If `follow_link` is set, a symbolic link at
- * the end of the path is followed.
+ * with the last component of the path. A path that ends in "/." selects only the directory's
+ * contents, and the names then begin with ".". If `follow_link` is set, a symbolic link at the end
+ * of the path is followed.
  */
 int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
@@ -34,9 +34,9 @@ char *copy_get_top_level_name(const char *path);
  * `keep_owners` is set, the owners recorded in the stream are kept; otherwise files belong to the
  * caller.
  *
- * `source` is the path that the caller requested from the stream's sender. It determines the name
- * of the copy inside `dest`, and whether a whole directory or only its contents are copied. If
- * `source` is NULL, the sender is trusted, and the names in the stream are used instead.
+ * `source` is the path that the sender was asked to copy. It determines the name of the copy inside
+ * `dest`, and whether a whole directory or only its contents are copied. If the sender is trusted,
+ * `source` may be NULL; the first name in the stream is then used in its place.
  */
 int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners,
 		  struct sw_error *err) SW_MUST_CHECK;

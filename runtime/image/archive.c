@@ -222,8 +222,8 @@ static int load_manifest(struct loader *loader, const char *digest, const char *
 
 /*
  * Loads the image that `d` refers to. `d` describes either a manifest or the index of a
- * multi-platform image. In the second case, the entry for this machine's platform must be a
- * manifest, not another index.
+ * multi-platform image. From an index, the manifest for this machine's platform is loaded. Further
+ * levels of indexes are not supported.
  */
 static int load_index_entry(struct loader *loader, const struct img_descriptor *d,
 			    struct sw_error *err)

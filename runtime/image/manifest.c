@@ -591,7 +591,10 @@ static int platform_rank(const struct img_platform *image, const struct img_plat
 		return 1;
 	if (target->variant != NULL && *target->variant != 0)
 		return sw_streq(image->variant, target->variant) ? 2 : -1;
-	/* Prefer these baseline variants, which run on every machine of their architecture. */
+	/*
+	 * The target names no variant. Prefer the baseline variants ("v8" for arm64, "v1" for
+	 * amd64), which run on every machine of their architecture.
+	 */
 	if (sw_streq(image->variant, "v8") || sw_streq(image->variant, "v1"))
 		return 1;
 	return 0;

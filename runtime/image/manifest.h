@@ -34,7 +34,10 @@ struct img_descriptor {
 	char *digest;
 	int64_t size; /* in bytes */
 	struct img_platform platform;
-	/* the annotation io.containerd.image.name, or else org.opencontainers.image.ref.name */
+	/*
+	 * The image's name, or NULL. It comes from the annotation io.containerd.image.name, or else
+	 * from org.opencontainers.image.ref.name.
+	 */
 	char *ref_name;
 };
 

@@ -87,9 +87,10 @@ static int compare_xattrs(const void *a, const void *b)
 }
 
 /*
- * Collects the attributes that belong in the archive. Also removes overlayfs's attributes from the
- * file, except for the opaque marker. `proc_path` is a path under /proc/self/fd, because llistxattr
- * and related calls have no *at() variants.
+ * Collects the extended attributes that belong in the archive. Also removes overlayfs's attributes
+ * from the file, except for the one that marks a directory as opaque. `proc_path` refers to the
+ * file through /proc/self/fd, because llistxattr and related calls can't take a directory
+ * descriptor.
  */
 static int read_and_clean_xattrs(struct packer *packer, const char *proc_path, struct xattrs *x)
 {

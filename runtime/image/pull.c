@@ -337,8 +337,8 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->canceled))
 		return rc;
 	/*
-	 * If both sources failed, report the registry's error, unless the image was built or loaded
-	 * on a node.
+	 * If the peers were tried first, both sources have now failed. For an image that was built
+	 * or loaded on a node, report the peers' error. For any other image, report the registry's.
 	 */
 	if (peers_first) {
 		if (!pull->location.built_or_loaded)
@@ -405,8 +405,8 @@ static void finish_pull(struct img_pull *pull)
 }
 
 /*
- * Whether a canceled pull of the same image is still running. That pull has locked the partial
- * downloads (partial.h), so a new pull could not resume from them yet.
+ * Whether a canceled pull of the same image is still running. If so, the new pull waits: it can't
+ * resume the partial downloads (partial.h) while the canceled pull has them locked.
  */
 static bool is_blocked_by_canceled_pull(const struct img_pull *pull)
 {

@@ -44,9 +44,9 @@ struct img_peer_ops {
 			 const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 			 struct sw_error *err);
 	/**
-	 * Reports that `peer` sent a corrupt layer, so that the peer's copy can be repaired. `peer`
-	 * is NULL if the bad bytes were left on disk by an earlier pull. The callback does not need
-	 * to fetch the layer again; the puller does that.
+	 * Called when `peer` has sent a corrupt layer, so that the peer's copy can be repaired.
+	 * `peer` is NULL if the corrupt bytes came from an earlier, interrupted pull. The puller
+	 * itself fetches the layer again.
 	 */
 	void (*on_corrupt)(void *ctx, const char *peer, const char *diff_id,
 			   const struct sw_error *err);

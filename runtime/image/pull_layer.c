@@ -182,14 +182,13 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	const char *last_part_writer;
 	int64_t peak_part_size; /* the largest size that the part file has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
-	/* the error from a resumed download that turned out to be corrupt; its code is 0 if none */
-	struct sw_error suspect_error;
 	/*
-	 * The peer that sent the bytes from which the corrupt download resumed. Either those bytes
-	 * or the new ones may be at fault, so this peer is blamed only if a fresh download of the
-	 * whole layer succeeds.
+	 * If a resumed download turns out to be corrupt, either the saved bytes or the new bytes
+	 * may be at fault. The peer that sent the saved bytes becomes the suspect. It is reported
+	 * only if a fresh download of the whole layer then succeeds.
 	 */
 	const char *suspect;
+	struct sw_error suspect_error; /* the error to report; its code is 0 if there is none */
 };
 
 /*
@@ -218,7 +217,8 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 		if (rc == SW_ECORRUPT) {
 			fetch->excluded[peer_index] = true;
 			/*
-			 * Clear the suspect, because `peer` may have caused the earlier error too.
+			 * Don't blame the suspect, because `peer` may also have corrupted the
+			 * resumed download.
 			 */
 			fetch->suspect_error.code = 0;
 			ops->on_corrupt(ops->ctx, peer, fetch->diff_id, err);

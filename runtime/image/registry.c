@@ -431,8 +431,9 @@ static int fail_with_response(const struct registry_call *c, const char *base_ur
 }
 
 /*
- * Whether the last response came from another host, such as a CDN. That host's challenge must be
- * ignored, because it could name a token server that collects our password.
+ * Whether the last response came from another host, such as a CDN. If that host asks us to
+ * authenticate, we must refuse, because it could direct us to a token server that steals our
+ * password.
  */
 static bool was_redirected_to_other_host(const struct registry_call *c)
 {
@@ -508,10 +509,12 @@ static int report_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries each base URL in order. If a failure may be temporary, the URLs are all tried again, for
- * at most ATTEMPTS_MAX rounds. `kind` is "manifests" or "blobs". A manifest request that gets no
- * response fails at once, so that other nodes can be asked for the image. A blob request is
- * retried, because a registry that disappears in the middle of a pull may be restarting.
+ * Tries each base URL in order. If a failure may be temporary, the URLs are all tried again, for at
+ * most ATTEMPTS_MAX rounds. `kind` is "manifests" or "blobs".
+ *
+ * If there is no response at all, only blob requests are retried, because a registry that
+ * disappears in the middle of a pull may be restarting. Manifest requests fail after one round, so
+ * that the caller can ask other nodes for the image.
  */
 static int fetch_with_retry(struct registry_call *c, const char *kind, const char *tag_or_digest,
 			    const char *accept, struct sw_error *err)

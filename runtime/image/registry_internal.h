@@ -31,7 +31,7 @@ struct img_registry {
 	bool refuse_long_waits; /* fail rather than wait out a long Retry-After delay */
 	uint64_t retry_at_ms;   /* monotonic time at which Retry-After expires, or 0 */
 	bool push_enabled;      /* whether tokens must also allow pushing */
-	char *blob_source_repo; /* repository to mount blobs from, or NULL if there is none */
+	char *blob_source_repo; /* another repository whose blobs a push may reuse, or NULL */
 };
 
 /** An HTTP request and its response. */

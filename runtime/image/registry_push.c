@@ -1,8 +1,8 @@
 /*
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
  * ("mount") it from another repository. Only the registry itself (the "origin") is contacted, never
- * a mirror. Each HTTP request, or "call", is retried after a temporary failure, within the limits
- * in retry.h. Those limits apply separately to each call and to each chunk of a blob.
+ * a mirror. After a temporary failure, an HTTP request (a "call") is retried within the limits in
+ * retry.h.
  */
 #include "base/clock.h"
 #include "base/mem.h"

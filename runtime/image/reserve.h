@@ -1,6 +1,7 @@
 /**
- * Reserves some disk space for the image store. When the disk is full, releasing this space makes
- * it possible to open the image database and to remove images.
+ * Reserves some disk space for the image store. Even opening the image database or removing an
+ * image needs a little free space. Releasing the reserved space lets these operations succeed on a
+ * full disk.
  */
 #pragma once
 

@@ -77,7 +77,7 @@ enum {
 /* The part of the archive that the parser expects next. */
 enum parse_state {
 	HEADER,
-	RAW_PAYLOAD,  /* the payload of an entry other than a regular file */
+	RAW_PAYLOAD,  /* bytes to copy to the split file without parsing them */
 	METADATA,     /* the payload of a pax header or a GNU long name */
 	FILE_PAYLOAD, /* a regular file's content, which the split file omits */
 	PADDING,

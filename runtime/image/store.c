@@ -363,7 +363,9 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 /*
  * Discards the layers that no image or build step uses: renames their directories, and adds the new
  * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
- * were added after `before_ms`. A layer's database row is deleted first. A crash at that point
+ * were added after `before_ms`.
+ *
+ * A layer's database row is deleted before its directory is renamed. A crash between the two steps
  * leaves an orphaned directory, which img_db_recover_from_crash removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
@@ -394,8 +396,9 @@ static int trash_unused_layers(struct img_store *s, int64_t before_ms, const str
 }
 
 /*
- * Deletes the directories in `trash`, and then reserves spare disk space again. The caller must not
- * hold the lock. Whatever can't be deleted now is deleted when the store is next opened.
+ * Deletes the directories in `trash`, and then restores the store's reserve of disk space
+ * (reserve.h). The caller must not hold the lock. Whatever can't be deleted now is deleted when the
+ * store is next opened.
  */
 static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 {
@@ -576,9 +579,10 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 }
 
 /*
- * Replaces a damaged layer, keeping its directory name and database row. The two directories are
- * exchanged atomically, and running containers continue to use the damaged one. The split file can
- * be replaced separately, because the old and new split files describe the same archive.
+ * Replaces a damaged layer, keeping its directory name and database row. The layer's directory is
+ * atomically exchanged with `tmp_dir`, which holds the good copy. Running containers continue to
+ * use the damaged copy. The split file is replaced in a second step, which is safe because the old
+ * and new split files describe the same archive.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			 struct sw_error *err)

@@ -5,11 +5,14 @@
  * image or put a hold on a single layer.
  *
  * Every function may be called from any thread. All of them may block on disk I/O, except
- * img_store_change_count and the functions for pins and holds. After a crash, an image is either
- * complete or absent, because a layer's directory is renamed into place before its database row is
- * committed, and directories without a row are removed when the store is opened. The layers from an
- * unfinished pull or build are kept for a day, so that the next pull or build can reuse them. The
- * format is described in docs/formats/image-store.md.
+ * img_store_change_count and the functions for pins and holds.
+ *
+ * After a crash, an image is either complete or absent. To ensure this, a layer's directory is
+ * renamed into place before its database row is committed. Directories without a row are removed
+ * when the store is opened.
+ *
+ * The layers from an unfinished pull or build are kept for a day, so that the next pull or build
+ * can reuse them. The store's format is described in docs/formats/image-store.md.
  */
 #pragma once
 
@@ -60,9 +63,9 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a name from an image. The image is removed too, unless it has another name with a tag. If
- * `name` is an ID, removes the image and all its names. Returns SW_EPRECOND if the image would be
- * removed but is pinned.
+ * Removes a name from an image, and removes the image too if it has no tags left. If `name` is an
+ * ID, removes the image and all its names. An attempt to remove a pinned image fails with
+ * SW_EPRECOND.
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**

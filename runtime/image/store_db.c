@@ -149,9 +149,9 @@ static int query_one_image_id(struct img_db *db, sqlite3_stmt *stmt, char **ret,
 }
 
 /*
- * Sets whether commits wait for the disk. The commit that adds a layer or a build step does not
- * wait, because the layer's files could be lost in a power failure anyway. The commit that adds an
- * image does wait, which makes the earlier commits durable too.
+ * Sets whether commits wait for the disk. A commit that adds a layer or a build step does not wait:
+ * the layer's files have not been synced yet, so a power failure could lose them anyway. A commit
+ * that adds an image does wait, which makes the earlier commits durable too.
  */
 static void set_synchronous(struct img_db *db, bool sync)
 {

@@ -210,7 +210,10 @@ void img_unpack_require_uncompressed(struct img_unpack *u)
 
 int img_unpack_feed(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
-	/* If the archive is not compressed, the hashes are equal, so only one is computed. */
+	/*
+	 * For an uncompressed archive, skip `compressed_hash`, which would equal
+	 * `decompressed_hash`.
+	 */
 	if (!img_inflate_is_uncompressed(u->decompressor))
 		sw_sha256_add(u->compressed_hash, p, n);
 	u->compressed_bytes += n;

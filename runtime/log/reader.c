@@ -27,7 +27,7 @@ enum {
 struct log_reader {
 	char *path;
 	struct log_options options;
-	int fd; /* -1 if the next file must be opened */
+	int fd; /* the file being read, or -1 if none is open */
 	ino_t inode;
 	off_t read_offset;
 	size_t budget_bytes;   /* how much more the current call to log_reader_next may read */
@@ -261,8 +261,8 @@ static bool open_next_file(struct log_reader *r)
 	int i = find_file_index(r->path, r->inode);
 
 	/*
-	 * Without `follow`, the file with `end_inode` is the last one to be read. If that file has
-	 * been deleted, reading stops now.
+	 * Without `follow`, reading ends with the file that was the newest when reading began
+	 * (`end_inode`). If rotation has deleted that file, there is nothing left to read.
 	 */
 	if (i == 0 || (!r->options.follow &&
 		       (r->inode == r->end_inode || find_file_index(r->path, r->end_inode) < 0)))

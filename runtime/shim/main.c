@@ -183,10 +183,13 @@ static void parse_arguments(struct shim *s, char **argv)
 }
 
 /*
- * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
- * runtime copies and reads the mount table several times, so without this, each running container
- * would slow down the start of the next. `path` is this container's own network namespace. Nothing
- * is unmounted unless the directory that holds `path` is a mount point, as it normally is.
+ * Unmounts the network namespaces of all other containers from the shim's mount namespace. The OCI
+ * runtime copies and reads the mount table several times, so every extra mount slows down the
+ * container's start.
+ *
+ * `path` is this container's network namespace. The directory that contains `path` is normally a
+ * mount point, and holds the other namespaces too. So we unmount the whole directory, and then
+ * mount only this container's namespace again.
  */
 static int unmount_other_netns(const char *path)
 {
@@ -311,7 +314,7 @@ static void read_stream(struct shim *s, struct output_stream *stream)
 }
 
 /* Receives the container's terminal, which replaces the pipes for stdin and stdout. */
-static void switch_to_console(struct shim *s)
+static void switch_to_terminal(struct shim *s)
 {
 	int fd = console_receive(s->console_listener);
 
@@ -405,9 +408,10 @@ static bool reap_children(struct shim *s)
 }
 
 /*
- * Copies output until the container has exited. Another process may hold the pipes open forever, so
- * the shim then waits at most DRAIN_MS for more output. On a busy host, some output may still be
- * unread at that point; up to LATE_READS_MAX more reads collect it.
+ * Copies output until the container has exited and its pipes have been closed. Another process may
+ * hold the pipes open forever, so the shim stops waiting DRAIN_MS after the container's exit. On a
+ * busy host, the pipes may still contain output at that point, so the shim makes up to
+ * LATE_READS_MAX more reads.
  */
 static void event_loop(struct shim *s)
 {
@@ -441,7 +445,7 @@ static void event_loop(struct shim *s)
 		if (n_ready < 0)
 			continue;
 		if (fds[CONSOLE].revents != 0) {
-			switch_to_console(s);
+			switch_to_terminal(s);
 			continue;
 		}
 		if (fds[ATTACH].revents != 0) {

@@ -158,8 +158,8 @@ static int set_escape(struct parser *p, const char *value)
 }
 
 /*
- * Parses "# name=value". Directives must come first in the file. After any other kind of line,
- * including an unknown directive, no more directives are recognized.
+ * Parses "# name=value". Directives must come first in the file. They end at the first line that is
+ * not a known directive.
  */
 static int parse_directive(struct parser *p, const char *line)
 {

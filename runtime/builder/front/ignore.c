@@ -118,12 +118,11 @@ void bld_ignore_free(struct bld_ignore *ignore)
 }
 
 /*
- * Returns whether `path` is excluded. This function is called for each parent directory in turn,
- * and then for the whole path. `matched` has one flag for each pattern, and carries the matches
- * over from one call to the next.
+ * Returns whether `path` is excluded. To check "a/b/c", the caller passes "a", then "a/b", and
+ * finally "a/b/c". These calls share the array `matched`, which has one flag for each pattern. Thus
+ * a pattern that has matched a directory also applies to everything below that directory.
  *
- * A pattern is skipped if a match would not change `excluded`. Its flag then stays unset, which can
- * affect the result of a later call. Docker behaves the same way.
+ * As in Docker, a pattern is tested against `path` only if a match would change `excluded`.
  */
 static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bool *matched)
 {

@@ -95,7 +95,10 @@ void bld_program_fini(struct bld_program *p);
  */
 int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
 				struct bld_pos *ret_error_pos, struct sw_error *err) SW_MUST_CHECK;
-/** Interprets one instruction, which may be a trigger: the argument of an ONBUILD instruction. */
+/**
+ * Interprets one instruction. This also works for a trigger (the instruction that follows the
+ * ONBUILD keyword).
+ */
 int bld_instr_from_node(const struct bld_ast_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 

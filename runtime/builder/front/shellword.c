@@ -1,7 +1,7 @@
 /*
  * Processes quotes and escapes, and expands variables, in one pass. The result is collected both as
- * one string and as a list of words. The string can't be split afterward, because by then it no
- * longer shows which spaces were quoted.
+ * one string and as a list of words. Words must be split during the pass, because the finished
+ * string no longer shows which spaces were quoted.
  */
 #include "runtime/builder/front/shellword.h"
 
