@@ -373,7 +373,6 @@ static bool must_delay_pass(const struct leader *l, uint64_t mono_ms)
  */
 static bool violates_invariant(struct leader *l, const struct store_tx *tx)
 {
-	l->violation = (struct leader_violation){0};
 	l->violation.rule = invariants_check_tx(tx, &l->violation.id);
 	return l->violation.rule != NULL;
 }
@@ -383,6 +382,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	struct store_tx *tx;
 	bool more_work;
 
+	l->violation = (struct leader_violation){0};
 	if (!l->is_leader || must_delay_pass(l, mono_ms))
 		return NULL;
 	tx = store_tx_new(l->store, wall_ms);

@@ -143,6 +143,9 @@ static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 	assert_false(leader_has_work(w->leader)); /* the pass is not retried immediately */
 	assert_in_range(leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms), 1, 5000);
 	assert_int_equal(store_network(w->store, 77)->vni, 9999999);
+	/* The violation is reported only once. */
+	assert_null(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
+	assert_null(leader_last_rule_violation(w->leader));
 	world_free(w);
 }
 
