@@ -90,6 +90,9 @@ static int hash_matching_files(struct step *s, const struct bld_root *root, cons
 		if (rc == 0)
 			sw_buf_addf(&listing, "%s %s\n", digest, *path);
 	}
+	if (rc == 0 && listing.overflow)
+		rc = sw_fail(s->err, SW_ETOOBIG,
+			     "too many files match %s: copy their directory instead", pattern);
 	if (rc == 0)
 		sw_sha256_hex(sw_buf_str(&listing), listing.len, hex);
 	sw_buf_fini(&listing);
