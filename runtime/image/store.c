@@ -580,9 +580,11 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 
 /*
  * Replaces a damaged layer, keeping its directory name and database row. The layer's directory is
- * atomically exchanged with `tmp_dir`, which holds the good copy. Running containers continue to
- * use the damaged copy. The split file is replaced in a second step, which is safe because the old
- * and new split files describe the same archive.
+ * atomically exchanged with `tmp_dir`, which holds the good copy. The split file is replaced in a
+ * second step, which is safe because the old and new split files describe the same archive.
+ *
+ * The caller then deletes the damaged copy. A running container still has that copy mounted, so it
+ * loses the layer's files until it is replaced.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			 struct sw_error *err)
