@@ -129,7 +129,10 @@ static const int allowed_syscalls[] = {
 	SCMP_SYS(exit_group),
 };
 
-/* Executable memory is refused, so no library can be loaded from the untrusted directory. */
+/*
+ * Allows mmap and mprotect, but not for executable memory. This keeps the process from loading a
+ * library from the untrusted directory.
+ */
 static int allow_non_executable_memory(scmp_filter_ctx filter)
 {
 	const struct scmp_arg_cmp not_executable = SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0);

@@ -1,7 +1,7 @@
 /*
  * Implements `swarm-tar unpack`. The process is chrooted to the target directory, so no symbolic
- * link or entry name can lead out of it. This file decides what an archive may create there. If any
- * entry is refused, the whole archive is rejected.
+ * link or entry name can escape from that directory. The code below decides which entries an
+ * archive may contain. If any entry is refused, the whole archive is rejected.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
  * to an overlayfs whiteout, which is a character device with the number 0:0. A directory that
@@ -91,7 +91,7 @@ static bool is_whiteout(const struct stat *st)
 
 /*
  * Applies a whiteout. `base_name` is the last component of u->path, and begins with ".wh.". A
- * whiteout applies only to lower layers, so a file of the same name in this layer is kept.
+ * whiteout applies only to lower layers, so it never removes a file that belongs to this layer.
  */
 static int apply_whiteout(struct unpacker *u, char *base_name)
 {

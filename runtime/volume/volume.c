@@ -118,8 +118,8 @@ static int read_options(const char *dir, char **ret, struct sw_error *err)
 }
 
 /*
- * Creates the volume if it is new, and returns its stored options in *ret. Fails if `options`
- * differ from the stored ones, rather than silently ignoring them.
+ * Creates the volume if it is new, and returns its stored options in *ret. Fails if the caller
+ * passes options that differ from the stored ones.
  */
 static int ensure_volume(const char *dir, const char *name, char *const *options, char **ret,
 			 struct sw_error *err)
@@ -128,9 +128,9 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 			 *requested_options = join_options(options);
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
-	 * Check for the options file first. If it exists, data_dir may be mounted from an
-	 * unresponsive file server, and checking for data_dir would hang. (The mkdir below does
-	 * not hang.)
+	 * A volume with options may be mounted from an unresponsive file server, and checking
+	 * whether data_dir exists would then hang. That is why the options file is checked first.
+	 * Calling mkdir on data_dir never hangs.
 	 */
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
@@ -231,9 +231,8 @@ static void release_claim(struct vol_store *s, const char *name)
 }
 
 /*
- * The caller must hold the lock and have claimed the volume. The lock is released during the
- * unmount. Unmounting writes back cached data, which can take seconds on a disk, and longer if a
- * file server is down.
+ * The caller must hold both the lock and a claim on the volume. The lock is released during the
+ * unmount, because writing back cached data can take seconds, or longer if a file server is down.
  */
 static void unmount_if_unused(struct vol_store *s, const char *name)
 {

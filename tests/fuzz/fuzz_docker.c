@@ -1,8 +1,9 @@
 // links: dockerd
 /*
- * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. It is
- * also read as a list of changes to a valid request body, since random bytes are seldom valid JSON.
- * If the body is accepted as a service, that service must survive a round trip through JSON.
+ * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
+ * bytes are seldom valid JSON, so the input is not used directly as a request body. Instead, it
+ * selects changes to make to a valid body. If the body is accepted as a service, that service must
+ * survive a round trip through JSON.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,8 +1,8 @@
 // links: rpc
 /*
- * Fuzzes the server's side of an unencrypted connection. The low bits of the first input byte set
- * the size of each read. If that byte's top bit is set, the server first receives the bytes that
- * start a valid call, so that the fuzzer does not have to discover them.
+ * Fuzzes the server's side of an unencrypted connection. The first input byte controls the run. Its
+ * low seven bits give the size of each read. If its top bit is set, the input is preceded by the
+ * start of a valid call, which the fuzzer would be unlikely to discover by itself.
  */
 #include "base/assert.h"
 #include "base/mem.h"

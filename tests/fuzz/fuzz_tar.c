@@ -4,10 +4,10 @@
  * each entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's
  * header. Checksums are computed here, since the fuzzer would never guess them.
  *
- * A "split file" is written for every archive. It records how to rebuild the archive from its
- * unpacked files. One archive in sixteen is also unpacked and rebuilt, and the result must equal
- * the original. Unpacking starts a process, and is too slow to do every time. The fuzzer must run
- * as root in order to unpack.
+ * For every archive, the fuzzer writes a "split file", which records how to rebuild the archive
+ * from its unpacked files. One archive in sixteen is also unpacked and rebuilt, and the result must
+ * equal the original. Unpacking starts a process, and is too slow to do every time. The fuzzer must
+ * run as root in order to unpack.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -33,7 +33,7 @@ enum {
 	MAGIC_OFFSET = 257,
 };
 
-/* The first input byte of an entry holds the entry's type and two flags. */
+/* In the input, each entry starts with a byte that holds its type and two flags. */
 enum { TYPE_MASK = 0x1f, LARGE_FILE = 0x20, CORRUPT_HEADER = 0x40 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);

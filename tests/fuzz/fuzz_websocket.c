@@ -14,8 +14,8 @@ struct endpoint {
 };
 
 /*
- * Refuses some messages, as the dashboard's server does when a client sends the wrong key. No
- * message may follow a refusal.
+ * Refuses some messages by closing the socket, as the dashboard's server does when a client fails
+ * to authenticate. The parser must not deliver any message after that.
  */
 static void endpoint_on_text(void *arg, const char *text, size_t n)
 {

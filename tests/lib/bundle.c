@@ -79,7 +79,7 @@ static void describe_json(const char *path, json_t *j, struct sw_buf *out)
 	}
 }
 
-static void append_file(const char *path, struct sw_buf *out)
+static void append_file_contents(const char *path, struct sw_buf *out)
 {
 	sw_autofree char *text = NULL;
 
@@ -163,8 +163,8 @@ char **bundle_describe(const Pb__Revision *revision)
 	config = json_load_file("bundle/config.json", 0, NULL);
 	describe_json("", config, &out);
 	json_decref(config);
-	append_file("bundle/etc/hosts", &out);
-	append_file("bundle/etc/resolv.conf", &out);
+	append_file_contents("bundle/etc/hosts", &out);
+	append_file_contents("bundle/etc/resolv.conf", &out);
 	describe_health_check(revision->task->container->healthcheck, &image.config, &out);
 	describe_stop_and_log_settings(&spec, &out);
 	describe_network(&t, &out);

@@ -39,9 +39,9 @@ void canned_handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 /** Appends a line for this request to c->requests. */
 void canned_record(struct canned_state *c, const char *method, const ProtobufCMessage *m);
 /**
- * Finds the next line "KEYWORD NAME …" at or after *cursor, and moves the cursor past it. Returns
- * the rest of the line, which the caller frees, or NULL if there is no such line. Before the first
- * call, point the cursor at canned_state.response_lines.
+ * Searches from *cursor for the next line of the form "KEYWORD NAME …", and moves the cursor past
+ * that line. Returns the rest of the line, which the caller frees, or NULL if there is no such
+ * line. Before the first call, point the cursor at canned_state.response_lines.
  */
 char *canned_next_line(const char **cursor, const char *keyword, const char *name);
 /** If there is a "refuse" line for the method, consumes it, fills `ret_err` and returns true. */

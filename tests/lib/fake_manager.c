@@ -23,8 +23,8 @@
 #include <sys/wait.h>
 
 /*
- * How long to wait before refusing a Watch call. If a swarmctl command has a short timeout, that
- * timeout expires before the refusal arrives.
+ * How long to wait before refusing a Watch call. The delay lets a swarmctl command with a short
+ * timeout give up before the refusal arrives.
  */
 enum { REFUSAL_DELAY_MS = 250 };
 
@@ -222,9 +222,9 @@ static void send_later_changes(struct rpc_stream *s)
 }
 
 /*
- * Sends the existing objects and any "later" changes, then stays silent until the caller hangs up.
- * A "refuse Watch" line makes the call fail after REFUSAL_DELAY_MS. A "refuse Watch:now" line makes
- * it fail at once.
+ * Sends the existing objects, followed by the changes from the test's "later" lines. Then stays
+ * silent until the caller hangs up. A "refuse Watch" line makes the call fail after
+ * REFUSAL_DELAY_MS. A "refuse Watch:now" line makes it fail at once.
  */
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -301,7 +301,9 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 /*
  * Decides whether to answer a client stream before it is half-closed. An exec without input is
  * answered at once. An interactive exec is answered when its terminal is resized. A build is never
- * answered early, but this function asks the client for the build context's files.
+ * answered early.
+ *
+ * For a build, this function also asks the client to upload the build context's files.
  */
 static bool should_answer_early(struct rpc_stream *s, const ProtobufCMessage *m)
 {
@@ -456,8 +458,8 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	if (canned_method == &canned_methods[METHOD_Quorum] &&
 	    strstr(fake->canned.response_lines, name) == NULL) {
 		/*
-		 * swarmctl asks about the quorum whenever another call is slow. Whether it asks
-		 * depends on timing, so the Quorum call is not recorded.
+		 * swarmctl calls Quorum whenever another call is slow. Don't record these calls, or
+		 * the test's output would depend on timing.
 		 */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
 	} else if (++fake->n_calls == fake->failing_call_number) {

@@ -11,7 +11,7 @@
  *
  *     once ClusterGet self_id: 1     a one-time reply, which takes priority over "answer"
  *     later TASK id: 7               a change that Watch reports after the existing objects
- *     later -TASK id: 7              like "later", but reports a removal
+ *     later -TASK id: 7              a removal that Watch reports after the existing objects
  *     interrupt Watch                sends SIGINT to the test instead of replying
  *     refuse Watch:now SW_EFULL      an immediate refusal, before any object is sent
  */
@@ -26,10 +26,10 @@
 
 /** Memory that the test shares with the server process. */
 struct fake_manager {
-	struct canned_state canned;   /* the test uses this only while swarmctl is idle */
+	struct canned_state canned;   /* use this only while no call is in progress */
 	unsigned n_calls;             /* calls so far; the test resets it */
 	unsigned failing_call_number; /* which call fails, counting from 1; 0 for none */
-	char failed_method[64];       /* the method of that call */
+	char failed_method[64];       /* the method of the call that failed */
 	int port;                     /* the TLS port for remote operators, on 127.0.0.1 */
 	pid_t pid;
 };

@@ -25,7 +25,7 @@ struct sw_error mock_parse_error(char *args);
 
 /** Resets the clocks and the random number generator. */
 void mock_loop_reset(void);
-/** Schedules `cb` for the next run of the loop, at the current time. */
+/** Schedules `cb` to be called the next time the loop runs. */
 void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
 void mock_loop_run_due_callbacks(void);

@@ -1,9 +1,11 @@
 /*
  * Replaces the client side of proto/rpc in tests of HTTP handlers. A transcript (the test's script)
  * controls this mock. Each call is printed with the prefix ">", and stays open until a transcript
- * command ends the call. Two kinds of calls are instead answered automatically, and are not
- * printed: calls that have a preset reply, and List calls, which return the objects that the
- * transcript has stored.
+ * command ends the call.
+ *
+ * There are two exceptions, which are answered automatically and are not printed. If the transcript
+ * has preset a reply for a method, calls to that method get the reply. List calls return the
+ * objects that the transcript has stored.
  */
 #include "base/assert.h"
 #include "base/id.h"

@@ -139,8 +139,8 @@ static void end_request(struct http_request *r)
 /* ---- the response ---- */
 
 /*
- * Prints the JSON fields that are listed after "|" in the transcript's request line. If `j` is an
- * array, the fields of each element are printed.
+ * Prints selected fields of `j`. The test script selects them by listing them after a "|" at the
+ * end of the request. If `j` is an array, the fields of each element are printed.
  */
 static void print_fields(const struct http_request *r, const json_t *j)
 {

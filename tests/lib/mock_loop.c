@@ -11,7 +11,7 @@
 
 #include <sys/random.h>
 
-/* A callback with this due time runs only when the test triggers it explicitly. */
+/* A callback that is scheduled for NEVER_DUE runs only when the test triggers it explicitly. */
 #define NEVER_DUE UINT64_MAX
 
 struct callback {

@@ -54,7 +54,7 @@ static struct rpc_server {
 
 static struct sw_list streams = {&streams, &streams}, channels = {&channels, &channels};
 static const struct sw_error canceled_status = {.code = SW_ECANCELED, .msg = "canceled"};
-/* role_names[i] is the name of bit i in enum rpc_role. */
+/* role_names[i] is the name of the role whose value in enum rpc_role is 1 << i. */
 static const char *const role_names[] = {"anyone",   "worker", "manager",
 					 "operator", "local",  "viewer"};
 

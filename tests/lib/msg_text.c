@@ -311,7 +311,7 @@ static void read_fields(ProtobufCMessage *message, const char **cursor)
 			       size = type_size(f->type);
 			char **list = (char **)(base + f->offset);
 
-			/* The first item replaces the old list. */
+			/* Discard the list's old items before adding the first new one. */
 			if (!list_was_cleared[f - d->fields])
 				clear_field(message, f);
 			list_was_cleared[f - d->fields] = true;

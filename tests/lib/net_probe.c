@@ -297,9 +297,9 @@ void probe_send_dns_query(char *args)
 			     "127.0.0.11", 53);
 	char *name = transcript_next_word(&args);
 	/*
-	 * Bytes 0 and 1 are an arbitrary ID. Byte 2 holds either the STATUS opcode or the
-	 * "recursion desired" flag. Byte 5 is the number of questions, and byte 11 the number of
-	 * additional records (1 with EDNS).
+	 * In the DNS header, bytes 0 and 1 are an arbitrary ID. Byte 2 holds either the STATUS
+	 * opcode or the "recursion desired" flag. Byte 5 is the number of questions. Byte 11 is the
+	 * number of additional records, which is 1 if EDNS is used.
 	 */
 	uint8_t query[DNS_DEFAULT_UDP_SIZE] = {
 		7, 9,
@@ -335,8 +335,8 @@ static void answer_query(int fd, uint32_t address)
 }
 
 /*
- * Formats an A or PTR record. The record's name must be compressed to two bytes, so that the type
- * is in byte 3, the TTL's low byte is byte 9, and the data starts at byte 12.
+ * Formats an A or PTR record. The record's name is assumed to be compressed to two bytes. Byte 3 is
+ * then the type, byte 9 is the low byte of the TTL, and the data starts at byte 12.
  */
 static char *format_dns_record(const uint8_t *r)
 {

@@ -26,7 +26,7 @@ void probe_run_shell(char *args);
 void probe_list_links(char *args);
 /**
  * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a flow (a conntrack entry) for a
- * connection to DESTINATION that NAT has redirected to RECEIVER. "closed" stands for a TCP
+ * connection that NAT has redirected from DESTINATION to RECEIVER. "closed" stands for a TCP
  * connection in the TIME_WAIT state.
  */
 void probe_add_flow(char *args);
@@ -34,16 +34,15 @@ void probe_add_flow(char *args);
 void probe_list_flows(char *args);
 /** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);
-/**
- * NS ADDRESS PORT: connects to the newest listener. probe_await_close then waits until the
- * connection ends.
- */
+/** NS ADDRESS PORT: connects to the socket that probe_listen opened most recently. */
 void probe_connect(char *args);
+/** Waits until the connection from probe_connect ends. */
 void probe_await_close(char *args);
 /**
- * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query, by default for an A record. The optional
- * word selects another record type, the CHAOS class, the STATUS opcode or EDNS.
- * probe_await_dns_reply waits for the reply to the newest pending query, and prints it.
+ * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query, by default for an A record. "ptr" and
+ * "aaaa" select other record types, "chaos" selects the CHAOS class, "status" selects the STATUS
+ * opcode, and "edns" enables EDNS.
  */
 void probe_send_dns_query(char *args);
+/** Waits for the reply to the newest pending DNS query, and prints it. */
 void probe_await_dns_reply(char *args);

@@ -33,7 +33,7 @@ extern unsigned syncs_until_crash;
 
 /** A callback for events that the test ignores. */
 void do_nothing(void *arg);
-/** Closes the directory and the member, if they are open. */
+/** Closes fixture.disk and fixture.member, if they are open. */
 void close_all(void);
 /** Closes everything, opens the directory again, and returns the result of opening it. */
 int reopen(void);
@@ -42,8 +42,9 @@ int setup(void **state);
 /** Closes everything and removes the temporary directory. */
 int teardown(void **state);
 /**
- * Queues a write of one log entry for each letter, all in term 3. `first_index` also serves as the
- * write's sequence number, so consensus_disk_durable_seq returns it once the write is durable.
+ * Queues a write that appends one log entry for each character of `letters`. All of the entries
+ * have term 3. `first_index` is the index of the first entry, and also serves as the write's
+ * sequence number (see consensus_disk_durable_seq).
  */
 void append_entries(uint64_t first_index, const char *letters);
 /**
@@ -52,8 +53,8 @@ void append_entries(uint64_t first_index, const char *letters);
  */
 void queue_snapshot(bool from_leader);
 /**
- * Reopens the directory, creating it if necessary, and expects a log with one entry for each
- * letter.
+ * Reopens the directory, creating it if necessary. Checks that the log starts at `first_index`, and
+ * has one entry for each character of `letters`.
  */
 void reopen_and_expect_log(uint64_t first_index, const char *letters);
 /** Creates a new directory that holds a snapshot at index 10 and entries 11 to 13. */

@@ -191,8 +191,8 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 
 		item = sw_strmap_get(&registry.items, from_path);
 		if (item != NULL)
-			store_item(false, to_path, item->content_type, item->content.data,
-				   item->content.len);
+			store_item(/* append */ false, to_path, item->content_type,
+				   item->content.data, item->content.len);
 		append_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers,
 				     0);
 	} else if (digest_param != NULL) {
@@ -205,15 +205,15 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 				     sw_sha256_hex(item->content.data, item->content.len, hex));
 
 		if (digest_matches)
-			store_item(false, path, "application/octet-stream", item->content.data,
-				   item->content.len);
+			store_item(/* append */ false, path, "application/octet-stream",
+				   item->content.data, item->content.len);
 		append_response_head(out, digest_matches ? "201 Created" : "400 Bad Request", "",
 				     0);
 	} else {
 		if (sw_streq(r->method, "POST"))
 			discard_previous_upload(repository_path);
 		else if (sw_streq(r->method, "PATCH"))
-			store_item(true, upload_path, "", r->body, r->body_len);
+			store_item(/* append */ true, upload_path, "", r->body, r->body_len);
 		append_response_head(out, "202 Accepted", headers, 0);
 	}
 }
@@ -240,8 +240,8 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 	} else if (sw_streq(r->method, "PUT")) {
 		digest_path = sw_asprintf("%.*s/sha256:%s", (int)(strrchr(r->path, '/') - r->path),
 					  r->path, sw_sha256_hex(r->body, r->body_len, hex));
-		store_item(false, r->path, content_type, r->body, r->body_len);
-		store_item(false, digest_path, content_type, r->body, r->body_len);
+		store_item(/* append */ false, r->path, content_type, r->body, r->body_len);
+		store_item(/* append */ false, digest_path, content_type, r->body, r->body_len);
 		append_response_head(out, "201 Created", "", 0);
 	} else {
 		handle_get(r, out);

@@ -88,8 +88,8 @@ static void count_if_async(uv_handle_t *h, void *arg)
 }
 
 /*
- * Each running thread outside libuv's pool holds an async handle, so the number of handles shows
- * whether any such thread is running.
+ * Counts the loop's async handles. Every job that runs on its own thread holds one, so the count
+ * shows whether any such job is still running.
  */
 static unsigned count_async_handles(void)
 {
@@ -374,7 +374,7 @@ static void do_repeat(char *args)
 static const struct transcript_command commands[] = {
 	{"call", do_call},             /* METHOD FIELDS: calls the agent */
 	{"send", do_send},             /* FIELDS: sends a message on the latest stream */
-	{"send-large", do_send_large}, /* N FIELDS: like send; "%" becomes N bytes */
+	{"send-large", do_send_large}, /* N FIELDS: like send, but "%" expands to N bytes */
 	{"half-close", do_half_close},
 	{"end", do_end},                 /* [CODE]: ends all streams */
 	{"stream", do_set_stream_state}, /* full|writable: makes sends fail or succeed */
@@ -389,7 +389,7 @@ static const struct transcript_command commands[] = {
 	/* TEXT: waits until TEXT is printed; "until blocked" waits for a send to be refused */
 	{"until", do_wait_until},
 	{"repeat", do_repeat},       /* N COMMAND: runs COMMAND N times without running the loop */
-	{"...", do_discard_results}, /* discards the line's results so far */
+	{"...", do_discard_results}, /* discards what this line has printed so far */
 };
 
 static void run_command(const char *text)

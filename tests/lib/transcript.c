@@ -78,8 +78,8 @@ static void show_difference(const char *path, const char *actual)
 }
 
 /*
- * Returns true if the actual results match the file. Otherwise prints the difference and returns
- * false. If the environment variable SW_ACCEPT is set, updates the file instead of printing.
+ * Replays a file, and returns whether the actual results match the expected ones. Any difference is
+ * printed, unless the environment variable SW_ACCEPT is set. In that case, the file is updated.
  */
 static bool replay_and_compare(const char *path, const struct transcript_ops *ops)
 {

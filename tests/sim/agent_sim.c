@@ -5,11 +5,14 @@
  *
  *	agent_sim [--seeds N --from S]
  *
- * Invariants: a task's state never moves backwards, a task that has ended does not run again, a
- * task that was told to stop is not started, and a task does not start while another in its slot is
- * being stopped. The run ends with a calm phase, which has no faults. Each slot must then have one
- * running task, with nothing else left on the host. Nothing at all may remain once the node has
- * left its cluster.
+ * The invariants:
+ * - A task's state never moves backwards.
+ * - A task that has ended does not run again.
+ * - A task that was told to stop is not started.
+ * - A task does not start while another task in its slot (replica number) is being stopped.
+ *
+ * The run ends with a calm phase, which has no faults. Each slot must then have one running task,
+ * with nothing else left on the host. Nothing at all may remain once the node has left its cluster.
  */
 #include "base/digest.h"
 #include "base/id.h"
@@ -359,8 +362,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.faults_disabled = true;
 	/*
-	 * The agent may have failed to remove a container that has no task record. The agent
-	 * retries such removals only at startup, so force a restart.
+	 * A failed removal may have left behind a container that belongs to no task. The agent
+	 * looks for such containers only at startup, so force a restart.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);

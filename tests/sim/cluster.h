@@ -4,7 +4,7 @@
  *	cluster_sim.c       the main program: creates a cluster and injects faults
  *	cluster_manager.c   managers with the real Raft core, store, leader logic and assignments
  *	cluster_agent.c     agents with the real task code on simulated hosts, and their sessions
- *	cluster_views.c     each node's view of the networks, as applied in its kernel
+ *	cluster_views.c     each node's view of the networks: which tasks it sends connections to
  *	cluster_client.c    operators' requests
  *	cluster_secrets.c   versions of secrets and configs
  *	cluster_stacks.c    a stack and its generations (deployed versions)
@@ -42,7 +42,7 @@ enum {
 	N_AGENTS = 8,
 	FAULT_PHASE_MS = 30000,
 	HEAL_PHASE_MS = 60000,
-	MAX_COMPARED_INDEX = 60000, /* the managers' states are compared below this log index */
+	MAX_COMPARED_INDEX = 60000, /* stop comparing managers at this log index */
 	MAX_SERVICES = 12,
 	N_FILES = 4,                  /* a "file" is a secret or a config */
 	REPORT_INTERVAL_MS = 300,     /* time between an agent's reports */
@@ -74,7 +74,7 @@ struct manager {
 	bool was_leader;             /* the value of `is_leader` at the last tick */
 	uint32_t max_format_version; /* the newest format version that its software supports */
 	size_t n_writes;             /* operators' writes in progress */
-	bool has_exclusive_write;    /* one of those writes must run alone */
+	bool has_exclusive_write;    /* a write that must run alone is in progress */
 };
 
 struct agent {
@@ -85,7 +85,7 @@ struct agent {
 	uint64_t next_node_id;
 	uint32_t max_format_version; /* the newest format version that its software supports */
 	int manager_index;           /* the manager that this agent is attached to, or -1 */
-	/* the `epoch` of the last leader to which this agent sent all task statuses, or 0 */
+	/* the `epoch` of the leader that has all of this agent's task statuses, or 0 */
 	uint64_t statuses_sent_epoch;
 	uint64_t next_attach_ms, next_report_ms;
 	uint64_t restart_at_ms; /* when the agent restarts after a kill */
@@ -145,9 +145,9 @@ struct world {
 	uint64_t last_node_id;         /* the highest node ID assigned so far */
 	uint64_t n_credential_changes; /* counts changes to the registry's credentials */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
-	/* task ID -> when it was first asked to stop (plus 1, and cast to a pointer) */
+	/* task ID -> 1 + the time when the task was first asked to stop, cast to a pointer */
 	struct ordered_map stopping_since;
-	/* task ID -> when it last started running (plus 1, and cast to a pointer) */
+	/* task ID -> 1 + the time when the task last started running, cast to a pointer */
 	struct ordered_map running_since;
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first digest seen at each log index */
 	uint64_t max_applied_index;                 /* the highest index applied by any manager */
@@ -179,7 +179,7 @@ void manager_crash(struct manager *m);
 void manager_tick(struct manager *m);
 /**
  * Returns false if the proposal is refused, in which case `done` is not called. Otherwise `done` is
- * called exactly once, with 0, SW_EUNKNOWN or another error.
+ * called exactly once, with 0 or an error. SW_EUNKNOWN means that the outcome is unknown.
  */
 bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		     void *arg);
@@ -209,9 +209,11 @@ bool apply_due_network_changes(struct agent *a);
 /** Drops the pending network changes. If `including_applied` is set, drops the applied ones too. */
 void drop_network_changes(struct agent *a, bool including_applied);
 /**
- * Returns true if the node has an endpoint for the task and the endpoint's readiness equals
- * `ready`. A node sends new connections only to ready endpoints. An endpoint counts only if it is
- * on the ingress network, or if the node runs a container that could connect to the task.
+ * Whether the node has an endpoint for the task with the given readiness. A node sends new
+ * connections only to ready endpoints.
+ *
+ * Endpoints that no client could use are ignored. An ingress endpoint always counts. Any other
+ * endpoint counts only if the node runs a container that could connect to the task.
  */
 bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
 				     const Pb__Task *t, bool ready);
@@ -241,13 +243,16 @@ bool is_failing_image(const char *image);
 
 /* cluster_secrets.c */
 void create_secrets_and_configs(struct manager *m, struct store_tx *tx);
-/** Writes new content for one file, and checks that only the services that use it are updated. */
+/**
+ * Changes the content of a secret or config. Checks that a service is updated if and only if it
+ * uses that secret or config.
+ */
 void rewrite_secret_or_config(struct manager *m, struct expected_file *f);
-/** Adds references to a random subset of the files. */
+/** Adds references to a random subset of the secrets and configs. */
 void add_secret_and_config_refs(struct world *w, Pb__ContainerSpec *c);
 /**
- * Checks that a container gets the file versions listed in its revision. A callback for struct
- * host_ops; `arg` is the agent.
+ * Checks that a container gets the versions of the secrets and configs that its revision lists. A
+ * callback for struct host_ops; `arg` is the agent.
  */
 void check_container_files(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void check_secret_or_config_change(struct manager *m, const struct store_change *c);

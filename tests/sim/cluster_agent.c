@@ -105,8 +105,8 @@ static void attach(struct agent *a)
 }
 
 /*
- * Stands in for manager/hosts.c: tells the leader that the host is up, but that connections to the
- * agent's port are refused.
+ * Tells the leader that the agent's port refuses connections, which means that the host is up but
+ * the agent is not running. In a real manager, manager/hosts.c does this.
  */
 static void report_refused_connection(const struct agent *a)
 {

@@ -29,8 +29,8 @@ static bool is_node_ready(const Pb__Node *n)
 }
 
 /*
- * Records when the task was first asked to stop, or was deleted (`t` is NULL). The stored value is
- * the time plus 1, so that 0 can mean "never".
+ * Records when the task was first asked to stop. Deleting a task counts as asking it to stop; `t`
+ * is then NULL. The stored value is the time plus 1, so that 0 can mean "never".
  */
 static void record_stopping_since(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
@@ -88,9 +88,9 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *ass
 }
 
 /*
- * Checks that the agent has accepted each task. An agent can accept a task only after receiving the
- * task's revision (a version of the task spec), and managers send each revision only once
- * (manager/dispatch/assigner.c).
+ * Checks that the agent has accepted each task. An agent rejects a task if it lacks the task's
+ * revision (a version of the task spec). Managers send each revision only once, so this check
+ * catches an agent that discards a revision too early.
  */
 void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments)
 {
@@ -395,7 +395,7 @@ bool has_failing_image(const struct store *store, const Pb__Service *s)
 	return r != NULL && is_failing_image(r->task->container->image);
 }
 
-/* No node may refuse connections to a task that has run for PROPAGATION_MS. */
+/* Once a task has run for PROPAGATION_MS, all nodes must route connections to it. */
 static void check_tasks_reachable(struct world *w, const struct store *s)
 {
 	struct store_iter it = {0};
@@ -474,8 +474,9 @@ void check_final_state(struct world *w)
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service lacks a virtual IP", expected->id, svc->n_vips);
 		/*
-		 * Skip a service that is left with a failing image. That happens if the service has
-		 * no tasks during an update, because the image is then never tried or rolled back.
+		 * Don't count the tasks of a service that has a failing image. A service keeps such
+		 * an image if it had no tasks during the update, because nothing then triggers a
+		 * rollback.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_healthy_tasks(w, leader->store, expected->id) != svc->spec->replicas)

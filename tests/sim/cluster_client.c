@@ -9,8 +9,8 @@
 #include <string.h>
 
 /*
- * Records the outcome of a write that creates a service. `arg` is that service's expected_service.
- * For other writes, callers pass a dummy expected_service.
+ * Records the outcome of a service's creation in `arg`, which is a struct expected_service. Other
+ * kinds of writes use this callback too, but they pass a dummy struct and ignore the outcome.
  */
 void client_on_write_done(void *arg, int rc)
 {
@@ -275,7 +275,7 @@ static void change_service(struct world *w, struct manager *leader)
 static void randomize_availability(struct world *w, struct manager *leader)
 {
 	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)].node_id;
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 	struct store_tx *tx;
 	Pb__Node *node;
 
@@ -285,7 +285,7 @@ static void randomize_availability(struct world *w, struct manager *leader)
 	node = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
 	node->spec->availability =
 		sim_chance(&w->sim, 60) ? PB__AVAILABILITY__ACTIVE : PB__AVAILABILITY__DRAIN;
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 }
 
@@ -294,7 +294,7 @@ static void create_network(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	Pb__Network *network = sw_new(Pb__Network);
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 
 	pb__network__init(network);
 	network->id = sw_id_new(&w->sim.rand);
@@ -302,14 +302,14 @@ static void create_network(struct world *w, struct manager *leader)
 	pb__network_spec__init(network->spec);
 	network->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->n_extra_networks);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, network);
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 }
 
 void client_suspend_schedule(struct world *w, struct manager *leader, bool suspend)
 {
 	const Pb__Service *s = store_service(leader->store, w->job_ids[1]); /* the scheduled job */
-	static struct expected_service unused_expectation;
+	static struct expected_service ignored_outcome;
 	Pb__ServiceSpec *spec;
 	struct store_tx *tx;
 
@@ -319,7 +319,7 @@ void client_suspend_schedule(struct world *w, struct manager *leader, bool suspe
 	spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 	spec->schedule->suspend = suspend;
 	put_service(leader, tx, spec);
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 }
 

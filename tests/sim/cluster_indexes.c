@@ -104,7 +104,10 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	return same_keys(&a->waiting_tasks, &b->waiting_tasks) ? NULL : "pending tasks";
 }
 
-/* m->leader_logic holds the allocator and the scheduler. It exists on followers too. */
+/*
+ * Despite its name, m->leader_logic exists on followers too. It holds the allocator and the
+ * scheduler.
+ */
 void check_allocator_and_scheduler(struct manager *m)
 {
 	struct allocator *alloc = allocator_new(m->store);

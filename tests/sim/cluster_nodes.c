@@ -54,8 +54,8 @@ static void replacement_on_done(void *arg, int rc)
 }
 
 /*
- * Replaces a host that is down, as an operator would: removes its node, and adds the host again as
- * a new node.
+ * Picks a random host. If the host is down, removes its node from the cluster and adds the host
+ * again as a new node, as an operator would.
  */
 void replace_random_node_if_down(struct world *w, struct manager *leader)
 {

@@ -18,8 +18,9 @@ const Pb__OverviewRequest sim_overview_request = {
 };
 
 /*
- * Whether the reply shows as many running tasks as the store has. The reply counts a running task
- * under `updated` if it runs the new version during an update, and under `running` otherwise.
+ * Whether the reply shows as many running tasks as the store has. The reply splits the running
+ * tasks between two fields. During an update, `updated` counts those that run the new version.
+ * `running` counts the rest.
  */
 static bool running_count_is_correct(const Pb__OverviewReply *reply, const struct store *s)
 {
@@ -64,8 +65,9 @@ void check_overview(struct manager *m)
 	struct overview *recount = overview_new(m->store, &sim_overview_request);
 	sw_automsg Pb__OverviewReply *expected = overview_build_reply(recount, &context, SIZE_MAX);
 	/*
-	 * A new overview must first count the existing tasks. Limit each call to 100 tasks, so that
-	 * Raft entries are applied while that count is still in progress.
+	 * A manager's overview starts by counting the existing tasks, and returns no reply until it
+	 * has finished. Let it count only 100 tasks per call, so that the store changes while the
+	 * count is in progress.
 	 */
 	sw_automsg Pb__OverviewReply *incremental =
 		overview_build_reply(m->overview, &context, 100);

@@ -2,9 +2,6 @@
  * Runs the last two phases of a simulation, after fault injection has ended. The first phase heals
  * the cluster. The second is the calm phase: no host fails, so updates and drains must stay within
  * each service's budget. The budget is the number of the service's tasks that may be down at once.
- *
- * client_on_write_done records a write's outcome in a `struct expected_service`. This file does not
- * need the outcome, so it passes a dummy named `ignored_outcome`.
  */
 #include "manager/leader/propagation.h"
 #include "proto/task_state.h"
@@ -68,7 +65,7 @@ static void update_all_services(struct world *w, const char *image)
 	store_tx_free(tx);
 }
 
-/* An update to an image that never becomes healthy must be rolled back with no downtime. */
+/* An update to an image that never becomes healthy must be rolled back. */
 static void check_rolled_back(struct world *w)
 {
 	struct manager *leader = find_leader(w);
@@ -102,7 +99,10 @@ static uint64_t live_tasks_digest(const struct store *store, uint64_t service_id
 
 /* ---- restarts ---- */
 
-/* If a service has no restart policy, its failed tasks are restarted by their agents. */
+/*
+ * With the default restart policy, an agent restarts a failed task's container, and the task is not
+ * replaced.
+ */
 static bool is_restarted_in_place(const Pb__Service *s)
 {
 	return s->spec->task->restart == NULL;
@@ -288,8 +288,8 @@ static void drain_two_nodes(struct world *w)
 }
 
 /*
- * Returns how many runs the scheduled job (job_ids[1]) has missed. Returns 0 if its schedule
- * forbids overlapping runs, because such a job may miss runs even while there is a leader.
+ * Returns how many runs the scheduled job (job_ids[1]) has missed. A job that forbids overlapping
+ * runs may miss runs even in a healthy cluster, so the result for such a job is always 0.
  */
 static uint64_t count_missed_runs(struct world *w)
 {
@@ -391,7 +391,10 @@ void world_heal(struct world *w)
 			false;
 	world_run(w, 5000, /* inject_faults */ false);
 	upgrade_all_hosts(w);
-	/* Healing does not undo drains, so make sure that at least one node accepts tasks. */
+	/*
+	 * Any node may have been drained during the fault phase. Make sure that at least one node
+	 * accepts tasks.
+	 */
 	leader = find_leader(w);
 	if (leader != NULL && store_node(leader->store, w->agents[0].node_id) != NULL) {
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());

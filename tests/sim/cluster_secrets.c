@@ -252,7 +252,10 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 
 	for (const struct store_object *object;
 	     (object = store_next(m->store, kind, &it)) != NULL;) {
-		/* The current version counts as used. Only older ones have a '~' in their name. */
+		/*
+		 * The current version always counts as used. It is the one without a '~' in its
+		 * name.
+		 */
 		bool used = strchr(store_object_name(kind, object), '~') == NULL;
 
 		for (int i = 0; i < N_FILES; i++)

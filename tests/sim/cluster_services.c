@@ -207,7 +207,10 @@ void check_special_case_services_at_end(struct manager *m)
 			world_fail(w, "a node runs the wrong number of global tasks", n->id,
 				   is_eligible);
 	}
-	/* Extra tasks are fine, because a drained node may keep a task that fits nowhere else. */
+	/*
+	 * There may be more tasks than eligible nodes, because a drained node may keep a task that
+	 * fits nowhere else.
+	 */
 	if (count_running_tasks(m, w->device_service_id, 0) <
 	    (n_eligible_nodes < DEVICE_REPLICAS ? n_eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is free while a task waits for one",

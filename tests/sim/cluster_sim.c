@@ -119,7 +119,7 @@ static void bootstrap_cluster(struct world *w)
 	for (int i = 0; i < 20 && !created && w->failure[0] == 0; i++) {
 		struct manager *leader;
 
-		world_run(w, 1000, false);
+		world_run(w, 1000, /* inject_faults */ false);
 		leader = find_leader(w);
 		if (leader == NULL || created)
 			continue;
@@ -146,7 +146,7 @@ static void bootstrap_cluster(struct world *w)
 		/* One service is global, one needs a device, and one has a dependency. */
 		create_special_case_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
-			world_run(w, 500, false);
+			world_run(w, 500, /* inject_faults */ false);
 		store_tx_free(tx);
 	}
 	if (!created)
@@ -169,7 +169,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < N_AGENTS; i++)
 		agent_init(&w->agents[i], w, (uint64_t)i + 1);
 	upgrades_init(w);
-	world_run(w, 50, false);
+	world_run(w, 50, /* inject_faults */ false);
 	for (int i = 0; i < N_MANAGERS; i++)
 		manager_boot(&w->managers[i]);
 	bootstrap_cluster(w);
@@ -177,7 +177,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < N_MANAGERS; i++)
 		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1);
 	if (w->failure[0] == 0)
-		world_run(w, FAULT_PHASE_MS, true);
+		world_run(w, FAULT_PHASE_MS, /* inject_faults */ true);
 	if (w->failure[0] == 0)
 		world_heal(w);
 	passed = w->failure[0] == 0;

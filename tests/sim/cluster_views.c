@@ -147,9 +147,8 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
 }
 
 /*
- * Whether the node has an endpoint for the task, and that endpoint's readiness equals `ready`. An
- * endpoint counts only if it is on the ingress network, or if a local container may connect to the
- * task.
+ * Endpoints that no client could use are ignored. An ingress endpoint always counts. Any other
+ * endpoint counts only if a local container may connect to the task.
  */
 bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
 				     const Pb__Task *t, bool ready)

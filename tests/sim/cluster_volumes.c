@@ -1,7 +1,7 @@
 /*
- * Creates and checks a service whose slots (replicas) each keep their data in a local volume. As
- * long as the store records which node has a slot's data, the slot's tasks must not be placed on
- * any other node.
+ * Creates and checks a service whose slots (replicas) each keep their data in a local volume. Once
+ * a slot has data on a node, all later tasks of that slot must be placed on the same node. This
+ * rule applies for as long as the store records where the data is.
  */
 #include "base/mem.h"
 #include "proto/msg.h"
@@ -71,8 +71,8 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 }
 
 /*
- * Each slot's task must be running, unless the node that holds its data accepts no tasks. In that
- * case, the task's message mentions "its volume".
+ * Each slot's task must either be running or be waiting for the node that holds its data. A waiting
+ * task is recognized by the words "its volume" in its status message.
  */
 void check_local_volumes_at_end(struct manager *m)
 {

@@ -6,8 +6,12 @@
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
- * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
- * and `members-inorder`, where members also join and leave.
+ * MODE is one of:
+ *
+ *     hostile           packets are lost, duplicated and reordered (the default)
+ *     inorder           packets arrive once and in order, unless a link is cut
+ *     members           like `hostile`, but members also join and leave
+ *     members-inorder   like `inorder`, but members also join and leave
  *
  * MASK selects the guards to switch off. A guard is a workaround for a flaw in libraft (see the
  * GUARD_ bits in manager/consensus/core.h).
@@ -125,7 +129,10 @@ static void node_on_fatal(void *arg, const struct sw_error *reason)
 {
 	struct node *node = arg;
 
-	/* A member may learn of its removal while it is still marked as LEAVING. */
+	/*
+	 * A removed member is expected to stop with SW_EREVOKED. That may happen while the
+	 * simulator still lists the member as LEAVING.
+	 */
 	if (reason->code != SW_EREVOKED ||
 	    (node->membership != REMOVED && node->membership != LEAVING))
 		record_failure(node->cluster, reason->msg, (uint64_t)node->host_number, 0);
@@ -291,8 +298,7 @@ static void break_connections(struct cluster *cluster, int host_number)
 						    cluster->sim.now_ms, (uint64_t)host_number + 1);
 }
 
-/* Causes or repairs one random fault. */
-static void inject_fault(struct cluster *cluster)
+static void cause_or_repair_random_fault(struct cluster *cluster)
 {
 	struct node *node =
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
@@ -346,7 +352,7 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 		if (sim_chance(&cluster->sim, 2))
 			propose_random_entry(cluster);
 		if (inject_faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
-			inject_fault(cluster);
+			cause_or_repair_random_fault(cluster);
 		if (cluster->has_membership_changes && inject_faults &&
 		    sw_rand_below(&cluster->sim.rand, 600) == 0)
 			plan_member_change(cluster);

@@ -144,7 +144,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return 0;
 }
 
-/* Does nothing. This is realistic: a canceled pull continues if another task shares it. */
+/* The pull is not actually canceled. A real pull also continues if another task needs the image. */
 void img_pull_cancel(struct img_puller *p, const void *ctx)
 {
 	(void)p, (void)ctx;
@@ -595,7 +595,10 @@ void rt_exec_cancel(struct rt_exec *e)
 
 /* ---- task records ---- */
 
-/* `dir` is not a real path. It is the host pointer formatted with "%p" (see host_init). */
+/*
+ * `dir` is not a real path. It is a pointer to the struct host, formatted with "%p" (see
+ * host_init).
+ */
 static struct host *host_from_dir(const char *dir)
 {
 	void *h = NULL;

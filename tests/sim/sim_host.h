@@ -45,7 +45,7 @@ struct host {
 	bool faults_disabled;              /* nothing fails at random anymore */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
-	struct host_networking *net;       /* this host, cast to a struct host_networking */
+	struct host_networking *net;       /* a fake that really points to this struct */
 	char *address;                     /* the node's IP address */
 	char records_dir[32];              /* a fake path: this struct's memory address as text */
 	struct ordered_map images;         /* the set of pulled images, keyed by (name hash, 0) */
@@ -75,8 +75,8 @@ void host_wipe(struct host *h);
 /** Whether the task's container is running. */
 bool host_task_is_running(const struct host *h, uint64_t task_id);
 /**
- * Whether the task's program is running, is not being stopped, and passes its health check, if
- * any.
+ * Whether the task's program is running and is not being stopped. If the program has a health
+ * check, the check must also be passing.
  */
 bool host_task_is_healthy(const struct host *h, uint64_t task_id);
 /** Makes the task's program exit with an error. */

@@ -42,7 +42,7 @@ static void io_take_snapshot(void *arg, const struct consensus_snapshot_meta *me
 	m->is_writing_snapshot = true;
 }
 
-/* Serves as both snapshot_discard and snapshot_delete_older. There are no files to delete. */
+/* Implements the two callbacks that delete snapshots. The simulated disk has no files to delete. */
 static void io_ignore_deletion(void *arg, uint64_t index)
 {
 	(void)arg;
@@ -247,9 +247,8 @@ void sim_member_tick(struct sim_member *m)
 	if (m->is_writing_snapshot && sim_chance(m->net->sim, 10)) {
 		m->is_writing_snapshot = false;
 		/*
-		 * Report success for 90% of snapshots. Always report a size of 0, to keep snapshots
-		 * frequent: the larger a snapshot is, the longer the core waits before taking the
-		 * next.
+		 * Let 90% of snapshots succeed. The core waits longer between snapshots if they are
+		 * large, so report a size of 0 to keep them frequent.
 		 */
 		consensus_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}

@@ -56,7 +56,7 @@ static struct core_fixture {
 /* The initial options and state of the next core that is started. */
 static struct consensus_core_options initial_options;
 static uint64_t initial_vote;
-static uint64_t initial_snapshot_overlap; /* how many entries are in both snapshot and log */
+static uint64_t initial_snapshot_overlap; /* how many log entries the snapshot also covers */
 
 /* ---- the core's callbacks ---- */
 
@@ -449,8 +449,9 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
 }
 
 /*
- * Makes the core the leader with the votes of `voter` and `second_voter` (which may be 0), and
- * commits the barrier (the empty entry that begins the core's term).
+ * Gets the core elected with the votes of `voter` and `second_voter`. Pass 0 for `second_voter` if
+ * one vote is enough. The voters then acknowledge the empty entry that begins the core's term, so
+ * that the entry is committed.
  */
 static inline void become_leader_with_votes_from(uint64_t voter, uint64_t second_voter)
 {

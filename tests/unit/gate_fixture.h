@@ -14,7 +14,7 @@ enum {
 	INGRESS_NETWORK_ID = 77,
 	WEB = 5, /* WEB and OTHER are service IDs */
 	OTHER = 6,
-	SELF = 7,         /* both the ID and the node number of this node */
+	SELF = 7,         /* this node's ID, and also its node number */
 	TARGET_PORT = 80, /* the port that the tasks listen on */
 	PUBLISHED_PORT = 8080,
 	NODE_ADDRESS = 0xc0a84d01, /* 192.168.77.1, this node's address */
@@ -127,7 +127,7 @@ static inline void gate_fixture_fini(struct gate_fixture *g)
 
 /**
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
- * applied. `round_robin_offset` is passed to gate_refresh.
+ * applied. `round_robin_offset` is the starting offset for round-robin load balancing.
  */
 static inline void gate_fixture_append_commands(struct gate_fixture *g, uint64_t round_robin_offset,
 						struct sw_buf *text)

@@ -139,7 +139,6 @@ static inline void start_manager(struct manager_group *g, size_t i)
 		on_fatal(g, &err);
 }
 
-/* Returns the first manager's store. */
 static inline const struct store *first_manager_store(const struct manager_group *g)
 {
 	return g->members[0].manager->store;
@@ -274,7 +273,7 @@ static inline int manager_group_teardown(void **state)
 
 /* ---- clients ---- */
 
-/* Connects to manager `i` as node `node_id`. The certificate's OU field is set to `role`. */
+/* Connects to manager `i` as node `node_id`. `role` is the role in the node's certificate. */
 static inline void connect_to(struct manager_group *g, size_t i, uint64_t node_id, const char *role)
 {
 	struct credentials creds = make_node_credentials(g->rpc_fixture, node_id, role, DAY_MS);

@@ -63,7 +63,7 @@ struct world {
 	bool follower_became_leader; /* second_server, a follower, now leads */
 	bool refuse_all;             /* admit() refuses every caller */
 	enum rpc_role role_override; /* the role that admit() assigns, or 0 for no change */
-	/* admit() marks the caller as unconfirmed: the cluster does not list it as a manager yet */
+	/* admit() treats callers as managers that the cluster does not list yet */
 	bool managers_are_unconfirmed;
 	unsigned n_leader_lookups;
 };
@@ -353,7 +353,9 @@ enum {
 	LEADER_UNARY,
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
-	/* In the forwarding tests, the follower's handler forwards the FORWARDED_* methods. */
+	/*
+	 * The FORWARDED_* methods are instead forwarded explicitly, by a handler on the follower.
+	 */
 	FORWARDED_BIDI,
 	FORWARDED_UNARY,
 	N_METHODS

@@ -211,9 +211,9 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	host.has_ipv6 = true;
 	plan_gate_changes(&host, &empty, &plan);
 	/*
-	 * Two steps add addresses to the gate's bridge and VXLAN device. Three more add a next hop,
-	 * a route and a rule for traffic between gates. One step adds the filter for traffic
-	 * between sandboxes.
+	 * There are six IPv6 steps. Two add addresses to the gate's bridge and VXLAN device. Three
+	 * set up routing between gates (a next hop, a route and a rule). One adds the filter for
+	 * traffic between sandboxes.
 	 */
 	assert_int_equal(count_ipv6_steps(&plan), 6);
 	plan_fini(&plan);

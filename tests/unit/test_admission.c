@@ -131,7 +131,10 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		conn_receive(c, raw_call, sizeof raw_call - 1);
 		reactor_run(c->reactor); /* delivers the pending events */
 		reactor_run(c->reactor);
-		/* Only the admitted peer's call counts. */
+		/*
+		 * The first peer's call is dispatched. The second peer is refused, so the count
+		 * stays at 1.
+		 */
 		assert_int_equal(w->n_dispatched_calls, 1);
 	}
 }
@@ -175,7 +178,7 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 
 /*
  * Makes a call over a new channel, and checks that it ends with `code`. The channel expects the
- * server to be node `node_id`, or any node if that is 0.
+ * server to be node `node_id`, unless `node_id` is 0.
  */
 static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int code)
 {

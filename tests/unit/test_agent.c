@@ -330,8 +330,9 @@ static void do_write_identity(char *args)
 }
 
 /*
- * Starts a new agent. `args` may name a variant: "locked" makes the node require its unlock key,
- * "configured" sets more options, and "bare" leaves the host name and the managers unset.
+ * Starts a new agent. `args` may name a variant. With "locked", the node requires its unlock key.
+ * With "configured", additional options are set. With "bare", the host name and the list of
+ * managers are left unset.
  */
 static void do_start(char *args)
 {
@@ -592,7 +593,7 @@ static const struct transcript_command commands[] = {
 	{"disk", do_report_disk},
 	/* invokes the callbacks that the parts were given */
 	{"invoke-callbacks", do_invoke_callbacks},
-	/* FIELDS: delivers a ManagerMessage with a roster, which is outdated if its index is 0 */
+	/* FIELDS: delivers a ManagerMessage with a roster; index 0 marks the roster as outdated */
 	{"deliver", do_deliver_roster},
 	{0},
 };

@@ -45,7 +45,10 @@ static void check_process_and_raise_signal(uv_timer_t *t)
 	SW_ASSERT(getenv("NOTIFY_SOCKET") == NULL);
 	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &file_limit) == 0 &&
 		  file_limit.rlim_cur == file_limit.rlim_max);
-	/* sw_set_loop_thread_flag returns true if the flag was already set. */
+	/*
+	 * The daemon must have marked this thread as the loop thread, and started its stall
+	 * detector. sw_set_loop_thread_flag returns the previous value of the flag.
+	 */
 	SW_ASSERT(sw_set_loop_thread_flag(true) && agent.options.stall_detector->due_ms != 0);
 	raise(SIGPIPE); /* must be ignored */
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);

@@ -36,8 +36,8 @@ static int group_setup(void **state)
 }
 
 /*
- * Calls a method without a request message, and returns the status. If the call passes access
- * control, it fails with SW_EINVAL before it reaches a handler. Takes ownership of `tls`.
+ * Calls a method, and returns the status. No request message is sent, so the call never reaches a
+ * handler. SW_EINVAL therefore means that the call passed access control. Takes ownership of `tls`.
  */
 static int call_and_get_status(const char *method_name, struct rpc_tls *tls)
 {
@@ -81,7 +81,10 @@ static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void
 		SW_EUNAVAIL);
 }
 
-/* A request stays in memory until its caller half-closes, which a hostile worker may never do. */
+/*
+ * The server keeps a request in memory until the caller has finished sending. A hostile worker
+ * might never finish, so the size of requests must be limited.
+ */
 static void large_requests_for_images_are_refused(void **state)
 {
 	static const char *const paths[] = {"/swarm.v1.Peer/Image", "/swarm.v1.Peer/Layer"};

@@ -4,11 +4,12 @@
  * when the leader changes or a subnet is full. The allocator runs once per iteration of the
  * leader's loop; each iteration is called a pass.
  *
- * In most tests, network IDs start at 1 and service IDs at 100. The 100 passed to allocator_run is
- * not an ID: it limits the size of the transaction.
+ * In most tests, network IDs start at 1 and service IDs at 100.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_fixture.h"
+
+enum { MAX_CHANGES = 100 }; /* limits the size of the transaction in allocator_run */
 
 /* If `subnet` is NULL, the cluster chooses one. */
 static void add_network(struct world *w, uint64_t id, const char *subnet)
@@ -43,10 +44,13 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 }
 
 /*
- * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address that
- * the service requests for its first replica (slot 1), or "" for any. Further replicas get the
- * addresses that follow. To keep the service from getting any tasks, set `depends_on` to the name
- * of a service that does not exist.
+ * Adds a service without a virtual IP. `second_network_id` may be 0.
+ *
+ * `address` is the fixed address of the first replica (slot 1); the other replicas get the
+ * addresses that follow it. If `address` is "", the allocator chooses the addresses.
+ *
+ * To keep the service from getting any tasks, set `depends_on` to the name of a service that does
+ * not exist.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -266,7 +270,7 @@ static const Pb__Task *allocate_new_task(struct world *w, struct allocator *a, s
 	t->revision_id = store_service(w->store, 100)->revision_id;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
-	assert_false(allocator_run(a, tx, 100));
+	assert_false(allocator_run(a, tx, MAX_CHANGES));
 	return store_tx_get(tx, PB__KIND__KIND_TASK, id);
 }
 
@@ -291,7 +295,7 @@ static void a_task_without_an_address_reports_why_it_is_waiting(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	allocator_rebuild(a);
 	tx = store_tx_new(w->store, wall_ms(w) + 7);
-	assert_false(allocator_run(a, tx, 100));
+	assert_false(allocator_run(a, tx, MAX_CHANGES));
 	waiting = store_tx_get(tx, PB__KIND__KIND_TASK, 2);
 	assert_int_equal(waiting->state, PB__TASK_STATE__TASK_PENDING);
 	assert_int_equal(waiting->state_ms, wall_ms(w) + 7);
@@ -340,7 +344,7 @@ static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subn
 	leader = allocator_new(w->store);
 	follower = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
-	assert_false(allocator_run(leader, tx, 100));
+	assert_false(allocator_run(leader, tx, MAX_CHANGES));
 	assert_int_equal(commit(w, tx), 0);
 	change.old = (const struct store_object *)old_network;
 	change.new = (const struct store_object *)store_network(w->store, 1);
@@ -375,7 +379,7 @@ static void a_waiting_task_reports_that_its_network_was_removed(void **state)
 	world_free(w);
 }
 
-/* The address is reserved even while its slot has no task. */
+/* A requested address is reserved even while the service that requested it has no tasks. */
 static void a_requested_address_is_not_assigned_to_another_service(void **state)
 {
 	struct world *w = world_new();
@@ -622,8 +626,8 @@ static void the_allocator_continues_after_a_partial_pass(void **state)
 	a = allocator_new(w->store);
 	allocator_schedule_retry(a);
 	tx = store_tx_new(w->store, wall_ms(w));
-	assert_true(allocator_run(a, tx, 2));
-	assert_false(allocator_run(a, tx, 100));
+	assert_true(allocator_run(a, tx, /* max_changes */ 2));
+	assert_false(allocator_run(a, tx, MAX_CHANGES));
 	assert_int_equal(commit(w, tx), 0);
 	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_PENDING), 20);
 	allocator_free(a);

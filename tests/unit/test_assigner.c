@@ -57,24 +57,28 @@ static void log_in_to_registry(struct fixture *f, const char *auth)
 	set_registry_auth(f->store, &f->index, auth);
 }
 
+#define NO_MESSAGE            "-"
+#define NO_CREDENTIALS        "" /* a message without credentials */
+#define CREDENTIALS_WITHDRAWN "?"
+
 /*
- * Checks that the node's next message carries the credentials `auth`. Three values are special: "-"
- * expects no message, "" expects a message without credentials, and "?" expects a message that
- * withdraws the credentials.
+ * Checks the credentials in the node's next message. `auth` is either the expected credentials or
+ * one of the special values above.
  */
-static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *auth)
+static void expect_sent(struct fixture *f, uint64_t node_id, const char *auth)
 {
 	Pb__Assignments *m = assigner_next_message(f->assigner, node_id);
 
 	if (m == NULL) {
-		assert_string_equal(auth, "-");
+		assert_string_equal(auth, NO_MESSAGE);
 		return;
 	}
 	if (m->n_registries == 0)
-		assert_string_equal(auth, "");
+		assert_string_equal(auth, NO_CREDENTIALS);
 	else
-		assert_string_equal(
-			auth, m->registries[0]->spec != NULL ? m->registries[0]->spec->auth : "?");
+		assert_string_equal(auth, m->registries[0]->spec != NULL
+						  ? m->registries[0]->spec->auth
+						  : CREDENTIALS_WITHDRAWN);
 	msg_free(&m->base);
 }
 
@@ -84,35 +88,36 @@ static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 
 	assigner_attach(f->assigner, PULLING_NODE, f->index + 2);
 	assert_true(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	log_in_to_registry(f, "one");
 	assert_true(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	log_in_to_registry(f, "two");
 	assert_false(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
-	expect_auth_sent(f, PULLING_NODE, "two");
+	expect_sent(f, PULLING_NODE, "two");
 }
 
 /*
- * An agent that has just started has no state, so its manager must ask the leader which index is
- * current.
+ * An agent that has just started does not know which Raft index it last saw. Its manager must
+ * therefore ask the leader for the current index, and catch up to that index before sending
+ * anything.
  */
 static void an_agent_without_state_waits_for_the_leader(void **state)
 {
 	struct fixture *f = *state;
 
 	assigner_attach(f->assigner, PULLING_NODE, ASSIGNER_INDEX_UNKNOWN);
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	assigner_set_leader_raft_index(f->assigner, PULLING_NODE, f->index + 1);
 	assert_true(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	log_in_to_registry(f, "one");
-	expect_auth_sent(f, PULLING_NODE, "one");
+	expect_sent(f, PULLING_NODE, "one");
 
 	/* A second answer from the leader changes nothing. */
 	assigner_set_leader_raft_index(f->assigner, PULLING_NODE, f->index + 5);
 	log_in_to_registry(f, "two");
-	expect_auth_sent(f, PULLING_NODE, "two");
+	expect_sent(f, PULLING_NODE, "two");
 }
 
 static void an_agent_that_is_not_ahead_is_served_at_once(void **state)
@@ -121,7 +126,7 @@ static void an_agent_that_is_not_ahead_is_served_at_once(void **state)
 
 	assigner_attach(f->assigner, PULLING_NODE, f->index);
 	assert_false(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
-	expect_auth_sent(f, PULLING_NODE, "");
+	expect_sent(f, PULLING_NODE, NO_CREDENTIALS);
 }
 
 static void credentials_are_sent_only_to_nodes_that_pull_the_image(void **state)
@@ -131,11 +136,11 @@ static void credentials_are_sent_only_to_nodes_that_pull_the_image(void **state)
 	log_in_to_registry(f, "one");
 	assigner_attach(f->assigner, PULLING_NODE, 0);
 	assigner_attach(f->assigner, OTHER_NODE, 0);
-	expect_auth_sent(f, PULLING_NODE, "one");
-	expect_auth_sent(f, OTHER_NODE, "");
+	expect_sent(f, PULLING_NODE, "one");
+	expect_sent(f, OTHER_NODE, NO_CREDENTIALS);
 	log_in_to_registry(f, "two");
-	expect_auth_sent(f, PULLING_NODE, "two");
-	expect_auth_sent(f, OTHER_NODE, "-");
+	expect_sent(f, PULLING_NODE, "two");
+	expect_sent(f, OTHER_NODE, NO_MESSAGE);
 }
 
 static void unneeded_credentials_are_withdrawn(void **state)
@@ -145,12 +150,12 @@ static void unneeded_credentials_are_withdrawn(void **state)
 
 	log_in_to_registry(f, "one");
 	assigner_attach(f->assigner, PULLING_NODE, 0);
-	expect_auth_sent(f, PULLING_NODE, "one");
+	expect_sent(f, PULLING_NODE, "one");
 	tx = store_tx_new(f->store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, REGISTRY_ID);
 	commit(f, tx);
-	expect_auth_sent(f, PULLING_NODE, "?");
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, CREDENTIALS_WITHDRAWN);
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 }
 
 /*
@@ -193,7 +198,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	assert_int_equal(m->n_removed_tasks, 1);
 	msg_free(&m->base);
 	log_in_to_registry(f, "one");
-	expect_auth_sent(f, PULLING_NODE, "one");
+	expect_sent(f, PULLING_NODE, "one");
 }
 
 /* A node's last task on a network ends, and another is assigned before the agent is notified. */
@@ -218,7 +223,7 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	msg_add(&t->networks, &t->n_networks, attachment);
 	commit(f, tx);
 	assigner_attach(f->assigner, PULLING_NODE, 0);
-	expect_auth_sent(f, PULLING_NODE, "");
+	expect_sent(f, PULLING_NODE, NO_CREDENTIALS);
 
 	tx = store_tx_new(f->store, 1);
 	t = msg_clone_of(Pb__Task, store_task(f->store, TASK_ID));
@@ -243,13 +248,13 @@ static void an_agent_is_not_sent_its_own_status_reports(void **state)
 	Pb__Assignments *m;
 
 	assigner_attach(f->assigner, PULLING_NODE, 0);
-	expect_auth_sent(f, PULLING_NODE, "");
+	expect_sent(f, PULLING_NODE, NO_CREDENTIALS);
 	for (int task_state = PB__TASK_STATE__TASK_PREPARING;
 	     task_state <= PB__TASK_STATE__TASK_RUNNING; task_state += TASK_STATE_STEP) {
 		tx = store_tx_new(f->store, 1);
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->state = task_state;
 		commit(f, tx);
-		expect_auth_sent(f, PULLING_NODE, "-");
+		expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	}
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->desired =
@@ -259,7 +264,7 @@ static void an_agent_is_not_sent_its_own_status_reports(void **state)
 	 * The agent is not told to stop the task until `may_stop` is set. The leader sets that flag
 	 * once all nodes have stopped routing new connections to the task.
 	 */
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->may_stop = true;
 	commit(f, tx);
@@ -282,11 +287,11 @@ static void a_session_is_not_woken_again_until_all_its_messages_are_sent(void **
 
 	assigner_set_wake_callback(f->assigner, count_wakeup, &n_wakeups);
 	assigner_attach(f->assigner, PULLING_NODE, 0);
-	expect_auth_sent(f, PULLING_NODE, "");
+	expect_sent(f, PULLING_NODE, NO_CREDENTIALS);
 	log_in_to_registry(f, "one");
-	expect_auth_sent(f, PULLING_NODE, "one");
+	expect_sent(f, PULLING_NODE, "one");
 	assert_int_equal(n_wakeups, 1);
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 	log_in_to_registry(f, "two");
 	assert_int_equal(n_wakeups, 2);
 }
@@ -300,7 +305,7 @@ static void a_node_without_a_session_is_ignored(void **state)
 				  f->index);
 	assert_false(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	assert_int_equal(assigner_acked_index(f->assigner, PULLING_NODE), 0);
-	expect_auth_sent(f, PULLING_NODE, "-");
+	expect_sent(f, PULLING_NODE, NO_MESSAGE);
 }
 
 static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
@@ -381,8 +386,8 @@ static void set_node_address(struct fixture *f, uint64_t id, const char *address
 }
 
 /*
- * Adds PULLING_NODE and THIRD_NODE; only the first has a task. OTHER_NODE's agent receives
- * both as peers and acknowledges them.
+ * Adds PULLING_NODE and THIRD_NODE; only the first has a task. Then starts a session for
+ * OTHER_NODE, which receives and acknowledges a view that lists both nodes as peers.
  */
 static void add_two_nodes(struct fixture *f)
 {

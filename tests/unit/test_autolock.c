@@ -188,7 +188,7 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 static void enabling_autolock_can_be_resumed_after_an_interruption(void **state)
 {
 	(void)state;
-	/* With this directory in the way, the decrypted disk key cannot be written. */
+	/* Make the write of the decrypted disk key fail, by putting a directory in its way. */
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
 	assert_true(private_key_is_plaintext());

@@ -106,12 +106,13 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "truncated");
 	/*
-	 * The content is 3 MiB of state, plus 4 bytes for the bootstrap message and 4 for its
-	 * prefix. The final chunk therefore holds 8 bytes. Cut off that chunk, including its 4-byte
-	 * length and its authentication tag. The remaining chunks are intact, but none of them is
-	 * marked as the last.
+	 * Remove the whole final chunk. The remaining chunks are intact, but none of them is marked
+	 * as the last.
+	 *
+	 * The bootstrap message and its prefix make the content 8 bytes longer than 3 MiB. The
+	 * final chunk therefore consists of a 4-byte length, 8 bytes of content and a tag.
 	 */
-	write_damaged(intact, n - (4 + 4 + 4 + PASSPHRASE_TAG_SIZE), n);
+	write_damaged(intact, n - (4 + 8 + PASSPHRASE_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");
 	free(intact);
 }
@@ -147,7 +148,7 @@ static void the_description_of_a_backup_counts_the_objects_of_each_kind(void **s
 	/* Build a snapshot of the store: a header followed by rows. */
 	backup_append_length_prefixed(&snapshot, "header", 6);
 	backup_append_length_prefixed(&snapshot, "\xff", 1); /* a row that can't be decoded */
-	/* Each kind gets as many rows as its enum value, so that all counts differ. */
+	/* The kind with enum value N gets N rows, so that all counts differ. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;
 		uint8_t packed[32];

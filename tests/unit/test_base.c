@@ -598,7 +598,7 @@ static void a_missing_or_incomplete_libcurl_is_reported(void **state)
 	curl_substitute = NULL;
 }
 
-static void a_long_value_is_truncated_without_breaking_its_log_line(void **state)
+static void a_log_line_stays_valid_when_a_long_value_is_truncated(void **state)
 {
 	sw_autoclose int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
 	static char value[20000], line[sizeof value];
@@ -670,7 +670,7 @@ int main(void)
 		cmocka_unit_test(system_errors_are_mapped_to_codes),
 		cmocka_unit_test(a_blocking_call_is_reported_only_on_an_event_loop_thread),
 		cmocka_unit_test(the_log_is_json_unless_it_goes_to_a_terminal),
-		cmocka_unit_test(a_long_value_is_truncated_without_breaking_its_log_line),
+		cmocka_unit_test(a_log_line_stays_valid_when_a_long_value_is_truncated),
 		cmocka_unit_test(the_log_is_timestamped_and_filtered_by_level),
 		cmocka_unit_test(incomplete_and_zero_ids_are_refused),
 		cmocka_unit_test(only_transient_errors_are_retryable),

@@ -41,9 +41,13 @@ int statvfs(const char *path, struct statvfs *s)
 }
 
 /*
- * Runs a step of a fake Dockerfile. The step "from" requests a base image, "run" requests the
- * network, and "print" emits an event. The step "stall" waits until the build is canceled, and
- * "flood" keeps emitting events until the build is canceled.
+ * Runs a step of a fake Dockerfile. These steps are available:
+ *
+ *     from    requests a base image
+ *     run     requests the network
+ *     print   emits an event
+ *     stall   waits until the build is canceled
+ *     flood   emits events until the build is canceled
  */
 static int run_step(const struct bld_host *host, const char *step, struct sw_error *err)
 {

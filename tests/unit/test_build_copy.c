@@ -122,8 +122,8 @@ static int teardown(void **state)
 	return chdir("/") ?: umount2(test_dir, MNT_DETACH) ?: rmdir(test_dir);
 }
 
-/* Puts the destination on another file system, so that the kernel can't copy data directly. */
-static void mount_destination(const char *options)
+/* Mounts a new tmpfs with these options on the destination directory. */
+static void mount_tmpfs_on_destination(const char *options)
 {
 	bld_root_close(&dest_root, NULL);
 	assert_int_equal(mount("tmpfs", "to", "tmpfs", 0, options), 0);
@@ -227,7 +227,7 @@ static void a_copy_fails_if_the_disk_is_full(void **state)
 	sw_autofree char *large_text = sw_asprintf("%*s", 1 << 18, "");
 
 	(void)state;
-	mount_destination("size=64k");
+	mount_tmpfs_on_destination("size=64k");
 	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/small", &err), 0);
 	assert_dest_file_text("/small", "text");
 	write_file("from/large", large_text);
@@ -245,7 +245,7 @@ static void a_copy_fails_if_an_entry_cannot_be_created(void **state)
 					       {"d/pipe", "create /: No space"}};
 
 	(void)state;
-	mount_destination("nr_inodes=1");
+	mount_tmpfs_on_destination("nr_inodes=1");
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
 		assert_failed(bld_copy_path(&copy_options, cases[i][0], "/", &err), cases[i][1]);
 	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/a", &err),
@@ -426,7 +426,7 @@ static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 static void leftover_mounts_are_removed_but_their_parent_directory_is_kept(void **state)
 {
 	(void)state;
-	mount_destination(NULL);
+	mount_tmpfs_on_destination(NULL);
 	assert_int_equal(mkdir("to/leftover", 0700), 0);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(mount("tmpfs", "to/leftover", "tmpfs", 0, NULL), 0);

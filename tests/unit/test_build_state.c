@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 /*
- * Registries and the `image history` command match layers to steps in order, skipping the steps
- * that are marked as empty.
+ * Tools that show an image's history pair each step with the next layer. A step that adds no layer
+ * must be marked "empty_layer", so that they skip it.
  */
 static void the_history_marks_steps_without_a_layer(void **state)
 {

@@ -84,9 +84,9 @@ static void apply_mount(const json_t *m)
 }
 
 /*
- * Sets up the container's mounts, and runs the last argument of the container's command in the
- * host's shell. The shell starts in the container's root. The environment variable CONFIG holds the
- * container's configuration, and TOP is the path of the transcript's working directory.
+ * Pretends to run a container. Sets up its mounts, and then passes the last argument of its command
+ * to the host's "sh -c". The shell starts in the container's root. The environment variable CONFIG
+ * holds the container's configuration, and TOP is the path of the transcript's working directory.
  */
 static void run_container(const char *bundle)
 {
@@ -180,9 +180,9 @@ static void prune_store(char *args)
 }
 
 /*
- * The options "cancel", "unlock" and "prune" trigger an action during a build. For example,
- * cancel=abc cancels the build when `text` starts with "abc". `text` is the name of a step or a
- * line of its output.
+ * `text` is the name of a build step, or a line of its output. The options "cancel", "unlock" and
+ * "prune" each trigger an action when `text` starts with the option's value. For example,
+ * cancel=abc cancels the build when `text` starts with "abc".
  */
 static void run_triggered_actions(const char *text)
 {

@@ -1,7 +1,8 @@
 // links: ca
 /*
- * Tests peer admission, and the initial objects of a new cluster. A manager uses the cluster's
- * state, and not just the peer's certificate, to decide whether to admit a peer and in which role.
+ * Tests peer admission, and the initial objects of a new cluster. A manager decides whether to
+ * admit a peer, and in which role. The decision depends on the cluster's state as well as on the
+ * peer's certificate.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -129,9 +130,9 @@ static void a_demoted_manager_becomes_a_worker_once_it_leaves_the_raft_group(voi
 }
 
 /*
- * A manager that was down may have missed a peer's promotion. Such a peer is admitted as an
- * "unconfirmed" manager: its Raft messages are accepted, but it may not forward calls from
- * operators.
+ * A manager that was down may not know that a peer has been promoted. If the peer presents a
+ * manager's certificate, it is admitted as an "unconfirmed" manager: its Raft messages are
+ * accepted, but it may not forward calls from operators.
  */
 static void the_role_comes_from_the_certificate_if_the_store_is_out_of_date(void **state)
 {
