@@ -199,7 +199,7 @@ static void opening_and_closing_both_count_as_use(void **state)
 	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, NULL), 0);
 	/* The directory's name is the first half of the ID's SHA-256 hash. */
 	assert_string_equal(strrchr(dir, '/'), "/ca978112ca1bbdcafac231b39a23dc4d");
-	close(fd); /* as if the step were killed before bld_cache_close */
+	close(fd); /* as if the build step were killed before bld_cache_close */
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0);
 	fd = open(dir, O_RDONLY | O_CLOEXEC);
 	set_last_use(dir, 1000);

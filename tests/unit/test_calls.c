@@ -3,9 +3,9 @@
  * Tests the RPCs that an operator makes to a manager. The manager is real, with its Raft log and
  * RPC server, but the agent is a fake.
  *
- * These tests use only the first manager of the group that manager_fixture.h sets up. The group's
- * `rpc_fixture` holds the event loop, the CA and the RPC client. The fake agent listens on that
- * fixture's `second_server`.
+ * manager_fixture.h sets up a group of managers, but these tests use only the first one. The
+ * group's `rpc_fixture` holds the event loop, the CA, the RPC client and the fake agent's server
+ * (`second_server`).
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"

@@ -57,8 +57,9 @@ static int fixture_teardown(void **state)
 }
 
 /*
- * Adds a row (a changed object) to the log entry. The object is always a cluster with the given
- * root CA, whatever `kind` says. This lets a test check that rows of other kinds are ignored.
+ * Adds a row (a changed object) to the log entry. The object is a cluster with the given root CA. A
+ * test can pass the wrong `kind` to check that the manager reads only the rows that are marked as
+ * clusters.
  */
 static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 		    int64_t cert_lifetime_ms)

@@ -183,7 +183,7 @@ static int connect_to_forwarded_port(const char *address)
 	return fd;
 }
 
-static void port_forward_relays_each_port_and_defaults_to_loopback(void **state)
+static void port_forward_relays_each_port_and_listens_on_loopback_by_default(void **state)
 {
 	char reply[16] = "";
 
@@ -357,7 +357,7 @@ int main(void)
 		cmocka_unit_test(login_asks_for_a_missing_user_name),
 		cmocka_unit_test(exec_forwards_every_keystroke_and_the_size_of_the_terminal),
 		cmocka_unit_test(exec_waits_for_a_slow_terminal),
-		cmocka_unit_test(port_forward_relays_each_port_and_defaults_to_loopback),
+		cmocka_unit_test(port_forward_relays_each_port_and_listens_on_loopback_by_default),
 		cmocka_unit_test(port_forward_reports_a_refused_connection_and_continues),
 		cmocka_unit_test(port_forward_fails_if_the_local_port_is_taken),
 		cmocka_unit_test(the_dashboard_is_read_only_by_default),

@@ -25,7 +25,7 @@ static struct termios settings_of(int fd)
 	return settings;
 }
 
-static void raw_mode_keeps_the_erase_key_and_a_second_restore_does_nothing(void **state)
+static void raw_mode_keeps_the_erase_key_and_is_undone_only_once(void **state)
 {
 	sw_autoclose int master = -1, slave = -1;
 	struct termios expected;
@@ -86,7 +86,7 @@ static void a_pipe_is_polled_directly(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(raw_mode_keeps_the_erase_key_and_a_second_restore_does_nothing),
+		cmocka_unit_test(raw_mode_keeps_the_erase_key_and_is_undone_only_once),
 		cmocka_unit_test(bad_descriptors_are_reported_but_a_broken_pipe_is_not),
 		cmocka_unit_test(a_pipe_is_polled_directly),
 	};

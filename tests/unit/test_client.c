@@ -39,7 +39,10 @@ static struct rpc_stream {
 	/* These are set by the test. */
 	unsigned duration_ms; /* how long each call lasts, unless it is canceled */
 	const char *reply;    /* sent once in each call */
-	/* If set, replaces `reply` in the first call, which then fails with SW_ENOTLEADER. */
+	/*
+	 * If this is set, the first call sends it instead of `reply`, and then fails with
+	 * SW_ENOTLEADER.
+	 */
 	const char *first_reply;
 	unsigned reply_after_ms;   /* how far into the call the reply is sent */
 	const char *resolve_reply; /* the reply to the ImageResolve method */
@@ -448,8 +451,8 @@ static void exec_with_a_terminal_keeps_its_stream_open_for_resize_messages(void 
 }
 
 /*
- * Cancels a build by returning false. This function is the should_continue callback of an observer,
- * which is a set of callbacks that monitor a build.
+ * An observer is a set of callbacks that monitor a build. This callback cancels the build by
+ * returning false.
  */
 static bool never_continue(void *arg)
 {

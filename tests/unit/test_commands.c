@@ -2,8 +2,8 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 /*
  * Runs every swarmctl command against fake managers and a fake agent, which record the requests
- * they get. The transcripts are in data/commands (see lib/transcript.h). A line such as
- * "$ node rm n1" runs a command, and is followed by its results:
+ * they get. The test cases are the transcripts in data/commands (see lib/transcript.h). A line such
+ * as "$ node rm n1" runs a command, and is followed by its results:
  *
  *     > NodeRemove ref: "n1"     a request
  *     n1                         a line of standard output
@@ -96,7 +96,7 @@ static struct fake_manager *manager;
 /*
  * Records what the transcripts have covered. Each key is a command or an option, such as "node rm"
  * or "node rm --force". The value is NULL for an option that had no effect, and a dummy pointer
- * otherwise. check_failures also uses this map to remember which commands it has already rerun.
+ * otherwise. check_failures adds keys of its own, to remember which commands it has already rerun.
  */
 static struct sw_strmap coverage;
 

@@ -67,7 +67,7 @@ static const struct {
 	{"oom-score-adj", DROPPED_BY_DOCKER},
 	{"tmpfs-one", DROPPED_BY_DOCKER},
 	{"restart-noq", "we honor `restart: no`; Docker's CLI drops it and always restarts"},
-	{"restart-no", "same as restart-noq"},
+	{"restart-no", "same as the previous case"},
 	{"duration-07", "we store durations in milliseconds, so 1 µs becomes 1 ms"},
 	{"ports-long-05", REFUSED_EARLY},
 	{"ports-long-06", REFUSED_EARLY},
@@ -271,9 +271,9 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 }
 
 /*
- * The output of `stack config` must deploy the same stack as the files themselves. The check is
- * skipped if the output has a `version` key and contains dollar signs. Like Docker, we don't escape
- * the dollar signs in that case, so they would be read back as variables.
+ * The output of `stack config` must deploy the same stack as the files themselves. There is one
+ * exception: like Docker, we don't escape dollar signs if the output has a `version` key. They
+ * would be read back as variables, so such output is checked only if it has no dollar signs.
  */
 static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {

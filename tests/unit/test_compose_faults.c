@@ -270,7 +270,7 @@ static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 	compose_result_fini(&r);
 }
 
-static void errors_are_sorted_and_show_the_line_with_a_caret(void **state)
+static void errors_are_sorted_and_a_caret_marks_their_column(void **state)
 {
 	sw_autofree char *diagnostics = load_expecting_errors("services:\n"
 							      "  b: {image: x, ports: [a]}\n"
@@ -329,7 +329,7 @@ static void messages_are_sorted_by_position_and_ties_keep_their_order(void **sta
 			 "a:3:1: fourth\nb:1:1: fifth\n");
 }
 
-static void source_excerpts_mask_control_characters_and_omit_long_lines(void **state)
+static void control_characters_are_masked_and_long_lines_are_not_quoted(void **state)
 {
 	sw_autofree char *text = sw_asprintf("a\033b\177\n%0200d\n%0201d\n", 0, 0);
 	sw_autofree char *expected = sw_asprintf("a: whole file\n"
@@ -389,7 +389,7 @@ static void expect_error(char *owned_text, const char *expected)
 		fail_msg("expected \"%s\", got %.300s", expected, diagnostics);
 }
 
-static void oversized_input_is_refused(void **state)
+static void oversized_empty_or_badly_encoded_input_is_refused(void **state)
 {
 	static const char billion_laughs[] = "a: &a [x,x,x,x,x,x,x,x,x,x]\n"
 					     "b: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"
@@ -433,12 +433,12 @@ int main(void)
 		cmocka_unit_test(no_key_is_silently_ignored),
 		cmocka_unit_test(a_platform_restricts_placement),
 		cmocka_unit_test(manager_errors_are_traced_to_a_line_in_the_file),
-		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
+		cmocka_unit_test(errors_are_sorted_and_a_caret_marks_their_column),
 		cmocka_unit_test(an_error_is_traced_to_the_object_with_the_longest_matching_name),
 		cmocka_unit_test(messages_are_sorted_by_position_and_ties_keep_their_order),
-		cmocka_unit_test(source_excerpts_mask_control_characters_and_omit_long_lines),
+		cmocka_unit_test(control_characters_are_masked_and_long_lines_are_not_quoted),
 		cmocka_unit_test(at_most_100_errors_and_200_warnings_are_shown),
-		cmocka_unit_test(oversized_input_is_refused),
+		cmocka_unit_test(oversized_empty_or_badly_encoded_input_is_refused),
 		cmocka_unit_test(excess_errors_are_only_counted),
 	};
 

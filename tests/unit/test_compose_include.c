@@ -128,7 +128,8 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void a_base_file_for_extends_uses_its_own_directory_but_not_its_own_dotenv(void **state)
+/* A base file is a file that an `extends` key refers to. */
+static void a_base_file_uses_its_own_directory_but_not_its_own_dotenv(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -381,7 +382,7 @@ static void at_most_1000_files_are_read(void **state)
 }
 
 /* Three services extend a faulty service in b.yml, but the error is reported only once. */
-static void a_base_file_for_extends_is_loaded_only_once(void **state)
+static void a_base_file_is_loaded_only_once(void **state)
 {
 	sw_autofree char *text =
 		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
@@ -436,14 +437,13 @@ int main(void)
 		cmocka_unit_test(an_included_project_has_its_own_directory_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
-		cmocka_unit_test(
-			a_base_file_for_extends_uses_its_own_directory_but_not_its_own_dotenv),
+		cmocka_unit_test(a_base_file_uses_its_own_directory_but_not_its_own_dotenv),
 		cmocka_unit_test(a_service_from_an_included_file_can_be_extended),
 		cmocka_unit_test(services_in_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_error_includes_its_position_and_reason),
 		cmocka_unit_test(yaml_aliases_count_toward_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
-		cmocka_unit_test(a_base_file_for_extends_is_loaded_only_once),
+		cmocka_unit_test(a_base_file_is_loaded_only_once),
 		cmocka_unit_test(runaway_includes_and_extends_are_refused),
 	};
 

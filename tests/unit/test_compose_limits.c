@@ -107,9 +107,9 @@ static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **
 static void the_number_of_comparisons_during_merging_is_limited(void **state)
 {
 	/*
-	 * Service b inherits two lists, and adds "z" to both. Each of the 4 inherited items is
-	 * compared with "z", which adds 1 to the counter, and then copied, which adds 100. The
-	 * total is 404.
+	 * Service b inherits two lists of two items, and adds "z" to both. Each inherited item is
+	 * compared with "z" and then copied. A copy counts as 100 comparisons, so the total is 4 *
+	 * 101 = 404.
 	 */
 	static const char text[] = "services: {a: {dns: [x, y], cap_add: [x, y]}, "
 				   "b: {extends: a, dns: [z], cap_add: [z]}}";

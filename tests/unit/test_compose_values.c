@@ -89,8 +89,8 @@ static void a_config_has_exactly_one_source(void **state)
 }
 
 /*
- * A bare name is a name without a value. The stack file declares version 3.9, so the rules of
- * `docker stack deploy` apply. The test also checks that a leading byte order mark is ignored.
+ * A bare name has no "=" after it. The stack file declares version 3.9, so the rules of `docker
+ * stack deploy` apply. The env file starts with a byte order mark, which must be ignored.
  */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {

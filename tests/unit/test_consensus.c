@@ -546,9 +546,9 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * For a corrupt log, the operator is advised to discard the log and rejoin the cluster.
- * A log from a later release needs different advice: if every member has been downgraded,
- * discarding the logs would destroy the cluster's state.
+ * A log from a later release must not be reported as corrupt, because that error advises the
+ * operator to discard the log. If every member has been downgraded, following the advice would
+ * destroy the cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -860,7 +860,10 @@ static void a_sole_surviving_member_can_recover_the_cluster(void **state)
 			 update_digest(saved.digest, (const uint8_t *)"new", 3));
 	propose(3, 10, 10);
 
-	/* Members 1 and 2, a majority of the old group, come back but stop with a fatal error. */
+	/*
+	 * Members 1 and 2 come back. Although they are a majority of the old group, they must stop
+	 * with a fatal error.
+	 */
 	start_member(1);
 	start_member(2);
 	assert_true(run_until(only_members_1_and_2_had_fatal_errors, &members[3]));

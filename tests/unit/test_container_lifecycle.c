@@ -233,8 +233,8 @@ static void do_kill(char *args)
 }
 
 /*
- * Waits until the container's exit is reported, or until rt_describe_current_op returns a different
- * description. The description changes if the runtime must first kill leftover processes.
+ * Waits for the container to exit, and prints the result. If the runtime first begins another
+ * operation, such as killing leftover processes, stops waiting and prints that operation instead.
  */
 static void do_wait(char *args)
 {

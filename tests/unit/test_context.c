@@ -479,7 +479,9 @@ static void a_digest_depends_on_names_modes_contents_and_link_targets(void **sta
 	}
 }
 
-/* A digest of a symlink would be unreliable: it would not change when the target file did. */
+/*
+ * A symlink's digest would be unreliable: it would stay the same even if the target file changed.
+ */
 static void a_path_to_or_through_a_symlink_has_no_digest(void **state)
 {
 	static const struct {

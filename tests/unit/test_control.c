@@ -246,7 +246,7 @@ static void a_service_can_be_created_again_once_it_is_fully_removed(void **state
 	world_free(w);
 }
 
-/* Revisions belong to the same family if they differ only in their placement settings. */
+/* Revisions belong to the same family if they differ only in placement or pull policy. */
 static void a_placement_change_keeps_the_revision_family(void **state)
 {
 	struct world *w = world_new();

@@ -599,7 +599,9 @@ static void calls_behave_as_in_their_transcripts(void **state)
 
 enum { N_EVENTS = 20000 };
 
-/* A client's copy of the set of events, kept up to date by a Watch call. */
+/*
+ * A client's copy of the IDs of the Event objects in the store. A Watch call keeps it up to date.
+ */
 struct mirror {
 	struct ordered_map ids;
 	size_t n_received;

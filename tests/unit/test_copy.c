@@ -31,9 +31,9 @@ struct entry {
 };
 
 /*
- * Creates the test's directory and makes it the working directory. Sets *state to the directory's
- * path. The directory has two subdirectories: "in" is the destination of every copy, and "outside"
- * holds source files. No copy may write to "outside".
+ * Creates a temporary directory, changes into it, and stores its path in *state. The directory has
+ * two subdirectories: "in" is the destination of every copy, and "outside" holds source files. No
+ * copy may write to "outside".
  */
 static int setup(void **state)
 {

@@ -29,9 +29,9 @@ static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_i
 }
 
 /*
- * The leader fails before it can commit the entry that adds us. We ask the new leader whether we
- * are still a member, and get a removal notice. We must ignore the notice and wait to be added
- * again.
+ * The leader fails before it can commit the entry that adds us. We then send a vote request to the
+ * new leader, to find out whether we are a member, and get a removal notice in reply. We must
+ * ignore the notice and wait to be added again.
  */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
@@ -52,7 +52,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	assert_int_equal(consensus_core_applied_index(fixture.core), 4);
 }
 
-static void a_removed_member_is_notified(void **state)
+static void a_member_stops_when_it_gets_a_removal_notice(void **state)
 {
 	(void)state;
 	/* We act on the notice even if we have just started and don't yet know the commit index. */
@@ -361,7 +361,7 @@ static void terms_never_decrease_in_a_log(void **state)
 /* ---- the core as leader ---- */
 
 /*
- * S7: the leader can't be sure that a voter has the latest configuration until that voter answers.
+ * S7: until a voter answers, the leader can't be sure that the voter has the latest configuration.
  */
 static void membership_changes_wait_until_all_voters_are_up_to_date(void **state)
 {
@@ -535,8 +535,8 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 
 /*
  * S12: the leader is the sole voter, and promotes a second member to voter. If the leader wrote the
- * promotion to its own disk first, and then crashed before the new voter had received the entry, no
- * member could become the leader.
+ * promotion to its own disk first, a crash could leave it with the only copy. No member could then
+ * become the leader.
  */
 static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {
@@ -559,9 +559,8 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 }
 
 /*
- * S12: member 1 has delayed writing the entry that promotes member 2. Member 2 then becomes the
- * leader with that entry in its log, so member 1 must now write the entry, along with any later
- * ones.
+ * S12: we have delayed writing the entry that promotes member 2. Member 2 then becomes the leader
+ * with that entry in its log, so we must now write the entry, along with any later ones.
  */
 static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void **state)
 {
@@ -653,7 +652,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_new_member_is_not_mistaken_for_a_removed_one, teardown),
-		cmocka_unit_test_teardown(a_removed_member_is_notified, teardown),
+		cmocka_unit_test_teardown(a_member_stops_when_it_gets_a_removal_notice, teardown),
 		cmocka_unit_test_teardown(a_snapshot_from_a_former_leader_is_rejected, teardown),
 		cmocka_unit_test_teardown(an_append_may_begin_before_our_snapshot, teardown),
 		cmocka_unit_test_teardown(the_log_on_disk_may_overlap_the_snapshot, teardown),

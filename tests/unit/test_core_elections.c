@@ -261,6 +261,7 @@ static void a_standby_is_skipped_when_followers_take_turns_campaigning(void **st
 	assert_int_equal(ms_until_tick(), 5);
 }
 
+/* A late timer suggests that this process was frozen, so heartbeats may be waiting to be read. */
 static void an_election_is_postponed_if_its_timer_fires_twenty_milliseconds_late(void **state)
 {
 	(void)state;
@@ -328,7 +329,7 @@ static void a_follower_that_was_frozen_postpones_the_election_only_once(void **s
 	assert_true(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
 }
 
-static void a_leader_steps_down_when_peers_are_silent_but_not_after_being_frozen(void **state)
+static void a_leader_survives_being_frozen_but_steps_down_if_its_peers_stay_silent(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -395,7 +396,7 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_follower_that_was_frozen_postpones_the_election_only_once, teardown),
 		cmocka_unit_test_teardown(
-			a_leader_steps_down_when_peers_are_silent_but_not_after_being_frozen,
+			a_leader_survives_being_frozen_but_steps_down_if_its_peers_stay_silent,
 			teardown),
 		cmocka_unit_test_teardown(
 			leadership_is_announced_exactly_once_after_the_barrier_is_committed,

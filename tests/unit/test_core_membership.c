@@ -203,14 +203,13 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "moved"), 0);
 	advance_clock(50);
 	assert_int_equal(consensus_core_last_index(fixture.core), 2);
+	/* Node 4 is not a member, but it gets no removal notice before the barrier is committed. */
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(find_sent_frame(4, CONSENSUS_FRAME_REMOVED, NULL));
 	receive_ack(2, 2);
 	advance_clock(20);
 	assert_int_equal(consensus_core_last_index(fixture.core), 3);
-	/*
-	 * Non-member 4 still gets no removal notice, because the new configuration is uncommitted.
-	 */
+	/* Node 4 still gets no notice, because the new configuration is not committed yet. */
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(find_sent_frame(4, CONSENSUS_FRAME_REMOVED, NULL));
 }

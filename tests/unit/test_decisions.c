@@ -446,7 +446,10 @@ static void do_enable_events(char *args)
 	fixture.show_events = true;
 }
 
-/* Refuses six transactions as too large. Each refusal makes the next transaction smaller. */
+/*
+ * Refuses six transactions as too large. Each refusal makes the leader lower its size limit, until
+ * it writes only one object per pass.
+ */
 static void do_limit_pass_size(char *args)
 {
 	(void)args;
@@ -687,7 +690,7 @@ static void do_attach(char *args)
 	assigner_attach(fixture.assigner, parse_id(&args), 0);
 }
 
-/* Appends `m` to `out`, after applying `edit`, which removes the uninteresting fields. */
+/* Appends `m` to `out` as text. `edit` is applied to `m` first, to remove irrelevant fields. */
 static void format_message(const char *name, void *m, const char *edit, struct sw_buf *out)
 {
 	msg_text_edit(m, edit);

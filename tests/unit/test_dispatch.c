@@ -128,9 +128,7 @@ static void add_cluster_and_node(struct fixture *f, struct store_tx *tx)
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-/*
- * Stores `n` copies of `letter` as the registry credentials.
- */
+/* Stores `n` copies of `letter` as the registry credentials. */
 static void store_credentials(struct fixture *f, char letter, size_t n)
 {
 	sw_autofree char *auth = sw_alloc(n + 1);
@@ -328,8 +326,8 @@ static void an_idle_agent_receives_every_change(void **state)
 }
 
 /*
- * The agent stops reading. The first change is too large for the server's buffers, so its message
- * stays in the queue.
+ * The agent stops reading. The first change is too large for the connection's buffers, so its
+ * message stays in the manager's send queue.
  */
 static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 {

@@ -392,7 +392,8 @@ static void every_large_message_is_split_into_parts_in_the_same_way(void **state
  * Calls put_object, then checks that agent1 receives `expected`. If `expected` is NULL, agent1 must
  * receive nothing.
  */
-static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
+static void put_object_and_expect(Pb__Kind kind, uint64_t id, const char *text,
+				  const char *expected)
 {
 	run_loop_once();
 	sw_buf_reset(&agent1->received);
@@ -406,11 +407,11 @@ static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char
 static void an_agent_is_sent_its_role_and_settings_only_when_they_change(void **state)
 {
 	(void)state;
-	expect_sent(PB__KIND__KIND_NODE, 1, "message: busy", NULL);
-	expect_sent(PB__KIND__KIND_EVENT, 1, "", NULL);
-	expect_sent(PB__KIND__KIND_EVENT, 1, NULL, NULL);
-	expect_sent(PB__KIND__KIND_CLUSTER, 1, "webhooks { }", NULL);
-	expect_sent(PB__KIND__KIND_CLUSTER, 1, "heartbeat_ms: 700", "heartbeat_ms: 700");
+	put_object_and_expect(PB__KIND__KIND_NODE, 1, "message: busy", NULL);
+	put_object_and_expect(PB__KIND__KIND_EVENT, 1, "", NULL);
+	put_object_and_expect(PB__KIND__KIND_EVENT, 1, NULL, NULL);
+	put_object_and_expect(PB__KIND__KIND_CLUSTER, 1, "webhooks { }", NULL);
+	put_object_and_expect(PB__KIND__KIND_CLUSTER, 1, "heartbeat_ms: 700", "heartbeat_ms: 700");
 }
 
 static void a_revocation_is_not_listed_once_it_has_expired(void **state)
@@ -419,7 +420,7 @@ static void a_revocation_is_not_listed_once_it_has_expired(void **state)
 		sw_asprintf("subject: a expires_ms: %lld", (long long)sw_wall_ms());
 
 	(void)state;
-	expect_sent(PB__KIND__KIND_REVOCATION, 1, text, "roster");
+	put_object_and_expect(PB__KIND__KIND_REVOCATION, 1, text, "roster");
 	assert_false(has_received(agent1, "revoked"));
 }
 
@@ -435,14 +436,15 @@ static void a_dropped_revision_is_sent_again_when_a_task_needs_it(void **state)
 	put_object(PB__KIND__KIND_REVISION, 1,
 		   "task { container { image: \"reg:1/a\" secrets { object_id: gone } configs { "
 		   "object_id: gone } } }");
-	expect_sent(PB__KIND__KIND_TASK, 1, task, "revisions {");
-	expect_sent(PB__KIND__KIND_TASK, 2, task, "tasks {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, task, "revisions {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 2, task, "tasks {");
 	assert_false(has_received(agent1, "revisions {"));
-	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
-	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { name: \"reg:1\" auth: one }", "one");
-	expect_sent(PB__KIND__KIND_TASK, 2, NULL, "removed_tasks");
-	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { auth: two }", NULL);
-	expect_sent(PB__KIND__KIND_TASK, 3, task, "revisions {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
+	put_object_and_expect(PB__KIND__KIND_REGISTRY, 1, "spec { name: \"reg:1\" auth: one }",
+			      "one");
+	put_object_and_expect(PB__KIND__KIND_TASK, 2, NULL, "removed_tasks");
+	put_object_and_expect(PB__KIND__KIND_REGISTRY, 1, "spec { auth: two }", NULL);
+	put_object_and_expect(PB__KIND__KIND_TASK, 3, task, "revisions {");
 }
 
 static void tasks_with_incomplete_revisions_are_sent_without_registry_credentials(void **state)
@@ -457,30 +459,31 @@ static void tasks_with_incomplete_revisions_are_sent_without_registry_credential
 						     i + 1);
 
 		put_object(PB__KIND__KIND_REVISION, i + 1, revisions[i]);
-		expect_sent(PB__KIND__KIND_TASK, i + 1, task, "endpoints {");
+		put_object_and_expect(PB__KIND__KIND_TASK, i + 1, task, "endpoints {");
 		assert_false(has_received(agent1, "registries"));
 	}
 	put_object(PB__KIND__KIND_REVISION, 1, NULL);
-	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { auth: one }", NULL);
+	put_object_and_expect(PB__KIND__KIND_REGISTRY, 1, "spec { auth: one }", NULL);
 }
 
 static void a_node_is_told_about_a_network_only_while_it_has_a_live_task_there(void **state)
 {
 	(void)state;
-	expect_sent(PB__KIND__KIND_TASK, 1,
-		    "node_id: 1 revision_id: r state: TASK_PENDING networks { network_id: 7 }",
-		    NULL);
-	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_ASSIGNED", "endpoints {");
-	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_STARTING", NULL);
-	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_RUNNING", "ready: true");
+	put_object_and_expect(
+		PB__KIND__KIND_TASK, 1,
+		"node_id: 1 revision_id: r state: TASK_PENDING networks { network_id: 7 }", NULL);
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, "state: TASK_ASSIGNED", "endpoints {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, "state: TASK_STARTING", NULL);
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, "state: TASK_RUNNING", "ready: true");
 	assert_false(has_received(agent1, "snapshot"));
 	put_object(PB__KIND__KIND_TASK, 1, "state: TASK_FAILED");
 	send_as_agent(agent1, "heartbeat: true");
 	assert_true(has_received(agent1, "removed_networks"));
-	expect_sent(PB__KIND__KIND_TASK, 2,
-		    "node_id: 1 revision_id: r state: TASK_ASSIGNED networks { network_id: 7 }",
-		    "endpoints {");
-	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
+	put_object_and_expect(
+		PB__KIND__KIND_TASK, 2,
+		"node_id: 1 revision_id: r state: TASK_ASSIGNED networks { network_id: 7 }",
+		"endpoints {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
 	assert_false(has_received(agent1, "removed_networks"));
 
 	/* If a network is needed again before its removal has been sent, the removal is dropped. */
@@ -500,42 +503,43 @@ static void a_node_is_a_network_peer_only_while_it_has_a_task_on_the_network(voi
 	put_object(PB__KIND__KIND_NODE, 2, "description { address: 10.0.0.2 }");
 	put_object(PB__KIND__KIND_TASK, 1,
 		   "node_id: 1 revision_id: r state: TASK_RUNNING networks { network_id: 7 }");
-	expect_sent(PB__KIND__KIND_TASK, 2, task, " peers {");
-	expect_sent(PB__KIND__KIND_TASK, 3, task, "endpoints {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 2, task, " peers {");
+	put_object_and_expect(PB__KIND__KIND_TASK, 3, task, "endpoints {");
 	assert_false(has_received(agent1, "peers"));
-	expect_sent(PB__KIND__KIND_TASK, 2, "state: TASK_FAILED",
-		    "removed_endpoints: 0000000000002");
+	put_object_and_expect(PB__KIND__KIND_TASK, 2, "state: TASK_FAILED",
+			      "removed_endpoints: 0000000000002");
 	assert_false(has_received(agent1, "peers"));
-	expect_sent(PB__KIND__KIND_NODE, 2, "description { address: 10.0.0.3 }", "endpoints {");
+	put_object_and_expect(PB__KIND__KIND_NODE, 2, "description { address: 10.0.0.3 }",
+			      "endpoints {");
 	assert_false(has_received(agent1, "removed"));
-	expect_sent(PB__KIND__KIND_TASK, 3, NULL, "removed_peers: 0000000000002");
+	put_object_and_expect(PB__KIND__KIND_TASK, 3, NULL, "removed_peers: 0000000000002");
 }
 
 static void only_services_that_publish_ports_cause_ingress_updates(void **state)
 {
 	(void)state;
-	expect_sent(PB__KIND__KIND_SERVICE, 1,
-		    "spec { name: web } ports { published: 80 mode: PUBLISH_INGRESS }",
-		    "published: 80");
-	expect_sent(PB__KIND__KIND_SERVICE, 1, "spec { replicas: 2 }", NULL);
-	expect_sent(PB__KIND__KIND_SERVICE, 1, "spec { task { } }", "published: 80");
-	expect_sent(PB__KIND__KIND_SERVICE, 1, "spec { -task }", "published: 80");
-	expect_sent(PB__KIND__KIND_SERVICE, 1, "ports { published: 81 mode: PUBLISH_INGRESS }",
-		    "published: 81");
-	expect_sent(PB__KIND__KIND_SERVICE, 2, "spec { name: db }", NULL);
-	expect_sent(PB__KIND__KIND_SERVICE, 2, NULL, NULL);
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 1,
+			      "spec { name: web } ports { published: 80 mode: PUBLISH_INGRESS }",
+			      "published: 80");
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 1, "spec { replicas: 2 }", NULL);
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 1, "spec { task { } }", "published: 80");
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 1, "spec { -task }", "published: 80");
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 1,
+			      "ports { published: 81 mode: PUBLISH_INGRESS }", "published: 81");
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 2, "spec { name: db }", NULL);
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 2, NULL, NULL);
 	put_object(PB__KIND__KIND_REVISION, 1,
 		   "ports { published: 81 mode: PUBLISH_INGRESS } "
 		   "task { container { hostname: own } }");
-	expect_sent(PB__KIND__KIND_TASK, 1,
-		    "node_id: 2 service_id: 1 revision_id: 1 state: TASK_RUNNING",
-		    "hostname: \"own\"");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1,
+			      "node_id: 2 service_id: 1 revision_id: 1 state: TASK_RUNNING",
+			      "hostname: \"own\"");
 	assert_false(has_received(agent1, "peers"));
-	expect_sent(PB__KIND__KIND_SERVICE, 1, NULL, "removed_services");
-	expect_sent(PB__KIND__KIND_TASK, 1, "restarting: true", "endpoints {");
+	put_object_and_expect(PB__KIND__KIND_SERVICE, 1, NULL, "removed_services");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, "restarting: true", "endpoints {");
 	assert_false(has_received(agent1, "hostname"));
 	put_object(PB__KIND__KIND_REVISION, 1, NULL);
-	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_endpoints: 0000000000001");
+	put_object_and_expect(PB__KIND__KIND_TASK, 1, NULL, "removed_endpoints: 0000000000001");
 }
 
 /* ---- reports ---- */
@@ -733,9 +737,9 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 }
 
 /*
- * A network's version is a store index. A node's applied index is the lowest acked version among
- * the node's out-of-date networks. If no network is out of date, the applied index is the store's
- * current index.
+ * A node's applied index tells the leader how up to date the node's networks are. Network versions
+ * are store indexes. If some networks are out of date, the applied index is the oldest of their
+ * acknowledged versions. Otherwise it is the store's current index.
  */
 static void the_applied_index_of_a_node_is_its_oldest_network_version(void **state)
 {

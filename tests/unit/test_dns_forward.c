@@ -244,7 +244,7 @@ static void unusable_upstreams_are_skipped_immediately(void **state)
 	assert_false(is_readable(fixture.client));
 }
 
-static void the_loop_sleeps_after_an_upstream_reports_a_closed_port(void **state)
+static void a_closed_upstream_port_does_not_cause_a_busy_loop(void **state)
 {
 	(void)state;
 	start_server((char *[]){"127.0.1.99", upstream_addresses[0], NULL}, NULL);
@@ -277,8 +277,8 @@ static void the_server_ignores_responses_and_truncated_headers_from_clients(void
 	send(fixture.client, truncated_header, sizeof truncated_header, 0);
 	send(fixture.client, response, sizeof response, 0);
 	/*
-	 * This query has no question section, so it gets FORMERR. That must be the first answer
-	 * that the client receives.
+	 * This query has no question section, so it gets FORMERR. If the server had answered either
+	 * packet above, that answer would arrive first.
 	 */
 	send(fixture.client, query, DNS_HEADER_SIZE, 0);
 	expect_answer(fixture.client, DNS_FORMERR);
@@ -403,7 +403,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_upstream_answers,
 					  teardown),
 		cmocka_unit_test_teardown(unusable_upstreams_are_skipped_immediately, teardown),
-		cmocka_unit_test_teardown(the_loop_sleeps_after_an_upstream_reports_a_closed_port,
+		cmocka_unit_test_teardown(a_closed_upstream_port_does_not_cause_a_busy_loop,
 					  teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
 		cmocka_unit_test_teardown(

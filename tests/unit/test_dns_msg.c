@@ -127,7 +127,8 @@ static void an_answer_repeats_the_question(void **state)
 	assert_memory_equal(out, "\1\2\201\201\0\0\0\0\0\0\0\0", DNS_HEADER_SIZE);
 }
 
-static void an_answer_omits_the_recursion_desired_flag_and_edns_if_the_query_does(void **state)
+/* RD stands for "recursion desired". */
+static void an_answer_uses_edns_and_the_rd_flag_only_if_the_query_does(void **state)
 {
 	static const uint8_t packet[] =
 		"\1\2\0\0\0\1\0\0\0\1\0\1" QUESTION "\0\0\20\0\1\0\0\0\0\0\0"
@@ -282,8 +283,7 @@ int main(void)
 		cmocka_unit_test(oversized_names_and_labels_in_the_question_are_refused),
 		cmocka_unit_test(unrelated_records_are_skipped_but_a_second_opt_record_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),
-		cmocka_unit_test(
-			an_answer_omits_the_recursion_desired_flag_and_edns_if_the_query_does),
+		cmocka_unit_test(an_answer_uses_edns_and_the_rd_flag_only_if_the_query_does),
 		cmocka_unit_test(a_record_is_written_only_if_it_is_valid_and_fits),
 		cmocka_unit_test(an_answer_that_does_not_fit_is_marked_as_truncated),
 		cmocka_unit_test(an_upstream_answer_must_match_its_query),

@@ -3,8 +3,8 @@
  * Tests how the embedded DNS server delivers answers that are too large for UDP. Such an answer is
  * marked as truncated, and the client then repeats its query over TCP.
  *
- * The test creates two network namespaces: the sandbox, which stands in for a container's
- * namespace, and the host's namespace, in which the embedded server and the upstream servers run.
+ * The test creates two network namespaces. One, called the sandbox, stands in for a container. The
+ * other stands in for the host, and holds the embedded server and the upstream servers.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define RESOLVER         "127.0.0.11"
+#define EMBEDDED_SERVER  "127.0.0.11"
 #define WORKING_UPSTREAM "127.0.1.2"
 
 enum { N_TASKS = 256, CONNECTIONS_MAX = 16, LENGTH_PREFIX_BYTES = 2 };
@@ -86,9 +86,9 @@ static int setup(void **state)
 	fixture.server = dns_server_new(&loop, &fixture.refcount,
 					(char *[]){"127.0.1.1", WORKING_UPSTREAM, NULL},
 					get_single_view, NULL);
-	fixture.sandbox = dns_sandbox_open(fixture.server, 1,
-					   open_socket(sandbox_ns_fd, SOCK_DGRAM, bind, RESOLVER),
-					   NULL, /* may_forward */ true);
+	fixture.sandbox = dns_sandbox_open(
+		fixture.server, 1, open_socket(sandbox_ns_fd, SOCK_DGRAM, bind, EMBEDDED_SERVER),
+		NULL, /* may_forward */ true);
 	return 0;
 }
 
@@ -151,7 +151,7 @@ static void expect_all_tasks(int fd)
 
 static void expect_truncated_udp_answer(void)
 {
-	sw_autoclose int fd = open_socket(sandbox_ns_fd, SOCK_DGRAM, connect, RESOLVER);
+	sw_autoclose int fd = open_socket(sandbox_ns_fd, SOCK_DGRAM, connect, EMBEDDED_SERVER);
 
 	send(fd, cluster_query + LENGTH_PREFIX_BYTES, message_length(cluster_query), 0);
 	LOOP_UNTIL(&loop, recv(fd, fixture.message, sizeof fixture.message, MSG_DONTWAIT) > 0);
@@ -162,7 +162,7 @@ static void expect_truncated_udp_answer(void)
 static int fall_back_to_tcp(void)
 {
 	expect_truncated_udp_answer();
-	return open_socket(sandbox_ns_fd, SOCK_STREAM, connect, RESOLVER);
+	return open_socket(sandbox_ns_fd, SOCK_STREAM, connect, EMBEDDED_SERVER);
 }
 
 static void expect_disconnection(int fd)
@@ -221,7 +221,7 @@ static void a_tcp_query_fails_if_no_upstream_server_answers(void **state)
 	assert_int_equal(receive_over_tcp(client)[3] & 15, DNS_SERVFAIL);
 }
 
-static void the_resolver_starts_listening_after_the_container_frees_the_port(void **state)
+static void the_embedded_server_listens_once_the_container_frees_tcp_port_53(void **state)
 {
 	sw_autoclose int container_server =
 				 open_socket(sandbox_ns_fd, SOCK_STREAM, bind, "0.0.0.0"),
@@ -295,7 +295,7 @@ int main(void)
 		TEST(a_truncated_answer_can_be_fetched_in_full_over_tcp),
 		TEST(a_tcp_query_for_an_external_name_is_forwarded_over_tcp),
 		TEST(a_tcp_query_fails_if_no_upstream_server_answers),
-		TEST(the_resolver_starts_listening_after_the_container_frees_the_port),
+		TEST(the_embedded_server_listens_once_the_container_frees_tcp_port_53),
 		TEST(a_message_with_an_invalid_length_ends_the_connection),
 		TEST(a_client_that_does_not_read_is_disconnected),
 		TEST(an_extra_client_waits_until_idle_connections_time_out),

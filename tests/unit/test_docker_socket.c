@@ -95,7 +95,7 @@ static bool is_still_mounted(const char *path)
 
 /*
  * The agent must take the sockets from the old server and then kill that server with SIGKILL. The
- * test sends SIGTERM only to avoid waiting forever for a server that was not killed.
+ * test also sends SIGTERM, so that it does not wait forever if the agent fails to kill the server.
  */
 static void the_sockets_are_taken_over_from_the_old_server(void **state)
 {

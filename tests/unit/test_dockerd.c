@@ -176,7 +176,7 @@ static void add_build_context(struct sw_buf *b)
 
 /*
  * Prepares the fake manager for the next request. `failing_call_number` selects the call that
- * should fail, counting from 1; 0 for none.
+ * should fail, counting from 1. If it is 0, no call fails.
  */
 static void reset_fake_manager(unsigned failing_call_number)
 {
@@ -230,8 +230,8 @@ static void run_request(struct transcript *t, const char *line)
 	record_lines(t, "> ", fake_manager->canned.requests, lookups, false);
 	record_response(t, response, fields);
 	/*
-	 * Some requests are not repeated with failing calls. For example, an exec instance can be
-	 * started only once, a response to HEAD can't carry an error message, and a request with
+	 * Not every request is worth repeating with injected failures. An exec instance can be
+	 * started only once. A response to HEAD can't carry an error message. A request with
 	 * filters makes the same calls as one without.
 	 */
 	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&

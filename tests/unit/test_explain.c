@@ -156,7 +156,7 @@ static void expect_explanation(struct fixture *f, const char *expected)
 		fail_msg("expected \"%s\", got \"%s\"", expected, actual);
 }
 
-static void a_suitable_node_is_reported_as_suitable(void **state)
+static void the_task_fits_on_a_node_that_meets_every_requirement(void **state)
 {
 	expect_explanation(*state, "fits");
 }
@@ -286,8 +286,8 @@ static void a_node_that_cannot_encrypt_network_traffic_is_reported(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_suitable_node_is_reported_as_suitable, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			the_task_fits_on_a_node_that_meets_every_requirement, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_drained_node_is_reported_as_unavailable, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_is_down_is_reported_as_unavailable,

@@ -1,7 +1,7 @@
 // links: overlay
 /*
  * Tests how our containers' traffic is allowed through other programs' firewalls. We keep our rules
- * in a chain of our own, and add a jump to it in the other programs' chains. The tests check which
+ * in a chain of our own, and make the other programs' chains jump to it. The tests check which
  * chains need the jump, and where it is inserted.
  */
 #include "base/mem.h"
@@ -131,8 +131,8 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
 	/*
-	 * Our jump is still needed if another rule merely logs our traffic, merely counts it, or
-	 * accepts everything except our traffic.
+	 * Our jump is still needed, because none of these rules accepts our traffic. The first only
+	 * logs it, the second only counts it, and the third accepts all other traffic.
 	 */
 	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup -j LOG\n" OUR_RULES);
 	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup\n" OUR_RULES);
