@@ -73,7 +73,7 @@ static char *spec_json_after_flags(const char *create_flags, const char *update_
 static const struct {
 	const char *create_flags, *update_flags, *expected, *forbidden;
 } cases[] = {
-	/* environment variables; in this process, SET_VAR is set and UNSET_VAR is not */
+	/* environment variables; setup() sets SET_VAR and unsets UNSET_VAR */
 	{"-e A=1 -e A=2", NULL, "\"Env\":[\"A=2\"]", NULL},
 	{"-e L:A=1 -e L:B=2", NULL, "\"Env\":[\"L:A=1\",\"L:B=2\"]", NULL},
 	{"-e L:A=1", "--env-rm L", "\"Env\":[\"L:A=1\"]", NULL},

@@ -99,9 +99,9 @@ static void only_matching_flows_are_ended(void **state)
 }
 
 /*
- * Called by flows_terminate_udp after it has listed a flow, and before it removes the flow.
- * Simulates a client that starts a new flow from the same port at that moment. Returns true if the
- * listed flow should be removed.
+ * flows_terminate_udp calls this function to ask whether a flow should be removed. Before answering
+ * yes, the function simulates a race: the flow ends, and the client starts a new one from the same
+ * port.
  */
 static bool reconnect_before_removal(const void *arg, const struct udp_flow *flow)
 {

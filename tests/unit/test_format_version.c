@@ -48,7 +48,6 @@ static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 	msg_free(&s->base);
 }
 
-/* A field that is explicitly set is checked even if its value is zero. */
 static void a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero(void **state)
 {
 	static const struct format_requirement requirements[] = {

@@ -152,10 +152,7 @@ static void a_call_waits_for_a_leader(void **state)
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->n_dispatched_calls, 2);
 
-	/*
-	 * Waiting callers receive an error when the server closes, unless they have canceled
-	 * first.
-	 */
+	/* When the follower shuts down, it answers the waiting calls with an error. */
 	w->second_server->leader_wait_ms = TEST_TIMEOUT_MS / 2;
 	w->no_leader = true;
 	w->n_leader_lookups = 0;
@@ -207,8 +204,8 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 }
 
 /*
- * If calls were forwarded as soon as they began, a call whose request never arrived would block the
- * connection to the leader.
+ * If the follower forwarded calls before their requests were complete, a stalled client could tie
+ * up the connection to the leader.
  */
 static void a_call_is_forwarded_only_after_its_request_is_complete(void **state)
 {
@@ -555,7 +552,7 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	start_call(w, &methods[LEADER_SLOW]);
 	RUN_UNTIL(w->unanswered_stream != NULL);
 	admission_recheck_now(w->server);
-	w->unanswered_stream->conn->peer.role = RPC_ROLE_WORKER; /* restored by the next recheck */
+	w->unanswered_stream->conn->peer.role = RPC_ROLE_WORKER; /* the next recheck undoes this */
 	admission_recheck_now(w->server);
 	reply_with_text(w->unanswered_stream, "done");
 	expect_calls_ended(w, 1, 0, "");

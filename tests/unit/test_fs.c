@@ -201,7 +201,10 @@ static void expect_content(const char *path, const char *expected)
 
 static int writes_left = -1; /* the disk is full when this reaches 0; -1 for no limit */
 
-/* Unless writes_left is -1, calls alternate between failing with EINTR and writing one byte. */
+/*
+ * Simulates interrupted and short writes. While writes_left is positive, calls alternate between
+ * failing with EINTR and writing one byte.
+ */
 ssize_t write(int fd, const void *p, size_t n)
 {
 	if (writes_left < 0)
@@ -339,8 +342,9 @@ static void removal_does_not_follow_links(void **state)
 }
 
 /*
- * Makes the nth unlinkat call on the directory "tree/victim" fail with errno set to `error`. For
- * ENOENT, the directory is actually removed before the call fails.
+ * Describes a failure to inject: the nth attempt to unlink "tree/victim" fails with errno set to
+ * `error`. If that error is ENOENT, the directory really disappears, as if another process had
+ * removed it.
  */
 static struct unlink_fault {
 	int nth_call; /* counts from 1 */

@@ -71,9 +71,9 @@ static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 }
 
 /*
- * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node only once, when the view first shows the node as down. If a later connection were
- * routed to the node, nothing would end that connection, and it would hang.
+ * A node's tasks can stay in the view after the node goes down. The gate must not send them new
+ * connections. Such connections would hang, because the gate ends a node's connections only once,
+ * when the node goes down.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -318,8 +318,8 @@ static void the_gate_is_rebuilt_when_its_node_number_changes(void **state)
 }
 
 /*
- * If a host is reinstalled, or leaves the cluster and rejoins it, its old node can remain in the
- * view. The old node's ID may be lower or higher than the new node's.
+ * A host that rejoins the cluster becomes a new node, but its old node can remain in the view. The
+ * old node's ID may be lower or higher than the new node's.
  */
 static void an_old_node_with_our_address_is_ignored(void **state)
 {
@@ -527,8 +527,8 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 }
 
 /*
- * The layout consists of the nodes, the published ports, and whether each service has a task that
- * accepts connections. The layout generation is the generation in which the layout last changed.
+ * The gate's layout records which nodes exist, which ports are published, and which services accept
+ * connections. gate_layout_generation returns the generation in which the layout last changed.
  */
 static void the_layout_generation_advances_only_when_the_layout_changes(void **state)
 {

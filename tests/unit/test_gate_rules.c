@@ -92,7 +92,7 @@ enum { N_SERVICES = 3, N_NODES = 3, N_PORTS = 4, NO_OWNER = N_SERVICES, N_ROUNDS
 struct fixture {
 	struct gate_fixture gate_fixture;
 	struct sw_rand rand;
-	/* The next two arrays have an entry for each TCP port, then one for each UDP port. */
+	/* The next two arrays list the TCP ports first, and then the UDP ports. */
 	unsigned port_owners[2 * N_PORTS]; /* the service's index, or NO_OWNER */
 	uint32_t target_ports[2 * N_PORTS];
 	uint32_t own_node_number;    /* this node's number */
@@ -174,7 +174,7 @@ static void remove_random_task(struct fixture *f)
 	feed_endpoint_removal(&f->gate_fixture.ingress, 1 + random_below(f, 6));
 }
 
-/* Adds or replaces a node, sometimes with a different number. */
+/* Adds or updates one of the other nodes. An update may change the node's number. */
 static void put_random_node(struct fixture *f)
 {
 	uint32_t node_offset = 1 + (uint32_t)random_below(f, N_NODES);

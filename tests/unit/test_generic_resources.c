@@ -141,8 +141,8 @@ static void run_claim_case(const json_t *test_case)
 					    expected->generic[i]->value);
 	}
 	/*
-	 * The "reclaim" cases, which return resources to the node, are skipped. We have no such
-	 * step, because we look at the tasks to find out which resources are in use.
+	 * The "reclaim" cases, which return resources to the node, are skipped. Our scheduler needs
+	 * no such step: a resource is free whenever no task holds it.
 	 */
 	msg_free(&node_resources->base);
 	msg_free(&request->base);

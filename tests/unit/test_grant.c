@@ -14,8 +14,8 @@
 #include <cmocka.h>
 
 /*
- * Checks that `expected` is reported as the missing grant for this container. `expected` is NULL if
- * no grant should be missing. `node_grant` is the node's only grant, or NULL if it has none.
+ * Checks whether `container` needs a grant that the node lacks. `node_grant` is the node's only
+ * grant, and `expected` is the missing one. For both arguments, NULL means none.
  */
 static void expect_missing_grant(Pb__ContainerSpec *container, const char *expected,
 				 const char *node_grant)

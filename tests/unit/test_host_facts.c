@@ -71,10 +71,7 @@ uint32_t net_underlay_mtu(const struct host_networking *net)
 	return 1400;
 }
 
-/*
- * Instead of a real struct host_networking, the tests pass a string. This function returns that
- * string as the public key.
- */
+/* The tests pass a string in place of `net`, and this stand-in returns it as the public key. */
 const char *net_wireguard_public_key(const struct host_networking *net, const char **ret_error)
 {
 	*ret_error = "a reason";

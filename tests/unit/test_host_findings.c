@@ -86,8 +86,8 @@ static void missing_kernel_features_and_tools_are_reported(void **state)
 }
 
 /*
- * If dockerd is using port 2377, our manager picks another port, but only if the user did not
- * specify a listen address.
+ * If port 2377 is in use, the manager falls back to port 2387. It does not do so if the user has
+ * specified a listen address.
  */
 static void ports_in_use_are_reported(void **state)
 {
@@ -201,9 +201,9 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * Our networks get their subnets from address pools. A new subnet never overlaps one of the host's
- * routes, other than the default route. So if the host reaches a name server through the default
- * route, a new subnet could include the server's address and make the server unreachable.
+ * Networks get their subnets from address pools. If a pool contains a name server's address, a new
+ * subnet could include that address and make the server unreachable. The server is safe if the host
+ * has a specific route to it, because new subnets never overlap such routes.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {

@@ -93,14 +93,18 @@ static void request_on_end(struct http_request *r, void *arg)
  * The path selects the behavior:
  *
  *   /later    leaves the request for the test to answer
- *   /body     echoes a body of up to 8 bytes; with ?hijack, takes over the connection instead,
- *             and echoes whatever follows the body
+ *   /body     echoes a body of up to 8 bytes; with ?hijack, discards the body, takes over the
+ *             connection, and echoes whatever follows
  *   /stream   echoes the body as it arrives; with ?paused, starts paused
  *   /flood    sends a large body filled with zeros
  *
- * For any other path, the server echoes the value of the second query parameter named "q". If there
- * is none, it echoes the header named X or, failing that, the path itself. With ?header=VALUE, the
- * response also gets an X header with that value.
+ * For any other path, the response's body is the first of these that the request has:
+ *
+ *   1. a second value for the query parameter "q" (the B in ?q=A&q=B)
+ *   2. the value of the header X
+ *   3. the path itself
+ *
+ * With ?header=VALUE, that response also has the header "X: VALUE".
  */
 static void server_on_request(struct http_request *r, void *arg)
 {

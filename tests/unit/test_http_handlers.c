@@ -314,9 +314,8 @@ static void end_transcript(void)
 	run_background_jobs(NULL);
 	mock_calls_reset();
 	/*
-	 * Every transcript generates the same sequence of IDs, so the list of execs must be
-	 * emptied. Only exec.c can free the entries, so this function moves them to another list
-	 * instead.
+	 * Empty the list of `docker exec` sessions, because the next transcript will reuse their
+	 * IDs. Only exec.c can free the entries, so they are moved to `old_execs` instead.
 	 */
 	sw_list_each_safe (link, &dockerd.execs) {
 		sw_list_remove(link);

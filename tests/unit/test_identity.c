@@ -185,8 +185,8 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 		assert_int_equal(chown(dir, (uid_t)-1, dir_gid), 0);
 		assert_int_equal(identity_load(dir, &identity, &err), 0);
 		/*
-		 * The new identity is loaded only if the failure was at cert.pem, after the new key
-		 * was written.
+		 * If the renewal failed at cert.pem, the new key is already in place, so loading
+		 * completes the renewal. After an earlier failure, the old identity remains.
 		 */
 		assert_string_equal(identity.cert, certs[sw_streq(files[i], "cert.pem")]);
 		identity_fini(&identity);

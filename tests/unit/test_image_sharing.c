@@ -324,7 +324,10 @@ static void do_report(char *args)
 	peers_report_images(peers, report_on_done, args);
 }
 
-/* Sets the disk usage. Then runs the collector if one exists, or else creates one. */
+/*
+ * Sets the disk usage and runs the garbage collector. If there is no collector yet, creates one,
+ * which runs after its startup delay.
+ */
 static void do_collect_garbage(char *args)
 {
 	disk_used_percent = (unsigned)atoi(args);
@@ -344,8 +347,8 @@ static void do_create_collector(char *args)
 }
 
 /*
- * The next two functions implement the made-up RPC method "Slow". It is handled as if it were an
- * image removal, so each call gets its own thread.
+ * The next two functions implement a made-up RPC method, "Slow". Like a request to remove an image,
+ * each call runs on its own thread.
  */
 static void slow_call_work(struct answer_job *job)
 {

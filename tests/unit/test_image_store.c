@@ -43,7 +43,7 @@ static atomic_bool synced; /* set by fdatasync, and cleared by the "synced" comm
 static atomic_uint locks_taken;
 static uint64_t last_change_count;
 
-/* Returns whether `rc` is 0. If it is not, prints `error`. */
+/* Returns true if `rc` is 0. Otherwise, prints `error` and returns false. */
 static bool succeeded(int rc)
 {
 	return sandbox_check(rc, &error);
@@ -83,8 +83,9 @@ static void do_print_synced(char *args)
 }
 
 /*
- * The next two functions replace those in base/blocking.c. Every call to lock_store also calls
- * sw_warn_if_on_loop_thread, so the replacement can count how often the store takes its lock.
+ * The next two functions replace those in base/blocking.c. The store calls
+ * sw_warn_if_on_loop_thread each time it takes its lock, so counting these calls gives the number
+ * of locks taken.
  */
 void sw_warn_if_on_loop_thread(const char *function)
 {

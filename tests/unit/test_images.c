@@ -90,8 +90,8 @@ static Pb__ImageChange *make_change(uint64_t number, char fill_digit, const char
 }
 
 /*
- * Makes the node send a report with one change. A `full` report replaces the node's list of images;
- * any other report only updates it. This function frees `change`.
+ * Makes the node send a report with one change. If `full` is true, the report replaces the node's
+ * whole list of images. This function frees `change`.
  */
 static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *change)
 {
@@ -223,7 +223,7 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
 	assert_int_equal(handle_request(w, ctl_tx_for_image_report, r, &reply), 0);
-	/* The limit is checked before a report is applied, so this report is still accepted. */
+	/* Only a node that is already over the limit is refused, so one more image is accepted. */
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")),
 			 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
@@ -257,7 +257,7 @@ static void a_worker_cannot_change_a_digest(void **state)
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
-	/* If a worker reports no digest, there is nothing for a manager to confirm. */
+	/* A digest from a worker needs a manager's confirmation, but this report has no digest. */
 	assert_int_equal(send_report(w, WORKER, false, make_change(2, 'a', NULL, "")), 0);
 	assert_false(store_image(w->store, 2)->digest_unconfirmed);
 }

@@ -165,8 +165,9 @@ static void print_memory_and_network(const json_t *config)
 }
 
 /*
- * Prints the settings that are the same for every command, and the files that the builder
- * generates: /etc/hosts, /etc/hostname and the script from a here-document.
+ * Prints the host name, the process limit and the CPU limit, which are the same for every command.
+ * Also prints the files that the builder generates: /etc/hosts, /etc/hostname and any here-document
+ * script.
  */
 static void print_common_settings_and_files(const json_t *config)
 {
@@ -192,8 +193,8 @@ static void print_common_settings_and_files(const json_t *config)
 /*
  * Implements the runtime's `run` subcommand by printing the container's configuration. The
  * container's command is not run, but two commands are simulated: "write FILE" creates a file, and
- * "exit N" exits with status N. If the command is a script from a here-document, the generated
- * files and the settings shared by all commands are printed too.
+ * "exit N" exits with status N. For a script from a here-document, this function also calls
+ * print_common_settings_and_files.
  */
 static int run_fake_runtime(int argc, char **argv)
 {

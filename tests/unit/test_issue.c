@@ -10,7 +10,8 @@
 #include "tests/unit/rpc_fixture.h"
 #include "tests/unit/shifted_time.h"
 
-enum { NODE_ID = 13368 /* written as "0000000000abc" in the certificates of rpc_fixture.h */ };
+/* The certificates from rpc_fixture.h have this node ID ("0000000000abc" in base 36). */
+enum { NODE_ID = 13368 };
 
 /*
  * The CA under test, and its store. A transaction that the CA proposes is applied at once, without
@@ -133,9 +134,8 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 }
 
 /*
- * Calls the CA's Issue method over a new connection. The client presents a certificate whose
- * organizational unit (its role) is `ou`, or no certificate if `ou` is NULL. Returns the status
- * code.
+ * Calls the CA's Issue method over a new connection. `ou` is the role in the client's certificate.
+ * If it is NULL, the client has no certificate. Returns the status code.
  */
 static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *request)
 {
@@ -390,9 +390,9 @@ static void replace_ca(const char *cert, const char *key)
 }
 
 /*
- * A node that was offline presents a certificate from the former CA, and proves that it still has
- * the key recorded in the store. The certificate alone proves nothing, because anyone who has the
- * former CA's key can forge one.
+ * A node that was offline during the rotation still has a certificate from the former CA. That
+ * certificate proves nothing, because anyone with the former CA's key could forge it. The node must
+ * therefore show that its own key matches the one recorded in the store.
  */
 static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {

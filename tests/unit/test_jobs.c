@@ -216,7 +216,7 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 	world_free(w);
 }
 
-static void a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run(void **state)
+static void a_new_leader_starts_the_latest_overdue_run_exactly_once(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	uint64_t n_runs_before;
@@ -452,7 +452,7 @@ int main(void)
 		cmocka_unit_test(a_global_job_does_not_wait_for_a_node_that_is_down),
 		cmocka_unit_test(a_changed_job_starts_a_new_run),
 		cmocka_unit_test(scheduled_runs_are_started_and_old_ones_are_removed),
-		cmocka_unit_test(a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run),
+		cmocka_unit_test(a_new_leader_starts_the_latest_overdue_run_exactly_once),
 		cmocka_unit_test(the_overlap_policy_is_respected),
 		cmocka_unit_test(at_most_a_hundred_runs_overlap),
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),

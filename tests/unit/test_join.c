@@ -29,13 +29,13 @@ struct fixture {
 	char *token;
 	unsigned n_node_starts, n_issue_requests;
 	bool ca_signs_wrong_key;    /* the CA issues a certificate for another key */
-	bool manager_not_ready;     /* a new cluster's manager refuses the next call */
+	bool manager_not_ready;     /* the manager started by `init` refuses the next call */
 	struct sw_error ca_error;   /* if set, the CA answers with this error */
 	Pb__NodeRole granted_role;  /* the role in the CA's reply */
 	Pb__NodeRole reported_role; /* the role in the reply to `join` */
 	uint64_t reported_node_id;  /* the node ID in the reply to `join` */
 	bool start_fails;           /* start_node returns an error */
-	int64_t refusal_delay_ms;   /* how long the refusal takes if `manager_not_ready` is set */
+	int64_t refusal_delay_ms;   /* how long a manager that is not ready takes to refuse */
 	char init_reply[100];       /* a summary of the reply to `init` */
 };
 

@@ -38,8 +38,8 @@ static int teardown(void **state)
 }
 
 /*
- * Checks that the file named "file" holds the text "key" and has mode 0640. The file must be
- * encrypted if and only if `encrypted` is true.
+ * Checks that the test's key file contains "key" and has mode 0640. `encrypted` says whether the
+ * file should be encrypted.
  */
 static void expect_key(bool encrypted)
 {

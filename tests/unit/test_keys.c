@@ -45,9 +45,9 @@ static const struct {
 #define DEPLOY_AS_JOB "\"deploy\": {\"mode\": \"replicated-job\""
 
 /*
- * Some keys are valid only together with other settings. These settings are added to service "a" of
- * `base_file`; null removes a setting. An entry applies to every key whose path starts with `path`;
- * the last such entry wins.
+ * Some keys are valid only together with other settings. To test such a key, the `settings` from
+ * this table are merged into service "a" of `base_file`. A null value removes a setting. `path` is
+ * matched as a prefix of the key's path, and the last match wins.
  */
 static const struct {
 	const char *path, *settings;
@@ -347,9 +347,9 @@ static struct store *copy_via_snapshot(struct store *s)
 }
 
 /*
- * Packs everything that a deploy creates, except the stored copy of the stack file. The task spec
- * in a service's row is left out, because agents never see it. Agents receive only the service's
- * revision, which is a separate row with its own copy of the spec.
+ * Serializes the objects that a deploy has created, and appends them to `out`. The stored stack
+ * file is left out. So is each service's task spec, because agents use the copy in the service's
+ * revision instead.
  */
 static void pack_rows(struct store *s, struct sw_buf *out)
 {
@@ -560,7 +560,10 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_describe_type(TYPE_OBJECT_LIST), "a list");
 }
 
-/* `arg` points to a name. Sets that name to NULL if `k` is a refused key with the same name. */
+/*
+ * `arg` points to the name of the key being searched for. If `k` is that key and the schema refuses
+ * it, this function reports the match by setting the name to NULL.
+ */
 static void clear_name_if_key_is_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;
@@ -571,9 +574,9 @@ static void clear_name_if_key_is_refused(void *arg, const char *path, const stru
 }
 
 /*
- * A warning is not enough for these keys, because a service would run without something that it
- * depends on. In this list, "image" means the volume mount option, and "devices" means the resource
- * reservation. The service keys with the same names are supported.
+ * Ignoring one of these keys with a warning would leave a service without something that it needs.
+ * Two of the names are ambiguous: here, "image" is the option of a volume mount, and "devices" is
+ * the resource reservation.
  */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {

@@ -363,7 +363,7 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	struct img_pack_result packed;
 	struct img_store *store;
 	struct sw_error err;
-	size_t n = 0; /* the number of bytes exported; later, the number of steps pruned */
+	size_t n_bytes = 0, n_pruned = 0;
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
@@ -383,12 +383,12 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	assert_int_equal(img_store_open(path, &store, &err), 0);
 	assert_int_equal(img_store_find_cached_step(store, "k", &found_diff_id, &err), 0);
 	assert_string_equal(found_diff_id, packed.diff_id);
-	n = 0;
-	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
-	assert_int_equal(n, packed.size);
+	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n_bytes, &err),
+			 0);
+	assert_int_equal(n_bytes, packed.size);
 	assert_int_equal(img_store_get_layer_info(store, packed.diff_id, &dir, NULL, &err), 0);
 	write_file(dir, "file", "54321", 0644);
-	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err),
+	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n_bytes, &err),
 			 SW_ECORRUPT);
 	/* The layer counts as missing, and the next download repairs it. */
 	assert_false(img_store_has_layer(store, packed.diff_id));
@@ -398,12 +398,13 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	assert_int_equal(img_pack(new_tmp_dir, 0, new_split_path, NULL, NULL, &packed, &err), 0);
 	assert_int_equal(img_store_add_layer(store, packed.diff_id, new_tmp_dir, packed.size, &err),
 			 0);
-	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
+	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n_bytes, &err),
+			 0);
 	img_store_release_layer(store, packed.diff_id);
-	assert_int_equal(
-		img_store_prune_cached_steps(store, INT64_MAX, 1 << 20, &n, &(uint64_t){0}, &err),
-		0);
-	assert_int_equal(n, 1);
+	assert_int_equal(img_store_prune_cached_steps(store, INT64_MAX, 1 << 20, &n_pruned,
+						      &(uint64_t){0}, &err),
+			 0);
+	assert_int_equal(n_pruned, 1);
 	assert_false(img_store_has_layer(store, packed.diff_id));
 	assert_false(sw_path_exists(dir));
 	img_store_close(store);

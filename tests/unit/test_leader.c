@@ -210,7 +210,7 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 		}
 		run_passes_until_idle(w);
 		assert_false(leader_has_delayed_reports(w->leader));
-		/* A repeated report of a state other than RUNNING is batched in the same way. */
+		/* The same delay applies if the agent reports PREPARING again. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].delay_ms == 0);

@@ -331,8 +331,8 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	w->log_index = source->log_index;
 	assert_true(leader_has_work(w->leader));
 	/*
-	 * A pass is due now, because the leader must start waiting for the nodes to confirm that
-	 * they can reach the task.
+	 * The restored task is not yet marked as reachable, so the leader has a pass to run at
+	 * once.
 	 */
 	assert_int_equal(ms_until_next_pass(w), 0);
 	world_free(source);

@@ -74,16 +74,16 @@ static struct {
 	char refused_op[16];                                    /* set by the "refuse" command */
 	char held_op[16];                                       /* set by the "hold" command */
 	struct rt_exec_result probe_result;                     /* the result of every probe */
-	bool no_image, no_network, verbose, has_published_port; /* see the command "set" */
+	bool no_image, no_network, verbose, has_published_port; /* flags of the "set" command */
 	unsigned n_connections; /* how many connections each container has had */
 	unsigned n_queued;      /* the length of each container's accept queue */
 	uint64_t last_output_ms;
 } host;
 
 /*
- * Adds `text` to the results of the current line. If STEP_MS or more has passed without output, the
- * text is preceded by the elapsed time. If `c` belongs to a task other than "a", the text is
- * followed by "@" and that task's ID.
+ * Adds `text` to the output of the current transcript line. After a pause of STEP_MS or more, the
+ * text gets a prefix such as "after 1.5 s:". For any task other than "a", it also gets the task's
+ * ID as a suffix, such as "@b".
  */
 static void print_result(const struct rt_container *c, const char *text)
 {
@@ -226,8 +226,8 @@ void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 }
 
 /*
- * The next two functions print a network's ID as if it were a task's ID. They use the ID as an
- * index into `host.containers`, and pass that entry to print_result.
+ * The next two functions need to print a network's ID, but print_result takes a container. They
+ * therefore pass the entry of `host.containers` that has the same ID.
  */
 void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {

@@ -122,7 +122,7 @@ static void the_log_is_read_completely_and_in_order(void **state)
 	log_reader_close(tail_reader);
 }
 
-/* No single call blocks its thread for long, whatever the log contains. */
+/* No call to log_reader_next may block its thread for long, whatever the log contains. */
 static void each_call_reads_a_bounded_amount(void **state)
 {
 	struct log_reader *r = open_log(0, N_LINES - 5, /* follow */ false);
@@ -145,8 +145,8 @@ static void each_call_reads_a_bounded_amount(void **state)
 }
 
 /*
- * A reader that went past the original end of the log might never finish, because the container may
- * write faster than the log is read.
+ * Without the `follow` option, a reader ignores lines that are written after it has started. If it
+ * read them too, it might never catch up with a busy container.
  */
 static void a_non_following_reader_stops_at_the_original_end(void **state)
 {
@@ -280,7 +280,10 @@ static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 	log_reader_close(r);
 }
 
-/* The search for the last lines takes several calls, so a rotation can happen in between. */
+/*
+ * Finding the last lines takes several calls to log_reader_next, and the log may be rotated between
+ * two of them.
+ */
 static void the_tail_includes_a_file_that_is_deleted_during_the_search(void **state)
 {
 	sw_autofree char *log_path = sw_asprintf("%s/searched", dir),

@@ -113,8 +113,8 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 }
 
 /*
- * Counts three steps: a job's work function, its completion callback, and the closing of the job's
- * owner. The owner uses a struct sw_refcount to wait for the job.
+ * The next test expects three steps, in this order: a job does its work, the job's completion
+ * callback runs, and the job's owner is closed.
  */
 static unsigned n_steps_done;
 

@@ -132,8 +132,8 @@ static bool is_known_everywhere(const struct manager_group *g, const struct memb
 }
 
 /*
- * The other managers are told the first manager's new address, as if by DNS. The first manager is
- * not told their new addresses.
+ * All managers restart at new addresses. Each is given only the first manager's new address, and
+ * must discover the others.
  */
 static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {

@@ -54,7 +54,10 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	bool interrupted = sw_streq(m->options.state_dir, "interrupted");
 
-	/* The loop-thread flag must already be set; the setter returns the previous value. */
+	/*
+	 * Check that the daemon has marked this thread as the event loop's thread.
+	 * sw_set_loop_thread_flag returns the flag's previous value.
+	 */
 	SW_ASSERT(sw_set_loop_thread_flag(true));
 	dprintf(1, "reload\n");
 	raise(interrupted ? SIGINT : SIGTERM);

@@ -57,10 +57,12 @@ static void increment_counter(const char *state_dir, const char *counter)
 }
 
 /*
- * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. The other
- * counters record how the process was started; "confined" means that it has its own session and
- * cannot gain privileges. The process exits at once if the state directory's parent contains a file
- * named "broken".
+ * The fake manager counts its starts and its reloads (SIGHUP). Further counters record facts about
+ * its process. For example, "confined" means that it has its own session and cannot gain
+ * privileges.
+ *
+ * A test can make the manager exit at once by creating the file "broken" in the fixture's
+ * `top_dir`.
  */
 static int fake_manager_main(const char *state_dir)
 {
@@ -421,9 +423,7 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 	uv_walk(&f->loop, expire_timer, NULL);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	/*
-	 * The fake manager's own alarm is not due yet, so the agent must have killed the process.
-	 */
+	/* The manager ended before its own alarm() was due, so the agent must have killed it. */
 	assert_true(sw_mono_ms() < deadline_ms);
 }
 

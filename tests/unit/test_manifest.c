@@ -131,7 +131,7 @@ static void malformed_fields_are_refused(void **state)
 }
 
 /*
- * If such a document were accepted, a registry could serve either of two images under one digest
+ * A document that is both an index and a manifest describes two different images under one digest
  * (CVE-2021-41190).
  */
 static void a_document_that_is_both_an_index_and_a_manifest_is_refused(void **state)

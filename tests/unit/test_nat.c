@@ -215,9 +215,9 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 }
 
 /*
- * The addresses of dockerd's containers are not routable from other nodes, so replies to those
- * addresses would be lost. The containers' subnets are kept in the nftables set named
- * "foreign_subnets".
+ * Other nodes have no route to dockerd's containers. A connection from such a container must
+ * therefore get the host's address as its source, or the replies would be lost. The nftables set
+ * "foreign_subnets" holds the subnets of these containers.
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
@@ -370,7 +370,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	port.binding = make_binding("", "eth99");
 	assert_true(nat_probe_port(&port, false, &err) < 0);
 	assert_non_null(strstr(err.msg, "publish port 53 on interface eth99 of this node"));
-	/* For SCTP, only a conflict is an error, because the kernel may lack the protocol. */
+	/* The kernel may lack SCTP, so an SCTP probe ignores all errors except "address in use". */
 	port.protocol = PB__PROTOCOL__SCTP;
 	assert_int_equal(nat_probe_port(&port, false, &err), 0);
 	port.protocol = PB__PROTOCOL__SCTP + 1;

@@ -381,8 +381,8 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 }
 
 /*
- * A packet addressed to the gateway's MAC address must not be forwarded to a container that shares
- * no network with the sender.
+ * Containers that share no network must stay isolated, even if one of them adds a route to the
+ * other through the gateway.
  */
 static void containers_cannot_reach_each_other_through_the_gateway(void **state)
 {
@@ -413,8 +413,8 @@ static void containers_cannot_reach_agents(void **state)
 }
 
 /*
- * Clients may use any source port, so about one connection in 64,000 has a source port equal to the
- * agent's listening port. Such a connection must still get an answer.
+ * The firewall drops containers' connections to AGENT_PORT. A client may happen to use that number
+ * as its source port, and a container's replies to that client must still get through.
  */
 static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 {

@@ -99,7 +99,7 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* 0 means any VNI. It is used for networks left by an earlier agent. */
+		    /* VNI 0 marks a network left by an earlier agent, and blocks all VNIs. */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},
@@ -121,11 +121,15 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 	}
 }
 
+/*
+ * Each sandbox gets an address in the egress subnet, which carries outbound traffic. The address is
+ * stored as an offset into that subnet.
+ */
 static void egress_addresses_are_reused_as_late_as_possible(void **state)
 {
 	static const struct {
 		uint8_t prefix_len;
-		/* Offsets into the egress subnet. Those from 2 to `highest_used` are in use. */
+		/* These are offsets. All offsets from 2 to `highest_used` are in use. */
 		uint32_t last_allocated, highest_used, expected;
 	} rows[] = {
 		{24, 249, 0, 250},
@@ -299,7 +303,7 @@ static void only_other_hosts_become_wireguard_peers(void **state)
 	fixture_init(&f);
 	spec = f.view_feed.view->network->spec;
 	batch_add_wireguard(&f.net, f.batch);
-	assert_false(f.batch->wireguard.should_configure); /* not for an unencrypted network */
+	assert_false(f.batch->wireguard.should_configure); /* the network is not encrypted yet */
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	f.net.node_id = 1;
 	feed_node(&f.view_feed, 1, LOCAL_ADDR);
@@ -742,7 +746,7 @@ static void a_failed_gate_update_is_retried_and_success_is_reported_once(void **
 		assert_int_equal(batch->n_ingress_ports, 1);
 		assert_int_equal(batch->gate.commands != NULL, rounds[i].rules_written);
 		batch->gate.err.code = rounds[i].error_code;
-		/* After an external change, gate_record_result would try to wake the loop. */
+		/* `closing` keeps an external change from waking the event loop. */
 		batch->gate.rules_changed_externally = f.net.closing =
 			rounds[i].rules_changed_externally;
 		reported_result = f.net.rules_need_retry = false;
@@ -768,6 +772,7 @@ static uint32_t first_free_offset(struct host_networking *net)
 	return offset;
 }
 
+/* An address is inherited if it belongs to a sandbox that an earlier agent left behind. */
 static void an_inherited_address_is_not_reused_until_the_gate_is_updated(void **state)
 {
 	static const int error_codes[] = {SW_EIO, 0};

@@ -233,7 +233,7 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
-/* If `only_if_local` is set, the target is probed only by a node that has the target's address. */
+/* `only_if_local` tells a node to skip the target unless the address is one of its own. */
 static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);

@@ -306,8 +306,8 @@ static void do_fail(char *args)
 }
 
 /*
- * batches|removals|nothing: pauses one applier, or neither. "removals" is the applier that removes
- * namespaces, and "batches" is the one that does everything else.
+ * APPLIER: pauses this applier, and resumes the other one. "removals" is the applier that removes
+ * namespaces, and "batches" is the main applier. "nothing" resumes both.
  */
 static void do_hold(char *args)
 {

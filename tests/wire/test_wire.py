@@ -220,9 +220,9 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many canceled calls. The test uses RawClient for the immediate cancellations,
-    because a stock client might reset the stream before sending the HEADERS frame. That is a protocol error, and
-    it ends the connection (grpc/grpc#19655)."""
+    """The first part of this test cancels each call as soon as it starts. That part needs RawClient, because a stock
+    client might reset a stream before sending its HEADERS frame (grpc/grpc#19655). This protocol error would end
+    the connection."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
         raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", encode_msg(b"ok")))
