@@ -195,9 +195,9 @@ void server_start(struct server *s)
 }
 
 /*
- * The port stays open after the node leaves its cluster. If it were closed, the managers would
- * assume that the agent was merely restarting (manager/leader/liveness.h), and would keep placing
- * tasks on this node for another minute.
+ * The port stays open after the node leaves its cluster. The managers would mistake a closed port
+ * for an agent restart (manager/leader/liveness.h), and would keep placing tasks on this node for
+ * another minute.
  */
 void server_forget_cluster(struct server *s)
 {

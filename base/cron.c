@@ -232,7 +232,8 @@ static int64_t next_due_time_by_local_clock(const struct sw_cron *c, const struc
 {
 	int64_t local_s = after_s + sw_zone_offset(z, after_s);
 	/*
-	 * Start a day early, because a clock change can push a due time past midnight.
+	 * Start the search on the previous day: when the clocks go forward, a run from that day can
+	 * be delayed until after midnight.
 	 */
 	int64_t day_number = local_s / SECONDS_PER_DAY - (local_s % SECONDS_PER_DAY < 0) - 1;
 

@@ -21,8 +21,9 @@ struct nat_host_port {
 };
 
 /**
- * Recreates the tables without any ports. Run these commands in the same transaction as the
- * commands from nat_append_port_rules, so that clients never see the empty tables.
+ * Recreates the tables, leaving out the rules for published ports. Run these commands in the same
+ * transaction as the commands from nat_append_port_rules, so that the published ports keep working
+ * throughout.
  */
 void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out);

@@ -95,9 +95,10 @@ const struct kernel_link *netns_state_find_link(const struct netns_state *s, con
 }
 
 /*
- * A foreign bridge is one that another program, such as Docker, has created for its containers. A
- * bridge is not foreign if its subnet contains the default gateway, or if one of its ports may be a
- * physical interface (LINK_KIND_OTHER).
+ * A foreign bridge is one that another program, such as Docker, has created for its containers.
+ * Bridges that connect the host to its physical network don't count. We recognize those by a subnet
+ * that contains the default gateway, or by a port that may be a physical interface
+ * (LINK_KIND_OTHER).
  */
 bool link_is_foreign_bridge(const struct netns_state *s, int index)
 {
@@ -396,9 +397,9 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 		s->master = master;
 	}
 	/*
-	 * Isolation is a setting of the bridge port. It needs its own step, because the port exists
-	 * only after the interface has joined the bridge. The setting is lost when the interface
-	 * moves to another bridge.
+	 * Egress interfaces are isolated from each other on their bridge. This takes a separate
+	 * step, because an interface can be isolated only after it has joined the bridge. Moving to
+	 * another bridge clears the setting.
 	 */
 	is_isolated = outer_link != NULL && outer_link->master == master && outer_link->isolated;
 	if (is_isolated != should_isolate) {

@@ -63,9 +63,11 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu);
 /**
  * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's MTU. The other nodes'
  * MTUs come from the view of the ingress network, which all nodes use. Nodes that are down are
- * ignored. So are nodes whose MTU is too small for IPv6 within VXLAN, because adopting such an MTU
- * would disable IPv6 in all containers of the cluster. `ret_ignored_node_id` receives the ID of a
- * node whose MTU is too small, or 0.
+ * ignored.
+ *
+ * A node is also ignored if its MTU is too small to carry IPv6 over VXLAN. Using that MTU would
+ * disable IPv6 in every container. *ret_ignored_node_id is set to the ID of one such node, or to 0
+ * if there is none.
  */
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
 			   uint64_t *ret_ignored_node_id);

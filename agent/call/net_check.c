@@ -76,12 +76,12 @@ static Pb__ProbeReply *new_reply(size_t n_results)
 /* Returns how long probing may take, so that the reply still meets the call's deadline. */
 static uint64_t probe_time_limit_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
-	uint64_t call_deadline_ms = rpc_stream_deadline(s),
-		 earliest_reply_ms = now_ms + REPLY_MARGIN_MS;
+	uint64_t call_deadline_ms = rpc_stream_deadline(s);
+	uint64_t remaining_ms = call_deadline_ms > now_ms ? call_deadline_ms - now_ms : 0;
 
-	if (call_deadline_ms == 0 || call_deadline_ms > earliest_reply_ms + MAX_DURATION_MS)
+	if (call_deadline_ms == 0 || remaining_ms > MAX_DURATION_MS + REPLY_MARGIN_MS)
 		return MAX_DURATION_MS;
-	return call_deadline_ms > earliest_reply_ms ? call_deadline_ms - earliest_reply_ms : 0;
+	return remaining_ms > REPLY_MARGIN_MS ? remaining_ms - REPLY_MARGIN_MS : 0;
 }
 
 void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

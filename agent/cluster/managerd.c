@@ -127,8 +127,8 @@ static void handle_exit(struct managerd *m)
 		if (sw_mono_ms() - m->started_at_ms > STABLE_UPTIME_MS)
 			sw_backoff_reset(&m->backoff);
 		/*
-		 * Status 126 means that the child could not switch to the manager's user. Status
-		 * 127 means that exec failed.
+		 * In this warning, status 126 means that spawn_managerd could not drop its root
+		 * privileges, and 127 means that it could not execute the program.
 		 */
 		sw_warn("manager exited and will be restarted", SW_INT("status", m->exit_status));
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
@@ -238,8 +238,8 @@ static bool is_managerd(pid_t pid)
 }
 
 /*
- * Whether the process has the same base arguments that a new manager would get. A change of this
- * host's address, for example, makes them differ. The program's path is ignored.
+ * Whether the process has the same base arguments that a new manager would get, apart from the
+ * program's path. The arguments differ if, for example, this host's address has changed.
  */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {

@@ -18,9 +18,9 @@ void trust_free(struct trust *t);
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server);
 /**
- * Checks whether assignments may be accepted from `manager`. A node that is missing from the
- * roster is accepted if its certificate is newer than the roster, because the node may have been
- * promoted in the meantime.
+ * Checks whether this agent may take tasks from `manager`. Normally the roster must list that node
+ * as a manager. An unlisted node is accepted if its certificate is newer than the roster, because
+ * it may have been promoted recently.
  */
 int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -29,12 +29,12 @@ struct pump_ops {
 	 */
 	void (*send_final)(struct rpc_stream *s, void *arg);
 	/**
-	 * Runs on the event loop after `produce` has succeeded, and before `send_final`. The pump
-	 * waits until this function calls `cb`. May be NULL.
+	 * Performs any asynchronous work that must finish before `send_final`, and then calls `cb`.
+	 * Runs on the event loop after `produce` has succeeded. May be NULL.
 	 */
 	void (*after_produce)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void (*free)(void *arg); /* frees the `arg` that was passed to pump_start */
-	/** The call is canceled if the stream stays full for this long. 0 means no limit. */
+	/** The RPC is canceled if the stream stays full for this long. 0 means no limit. */
 	uint64_t stall_timeout_ms;
 };
 

@@ -65,21 +65,24 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
 	bool counts_toward_retries = health_record_probe(&t->health, t->health_check, success,
 							 t->probe_at_ms, sw_mono_ms());
+	bool is_first_counted_failure =
+		!success && counts_toward_retries && t->health.failing_streak == 1;
 	sw_autofree char *failure_text = success ? sw_strdup("") : format_failure(t, r);
 
-	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
+	/*
+	 * A standalone container (from `docker run`) keeps running when it is unhealthy. Keep
+	 * probing it, because it may recover.
+	 */
 	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
 		t->health.next_probe_ms = sw_mono_ms() + t->health_check->interval_ms;
 	/*
-	 * A result is reported to the managers only in these cases:
-	 * - it changes the health state;
-	 * - it starts or ends a series of failures;
-	 * - it is the first failure in the series that counts toward the retry limit.
+	 * Report to the managers when the health state changes, and when probes start or stop
+	 * failing. Also report the first failure that counts toward the retry limit (failures
+	 * during the start period don't count).
 	 */
 	t->probe_failing = !success;
-	if (t->health.state != previous_state || (success && was_failing) ||
-	    (!success &&
-	     (!was_failing || (counts_toward_retries && t->health.failing_streak == 1))))
+	if (t->health.state != previous_state || t->probe_failing != was_failing ||
+	    is_first_counted_failure)
 		task_report_health(t, failure_text);
 }
 
@@ -148,7 +151,10 @@ void probes_start_for_task(struct probes *p, struct task *t, bool was_healthy)
 	if (t->health_check == NULL)
 		return;
 	age_ms = signed_age_ms > 0 ? (uint64_t)signed_age_ms : 0;
-	/* After the agent restarts, a random delay spreads the probes out over time. */
+	/*
+	 * `was_healthy` means that the task was healthy before the agent restarted. Its next probe
+	 * gets a random delay, so that such tasks are not all probed at once.
+	 */
 	t->health = was_healthy
 			    ? health_resume(now_ms, sw_rand_below(p->rand,
 								  t->health_check->interval_ms + 1))

@@ -1,8 +1,8 @@
 /*
  * Reads each service's `build:` section, which tells `stack deploy --build` what to build.
  *
- * Variables and relative paths are resolved in the scope of the stack file in which they appear. A
- * scope holds that file's variables and its base directory.
+ * Each stack file has a "scope", which holds its variables and its base directory. A variable or
+ * relative path is resolved in the scope of the file that contains it.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -15,10 +15,7 @@ enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
 enum { FIRST_API_MINOR_WITH_MULTIPLEXED_TYPE = 42 };
 /* A long list is written in batches, so that other clients can be served in between. */
 enum { ITEMS_PER_BATCH = 1000 };
-/*
- * A client that reads nothing for this long is disconnected, so that we can free the list that we
- * were sending to it.
- */
+/* If a client stops reading a list for this long, we disconnect it and free the list. */
 enum { STALL_TIMEOUT_MS = 60000 };
 
 /* ---- non-streamed responses ---- */

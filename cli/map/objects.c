@@ -312,7 +312,7 @@ static void redact_options(json_t *options)
 		json_object_iter_set_new(options, it, json_string(""));
 }
 
-/* "Options" is redacted everywhere except in a network, which we recognize by its IPAM field. */
+/* A network's "Options" are not redacted. We recognize a network by its "IPAM" field. */
 void docker_redact(json_t *j)
 {
 	const char *key;

@@ -108,9 +108,9 @@ static void send_message(struct consensus_core *c, struct raft_message *m)
 }
 
 /*
- * Saves the update's entries in c->held_entries, and frees the memory that libraft expects its
- * caller to free. This must happen right away, because the entries point into the received frame,
- * which does not outlive the step. The update itself may be applied later; see stall().
+ * Copies the update's entries to c->held_entries, and frees libraft's buffer for them. The entries
+ * may point into a received frame that is freed after this step. They must therefore be copied now,
+ * even if the update is applied later (see stall).
  */
 static void hold_entries(struct consensus_core *c, struct raft_update *u)
 {
@@ -255,9 +255,9 @@ static void handle_leadership_change(struct consensus_core *c)
 }
 
 /*
- * Followers learn of a commit only from the leader's next message, and can't update their agents
- * until then. The leader therefore sends its next heartbeat early once every entry is committed.
- * It waits a moment first, in case a new entry arrives and makes the heartbeat unnecessary.
+ * Followers can't act on a committed entry until the leader's next message tells them of the
+ * commit. The leader therefore sends its next heartbeat early once every entry is committed. It
+ * waits a moment first, in case a new entry arrives and makes the heartbeat unnecessary.
  */
 static void announce_commit(struct consensus_core *c)
 {
@@ -304,9 +304,9 @@ static bool write_term(struct consensus_core *c)
 }
 
 /*
- * Stalls the core: the update is held until the term and vote can be written. The recipients'
- * addresses are copied, because a reply's destination points into the received message, which does
- * not outlive the step.
+ * Puts the update on hold until the term and vote can be written. The addresses in its outgoing
+ * messages are copied, because they may point into a received message that is freed after this
+ * step.
  */
 static void stall(struct consensus_core *c)
 {

@@ -57,7 +57,10 @@ static struct transfer **find_transfer_link(struct consensus_core *c, uint64_t p
 	return link;
 }
 
-/* Stops a transfer. The snapshot counts as lost unless the peer confirms it within `timeout_ms`. */
+/*
+ * Ends a transfer. The peer then has `timeout_ms` to confirm that it has the snapshot. After that,
+ * the snapshot is considered lost.
+ */
 static void snapshot_transfer_stop(struct consensus_core *c, struct transfer **link,
 				   uint64_t timeout_ms)
 {
@@ -78,8 +81,8 @@ void snapshot_transfer_stop_all(struct consensus_core *c)
 }
 
 /*
- * Returns the index of a requested snapshot that never reached the peer, or 0. Each loss is
- * reported once.
+ * If a snapshot never reached the peer, returns that snapshot's log index. Otherwise, returns 0.
+ * Each lost snapshot is reported only once.
  */
 uint64_t snapshot_transfer_take_lost_snapshot_index(struct consensus_core *c, uint64_t peer_id)
 {
@@ -300,9 +303,8 @@ void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, co
 		return;
 	if (f->snapshot.index <= c->commit_index) {
 		/*
-		 * We already have everything in this snapshot, so acknowledge all of it. The
-		 * leader's next heartbeat refers to the snapshot's index, and our answer will tell
-		 * the leader that we have that entry.
+		 * We already have everything in this snapshot, so acknowledge all of it. The leader
+		 * will learn that we have caught up when we answer its next heartbeat.
 		 */
 		ack.ack.index = f->snapshot.index;
 		ack.ack.received_bytes = f->snapshot.total_bytes;

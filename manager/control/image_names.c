@@ -63,9 +63,10 @@ void image_name_batch_add(struct image_name_batch *batch, const char *name, uint
 }
 
 /*
- * Decides whether an image keeps `name`, which it currently has. The image loses the name only if
- * the batch assigns it to another image and `keep_existing` is false. If the image keeps the name,
- * this function also marks the name's assignment as one to skip.
+ * Returns whether the image keeps `name`, one of its current names. If the batch assigns that name
+ * to another image, the name moves unless `keep_existing` is set.
+ *
+ * As a side effect, sets `skip` on the assignment if the name does not move.
  */
 static bool decide_whether_to_keep_name(const struct image_name_batch *batch, const char *name,
 					uint64_t image_id, bool keep_existing)

@@ -25,8 +25,8 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	}
 	committed = store_find_by_name(store_tx_get_store(tx), kind, name);
 	/*
-	 * The loop above found no edited object with this name. So if the transaction has touched
-	 * the committed object, the object must have been removed or renamed.
+	 * If the committed object has changed in this transaction, it must have been removed or
+	 * renamed. Otherwise the loop above would have found it.
 	 */
 	if (committed == NULL || store_tx_get(tx, kind, committed->id) != committed)
 		return SW_ENOTFOUND;
@@ -205,9 +205,11 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 }
 
 /*
- * Moves s->spec to s->prev_spec, which is the spec that a rollback restores. If an update is
- * already running, s->prev_spec is kept instead, and only takes on the replica count of `new_spec`.
- * In both cases, the caller must then assign a new s->spec.
+ * Moves s->spec to s->prev_spec, so that a rollback can restore it. The caller must then set a new
+ * s->spec.
+ *
+ * If an update is already running, a rollback should restore the spec from before that update. So
+ * s->prev_spec is kept, and only its replica count is changed to match `new_spec`.
  */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *new_spec)
 {

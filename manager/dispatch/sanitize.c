@@ -42,9 +42,10 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 			       "this host has %zu generic resources; at most %d are allowed",
 			       reported->resources->n_generic, GENERIC_RESOURCES_MAX);
 	/*
-	 * Empty list entries take almost no space when packed, so thousands of them would pass the
-	 * size check below. Unpacking them would then need more memory than msg_unpack allows. A
-	 * single empty entry is allowed, because agent.conf may have a blank label.
+	 * The size check below would let thousands of empty list entries through, because they take
+	 * almost no space when serialized. Decoding the description later would then exceed
+	 * msg_unpack's memory limit. A single empty entry is allowed, because agent.conf may have a
+	 * blank label.
 	 */
 	if (count_empty_entries(reported) > 1)
 		return sw_fail(err, SW_EINVAL,

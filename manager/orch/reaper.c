@@ -21,17 +21,17 @@ static int64_t history_limit_per_slot(const struct service_view *v)
 	if (n_to_keep >= 0 && p != NULL && p->max_attempts > 0 &&
 	    n_to_keep < (int64_t)p->max_attempts + 1)
 		n_to_keep = (int64_t)p->max_attempts + 1;
-	/*
-	 * As in Docker, the cluster's limit includes the live task, so subtract one. During an
-	 * update, at least one ended task is kept, because update.c counts the failures.
-	 */
-	n_to_keep = n_to_keep > 0 ? n_to_keep - 1 : n_to_keep;
+	/* As in Docker, the limit includes the slot's live task, so subtract one. */
+	if (n_to_keep > 0)
+		n_to_keep--;
+	/* During an update, keep at least one ended task, so that update.c can see if it failed. */
 	return n_to_keep == 0 && service_is_updating(v->service) ? 1 : n_to_keep;
 }
 
 /*
- * Whether the task has ended, was never assigned, or is on a node that is down or no longer exists.
- * A node that comes back will find the task missing from its assignments, and will clean it up.
+ * A task can be removed if it has ended or was never assigned. It can also be removed if its node
+ * is down or no longer exists. If the node comes back, it will see that the task is no longer
+ * assigned to it, and will clean up.
  */
 static bool can_remove(const struct service_view *v, const Pb__Task *t)
 {
@@ -49,9 +49,9 @@ static void remove_task(struct service_view *v, size_t i)
 }
 
 /*
- * Whether the task is part of the slot's history, and may therefore be trimmed. A job's completed
- * task must stay, or else the slot's work would be done again. run.c later removes that task
- * together with the rest of its slot.
+ * Whether the task is part of the slot's history, and may therefore be trimmed. If a job's task has
+ * completed, it must be kept, or else the job would run again in that slot. run.c removes such
+ * tasks later.
  */
 static bool counts_as_history(const Pb__Task *t)
 {
@@ -108,9 +108,9 @@ void reaper_reconcile(struct service_view *v)
 	struct store_iter it = {0};
 
 	/*
-	 * Revisions are checked before tasks are removed, so that a revision outlives its last task
-	 * by one transaction. When that task is removed, its revision is needed to find out which
-	 * resources to release.
+	 * Revisions are handled first, so that a revision is not removed in the same transaction as
+	 * its last task. Removing a task releases its resources, and the revision says what those
+	 * resources are.
 	 */
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)

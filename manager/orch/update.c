@@ -4,8 +4,8 @@
  * service's task spec is called a revision.
  *
  * A "current" task has the new revision and is allowed on its node. Any other task is "outdated",
- * or "old" for short. Revisions that differ only in placement or pull policy form a family, and are
- * treated as one revision here.
+ * or "old" for short. Revisions that differ only in placement or pull policy form a "family". This
+ * file treats all revisions in a family as equal.
  *
  * Progress is derived from the tasks alone. Each slot (replica) is in one of these states:
  *
@@ -173,14 +173,13 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed_task = updating ? find_failed_task(v, s) : NULL;
 
-	/*
-	 * Skip slots that take no part in the update. That includes a slot whose task is waiting
-	 * for the node that holds its data (home_node_id).
-	 */
-	if (is_node_ineligible(v, s) ||
-	    (failed_task == NULL && current == NULL && old == NULL &&
-	     slot_has_stopped_permanently(v, s)) ||
-	    (current != NULL && current->home_node_id != 0))
+	if (is_node_ineligible(v, s))
+		return;
+	if (failed_task == NULL && current == NULL && old == NULL &&
+	    slot_has_stopped_permanently(v, s))
+		return;
+	/* Skip the slot while its task is waiting for the node that holds its data. */
+	if (current != NULL && current->home_node_id != 0)
 		return;
 	tally->n_slots++;
 	if (failed_task != NULL || (updating && !is_running && is_stuck(v, s))) {
@@ -218,11 +217,9 @@ static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
  * With start-first, the old task stops once the new one is running. With stop-first, it stops once
  * the new one is prepared.
  *
- * If the new task can't be placed:
- * - an old task on a draining node keeps running;
- * - with stop-first, any other old task stops, because it may hold resources that the new task
- *   needs;
- * - with start-first, any other old task stops only if the constraints exclude its node.
+ * If the new task can't be placed, the old task is stopped anyway in a stop-first update, to free
+ * its resources. In a start-first update, it is stopped only if the constraints exclude its node.
+ * In both cases, an old task on a draining node is left running.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
@@ -275,8 +272,8 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 		else if (service_view_task_in_current_family(v, old) && !old->moving)
 			/*
-			 * Make sure that the move finishes, even if the task is later allowed to
-			 * stay on its node.
+			 * This task is being moved rather than updated. The flag ensures that the
+			 * move finishes even if its node becomes eligible again.
 			 */
 			service_view_edit_task(v, old)->moving = true;
 		service_view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0,

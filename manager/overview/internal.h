@@ -11,7 +11,7 @@
 enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
 /**
- * A waiting task's closest fit is the node that comes nearest to having room for the task. This
+ * When no node has room for a task, the node that comes closest is called the "closest fit". This
  * struct caches a description of that node.
  */
 struct closest_fit {
@@ -74,8 +74,8 @@ void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Se
 void verdict_fini(struct service_verdict *v);
 bool verdict_has_problem(const struct service_verdict *v);
 /**
- * Adds one revision's counts of running, starting and waiting tasks to a cell of the reply. A
- * revision is a version of the service's task spec.
+ * Adds the counts of running, starting and waiting tasks in `from` to the cell `to`. Those tasks
+ * all belong to the given revision (a version of the service's task spec).
  */
 void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
 				const struct tally_cell *from, Pb__OverviewCell *to);

@@ -85,8 +85,9 @@ static uint64_t volume_copy_name_hash(const struct store_object *object)
 }
 
 /*
- * The iterators in store.c rely on the order of the secondary indexes for tasks: the first is by
- * service, and the second is by node.
+ * Each row gives a kind's name, its message type, the function that returns an object's name, and
+ * any secondary indexes. Tasks have two indexes, one by service and one by node. store.c expects
+ * them in that order.
  */
 const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_CLUSTER] = {"cluster", &pb__cluster__descriptor, cluster_name},
@@ -154,8 +155,9 @@ uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object)
 }
 
 /*
- * A retired object is kept only as long as something uses it. A retired network has its `retired`
- * flag set. A retired secret or config has been renamed to NAME~ID (control/files.c).
+ * An object is "retired" if it is no longer wanted, but is kept until nothing uses it. A retired
+ * network has its `retired` flag set. A retired secret or config has been renamed to NAME~ID
+ * (control/files.c).
  */
 bool store_object_is_retired(Pb__Kind kind, const struct store_object *object)
 {

@@ -34,9 +34,10 @@ char *copy_get_top_level_name(const char *path);
  * `keep_owners` is set, the owners recorded in the stream are kept; otherwise files belong to the
  * caller.
  *
- * `source` is the path that the sender was asked to copy. It determines the name of the copy inside
- * `dest`, and whether a whole directory or only its contents are copied. If the sender is trusted,
- * `source` may be NULL; the first name in the stream is then used in its place.
+ * `source` is the path that the sender of the stream passed to copy_to_tar. It determines the name
+ * of the copy inside `dest`, and whether a whole directory or only its contents are copied. If
+ * `source` is NULL, the first name in the stream is used instead. Pass NULL only if the sender is
+ * trusted.
  */
 int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -109,8 +109,8 @@ static int load_layer(const struct loader *loader, const char *path, const char 
 }
 
 /*
- * Loads the image's layers and holds them, so that they can't be removed. The caller must call
- * release_layers, even on failure.
+ * Loads the image's layers, and protects them from removal. The caller must call release_layers,
+ * even on failure.
  */
 static int load_layers(const struct loader *loader, const struct img_config *c,
 		       char *const *layer_paths, char *const *layer_digests, struct sw_error *err)

@@ -13,8 +13,8 @@ struct img_registry {
 	size_t n_urls;
 	size_t url_index; /* index of the URL used most recently */
 	/*
-	 * The URLs at or after this index belong to the "origin", which is the registry itself. The
-	 * earlier ones are mirrors, which get no credentials.
+	 * `urls` lists the mirrors first, and then the registry itself (the "origin"). This is the
+	 * index of the origin's first URL. Mirrors get no credentials.
 	 */
 	size_t first_origin_index;
 	bool insecure; /* skip TLS verification, and fall back to HTTP */

@@ -180,7 +180,7 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 	bool dir_replaces_whiteout = false;
 	struct stat st;
 
-	/* If a hard link had data, libarchive would overwrite the link's target with it. */
+	/* Ignore any data in a hard link's entry: libarchive would write it to the linked file. */
 	if (is_hard_link)
 		archive_entry_unset_size(entry);
 	if (u->mode == TAR_MODE_LAYER && lstat(u->path, &st) == 0 && is_whiteout(&st)) {

@@ -121,7 +121,7 @@ build_produces "cache: one ID can be mounted at two paths" out=x -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
-# Prints the path of the marker file named "in", or fails if there is none. The file exists while a build holds a cache.
+# The build that hold_cache starts creates a marker file, "in", in its cache. This prints the file's path, or fails.
 find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
 # hold_cache SHARING: starts a build that mounts a cache in the given sharing mode. The build holds the cache until a
 # file named "go" appears in it, and fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.

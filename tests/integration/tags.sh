@@ -90,7 +90,7 @@ check "the service switches back to the local image name" deploy
 tasks_before=$(task_ids st_built)
 
 echo "== a worker's tags apply only on that worker"
-check "a worker builds a different image under the services' image names" \
+check "a worker builds its own image, and gives it the tags that the services use" \
 	sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n2 image build -q -t built/app:1 -t '$image' '$work_dir/ctx'"
 check "the stack is deployed" deploy
 check "no task is running the worker's image" output_is "b " running_versions st_built

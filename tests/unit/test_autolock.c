@@ -96,7 +96,8 @@ static void only_the_latest_unlock_key_works(void **state)
 	apply_setting(true, "first");
 	assert_false(private_key_is_plaintext());
 	assert_int_equal(n_times_enabled, 1);
-	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0); /* the agent restarts */
+	/* No unlock key is needed after the agent restarts, but one is needed after a reboot. */
+	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0);
 	assert_false(unlocks_after_reboot(NULL));
 	assert_false(private_key_is_readable());
 	assert_true(unlocks_after_reboot("first"));
@@ -293,7 +294,7 @@ static void key_files_have_restrictive_permissions(void **state)
 	assert_mode_and_group("identity/disk-key", 0600, getegid());
 	/*
 	 * If an agent was killed just after rewriting the private key, the file may belong to the
-	 * wrong group.
+	 * wrong group. Unlocking must correct that.
 	 */
 	assert_int_equal(chown(PRIVATE_KEY_FILE, (uid_t)-1, getegid()), 0);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0);

@@ -95,10 +95,11 @@ static char temp_dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *manager;
 /*
  * Records what the transcripts have covered. Each key is a command or an option, such as "node rm"
- * or "node rm --force". The value is NULL for an option that had no effect, and a dummy pointer
- * otherwise. check_failures adds keys of its own, to remember which commands it has already rerun.
+ * or "node rm --force". The value is a dummy pointer, or NULL for an option that had no effect.
  */
 static struct sw_strmap coverage;
+/* The set of commands that check_failures has already rerun. */
+static struct sw_strmap rerun_commands;
 
 /* ---- one command ---- */
 
@@ -322,9 +323,9 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 		cli_find_command((int)sw_strv_len(words) - 1, words + 1, &n_command_words);
 	sw_autofree char *key = sw_asprintf("%s with %u calls", c != NULL ? c->name : "", n_calls);
 
-	if (c == NULL || sw_strmap_has(&coverage, key))
+	if (c == NULL || sw_strmap_has(&rerun_commands, key))
 		return;
-	sw_strmap_set(&coverage, key, &coverage);
+	sw_strmap_set(&rerun_commands, key, &rerun_commands);
 	for (manager->failing_call_number = 1; manager->failing_call_number <= n_calls;
 	     manager->failing_call_number++) {
 		struct result r = run_command(words, setup_lines, input);
@@ -535,7 +536,7 @@ static bool is_option_covered(const char *name)
 }
 
 /* This must run after the test above, which fills `coverage`. */
-static void every_command_and_option_has_a_transcript_and_an_effect(void **state)
+static void every_command_is_tested_and_every_option_has_an_effect(void **state)
 {
 	unsigned n_missing = 0;
 
@@ -604,6 +605,7 @@ static int teardown(void **state)
 	(void)state;
 	fake_manager_stop(manager);
 	sw_strmap_fini(&coverage, NULL);
+	sw_strmap_fini(&rerun_commands, NULL);
 	sw_buf_fini(&script.objects);
 	sw_buf_fini(&script.answers);
 	return chdir("/") == 0 ? sw_remove_tree(temp_dir, &err) : -1;
@@ -613,7 +615,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(commands_behave_as_in_their_transcripts),
-		cmocka_unit_test(every_command_and_option_has_a_transcript_and_an_effect),
+		cmocka_unit_test(every_command_is_tested_and_every_option_has_an_effect),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -188,7 +188,7 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 
 /*
  * A port that is published in host mode stays in use until its task has ended. A deploy cannot wait
- * for that, so the port's old service must be removed before the deploy.
+ * for that, so the service that holds the port must be removed first.
  */
 static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 {
@@ -237,9 +237,8 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	create_network.spec = &net_spec;
 	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	/*
-	 * The network is edited three times. The second edit retires the network: its name is
-	 * released, and it will be removed once it is unused. Only that edit is exclusive, because
-	 * the other two neither claim nor release anything.
+	 * Retiring a network releases its name; the network itself is removed later. This loop
+	 * edits the network three times. Only the second edit, which retires it, is exclusive.
 	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *network;

@@ -313,9 +313,9 @@ static void valid_values_are_accepted_and_invalid_ones_refused(void **state)
 		for (size_t k = 1; k <= 2; k++) {
 			sw_autofree char *flag = sw_asprintf("--%s=%s", rows[i][0], rows[i][k]),
 					 *result = spec_json_after_flags(flag, NULL);
+			bool is_valid = k == 1, got_json = *result == '{';
 
-			/* A valid value gives JSON, and an invalid one an error message. */
-			if ((*result == '{') != (k == 1))
+			if (got_json != is_valid)
 				fail_msg("%s: %s", flag, result);
 		}
 }

@@ -325,8 +325,8 @@ static void do_report(char *args)
 }
 
 /*
- * Sets the disk usage and runs the garbage collector. If there is no collector yet, creates one,
- * which runs after its startup delay.
+ * Sets the disk usage and runs the garbage collector. The first call only creates the collector,
+ * which then runs by itself after a delay.
  */
 static void do_collect_garbage(char *args)
 {
@@ -352,8 +352,8 @@ static void do_create_collector(char *args)
  */
 static void slow_call_work(struct answer_job *job)
 {
-	sw_fail(&job->err, SW_EIO, "done");
-	job->report_images_via = peers; /* report the node's images before replying */
+	sw_fail(&job->err, SW_EIO, "done"); /* an error is the simplest possible reply */
+	job->report_images_via = peers;     /* report the node's images before replying */
 }
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -193,8 +193,8 @@ static void print_common_settings_and_files(const json_t *config)
 /*
  * Implements the runtime's `run` subcommand by printing the container's configuration. The
  * container's command is not run, but two commands are simulated: "write FILE" creates a file, and
- * "exit N" exits with status N. For a script from a here-document, this function also calls
- * print_common_settings_and_files.
+ * "exit N" exits with status N. If the command is a here-document script, additional settings and
+ * files are printed.
  */
 static int run_fake_runtime(int argc, char **argv)
 {
@@ -443,30 +443,24 @@ static char *mask_varying_details(const char *s)
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	while (*s != 0) {
-		static const char *const masked_prefixes[] = {"\"Architecture\"", "\"Added\"",
-							      DEFAULT_PATH};
 		const char *hex = sw_skip_prefix(s, "sha256:");
-		size_t n = 1; /* the length of the text to mask, or 1 to copy one character */
 
-		/*
-		 * The first two prefixes are JSON keys. After either key, the rest of the line is
-		 * masked too.
-		 */
-		for (size_t i = 0; i < SW_COUNT(masked_prefixes); i++)
-			if (sw_skip_prefix(s, masked_prefixes[i]) != NULL)
-				n = i < 2 ? strcspn(s, "\n") : strlen(masked_prefixes[i]);
-		if (hex != NULL && strspn(hex, "0123456789abcdef") == 64)
-			n = strlen("sha256:") + 64;
 		if (sw_skip_prefix(s, fixture.http_address) != NULL) {
 			sw_buf_add_str(&b, "HOST");
 			s += strlen(fixture.http_address);
-			continue;
-		}
-		if (n == 1)
-			sw_buf_add_char(&b, *s);
-		else
+		} else if (hex != NULL && strspn(hex, "0123456789abcdef") == 64) {
 			sw_buf_add_str(&b, "…");
-		s += n;
+			s = hex + 64;
+		} else if (sw_skip_prefix(s, DEFAULT_PATH) != NULL) {
+			sw_buf_add_str(&b, "…");
+			s += strlen(DEFAULT_PATH);
+		} else if (sw_skip_prefix(s, "\"Architecture\"") != NULL ||
+			   sw_skip_prefix(s, "\"Added\"") != NULL) {
+			sw_buf_add_str(&b, "…");
+			s += strcspn(s, "\n");
+		} else {
+			sw_buf_add_char(&b, *s++);
+		}
 	}
 	return sw_buf_take(&b);
 }

@@ -284,7 +284,7 @@ static void at_most_a_hundred_runs_overlap(void **state)
 	assert_int_equal(count_live_tasks(w), 100);
 	assert_int_equal(web_service(w)->job->missed, 1);
 	assert_string_equal(web_service(w)->job->message, "100 runs were still in progress");
-	/* The limit does not apply to a run that replaces the others. */
+	/* With OVERLAP_REPLACE, a new run starts despite the limit, and ends all the others. */
 	edit_service(w, &tx)->spec->schedule->overlap = PB__OVERLAP__OVERLAP_REPLACE;
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 10);

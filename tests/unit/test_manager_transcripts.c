@@ -649,8 +649,8 @@ static const struct transcript_command commands[] = {
 	{"remove", do_remove},       /* KIND ID */
 	{"show", do_show},           /* KIND */
 	{"cluster", do_add_cluster}, /* adds a cluster with the ID "c" */
-	{"node", do_add_node},       /* ID FIELDS: adds a ready node at the address ID:2 */
-	{"manager", do_add_manager}, /* N: adds the node nN with Raft ID N */
+	{"node", do_add_node},       /* ID FIELDS: adds a ready node whose host name is ID */
+	{"manager", do_add_manager}, /* RAFT_ID: "manager 2" adds the manager n2 */
 	{"service", do_add_service}, /* ID FIELDS: adds a service and a revision with that ID */
 	{"task", do_add_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
@@ -667,7 +667,7 @@ static const struct transcript_command commands[] = {
 	{"send-capacity", mock_rpc_set_send_capacity},
 	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
-	/* ADDRESS: accepts the manager's connection, using the identity that was set with "as" */
+	/* ADDRESS: the peer chosen with "as" accepts the manager's connection to ADDRESS */
 	{"accept", mock_rpc_complete_handshake},
 	{"methods", mock_rpc_print_methods},
 	{"settings", do_update_settings}, /* FIELDS: calls ClusterUpdate */

@@ -145,7 +145,10 @@ static void print_ports(const struct sync_batch *batch)
 static void print_rule_update(const char *target, const char *text, const struct flow_filter *flows,
 			      size_t n_flows)
 {
-	/* Skip the fixed tables at the start of the text; test_gate.c checks those. */
+	/*
+	 * The gate's rules begin with tables that never change. Skip those; test_gate.c checks
+	 * them.
+	 */
 	const char *rest = strstr(text, "add element inet gate own_address ");
 
 	if (is_shown("updates"))
@@ -306,8 +309,8 @@ static void do_fail(char *args)
 }
 
 /*
- * APPLIER: pauses this applier, and resumes the other one. "removals" is the applier that removes
- * namespaces, and "batches" is the main applier. "nothing" resumes both.
+ * batches|removals|nothing: selects which applier is paused from now on. "batches" means the main
+ * applier, and "removals" means the applier that removes namespaces.
  */
 static void do_hold(char *args)
 {
@@ -662,8 +665,8 @@ static void run_line(struct transcript *t, const char *line)
 }
 
 /*
- * The WireGuard programs are replaced by scripts, and the private key is a test vector from RFC
- * 7748.
+ * Sets up the host's address, fake WireGuard programs and a WireGuard private key. The key is a
+ * test vector from RFC 7748.
  */
 static const char setup_script[] =
 	"set -e; cd /run; mkdir bin\n"

@@ -30,8 +30,8 @@ static struct img_image *image;
 
 /*
  * Stores the image app:1 and loads it into `image`. The image has one layer, and its stop signal is
- * SIGUSR1. Each layer is stored with a "split file": metadata that allows the layer's tar archive
- * to be rebuilt exactly.
+ * SIGUSR1. The "split file" holds the metadata that is needed to rebuild the layer's tar archive
+ * exactly.
  */
 static void add_image(void)
 {
@@ -487,7 +487,10 @@ static void each_of_many_layers_gets_a_separate_directory(void **state)
 
 		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 		split_file_path = sw_asprintf("%s.split", layer_dir);
-		/* With a file in each directory, a clash of directory names causes an error. */
+		/*
+		 * Give each layer a file, so that adding the layer fails if its directory name is
+		 * already taken. An empty directory would be replaced silently.
+		 */
 		file_path = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_file_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file_path, "", 0, 0600, &err), 0);

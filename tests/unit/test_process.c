@@ -302,7 +302,7 @@ static void a_reaped_process_cannot_be_watched(void **state)
 	fixture_free(f);
 }
 
-static void a_sibling_path_is_resolved_in_the_directory_of_the_executable(void **state)
+static void a_file_beside_the_executable_is_found(void **state)
 {
 	sw_autofree char *self = realpath("/proc/self/exe", NULL);
 	sw_autofree char *sibling = sw_path_beside_executable(strrchr(self, '/') + 1);
@@ -379,7 +379,7 @@ int main(void)
 		cmocka_unit_test(simultaneous_exits_are_each_reported_once),
 		cmocka_unit_test(the_exit_callback_may_watch_another_process),
 		cmocka_unit_test(a_reaped_process_cannot_be_watched),
-		cmocka_unit_test(a_sibling_path_is_resolved_in_the_directory_of_the_executable),
+		cmocka_unit_test(a_file_beside_the_executable_is_found),
 		cmocka_unit_test(the_status_is_unknown_if_the_process_is_not_our_child),
 		cmocka_unit_test(watching_a_process_group_leader_leaks_no_descriptors),
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),

@@ -103,8 +103,8 @@ static void add_running_task(struct store_tx *tx, uint64_t task_id, uint64_t nod
 }
 
 /*
- * Task 11 runs on node 1, and waits for node 2 unless node 2 is down. The other nodes do not use
- * the network.
+ * Only nodes 1 and 2 use the network, and node 1 has already confirmed. Task 11 therefore waits for
+ * node 2, unless that node is down.
  */
 static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state)
 {
@@ -240,7 +240,10 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	propagation_reset(propagation);
 	/* propagation_set_applied_index returns true only if the index has changed. */
 	assert_true(propagation_set_applied_index(propagation, 2, 7));
-	/* Neither a change to the node nor an event with the same ID clears the index. */
+	/*
+	 * Changing the node does not clear the index. Nor does removing another kind of object that
+	 * happens to have the node's ID.
+	 */
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
 	propagation_on_change(propagation, &change, w->log_index);
 	propagation_on_change(propagation,
@@ -267,7 +270,7 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	world_free(w);
 }
 
-static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **state)
+static void a_stopping_task_does_not_wait_if_its_node_is_down(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -282,7 +285,7 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
 	assert_int_equal(commit(w, tx), 0);
 	propagation_reset(propagation);
-	assert_false(is_wait_over_at(w, propagation, 12, 1));
+	assert_false(is_wait_over_at(w, propagation, 12, 1)); /* a new task still waits */
 	assert_true(is_wait_over_at(w, propagation, 13, 1));
 	propagation_free(propagation);
 	world_free(w);
@@ -297,7 +300,7 @@ int main(void)
 		cmocka_unit_test(a_node_must_confirm_only_while_it_has_an_active_task),
 		cmocka_unit_test(a_wait_times_out_after_ten_seconds),
 		cmocka_unit_test(the_applied_index_of_a_node_is_kept_until_the_node_is_removed),
-		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),
+		cmocka_unit_test(a_stopping_task_does_not_wait_if_its_node_is_down),
 		cmocka_unit_test(the_wait_times_out_if_a_node_never_confirms),
 	};
 

@@ -208,7 +208,7 @@ static void the_stream_is_paused_while_4_mib_are_waiting_to_be_written(void **st
 		send_entry(f, 0, (ProtobufCBinaryData){sizeof zeros, zeros}, sizeof zeros, true),
 		0);
 	run_jobs(f);
-	/* The first chunk does not count as waiting, because it is written at once. */
+	/* The first 1 MiB chunk is written at once, so the limit is reached with the fifth. */
 	for (int i = 1; i <= 5; i++) {
 		assert_false(stream.paused);
 		send_chunk(f, 0, chunk, i == 5);

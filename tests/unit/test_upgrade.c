@@ -115,7 +115,7 @@ static void the_leader_wakes_up_when_the_format_upgrade_is_due(void **state)
 	world_free(w);
 }
 
-static void removed_nodes_and_nodes_that_have_not_reported_do_not_block_the_upgrade(void **state)
+static void the_upgrade_ignores_nodes_that_were_removed_or_never_reported_a_format(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -176,7 +176,7 @@ int main(void)
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
 		cmocka_unit_test(the_leader_wakes_up_when_the_format_upgrade_is_due),
 		cmocka_unit_test(
-			removed_nodes_and_nodes_that_have_not_reported_do_not_block_the_upgrade),
+			the_upgrade_ignores_nodes_that_were_removed_or_never_reported_a_format),
 		cmocka_unit_test(a_node_that_is_down_still_blocks_the_upgrade),
 		cmocka_unit_test(the_format_does_not_change_while_the_upgrade_is_on_hold),
 	};

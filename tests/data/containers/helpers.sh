@@ -31,6 +31,7 @@ tell() { printf '%s\n' "$2" >"$1.commands"; }
 inside() { tell "$1" "{ $2; } >output 2>&1; echo >&7" && read -r _ <"$1.replies" && cat output; }
 # calls: prints and clears the log of calls to the fake crun.
 calls() { cat calls && rm calls; }
+# The next five functions take a container's ID as their first argument.
 config() { jq -c "$2" "state/containers/$1/config.json"; }
 log() { cut -d' ' -f2- "state/containers/$1/log/log$2"; }
 pid() { cat "state/containers/$1/pid"; }
@@ -38,6 +39,7 @@ shim_pid() { cat "state/containers/$1/shim.pid"; }
 shim_options() { tr '\0' '\n' <"/proc/$(shim_pid "$1")/cmdline" | tail -n +10 | xargs; }
 mounts() { grep -o " $PWD/[^ ]*" /proc/mounts || echo no mounts; }
 is_dead() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
+# await COMMAND…: retries the command until it succeeds, for about a minute.
 await() {
 	tries=6000
 	until "$@"; do
