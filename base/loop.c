@@ -102,14 +102,14 @@ static void deferred_on_idle(uv_idle_t *idle)
 	(void)idle;
 }
 
-static void check_handle_on_close(uv_handle_t *uv)
+static void deferred_on_check_closed(uv_handle_t *uv)
 {
 	struct sw_deferred *d = container_of((uv_check_t *)uv, struct sw_deferred, check);
 
 	sw_refcount_release(d->refcount);
 }
 
-static void idle_handle_on_close(uv_handle_t *uv)
+static void deferred_on_idle_closed(uv_handle_t *uv)
 {
 	struct sw_deferred *d = container_of((uv_idle_t *)uv, struct sw_deferred, idle);
 
@@ -139,8 +139,8 @@ void sw_deferred_schedule(struct sw_deferred *d)
 
 void sw_deferred_close(struct sw_deferred *d)
 {
-	uv_close((uv_handle_t *)&d->check, check_handle_on_close);
-	uv_close((uv_handle_t *)&d->idle, idle_handle_on_close);
+	uv_close((uv_handle_t *)&d->check, deferred_on_check_closed);
+	uv_close((uv_handle_t *)&d->idle, deferred_on_idle_closed);
 }
 
 /* ---- sw_job: work that runs on another thread ---- */

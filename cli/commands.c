@@ -58,7 +58,7 @@
 
 #define OPTIONS(...) ((const struct cli_option[]){__VA_ARGS__, {0}})
 
-/* The options of `secret update` and `secret create`, and of the matching `config` commands. */
+/* The commands for secrets and for configs share these options. */
 #define SECRET_UPDATE_OPTIONS                                                             \
 	OPTIONS({"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"}, \
 		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"})

@@ -83,8 +83,8 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 
 /*
  * Whether `option` is a --cap-drop for a capability that is also given with --cap-add. In that
- * case, --cap-add wins. `--cap-drop RESET`, which clears the list of dropped capabilities, is never
- * overridden.
+ * case, --cap-add wins. RESET is an exception: it is not a capability, but a request to clear the
+ * list.
  */
 static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_parsed_option *option)
 {
@@ -118,9 +118,8 @@ static int apply_option(Pb__ServiceSpec *spec, const struct option_handler *hand
 }
 
 /*
- * Applies the options that end in -rm if `is_rm_pass` is true, and all the others if it is false.
- * The caller applies the -rm options first, so `--env-rm A --env-add A=1` sets A regardless of the
- * options' order.
+ * Applies options in one of two passes. The first pass handles the options that end in -rm, and the
+ * second handles the rest. As a result, `--env-add A=1 --env-rm A` still sets A.
  */
 static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool is_rm_pass,
 			 struct sw_error *err)

@@ -148,11 +148,11 @@ ADD(host)
 }
 
 /*
- * Adds a capability to `list`, which is cap_add or cap_drop. If the capability is in the `opposite`
- * list, it is removed from that list instead, so that the two options cancel out. The special name
- * RESET clears `list`.
+ * Adds a capability to `list`, which is cap_add or cap_drop. If the capability is in
+ * `opposite_list`, it is removed from there instead, because --cap-add and --cap-drop cancel each
+ * other out. The special name RESET clears `list`.
  */
-static int add_capability(char ***list, size_t *n, char **opposite, size_t *n_opposite,
+static int add_capability(char ***list, size_t *n, char **opposite_list, size_t *n_opposite,
 			  const char *value)
 {
 	struct sw_error ignored;
@@ -162,7 +162,8 @@ static int add_capability(char ***list, size_t *n, char **opposite, size_t *n_op
 			return 0;
 	if (flag_capability_matches(value, "RESET"))
 		clear_string_list(*list, n);
-	else if (remove_string(opposite, n_opposite, value, flag_capability_matches, &ignored) != 0)
+	else if (remove_string(opposite_list, n_opposite, value, flag_capability_matches,
+			       &ignored) != 0)
 		upsert_string(list, n, value, flag_capability_matches);
 	return 0;
 }

@@ -5,9 +5,9 @@
  * to add a rule to the other programs' chains. This module only generates the nft and iptables
  * commands; it does no I/O.
  *
- * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
- * jump to our own chain, after all of the specific rules. Whatever the administrator explicitly
- * forbids therefore stays forbidden.
+ * If a chain drops packets by default (through its policy or a catch-all rule), we add one rule,
+ * which jumps to our own chain. That rule goes after the administrator's specific rules. Whatever
+ * the administrator explicitly forbids therefore stays forbidden.
  */
 #pragma once
 

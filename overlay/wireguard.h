@@ -1,7 +1,7 @@
 /**
  * Encryption between nodes: one WireGuard interface on the host, which carries the VXLAN traffic of
- * encrypted networks. Uses the kernel's WireGuard if available, and otherwise a wireguard-go
- * process, which outlives the agent. The private key is generated on this host and never leaves it.
+ * encrypted networks. If the kernel lacks WireGuard, a wireguard-go process provides the interface.
+ * That process outlives the agent. The private key is generated on this host and never leaves it.
  * The key is kept only in memory: in the interface's configuration and in a file on tmpfs.
  */
 #pragma once

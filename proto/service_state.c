@@ -19,7 +19,7 @@ const Pb__JobRun *service_last_run(const Pb__Service *s)
 					? s->job->history[s->job->n_history - 1]
 					: NULL;
 
-	/* If a job has no cron schedule, a run of an older revision does not count. */
+	/* Ignore a run that used an older task spec, unless the job has a cron schedule. */
 	return run != NULL && s->spec->schedule == NULL && run->revision_id != s->revision_id ? NULL
 											      : run;
 }

@@ -1,10 +1,11 @@
 /**
  * Runs swarm-managerd for as long as this node is a manager, and restarts the process if it exits.
  *
- * The manager keeps running when the agent exits, and the next agent process adopts it. If the
- * agent is stopped gracefully, it may be about to be upgraded. It therefore marks the manager as
- * outdated, and the next agent process restarts the manager (restarter.h). A single struct managerd
- * lasts for the life of the program.
+ * The manager keeps running when the agent exits, and the next agent process adopts it. An agent
+ * that is stopped gracefully assumes that an upgrade is under way, and marks the manager as
+ * outdated. The next agent process sees the mark and restarts the manager (restarter.h).
+ *
+ * The agent creates one struct managerd and never frees it.
  */
 #pragma once
 
@@ -42,7 +43,7 @@ void managerd_mark_outdated(const struct managerd *m);
 bool managerd_is_outdated(const struct managerd *m);
 /**
  * Stops the manager gracefully, and starts it again with an up-to-date command line. Does nothing
- * unless the manager is meant to be running.
+ * if managerd_is_started returns false.
  */
 void managerd_restart(struct managerd *m);
 /**

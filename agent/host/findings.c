@@ -211,9 +211,9 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
 }
 
 /*
- * Returns the address pool in which a new network could conflict with `address`, or NULL. An
- * address is safe if one of this host's routes covers it, because the cluster never allocates a
- * subnet that overlaps a route. The default route does not count.
+ * Returns the address pool that contains `address`, or NULL. Also returns NULL if this host has a
+ * specific (non-default) route to the address. There is no conflict in that case, because the
+ * cluster never allocates a subnet that overlaps such a route.
  */
 static const char *find_conflicting_pool(const struct host_facts *facts, uint32_t address)
 {

@@ -45,8 +45,8 @@ struct tasks {
 };
 
 /*
- * Returns the next time at which we must either restart the task in place or check whether its
- * connections have drained. Returns UINT64_MAX if neither is pending.
+ * Returns the time at which the task next needs attention, or UINT64_MAX for never. A stopping task
+ * is polled until its connections have closed, and a task that has exited may be due for a restart.
  */
 static uint64_t next_due_ms(const struct task *t)
 {
@@ -110,7 +110,7 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 
 /* ---- waiting for a permit or a slot ---- */
 
-static void tasks_on_permit_or_slot_released(struct sw_deferred *deferred)
+static void tasks_on_wakeup(struct sw_deferred *deferred)
 {
 	struct tasks *tasks = container_of(deferred, struct tasks, deferred_wakeup);
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
@@ -169,8 +169,7 @@ struct tasks *tasks_new(const struct tasks_env *env)
 	tasks->env = *env;
 	tasks->probes = probes_new(env->loop, env->rand);
 	start_limiter_init(&tasks->start_limiter, uv_available_parallelism());
-	sw_deferred_init(&tasks->deferred_wakeup, env->loop, NULL,
-			 tasks_on_permit_or_slot_released);
+	sw_deferred_init(&tasks->deferred_wakeup, env->loop, NULL, tasks_on_wakeup);
 	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due_timer);
 	sw_timer_init(&tasks->stall_timer, env->loop, NULL, tasks_on_stall_check);
 	sw_timer_set(&tasks->stall_timer, STALL_CHECK_INTERVAL_MS);

@@ -68,9 +68,9 @@ static bool read_version(struct compose_loader *l, const struct yaml_node *root,
 }
 
 /*
- * Finishes converting the old form `external: {name: x}` to the two keys `external: true` and
- * `name: x`. The first step was done by normalize_external (normalize.c), which set `external` to
- * "true" and saved the old contents in external->pairs.
+ * Converts the deprecated form `external: {name: x}` to `external: true` plus `name: x`. By now,
+ * normalize.c has turned the `external` node into the scalar "true", but has left the node's
+ * key-value pairs in place for this function to read.
  */
 static void convert_external_name(struct compose_loader *l, struct yaml_node *object,
 				  const char *kind, const char *object_key)

@@ -5,7 +5,7 @@
  *	PLAIN=the rest of the line   # a comment must be preceded by a space
  *	DOUBLE="two\nlines, $VARIABLES"
  *	SINGLE='taken literally'
- *	export EXPORTED=the word export is ignored
+ *	export EXPORTED=value   # the word "export" is ignored
  *	INHERITED   # a name without "=" takes its value from the environment
  *
  * Quoted values may span several lines. A variable such as $X is looked up in the environment

@@ -184,8 +184,8 @@ static char *project_dir(char *const *paths)
  * Finds, reads and merges the stack files. Also reads the project's .env file. If no stack file is
  * specified, the .env of the current directory is read as well, because it may set COMPOSE_FILE.
  *
- * Unlike this loader, `docker stack deploy` never reads .env. So if TAG is set only in .env, Docker
- * turns "app:${TAG}" into "app:" (moby/moby#29133).
+ * Reading .env is a deliberate difference from `docker stack deploy`, which ignores that file
+ * (moby/moby#29133).
  */
 static struct yaml_node *load_project(struct compose_loader *l)
 {

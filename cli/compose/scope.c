@@ -80,8 +80,8 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 		diag_report(s->loader->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
 	else if (rc)
 		/*
-		 * Errors normally quote the faulty line, which here may contain a password. To
-		 * hide the line, we register the file with "" as its text.
+		 * An error message normally quotes the faulty line, but a line of an env file may
+		 * contain a password. Passing "" as the file's contents leaves nothing to quote.
 		 */
 		diag_report_at(s->loader->diag, DIAG_ERROR,
 			       loader_add_source(s->loader, s, absolute, "", 0), error_pos.line,
@@ -90,10 +90,9 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 
 void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer)
 {
-	const char *disable_setting = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
+	const char *disabled = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
 
-	if (disable_setting == NULL ||
-	    !(sw_streq(disable_setting, "1") || sw_streq(disable_setting, "true")))
+	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
 		scope_read_env_file(s, ".env", referrer, /* required */ false);
 }
 

@@ -73,13 +73,11 @@ void swarm_unlock(struct request *r)
 }
 
 /*
- * Updates the cluster's settings from Docker's `spec`. `stored` holds the current settings.
+ * Updates the cluster's settings from Docker's `spec`. `stored` is the current cluster object, and
+ * must be the result of the handler's most recent await_* call.
  *
- * The update fails with a conflict if the cluster object has changed since `stored` was read. This
- * function then discards the answers to both the read and the update, so that the handler repeats
- * both calls on its next run. Discarding the answers frees `stored`.
- *
- * `stored` must come from the handler's most recent await_* call.
+ * If somebody else has changed the cluster in the meantime, this function frees `stored` and
+ * arranges a retry: on its next run, the handler reads the cluster again.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -109,9 +107,9 @@ void swarm_update(struct request *r)
 	if (current == NULL)
 		return;
 	/*
-	 * The client sends the version of the cluster object that it read. An outdated version is
-	 * still accepted if the settings have not changed since that version. spec_version is the
-	 * version at which the settings last changed.
+	 * `version` is the version of the cluster object that the client last read. It need not be
+	 * the latest, but it must not be older than the last change to the settings
+	 * (`spec_version`).
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))

@@ -35,9 +35,9 @@ void allocator_schedule_retry(struct allocator *a);
  * VNI and a subnet, services get their published ports and virtual IPs, and NEW tasks get their
  * addresses and become PENDING. If a task can't get its addresses, its `message` field says why.
  *
- * Once `tx` holds more than twice `max_changes` changes, this function leaves the remaining tasks
- * for the next call and returns true. The limit is doubled because the orchestrator, which runs
- * first, may already have made `max_changes` changes.
+ * This function returns true if it stopped early, leaving some tasks for the next call. It stops
+ * when the number of changes in `tx` exceeds 2 * `max_changes`. Half of that budget is for the
+ * orchestrator, which adds its own changes to `tx` first.
  */
 bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_changes);
 

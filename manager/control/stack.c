@@ -226,13 +226,14 @@ static const Pb__ServiceSpec *find_service_spec(const Pb__StackSpec *spec, const
 }
 
 /*
- * Returns a service that is part of a dependency cycle, or NULL. The algorithm repeatedly removes
- * the services that have no remaining dependencies. Any service that is left at the end is in a
- * cycle, or its dependencies lead into one. blocker[i] is a remaining dependency of service i.
+ * Returns a service that is part of a dependency cycle, or NULL. The search removes services from
+ * the dependency graph one by one, each after all of its dependencies. Only cycles, and the
+ * services that depend on them, are left at the end.
  */
 static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 {
 	sw_autofree bool *removed = sw_new_n(bool, spec->n_services + 1);
+	/* For each service, the index of a dependency that has not been removed. */
 	sw_autofree size_t *blocker = sw_new_n(size_t, spec->n_services + 1);
 	size_t n_remaining = spec->n_services, current = 0;
 	bool made_progress = true;
@@ -262,8 +263,8 @@ static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 	while (removed[current])
 		current++;
 	/*
-	 * The service at `current` may be outside the cycle. After following `n_remaining`
-	 * dependencies from there, we are sure to be inside it.
+	 * The service at `current` may not be in the cycle itself, but its chain of dependencies
+	 * enters the cycle within `n_remaining` steps.
 	 */
 	while (n_remaining-- > 0)
 		current = blocker[current];

@@ -15,6 +15,12 @@
 
 enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_ENDPOINTS = 5000 };
 
+/*
+ * A session's `sent_tasks` maps each task to the ID of its revision (its version of the service's
+ * task spec). The map can't store NULL, so this variable's address stands for "no revision".
+ */
+static char no_revision;
+
 /* ---- sessions ---- */
 
 void session_wake(struct agent_session *s)
@@ -359,9 +365,9 @@ static void flush_registries(struct agent_session *s, Pb__Assignments *m)
 }
 
 /*
- * A revision is a version of a service's task spec. The agent keeps a revision, with its secrets
- * and configs, as long as any task on the node uses it. The session counts the tasks that use each
- * revision, and sends the revision only with the first of them.
+ * The agent keeps a revision, with its secrets and configs, as long as any task on the node uses
+ * it. The session counts the tasks that use each revision, and sends the revision only with the
+ * first of them.
  */
 static void ref_revision(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
@@ -412,12 +418,8 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (ordered_map_has(&s->sent_tasks, ordered_map_id_key(t->id)))
 		return;
 	if (task_has_ended(t)) {
-		/*
-		 * The agent does not need the revision of a task that has ended, so we take no
-		 * reference to that revision. The map's values can't be NULL, so `s` serves as a
-		 * placeholder for the revision ID.
-		 */
-		ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id), s);
+		/* The agent does not need the revision of a task that has ended. */
+		ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id), &no_revision);
 		return;
 	}
 	ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id),
@@ -437,7 +439,7 @@ static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64
 
 	if (revision_id == NULL)
 		return;
-	if (revision_id != s) /* `s` is add_task's placeholder for "no revision" */
+	if (revision_id != &no_revision)
 		unref_revision(s, (uint64_t)(uintptr_t)revision_id);
 	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
@@ -486,7 +488,7 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
 
 	if (s == NULL || s->agent_raft_index != ASSIGNER_INDEX_UNKNOWN)
 		return;
-	/* The agent can't be ahead of the leader, so the leader's index is a safe substitute. */
+	/* The agent's Raft index is unknown, so use the leader's, which is at least as high. */
 	s->agent_raft_index = leader_raft_index;
 	s->wake_is_pending = false;
 	session_wake(s);

@@ -36,7 +36,7 @@ struct agent_session {
 	struct ordered_map dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/*
 	 * (task, 0) -> the task's revision ID. A task that has already ended is sent without its
-	 * revision. For such a task, the value is only a placeholder (a pointer to this session).
+	 * revision. For such a task, the value is only a placeholder.
 	 */
 	struct ordered_map sent_tasks;
 	struct ordered_map revision_refs;      /* (revision, 0) -> how many sent tasks use it */

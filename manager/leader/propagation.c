@@ -6,8 +6,8 @@
 
 /*
  * For each of its networks, a node receives a "view" that lists the network's endpoints. A task
- * waits twice for the nodes to apply their views: once before it counts as reachable, and again
- * before it may stop.
+ * that has started is not reachable until the nodes have applied a view that includes it. Likewise,
+ * a task may not stop until the nodes have applied a view that takes it out of service.
  */
 enum wait_kind { WAIT_NONE, WAIT_UNTIL_REACHABLE, WAIT_UNTIL_MAY_STOP };
 
@@ -158,7 +158,7 @@ bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, u
 
 /* ---- ending the waits ---- */
 
-/* A node that has been removed or is not ready counts as having applied everything. */
+/* Always true for a node that is gone or not ready, so that no task waits for such a node. */
 static bool has_applied(const struct propagation *prop, const struct store_tx *tx, uint64_t node_id,
 			uint64_t index)
 {
@@ -189,7 +189,7 @@ static uint64_t lowest_applied_index(const struct propagation *prop, const struc
 	return lowest;
 }
 
-/* Whether every node that uses one of the task's networks has reached `index`. */
+/* Whether every node that uses one of the task's networks has applied its views up to `index`. */
 static bool peers_have_applied(const struct propagation *prop, const struct store_tx *tx,
 			       const Pb__Task *t, uint64_t index)
 {

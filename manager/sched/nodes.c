@@ -9,7 +9,7 @@
 /* Linux's ephemeral port range, from which Docker also chooses host ports. */
 enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
 
-/* Adjusts a counter that the map stores in place of a pointer. A count of zero is not stored. */
+/* Adjusts a count in a map whose values are integers cast to pointers. Zeros are not stored. */
 static void adjust_count(struct ordered_map *m, struct ordered_map_key key, int64_t delta)
 {
 	intptr_t n = (intptr_t)ordered_map_get(m, key) + (intptr_t)delta;
@@ -69,9 +69,9 @@ uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, ui
 }
 
 /*
- * Returns the key under which a node's tasks of the revision's family are counted. A revision is a
- * version of a service's task spec. Revisions that differ only in placement or pull policy form a
- * family, whose tasks are interchangeable.
+ * Returns a key for `family_task_counts`, which counts tasks per family and node. A family is a
+ * group of revisions (versions of a service's task spec) that differ only in placement or pull
+ * policy.
  */
 static struct ordered_map_key family_key(const Pb__Revision *r, uint64_t node_id)
 {
@@ -232,8 +232,8 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 }
 
 /*
- * Starts tracking a node. Its usage begins at zero, because either the node is new and has no
- * tasks, or the caller is sched_reset, which counts the tasks afterward.
+ * Starts tracking a node, with no resources in use. Its tasks are counted afterward, by
+ * sched_on_task_changed.
  */
 static void add_node(struct sched *s, const Pb__Node *node)
 {

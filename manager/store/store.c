@@ -166,10 +166,10 @@ struct store_item *store_get_item(const struct store *s, Pb__Kind kind, uint64_t
 
 /* ---- apply ---- */
 
-/* The old and the new object for each row of a command. */
+/* Holds a reference to the old and the new object for each row of a command. */
 struct decoded_command {
 	struct store_item **new; /* NULL if the object is removed */
-	struct store_item **old; /* NULL for a new object; this struct holds a reference to each */
+	struct store_item **old; /* NULL if the object is created */
 	size_t n_rows;
 };
 
@@ -209,8 +209,8 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	struct store_object *object;
 
 	/*
-	 * check_entry_format normally rejects entries with unknown kinds. This check matters only
-	 * if a later release adds a kind without listing it in proto/format_version.c.
+	 * An unknown kind of object comes from a later release, so check_entry_format should
+	 * already have rejected the entry. This check is a safety net.
 	 */
 	if (r->kind >= STORE_KIND_COUNT)
 		return sw_fail(err, SW_EUNSUPP,
@@ -235,7 +235,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 		       : 0;
 }
 
-/* Whether the command removes or renames the object `id`, which currently has this name. */
+/* Whether the command frees up `name` by removing or renaming its holder, the object `id`. */
 static bool command_releases_name(const Pb__Command *c, const struct decoded_command *d,
 				  Pb__Kind kind, uint64_t id, const char *name)
 {

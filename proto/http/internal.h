@@ -27,7 +27,7 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	/* schedules the state machine's next step; all request callbacks run during a step */
+	/* runs the connection's state machine, which calls all of the request's callbacks */
 	struct sw_deferred step;
 	struct sw_timer timeout_timer;
 	struct sw_refcount refcount;
@@ -85,7 +85,7 @@ void http_connection_abort(struct http_connection *c);
 
 struct http_request *http_request_new(struct http_connection *c);
 /**
- * Detaches the request from its connection and calls on_end. The request is then freed. If there is
- * no on_end callback, freeing waits until the handler has responded.
+ * Detaches the request from its connection and calls on_end. The request is freed right after
+ * on_end or, if there is no such callback, once the handler has responded.
  */
 void http_request_end(struct http_request *r);

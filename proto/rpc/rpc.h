@@ -102,10 +102,12 @@ enum rpc_routing {
  * An RPC method. For UNARY and SERVER_STREAM, the server calls the handler with the single request
  * message. For the other kinds, the handler is called with NULL as soon as the request headers have
  * been accepted, and should call rpc_stream_set_ops. The handler answers, immediately or later,
- * with rpc_stream_send and rpc_stream_finish. A handler that answers later should set an on_end
- * callback; the stream is freed when that callback returns. Without on_end, the stream stays
- * allocated until the handler calls rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel, even
- * if the call has already ended. Messages sent after the call has ended are discarded.
+ * with rpc_stream_send and rpc_stream_finish.
+ *
+ * A call can end before the handler answers, for example if the client cancels it. Any messages
+ * sent after that are discarded. A handler that answers later should therefore set an on_end
+ * callback; the stream is freed when that callback returns. Without on_end, the stream is not freed
+ * until the handler calls rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel.
  */
 struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
@@ -257,8 +259,8 @@ struct rpc_channel_options {
 	 */
 	uint64_t node_id;
 	/**
-	 * Decides whether to accept the server, like rpc_server_options.admit_peer. No calls are
-	 * sent to a server that is refused or given a lower role. May be NULL.
+	 * Decides whether to accept the server, like rpc_server_options.admit_peer. Here, lowering
+	 * the server's role counts as refusing the server. May be NULL.
 	 */
 	int (*admit_peer)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 	/** Called when the connection is established or lost. May be NULL. */

@@ -55,9 +55,10 @@ const char *bld_image_workdir(const struct bld_image *image);
 void bld_image_record_step(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id);
 /**
- * If `instr` changes only the configuration, this function executes it, sets `*ret_rc` to 0 or an
- * error code, and returns true. Otherwise it returns false. `escape` is the Dockerfile's escape
- * character, and `created_at` is the timestamp of the history entry.
+ * Applies an instruction that changes only the configuration, such as ENV, and stores 0 or an error
+ * code in `*ret_rc`. Returns false, without doing anything, for any other kind of instruction.
+ * `escape` is the Dockerfile's escape character, and `created_at` is the timestamp of the history
+ * entry.
  */
 bool bld_image_try_apply_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
 			       const char *created_at, int *ret_rc, struct sw_error *err);

@@ -22,8 +22,8 @@
 enum { CREATE_TIMEOUT_MS = 120000, CGROUP_DEPTH_MAX = 16 };
 
 /*
- * Reads to the end of the stream, keeping what fits in `out`. Returns false if the deadline passes
- * first.
+ * Reads to the end of the stream, and stores as much as fits in `out`. Returns false if the
+ * deadline passes first.
  */
 static bool collect_output(int fd, uint64_t deadline_ms, char *out, size_t out_size)
 {
@@ -91,7 +91,7 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "can't create a pipe");
 	/*
-	 * The shim replies "ok PID" or "err MESSAGE" on descriptor 3, and inherits the lock as
+	 * The shim replies "ok PID" or "err MESSAGE" on descriptor 3, and inherits `lock_fd` as
 	 * descriptor 4.
 	 */
 	rc = sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], lock_fd}, 5, &shim_pid, err);

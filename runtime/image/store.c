@@ -29,8 +29,8 @@
 #include <sys/stat.h>
 
 /*
- * In the store's directory, l/ contains the unpacked layers. s/ contains their "split files", which
- * allow the original archives to be rebuilt (see split.h).
+ * The subdirectory "l" contains the unpacked layers. The subdirectory "s" contains their "split
+ * files", which allow the original archives to be rebuilt (see split.h).
  *
  * `lock` is not held while a layer's files are deleted. Deletion can take minutes, and would keep
  * new tasks from reading the database.
@@ -337,11 +337,11 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const
  * The directory's ctime shows when the layer was added. The ctime is set when the directory is
  * renamed into place, and does not change while the layer is unused.
  */
-static bool was_added_before(const char *path, int64_t before_ms)
+static bool was_added_before(const char *path, int64_t cutoff_ms)
 {
 	struct stat st;
 
-	return stat(path, &st) != 0 || (int64_t)st.st_ctim.tv_sec * 1000 < before_ms;
+	return stat(path, &st) != 0 || (int64_t)st.st_ctim.tv_sec * 1000 < cutoff_ms;
 }
 
 /*
@@ -362,13 +362,13 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 
 /*
  * Discards the layers that no image or build step uses: renames their directories, and adds the new
- * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
- * were added after `before_ms`.
+ * paths to *trash for empty_trash to delete. Only layers older than `cutoff_ms` are discarded.
+ * Layers that have a hold or are listed in `keep` are skipped.
  *
  * A layer's database row is deleted before its directory is renamed. A crash between the two steps
  * leaves an orphaned directory, which img_db_recover_from_crash removes.
  */
-static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
+static int trash_unused_layers(struct img_store *s, int64_t cutoff_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)
 {
 	char **dir_names = NULL, **diff_ids = NULL;
@@ -379,7 +379,7 @@ static int trash_unused_layers(struct img_store *s, int64_t before_ms, const str
 
 		path = sw_asprintf("%s/l/%s", s->dir, dir_names[i]);
 		if (is_in_use(s, &s->holds, diff_ids[i]) || sw_strmap_has(keep, diff_ids[i]) ||
-		    !was_added_before(path, before_ms))
+		    !was_added_before(path, cutoff_ms))
 			continue;
 		rc = img_db_drop_layer(s->db, dir_names[i], err);
 		split_path = sw_asprintf("%s/s/%s", s->dir, dir_names[i]);
@@ -583,8 +583,8 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
  * atomically exchanged with `tmp_dir`, which holds the good copy. The split file is replaced in a
  * second step, which is safe because the old and new split files describe the same archive.
  *
- * The caller then deletes the damaged copy. A running container still has that copy mounted, so it
- * loses the layer's files until it is replaced.
+ * The caller then deletes the damaged copy. Any container that has the damaged copy mounted loses
+ * the layer's files; only new containers see the good copy.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			 struct sw_error *err)

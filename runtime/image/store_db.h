@@ -12,9 +12,9 @@ struct img_db;
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_db_close(struct img_db *db);
 /**
- * Removes directories in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
- * from the stored value), recent layers may be incomplete. In that case, this function also drops
- * the cached build steps whose layers were never synced to disk, and then all unused layers.
+ * Removes each directory in `layers_dir` that has no row in the database. A new `boot_id` means
+ * that the host has rebooted, so layers that were never synced to disk may be incomplete. In that
+ * case, those layers are dropped from the build cache, and all unused layers are deleted.
  */
 int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const char *boot_id,
 			      struct sw_error *err) SW_MUST_CHECK;
@@ -36,7 +36,7 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		      struct img_image **ret, struct sw_error *err);
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);
 int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err);
-/** Counts the image's tags (its names that have no digest), excluding `full_name`. */
+/** Counts the image's tags other than `full_name`. A name with a digest is not a tag. */
 int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
 			    struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);

@@ -47,5 +47,5 @@ set(long_tests api_cluster api_host apps atsea chaos docker dockerfile faults fi
 list(APPEND long_tests autolock dashboard members monitoring operations_docs release)
 list(TRANSFORM long_tests PREPEND integration.)
 set_tests_properties(${long_tests} PROPERTIES LABELS "integration;long")
-# An emulated machine is slow. This test reserves most of CTest's job slots, so that few others run alongside it.
+# The vm test emulates a machine, which is slow. Reserve three processors for it, so that few tests run alongside it.
 set_tests_properties(integration.vm PROPERTIES PROCESSORS 3)

@@ -6,8 +6,8 @@ LAB=${LAB:-browser}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 3 3
-# laptop_ctl runs swarmctl as if on an operator's laptop, outside the cluster. The variable SECRET is for a later
-# check: the dashboard must not expand the laptop's variables in stack files.
+# laptop_ctl runs swarmctl as if on an operator's laptop, outside the cluster. SECRET is set so that a later check can
+# show that the laptop's environment does not leak into stack files.
 laptop_ctl=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir" SECRET=laptop-secret
 	"$(cat "$run_dir/bin")/swarmctl")
 with_context() { "${laptop_ctl[@]}" --context "$@"; }

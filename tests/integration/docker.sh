@@ -5,8 +5,7 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# install-deps installs the named sections of packages.list; Docker is in the "peer" section. Exit status 77 marks the
-# test as skipped.
+# The "peer" group of packages includes Docker. Exit status 77 marks the test as skipped.
 "$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
@@ -85,8 +84,8 @@ our_stack_works() {
 }
 
 start_lab 2 2 --empty # two nodes that have not formed a cluster yet
-# A server outside both clusters, for the egress checks. It is not started through run_outside, because $! would then be
-# the pid of a subshell.
+# Start a server outside both clusters, for the tasks to connect to. Calling nsenter directly, instead of run_outside,
+# makes $! the server's own PID.
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 

@@ -78,7 +78,10 @@ static void exec_on_end(const struct rt_process_result *result, void *ctx)
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
-/* Tells the shell to exit with its user ID plus 20, and then prints the terminal's output. */
+/*
+ * Types an `exit` command into the terminal, and prints the terminal's output. The exit status is
+ * 20 plus the user ID, so that the test can tell which user ran the shell.
+ */
 static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];
@@ -92,10 +95,12 @@ static void exec_on_terminal(int fd, void *ctx)
 }
 
 /*
- * Runs the shell script RT_EXEC in the container, and then kills the container. If RT_EXEC_PLAIN is
- * set, RT_EXEC names a program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY
- * provides a terminal. If RT_EXEC_STOP is set, the script is stopped after its first output.
- * Waiting for that output gives the script time to install its signal handlers.
+ * Runs the shell script RT_EXEC in the container, and then kills the container.
+ *
+ *	RT_EXEC_PLAIN	if set, RT_EXEC is a program to run without a shell
+ *	RT_EXEC_USER	the user that runs the script
+ *	RT_EXEC_TTY	if set, the script gets a terminal
+ *	RT_EXEC_STOP	if set, the script is stopped as soon as it prints something
  */
 static void exec_in_container(struct rt_container *c)
 {

@@ -52,7 +52,7 @@ bool fake_curl_is_tracing(void)
 	return trace_level != TRACE_OFF;
 }
 
-/* Returns the reply as "STATUS|ITEM|…" (see fake_curl_set_reply). The caller frees it. */
+/* Returns a reply in the form "STATUS|ITEM|…" (see deliver_reply_item). The caller frees it. */
 static char *choose_reply(const struct request *r)
 {
 	sw_autofree char *request_line = sw_asprintf("%s %s", r->method, r->url), *blob_name = NULL;
@@ -107,7 +107,10 @@ static CURLcode deliver_reply_body(const struct request *r, char *p, size_t n)
 		       : CURLE_WRITE_ERROR;
 }
 
-/* Delivers one ITEM of a reply: a transport error (!), text (=), a blob (@) or a header. */
+/*
+ * Delivers one ITEM of a reply: "!MESSAGE" is a transport error, "=TEXT" is body text, and "@NAME"
+ * sends the file blobs/NAME. Anything else is a header.
+ */
 static CURLcode deliver_reply_item(const struct request *r, char *item)
 {
 	sw_autofree char *blob_path = sw_asprintf("blobs/%s", item + 1), *text = NULL;

@@ -17,7 +17,7 @@ async function cpuMsPerSecond(pid) {
 	return ((cpuMs(pid) - cpuMsBefore) / 5).toFixed(1);
 }
 
-/** Runs in the page. Measures the time from each update's WebSocket message to the end of the resulting layout. */
+/** Runs in the page. Times each update, from the arrival of its WebSocket message until layout is complete. */
 function installTimers() {
 	const { set: originalSetter } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
 

@@ -42,8 +42,8 @@ struct managed_task { /* the managers' record of a task */
 	uint32_t slot;
 	const char *image;
 	Pb__TaskState desired;
-	Pb__TaskState last_sent_desired; /* 0 if the task has never been sent to the agent */
-	Pb__TaskState highest_state;     /* the highest state ever reported */
+	Pb__TaskState last_sent_desired; /* `desired` as last sent to the agent, or 0 */
+	Pb__TaskState highest_state;     /* the most advanced state ever reported */
 	Pb__TaskState last_state;        /* the last state reported since the agent started */
 	bool awaits_restart;             /* the agent is going to restart the container */
 };
@@ -53,7 +53,7 @@ struct world {
 	struct sim sim;
 	struct host host;                   /* host.tasks is NULL while the agent is dead */
 	struct ordered_map tasks;           /* task ID -> struct managed_task */
-	struct ordered_map former_tasks;    /* the tasks are moved here when the node leaves */
+	struct ordered_map former_tasks;    /* the tasks, after the node has left the cluster */
 	uint64_t current_task_ids[N_SLOTS]; /* each slot's task, or 0 if it has none yet */
 	uint64_t next_step_ms;              /* when the managers act next */
 	uint64_t restart_at_ms;             /* when the agent restarts after a kill */
@@ -174,11 +174,11 @@ static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct managed_task *t =
 		ordered_map_get(&w->tasks, ordered_map_id_key(w->current_task_ids[slot]));
-	bool must_replace_image = w->host.faults_disabled && t != NULL &&
-				  !sw_streq(t->image, GOOD_IMAGE) &&
-				  !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
+	bool needs_working_image = w->host.faults_disabled && t != NULL &&
+				   !sw_streq(t->image, GOOD_IMAGE) &&
+				   !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
 
-	if (has_ended(t) || must_replace_image ||
+	if (has_ended(t) || needs_working_image ||
 	    (!w->host.faults_disabled && sim_chance(&w->sim, 1)))
 		replace_task(w, slot, t);
 	else if (t->desired < PB__TASK_STATE__TASK_RUNNING && sim_chance(&w->sim, 10))

@@ -33,7 +33,7 @@ struct world {
 	uint64_t now_ms;                  /* monotonic time; see also wall_ms */
 	bool node_is_silent[N_NODES + 1]; /* indexed by node ID, from 1 to N_NODES */
 	const char *failing_image;        /* tasks with this image fail to start */
-	bool fails_while_preparing;       /* tasks with `failing_image` fail while preparing */
+	bool fails_while_preparing;       /* those tasks fail earlier, while preparing */
 	const char *hanging_image;        /* tasks with this image hang while preparing */
 	const char *short_lived_image;    /* tasks with this image end after `short_lifetime_ms` */
 	uint64_t short_lifetime_ms;
@@ -299,7 +299,7 @@ static inline void set_resources(struct store_tx *tx, uint64_t node_id, uint64_t
 }
 
 /**
- * Sets the reservations in the revision of "web", and returns the revision's task spec. Call this
+ * Sets the resources that each task of "web" reserves, and returns the edited task spec. Call this
  * before the service has tasks.
  */
 static inline Pb__TaskSpec *set_reservations(struct world *w, struct store_tx *tx, uint64_t memory,

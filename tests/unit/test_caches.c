@@ -150,7 +150,7 @@ static uint64_t bytes_on_disk(const char *path)
 	return (uint64_t)st.st_blocks * 512;
 }
 
-static void a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once(void **state)
+static void the_age_and_size_limits_are_inclusive_and_hard_links_are_counted_once(void **state)
 {
 	sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir),
 			 *hard_link = sw_asprintf("%s/link", dir);
@@ -275,7 +275,7 @@ static void a_cache_in_use_is_not_removed(void **state)
 	(void)state;
 	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &first_dir, &first_fd, &err),
 			 0);
-	/* A second step uses the same cache. */
+	/* A second build step uses the same cache. */
 	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &second_dir, &second_fd, &err),
 			 0);
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
@@ -377,8 +377,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_least_recently_used_caches_are_removed_first,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once, setup,
-			teardown),
+			the_age_and_size_limits_are_inclusive_and_hard_links_are_counted_once,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			caches_are_removed_oldest_first_and_ties_are_broken_by_name, setup,
 			teardown),

@@ -29,7 +29,7 @@ static struct rpc_stream {
 	const struct rpc_stream_ops *ops; /* NULL when the call has ended */
 	void *arg;
 	unsigned task_port, n_refused_sends;
-	bool is_full; /* rpc_stream_send refuses data */
+	bool is_full; /* while this is set, rpc_stream_send refuses data */
 	bool paused, half_closed, canceled;
 	char received[16];
 } agent_call;
@@ -164,7 +164,7 @@ static bool wait_for_call(void)
 }
 
 /* Increments *arg if `h` is a listener with SO_REUSEADDR or a connection with TCP_NODELAY. */
-static void count_if_socket_option_is_set(uv_handle_t *h, void *arg)
+static void count_configured_socket(uv_handle_t *h, void *arg)
 {
 	int fd, is_listener, is_set;
 	socklen_t option_len = sizeof is_set;
@@ -181,10 +181,10 @@ static void count_if_socket_option_is_set(uv_handle_t *h, void *arg)
 
 static bool check_socket_options(void)
 {
-	unsigned n_sockets_with_option = 0;
+	unsigned n_configured = 0;
 
-	uv_walk(&fixture.loop, count_if_socket_option_is_set, &n_sockets_with_option);
-	assert_int_equal(n_sockets_with_option, 3); /* two listeners and a connection */
+	uv_walk(&fixture.loop, count_configured_socket, &n_configured);
+	assert_int_equal(n_configured, 3); /* two listeners and a connection */
 	return true;
 }
 
@@ -205,7 +205,7 @@ static bool unblock_full_stream(void)
 	return true;
 }
 
-static bool wait_for_ping_at_task(void)
+static bool wait_until_task_receives_ping(void)
 {
 	if (agent_call.half_closed)
 		assert_string_equal(agent_call.received, "ping");
@@ -326,9 +326,10 @@ static int run_steps(bool (*const *steps)(void))
 static void flow_control_works_in_both_directions(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, wait_for_call, client_sends_ping,
-			     unblock_full_stream, wait_for_ping_at_task, task_sends_until_paused,
-			     task_closes_its_output, client_reads_until_eof,
-			     wait_for_stream_to_resume, end_call_successfully, raise_sigterm),
+			     unblock_full_stream, wait_until_task_receives_ping,
+			     task_sends_until_paused, task_closes_its_output,
+			     client_reads_until_eof, wait_for_stream_to_resume,
+			     end_call_successfully, raise_sigterm),
 			 0);
 }
 

@@ -546,9 +546,9 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * A log from a later release must not be reported as corrupt, because that error advises the
- * operator to discard the log. If every member has been downgraded, following the advice would
- * destroy the cluster's state.
+ * A downgraded member can't read its log, but must not report the log as corrupt. The error message
+ * for a corrupt log tells the operator to delete it, and doing so on every member would destroy the
+ * cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -805,8 +805,8 @@ static void a_log_smaller_than_the_last_snapshot_is_not_compacted(void **state)
 }
 
 /*
- * Called when recovery has formed a new Raft group and advanced the log index by 2^32. Applies one
- * extra entry, so that the test can tell that the callback ran.
+ * Called when recovery has formed a new Raft group and advanced the log index by 2^32. The callback
+ * applies one extra entry, so that the test can tell that it ran.
  */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {

@@ -359,10 +359,10 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 }
 
 /*
- * A rollback must reuse the service's original revision, because the tasks that were not updated
- * still refer to that revision.
+ * Tasks that have not been updated yet still refer to the original revision. Reusing that revision
+ * lets them keep running.
  */
-static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
+static void a_rollback_reuses_the_original_revision(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
@@ -441,7 +441,7 @@ int main(void)
 		cmocka_unit_test(changing_a_secret_updates_services_but_relabeling_it_does_not),
 		cmocka_unit_test(unused_old_versions_of_a_secret_are_removed),
 		cmocka_unit_test(scaling_during_an_update_keeps_the_rollback_target),
-		cmocka_unit_test(a_rollback_keeps_the_tasks_that_were_not_updated),
+		cmocka_unit_test(a_rollback_reuses_the_original_revision),
 		cmocka_unit_test(a_rollback_cannot_be_rolled_back),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

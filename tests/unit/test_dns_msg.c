@@ -93,7 +93,7 @@ static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 	munmap(pages, 2 * page_size);
 }
 
-static void oversized_queries_and_oversized_labels_in_records_are_refused(void **state)
+static void a_query_is_refused_if_it_is_too_large_or_a_record_has_an_oversized_label(void **state)
 {
 	static uint8_t packet[DNS_MESSAGE_MAX + 1];
 	struct dns_query q;
@@ -279,7 +279,8 @@ int main(void)
 		cmocka_unit_test(the_name_in_a_query_is_converted_to_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
-		cmocka_unit_test(oversized_queries_and_oversized_labels_in_records_are_refused),
+		cmocka_unit_test(
+			a_query_is_refused_if_it_is_too_large_or_a_record_has_an_oversized_label),
 		cmocka_unit_test(oversized_names_and_labels_in_the_question_are_refused),
 		cmocka_unit_test(unrelated_records_are_skipped_but_a_second_opt_record_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),

@@ -98,7 +98,7 @@ static void request_on_end(struct http_request *r, void *arg)
  *   /stream   echoes the body as it arrives; with ?paused, starts paused
  *   /flood    sends a large body filled with zeros
  *
- * For any other path, the response's body is the first of these that the request has:
+ * For any other path, the server echoes one of the following, in order of preference:
  *
  *   1. a second value for the query parameter "q" (the B in ?q=A&q=B)
  *   2. the value of the header X

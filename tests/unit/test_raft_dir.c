@@ -42,7 +42,7 @@ static struct stat stat_of(const char *path)
 
 /* ---- the log and the directory's files ---- */
 
-static void votes_terms_and_log_truncations_survive_a_restart(void **state)
+static void the_vote_and_term_and_a_truncated_log_survive_a_restart(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
@@ -191,7 +191,7 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 	close_all();
 }
 
-static void a_successful_term_write_clears_the_error_of_a_failed_one(void **state)
+static void a_failure_to_save_the_term_is_forgotten_once_a_retry_succeeds(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
@@ -203,7 +203,7 @@ static void a_successful_term_write_clears_the_error_of_a_failed_one(void **stat
 }
 
 /* The queued write keeps failing, because a directory occupies the snapshot file's path. */
-static void a_successful_term_write_does_not_hide_a_failing_queued_write(void **state)
+static void saving_the_term_does_not_clear_the_error_of_a_queued_write(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
@@ -478,8 +478,8 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(votes_terms_and_log_truncations_survive_a_restart,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_vote_and_term_and_a_truncated_log_survive_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_received_snapshot_replaces_the_log_and_a_local_one_trims_it, setup,
 			teardown),
@@ -499,9 +499,10 @@ int main(void)
 			a_failing_disk_cannot_record_a_vote_but_can_still_be_closed, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_successful_term_write_clears_the_error_of_a_failed_one, setup, teardown),
+			a_failure_to_save_the_term_is_forgotten_once_a_retry_succeeds, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_successful_term_write_does_not_hide_a_failing_queued_write, setup,
+			saving_the_term_does_not_clear_the_error_of_a_queued_write, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_snapshot_that_cannot_be_written_does_not_replace_the_log, setup,

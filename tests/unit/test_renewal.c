@@ -314,7 +314,8 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	static struct renewer *volatile kept_renewers[32]; /* never freed, as in the agent */
+	/* A renewer can't be freed. Keeping a pointer to each one avoids leak reports. */
+	static struct renewer *volatile kept_renewers[32];
 	static size_t n_kept;
 
 	(void)state;
@@ -395,8 +396,9 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	fixture.manager_is_outdated = true;
 	restarter_schedule_if_outdated(restarter);
 	/*
-	 * The first request gets no reply. After that, the leader tells this manager to wait until
-	 * 100 s have passed. Then there is no reply for 60 s, so the manager restarts anyway.
+	 * The manager asks for its turn once a second. The first request goes unanswered, and the
+	 * next 99 are refused. The leader then falls silent, and after 60 s the manager restarts
+	 * without permission.
 	 */
 	for (int second = 0; second < 100 + 60; second++) {
 		assert_int_equal(fixture.n_manager_restarts, 0);
@@ -541,7 +543,8 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
-	renewer_on_cert_rejected(fixture.renewer); /* a success clears the earlier failures */
+	/* After a success, the next renewal starts with the first manager again. */
+	renewer_on_cert_rejected(fixture.renewer);
 	assert_string_equal(fixture.dialed_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }

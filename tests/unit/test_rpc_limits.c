@@ -64,7 +64,7 @@ static struct conn *add_conn(struct world *w, const char *address)
 	return c;
 }
 
-static void the_oldest_connection_is_evicted_only_if_none_is_silent(void **state)
+static void silent_connections_are_evicted_first_and_then_the_oldest(void **state)
 {
 	struct world *w = *state;
 	struct conn *conns[1024];
@@ -399,7 +399,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(an_address_over_its_limit_loses_its_oldest_silent_connection),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
-		TEST(the_oldest_connection_is_evicted_only_if_none_is_silent),
+		TEST(silent_connections_are_evicted_first_and_then_the_oldest),
 		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
 		TEST(canceled_calls_do_not_count_against_the_limit_on_waiting_calls),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),

@@ -230,7 +230,7 @@ static void waiting_tasks_are_reconsidered_only_when_a_retry_is_requested(void *
 			    "no suitable node (insufficient resources on 2 nodes)");
 }
 
-static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service(void **state)
+static void a_newly_placed_task_is_counted_at_once_for_its_service(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -245,7 +245,7 @@ static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service(void *
 	assert_string_equal(schedule(), "111221");
 }
 
-static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node(void **state)
+static void a_newly_placed_task_is_counted_at_once_for_its_node(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -480,7 +480,7 @@ static void a_task_that_is_waiting_for_its_data_is_not_rewritten_on_every_pass(v
 	assert_string_equal(schedule(), "0");
 	/* `home_node_id` is the node that holds the task's volume. */
 	assert_int_equal(store_task(fixture.store, 1)->home_node_id, 2);
-	/* The message says "a node" because node 2 has no description, and thus no hostname. */
+	/* Node 2 has no description, and thus no hostname. */
 	assert_non_null(strstr(store_task(fixture.store, 1)->message,
 			       "is on an unnamed node, which has been down"));
 	sched_retry_waiting_tasks(fixture.sched);
@@ -555,7 +555,7 @@ static void a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable(vo
 			    "not available for new tasks (it is down);fits ();");
 }
 
-static void the_first_slot_that_cannot_run_on_the_node_with_its_data_gets_a_warning(void **state)
+static void a_warning_names_the_first_volume_whose_node_is_excluded_by_constraints(void **state)
 {
 	sw_autofree char *no_warning = NULL, *warning = NULL;
 
@@ -577,8 +577,8 @@ int main(void)
 		TEST(an_edited_task_is_placed_only_once_and_a_stopped_task_is_not_placed),
 		TEST(a_task_is_placed_when_it_becomes_pending),
 		TEST(waiting_tasks_are_reconsidered_only_when_a_retry_is_requested),
-		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service),
-		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node),
+		TEST(a_newly_placed_task_is_counted_at_once_for_its_service),
+		TEST(a_newly_placed_task_is_counted_at_once_for_its_node),
 		TEST(the_replica_limit_applies_within_a_pass_and_ignores_tasks_being_stopped),
 		TEST(resource_usage_follows_a_task_to_another_node),
 		TEST(only_host_mode_ports_can_conflict),
@@ -597,7 +597,7 @@ int main(void)
 		TEST(new_services_in_a_stack_are_placed_on_the_same_node_if_they_share_a_volume),
 		TEST(a_task_whose_service_or_revision_is_gone_does_not_tie_a_volume_to_a_node),
 		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
-		TEST(the_first_slot_that_cannot_run_on_the_node_with_its_data_gets_a_warning),
+		TEST(a_warning_names_the_first_volume_whose_node_is_excluded_by_constraints),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -47,7 +47,10 @@ static int teardown(void **state)
 	return chdir("/") ?: sw_remove_tree(root_dir, NULL);
 }
 
-/* On older kernels, inotify also reports O_PATH lookups as opens. */
+/*
+ * The code under test inspects files with O_PATH, which does not really open them. On older
+ * kernels, inotify reports an IN_OPEN event anyway, so the tests can't work there.
+ */
 static void skip_unless_inotify_ignores_o_path(void)
 {
 	close(open("etc/passwd", O_PATH | O_CLOEXEC));

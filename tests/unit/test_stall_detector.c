@@ -31,7 +31,7 @@ static void only_stalls_of_at_least_a_second_are_counted(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	sw_stall_detector_start(&detector, &loop);
-	/* The detector's timer does not keep the loop alive, but this test needs it to. */
+	/* The timer starts out unreferenced. Reference it, so that uv_run waits for it. */
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&detector.timer.uv);
 	assert_int_equal(stalled_ms_after_late_tick(&detector, &loop, 999), 0);

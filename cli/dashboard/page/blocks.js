@@ -19,7 +19,7 @@ export const countTasks = counts => sum(statesIn(counts), state => counts[state]
 export const describeTasks = counts =>
 	statesIn(counts).map(state => `${formatNumber(counts[state])} ${STATE_LABELS[state]}`).join(', ') || 'no tasks';
 
-/** Draws at most `max` blocks per state. Blocks that are new since the `previous` counts are animated. */
+/** Draws at most `max` blocks per state. `previous` holds the counts last drawn; any added blocks are animated. */
 export const taskBlocks = (counts, max, previous = counts) => statesIn(counts).map(state =>
 	Array.from({ length: Math.min(counts[state], max) }, (_, i) =>
 		html(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));
