@@ -144,7 +144,10 @@ static int check_not_in_cluster(const struct join_env *env, struct sw_error *err
 	return env->identity->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
-/* Returns the default port or, if that is taken (say, by Docker Swarm), the fallback port. */
+/*
+ * Returns the default port, or the fallback port if another program (such as Docker Swarm) is using
+ * the default one.
+ */
 static unsigned choose_port(void)
 {
 	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(FALLBACK_MANAGER_PORT)

@@ -18,9 +18,7 @@ const struct cli_exit_status cli_exit_statuses[] = {
 	{0},
 };
 
-/*
- * Groups of commands. The main help text shows one line per group, not the individual commands.
- */
+/* Groups of commands. The main help text shows one line per group, not the individual commands. */
 static const struct {
 	const char *name, *summary;
 } groups[] = {
@@ -46,13 +44,13 @@ static char *format_option(const struct cli_option *o)
 			   o->placeholder != NULL ? o->placeholder : "");
 }
 
-/*
- * Returns the width of the widest formatted option in the array that starts at `option`, or `width`
- * if that is greater.
- */
-static size_t max_option_width(const struct cli_option *option, size_t width)
+/* Returns the width of the widest formatted option, but at least `min_width`. */
+static size_t max_option_width(const struct cli_option *options, size_t min_width)
 {
-	for (; option != NULL && option->name != NULL; option++) {
+	size_t width = min_width;
+
+	for (const struct cli_option *option = options; option != NULL && option->name != NULL;
+	     option++) {
 		sw_autofree char *text = format_option(option);
 
 		if (strlen(text) > width)
@@ -62,15 +60,16 @@ static size_t max_option_width(const struct cli_option *option, size_t width)
 }
 
 /*
- * Returns the option that follows `name` in alphabetical order, or NULL if there is none. `option`
- * points to the start of an unsorted array.
+ * Returns the option that follows `name` in alphabetical order, or NULL if there is none. `options`
+ * need not be sorted.
  */
-static const struct cli_option *next_option_by_name(const struct cli_option *option,
+static const struct cli_option *next_option_by_name(const struct cli_option *options,
 						    const char *name)
 {
 	const struct cli_option *next = NULL;
 
-	for (; option != NULL && option->name != NULL; option++)
+	for (const struct cli_option *option = options; option != NULL && option->name != NULL;
+	     option++)
 		if (strcmp(option->name, name) > 0 &&
 		    (next == NULL || strcmp(option->name, next->name) < 0))
 			next = option;
@@ -169,10 +168,11 @@ const char *cli_completion_script(const char *shell)
 	return NULL;
 }
 
-static void complete_options(const struct cli_option *option, const char *prefix,
+static void complete_options(const struct cli_option *options, const char *prefix,
 			     struct sw_buf *out)
 {
-	for (; option != NULL && option->name != NULL; option++)
+	for (const struct cli_option *option = options; option != NULL && option->name != NULL;
+	     option++)
 		if (strncmp(option->name, prefix, strlen(prefix)) == 0)
 			sw_buf_addf(out, "--%s\n", option->name);
 }

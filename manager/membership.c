@@ -9,7 +9,8 @@
  *
  * The node objects in the store determine who should be a member. A demoted node is removed from
  * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a
- * manager that has lost its state rejoins with a new Raft ID, so the old member becomes an orphan.
+ * manager that has lost its state rejoins with a new Raft ID, so the member with the old ID becomes
+ * an orphan.
  */
 #include "manager/internal.h"
 
@@ -206,9 +207,10 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	 * the next manager may now go ahead.
 	 */
 	restart_turns_release(&m->restart_turns, node_id);
-	/* A member whose Raft ID is not in its node object is treated as a new member. */
-	member.voter &= n->raft_id == req->raft_id;
-	if (member.voter && sw_streq(member.address, req->address) &&
+	/* The caller is treated as a new member unless its node object has the same Raft ID. */
+	bool is_existing_voter = member.voter && n->raft_id == req->raft_id;
+
+	if (is_existing_voter && sw_streq(member.address, req->address) &&
 	    sw_streq(n->manager_address, req->address) &&
 	    n->manager_format_version == req->format_version) {
 		join_finish(j, NULL);
@@ -216,11 +218,11 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	}
 	(void)links_record_address(m, node_id, req->raft_id, req->address);
 	rpc_stream_set_ops(s, &join_ops, j);
-	if (member.voter && sw_streq(member.address, req->address)) {
+	if (is_existing_voter && sw_streq(member.address, req->address)) {
 		record_member(j, join_on_node_updated);
 		return;
 	}
-	j->has_moved = member.voter;
+	j->has_moved = is_existing_voter;
 	if (j->has_moved)
 		consensus_add_member(m->consensus, j->raft_id, j->address, join_on_added, j);
 	else

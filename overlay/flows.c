@@ -121,9 +121,10 @@ static bool is_established_tcp4(const struct nf_conntrack *ct)
 }
 
 /*
- * After the dump, the client may have reused its port for a connection to another backend. To avoid
- * deleting that new connection, we identify the entry by its reply tuple, which contains the
- * backend's address. The kernel accepts either the original or the reply tuple as the key.
+ * Deletes an entry. The kernel can look it up by either of two tuples (sets of addresses and
+ * ports): the original tuple or the reply tuple. We use the reply tuple, because only that one
+ * contains the backend's address. This matters if the client has meanwhile reused its port to
+ * connect to another backend: that new connection must not be deleted.
  */
 static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 {
@@ -147,10 +148,9 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 
 /*
  * Deletes the entries that were found, and arranges for their TCP clients to receive a reset. A
- * reset must carry the right sequence number, which can only be learned from the client, so we
- * provoke the client into sending a "challenge ACK" (see challenge.h). Because the entry is gone,
- * that packet belongs to no tracked connection, and our nftables rules reject it with a reset
- * (lb.c, gate_text.c).
+ * reset must carry a sequence number that we can learn only from the client. We therefore send the
+ * client an unexpected SYN-ACK, which it answers with an ACK (see challenge.h). Because the entry
+ * is gone, our nftables rules reject that ACK with a reset (lb.c, gate_text.c).
  */
 static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, struct sw_error *err)
 {

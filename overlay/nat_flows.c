@@ -58,9 +58,10 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 		return (is_ingress_port(m, f->port) || task_publishes_port(m, f->port, 0)) &&
 		       is_local_address(m, &f->destination);
 	/*
-	 * A translated flow is stale if its port no longer leads to the same address. Ingress ports
-	 * lead to this node's address in the ingress network, and host ports lead to a local task.
-	 * The receiver's subnet tells us which kind of port the flow used.
+	 * A translated flow is stale if its port is no longer forwarded to `receiver`. An ingress
+	 * port is forwarded to this node's address in the ingress network, and a host port is
+	 * forwarded to a local task. The receiver's subnet therefore shows which kind of port the
+	 * flow used.
 	 */
 	if (is_in_subnet(receiver, node_ingress_address(0), INGRESS_AND_MESH_PREFIX_LEN))
 		return receiver != node_ingress_address(m->host->node_number) ||

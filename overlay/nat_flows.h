@@ -1,9 +1,9 @@
 /**
  * Ends stale UDP flows on the host. Because of connection tracking, a client's datagrams follow the
  * same path for as long as the client keeps sending, even if the NAT rules change. A client that
- * started sending before the port was published would never get through. Nor would a client whose
- * target task has since been replaced. This module therefore ends each flow that the current rules
- * would send elsewhere. The next datagram then starts a new flow.
+ * started sending before its destination port was published would never get through. Nor would a
+ * client whose target task has since been replaced. This module therefore ends each flow that the
+ * current rules would send elsewhere. The next datagram then starts a new flow.
  */
 #pragma once
 

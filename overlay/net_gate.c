@@ -1,10 +1,10 @@
 /*
- * The gate is the network namespace that routes traffic for published ports. This file keeps the
- * gate in sync with the managers' description of the ingress network, which is called a view.
+ * The gate is the network namespace that routes traffic for published ports. The managers send a
+ * description of the ingress network, called a view, and this file keeps the gate in sync with it.
  * Changes are collected in a batch, which another thread applies to the kernel.
  *
- * The lists of ports and nodes are saved on tmpfs. Otherwise, an agent that restarted while no
- * manager was reachable would delete the rules for all published ports.
+ * The lists of ports and nodes are saved on tmpfs, in case the agent restarts while no manager is
+ * reachable. Without the lists, the new agent would delete the rules for all published ports.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -153,7 +153,7 @@ void batch_add_gate(struct host_networking *net, struct sync_batch *batch)
 	batch->n_ingress_ports =
 		gate_ports(net->gate, net->gate_uses_saved_state, &batch->ingress_ports);
 	if (net->gate_uses_saved_state)
-		return; /* keep the existing rules, since the saved state has no tasks */
+		return; /* the saved state lists no tasks, so keep the previous agent's rules */
 	if (net->gate_saved_layout_generation != gate_layout_generation(net->gate)) {
 		gate_save(net);
 		net->gate_saved_layout_generation = gate_layout_generation(net->gate);

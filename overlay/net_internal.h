@@ -3,7 +3,8 @@
  *
  * Changes are collected in batches (struct sync_batch). Threads called appliers apply the batches
  * to the kernel. A view is the managers' description of a network. The gate is the namespace that
- * routes outbound traffic (egress) and traffic to published ports.
+ * routes outbound traffic (egress) and traffic to published ports. An "earlier run" is a previous
+ * agent process on this host.
  */
 #pragma once
 
@@ -68,8 +69,8 @@ struct sandbox {
 };
 
 /**
- * Kinds of removal. An ID or a VNI (VXLAN network identifier) remains in use until its removal is
- * complete.
+ * What is being removed. The ID or VNI (VXLAN network identifier) in question cannot be reused
+ * until the removal is complete.
  */
 enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
@@ -140,8 +141,8 @@ struct host_networking {
 	struct sw_rand rand;
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
 	/*
-	 * A full update covers all sandboxes. As long as there are new sandboxes to create, the
-	 * next full update does not start before this monotonic time.
+	 * A full update refreshes the rules of all sandboxes. If new sandboxes are waiting to be
+	 * created, they go first, and the full update is postponed until this monotonic time.
 	 */
 	uint64_t next_full_update_ms;
 	/* The next batch must also check the gate and the host's rules. */
@@ -163,7 +164,7 @@ struct host_networking {
 struct sandbox *sandbox_get(const struct host_networking *net, uint64_t task_id);
 void sandbox_free(struct host_networking *net, struct sandbox *sandbox);
 /**
- * Removes the sandbox from net->sandboxes and, if it may have a namespace, queues the namespace for
+ * Removes the sandbox from net->sandboxes. Any namespace that was created for it is queued for
  * removal.
  */
 void sandbox_discard(struct host_networking *net, struct sandbox *sandbox);
@@ -259,8 +260,8 @@ struct network *network_get_or_add(struct host_networking *net, uint64_t id);
 void net_queue_sandbox_removal(struct host_networking *net, struct sandbox *sandbox);
 bool net_is_removing(const struct host_networking *net, uint64_t id, enum removal_kind kind);
 /**
- * Whether the network must wait for a pending removal: its own, or that of another network with the
- * same VNI.
+ * Whether the network cannot be created yet, because a network with the same ID or VNI is still
+ * being removed.
  */
 bool network_is_blocked_by_removal(const struct host_networking *net,
 				   const struct network *network);

@@ -52,8 +52,8 @@ int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch,
 
 /* sync.c */
 /**
- * Whether the batch failed to create the task's sandbox. A failure to repair an existing sandbox
- * does not count, because the task is still using it.
+ * Whether the batch failed to create the task's sandbox. A failed repair of an existing sandbox
+ * does not count, because the task keeps using that sandbox.
  */
 bool sandbox_creation_failed(const struct sync_batch *batch, uint64_t task_id);
 void netns_fini(struct netns *netns);
@@ -75,8 +75,8 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Whether the namespace's nftables generation (the kernel's count of rule changes) is still
- * `generation`. Also returns true if either generation is unknown (0).
+ * Compares `generation` with the namespace's current nftables generation (the kernel's count of
+ * rule changes). Returns true if the two are equal, or if either one is unknown (0).
  */
 bool nft_rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close,
 			 int ns_fd, uint32_t generation);
@@ -107,7 +107,7 @@ struct sync_context {
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/* What we last loaded into the host's tables (nat.h). Each string is NULL if not known. */
 	char *nat_base_commands;   /* the commands that created the tables */
-	char *nat_port_commands;   /* the commands for ports and other programs' subnets */
+	char *nat_port_commands;   /* the commands that added ports and subnets */
 	char *nat_listing;         /* the tables as nftables listed them afterward */
 	bool can_skip_udp_cleanup; /* the loaded NAT rules publish no UDP ports */
 };

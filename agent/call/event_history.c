@@ -1,4 +1,7 @@
-/* Keeps a history of recent container events, and delivers new events as they happen. */
+/*
+ * Keeps a history of recent container events, and delivers new events to two kinds of listener. A
+ * "watch" is a callback inside the agent. A "reader" is a client's RPC call.
+ */
 #include "agent/call/event_history.h"
 
 #include "agent/call/call.h"

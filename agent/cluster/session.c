@@ -25,8 +25,8 @@
 #define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
 /*
- * BACKOFF_MAX_MS is short because, after a manager outage, this node must reconnect before the new
- * leader marks it as down.
+ * BACKOFF_MAX_MS is short so that this node reconnects quickly after a manager outage. Otherwise
+ * the new leader would mark the node as down.
  */
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 
@@ -55,7 +55,7 @@ struct session {
 	 * The version of the newest assignments that this node has received. It is sent in the
 	 * hello message, so that a lagging manager does not answer with older assignments. After
 	 * the agent restarts, the version is 0 (unknown), and the manager asks the leader for the
-	 * current one.
+	 * current version.
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */

@@ -17,17 +17,17 @@
 
 static Pb__ImageSummary *summary_of(const struct img_image *image)
 {
-	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT, *shallow_copy = &summary;
+	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT;
 
-	shallow_copy->id = image->id;
-	shallow_copy->digest = image->digest;
-	shallow_copy->created_ms = image->added_ms;
-	shallow_copy->size = image->size;
-	shallow_copy->labels = image->config.labels;
-	shallow_copy->n_labels = sw_strv_len(image->config.labels);
-	shallow_copy->names = image->names;
-	shallow_copy->n_names = sw_strv_len(image->names);
-	return msg_clone_of(Pb__ImageSummary, shallow_copy);
+	summary.id = image->id;
+	summary.digest = image->digest;
+	summary.created_ms = image->added_ms;
+	summary.size = image->size;
+	summary.labels = image->config.labels;
+	summary.n_labels = sw_strv_len(image->config.labels);
+	summary.names = image->names;
+	summary.n_names = sw_strv_len(image->names);
+	return msg_clone(&summary.base);
 }
 
 Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id)

@@ -16,9 +16,9 @@ struct oci_finder {
 	void *arg;
 	struct sw_timer timer;
 	struct sw_job version_job;
-	char queried_version[64]; /* written by the job, then copied to `version` on the loop */
+	char queried_version[64]; /* the result of `version_job`, later copied to `version` */
 	char version[64];
-	struct sw_error problem; /* its code is 0 if there is no problem */
+	struct sw_error problem; /* why no runtime was found; cleared once one is found */
 };
 
 static void query_version_in_thread(struct sw_job *j)

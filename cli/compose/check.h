@@ -32,8 +32,8 @@ schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hos
 	normalize_build, normalize_include, normalize_extends;
 
 /**
- * Reports an error and returns false if the list has more items than a mapping may have
- * (YAML_MAP_KEYS_MAX). Use it before converting a list to a mapping.
+ * Checks that a list is short enough to be converted to a mapping (YAML_MAP_KEYS_MAX items). If it
+ * is not, reports an error and returns false.
  */
 bool check_list_length(struct schema_checker *c, const struct yaml_node *list,
 		       const struct compose_path *path);

@@ -137,8 +137,8 @@ static struct yaml_node *render_untyped(struct compose_loader *l, const struct y
 }
 
 /*
- * If the user wrote this mapping in a short form, returns that form. Returns NULL if the long form
- * should be printed.
+ * Some mappings have a short form, such as `nproc: 1` for a ulimit. Returns the short form if the
+ * user wrote one, or NULL if the long form should be printed.
  */
 static struct yaml_node *render_short_form(struct compose_loader *l,
 					   const struct schema_section *section,
@@ -317,8 +317,8 @@ struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = latest_version;
 	/*
-	 * When the output is deployed, its `version` key will decide which rules apply. Print that
-	 * key only if the input was read under the rules of `docker stack deploy`.
+	 * A `version` key would cause the output to be read under the rules of `docker stack
+	 * deploy`. Print the key only if the input was also read under those rules.
 	 */
 	if (l->uses_stack_deploy_rules)
 		yaml_set(l->pool, out, "version", yaml_new_string(l->pool, version, root));

@@ -1,6 +1,6 @@
 /**
- * Access control for the dashboard: decides which requests come from our own page, and which calls
- * are forwarded to the managers. This module does no I/O.
+ * Access control for the dashboard: decides whether a request comes from the dashboard's own web
+ * page, and which of the page's RPC calls are forwarded to the managers. This module does no I/O.
  */
 #pragma once
 

@@ -15,8 +15,8 @@
 /* ---- lookups ---- */
 
 /*
- * Asks this node's agent for the container `ref` or, if `ref` is "", for one page of its container
- * list.
+ * Asks this node's agent for the container `ref`. If `ref` is "", asks for one page of the list of
+ * all containers instead.
  */
 static const Pb__ContainersReply *await_containers(struct request *r, const char *ref,
 						   uint64_t after_task_id)

@@ -39,12 +39,16 @@ const char *filters_value(const json_t *filters, const char *key, size_t i);
 bool filters_match(const json_t *filters, const char *key, enum filter_match match,
 		   const char *text);
 /**
- * True if `filters` lacks the key, or if the key's first value, read as a boolean, equals `value`.
+ * Parses the key's first value as a boolean, and returns whether it equals `value`. Returns true if
+ * `filters` lacks the key.
  */
 bool filters_match_bool(const json_t *filters, const char *key, bool value);
 /** Whether `labels`, a JSON object, matches all of the key's values (see FILTER_LABEL). */
 bool filters_match_labels(const json_t *filters, const char *key, const json_t *labels);
-/** Whether the object passes all the filters in `known_filters` that have a JSON path. */
+/**
+ * Whether the object passes all of `filters`. A filter is skipped if its entry in `known_filters`
+ * has no `json_path`.
+ */
 bool filters_match_object(const json_t *filters, const struct query_filter *known_filters,
 			  const json_t *object);
 

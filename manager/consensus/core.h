@@ -79,8 +79,8 @@ struct consensus_io {
 
 	/*
 	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` is the
-	 * operation's sequence number. The owner passes the `seq` of the latest durable operation
-	 * to consensus_core_mark_durable.
+	 * operation's sequence number. As operations become durable, the owner calls
+	 * consensus_core_mark_durable with the `seq` of the latest one.
 	 */
 	/**
 	 * Deletes the entries from `from_index` onward, then appends `entries`. The array belongs
@@ -148,12 +148,12 @@ struct consensus_core_options {
 	uint64_t snapshot_transfer_timeout_ms;
 	/*
 	 * A snapshot is taken when the log has grown by snapshot_after_bytes (default 64 MiB). One
-	 * is also taken after snapshot_after_entries new entries (default 8192), provided that they
-	 * add up to at least the size of the previous snapshot.
+	 * is also taken after snapshot_after_entries new entries (default 8192), but only if those
+	 * entries take up at least as many bytes as the previous snapshot.
 	 *
-	 * The snapshot_keep_* fields limit how much of the log is kept afterward (default 4096
-	 * entries or 16 MiB). The whole log is held in memory. In all four fields, 0 selects the
-	 * default.
+	 * The log is held in memory, so it is trimmed after a snapshot. The snapshot_keep_* fields
+	 * limit how much remains (default 4096 entries or 16 MiB). In all four fields, 0 selects
+	 * the default.
 	 */
 	uint64_t snapshot_after_entries, snapshot_keep_entries;
 	size_t snapshot_after_bytes, snapshot_keep_bytes;

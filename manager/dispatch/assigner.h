@@ -9,9 +9,8 @@
  * builds the message. Only the affected sessions are touched: a task is sent to its own node, and
  * an endpoint is sent to the nodes that use its network.
  *
- * An agent is not told to stop a running task until the leader has released that task. The leader
- * does so when all nodes have stopped sending new connections to the task
- * (manager/leader/propagation.h).
+ * An agent is told to stop a running task only after the leader allows it. The leader first waits
+ * until no node sends new connections to that task (manager/leader/propagation.h).
  */
 #pragma once
 
@@ -34,12 +33,11 @@ void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, u
 /**
  * Starts a session for a node's agent, beginning with a snapshot. `agent_raft_index` is the Raft
  * index of the newest state that the agent has received (Assignments.version). The agent is sent
- * nothing until this manager's store has reached that index. An older state would make the agent
- * stop its newest tasks, and send connections to tasks that may already have stopped.
+ * nothing until this manager's store has reached that index. Given an older state, the agent would
+ * stop its newest tasks, and would send connections to tasks that may already have stopped.
  *
- * An agent that does not know this index (because the agent has just started) passes
- * ASSIGNER_INDEX_UNKNOWN. Such an agent is sent nothing until assigner_set_leader_raft_index has
- * supplied the leader's index.
+ * If the agent has just started, it does not know this index; pass ASSIGNER_INDEX_UNKNOWN. Such an
+ * agent is sent nothing until assigner_set_leader_raft_index has supplied the leader's index.
  */
 void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_index);
 /**
@@ -73,8 +71,9 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
 void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t network_id,
 			       uint64_t version);
 /**
- * Returns the Raft index up to which the node has acknowledged all its network views. If the node
- * has acknowledged everything, the result is the store's index. If a task was withdrawn from the
- * views at or before the returned index, the node no longer sends new connections to that task.
+ * Returns the Raft index up to which the node has acknowledged all changes to its network views. If
+ * no change is outstanding, this is the store's current index. For example, suppose that entry 100
+ * removes a task from the views. Once the result reaches 100, the node no longer sends new
+ * connections to that task.
  */
 uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id);

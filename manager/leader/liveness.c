@@ -11,13 +11,16 @@
 struct contact {
 	/* when the node was last heard from, in listening time */
 	uint64_t last_heard_ms;
-	/* when the node last refused a connection, in listening time; a heartbeat resets it to 0 */
+	/*
+	 * When the node's host last refused a connection, in listening time. Each heartbeat resets
+	 * this to 0.
+	 */
 	uint64_t refused_at_ms;
 	/*
 	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
 	 * this manager became the leader.
 	 */
-	bool was_heard;
+	bool has_sent_heartbeat;
 };
 
 struct liveness {
@@ -29,8 +32,8 @@ struct liveness {
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
 	/*
-	 * The listening time of the most recent reconnection. A node reconnects by sending its
-	 * first heartbeat to this leader.
+	 * When a node most recently reconnected, in listening time. A node counts as reconnected
+	 * once this leader has received a first heartbeat from it.
 	 */
 	uint64_t last_reconnect_ms;
 };
@@ -135,9 +138,9 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
 {
 	struct contact *c = reset_contact(l, node_id);
 
-	if (!c->was_heard)
+	if (!c->has_sent_heartbeat)
 		l->last_reconnect_ms = l->listening_ms;
-	c->was_heard = true;
+	c->has_sent_heartbeat = true;
 }
 
 void liveness_record_connection_refused(struct liveness *l, uint64_t node_id)
@@ -192,9 +195,9 @@ static uint64_t heartbeat_deadline(const struct liveness *l, const struct contac
 
 	if (agent_restart_deadline(l, c) > deadline)
 		return agent_restart_deadline(l, c);
-	if (!c->was_heard && l->reconnect_deadline_ms > deadline)
+	if (!c->has_sent_heartbeat && l->reconnect_deadline_ms > deadline)
 		deadline = l->reconnect_deadline_ms;
-	if (c->was_heard || straggler_deadline <= deadline)
+	if (c->has_sent_heartbeat || straggler_deadline <= deadline)
 		return deadline;
 	return straggler_deadline < c->last_heard_ms + LIVENESS_NEW_LEADER_WAIT_MS
 		       ? straggler_deadline

@@ -7,8 +7,8 @@
  * missing nodes more time while other nodes are still reconnecting.
  *
  * If a host refuses connections to its agent's port, the host is up and its containers are still
- * running; only the agent is gone, because it is being upgraded or was killed. The agent gets
- * LIVENESS_AGENT_RESTART_MS to restart, as long as the host keeps refusing connections.
+ * running; only the agent is gone, because it is being upgraded or was killed. While the host keeps
+ * refusing connections, the leader waits up to LIVENESS_AGENT_RESTART_MS for the agent to restart.
  *
  * This module does no I/O.
  */
@@ -62,6 +62,7 @@ void liveness_forget_node(struct liveness *l, uint64_t node_id);
 bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id);
 /**
  * Returns how long the caller may wait, from `mono_ms`, before calling liveness_set_time again. The
- * wait never outlasts the grace period of a ready node. Returns UINT64_MAX if there are no nodes.
+ * wait is shortened if a ready node's grace period is about to end. Returns UINT64_MAX if there are
+ * no nodes.
  */
 uint64_t liveness_ms_until_next_tick(const struct liveness *l, uint64_t mono_ms);

@@ -88,10 +88,7 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
 	add_report(r, ordered_map_pair_key(node_id, REPORT_DESCRIPTION), report);
 }
 
-/*
- * Applies a status to its task. Even if the state is unchanged, the message or other details may be
- * new.
- */
+/* Copies a reported status to its task, unless the status is outdated or contains nothing new. */
 static void apply_status(struct store_tx *tx, const struct report *report)
 {
 	const Pb__TaskStatus *s = report->status;

@@ -6,7 +6,7 @@
  * Returns the next node that has reported which format version it supports. A new node that has not
  * reported yet can safely be skipped, because its format version was checked when it joined.
  */
-static const Pb__Node *next_reporting_node(const struct store_tx *tx, struct store_iter *it)
+static const Pb__Node *next_node_with_known_format(const struct store_tx *tx, struct store_iter *it)
 {
 	const Pb__Node *n;
 
@@ -21,16 +21,19 @@ static const Pb__Node *next_reporting_node(const struct store_tx *tx, struct sto
 	return n;
 }
 
-/* The newest format version that all nodes support, or 0 if it is no newer than the cluster's. */
+/*
+ * Returns the newest format version that all nodes support. Returns 0 if the cluster already uses
+ * that version or a later one.
+ */
 static uint32_t attainable_format_version(const struct store_tx *tx, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
-	uint32_t oldest = 0;
+	uint32_t common_version = 0;
 
-	for (const Pb__Node *n; (n = next_reporting_node(tx, &it)) != NULL;)
-		if (oldest == 0 || format_version_of_node(n) < oldest)
-			oldest = format_version_of_node(n);
-	return oldest > format_version_of_cluster(c) ? oldest : 0;
+	for (const Pb__Node *n; (n = next_node_with_known_format(tx, &it)) != NULL;)
+		if (common_version == 0 || format_version_of_node(n) < common_version)
+			common_version = format_version_of_node(n);
+	return common_version > format_version_of_cluster(c) ? common_version : 0;
 }
 
 void upgrade_format_when_due(struct store_tx *tx)

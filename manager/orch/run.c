@@ -1,8 +1,8 @@
 /*
  * Creates and stops the tasks of one run of a job. A run has one slot for each task that must
- * complete. A slot holds that task and its retries, and counts as completed when one of them
- * completes. A failed task is replaced as long as the restart policy allows; after that, the slot
- * is abandoned.
+ * complete. A slot holds the first attempt at that task and any retries. The slot is completed once
+ * any attempt completes. A failed task is replaced as long as the restart policy allows; after
+ * that, the slot is abandoned.
  *
  * In a replicated job, at most max_concurrent slots have a live task at any time, and only the
  * newest few completed tasks are kept. Older ones are deleted, and counted in the run's
@@ -85,7 +85,7 @@ static void stop_other_tasks(struct service_view *v, const struct slot *s,
 
 /*
  * Starts or retries the task of one slot, and counts the slot in `tally`. A completed task is never
- * restarted, because for jobs the restart condition "any" means "on-failure".
+ * restarted, because a job treats the restart condition "any" as "on-failure".
  */
 static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally,
 			       const struct slot *s)
@@ -135,8 +135,9 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct sl
 }
 
 /*
- * Normally no task is created once the transaction is full. The exception is a run that has no live
- * tasks, because that run would otherwise appear to have finished.
+ * A transaction has a size limit, and normally no task is created once that limit is reached.
+ * However, a run with no live tasks always gets one, because otherwise the run would appear to have
+ * finished.
  */
 static bool may_create_task(struct service_view *v, const struct slot_counts *tally)
 {
@@ -218,8 +219,8 @@ static int compare_by_end_time(const void *pa, const void *pb)
 }
 
 /*
- * Keeps the MAX_COMPLETED_KEPT slots that completed last, and removes the other completed slots
- * with all their tasks, including failed ones.
+ * Keeps the MAX_COMPLETED_KEPT slots that completed most recently, and removes the other completed
+ * slots with all their tasks, including failed ones.
  */
 static void trim_completed(struct service_view *v, const struct run_view *rv, uint64_t run_number)
 {
@@ -303,8 +304,8 @@ void job_reconcile_run(struct service_view *v, const Pb__JobRun *run)
 }
 
 /*
- * Unless `desired` is REMOVE, completed tasks are left alone, so that their containers and logs
- * stay available.
+ * Sets the desired state of the run's tasks. Completed tasks are affected only if `desired` is
+ * REMOVE; until then, their containers and logs stay available.
  */
 void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
 {

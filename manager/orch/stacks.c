@@ -4,9 +4,8 @@
  * removed explicitly. A network stays as long as a service of another stack uses it.
  *
  * An object is retired if it is an old version of a secret or config, or if the stack file no
- * longer declares it. A retired object stays as long as a revision or a stored generation refers to
- * it. A revision is a version of a service's task spec. A generation is a deployed version of the
- * stack.
+ * longer declares it. A retired object stays as long as a revision (a version of a service's task
+ * spec) or a generation (a deployed version of the stack) refers to it.
  *
  * The functions in this file use only the `orch` and `tx` fields of struct service_view.
  */

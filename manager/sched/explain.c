@@ -1,7 +1,7 @@
 /*
  * For each node, explains whether a task can be placed on that node. If a filter refuses a node,
- * the explanation says why. Throughout this file, `g` is the task's group. A group consists of the
- * waiting tasks that share a revision (one version of a service's task spec).
+ * the explanation says why. Throughout this file, `g` is the task's group: all the waiting tasks
+ * that use the same version of the service's task spec.
  */
 #include "manager/sched/internal.h"
 
@@ -133,9 +133,8 @@ static char *reason_without_placeholder(const struct sched_filter *f)
 }
 
 /*
- * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
- * only if no other filter fails, because freeing resources would not help a node that also fails
- * another filter.
+ * Returns a filter that refuses the node, or NULL if all filters accept it. The resource filter is
+ * chosen last, because freeing resources would not help if another filter also refuses the node.
  */
 static const struct sched_filter *
 find_refusing_filter(const struct sched *s, const struct task_group *g, const struct node_info *n)

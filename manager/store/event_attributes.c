@@ -64,7 +64,10 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 void event_add_attributes(Pb__Event *e, const struct store_object *old,
 			  const struct store_object *new)
 {
-	/* A created or removed object is compared with itself, so that no change is reported. */
+	/*
+	 * `old` is NULL if the object was created, and `new` is NULL if it was removed. In both
+	 * cases, compare the object with itself, so that no change is reported.
+	 */
 	const struct store_object *before = old != NULL ? old : new,
 				  *after = new != NULL ? new : old;
 

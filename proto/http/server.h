@@ -95,7 +95,9 @@ struct http_request_ops {
 	 * has closed its sending side.
 	 */
 	void (*on_data_end)(struct http_request *r, void *arg);
-	/** Called when the output queue has drained, if http_write had returned false. */
+	/**
+	 * After http_write has returned false, this is called once the output queue has drained.
+	 */
 	void (*on_writable)(struct http_request *r, void *arg);
 	/**
 	 * The final callback. It is called exactly once: when the request has been answered or
@@ -139,8 +141,8 @@ void http_reply_text(struct http_request *r, int status, const char *line);
 void http_begin_stream(struct http_request *r, int status, const char *content_type);
 /**
  * Sends the response's head, after which the connection carries raw bytes. If `protocol` is NULL,
- * the status is 200. Otherwise it is 101, and an Upgrade header names the protocol. If the request
- * has a body that was not read, the part that has already arrived is dropped.
+ * the status is 200. Otherwise it is 101, and an Upgrade header names the protocol. Any bytes of
+ * the request body that have arrived but have not been read are dropped.
  */
 void http_hijack(struct http_request *r, const char *protocol, const char *content_type);
 /**

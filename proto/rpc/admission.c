@@ -3,12 +3,12 @@
  *
  * A connection is anonymous until its peer has presented a certificate. Anybody can open anonymous
  * connections, so their number is limited. When the limit is reached, the server evicts the oldest
- * anonymous connection, preferring those on which nothing has been received. An old anonymous
- * connection is unlikely to be legitimate, because a handshake takes only milliseconds.
+ * anonymous connection: a handshake takes only milliseconds, so an old one is unlikely to be
+ * legitimate. However, connections that have sent no data are evicted before all others.
  *
- * A certificate records the role that its owner had at the time of signing. The current role is
- * determined by the server's `admit_peer` callback, which is called when a connection begins, and
- * again for all connections when roles or root certificates may have changed.
+ * A certificate records the role that its owner had at the time of signing. The server's
+ * `admit_peer` callback determines the current role. The callback runs when a connection begins. It
+ * runs again for every connection whenever roles or root certificates may have changed.
  */
 #include "base/str.h"
 #include "proto/rpc/internal.h"
@@ -39,7 +39,7 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 	       memcmp(a->address, b->address, host_len) == 0;
 }
 
-/* The older connection is evicted first, unless it has received data and the newer one hasn't. */
+/* Connections that have sent no data are evicted first. In a tie, the older one is evicted. */
 static bool should_evict_older_first(const struct conn *older, const struct conn *newer)
 {
 	return !older->has_received_data || newer->has_received_data;

@@ -45,8 +45,9 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 }
 
 /*
- * If a recheck was requested, checks whether the connected peers are still authorized. During
- * shutdown, also closes the reactor once no listeners, connections or streams are left.
+ * Checks whether the connected peers are still authorized, if rpc_server_recheck_admission has been
+ * called. During shutdown, also closes the reactor once no listeners, connections or streams are
+ * left.
  */
 static void server_after_reactor_run(struct reactor *reactor)
 {
@@ -407,8 +408,8 @@ void server_invoke_handler(struct rpc_stream *s, const ProtobufCMessage *m)
 }
 
 /*
- * Forwards a call that only the leader may handle, unless we are the leader. Returns true if the
- * call was forwarded or refused.
+ * If only the leader may handle the call and this manager is not the leader, forwards the call.
+ * Returns true if the call was forwarded or refused.
  */
 static bool route_to_leader(struct rpc_stream *s)
 {
@@ -420,8 +421,8 @@ static bool route_to_leader(struct rpc_stream *s)
 	if (server->options.leader_channel(server->options.arg, &err) == NULL && err.code == 0)
 		return false;
 	/*
-	 * If two managers disagree about which one is the leader, they must not forward a call back
-	 * and forth.
+	 * A call is never forwarded twice. Otherwise, two managers that disagree about the leader
+	 * could pass it back and forth.
 	 */
 	if (s->on_behalf_of != NULL || rpc_stream_metadata(s, "swarm-forwarded") != NULL)
 		refuse_call(s, SW_ENOTLEADER, "this manager is no longer the leader; try again");

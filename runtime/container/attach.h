@@ -1,13 +1,13 @@
 /**
- * Gives access to the input, output and terminal of a container's main process. Access goes
- * through that process's parent, a helper called the shim. These functions never block. They work
+ * Gives access to the input, output and terminal of a container's main process. Access goes through
+ * the shim, a helper that is the parent of the main process. These functions never block. They work
  * only for standalone containers (`docker run`).
  */
 #pragma once
 
 #include "runtime/container/container.h"
 
-/** Returns a descriptor for writing to the container's input, or -1 if it has no open input. */
+/** Returns a descriptor for writing to the container's input, or -1 if the input is not open. */
 int rt_attach_open_input(const struct rt_container *c);
 /**
  * Asks the shim to copy the container's stdout and stderr to the pipes `out_fd` and `err_fd` from

@@ -95,8 +95,9 @@ static int check_host_has_caps(char *const *cap_add, size_t n_add, uint64_t host
 
 		if (rc < 0)
 			return rc;
-		for (size_t c = 0;
-		     !includes_keyword_all(&cap_add[i], 1) && c < SW_COUNT(known_caps); c++)
+		if (includes_keyword_all(&cap_add[i], 1))
+			continue;
+		for (size_t c = 0; c < SW_COUNT(known_caps); c++)
 			if (cap_set[c] && (host_caps >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
 					       "capability %s is not available on this host",
@@ -127,8 +128,8 @@ int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, s
 	for (size_t c = 0; c < SW_COUNT(known_caps); c++)
 		cap_set[c] = known_caps[c].is_default || privileged;
 	/*
-	 * As in Docker, a capability that is in both lists is kept. However, if cap_add contains
-	 * "ALL", cap_drop can still remove individual capabilities.
+	 * As in Docker, a capability that is in both cap_add and cap_drop is granted. However, if
+	 * cap_add contains "ALL", cap_drop can still remove individual capabilities.
 	 */
 	if (includes_keyword_all(cap_add, n_add) && !includes_keyword_all(cap_drop, n_drop)) {
 		rc = update_cap_set(cap_add, n_add, true, cap_set, err);

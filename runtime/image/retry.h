@@ -1,8 +1,9 @@
 /**
  * Decides how long to keep retrying when a registry refuses a request or a node is unreachable.
- * Retries stop at a deadline, which is IMG_RETRY_TIMEOUT_MS after the last progress. A Retry-After
- * delay is honored if it ends before the deadline; a longer delay causes the request to fail at
- * once. Without Retry-After, the request is retried a few times with exponential backoff.
+ * Retries stop at a deadline: IMG_RETRY_TIMEOUT_MS after the transfer last made progress. If the
+ * registry sends a Retry-After header, the next attempt waits for the requested delay. If that
+ * delay would end after the deadline, the request fails at once. Without the header, the request is
+ * retried a few times with exponential backoff.
  *
  * img_sleep is the only function here that blocks.
  */

@@ -32,7 +32,7 @@ def enter_netns(namespace):
 def is_container_init(pid):
     """Whether a process is PID 1 in its container.
 
-    Picking the container's lowest host PID would not work, because PIDs wrap around.
+    That process does not always have the lowest host PID of the container's processes, because PIDs wrap around.
     """
     with open(f"/proc/{pid}/status") as f:
         return any(line.startswith("NSpid:") and line.split()[-1] == "1" for line in f)

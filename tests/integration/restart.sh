@@ -48,7 +48,7 @@ check "a task starts on a network" \
 	ctl n1 service create --name client --network net --constraint node.hostname==n2 busybox sleep 1000000
 task_ns=$(task_netns n2 client)
 in_task_netns() { on_node n2 nsenter --net="$task_ns" "$@"; }
-# Succeeds if a datagram has arrived at a closed port, which the kernel counts as NoPorts.
+# While the agent is down, a DNS query arrives at a closed port. The kernel counts such datagrams as NoPorts.
 query_was_unanswered() { in_task_netns awk '$1 == "Udp:" && $3 + 0 > 0 { seen = 1 } END { exit !seen }' /proc/net/snmp; }
 printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled_time_limit 2)" >"$work_dir/resolv.conf"
 "$lab_script" kill n2 agent

@@ -78,8 +78,9 @@ static void show_difference(const char *path, const char *actual)
 }
 
 /*
- * Replays a file, and returns whether the actual results match the expected ones. Any difference is
- * printed, unless the environment variable SW_ACCEPT is set. In that case, the file is updated.
+ * Replays a file, and returns whether the actual results match the expected ones. If they differ,
+ * the difference is printed. If the environment variable SW_ACCEPT is set, the file is updated
+ * instead.
  */
 static bool replay_and_compare(const char *path, const struct transcript_ops *ops)
 {

@@ -1,7 +1,7 @@
 /*
  * Runs the last two phases of a simulation, after fault injection has ended. The first phase heals
  * the cluster. The second is the calm phase: no host fails, so updates and drains must stay within
- * each service's budget. The budget is the number of the service's tasks that may be down at once.
+ * each service's budget. A service's budget is how many of its tasks may be down at once.
  */
 #include "manager/leader/propagation.h"
 #include "proto/task_state.h"
@@ -278,7 +278,7 @@ static void drain_two_nodes(struct world *w)
 		while (leader != NULL && ordered_map_next(&it) != NULL) {
 			const Pb__Task *t = store_task(leader->store, it.key.first);
 
-			/* Tasks of jobs (`job_run` is not 0) may stay on a drained node. */
+			/* Only a job's tasks may stay on a drained node. */
 			if (host_task_is_running(&w->agents[i].host, it.key.first) &&
 			    (t == NULL || t->job_run == 0))
 				world_fail(w, "a drained node is still running a task",
@@ -288,8 +288,8 @@ static void drain_two_nodes(struct world *w)
 }
 
 /*
- * Returns how many runs the scheduled job (job_ids[1]) has missed. A job that forbids overlapping
- * runs may miss runs even in a healthy cluster, so the result for such a job is always 0.
+ * Returns how many runs the scheduled job (job_ids[1]) has missed. Returns 0 if the job forbids
+ * overlapping runs, because such a job can miss a run even in a healthy cluster.
  */
 static uint64_t count_missed_runs(struct world *w)
 {

@@ -138,7 +138,10 @@ static inline void gate_fixture_append_commands(struct gate_fixture *g, uint64_t
 	gate_trim_history(g->gate, g->applied_generation);
 }
 
-/** Sets up and applies a state in which WEB owns the published port and has two local tasks. */
+/**
+ * Creates a gate in which WEB owns the published port and has two local tasks. `text` receives the
+ * commands that create its rules.
+ */
 static inline void gate_fixture_setup_with_web(struct gate_fixture *g, struct sw_buf *text)
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);

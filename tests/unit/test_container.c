@@ -174,7 +174,7 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	assert_false(sw_path_exists(secrets_dir));
 }
 
-/* Decrements the number of pending operations, to which `ctx` points. */
+/* `ctx` points to the number of pending operations. */
 static void operation_on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	(void)c;

@@ -599,9 +599,7 @@ static void calls_behave_as_in_their_transcripts(void **state)
 
 enum { N_EVENTS = 20000 };
 
-/*
- * A client's copy of the IDs of the Event objects in the store. A Watch call keeps it up to date.
- */
+/* The event IDs that a client knows about. A Watch call keeps them in sync with the store. */
 struct mirror {
 	struct ordered_map ids;
 	size_t n_received;

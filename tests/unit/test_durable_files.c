@@ -119,11 +119,12 @@ static void every_change_to_the_raft_id_is_synced(void **state)
 	(void)state;
 	expect_synced(raft_id_load("d", &id, &err), "raft-id.tmp 600, d 755");
 	raft_id_retire("d");
-	expect_synced(mkdir("d/raft", 0700), "d 755");
+	expect_synced(0, "d 755");
+	assert_int_equal(mkdir("d/raft", 0700), 0);
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
 	/*
-	 * raft_id_load has just moved the old Raft log to raft.removed. Retiring and replacing the
-	 * new ID must not delete that log.
+	 * raft_id_load has just moved the old Raft log to raft.removed. That log must survive when
+	 * the ID is replaced a second time.
 	 */
 	raft_id_retire("d");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");

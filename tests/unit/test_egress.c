@@ -50,8 +50,8 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 	/* The only route to this subnet is on the agent's interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
 	/*
-	 * The agent's interface already uses this subnet, so the subnet is kept even though other
-	 * routes overlap it.
+	 * This subnet contains the route on the agent's interface, so it counts as the agent's own.
+	 * It is kept even though it also overlaps other routes.
 	 */
 	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));

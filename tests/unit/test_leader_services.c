@@ -107,7 +107,7 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	begin_update(w, "bad", 2, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
-	/* The spec has no rollback section, so the default monitor period of 5 s applies. */
+	/* Wait longer here: by default, a rollback monitors its new tasks for 5 s. */
 	run_for_ms(w, 10000);
 	assert_int_equal(store_service(w->store, web_service_id(w))->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_COMPLETED);
@@ -124,8 +124,8 @@ static void set_history_limit(struct world *w, int32_t limit)
 }
 
 /*
- * The backoff applies even if no history is kept, because the failures of deleted tasks are still
- * counted.
+ * With a task history limit of 0, failed tasks are deleted at once. Their failures must still count
+ * toward the restart backoff.
  */
 static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 {
@@ -173,8 +173,8 @@ static void a_task_that_runs_long_enough_resets_the_backoff(void **state)
 }
 
 /*
- * One failure among three tasks is tolerated, and a second one pauses the update. That works only
- * if the first failure is still counted after its task has been deleted.
+ * This update tolerates one failed task out of three, and pauses at the second failure. No task
+ * history is kept, so the leader must remember the first failure after deleting the failed task.
  */
 static void an_update_counts_failures_even_without_task_history(void **state)
 {

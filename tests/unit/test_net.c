@@ -223,7 +223,7 @@ static void a_task_can_run_its_own_name_server(void **state)
 		assert_int_equal(
 			setsockopt(fd, SOL_SOCKET, reuse_options[i], &(int){1}, sizeof(int)), 0);
 		assert_int_equal(bind(fd, (const struct sockaddr *)&any, sizeof any), 0);
-		assert_int_equal(resolve_web(&f), DNS_NXDOMAIN); /* answered by our resolver */
+		assert_int_equal(resolve_web(&f), DNS_NXDOMAIN); /* from the agent's resolver */
 	}
 	fixture_fini(&f);
 }
@@ -434,8 +434,8 @@ static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 }
 
 /*
- * Connects from the last task, and retries after a timeout. The kernel is slow to activate an
- * interface when there are many of them.
+ * Connects from the most recently created task. Retries after a timeout, because the kernel is slow
+ * to activate a new interface on a host that already has many.
  */
 static int connect_with_retries(const struct fixture *f, uint32_t address, uint16_t port)
 {

@@ -96,7 +96,7 @@ static void global_options_are_parsed_even_if_there_is_no_command(void **state)
 	cli_fini(&cli);
 }
 
-static void the_words_before_the_command_name_are_counted(void **state)
+static void the_command_name_is_found_after_any_leading_options(void **state)
 {
 	static const struct {
 		const char *line;
@@ -230,7 +230,7 @@ int main(void)
 		cmocka_unit_test(options_can_be_repeated_and_invalid_command_lines_are_refused),
 		cmocka_unit_test(options_may_follow_an_argument),
 		cmocka_unit_test(global_options_are_parsed_even_if_there_is_no_command),
-		cmocka_unit_test(the_words_before_the_command_name_are_counted),
+		cmocka_unit_test(the_command_name_is_found_after_any_leading_options),
 		cmocka_unit_test(short_options_have_several_forms),
 		cmocka_unit_test(each_command_takes_as_many_arguments_as_its_usage_says),
 		cmocka_unit_test(short_options_use_the_same_letters_as_docker),

@@ -225,7 +225,7 @@ static void extreme_header_values_are_converted_correctly(void **state)
 	(void)state;
 	assert_string_equal(truncated, "a%4");
 	assert_string_equal(with_nul, "a%00b");
-	/* A prefix of a code's name does not match that code. */
+	/* Looking up an error code by only the start of its name finds nothing. */
 	assert_int_equal(error_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		grpc_timeout_format(timeouts[i].ms, text);
@@ -270,7 +270,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
-	/* The handler is told that its call has ended even if its stream is paused. */
+	/* Even if its stream is paused, the handler is told when its call ends. */
 	start_held_call(w);
 	rpc_stream_set_paused(w->unanswered_stream, true);
 	reply_with_text(w->unanswered_stream, "done");
@@ -449,8 +449,8 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 }
 
 /*
- * Starts a watch that stores each serving status in `*status`. When the watch ends, it stores its
- * error code there instead.
+ * Starts watching a service's health. `*status` receives each serving status, and finally the error
+ * code with which the watch ends.
  */
 static struct rpc_stream *watch_health(struct world *w, const char *service, int *status)
 {

@@ -99,8 +99,8 @@ static void abort_connection(int fd)
 
 /*
  * Reads an address from `command_fd` and listens only on that address, so that any connection that
- * bypasses NAT is refused. Sends a byte on each connection. Clients wait for that byte, so the
- * accept queue can't overflow while this process is starved of CPU.
+ * bypasses NAT is refused. Sends a byte on each connection. The client waits for that byte before
+ * connecting again, so even a slow server never has a full accept queue.
  */
 static void serve(int command_fd, int reply_fd)
 {
@@ -225,8 +225,8 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 }
 
 /*
- * Fails the test if connections fail in two consecutive runs of count_failures. One failed run is
- * tolerated, because a one-second kernel stall is enough to make the client time out.
+ * Expects every connection to succeed. If one fails, the run is repeated once, because a one-second
+ * kernel stall is enough to make the client time out.
  */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
@@ -458,11 +458,8 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 
 /* ---- published ports: the host ---- */
 
-/*
- * Adds or removes a second published port. `keep_base_rules` is only a flag: any non-NULL pointer
- * keeps the base NAT rules, and NULL reloads them.
- */
-static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
+/* Loads the host's NAT rules, with one published port in even rounds and two in odd rounds. */
+static void load_host_rules(struct fixture *f, bool with_base_tables, unsigned round)
 {
 	static const struct host_net_config host = {.gateway = GATEWAY,
 						    .prefix_len = 16,
@@ -479,17 +476,23 @@ static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned
 
 	for (size_t i = 0; i < 2; i++)
 		assert_true(addr_binding_parse("", "", &ports[i].binding));
-	if (keep_base_rules == NULL)
+	if (with_base_tables)
 		nat_append_base_tables("x", &host, &text);
 	nat_append_port_rules("x", &host, NULL, 0, ports, 1 + round % 2, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
 
+static void change_host_ports(struct fixture *f, void *arg, unsigned round)
+{
+	(void)arg;
+	load_host_rules(f, /* with_base_tables */ false, round);
+}
+
 static void recreate_host_rules(struct fixture *f, void *arg, unsigned round)
 {
 	(void)arg;
-	change_host_ports(f, NULL, round);
+	load_host_rules(f, /* with_base_tables */ true, round);
 }
 
 static void no_connection_is_refused_while_host_ports_change(void **state)
@@ -502,9 +505,9 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	start_serving_at(&f->servers[0], addr_to_v4_mapped(node_ingress_address(SELF)),
 			 PUBLISHED_PORT);
 	f->client = helper_start(false, connect_repeatedly);
-	change_host_ports(f, NULL, 0);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED_PORT, change_host_ports, f);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED_PORT, recreate_host_rules, f);
+	load_host_rules(f, /* with_base_tables */ true, 0);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED_PORT, change_host_ports, NULL);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED_PORT, recreate_host_rules, NULL);
 }
 
 int main(void)

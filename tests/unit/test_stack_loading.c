@@ -5,8 +5,8 @@
  * tests/lib/sandbox.h) use two commands:
  *
  *     config ARGUMENTS    prints the merged file
- *     load ARGUMENTS      prints the stack's name, the images to build, and the source positions of
- *                         the objects and of any bind mounts that have relative paths
+ *     load ARGUMENTS      prints the stack's name, the images to build, and where each object is
+ *                         defined; also shows where a bind mount uses a relative path
  *
  * An argument is a file, an option, or NAME=VALUE for an environment variable. "--in DIR" sets
  * the working directory, and "<FILE" redirects standard input.

@@ -207,8 +207,8 @@ int setns(int fd, int type)
 }
 
 /*
- * Replaces the socket with one end of a socket pair, so that data arrives without delay. Only port
- * 80 is open.
+ * Overrides libc's connect. Connections to any port except 80 are refused. For port 80, `fd`
+ * becomes one end of a socket pair, so that data arrives without delay.
  */
 int connect(int fd, const struct sockaddr *to, socklen_t n)
 {
@@ -234,8 +234,8 @@ const char *net_firewall_error(const struct host_networking *net)
 }
 
 /*
- * Reports each target's port number as its latency in microseconds. If there are no targets, blocks
- * until the probe is canceled.
+ * A fake probe: each target's latency in microseconds is simply its port number. If there are no
+ * targets, blocks until the probe is canceled.
  */
 void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		    uint64_t deadline_ms, int cancel_fd)

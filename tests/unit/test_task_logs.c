@@ -13,7 +13,7 @@ static const uint64_t node_id = 9;
 /* ---- the tasks ---- */
 
 static struct {
-	/* A pointer to one of these paths also serves as the task's `struct rt_container *`. */
+	/* There are no real containers. A task's `struct rt_container *` points to its log path. */
 	char log_paths[MAX_TASKS][80];
 	size_t count;
 	bool all_ended;
@@ -22,7 +22,7 @@ static struct {
 	 * once per loop iteration.
 	 */
 	unsigned n_scans;
-	/* The agent calls tasks_is_task_finished before each read, so reads are counted there. */
+	/* Counted in tasks_is_task_finished, which the agent calls before each read of a log. */
 	unsigned n_reads_in_first_scan;
 } tasks;
 

@@ -308,7 +308,7 @@ static void a_hidden_entry_makes_a_directory_non_empty_but_is_not_listed_as_a_vo
 	vol_store_close(s);
 }
 
-static void populating_a_volume_copies_large_files_keeps_mtimes_and_reports_failures(void **state)
+static void populating_preserves_contents_and_mtimes_but_does_not_overwrite(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
 
@@ -398,8 +398,7 @@ int main(void)
 		cmocka_unit_test(populating_handles_missing_directories_conflicts_and_deep_trees),
 		cmocka_unit_test(
 			a_hidden_entry_makes_a_directory_non_empty_but_is_not_listed_as_a_volume),
-		cmocka_unit_test(
-			populating_a_volume_copies_large_files_keeps_mtimes_and_reports_failures),
+		cmocka_unit_test(populating_preserves_contents_and_mtimes_but_does_not_overwrite),
 		cmocka_unit_test(populating_does_not_follow_a_link_that_appears_during_the_copy),
 		cmocka_unit_test(users_are_listed_only_for_the_exact_volume_name),
 	};
