@@ -201,6 +201,9 @@ bool sw_is_camel_case_boundary(const char *name, size_t i)
 
 	if (i == 0 || !isupper(*c))
 		return false;
-	/* After an acronym, two lowercase letters are required, so that "IDs" stays one word. */
+	/*
+	 * A capital that follows another capital starts a word only if two lowercase letters come
+	 * next. So "IPAddress" is two words, but "IDs" is one.
+	 */
 	return islower(c[-1]) || (isupper(c[-1]) && islower(c[1]) && islower(c[2]));
 }

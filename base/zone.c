@@ -38,11 +38,14 @@ struct sw_zone {
 	struct transition *transitions;
 	size_t n_transitions;
 
-	/* The rest comes from the file's footer, which covers times after the last transition. */
+	/*
+	 * The remaining members come from the file's footer, which covers times after the last
+	 * transition.
+	 */
 	bool has_footer;
 	bool has_dst;                        /* the zone has daylight saving time (DST) */
 	int32_t standard_offset, dst_offset; /* seconds east of UTC */
-	/* A rule's time of day is what local clocks show just before they change. */
+	/* The start is given in local standard time, and the end in local DST. */
 	struct dst_rule dst_start, dst_end;
 };
 
@@ -301,9 +304,9 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc_s)
 }
 
 /*
- * Tries two offsets: the one that applies a day before `local_s`, and the one that applies a day
- * after it. They differ only if the clocks change in between. One of them gives the right answer,
- * unless the clocks jump forward over `local_s`.
+ * Converts a local time to UTC. The clocks may change near that time, so this function tries both
+ * the previous day's offset and the next day's. If neither fits, the local time does not exist,
+ * because the clocks jumped forward over it. The result is then the moment of the jump.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s)
 {

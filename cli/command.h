@@ -33,8 +33,8 @@ struct cli_option {
 	const char *name; /* long form, without the dashes */
 	char letter;      /* short form, or 0 */
 	/*
-	 * The name of the option's value in the help text, for example "FILE". It is NULL for a
-	 * flag, which needs no value but accepts =true or =false.
+	 * The name of the option's value in the help text, for example "FILE". NULL means that the
+	 * option is a flag, written as --NAME, --NAME=true or --NAME=false.
 	 */
 	const char *placeholder;
 	const char *help;
@@ -109,8 +109,8 @@ bool cli_is_remote(struct cli *cli);
 /** Counts the arguments that precede the command name: global options and their values. */
 int cli_count_args_before_command(int argc, char **argv);
 /**
- * If the arguments begin with the space-separated `words`, such as "service ls", returns how many
- * words there are. Otherwise returns 0.
+ * Checks whether the arguments begin with `words`, a string such as "service ls". Returns the
+ * number of words if they all match, and 0 otherwise.
  */
 int cli_match_words(const char *words, int argc, char **argv);
 /**

@@ -2,12 +2,12 @@
  * Produces the nftables commands that take the gate's rules from one generation (version) to the
  * next. The gate is the network namespace that routes incoming connections for published ports.
  *
- * Clients keep connecting during a change. A packet that is still traversing the old rules may look
- * up a map element after the new rules have taken effect. If the map was replaced along with the
- * rules, the lookup fails, even though both the old and the new map contain the element. The named
- * maps are therefore never replaced, only changed one element at a time. A round-robin rule has an
- * inline map, which can only be replaced along with the rule. Each such rule is therefore followed
- * by a fallback rule that needs no map. See tests/unit/test_rule_changes.c.
+ * Clients keep connecting during a change, and replacing a map is not safe for them: a packet that
+ * is still traversing the old rules finds the old map empty (see tests/unit/test_rule_changes.c).
+ * We take two precautions:
+ * - Named maps are never replaced. They are changed one element at a time.
+ * - A round-robin rule has an inline map, which has to be replaced. The rule is therefore followed
+ *   by a fallback rule, which handles any packet whose lookup fails.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -93,11 +93,14 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
 
 /*
  * The gate's interfaces are up0 (to the host), vx (to other gates) and gw0 (to the containers). The
- * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h). The map
- * "node_pickers" gives, for each port, the chain that chooses a node (append_node_choice). The map
- * "task_pickers" gives the chain that chooses a local task (append_task_choice). The map
- * "peer_marks" translates another gate's MAC address into a mark. The sets "own_address" and
- * "own_address6" hold this node's addresses in the ingress network.
+ * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h).
+ * The rules use these maps and sets:
+ *
+ *     node_pickers    maps a port to the chain that chooses a node (append_node_choice)
+ *     task_pickers    maps a port to the chain that chooses a local task (append_task_choice)
+ *     peer_marks      maps another gate's MAC address to a mark
+ *     own_address     holds this node's IPv4 address in the ingress network
+ *     own_address6    holds the corresponding IPv6 address
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so the rules also
  * match "ct mark 0" to ensure that a node is chosen only once. The chain "choose" is entered with
@@ -120,8 +123,8 @@ static const char static_chains[] =
 	"}\n"
 	/*
 	 * ICMP errors and TCP resets that originate in the gate carry the mark of the packet that
-	 * caused them. Instead of following that packet's route, they must go back to the host or
-	 * to the node that the connection came from.
+	 * caused them. That mark would route them onward, so this chain replaces it with one that
+	 * leads back toward the client.
 	 */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
@@ -256,10 +259,10 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 }
 
 /*
- * The agent may take over a gate from an earlier run only if that gate's tables match ours. To
- * allow this check, the hash returned by append_tables is stored in the name of an empty chain. A
- * takeover begins by flushing that chain, which fails if the existing chain has a different hash in
- * its name. The "%s" below is "add" or "flush".
+ * A restarted agent may take over the existing tables only if their fixed parts are what it
+ * expects. The tables therefore contain an empty chain named tables_HASH, with the hash from
+ * append_tables. A takeover begins by flushing the chain with the expected name. If the tables
+ * differ, there is no such chain, and the takeover fails. The "%s" below is "add" or "flush".
  */
 static const char hash_chain_format[] = "%s chain inet gate tables_%016" PRIx64 "\n";
 

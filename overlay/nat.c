@@ -180,10 +180,11 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
  * Clients must not connect directly to the node's ingress address, because they could then reach
  * an ingress port that is bound to a different address or interface.
  *
- * Containers must not reach the address of any node's gate (node_mesh_address). They must not send
- * VXLAN packets to a node, because they could then impersonate other containers. Nor may they
- * connect to an agent's port, which is meant only for managers and other agents. Containers may
- * connect to managers, however, because an operator's program may run in a container.
+ * Containers are blocked from three destinations:
+ * - the address of any node's gate (node_mesh_address);
+ * - the VXLAN ports, through which they could impersonate other containers;
+ * - the agents' port, which is meant only for managers and other agents.
+ * The managers' port stays open, because an operator's program may run in a container.
  */
 static void append_drop_rules(const struct host_net_config *host, enum addr_family f,
 			      struct sw_buf *out)
@@ -228,12 +229,15 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 }
 
 /*
- * Only connections to a published port may enter the gate. The client's source address is normally
- * preserved. It is replaced if it is a loopback address or the address of a local container (ours
- * or another program's), because replies to such an address would not return through this host. Our
- * source NAT must run before Docker's. Otherwise, Docker would masquerade its containers' packets
- * with the address of the host's gate interface. That address is the same on every node, so replies
- * from other nodes could not find their way back.
+ * The chain "forward" lets a connection enter the gate only if it is for a published port.
+ *
+ * The chain "post" does source NAT. Most clients keep their own address. But other nodes can't
+ * reply to a loopback address or to the address of a local container (ours or another program's),
+ * so these are replaced with the host's address.
+ *
+ * Our source NAT must run before Docker's. Otherwise, Docker would masquerade its containers'
+ * packets with the address of the host's gate interface. That address is the same on every node, so
+ * replies from other nodes could not find their way back.
  */
 static void append_forward_and_snat_chains(const struct host_net_config *host, enum addr_family f,
 					   struct sw_buf *out)

@@ -42,7 +42,7 @@ struct sync_sandbox {
 	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open a socket for its DNS resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation; /* as of our last update; 0 = unknown */
+	uint32_t nft_generation; /* the kernel's count after our last update, or 0 */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -54,12 +54,9 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	/* connections that match these filters are terminated after the update; owned */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, flow_filters_capacity;
-	/*
-	 * The generations of the load-balancing rules that this update installs, one for each of
-	 * the sandbox's networks; owned.
-	 */
+	/* for each of the sandbox's networks, the generation that this update installs; owned */
 	uint64_t *lb_generations;
-	uint32_t nft_generation; /* result: the nftables generation after this update */
+	uint32_t nft_generation; /* result: the kernel's count after this update */
 	struct sw_error err;
 };
 
@@ -82,7 +79,7 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 	size_t n_flow_filters, flow_filters_capacity;
 	uint64_t rules_generation; /* generation of the rules that this update installs */
 	uint64_t ingress_version;  /* version of the ingress network's view */
-	/* the nftables generation as of our last update; the applier stores the new one here */
+	/* the kernel's count after our last update; the applier replaces it with the new count */
 	uint32_t nft_generation;
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
@@ -98,8 +95,8 @@ struct sync_removal {
 };
 
 /**
- * nftables sockets that are no longer needed. They are closed in the background, because close()
- * blocks until the kernel has finished the deletions made through them.
+ * A list of nftables sockets for the cleanup applier to close. Closing such a socket is slow,
+ * because close() waits until the kernel has freed any deleted rules.
  */
 struct sync_close_list {
 	int *fds; /* owned */

@@ -15,13 +15,15 @@
 
 #include <jansson.h>
 
-/** The values of the placeholders for one task. */
+/**
+ * The values of the placeholders for one task. If `slot` is 0, .Task.Slot expands to the node's ID.
+ */
 struct placeholder_values {
 	uint64_t service_id, task_id, node_id;
 	const char *service_name, *node_hostname, *os, *arch;
 	Pb__KeyValue *const *service_labels;
 	size_t n_service_labels;
-	uint32_t slot; /* replica number; if 0 (a global service), .Task.Slot is the node's ID */
+	uint32_t slot; /* replica number, or 0 in a global service */
 };
 
 /**
@@ -31,8 +33,8 @@ struct placeholder_values {
 char *expand_task_name(const struct placeholder_values *values);
 
 /**
- * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
- * below. If `values` is NULL, all the object's fields are empty. The caller owns the reference.
+ * Converts `values` to a JSON object, which the functions below take as their `data` argument. If
+ * `values` is NULL, all the object's fields are empty. The caller owns the reference.
  */
 json_t *template_data_new(const struct placeholder_values *values);
 /** Expands one string; the caller frees *ret. */
@@ -44,7 +46,7 @@ int expand_container_templates(Pb__ContainerSpec *c, const json_t *data,
 /** Checks the container's placeholders, as far as that is possible without their values. */
 int check_container_templates(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
 
-/** The data that the template functions "env", "secret" and "config" read. */
+/** Supplies values to the template functions "env", "secret" and "config". */
 struct template_sources {
 	const Pb__ContainerSpec *container; /* its placeholders are already filled in */
 	/**

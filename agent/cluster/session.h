@@ -31,15 +31,15 @@ struct session_env {
 	/** Returns a current description of this host. The session frees the result. */
 	Pb__NodeDescription *(*describe_node)(void *arg);
 	/**
-	 * Called when a manager first answers on a new stream. The callback must send the status of
-	 * every task again.
+	 * Called each time the session becomes attached. The callback must resend the status of
+	 * every task.
 	 */
 	void (*on_attached)(void *arg);
 	/** Delivers the assignments that a manager has sent. */
 	void (*on_assignments)(void *arg, const Pb__Assignments *assignments);
 	/**
-	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
-	 * holds the autolock setting that arrived with the roster, or is NULL.
+	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock` is
+	 * NULL unless the manager also sent the cluster's autolock setting.
 	 */
 	void (*on_roster)(void *arg, const Pb__Roster *roster, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */

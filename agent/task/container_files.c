@@ -136,10 +136,7 @@ char **task_labels(const struct task *t)
 	return labels;
 }
 
-/*
- * Returns whether generic resource `i` is the first of its `kind` (such as "gpu") in the task's
- * list.
- */
+/* Each generic resource has a `kind`, such as "gpu". A task may have several of the same kind. */
 static bool is_first_resource_of_its_kind(const Pb__Task *task, size_t i)
 {
 	for (size_t k = 0; k < i; k++)

@@ -35,22 +35,22 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	struct yaml_node *copy = yaml_pool_alloc(e->pool, sizeof *copy);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	size_t new_name_index;
+	size_t n_reported_names;
 
 	*copy = *n;
 	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !should_interpolate(path))
 		return copy;
 	/* interpolate() appends to env->unset_names. Warn only about the names that it adds. */
-	new_name_index = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
+	n_reported_names = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
 	for (char **unset_names = e->env->unset_names ? *e->env->unset_names : NULL;
-	     unset_names && unset_names[new_name_index]; new_name_index++)
+	     unset_names && unset_names[n_reported_names]; n_reported_names++)
 		diag_report(e->diag, DIAG_WARNING, n, path,
 			    "the \"%.60s\" variable is not set: defaulting to a blank string",
-			    unset_names[new_name_index]);
+			    unset_names[n_reported_names]);
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;

@@ -285,8 +285,8 @@ static struct yaml_node *merge_maps(struct compose_loader *l, const struct compo
 
 		old = yaml_get_pair(result, pair->key->text);
 		/*
-		 * The tag !reset deletes a key. The tagged value is kept until merge_finalize,
-		 * because a later merge may have to delete the same key from another base.
+		 * The tag !reset deletes a key, but the deletion is left to merge_finalize. Our
+		 * result may itself be used as an override, and must then still carry the tag.
 		 */
 		if (old && (pair->value->has_reset_tag || old->value->has_reset_tag))
 			old->value = pair->value;
@@ -339,8 +339,8 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
  * mapping, because nulls are often accidental. For example, `deploy:` is null if all of its
  * contents are commented out.
  *
- * The schema check turns some nulls, such as a network with no settings, into empty mappings. Those
- * mappings count as nulls too.
+ * By this point, the loader has expanded some nulls (such as a network with no settings) into empty
+ * mappings and marked them `from_short_form`. Those mappings count as nulls too.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {

@@ -69,7 +69,7 @@ static json_t *service_status_json(const Pb__Service *s, const struct object_lis
 {
 	uint64_t n_running, n_desired, n_completed = 0, n_to_complete;
 	struct object_list service_tasks = {0};
-	size_t first = 0;
+	size_t first = 0, n_tasks = 0;
 
 	/* A binary search finds the service's first task. */
 	for (size_t end = tasks->n_items; first < end;) {
@@ -80,10 +80,11 @@ static json_t *service_status_json(const Pb__Service *s, const struct object_lis
 		else
 			end = middle;
 	}
-	for (; first + service_tasks.n_items < tasks->n_items &&
-	       task_service_id(tasks->items[first + service_tasks.n_items]) == s->id;
-	     service_tasks.n_items++)
-		service_tasks.items = tasks->items + first;
+	for (size_t i = first; i < tasks->n_items && task_service_id(tasks->items[i]) == s->id; i++)
+		n_tasks++;
+	if (n_tasks > 0)
+		service_tasks =
+			(struct object_list){.items = tasks->items + first, .n_items = n_tasks};
 	cli_count_tasks(s, &service_tasks, &n_running, &n_desired);
 	cli_count_completed_tasks(s, &service_tasks, &n_completed, &n_to_complete);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)n_running, "DesiredTasks",
@@ -220,8 +221,8 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	sw_autofree char *name = NULL;
 
 	/*
-	 * While a service is being removed, hide its finished tasks. If a finished task is listed
-	 * and later disappears, `docker stack rm --detach=false` hangs.
+	 * While a service is being removed, hide its finished tasks. They are about to be deleted,
+	 * and `docker stack rm --detach=false` hangs if a finished task disappears from the list.
 	 */
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_has_ended(t)) ||
 	    cli_find_by_id(&r->json_context.revisions, t->revision_id) == NULL)

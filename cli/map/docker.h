@@ -30,8 +30,8 @@ struct docker_json_context {
 	const Pb__ClusterReply *cluster;
 	bool include_extensions; /* also write our own fields, which Docker lacks */
 	/*
-	 * Write unset fields too, so that a --format template can distinguish an unset field from a
-	 * misspelled one.
+	 * If true, fields that have no value are written too, so that a --format template can
+	 * distinguish an unset field from a misspelled one.
 	 */
 	bool include_unset;
 };

@@ -57,10 +57,11 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 
 /*
  * Checks a peer that presents a manager's certificate. If our state does not list the peer as a
- * manager, there are two explanations. The peer may have been demoted, and is then treated as a
- * worker. Or our state may be older than the certificate, because we were offline or have only just
- * joined. The peer is then marked as unconfirmed. We still accept Raft messages from an unconfirmed
- * peer, because its vote may be needed to elect a leader.
+ * manager, there are two possible reasons:
+ * - The peer was demoted. We treat it as a worker.
+ * - Our state is older than the certificate, because we were offline or have only just joined. We
+ *   mark the peer as unconfirmed, but still accept its Raft messages, because its vote may be
+ *   needed to elect a leader.
  */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
@@ -163,9 +164,9 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether this certificate has the same key as the last certificate issued to the node. This
- * identifies the node even after a CA rotation, when the previous CA's signature can no longer be
- * trusted.
+ * Whether this certificate has the same key as the last certificate issued to the node. A matching
+ * key identifies the node even after a CA rotation, when the previous CA's signature can no longer
+ * be trusted.
  */
 static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *cert_info)
 {
@@ -319,7 +320,8 @@ static void issuance_on_stream_end(struct rpc_stream *s, const struct sw_error *
 static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_end};
 
 /*
- * `n_ca_rotations` counts the CA rotations that took place before `cert` was signed.
+ * Records in `n` that `cert` is the node's latest certificate. `n_ca_rotations` counts the CA
+ * rotations that took place before `cert` was signed.
  *
  * admit_manager relies on manager_cert_signed_ms: if a peer presents a manager's certificate that
  * was signed after that time, our own state must be out of date.

@@ -6,15 +6,17 @@
 
 #include "manager/consensus/core.h"
 
-/** A job writes log entries, commits a snapshot that we took, or installs one that we received. */
-enum disk_job_kind { DISK_WRITE, DISK_COMMIT_SNAPSHOT, DISK_INSTALL_SNAPSHOT };
+enum disk_job_kind {
+	DISK_WRITE,            /* writes log entries, starting at `from_index` */
+	DISK_COMMIT_SNAPSHOT,  /* commits our own snapshot; drops entries before `from_index` */
+	DISK_INSTALL_SNAPSHOT, /* installs a snapshot received from the leader */
+};
 
 struct disk_job {
 	enum disk_job_kind kind;
 	struct disk_job *next;
-	uint64_t seq; /* the job's sequence number */
-	/* the first log index to overwrite (DISK_WRITE) or to keep (DISK_COMMIT_SNAPSHOT) */
-	uint64_t from_index;
+	uint64_t seq;                     /* the job's sequence number */
+	uint64_t from_index;              /* an index in the Raft log */
 	struct consensus_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
 	struct consensus_snapshot_meta meta; /* describes the snapshot to commit or install */

@@ -90,10 +90,9 @@ static bool has_name(char *const *names, size_t n, const char *name)
 }
 
 /*
- * Whether `digest` should replace the recorded digest. An image may have several digests (one per
- * manifest), but only one is recorded. Services are pinned to that digest, so a worker must not
- * change it or supply a missing one. `trusted` means that `digest` came from an operator or a
- * manager.
+ * An image may have several digests (one per manifest), but its row records only one, and services
+ * are pinned to it. Once the row exists, only a `trusted` source (an operator or a manager) may set
+ * that digest.
  */
 static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -224,8 +223,9 @@ static int check_report(const Pb__ImageReport *report, struct sw_error *err)
 }
 
 /*
- * If the report is a full one (it lists all of the node's images), removes the node from the rows
- * of all other images. Returns how many images are still recorded for the node.
+ * A full report lists all of the node's images. For such a report, this function removes the node
+ * from the row of every unlisted image. For any report, it returns how many images are still
+ * recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *report)
 {
@@ -249,9 +249,9 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 }
 
 /*
- * Assigns the reported names. A full report never takes a name away from another image, because
- * such a report comes from a node that has just started, and the name may have been reassigned
- * while the node was down.
+ * Assigns the reported names. A node sends a full report when it starts, and its image names may
+ * have gone out of date while it was down. A full report therefore never takes a name away from
+ * another image.
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *report)
 {

@@ -179,8 +179,9 @@ int ctl_check_volume_unused(const struct control *c, const char *volume, struct 
 }
 
 /*
- * A VolumeCopy is a record that says that a node has data for a volume. This function removes each
- * of the volume's records for which `matches` returns true. It returns the number removed.
+ * The store has one VolumeCopy record for each node that holds data for a volume. This function
+ * removes each of the volume's records for which `matches` returns true. It returns the number
+ * removed.
  */
 static size_t remove_copy_records(struct control *c, struct store_tx *tx, const char *volume,
 				  bool (*matches)(const struct control *c,
@@ -207,8 +208,8 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 }
 
 /*
- * Selects the records that `swarmctl volume forget` removes: those of unavailable nodes. While such
- * a record exists, tasks that need the volume must wait for the node to return.
+ * If a volume's data is on an unavailable node, tasks that need the volume wait for the node to
+ * return. `swarmctl volume forget` ends the wait by removing that node's VolumeCopy record.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {

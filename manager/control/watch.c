@@ -4,9 +4,9 @@
  * client is too slow, its stream ends with an error that asks the client to start over.
  *
  * A client may ask for an initial snapshot. The snapshot is sent in pages, as fast as the client
- * consumes them. Meanwhile, changes are sent only for the objects that the snapshot has already
- * covered. A SYNC event marks the end of the snapshot; at that point, the client's state is
- * consistent.
+ * consumes them. Meanwhile, a change is sent only if it affects an object on an earlier page; later
+ * pages will be up to date anyway. A SYNC event marks the end of the snapshot; at that point, the
+ * client's state is consistent.
  */
 #include "manager/control/internal.h"
 

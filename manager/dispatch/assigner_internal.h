@@ -31,12 +31,12 @@ struct agent_session {
 	 */
 	uint64_t agent_raft_index;
 	bool needs_full_state; /* the first message, with all assignments, is yet to be sent */
-	/* `on_wake` has been called, and assigner_next_message has not returned NULL since then */
+	/* Set when `on_wake` is called, and cleared once there are no more messages to send. */
 	bool wake_is_pending;
 	struct ordered_map dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/*
 	 * (task, 0) -> the task's revision ID. A task that has already ended is sent without its
-	 * revision. For such a task, the value is only a placeholder.
+	 * revision, so its entry holds a dummy value.
 	 */
 	struct ordered_map sent_tasks;
 	struct ordered_map revision_refs;      /* (revision, 0) -> how many sent tasks use it */
@@ -58,8 +58,12 @@ struct assigner {
 	/* (network, service): services with a virtual IP or a published port */
 	struct ordered_map services;
 	struct ordered_map member_counts; /* (network, node) -> number of members on that node */
-	/* Set when the first ingress port appears. All sessions then use the ingress network. */
+	/*
+	 * Set once any service publishes an ingress port. From then on, every node is sent the
+	 * ingress network.
+	 */
 	bool ingress_enabled;
+	/* Called when a node's session has something to send. */
 	void (*on_wake)(void *arg, uint64_t node_id);
 	void *arg;
 };
@@ -85,8 +89,8 @@ void views_on_network_changed(struct assigner *a, uint64_t id);
 bool session_network_is_dirty(const struct session_network *net);
 void session_network_free(struct session_network *net);
 /**
- * Builds the view of network `id` (whole, or only its changes) for the session's node, and marks
- * `net` as clean.
+ * Builds the view of network `id` for the session's node, and marks `net` as clean. The view
+ * contains only the changes, unless `needs_full_view` is set.
  */
 Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id,
 				    struct session_network *net);

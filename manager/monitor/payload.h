@@ -4,14 +4,16 @@
 #include "manager/store/store.h"
 
 enum {
-	PAYLOAD_MAX_EVENTS = 100,      /* may be exceeded to keep a Raft entry's events together */
-	PAYLOAD_MAX_TEXT_BYTES = 2000, /* Discord's limit for the payload's text summary */
+	/* This is a soft limit: events from the same Raft entry always go into the same payload. */
+	PAYLOAD_MAX_EVENTS = 100,
+	/* A payload includes a text summary for chat services. This is Discord's size limit. */
+	PAYLOAD_MAX_TEXT_BYTES = 2000,
 };
 
 /**
- * Returns the JSON of the oldest events that match the webhook's filter and have not been
- * delivered, or NULL if there are none. The caller frees the result. Sets *ret_last_index to the
- * Raft index of the newest event in the payload. After a successful delivery, store that index in
+ * Builds a JSON payload from the oldest undelivered events that match the webhook's filter. Returns
+ * NULL if there are no such events. The caller frees the result. Sets *ret_last_index to the Raft
+ * index of the newest event in the payload. After a successful delivery, store that index in
  * hook->delivered_index.
  */
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_last_index);

@@ -165,8 +165,8 @@ static void remove_service(struct service_view *v)
 	struct store_iter it = {0};
 
 	/*
-	 * As in reaper.c, revisions are removed one pass later than the last task. When a task is
-	 * removed, its revision is still needed to look up the resources that the task held.
+	 * Remove the tasks first, and leave the service's revisions for a later pass. A task's
+	 * revision is needed to release the resources that the task held.
 	 */
 	if (!reaper_remove_all_tasks(v) || had_tasks)
 		return;
@@ -178,8 +178,10 @@ static void remove_service(struct service_view *v)
 
 /*
  * A standalone container (created by `docker run`) keeps its single task even if its node is down
- * or drained, because its files are on that node. If the node rejected the task, `auto_remove` is
- * ignored, so that the client can read the error. The client then removes the container itself.
+ * or drained, because its files are on that node.
+ *
+ * With `auto_remove`, the container is removed when its task ends. A rejected task is the
+ * exception: it stays so that the client can read the error, and the client then removes it.
  */
 static void standalone_reconcile(struct service_view *v)
 {

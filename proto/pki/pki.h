@@ -41,7 +41,7 @@ int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err) SW
 /** Creates a CSR for an existing key. */
 int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Issues a certificate that is valid for `lifetime_ms` from now, backdated by an hour. Fails if the
+ * Issues a certificate that is valid from an hour ago until `lifetime_ms` from now. Fails if the
  * CSR's signature is invalid.
  */
 int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const char *cn,

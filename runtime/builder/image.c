@@ -218,7 +218,7 @@ static int check_utf8(struct apply_ctx *a, const char *text, const char *descrip
 		       : sw_wrap(a->err, "%s", bld_instr_kind_name(a->instr->kind));
 }
 
-/* Checks that the arguments are UTF-8, for instructions that store them unexpanded. */
+/* Checks that the instruction's arguments are valid UTF-8. Variables are not expanded. */
 static int check_args_utf8(struct apply_ctx *a)
 {
 	int rc = 0;
@@ -537,7 +537,7 @@ char **bld_image_take_onbuild_triggers(struct bld_image *image)
 		if (json_is_string(trigger))
 			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
-	/* This function is called at the start of a stage, so the stage has not set CMD yet. */
+	/* A new stage starts here, so any existing CMD now counts as inherited. */
 	json_object_del(image->oci_config, "swarm.cmd");
 	return triggers;
 }

@@ -19,11 +19,8 @@ enum {
 /* A limit of one year ensures that adding durations can't overflow. */
 #define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000)
 
-/*
- * Chooses a duration or the retry count: returns the first nonzero argument. The result is capped
- * at DURATION_MAX_MS, a limit that only durations can reach.
- */
-static uint64_t choose_setting(uint64_t from_task, uint64_t from_image, uint64_t fallback)
+/* Returns the first nonzero argument, capped at DURATION_MAX_MS. */
+static uint64_t choose_duration(uint64_t from_task, uint64_t from_image, uint64_t fallback)
 {
 	uint64_t value = from_task != 0 ? from_task : from_image != 0 ? from_image : fallback;
 
@@ -63,18 +60,18 @@ struct rt_health_config rt_health_merge(const Pb__Healthcheck *spec, const struc
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__healthcheck__descriptor),
 	};
 	const Pb__Healthcheck *task_check = spec != NULL ? spec : &empty_spec;
+	uint32_t retries = task_check->retries != 0 ? task_check->retries : image->health_retries;
 	struct rt_health_config h = {
-		.interval_ms = choose_setting(task_check->interval_ms, image->health_interval_ms,
-					      DEFAULT_INTERVAL_MS),
-		.timeout_ms = choose_setting(task_check->timeout_ms, image->health_timeout_ms,
-					     DEFAULT_TIMEOUT_MS),
-		.start_period_ms = choose_setting(task_check->start_period_ms,
-						  image->health_start_period_ms, 0),
+		.interval_ms = choose_duration(task_check->interval_ms, image->health_interval_ms,
+					       DEFAULT_INTERVAL_MS),
+		.timeout_ms = choose_duration(task_check->timeout_ms, image->health_timeout_ms,
+					      DEFAULT_TIMEOUT_MS),
+		.start_period_ms = choose_duration(task_check->start_period_ms,
+						   image->health_start_period_ms, 0),
 		.start_interval_ms =
-			choose_setting(task_check->start_interval_ms,
-				       image->health_start_interval_ms, DEFAULT_START_INTERVAL_MS),
-		.retries = (uint32_t)choose_setting(task_check->retries, image->health_retries,
-						    DEFAULT_RETRIES),
+			choose_duration(task_check->start_interval_ms,
+					image->health_start_interval_ms, DEFAULT_START_INTERVAL_MS),
+		.retries = retries != 0 ? retries : DEFAULT_RETRIES,
 	};
 
 	if (task_check->n_test > 0)

@@ -177,8 +177,8 @@ static void wait_for_shim(const struct rt_op *op)
 }
 
 /*
- * Kills the processes left over from the container's previous run, and removes its runtime state
- * and mounts. Files are left alone.
+ * Kills the processes left over from the container's previous run, deletes the container from the
+ * OCI runtime, and unmounts its root file system. Files are left alone.
  */
 static int clean_up_previous_run(struct rt_op *op)
 {

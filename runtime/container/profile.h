@@ -13,8 +13,10 @@
  * Computes a container's capabilities, as a JSON list of names. Starts with Docker's default set
  * (or with all capabilities, if `privileged` is set), and applies the lists `cap_add` and
  * `cap_drop`. Each entry of those lists is either "ALL" or a name such as "NET_ADMIN" or
- * "CAP_NET_ADMIN". Returns SW_EINVAL for an unknown name. Capabilities that are missing from the
- * bit mask `host_caps` are left out; it is an error to name one of them in `cap_add`.
+ * "CAP_NET_ADMIN". Returns SW_EINVAL for an unknown name.
+ *
+ * The result is limited to `host_caps`, a bit mask of the capabilities that the host can grant.
+ * Naming any other capability in `cap_add` is an error.
  */
 int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, size_t n_drop,
 		    bool privileged, uint64_t host_caps, json_t **ret,

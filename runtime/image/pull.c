@@ -547,8 +547,8 @@ static struct img_pull *find_pull(struct img_puller *p, const char *full_name, c
 }
 
 /*
- * Returns "repository:tag" for a name with both a tag and a digest, otherwise NULL. The pulled
- * image is also stored under this name, because users look for images by tag.
+ * Converts "repository:tag@digest" to "repository:tag". Returns NULL for a name of any other form.
+ * The pulled image is also stored under the shorter name, because users look for images by tag.
  */
 static char *name_without_digest(const char *name)
 {

@@ -7,7 +7,7 @@
  * A split file is one zstd stream of records. Each record has a type letter, a varint `size` and a
  * payload:
  *	R  `size` raw bytes of the archive
- *	F  a file's path (varint length, then bytes); stands for the `size` bytes in that file
+ *	F  a path (varint length, then bytes); that file holds the archive's next `size` bytes
  *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)
  */
 #pragma once

@@ -18,10 +18,12 @@ bool vol_name_is_valid(const char *name);
 
 /**
  * Creates the volume if it does not exist, and marks it as used by the container. *ret_path
- * receives the path of the volume's data directory. The driver options (see options.h) are stored
- * with a new volume; later calls must pass the same options or none. If the volume has options,
- * this function mounts it, and may have to wait for a file server. The volume stays mounted until
- * the last container releases it. Call vol_release even after a failure.
+ * receives the path of the volume's data directory. Call vol_release even after a failure.
+ *
+ * `options` describe a file system to mount on that directory, such as an NFS share (see
+ * options.h). They are saved when the volume is created; later calls must pass the same options or
+ * none. Mounting may have to wait for a file server. The volume stays mounted until the last
+ * container releases it.
  */
 int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 		const char *container_id, char **ret_path, struct sw_error *err) SW_MUST_CHECK;

@@ -20,7 +20,7 @@ latency_sum_and_count() { # NODE
 connect_time_s() { on_node n1 curl -s -o /dev/null -w '%{time_connect}\n' http://192.168.77.2:2377; }
 
 start_lab 3 3
-# Each link adds 60 ms in each direction, and a round trip crosses two links twice.
+# Each node's link delays packets by 60 ms. A packet crosses two links, so a round trip takes 240 ms.
 for n in n1 n2 n3; do check "$n gets a slow link" "$lab_script" slow $n 60; done
 check "the cluster accepts a write over the slow links" within 60 ctl n1 config create first "$0"
 print_row "round trip" \

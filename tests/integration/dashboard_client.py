@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 link = urlsplit(sys.argv[1])
 key = link.fragment.removeprefix("k=")  # the access key, which a client must send in its first frame
+MASK_BIT = 0x80  # a WebSocket client must set this bit in the length byte of every frame
 UPGRADE_HEADERS = {"Origin": f"http://{link.netloc}", "Connection": "Upgrade", "Upgrade": "websocket",
                    "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13"}
 
@@ -31,8 +32,10 @@ class HttpConnection:
 
     def send(self, *values):
         for text in (json.dumps(value).encode() for value in values):
-            # 128 is the mask bit. 254 is 128 + 126; the length code 126 means that a 16-bit length follows.
-            length = struct.pack("!B", 128 + len(text)) if len(text) < 126 else struct.pack("!BH", 254, len(text))
+            if len(text) < 126:
+                length = struct.pack("!B", MASK_BIT | len(text))
+            else:  # 126 means that a 16-bit length follows
+                length = struct.pack("!BH", MASK_BIT | 126, len(text))
             self.socket.sendall(b"\x81" + length + bytes(4) + text)  # a text frame with an all-zero mask
         return self
 

@@ -60,7 +60,7 @@ start_slow_pull() {
 	pull_pid=$!
 	check "a transfer is under way before $1" within 20 partial_download_exceeds 8000000
 }
-layer_was_sent_once() { # succeeds if n3 has received only slightly more than the layer's size since start_slow_pull
+layer_was_sent_once() { # succeeds if n3's traffic since start_slow_pull amounts to one layer plus some overhead
 	local received=$(($(bytes_received) - bytes_before))
 	echo "received $received bytes for a layer of $layer_size"
 	[ $received -gt "$layer_size" ] && [ $received -lt $((layer_size + layer_size / 10 + 1000000)) ]

@@ -57,7 +57,7 @@ manager_answers() {
 		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work_dir/empty" -o /dev/null -D - \
 		"https://$(node_ip "$1"):2377/swarm.v1.Control/ClusterGet"
 }
-# Succeeds if all managers keep answering for longer than it takes to mark a silent node as down.
+# Succeeds if all managers keep answering for 5 s. That is long enough for a silent node to be marked as down.
 managers_keep_answering() {
 	local deadline=$((SECONDS + 5)) i
 	while [ $SECONDS -lt $deadline ]; do

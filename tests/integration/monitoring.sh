@@ -77,7 +77,7 @@ touch "$work_dir/failing" # webhook.py now accepts POSTs to /failing
 live_nodes=${live_nodes/$old_leader/}
 read -r survivor next_to_kill <<<"$live_nodes"
 check "the new leader posts the node.down event" within 180 output_matches "node.down $old_leader" events_posted_to all
-check "the new leader posts the event that the failing webhook had missed" \
+check "the new leader delivers the missed event to the recovered webhook" \
 	within 120 output_is "secret.create first" events_posted_to failing
 check "the metrics show the unreachable manager" wait_for_metric 'swarm_raft_members{state="unreachable"} 1'
 

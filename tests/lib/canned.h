@@ -1,5 +1,5 @@
 /**
- * Server methods that record their requests and return canned answers. The test supplies lines of
+ * Fake RPC methods that record their requests and return canned answers. The test supplies lines of
  * two kinds. An "answer" line gives a method's reply in text form, and a "refuse" line gives an
  * error code and a message:
  *

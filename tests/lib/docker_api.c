@@ -320,8 +320,8 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 
 /*
  * Docker writes the modes Global and GlobalJob as empty objects, which docker_api_trim would drop.
- * A dummy member, {"dummy": "x"}, prevents that. test_compose.c adds the same member to Docker's
- * output, so that the two outputs can be compared.
+ * A dummy member, {"dummy": "x"}, prevents that. Before the comparison, test_compose.c adds the
+ * same member to Docker's output.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {

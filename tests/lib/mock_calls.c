@@ -3,9 +3,9 @@
  * controls this mock. Each call is printed with the prefix ">", and stays open until a transcript
  * command ends the call.
  *
- * There are two exceptions, which are answered automatically and are not printed. If the transcript
- * has preset a reply for a method, calls to that method get the reply. List calls return the
- * objects that the transcript has stored.
+ * Two kinds of call are instead answered at once, without being printed:
+ * - If the transcript has preset a reply for a method, every call to that method gets the reply.
+ * - A call to the List method returns the objects that the transcript has stored.
  */
 #include "base/assert.h"
 #include "base/id.h"

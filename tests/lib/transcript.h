@@ -1,8 +1,8 @@
 /**
  * A transcript is a text file in which each unindented line is a command for a test to run, and the
  * indented lines below it are the expected results. Empty lines and comments (#) are not run. In a
- * result, "~" stands for an empty line. The commands "object" and "answer" have no results: the
- * indented lines below them continue the command.
+ * result, "~" stands for an empty line. Two commands, "object" and "answer", are exceptions: an
+ * indented line below them is a continuation of the command, not a result.
  *
  * Two environment variables control a run. SW_ACCEPT=1 writes the actual results into the files;
  * review the diff before committing it. SW_TRANSCRIPT=FILE replays only that file.

@@ -42,10 +42,10 @@ static inline void expect_calls_ended(struct world *w, unsigned n_calls, int cod
 			 sw_code_name(w->client_status.code), w->client_status.msg);
 }
 
-/** Calls methods[method], and checks the result with expect_calls_ended. */
-static inline void call_and_expect(struct world *w, int method, int code, const char *text)
+/** Calls one of the fixture's `methods`, and checks the result with expect_calls_ended. */
+static inline void call_and_expect(struct world *w, int method_index, int code, const char *text)
 {
-	start_unary_call(w, &methods[method], "hello", 0);
+	start_unary_call(w, &methods[method_index], "hello", 0);
 	expect_calls_ended(w, w->n_ended_client_calls + 1, code, text);
 }
 

@@ -478,8 +478,8 @@ static void random_values_cover_their_range(void **state)
 }
 
 /*
- * The number of upcoming getrandom calls that will misbehave. They alternate between failing with
- * EINTR and returning a single byte. The byte is this variable's current value, as an ASCII digit.
+ * Counts down the getrandom calls that will misbehave. When the count is even, the call fails with
+ * EINTR. When it is odd, the call returns just one byte: the count, as an ASCII digit.
  */
 static int n_faulty_getrandom_calls;
 

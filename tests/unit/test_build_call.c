@@ -22,8 +22,8 @@ static img_pull_done_fn pull_done_cb;
 static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
-static struct host_networking *networking =
-	(struct host_networking *)&env; /* a dummy that is never dereferenced */
+/* A dummy pointer that is never dereferenced. It is NULL while networking is off. */
+static struct host_networking *networking = (struct host_networking *)&env;
 /*
  * The node reports its images to the managers. While `hold_reports` is set, such a report stays
  * pending, and its callback is saved in `report_done_cb`.

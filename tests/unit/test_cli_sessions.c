@@ -170,7 +170,7 @@ static void exec_waits_for_a_slow_terminal(void **state)
 	assert_int_equal(wait_for_exit(), 0);
 }
 
-/* Reads the next line that port-forward prints, and connects to the port that it names. */
+/* Reads a port number from the next line of port-forward's output, and connects to that port. */
 static int connect_to_forwarded_port(const char *address)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = inet_addr(address)};

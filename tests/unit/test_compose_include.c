@@ -336,7 +336,7 @@ static char *repeat_line(const char *head, const char *line_fmt, int n)
 	return sw_buf_take(&b);
 }
 
-/* `files` must be refused with a single error, which contains `message`. */
+/* Checks that loading `files` fails with a single error, which contains `message`. */
 static void expect_one_error(const char *const *files, const char *message)
 {
 	struct compose_result r;

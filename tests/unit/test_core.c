@@ -30,8 +30,8 @@ static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_i
 
 /*
  * The leader fails before it can commit the entry that adds us. We then send a vote request to the
- * new leader, to find out whether we are a member, and get a removal notice in reply. We must
- * ignore the notice and wait to be added again.
+ * new leader, to find out whether we are a member, and get a removal notice in reply. Because we
+ * were never a member, we must ignore the notice and keep waiting to be added.
  */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
@@ -79,8 +79,8 @@ static struct consensus_frame snapshot_frame(uint64_t term, uint64_t index,
 }
 
 /*
- * S1: by the time our reply arrives, the former leader may have been re-elected in our current
- * term. It must not conclude from the reply that we accepted the snapshot.
+ * S1: a former leader sends us a snapshot, which we ignore. Our reply must be an explicit
+ * rejection, because the sender may be the leader again by the time the reply arrives.
  */
 static void a_snapshot_from_a_former_leader_is_rejected(void **state)
 {
@@ -204,8 +204,8 @@ static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **stat
 }
 
 /*
- * S6: a candidate in an old term must learn the current term, because it may have the longest log
- * and thus be the only member that can lead.
+ * S6: a candidate whose term is out of date must be told the current term. That candidate may have
+ * the longest log, and thus be the only member that can lead.
  */
 static void a_refused_pre_vote_carries_our_term(void **state)
 {
@@ -361,7 +361,8 @@ static void terms_never_decrease_in_a_log(void **state)
 /* ---- the core as leader ---- */
 
 /*
- * S7: until a voter answers, the leader can't be sure that the voter has the latest configuration.
+ * S7: member 3 has not answered yet, so it may lack the latest configuration. We must wait for its
+ * answer before adding member 4.
  */
 static void membership_changes_wait_until_all_voters_are_up_to_date(void **state)
 {
@@ -535,8 +536,8 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 
 /*
  * S12: the leader is the sole voter, and promotes a second member to voter. If the leader wrote the
- * promotion to its own disk first, a crash could leave it with the only copy. No member could then
- * become the leader.
+ * promotion to its own disk first, a crash could leave the second member unaware that its vote is
+ * now required. No leader could then be elected.
  */
 static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {

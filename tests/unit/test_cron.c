@@ -182,8 +182,8 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 }
 
 /*
- * A zone file lists transitions (changes of UTC offset), and ends with a footer. The footer holds
- * the rule that applies after the last transition.
+ * A zone file contains a list of transitions (changes of UTC offset), followed by a footer. The
+ * footer holds the rule that applies after the last transition.
  */
 static void offsets_are_computed_for_times_after_the_last_transition(void **state)
 {
@@ -236,8 +236,8 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 }
 
 /*
- * Describes a zone file in TZif format (RFC 8536) for make_zone to generate. In this format, each
- * transition refers to a "local time type", which holds a UTC offset.
+ * The input for make_zone, which generates a zone file in TZif format (RFC 8536). In this format,
+ * each transition refers to a "local time type", which holds a UTC offset.
  */
 struct zone_file {
 	/* The six counts in the file's header, in the order in which they appear there. */
@@ -297,8 +297,9 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
 	/*
-	 * MAX_ABBREV_CHARS brings a file exactly to the size limit. The file holds its data twice,
-	 * and each copy has a 44-byte header, a 6-byte local time type and the abbreviations.
+	 * With this many characters of zone abbreviations, a file is exactly at the size limit. The
+	 * file holds its data twice, and each copy has a 44-byte header, a 6-byte local time type
+	 * and the abbreviations.
 	 */
 	enum { MAX_ABBREV_CHARS = SW_ZONE_MAX_FILE_BYTES / 2 - 44 - 6 };
 	static const struct zone_file valid[] = {

@@ -13,9 +13,9 @@
 #include <cmocka.h>
 
 /*
- * Returns a request from the manager `node_id`. There are three managers, and node 1 is the leader.
- * The two managers other than `node_id` are caught up: they are running and have the whole Raft
- * log.
+ * Builds a restart request for the manager `node_id`. There are three managers, and node 1 is the
+ * leader. The two managers other than `node_id` are caught up: they are running and have the whole
+ * Raft log.
  */
 static struct turn_request request_from(uint64_t node_id)
 {

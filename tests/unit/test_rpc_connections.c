@@ -356,7 +356,7 @@ static void each_kind_of_refusal_gives_the_expected_error(void **state)
 	assert_int_equal(w->n_dispatched_calls, 0);
 }
 
-static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections(void **state)
+static void root_rotation_needs_cross_signing_and_closes_old_connections(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *new_ca = NULL, *new_ca_key = NULL, *cross_signed_root = NULL;
@@ -372,8 +372,9 @@ static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connect
 	/* The server has only the old root, so the new certificate alone is not enough. */
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	call_and_expect(w, UNARY, SW_EAUTH, "does not trust our certificate");
-	/* With the cross-signed root, the client connects. It then installs the new root. */
+	/* The client can connect if it also presents the cross-signed root. */
 	REOPEN_CHANNEL(.tls = rpc_tls_new(chain, key, w->ca, NULL));
+	/* Installing the new root on the client closes the existing connection. */
 	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, new_ca, NULL), 0);
 	advance_clock(w, 20000);
 	expect_calls_ended(w, 2, SW_ECANCELED, "the root CA was rotated");
@@ -415,7 +416,7 @@ int main(void)
 		TEST(a_node_certificate_must_contain_a_node_id),
 		TEST(rechecking_admission_does_not_extend_the_grace_period),
 		TEST(each_kind_of_refusal_gives_the_expected_error),
-		TEST(a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections),
+		TEST(root_rotation_needs_cross_signing_and_closes_old_connections),
 		TEST(a_worker_may_be_the_server_if_allow_any_node_is_set),
 	};
 

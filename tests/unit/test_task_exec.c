@@ -18,8 +18,8 @@ static struct {
 	unsigned n_starts, n_stops;
 } process;
 /*
- * If this is not NULL, rt_process_start stores copies of the process's stdout and stderr
- * descriptors here, and then resets the pointer to NULL.
+ * To write the process's output, a test points this at an array of two descriptors. The next call
+ * to rt_process_start fills the array with copies of the process's stdout and stderr.
  */
 static int *output_fds;
 static size_t output_bytes[2]; /* received from stdout and from stderr */
@@ -47,7 +47,8 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 	assert_string_equal(s->argv[0], "sleep");
 	if (output_fds != NULL) {
 		output_fds[0] = dup(s->stdout_fd);
-		take_ptr(&output_fds)[1] = dup(s->stderr_fd);
+		output_fds[1] = dup(s->stderr_fd);
+		output_fds = NULL;
 	}
 	process.ops = ops;
 	process.ctx = ctx;

@@ -117,7 +117,10 @@ static bool exists_in_test_dir(const char *name)
 	return lstat(path, &st) == 0;
 }
 
-/* Packs the entries, then unpacks them into "root". Sets `result` and `err`; returns the status. */
+/*
+ * Packs the entries into an archive, unpacks it into the directory "root", and returns 0 or an
+ * error code. Also sets the global variables `result` and `err`.
+ */
 #define UNPACK(limits, ...)                                                           \
 	({                                                                            \
 		const struct entry entries_[] = {__VA_ARGS__};                        \
@@ -499,8 +502,8 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 	(void)state;
 	for (int should_stall = 0; should_stall < 2; should_stall++) {
 		/*
-		 * The SIGKILL case passes 0 to get the default stall timeout, because on a busy
-		 * machine a killed process may take longer than 300 ms to exit.
+		 * Only the stalled unpacker gets a short timeout; 0 selects the default. On a busy
+		 * machine, a killed process may take longer than 300 ms to exit.
 		 */
 		const struct tar_limits limits = {.stall_timeout_ms = should_stall ? 300 : 0};
 		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, should_stall);

@@ -8,8 +8,9 @@
 #include "runtime/builder/front/program.h"
 
 /**
- * Runs the checks and appends their warnings to `w`. Skips the rules that are listed in
- * `# check=skip=…`. `p` holds the Dockerfile's instructions, grouped into stages.
+ * Runs the checks and appends their warnings to `w`. Skips any rule that is listed in the
+ * Dockerfile's `# check=skip=…` directive. `p` holds the Dockerfile's instructions, grouped into
+ * stages.
  */
 void bld_check_dockerfile(const struct bld_dockerfile *f, const struct bld_program *p,
 			  struct bld_warnings *w);
