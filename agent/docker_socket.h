@@ -13,8 +13,8 @@
 #include "proto/types.pb-c.h"
 
 /**
- * The agent has one docker_sockets object, which is never freed. The object keeps a pointer to the
- * agent's options, so they must stay valid.
+ * The agent has one docker_sockets object, which is never freed. It keeps a pointer to the options
+ * given to docker_socket_open, so those must stay valid.
  */
 struct docker_sockets;
 

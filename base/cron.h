@@ -13,8 +13,8 @@
  *
  * Daylight saving time needs special rules for expressions that name specific hours. If a clock
  * change skips a scheduled time, the expression is due at the moment of the change. If a scheduled
- * time occurs twice, only the first occurrence counts. An expression that matches every hour (*)
- * keeps its usual intervals across a clock change.
+ * time occurs twice, only the first occurrence counts. These rules do not apply to an expression
+ * that matches all 24 hours.
  */
 #pragma once
 

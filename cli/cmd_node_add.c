@@ -39,9 +39,9 @@ static void append_quoted(struct sw_buf *script, const char *word)
 }
 
 /*
- * Appends the commands that install the package on the remote host. The commands first copy the
- * local host's apt sources file, which includes the signing key. If the local host has no such
- * file, the remote host's existing sources are used.
+ * Appends the commands that install the package on the remote host. If the local host has an apt
+ * source for the package, that source and its signing key are copied over first. Otherwise, the
+ * remote host uses the sources that it already has.
  */
 static int append_install_commands(const struct cli *cli, struct sw_buf *script,
 				   struct sw_error *err)

@@ -229,6 +229,7 @@ void describe_add_field_if_missing(json_t *object, const ProtobufCMessage *m,
 {
 	json_t *added = json_object();
 
-	add_field(added, m, f, 1, include_unset); /* depth 1: not a top-level field */
+	/* Depth 1 avoids the special format of a top-level "version" field. */
+	add_field(added, m, f, 1, include_unset);
 	json_object_update_missing_new(object, added);
 }

@@ -45,8 +45,8 @@ static const Pb__Service *find_referenced_service(const struct object_list *serv
 }
 
 /*
- * Whether the task matches `suffix`, which is the part after "SERVICE.": a slot, a node ID prefix
- * or a hostname. An empty suffix matches any task.
+ * Whether the task matches the suffix in a reference of the form SERVICE.SUFFIX. The suffix is a
+ * slot number, a prefix of a node ID, or a hostname. An empty suffix matches any task.
  */
 static bool matches_slot_or_node(const Pb__Task *t, const char *suffix,
 				 const struct object_list *nodes)

@@ -202,7 +202,7 @@ char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 					    ? protocols[ports[i]->protocol]
 					    : "?";
 
-		/* Host-mode ports belong to a task; all other ports belong to the service. */
+		/* For a task, list only the host-mode ports. For a service, list the others. */
 		if (is_host_mode != (t != NULL))
 			continue;
 		sw_buf_addf(&b, "%s%s:%u->%u/%s", b.len > 0 ? ", " : "",

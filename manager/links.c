@@ -3,9 +3,10 @@
  * has two channels. One carries Raft frames and agents' reports. The other carries calls that are
  * forwarded to the leader.
  *
- * We use the address that a member last announced, unless a later Raft configuration lists a
- * different one. Announcements are needed when all addresses change at once, because members must
- * find each other before they can agree on a new configuration.
+ * A member's address is listed in the Raft configuration, and the member also announces it whenever
+ * it connects to us. If the two disagree, the more recent one wins. The configuration alone would
+ * not be enough: if all addresses change at once, the members must find each other before they can
+ * agree on a new configuration.
  */
 #include "manager/internal.h"
 
@@ -174,9 +175,9 @@ static void link_change_address(struct member_link *l, const char *address)
 }
 
 /*
- * Adopts the member's address from the Raft configuration, but only if the previous configuration
- * listed a different address. An address that is merely repeated may be outdated, so it must not
- * override one that the member has announced.
+ * Adopts the member's address from the Raft configuration if it has changed there since the
+ * member's last announcement. A configuration that only repeats the previous address is ignored,
+ * because the member may have moved in the meantime.
  */
 static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)
@@ -254,7 +255,7 @@ struct inbound {
  * has joined, so a follower accepts any ID that is not in use by another node. The leader's state
  * is current, so the leader also refuses an ID that differs from the one stored for the node.
  */
-static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64_t raft_id)
+static bool node_may_use_raft_id(const struct manager *m, uint64_t node_id, uint64_t raft_id)
 {
 	const Pb__Node *n = store_node(m->store, node_id);
 
@@ -285,17 +286,17 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 	if (raft_id == m->raft_id)
 		return node_id == m->node_id;
 	if (raft_id == 0 || sw_is_empty(address) || strlen(address) >= MAX_ADDRESS_BYTES ||
-	    !is_raft_id_of_node(m, node_id, raft_id))
+	    !node_may_use_raft_id(m, node_id, raft_id))
 		return false;
 	apply_announced_address(m, raft_id, address);
 	return true;
 }
 
 /*
- * If the caller is not a manager, ends the stream and returns true. A manager that was demoted
- * while disconnected keeps asking for votes until it receives SW_EREVOKED, which means "you are no
- * longer a member". Only the leader sends that code, because a follower's state may predate the
- * caller's promotion.
+ * If the caller is not a manager, ends the stream and returns true. The caller may be a former
+ * manager that missed its own demotion. It will keep asking for votes until SW_EREVOKED tells it
+ * that it is no longer a member. Only the leader sends that code, because a follower that lags
+ * behind could mistake a new manager for a former one.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {

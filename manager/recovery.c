@@ -108,9 +108,9 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
 		/*
-		 * From now on, the node's existing manager certificates grant only a worker's
-		 * rights (see ca_admit). This also applies to certificates that are too recent to
-		 * appear in the recovered state.
+		 * Any manager certificate that the node received before now will grant only a
+		 * worker's rights (see ca_admit), even if the recovered state has no record of that
+		 * certificate.
 		 */
 		edited->manager_cert_signed_ms = store_tx_now(tx);
 		if (r->lost_ids != NULL &&

@@ -2,8 +2,8 @@
  * Derives IPv6 addresses from IPv4 addresses, formats both kinds as text, and describes the
  * addresses on which ports are published. This module does no I/O.
  *
- * Containers, the host and the gate (a node's routing namespace) reach each other at internal
- * addresses. Only IPv4 addresses are allocated, and each of them has an IPv6 counterpart. The
+ * Internal addresses are used for traffic between containers, the host and the gate (a node's
+ * routing namespace). They are allocated as IPv4 addresses, and each has an IPv6 counterpart. The
  * counterpart consists of a Unique Local Address prefix (RFC 4193) followed by the IPv4 address.
  * All clusters can use the same prefix, because these addresses never leave a host except inside
  * VXLAN packets. The prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.

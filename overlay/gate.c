@@ -1,8 +1,8 @@
 /*
  * Tracks which nodes and tasks should get the connections to published ports. Each node has a gate,
  * a network namespace that routes those connections by their conntrack marks (see gate.h). The
- * input is a struct view, which holds this node's copy of the ingress network's nodes, services and
- * endpoints (tasks). The gate's routing rules are derived from this view. Each version of the rules
+ * input is the "view": what this node knows about the nodes, services and endpoints (tasks) in the
+ * ingress network. The gate's routing rules are derived from this view. Each version of the rules
  * is called a generation, and generations are numbered consecutively.
  */
 #include "overlay/gate_internal.h"
@@ -92,8 +92,9 @@ static bool is_same_filter(const struct flow_filter *a, const struct flow_filter
 }
 
 /*
- * Records connections that must be ended in the next generation. Duplicates are not added, so the
- * list stays bounded even if the rules repeatedly fail to load.
+ * Records that the connections matching `filter` must be ended when the next generation of rules is
+ * loaded. Duplicates are not added, so the list stays bounded even if the rules repeatedly fail to
+ * load.
  */
 static void record_stale_flow(struct gate *g, struct flow_filter filter)
 {
@@ -286,8 +287,8 @@ static bool publishes_udp(const struct gate_service *s)
 /*
  * Records the connections that a change to a service makes stale. When a task or node stops getting
  * new connections, its existing UDP flows must be ended, or their packets would keep going there.
- * This step is skipped for services without UDP ports, because finding the flows requires a scan of
- * all of the host's connections.
+ * Finding them requires a scan of all the host's connections, so we look for them only if the
+ * service has UDP ports.
  */
 static void record_stale_service_flows(struct gate *g, const struct gate_service *old,
 				       const struct gate_service *new)
@@ -424,10 +425,25 @@ static void record_removed_ports(struct gate *g, const struct gate_service *old,
 }
 
 /*
- * The extent of a change. The layout consists of the nodes, the published ports, and whether each
- * service has a task that accepts connections.
+ * The extent of a change. The "layout" changes when the nodes or the published ports change, or
+ * when a service gains its first ready task or loses its last.
  */
 enum change_level { UNCHANGED, TASKS_CHANGED, LAYOUT_CHANGED };
+
+static enum change_level classify_change(const struct gate_service *old,
+					 const struct gate_service *new)
+{
+	if (old == NULL || !same_ports(old, new) ||
+	    (old->n_ready_task_marks > 0) != (new->n_ready_task_marks > 0))
+		return LAYOUT_CHANGED;
+	if (same_u32_array(old->ready_task_marks, old->n_ready_task_marks, new->ready_task_marks,
+			   new->n_ready_task_marks) &&
+	    same_u32_array(old->backends, old->n_backends, new->backends, new->n_backends) &&
+	    same_u32_array(old->local_addresses, old->n_local_addresses, new->local_addresses,
+			   new->n_local_addresses))
+		return UNCHANGED;
+	return TASKS_CHANGED;
+}
 
 static enum change_level gate_refresh_service(struct gate *g, const struct view *v,
 					      uint64_t service_id, uint64_t self_id,
@@ -449,17 +465,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		return LAYOUT_CHANGED;
 	}
 	new = build_service(g, v, service_view, self_id);
-	change = old == NULL || !same_ports(old, new) ||
-				 (old->n_ready_task_marks > 0) != (new->n_ready_task_marks > 0)
-			 ? LAYOUT_CHANGED
-		 : same_u32_array(old->ready_task_marks, old->n_ready_task_marks,
-				  new->ready_task_marks, new->n_ready_task_marks) &&
-				 same_u32_array(old->backends, old->n_backends, new->backends,
-						new->n_backends) &&
-				 same_u32_array(old->local_addresses, old->n_local_addresses,
-						new->local_addresses, new->n_local_addresses)
-			 ? UNCHANGED
-			 : TASKS_CHANGED;
+	change = classify_change(old, new);
 	if (change == UNCHANGED) {
 		gate_service_free(new);
 		return change;

@@ -7,9 +7,9 @@
  * is not given to a new container until we have replaced the gate's rules and ended the connections
  * to that address.
  *
- * Replacing the rules requires a manager, and the agent may restart again before it reaches one.
- * The inherited addresses are therefore saved on tmpfs, as an array of their offsets in the
- * containers' subnet (the egress subnet).
+ * The agent can't replace the rules until it has heard from a manager, and it may restart again
+ * before then. The inherited addresses are therefore saved on tmpfs, as an array of their offsets
+ * in the containers' subnet (the egress subnet).
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -37,8 +37,8 @@ static void load_offsets(struct host_networking *net)
 		memcpy(&offset, data + i, sizeof offset);
 		ordered_map_set(&net->inherited_offsets, ordered_map_id_key(offset), net);
 		/*
-		 * End the connections to an unused address now. If a container still has the
-		 * address, sandbox_discard ends them when the container is removed.
+		 * If the address is no longer in use, end its connections now. Otherwise,
+		 * sandbox_discard will do so when the container is removed.
 		 */
 		if (!ordered_map_has(&net->used_egress_offsets, ordered_map_id_key(offset)))
 			gate_end_flows_to(net->gate, net_egress_address(net, offset));

@@ -13,8 +13,8 @@
  * node. In both cases the client's source address is preserved (docs/protocols/ingress.md).
  *
  * When a packet leaves on vx, its fwmark (not its IP address) determines which gate it goes to. All
- * such packets take the same route, whose next hop does not exist. An nftables rule then rewrites
- * the destination MAC address to that of the chosen gate (overlay/gate_text.c).
+ * such packets are first routed to the same dummy next hop. An nftables rule then rewrites the
+ * destination MAC address to that of the chosen gate (overlay/gate_text.c).
  *
  * A plan can span two namespaces, called PLAN_OUTER_NETNS and PLAN_INNER_NETNS. In a plan that
  * involves only the gate, the gate is PLAN_OUTER_NETNS.
@@ -37,7 +37,7 @@ enum { INGRESS_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
 /* 169.254.101.1, a link-local address that no interface has */
 enum { DUMMY_NEXT_HOP = 0xa9fe6501 };
 
-/* Used in place of the actual state when a device is recreated: a new device has no addresses. */
+/* Stands in for the kernel's state when planning for a new device, which has no addresses. */
 static const struct netns_state empty_state;
 
 uint32_t node_ingress_address(uint32_t node_number)
@@ -292,9 +292,9 @@ const char *plan_find_conflicting_interface(const struct host_net_config *h,
 }
 
 /*
- * Here the host is the outer namespace and the gate is the inner one. The kernel chooses the
- * interface index of the host's end, so a plan that creates the link can't also assign addresses.
- * The addresses are planned by a second call, once the link exists.
+ * Plans the uplink. In this plan, the host is the outer namespace and the gate is the inner one.
+ * The kernel chooses the interface index of the host's end, so a plan that creates the link can't
+ * also assign addresses. The addresses are planned by a second call, once the link exists.
  */
 void plan_uplink_changes(const struct host_net_config *h, const struct netns_state *host_state,
 			 const struct netns_state *gate_state, struct plan *p)

@@ -16,8 +16,8 @@ int rules_open_socket(void);
  */
 uint32_t rules_read_nft_generation(int fd);
 /**
- * iptables-legacy has no generation counter, so this function returns a value that changes when
- * iptables-legacy rules are added or removed. Call it only if the thread's namespace already has
- * such rules, because the query creates the legacy tables if they don't exist.
+ * Returns a value that changes when iptables-legacy rules are added or removed. It stands in for a
+ * generation counter, which iptables-legacy lacks. Reading the value creates the legacy tables as a
+ * side effect, so call this function only if the thread's namespace already has such rules.
  */
 uint32_t rules_iptables_fingerprint(void);

@@ -31,7 +31,10 @@ static int read_nft_listing(struct nft_ctx *nft, const char *command, struct fir
 	return rc == 0 ? firewall_read_nft(f, json, err) : rc;
 }
 
-/* The output of "list chains" has no rules, so each table that it names is then listed in full. */
+/*
+ * Takes two steps, because "list chains" does not show any rules. We use that command to find the
+ * tables, and then list each table in full.
+ */
 char **list_default_deny_chains(struct nft_ctx *nft)
 {
 	struct firewall *chains_only = firewall_new(), *with_rules = firewall_new();

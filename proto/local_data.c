@@ -16,10 +16,10 @@ static bool has_node_placeholder(const char *name)
 }
 
 /*
- * Whether the mount is a volume whose content exists on one node only. We exclude a volume whose
- * name contains a node placeholder such as {{.Node.ID}}, because such a name refers to a different
- * volume on each node. We also exclude a volume that is marked as a cache, because tasks can do
- * without its content.
+ * Whether the mount is a named volume whose data is stored on a single node, so that a task would
+ * lose the data by moving. A volume that is marked as a cache does not count, because tasks can do
+ * without its data. Nor does a volume with a node placeholder such as {{.Node.ID}} in its name,
+ * because each node is meant to have its own.
  */
 static bool is_local_volume(const Pb__Mount *m)
 {

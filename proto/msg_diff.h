@@ -12,9 +12,9 @@
  * added ("a.b: + x") or removed ("a.b: - y"). A KeyValue is shown as "key=value". For fields of
  * type `bytes`, only the length is shown. Either message may be NULL.
  *
- * IDs (fixed64 fields) are never shown. A list may therefore look the same but refer to different
- * objects, such as a new version of a secret. Such a list is reported as "same entries, new
- * content".
+ * IDs (fixed64 fields) are never shown. Two lists may therefore look alike even though they refer
+ * to different objects, such as two versions of a secret. Such a difference is reported as "same
+ * entries, new content".
  */
 void msg_diff(const ProtobufCMessageDescriptor *descriptor, const ProtobufCMessage *a,
 	      const ProtobufCMessage *b, size_t max_lines,

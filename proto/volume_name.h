@@ -12,8 +12,8 @@ char *anonymous_volume_name(const char *container_id, size_t mount_index);
 /** Returns the container ID in `name`, or NULL if there is none. The caller frees the ID. */
 char *anonymous_volume_owner(const char *name);
 /**
- * Whether `name` is the name of a task's anonymous volume. A task's container has the same ID as
- * the task, so the CONTAINER part of the name must be a valid task ID. This rules out user-chosen
- * names such as "anon-uploads-1".
+ * Whether `name` is the name of a task's anonymous volume. The CONTAINER part must be a valid task
+ * ID, because a task's container is identified by the task's ID. A user-chosen name such as
+ * "anon-uploads-1" therefore does not count.
  */
 bool volume_name_is_anonymous(const char *name);

@@ -306,8 +306,8 @@ static void read_all_facts(void *arg)
 
 	/*
 	 * libnftables can't handle a file descriptor above 1023, and the agent may have thousands
-	 * of open descriptors. This thread therefore switches to a private copy of the descriptor
-	 * table, and closes everything in it above stderr.
+	 * of open descriptors. To free up the low numbers, this thread takes a private copy of the
+	 * descriptor table and closes all but the three standard streams.
 	 */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);

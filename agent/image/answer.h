@@ -14,9 +14,9 @@ struct answer_job {
 	ProtobufCMessage *reply;   /* set by `make_reply` on success; freed with msg_free */
 	struct sw_error err;       /* set by `make_reply` on failure */
 	/**
-	 * If `make_reply` changes this node's images, it can set this field. The images are then
-	 * reported to the managers before the reply is sent, so that the client can use them at
-	 * once.
+	 * If `make_reply` changes this node's images, it can point this field at the agent's
+	 * `struct peers`. That object then reports the images to the managers before the reply is
+	 * sent, so that the client can use the images at once.
 	 */
 	struct peers *report_images_via;
 	/* for answer.c only */

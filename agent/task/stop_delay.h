@@ -30,9 +30,9 @@ struct stop_delay {
 };
 
 /**
- * Whether the next call to stop_delay_poll depends on `accept_queue_length`. If not, pass 0 instead
- * of measuring the length. Measuring takes milliseconds, because the kernel scans all connections
- * on the host.
+ * Whether the caller must measure `accept_queue_length` for the next call to stop_delay_poll. If
+ * not, the caller should pass 0, because measuring is slow: the kernel takes milliseconds to scan
+ * all connections on the host.
  */
 bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
 					  uint64_t n_connections);

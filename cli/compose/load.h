@@ -33,7 +33,7 @@ struct compose_loader {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	const char *stack_name; /* name of the stack; NULL while it is not known */
-	char **unset_variables; /* unset variables that have already been warned about */
+	char **unset_variables; /* variables that we have already reported as unset */
 	struct scope **scopes;
 	size_t n_scopes, cap_scopes;
 	struct source_file *source_files; /* indexed by source file number */
@@ -80,8 +80,8 @@ uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, 
 char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node *file);
 
 /**
- * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it
- * with sw_strv_free.
+ * Finds the default stack files. Returns a NULL-terminated list of their paths, or NULL if none are
+ * found. Free the list with sw_strv_free.
  */
 char **find_default_stack_files(const struct scope *cwd_scope);
 

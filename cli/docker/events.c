@@ -83,8 +83,8 @@ static void free_buffered_events(struct request *r)
  * Starts the response if necessary, and sends the buffered events. Ends the response if the `until`
  * time has passed.
  *
- * A client that has received the HTTP headers expects to see every later event. This function is
- * therefore normally called only after the streams have caught up.
+ * We normally wait for the agent's and the manager's streams to catch up before calling this
+ * function, because a client takes the HTTP headers as a sign that no later event will be missed.
  */
 static void flush_events(struct request *r)
 {

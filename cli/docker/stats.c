@@ -27,9 +27,9 @@ struct sample {
 };
 
 /*
- * Returns a sample's CPU statistics in Docker's format. Clients compute CPU usage by dividing
- * total_usage by system_cpu_usage, which is the elapsed time multiplied by the number of
- * processors.
+ * Returns a sample's CPU statistics in Docker's format. The field system_cpu_usage is the elapsed
+ * time multiplied by the number of processors. Clients compute the CPU usage by comparing the
+ * growth of total_usage with that of system_cpu_usage.
  */
 static json_t *cpu_stats(const struct sample *s)
 {
@@ -170,8 +170,8 @@ static json_t *process_row(const char *pid, size_t *command_bytes)
 
 /*
  * Lists the processes that are in the same cgroups as the container's main process. The columns are
- * always the same. `ps_args` affects only the title of the last column: as in ps, it is CMD for -ef
- * (the default) and COMMAND otherwise.
+ * always the same. The query parameter ps_args affects only the title of the last column. As in ps,
+ * that title is "CMD" for the default arguments (-ef), and "COMMAND" otherwise.
  */
 void stats_list_processes(struct request *r)
 {

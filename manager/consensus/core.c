@@ -293,7 +293,7 @@ static void apply_committed(struct consensus_core *c)
 /*
  * A snapshot is due once the new entries take up `snapshot_after_bytes`. It is also due after
  * `snapshot_after_entries` new entries, but only if they take up at least as much space as the last
- * snapshot. A snapshot writes out the whole state, so a larger state should be written less often.
+ * snapshot. That condition makes snapshots rarer as the state grows and they become more expensive.
  */
 static bool is_snapshot_due(const struct consensus_core *c)
 {
@@ -375,8 +375,7 @@ static void report_entries_written(struct consensus_core *c, uint64_t last_index
 	if (c->restart_pending || c->installing_snapshot)
 		return;
 	/*
-	 * S4: if the log was truncated, a completed write may contain no entries that are still
-	 * valid.
+	 * S4: ignore a completed write if all its entries have since been truncated from the log.
 	 */
 	if (guard_enabled(c, GUARD_TRIM_PENDING_WRITES) && last_index <= c->durable_index)
 		return;
@@ -620,7 +619,10 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 	core_step(c, &ev);
 }
 
-/* Records that we have just heard from the sender. A new sender replaces the oldest contact. */
+/*
+ * Records that we have just heard from the sender. A sender that is not yet in `contacts` replaces
+ * the oldest entry.
+ */
 static void record_contact(struct consensus_core *c, uint64_t sender_id)
 {
 	size_t slot = 0;
@@ -662,9 +664,8 @@ static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, cons
  * Whether we are known to have been in a committed configuration. Being a voter counts as proof,
  * because a member is promoted only after its addition is committed.
  *
- * A removal notice is ignored unless this is true. A member that is still joining can receive such
- * a notice if a leader failed before committing the addition. That member will simply be added
- * again.
+ * We obey a removal notice only in that case. Otherwise we are still joining, and the notice just
+ * means that a leader failed before committing our addition. We will then be added again.
  */
 static bool was_member(const struct consensus_core *c)
 {

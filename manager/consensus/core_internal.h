@@ -143,9 +143,9 @@ struct consensus_core {
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
 	/*
-	 * An election is postponed if this process was starved of CPU time. This field records
-	 * raft.election_timer_start at that moment, so that the same election is not postponed
-	 * twice.
+	 * If this process was starved of CPU time, we postpone a due election, but only once. To
+	 * recognize an election that has already been postponed, we save its
+	 * raft.election_timer_start here.
 	 */
 	uint64_t postponed_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
@@ -158,9 +158,9 @@ struct consensus_core {
 	struct sw_buf frame_buf; /* for encoding outgoing frames */
 
 	/*
-	 * S17: the snapshot that libraft believes it is sending to a member. The snapshot counts as
-	 * lost if the deadline has passed and no transfer is running. An index of 0 means that
-	 * there is no such snapshot.
+	 * S17: for each member, the snapshot that libraft has asked us to send (`index` is 0 if
+	 * there is none). The snapshot counts as lost if the deadline has passed and no transfer is
+	 * running.
 	 */
 	struct snapshot_request {
 		uint64_t peer_id, index, deadline_ms;
@@ -246,8 +246,8 @@ void snapshot_transfer_tick(struct consensus_core *c);
 uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c);
 void snapshot_transfer_stop_all(struct consensus_core *c);
 /**
- * Returns the index of the peer's lost snapshot, or 0 if there is none. A snapshot is lost if it
- * will never arrive, although libraft believes that it is being sent. Each loss is reported once.
+ * A snapshot is "lost" if libraft is waiting for it to reach the peer, but we are no longer sending
+ * it. Returns the index of such a snapshot, or 0 if there is none. Each loss is reported only once.
  */
 uint64_t snapshot_transfer_take_lost_snapshot_index(struct consensus_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */

@@ -65,8 +65,8 @@ void ctl_logs_close(struct control *c);
 
 /* exclusive.c */
 /**
- * Whether the write must not overlap with others: it removes something that a service may refer to,
- * or claims something that can have only one owner, such as a port or a subnet.
+ * Whether the write must run alone. That is the case if it removes something that a service may
+ * refer to, or claims something that can have only one owner, such as a port or a subnet.
  */
 bool ctl_write_is_exclusive(const struct store_tx *tx);
 
@@ -116,8 +116,8 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 /**
  * A request that is sent to several nodes' agents in parallel. The answers that arrive within
  * `timeout_ms` are combined in `reply`, which ask_nodes.c sends to the caller and then frees.
- * Finally, ask_nodes.c calls free() on this struct. If this struct is embedded in another, it must
- * therefore be the first member.
+ * Finally, ask_nodes.c calls free() on the ctl_fanout itself, so a struct that embeds a ctl_fanout
+ * must have it as its first member.
  */
 struct ctl_fanout {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -132,8 +132,8 @@ struct ctl_fanout {
 	ProtobufCMessage *(*build_request)(struct ctl_fanout *fanout, size_t index,
 					   const Pb__Node *n);
 	/**
-	 * Receives a node's answer. If `m` is NULL, `error` is the reason, such as "is down". The
-	 * reason is meant to be printed after the node's name.
+	 * Receives a node's answer. If the call failed, `m` is NULL and `error` holds a phrase to
+	 * print after the node's name, such as "is down".
 	 */
 	void (*on_reply)(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
 			 const char *error);
@@ -164,8 +164,8 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 
 /* cluster.c */
 /**
- * The longest lifetime of any certificate issued so far, or the current setting for node
- * certificates if that is longer.
+ * Returns the greater of two values: the configured lifetime of node certificates, and the longest
+ * lifetime of any certificate issued so far.
  */
 uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c);
 
@@ -270,8 +270,8 @@ void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id);
 
 /* cosmetic_changes.c */
 /**
- * Makes `new_spec` match `old_spec` wherever the two say the same thing in a different order or
- * notation. Such differences then don't restart any tasks.
+ * Finds the parts of `new_spec` that differ from `old_spec` only in order or notation, and restores
+ * their old form, so that they don't cause tasks to restart.
  */
 void ctl_undo_cosmetic_changes(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec);
 

@@ -1,6 +1,7 @@
 /*
- * Handles the loss of quorum among the managers: reports which managers are lost, and recovers
- * without them. Unreachable managers count as lost only when the reachable ones have no quorum.
+ * Handles the loss of quorum. When too few managers are reachable to form a majority, the
+ * unreachable ones are called "lost". The Quorum call lists them, and the Recover call lets the
+ * cluster continue without them.
  */
 #include "manager/control/internal.h"
 

@@ -51,7 +51,7 @@ static size_t find_slot_in_users(const Pb__VolumeCopy *c, uint64_t service_id, u
 
 static void drop_user(struct store_tx *tx, uint64_t copy_id, const Pb__Task *t)
 {
-	/* Use the transaction's version, in which the users may already have been reordered. */
+	/* Read the record through `tx`, because an earlier call may have reordered its users. */
 	const Pb__VolumeCopy *c = store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, copy_id);
 	Pb__VolumeCopy *edited;
 	size_t i;
@@ -115,9 +115,9 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 }
 
 /*
- * Whether a newer task in the same slot has already started. This can happen if the node of `t` was
- * unreachable, and is late in reporting that `t` has started. In that case, the newer task's node
- * has the data.
+ * Whether a newer task in the same slot has already started. If so, the newer task's node has the
+ * data. This can happen when a node was unreachable for a while and only now reports that `t` has
+ * started.
  */
 static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -246,8 +246,8 @@ static const Pb__Revision *lookup_revision(const struct home_search *search, uin
 
 /*
  * Whether another service in the stack also uses the volume. If so, all tasks that use the volume
- * should run on one node. A service that limits its replicas per node may need several nodes, so
- * for such a service the result is always false.
+ * should run on one node. Always returns false if the task's own service limits its replicas per
+ * node, because it may then need several nodes.
  */
 static bool volume_is_shared(const struct home_search *search, const char *volume)
 {
@@ -401,10 +401,7 @@ static char *describe_node_problem(const struct node_info *n, int failed_filter_
 				   n->node->spec->availability == PB__AVAILABILITY__DRAIN
 					   ? "drained"
 					   : "paused");
-	/*
-	 * Omit any trailing " %s" in the reason, because that is a placeholder for the number of
-	 * nodes.
-	 */
+	/* A reason may end in " %s", a placeholder for a number of nodes. Omit that part. */
 	return sw_asprintf("can't take the task: %.*s",
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }

@@ -4,12 +4,16 @@
  * The scheduler does no I/O. It follows the store's changes to track each node's usage (resources,
  * ports, tasks by service), so the cost of sched_run depends only on what has changed.
  *
- * Nodes are ranked as in Docker. Each task has a revision, which is a version of its service's task
- * spec. Revisions that differ only in placement or pull policy form a family. A node is ranked last
- * if tasks of the same revision have failed there five times in five minutes. Among the other
- * nodes, the best is the one with the fewest tasks of the same family. Ties go to the node with the
- * fewest tasks of the service, then the fewest tasks overall, then the smallest share of its
- * resources reserved. A service's spread preferences take precedence over this ranking.
+ * Each task has a revision, which is a version of its service's task spec. Revisions that differ
+ * only in placement or pull policy form a family.
+ *
+ * Nodes are ranked as in Docker. After applying the service's spread preferences, the scheduler
+ * uses these criteria, most important first. It prefers the node with:
+ * 1. fewer than five failures of the task's revision in the last five minutes;
+ * 2. the fewest tasks of the same family;
+ * 3. the fewest tasks of the same service;
+ * 4. the fewest tasks overall;
+ * 5. the smallest share of its resources reserved.
  *
  * If the cluster uses bin packing (Cluster.placement), a task that reserves resources is placed on
  * the fullest node that has room for it, so that whole nodes stay free for large tasks. Tasks that
@@ -61,8 +65,8 @@ bool sched_node_is_eligible_for_spec(const Pb__TaskSpec *spec, const Pb__Node *n
 
 /**
  * Whether a task of the revision could move to the node: the node meets all of the task's
- * requirements, and the revision's tasks do not keep failing there. `sched` points to the
- * scheduler; it is a void pointer so that this function can be used as a callback.
+ * requirements, and the revision has not failed there repeatedly. `sched` points to the scheduler;
+ * it is a void pointer so that this function can be used as a callback.
  */
 bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_id,
 			    uint64_t node_id, int64_t now_ms);

@@ -106,8 +106,8 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 /* ---- uploading ---- */
 
 /*
- * Returns true if the repository already has the blob, or if the registry agrees to link ("mount")
- * it from another repository.
+ * Tries to avoid uploading the blob. Returns true if the repository already has it, or if the
+ * registry agrees to link ("mount") it from another repository.
  */
 static bool reuse_blob(struct push *p, const char *digest)
 {

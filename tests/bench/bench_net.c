@@ -2,11 +2,11 @@
  * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [shared]]
  *
  * A sandbox is a container's network namespace. The benchmark creates sandboxes, but starts no
- * containers. It reports the time until the first sandbox is ready, the time until all of them are
- * ready, and the CPU time per sandbox in each group of a hundred. The CPU time should not grow from
- * group to group. With "shared", the sandboxes belong to tasks of one service on one network, and
- * each task is added to that network's endpoints. The benchmark needs root, and runs in private
- * network and mount namespaces.
+ * containers. It reports how long it takes for the first sandbox to be ready, and for all of them.
+ * After every hundred sandboxes, it also prints the CPU time per sandbox, which should stay
+ * constant. With "shared", the sandboxes belong to tasks of one service on one network, and each
+ * task is added to that network's endpoints. The benchmark needs root, and runs in private network
+ * and mount namespaces.
  */
 #include "base/clock.h"
 #include "base/fs.h"

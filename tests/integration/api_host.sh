@@ -12,7 +12,7 @@ docker_in_terminal() { # SCRIPT ARG...
 }
 faulty_client() { timeout 300 python3 "$integration_dir/api/faults.py" "$@"; } # FUNCTION [ARG...]
 container_state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
-docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE; $! is its pid
+docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE, and leaves docker's pid in $!
 	rm -f "$work_dir/$1" # so that a check can't match an earlier command's output
 	"$docker_path" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
@@ -122,7 +122,7 @@ check "'run' passes input through unchanged" echoes_input_unchanged run -i --rm 
 check "'run' forwards a change of terminal size" \
 	exits_with 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
 check "a missing command gives exit status 127" exits_with 127 docker_cli run --rm busybox nothing
-check "privileges that the node does not allow are refused" \
+check "--privileged is refused, because the node does not allow it" \
 	fails_with "not allowed by .*agent.conf" docker_cli run --rm --privileged busybox true
 check "a network that is not attachable is refused" fails_with attachable docker_cli run --rm --network net busybox true
 # Internally, each standalone container is a service.
@@ -241,7 +241,7 @@ check "requests are accepted again once those clients hang up" \
 check "the large services are removed" ctl n1 service rm heavy{0..19} # named by create_large_services
 
 echo "== clients hang up"
-sleep_seconds=9$$9 # a unique value, which distinguishes our sleep processes from those of other tests
+sleep_seconds=9$$9 # contains our pid, to distinguish our sleep processes from those of other tests
 sleep_is_running() { pgrep -fx "sleep $sleep_seconds"; }
 docker_in_background exec.out exec "$remote_id" sleep $sleep_seconds
 check "an exec is running" within 120 sleep_is_running

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
 # anything behind, and the test image must still have the correct digests afterward.
-# KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
+# KILLS (default: 20) sets the number of kills. Set SEED to reproduce an earlier run.
 set -uo pipefail
 LAB=${LAB:-kills}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -98,16 +98,21 @@ pull_ms=$(measure_ms pull "$registry/kill/app:1") || { record_failure "the first
 echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
 
 ctl n1 image save "$registry/kill/app:1" >"$work_dir/app.tar"
-operations=(build pull load pull-registry build push)
+# "pull" can fetch the image from n1, whereas "pull-registry" must use the registry.
+operations=(build pull load pull-registry rebuild push)
 for ((i = 0; i < n_kills; i++)); do
 	operation=${operations[i % ${#operations[@]}]}
 	remove_image "$registry/kill/app:1" >/dev/null 2>&1
-	[ $operation != pull-registry ] || "$lab_script" cut n1 n2 # n2 can't reach n1, so it must use the registry
+	[ $operation != pull-registry ] || "$lab_script" cut n1 n2 # disconnects n2 from n1
 	case $operation in
 	build)
-		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # half of the builds start with earlier results on disk
 		delay_ms=$((RANDOM % (build_ms + 1)))
-		build n2 $([ $((i % 6)) = 0 ] || echo --no-cache) >"$work_dir/client" 2>&1 &
+		build n2 >"$work_dir/client" 2>&1 &
+		;;
+	rebuild) # starts with the results of an earlier build on disk
+		build n2 >/dev/null 2>&1
+		delay_ms=$((RANDOM % (build_ms + 1)))
+		build n2 --no-cache >"$work_dir/client" 2>&1 &
 		;;
 	load)
 		delay_ms=$((RANDOM % (pull_ms + 1)))

@@ -38,7 +38,7 @@ clean_up() {
 }
 trap clean_up EXIT
 
-start_lab() { # NODES MANAGERS [OPTION...]: starts a lab of NODES nodes, including MANAGERS managers
+start_lab() { # NODES MANAGERS [OPTION...]: NODES is the total number of nodes, including the managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab_script" up --nodes "$1" --managers "$2" "${@:3}" ||
 		{ echo "FAIL the lab did not start"; has_failed=1; exit 1; }
@@ -109,7 +109,7 @@ throughout() {
 }
 not() { ! "$@"; }
 # output_matches PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern, ignoring case.
-# The exit status is ignored, except that `output_matches PATTERN not COMMAND...` also requires COMMAND to fail.
+# The command's exit status is ignored. To require a failure as well, write `output_matches PATTERN not COMMAND...`.
 output_matches() {
 	local pattern=$1 out
 	shift
@@ -163,11 +163,12 @@ list_containers() {
 		prefix=$(cat "$run_dir/$node/run/cgroup" 2>/dev/null) || continue
 		for cgroup in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
 			[ -d "$cgroup" ] || continue
-			pid='' init_pid='' # the init process need not have the lowest pid, because pids wrap around
+			# Use the recorded init pid if that process is in the cgroup, or else the first pid listed.
+			pid='' init_pid=''
 			read -r init_pid 2>/dev/null \
 				<"/var/lib/swarm-lab/$LAB/$node/containers/containers/${cgroup##*/}/pid"
 			while read -r member; do
-				[ -n "$pid" ] && [ "$member" != "$init_pid" ] || pid=$member
+				if [ -z "$pid" ] || [ "$member" = "$init_pid" ]; then pid=$member; fi
 			done 2>/dev/null <"$cgroup/cgroup.procs"
 			[ -n "$pid" ] && echo "${cgroup##*/} $pid"
 		done

@@ -16,7 +16,7 @@ LAB=${LAB:-members}
 state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 raft_id() { cat "$state_root/$1/manager/raft-id"; }
 count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are NODEs
+all_are_serving() { # NODE...: given N nodes, succeeds if each of them reports N live managers
 	local n
 	for n; do output_is $# count_live_managers "$n" || return; done
 }
@@ -40,7 +40,7 @@ rm -r "$state_root/n3/manager"
 check "n3 joins as a new member" rejoins_after n3 "$lab_script" start n3
 check "all managers are serving" within 30 all_are_serving n1 n2 n3
 
-echo "== a manager still has the state from before its demotion"
+echo "== a manager is demoted, promoted again, and then restarted with its old state"
 "$lab_script" kill n3 all
 cp -a "$state_root/n3/manager" "$work_dir/old-state"
 check "n3 restarts" rejoins_after n3 "$lab_script" start n3

@@ -189,7 +189,7 @@ static void watcher_on_end(struct rpc_stream *s, const struct sw_error *status, 
 }
 
 /* Sends a watch event for each "later" line that the test supplied (see fake_manager.h). */
-static void send_later_changes(struct rpc_stream *s)
+static void send_scripted_changes(struct rpc_stream *s)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
@@ -264,7 +264,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	event.object = (ProtobufCBinaryData){0};
 	event.action = PB__WATCH_EVENT__ACTION__SYNC;
 	(void)!rpc_stream_send(s, &event.base);
-	send_later_changes(s);
+	send_scripted_changes(s);
 }
 
 /* ---- other methods ---- */
@@ -299,13 +299,13 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 }
 
 /*
- * Decides whether to answer a client stream before it is half-closed. An exec without input is
- * answered at once. An interactive exec is answered when its terminal is resized. A build is never
- * answered early.
+ * Handles one message of a streaming call. Returns true if the call should be answered now, before
+ * the client has finished sending. An exec without input is answered at once. An interactive exec
+ * is answered when its terminal is resized. A build is never answered early.
  *
  * For a build, this function also asks the client to upload the build context's files.
  */
-static bool should_answer_early(struct rpc_stream *s, const ProtobufCMessage *m)
+static bool handle_stream_message(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
 
@@ -519,7 +519,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
 		m->routing = RPC_NOT_ROUTED;
 		m->handle = handle_call;
-		canned_methods[i] = (struct canned_method){&fake->canned, m, should_answer_early};
+		canned_methods[i] = (struct canned_method){&fake->canned, m, handle_stream_message};
 		tables[n_tables++] = (struct rpc_method_table){m, &canned_methods[i]};
 	}
 	uv_loop_init(&loop);
@@ -549,7 +549,8 @@ struct fake_manager *fake_manager_start(const char *dir)
 	if (fake == MAP_FAILED || pipe(ready_pipe) != 0)
 		return NULL;
 	/*
-	 * Only the parent may set fake->pid: the memory is shared, and fork returns 0 in the child.
+	 * Don't assign fork's result directly to fake->pid. That memory is shared, so the child
+	 * could overwrite the pid with 0.
 	 */
 	pid = fork();
 	if (pid == 0) {

@@ -47,7 +47,7 @@ enum {
 	N_FILES = 4,                  /* a "file" is a secret or a config */
 	REPORT_INTERVAL_MS = 300,     /* time between an agent's reports */
 	MAX_AGENT_DOWNTIME_MS = 8000, /* longest time between a kill and the restart */
-	NODE_MEMORY = 600,            /* bytes; all tasks fit even if one node is missing */
+	NODE_MEMORY = 600,            /* bytes; leaves the cluster one node to spare */
 	MAX_TASK_MEMORY = 25,         /* bytes; the largest reservation of a task */
 };
 
@@ -130,7 +130,7 @@ struct world {
 	struct expected_service services[MAX_SERVICES];
 	size_t n_services;
 	struct expected_file files[N_FILES];
-	/* the number of file versions written so far; the content of version n is the number n */
+	/* Each new version of a file gets the next number from this counter as its content. */
 	uint64_t last_content_number;
 	/* ID of a secret or config -> its content, cast to a pointer */
 	struct ordered_map file_contents;
@@ -145,10 +145,9 @@ struct world {
 	uint64_t last_node_id;         /* the highest node ID assigned so far */
 	uint64_t n_credential_changes; /* counts changes to the registry's credentials */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
-	/* task ID -> 1 + the time when the task was first asked to stop, cast to a pointer */
-	struct ordered_map stopping_since;
-	/* task ID -> 1 + the time when the task last started running, cast to a pointer */
-	struct ordered_map running_since;
+	/* These two maps hold a time for each task ID, stored as (void *)(time + 1). */
+	struct ordered_map stopping_since;          /* when the task was first asked to stop */
+	struct ordered_map running_since;           /* when the task last started running */
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first digest seen at each log index */
 	uint64_t max_applied_index;                 /* the highest index applied by any manager */
 	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
@@ -209,11 +208,11 @@ bool apply_due_network_changes(struct agent *a);
 /** Drops the pending network changes. If `including_applied` is set, drops the applied ones too. */
 void drop_network_changes(struct agent *a, bool including_applied);
 /**
- * Whether the node has an endpoint for the task with the given readiness. A node sends new
- * connections only to ready endpoints.
+ * Whether the node's view lists the task as an endpoint whose readiness equals `ready`. A node
+ * sends new connections only to ready endpoints.
  *
- * Endpoints that no client could use are ignored. An ingress endpoint always counts. Any other
- * endpoint counts only if the node runs a container that could connect to the task.
+ * Only endpoints that a client could use are considered. Either the endpoint is on the ingress
+ * network, or the node runs a container that could connect to it.
  */
 bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
 				     const Pb__Task *t, bool ready);

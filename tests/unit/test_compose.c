@@ -271,9 +271,9 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 }
 
 /*
- * The output of `stack config` must deploy the same stack as the files themselves. There is one
- * exception: like Docker, we don't escape dollar signs if the output has a `version` key. They
- * would be read back as variables, so such output is checked only if it has no dollar signs.
+ * Checks that the output of `stack config` deploys the same stack as the original files. The check
+ * is skipped if the output contains both a `version` key and a dollar sign. Like Docker, we don't
+ * escape dollar signs in such output, so they would be read back as variables.
  */
 static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {

@@ -251,7 +251,10 @@ static void a_standby_never_campaigns(void **state)
 	assert_string_equal(address, "");
 }
 
-/* Member 1 is a standby, so member 3 is the first in line to replace the leader, member 2. */
+/*
+ * When the leader (member 2) is lost, the voters campaign in turn. Member 3 goes first, because
+ * member 1 is a standby.
+ */
 static void a_standby_is_skipped_when_followers_take_turns_campaigning(void **state)
 {
 	(void)state;

@@ -118,7 +118,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
  */
 static unsigned n_steps_done;
 
-static void job_on_step(struct sw_job *j)
+static void count_step(struct sw_job *j)
 {
 	(void)j;
 	n_steps_done++;
@@ -141,7 +141,7 @@ static void an_owner_is_closed_only_after_its_job_has_finished(void **state)
 		n_steps_done = 0;
 		uv_loop_init(&loop);
 		(use_own_thread ? sw_job_start_on_own_thread
-				: sw_job_start)(&job, &loop, &refcount, job_on_step, job_on_step);
+				: sw_job_start)(&job, &loop, &refcount, count_step, count_step);
 		sw_refcount_call_when_zero(&refcount, owner_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(n_steps_done, 3);

@@ -215,9 +215,9 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 }
 
 /*
- * Other nodes have no route to dockerd's containers. A connection from such a container must
- * therefore get the host's address as its source, or the replies would be lost. The nftables set
- * "foreign_subnets" holds the subnets of these containers.
+ * Other nodes have no route to dockerd's containers. The source address of a connection from such a
+ * container must therefore be changed to the host's address, or the replies would be lost. The
+ * nftables set "foreign_subnets" holds the subnets of these containers.
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {

@@ -71,7 +71,7 @@ static void a_service_is_described_by_its_most_important_state(void **state)
 	}
 }
 
-static void a_run_of_an_old_revision_counts_only_for_a_scheduled_job(void **state)
+static void only_a_scheduled_job_keeps_its_last_run_after_an_update(void **state)
 {
 	sw_automsg Pb__Service *s = READ_MSG(
 		service,
@@ -198,7 +198,7 @@ static void only_service_containers_get_swarm_labels(void **state)
 		container,
 		"assignment { service_name: \"web\" task { id: 1 node_id: 2 service_id: 3 } } "
 		"revision { task { container { labels { key: \"a\" } labels { key: \"b\" } } } }");
-	/* These mounts exist only to hold the two label lists. */
+	/* Any message with a list of labels could receive the results; we use mounts. */
 	sw_automsg Pb__Mount *service_label_holder = READ_MSG(mount, ""),
 			     *standalone_label_holder = READ_MSG(mount, "");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
@@ -374,7 +374,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
-		cmocka_unit_test(a_run_of_an_old_revision_counts_only_for_a_scheduled_job),
+		cmocka_unit_test(only_a_scheduled_job_keeps_its_last_run_after_an_update),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
 		cmocka_unit_test(cluster_settings_are_accepted_only_up_to_their_limits),

@@ -186,7 +186,7 @@ static void keeping_the_deployed_version_does_not_need_the_registry(void **state
 	lookup.pinned_name = "";
 	lookup.error = "the registry is down";
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
-	/* A deployed version with another tag can't be kept. */
+	/* The deployed digest can't be kept if the tag has changed, here from app:2 to app:1. */
 	expect_resolved("app:2@" DIGEST1, RESOLVE_ALWAYS, "app:1");
 }
 

@@ -93,8 +93,9 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 }
 
 /*
- * The truncation leaves only SEAL_OVERHEAD bytes of the second chunk. An empty final chunk has
- * exactly that size, so the loader could mistake the truncated file for a complete one.
+ * A snapshot is encrypted in chunks, and encryption adds SEAL_OVERHEAD bytes to each. This test
+ * cuts the file SEAL_OVERHEAD bytes into its second chunk. The loader must not mistake that
+ * fragment for an empty final chunk, which has the same size.
  */
 static void a_snapshot_that_is_truncated_just_after_a_chunk_is_refused(void **state)
 {

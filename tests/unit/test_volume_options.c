@@ -24,8 +24,8 @@ static unsigned long failing_flags; /* mount() fails if it is given any of these
 static unsigned n_unmounts;
 
 /*
- * While this is set, the fake access() and mount() functions call vol_release on this volume store.
- * vol_release takes the store's lock, so it would deadlock if the store held that lock during I/O.
+ * Used to check that a volume store does not hold its lock during I/O. If this pointer is set, the
+ * fake access() and mount() call vol_release, which deadlocks if the lock is already held.
  */
 static struct vol_store *store_for_deadlock_check;
 static unsigned n_data_accesses; /* calls to access() on a volume's _data directory */
@@ -62,7 +62,7 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 {
 	static const struct {
 		const char *options;
-		const char *expected; /* last_mount, or NULL if the options are invalid */
+		const char *expected; /* compared with last_mount; NULL for invalid options */
 		unsigned long flags;
 	} rows[] = {
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},
@@ -81,6 +81,7 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 		 MS_SYNCHRONOUS | MS_NOATIME | MS_NODIRATIME},
 		{"type=tmpfs o=nosuid,suid,nodev,dev,relatime", "tmpfs tmpfs ", MS_RELATIME},
 		{"type=tmpfs o=noexec,exec,sync,async,strictatime", "tmpfs tmpfs ", MS_STRICTATIME},
+		/* A bind mount with extra flags ends with a remount, which takes only flags. */
 		{"device=/ o=bind,noexec", "- - -", MS_BIND | MS_REMOUNT | MS_NOEXEC},
 		{"device=/ o=rbind", "/ - -", MS_BIND | MS_REC},
 		{"device=/ o=rbind,ro", "- - -", MS_BIND | MS_REMOUNT | MS_RDONLY},

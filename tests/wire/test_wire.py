@@ -220,14 +220,14 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The first part of this test cancels each call as soon as it starts. That part needs RawClient, because a stock
-    client might reset a stream before sending its HEADERS frame (grpc/grpc#19655). This protocol error would end
-    the connection."""
+    # Cancel each call as soon as it starts. The stock client can't be used for this: it sometimes resets a stream
+    # before sending the stream's headers, which is a fatal protocol error (grpc/grpc#19655).
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
         raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", encode_msg(b"ok")))
         assert any(kind == raw.DATA and stream == 20001 and body.endswith(encode_msg(b"ok"))
                    for kind, _, stream, body in raw.receive_frames()), "the server did not answer"
+    # Cancel each call after its first reply.
     start_streaming_call = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
         call = start_streaming_call(encode_msg(b"x", 100000))

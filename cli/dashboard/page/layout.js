@@ -4,7 +4,7 @@ import { stripPrefix, sum } from './text.js';
 const LABEL_PX = 300; // the width of the column of service names
 const NETWORKS_PX = 60; // the width of the column of network lines
 const UNPLACED_PX = 36; // the width of the column for tasks that have no node
-const ROOMY_COLUMN_PX = 72; // a node's column must be at least this wide to show a full name
+const ROOMY_COLUMN_PX = 72; // the minimum width of a column that shows a node's full name
 const CHARACTER_WIDTH_PX = 7;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');
@@ -20,8 +20,8 @@ export function computeLayout(columns, width) {
 	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
 	// Each node belongs to a group: its zone, or a shared hostname prefix such as "fra-b". Normally each group gets
-	// its own section. In a large cluster, however, a single column may stand for a whole group. The columns are
-	// then divided into sections by a shorter prefix, such as "fra".
+	// its own section. In a large cluster, however, a whole group may be folded into a single column. A section
+	// then holds all the groups that share a shorter prefix, such as "fra".
 	const useShorterPrefixes =
 		columns.some(({ heading }) => heading.folded_range && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {

@@ -35,7 +35,7 @@ int bld_shell_expand(const struct bld_shell_options *options, const char *text, 
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Expands the text and splits it at unquoted white space. The values of unquoted variables are
- * split too. The result is NULL-terminated, or NULL if there are no words.
+ * split too. Sets *ret to a NULL-terminated array of words. If there are none, *ret itself is NULL.
  */
 int bld_shell_expand_words(const struct bld_shell_options *options, const char *text, char ***ret,
 			   struct sw_error *err) SW_MUST_CHECK;

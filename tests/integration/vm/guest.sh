@@ -2,7 +2,8 @@
 # Runs inside the virtual machine that vm.sh boots.
 # Mounts the usual kernel file systems, runs checks.sh, and powers off.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb
-export SWARM_SLOWDOWN=10 # scales all timeouts: the processor is emulated, and the host's load can't be measured here
+# Make all timeouts ten times longer, because the processor is emulated and the host may be busy.
+export SWARM_SLOWDOWN=10
 mount -t sysfs sysfs /sys
 mount -t devtmpfs dev /dev
 mkdir -p /dev/pts /dev/shm /lib/modules
@@ -23,9 +24,9 @@ ln -s /proc/self/fd /dev/fd
 for stream in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${stream%:*}" "/dev/${stream#*:}"; done
 ip link set lo up
 hostname machine
-# Print a heartbeat every 10 seconds, because vm.sh assumes that a silent VM has frozen. Before each heartbeat, look up
-# a new file name. That lookup can't be answered from the cache, so it proves that the host's file server (virtiofsd) is
-# still responding.
+# Print a heartbeat every 10 seconds, because vm.sh assumes that a silent VM has frozen. Before each heartbeat, test for
+# a file whose name has never been used. The answer can't come from a cache, so it proves that the host's file server
+# (virtiofsd) is still responding.
 while sleep 10; do [ -e "/usr/absent-$SECONDS" ] || echo heartbeat; done &
 "$(dirname "$(readlink -f "$0")")/checks.sh" 2>&1
 echo "exit $?"
