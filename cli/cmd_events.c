@@ -51,8 +51,9 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
  * event=ACTION, TYPE=NAME and TYPE=ID, where TYPE is the object's type, as in service=web.
  *
  * To support Docker's filters, we temporarily add their keys to the row, inside an object named
- * "FilterOnly". filter_row_matches searches such objects too. The name and the ID need the same
- * key, so the ID is nested one level deeper. For example:
+ * "FilterOnly". That object is searched by filter_row_matches. A filter such as service=X must
+ * match either the name or the ID, but a JSON object can't have the key "service" twice. The ID
+ * therefore goes into a second, nested "FilterOnly" object:
  *
  *   {"Event": "create", "service": NAME, "FilterOnly": {"service": ID}}
  */

@@ -1,8 +1,8 @@
 /*
  * Filters are matched against the rows that are about to be printed, which are JSON objects. A
- * filter has the form KEY=PATTERN. A string field matches if it starts with the pattern. To get a
- * substring match instead, the code that builds the row wraps the field's value in a one-element
- * array. Fields that can be matched but are not printed go in a nested object named FilterOnly.
+ * filter has the form KEY=PATTERN. A string field matches if it starts with the pattern. If the
+ * string is wrapped in a one-element array, the pattern may appear anywhere in it. Fields that can
+ * be matched but are not printed go in a nested object named FilterOnly.
  */
 #include "cli/filter.h"
 

@@ -2,8 +2,9 @@
  * Stores a manager's Raft ID next to its Raft log. A manager that is removed from the Raft group
  * retires its ID, and starts again with a new ID and an empty log.
  *
- * Normally the ID disappears anyway, because the agent of a demoted node deletes the manager's
- * state directory. Retiring the ID matters if the node is promoted again before that happens.
+ * When a node is demoted, its agent deletes the manager's state directory, including the ID.
+ * However, the node may be promoted again before the directory is deleted. Retiring the ID ensures
+ * that it is not reused in that case.
  */
 #pragma once
 

@@ -232,10 +232,10 @@ char **firewall_foreign_bridges(const struct netns_state *host)
 }
 
 /*
- * Stores in *ret the rule that our chain should have at index `i`; returns false past the end. The
- * first rule accepts traffic to the gate, and the last accepts traffic from the gate. In between,
- * there is a "return" rule for each bridge that belongs to another program, so that our chain does
- * not accept traffic from the gate to that bridge.
+ * Gets the rule that our chain should have at index `i`. Returns false if `i` is past the last
+ * rule. The first rule accepts traffic to the gate, and the last accepts traffic from the gate. The
+ * rules in between are exceptions to the last rule: each is a "return" rule for traffic from the
+ * gate to another program's bridge.
  */
 static bool get_desired_rule(const struct firewall_config *config, size_t i, struct rule *ret)
 {

@@ -75,9 +75,8 @@ void net_lb_record_results(struct host_networking *net, struct sync_batch *batch
 		struct sandbox *sandbox = sandbox_get(net, result->task_id);
 
 		/*
-		 * Skip a sandbox that was removed while the batch ran. The state SANDBOX_WAITING
-		 * means that the sandbox was removed and then requested again, so the result does
-		 * not apply to it.
+		 * Skip a sandbox that was removed while the batch ran. A sandbox in the state
+		 * SANDBOX_WAITING is a replacement for a removed one, so it is skipped too.
 		 */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;

@@ -23,7 +23,10 @@ struct call_env {
 	const uint64_t *node_id; /* *node_id is 0 while this node is not in a cluster */
 };
 
-/* Handlers for calls from managers. All but the last also serve programs on this host. */
+/*
+ * Handlers for calls from managers. Except for probe_on_call, they also serve programs on this
+ * host.
+ */
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

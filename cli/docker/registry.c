@@ -98,8 +98,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
  * message arrives, and the agent sends that message only after it has found the image. A missing
  * image or a wrong password can therefore be reported as an HTTP status.
  *
- * r->state holds the ID of the image that had the requested name before the pull, or "" if there
- * was none.
+ * r->state holds the image's ID from before the pull, or "" if this node did not have the image.
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {

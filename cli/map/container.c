@@ -20,7 +20,7 @@ static const char *const health_names[] = {"none", "starting", "healthy", "unhea
 
 /* ---- configuration (the spec's settings override the image's) ---- */
 
-/* Whether the spec sets or unsets the same environment variable as `entry`, which is NAME=VALUE. */
+/* `entry` has the form NAME=VALUE. Returns true if the spec sets or unsets the variable NAME. */
 static bool has_env_variable(const Pb__ContainerSpec *spec, const char *entry)
 {
 	size_t name_len = strcspn(entry, "=");

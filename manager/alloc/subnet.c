@@ -78,7 +78,7 @@ void allocator_track_node_routes(struct allocator *a, const Pb__Node *node, bool
 		struct ordered_map_key key = {(uint64_t)address << 8 | prefix_len, node->id};
 
 		if (present)
-			ordered_map_set(&a->routes, key, a);
+			ordered_map_set(&a->routes, key, a /* any non-NULL value */);
 		else
 			ordered_map_remove(&a->routes, key);
 	}

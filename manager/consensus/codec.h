@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
- * trusts nothing: every length is checked before memory is allocated. The decoder also checks entry
- * types, the order of terms and the format of configurations. libraft checks those three things
- * only with assertions, which Debian's build disables.
+ * trusts nothing: every length is checked before memory is allocated. The decoder also validates
+ * entry types, term order and encoded configurations, because libraft checks them only with
+ * assertions, and Debian's build disables those.
  */
 #pragma once
 

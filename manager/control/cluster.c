@@ -101,8 +101,8 @@ uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c)
 }
 
 /*
- * Checks that the request leaves the read-only fields unchanged. Sets *ret_unchanged if the request
- * changes nothing at all.
+ * Fails if the request changes a read-only field. Sets *ret_unchanged if `requested` is identical
+ * to `old`.
  */
 static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *requested,
 				  bool *ret_unchanged, struct sw_error *err)

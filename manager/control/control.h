@@ -23,8 +23,8 @@ struct control_env {
 	/** Fills `out` with the members of the Raft group, and returns the count. */
 	size_t (*list_managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
 	/**
-	 * Returns the channel to the leader, or NULL if we are the leader. If there is no leader,
-	 * returns NULL and sets *ret_err. This callback is optional.
+	 * Returns the channel to the leader. Returns NULL if this manager is the leader, or if
+	 * there is no leader; only the second case sets *ret_err. This callback is optional.
 	 */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/** Gets the term and index of the last entry in this manager's log, committed or not. */

@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 enum {
-	/* the longest that one manager's turn may delay the others */
+	/* the maximum time for which one manager's turn may delay the others */
 	RESTART_TURN_MAX_MS = 60000,
 	/* how long a new leader waits to grant a turn */
 	RESTART_TURN_DELAY_AFTER_ELECTION_MS = 5000,

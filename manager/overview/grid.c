@@ -120,8 +120,8 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 	for (const struct tally_cell *counts;
 	     (counts = ordered_map_next_with_prefix(&it, revision->id)) != NULL;) {
 		/*
-		 * `it.key.second` is the column's key. For a column with a single node, the key is
-		 * that node's ID. For any other column, store_node returns NULL.
+		 * `it.key.second` is the column's key. If the column shows a single node, the key
+		 * is that node's ID. Otherwise, no node has that ID, and `n` is NULL.
 		 */
 		const Pb__Node *n = store_node(b->overview->store, it.key.second);
 		bool down = n != NULL && node_is_down(n);

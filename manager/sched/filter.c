@@ -225,8 +225,8 @@ _Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
 
 /*
  * Returns the main reason why the task is waiting: a filter's index, REASON_VOLUME or REASON_OTHER.
- * Only the first reason in the task's message is examined, because the message begins with the
- * filter that refused the most nodes (see describe_filter_refusals).
+ * The task's message lists the reasons from most to least common (see describe_filter_refusals), so
+ * only the first one is examined.
  */
 size_t sched_wait_reason(const Pb__Task *t)
 {

@@ -40,7 +40,7 @@ struct sched {
 	struct ordered_map failures; /* (revision, node) -> struct recent_failures */
 	/* (service, task) -> committed Pb__Task waiting to be placed */
 	struct ordered_map waiting_tasks;
-	/* the next pass must retry the waiting tasks, for example because resources were freed */
+	/* set when a waiting task may now fit, for example because resources were freed */
 	bool must_retry_waiting_tasks;
 };
 
@@ -165,8 +165,9 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
  * Reserves the resources of a task that was placed in this pass, and counts the task in
- * `family_task_counts`. At the end of the pass, sched_run undoes both changes by passing a `sign`
- * of -1, because the task is counted again when the transaction is applied.
+ * `family_task_counts`. The task will be counted again when the transaction is applied, so
+ * sched_run undoes both changes at the end of the pass, by calling this function with a `sign` of
+ * -1.
  */
 void sched_account_for_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
 				      int sign);

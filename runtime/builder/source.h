@@ -15,8 +15,9 @@ struct source {
 };
 
 /**
- * Resolves `name` to a named context (--build-context), a stage (by name or number) or an image, in
- * that order; "" means the build's main context. If the source is a stage, waits for it to finish.
+ * Finds the source called `name`. First tries the named contexts (--build-context), then the stages
+ * (by name or number), and finally the images. An empty name means the build's main context.
+ * If the source is a stage, waits for it to finish.
  */
 int source_find(struct step *s, const char *name, struct source *ret) SW_MUST_CHECK;
 void source_fini(struct source *src);

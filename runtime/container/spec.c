@@ -214,8 +214,8 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
 
 /*
  * Applies systemd's default limits on open files, as Docker does, unless the spec sets its own.
- * Without a default, containers would inherit this daemon's limit, and programs that close all
- * descriptors up to the limit would take seconds to start.
+ * Without a default, containers would inherit this daemon's very high limit. Some programs close
+ * every possible descriptor at startup, which would then take seconds.
  */
 static void add_default_open_file_limit(const struct config_draft *d, json_t *rlimits)
 {

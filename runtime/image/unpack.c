@@ -211,8 +211,8 @@ void img_unpack_require_uncompressed(struct img_unpack *u)
 int img_unpack_feed(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
 	/*
-	 * For an uncompressed archive, skip `compressed_hash`, which would equal
-	 * `decompressed_hash`.
+	 * If the archive is not compressed, the two hashes are equal, so only `decompressed_hash`
+	 * is computed.
 	 */
 	if (!img_inflate_is_uncompressed(u->decompressor))
 		sw_sha256_add(u->compressed_hash, p, n);

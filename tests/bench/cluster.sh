@@ -23,7 +23,7 @@ median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 format_rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
 # Prints the total memory use of several processes, counting shared pages once. Dirty pages are counted for every
-# process. For each mapped file, clean pages are counted only for the process with the most such pages.
+# process. The clean pages of a mapped file are shared, so only the largest per-process count is added.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '

@@ -41,9 +41,9 @@ static struct input split_input(const char *p, size_t n)
 }
 
 /*
- * Pretends to read `path`, and returns one part of the input instead. The first character of the
- * file name selects the part: c.yml gets part 0, a.yml gets part 1, and b.yml gets part 2. A .env
- * file always gets part 3.
+ * Pretends to read `path`, and returns one part of the input instead. A .env file gets part 3. For
+ * other files, the part number is the character code of the name's first letter, modulo 3: c.yml
+ * gets part 0, a.yml gets part 1, and b.yml gets part 2.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)

@@ -15,7 +15,8 @@ fetch() { # PORT [CURL-OPTION...]: sends a request to n2 from outside the cluste
 }
 # Every attempt uses the same source port, so conntrack treats the second attempt as a retransmission of the first.
 fetch_from_old_service() { fetch 8101 --local-port 20000; }
-# A sandbox's name ends with the position of its address in the subnet.
+# Prints the address of each sandbox (a container's network namespace) on n2, as an offset into the subnet. The offset
+# is the last part of the sandbox's name.
 address_offsets() { ls "$run_dir/n2/run/net/netns" | sed -n 's/^s-.*-//p'; }
 
 start_lab 2 1
@@ -28,7 +29,7 @@ for node in n1 n2; do "$lab_script" kill $node all; done
 "$lab_script" start n2
 check "the dead container's sandbox is removed" within 20 output_is "" address_offsets
 check "a request to the old service gets no answer" not fetch_from_old_service
-# The next agent finds no sandbox, but must still know that the address was in use.
+# Restart the agent again. Although the sandbox is now gone, the agent must remember that its address was in use.
 "$lab_script" kill n2 agent
 "$lab_script" start n2
 

@@ -93,7 +93,7 @@ check "traffic flows while an agent is dead" \
 "$lab_script" start n2
 check "traffic flows when the agent is back" \
 	within 10 bash -c "fetch_from_task e_secretclient $secret_web_ip | grep -q payload-of-secret-network"
-check "the WireGuard key is neither in a log nor on disk" \
+check "the WireGuard key is in neither the logs nor the state directory" \
 	bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] &&
 	! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
 

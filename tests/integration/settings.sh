@@ -35,7 +35,7 @@ check "the node reports its memory minus the reservation" \
 	output_is $(($(host_memory_bytes) - (300 << 20))) node_memory_bytes n2
 check "a new service requests more memory than any node offers" \
 	create_service large --reserve-memory $(($(host_memory_bytes) - (200 << 20)))
-check "the task waits and reports why" \
+check "its task stays pending, and 'service ps' says why" \
 	within 5 output_matches 'insufficient resources' ctl n1 service ps large --no-trunc
 check "the service is removed" ctl n1 service rm large
 

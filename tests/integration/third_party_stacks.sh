@@ -32,7 +32,7 @@ prometheus__docker-stack                                                 env_fil
 promstack__pushgateway_docker-stack                                      configs.*No such file'
 export DOMAIN=example.org USERNAME=u HASHED_PASSWORD=h EMAIL=e@example.org CONSUL_REPLICAS=0 TRAEFIK_REPLICAS=1
 
-# Prints the image names used in the files above, except names that contain variables.
+# Prints the image names used in the stack files listed above, except names that contain variables.
 image_names() {
 	local file
 	while read -r file _; do grep -hE '^ +image:' "$cases_dir/$file.yml"; done <<<"$expectations" |

@@ -51,9 +51,9 @@ watch_console() {
 	touch "$work_dir/frozen"
 	kill -9 "$(cat "$work_dir/qemu.pid")"
 }
-# Boots the machine with only one processor, because it sometimes froze with two. The option maxcpus=2 does not start a
-# second processor; it only makes QEMU keep the memory barriers that virtiofsd relies on.
-# SWARM_BIN reaches init as an environment variable, like any NAME=VALUE parameter that the kernel does not recognize.
+# Boots the machine with only one processor, because it sometimes froze with two. With one processor, QEMU would omit
+# memory barriers that virtiofsd relies on. The option maxcpus=2 prevents that, without starting a second processor.
+# The kernel passes unknown parameters, such as SWARM_BIN, to init as environment variables.
 run_machine() {
 	local socket=$work_dir/files.${#background_pids[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work_dir/virtiofsd.log" 2>&1 &

@@ -99,7 +99,7 @@ check "the restarted agent does not mount the tmpfs a second time" output_is 1 s
 check "'volume ls' shows the nodes and tasks that use a volume" within 10 output_is 's_hostdir n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_hostdir --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 # The managers have no record of the volume s_web-1, because its name comes from a template.
-check "'volume ls' shows a volume that the managers have no record of" \
+check "'volume ls' shows a volume that is unknown to the managers" \
 	output_is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "no volume is listed as unused" output_is "" ctl n1 volume ls --filter dangling=true -q
 check "'volume rm' refuses a volume that is in use, even if the managers have no record of it" \
@@ -198,7 +198,7 @@ check "the volume's source directory is kept" output_is deep cat "$work_dir/srv/
 check "a volume with data is removed" output_is s_plain ctl n1 volume rm s_plain
 check "the volume's data is gone" not test -e "$(data_dir n2 s_plain)"
 check "the cluster no longer lists the volume" output_is "" ctl n1 volume ls --filter name=s_plain -q
-check "removing an unknown volume fails" output_matches 's_plain' not ctl n1 volume rm s_plain
+check "an unknown volume can't be removed" output_matches 's_plain' not ctl n1 volume rm s_plain
 "$lab_script" kill n2 all
 check "'volume ls' reports a node that is down" within 30 output_matches 'node n2 is down' ctl n1 volume ls
 check "'volume ls' still lists the known volumes" output_matches s_mem ctl n1 volume ls

@@ -43,8 +43,8 @@ static struct rpc_server {
 	struct rpc_server_options options;
 	struct rpc_method_table tables[16];
 	/*
-	 * The remaining fields describe the next incoming call. mock_rpc_set_caller and
-	 * mock_rpc_set_send_capacity set them.
+	 * The remaining fields describe the next incoming call. They are set by mock_rpc_set_caller
+	 * and mock_rpc_set_send_capacity.
 	 */
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;

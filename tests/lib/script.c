@@ -1,6 +1,6 @@
 /*
  * Drives parts of the agent with transcripts (test scripts; see script.h). Each line of a
- * transcript holds one or more commands. Whatever they print is recorded below that line.
+ * transcript holds one or more commands. Whatever the commands print is recorded below that line.
  */
 #include "tests/lib/script.h"
 
@@ -383,7 +383,7 @@ static const struct transcript_command commands[] = {
 	{"reply", do_reply},             /* FIELDS: replies to the agent's latest unary call */
 	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */
 	{"wait", do_advance_clock},      /* MS: advances the clock */
-	{"fail", do_inject_failure},     /* OPERATION: injects failures for the rest of the line */
+	{"fail", do_inject_failure},     /* OPERATION: makes it fail for the rest of the line */
 	/* for the rest of the line, commands do not wait for threads to finish */
 	{"ignore-threads", do_ignore_threads},
 	/* TEXT: waits until TEXT is printed; "until blocked" waits for a send to be refused */

@@ -280,7 +280,7 @@ static void the_depth_of_directories_is_limited(void **state)
 	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ETOOBIG);
 }
 
-/* The fake entries reach the limit exactly, and the one real entry in "from" exceeds it. */
+/* readdir returns DIR_ENTRIES_MAX fake entries, so the first real entry is one too many. */
 static void a_directory_with_too_many_entries_is_an_error(void **state)
 {
 	char hex[65], **matched_paths = NULL;

@@ -203,7 +203,10 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "moved"), 0);
 	advance_clock(50);
 	assert_int_equal(consensus_core_last_index(fixture.core), 2);
-	/* Node 4 is not a member, but it gets no removal notice before the barrier is committed. */
+	/*
+	 * A non-member such as node 4 is normally told that it has been removed. The leader sends
+	 * no such notice until the barrier is committed.
+	 */
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(find_sent_frame(4, CONSENSUS_FRAME_REMOVED, NULL));
 	receive_ack(2, 2);
@@ -330,7 +333,7 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 	assert_int_equal(fixture.membership_change_status, 0);
 }
 
-static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address(void **state)
+static void a_silent_voter_can_be_removed_and_does_not_block_an_address_change(void **state)
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
@@ -469,7 +472,7 @@ int main(void)
 			a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed,
 			teardown),
 		cmocka_unit_test_teardown(
-			a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address,
+			a_silent_voter_can_be_removed_and_does_not_block_an_address_change,
 			teardown),
 		cmocka_unit_test_teardown(
 			a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost, teardown),

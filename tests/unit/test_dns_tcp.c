@@ -50,8 +50,8 @@ static size_t get_single_view(void *arg, uint64_t task_id, const struct view **r
 	return 1;
 }
 
-/* Opens a socket in the namespace, and calls `attach` (bind or connect) for port 53. */
-static int open_socket(int ns_fd, int type, __typeof__(bind) *attach, const char *address)
+/* Opens a socket in the namespace, and binds or connects it to port 53 of `address`. */
+static int open_socket(int ns_fd, int type, __typeof__(bind) *bind_or_connect, const char *address)
 {
 	struct sockaddr_in addr = {
 		.sin_family = AF_INET, .sin_port = htons(53), .sin_addr = {inet_addr(address)}};
@@ -61,7 +61,7 @@ static int open_socket(int ns_fd, int type, __typeof__(bind) *attach, const char
 	fd = socket(AF_INET, type, 0);
 	ns_switch_back(host_ns_fd);
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-	assert_int_equal(attach(fd, (struct sockaddr *)&addr, sizeof addr), 0);
+	assert_int_equal(bind_or_connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	return fd;
 }
 

@@ -213,7 +213,7 @@ static void run_request(struct transcript *t, const char *line)
 			 *request = NULL, *response = NULL;
 	char *fields = split_at(line_copy, " | "), *path = split_at(line_copy, " "),
 	     *body_text = split_at(path, " ");
-	const char *method = line_copy; /* the splits have left only the first word */
+	const char *method = line_copy; /* split_at has cut off all but the first word */
 	sw_auto(sw_buf) struct sw_buf body = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	if (sw_streq(body_text, "tar"))
@@ -230,9 +230,9 @@ static void run_request(struct transcript *t, const char *line)
 	record_lines(t, "> ", fake_manager->canned.requests, lookups, false);
 	record_response(t, response, fields);
 	/*
-	 * Not every request is worth repeating with injected failures. An exec instance can be
-	 * started only once. A response to HEAD can't carry an error message. A request with
-	 * filters makes the same calls as one without.
+	 * Repeat the request with injected failures, where that is useful. For example, skip exec
+	 * requests (an instance can be started only once), HEAD requests (the response has no error
+	 * message) and filtered requests (filters don't change the calls).
 	 */
 	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&
 	    sw_skip_prefix(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
@@ -404,7 +404,7 @@ static void the_oom_killer_picks_the_server_before_any_container(void **state)
 	assert_true(atoi(text) >= 500);
 }
 
-static void docker_top_lists_the_processes_in_the_cgroup_of_the_container(void **state)
+static void docker_top_lists_the_processes_in_the_container_cgroup(void **state)
 {
 	sw_autofree char *answer_line = sw_asprintf(
 		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
@@ -599,7 +599,7 @@ int main(void)
 		cmocka_unit_test(each_socket_has_its_own_connection_limit),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
-		cmocka_unit_test(docker_top_lists_the_processes_in_the_cgroup_of_the_container),
+		cmocka_unit_test(docker_top_lists_the_processes_in_the_container_cgroup),
 		cmocka_unit_test(docker_top_truncates_long_command_lines),
 		cmocka_unit_test(docker_top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_time_is_divided_evenly_among_the_processors),

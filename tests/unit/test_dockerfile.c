@@ -419,9 +419,9 @@ static void run_instruction_case(const json_t *test_case)
 		const char *line_prefix = strstr(expected, "on line ");
 		const char *colon = line_prefix != NULL ? strstr(line_prefix, ": ") : NULL;
 		/*
-		 * The unknown instruction "AS" is equally close to ADD and to ARG, so our
-		 * suggestion may differ from BuildKit's. Any suggestion that begins with "A" or "a"
-		 * is therefore removed from the expected message.
+		 * The error for an unknown instruction suggests a similar one. For "AS", ADD and
+		 * ARG are equally good, so we may choose differently from BuildKit. Suggestions
+		 * that begin with "A" or "a" are therefore not compared.
 		 */
 		const char *suggestion = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);

@@ -1,9 +1,9 @@
 // links: proto
 /*
- * Tests how a node's generic resources are parsed and assigned to tasks. A resource is either
- * discrete, with a count ("gpu=2"), or named ("gpu=card0"). A task claims the resources that
- * generic_resources_pick chooses for it. Some cases come from swarmkit's tests, and are read from
- * the directory given by the macro SW_CASES_DIR.
+ * Tests how a node's generic resources are parsed and assigned to tasks. A resource is either a
+ * plain count ("gpu=2") or a named item ("gpu=card0"). When generic_resources_pick assigns a
+ * resource to a task, the task is said to claim it. Some cases come from swarmkit's tests, and are
+ * read from the directory given by the macro SW_CASES_DIR.
  */
 #include "base/fs.h"
 #include "base/mem.h"

@@ -560,23 +560,24 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_describe_type(TYPE_OBJECT_LIST), "a list");
 }
 
-/*
- * `arg` points to the name of the key being searched for. If `k` is that key and the schema refuses
- * it, this function reports the match by setting the name to NULL.
- */
-static void clear_name_if_key_is_refused(void *arg, const char *path, const struct schema_key *k)
+struct key_search {
+	const char *name;
+	bool is_refused;
+};
+
+static void search_for_refused_key(void *arg, const char *path, const struct schema_key *k)
 {
-	const char **name = arg;
+	struct key_search *search = arg;
 
 	(void)path;
-	if (k->support == SCHEMA_REFUSED && *name != NULL && sw_streq(k->name, *name))
-		*name = NULL;
+	if (k->support == SCHEMA_REFUSED && sw_streq(k->name, search->name))
+		search->is_refused = true;
 }
 
 /*
- * Ignoring one of these keys with a warning would leave a service without something that it needs.
- * Two of the names are ambiguous: here, "image" is the option of a volume mount, and "devices" is
- * the resource reservation.
+ * These keys are not supported. Ignoring them could break a service, so a warning is not enough.
+ * In this list, "image" means the option of a volume mount, and "devices" means the resource
+ * reservation. The service keys with the same names are supported.
  */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {
@@ -587,11 +588,11 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 
 	(void)state;
 	for (char **name = names; *name != NULL; name++) {
-		const char *unmatched_name = *name;
+		struct key_search search = {.name = *name};
 
-		schema_walk(&schema_top_level, clear_name_if_key_is_refused, &unmatched_name);
-		if (unmatched_name != NULL)
-			fail_msg("%s is not refused", unmatched_name);
+		schema_walk(&schema_top_level, search_for_refused_key, &search);
+		if (!search.is_refused)
+			fail_msg("%s is not refused", *name);
 	}
 }
 

@@ -248,8 +248,8 @@ static void the_backoff_after_each_failed_pass_doubles_up_to_five_seconds(void *
 }
 
 /*
- * The leader limits the size of a pass. Each pass that is too large to commit makes the leader
- * divide that limit by four. The test begins with two such passes.
+ * The leader limits the size of a pass. Whenever a pass is too large to commit, the leader divides
+ * the limit by four. The test begins with two such passes.
  */
 static void a_reduced_size_limit_doubles_after_each_successful_pass(void **state)
 {

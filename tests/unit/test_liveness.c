@@ -86,8 +86,8 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 }
 
 /*
- * While an agent is restarting, its host refuses connections, which shows that the host is still
- * up. The agent has LIVENESS_AGENT_RESTART_MS to come back.
+ * While an agent is restarting, its host refuses connections. A refusal shows that the host is
+ * still up, so the agent is given LIVENESS_AGENT_RESTART_MS to come back.
  */
 static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **state)
 {

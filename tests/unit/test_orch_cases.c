@@ -18,8 +18,8 @@ static const struct {
 	const char *name, *reason;
 } deviations[] = {
 	/*
-	 * This scenario constrains node.name, which we reject. add_constraint uses node.role
-	 * instead.
+	 * This scenario has a placement constraint on node.name, a key that we don't support. Our
+	 * version (add_constraint) uses node.role instead.
 	 */
 	{"update-placement-only-keeps-tasks", "node.name is not a valid constraint key"},
 };

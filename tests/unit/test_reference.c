@@ -75,8 +75,8 @@ static void names_are_normalized(void **state)
 	run_name_cases("refs/docker-ref.json", img_ref_parse_canonical);
 	run_name_cases("refs/parse.json", img_ref_parse_without_defaults);
 	/*
-	 * Upstream has a special parser for input that may be either an ID or a name. We make that
-	 * distinction in the image store, so these cases use the usual parser.
+	 * Upstream runs these cases through a special parser that accepts both IDs and names. We
+	 * have no such parser, because IDs are recognized by our image store.
 	 */
 	run_name_cases("refs/any.json", img_ref_parse);
 }

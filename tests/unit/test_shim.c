@@ -45,6 +45,9 @@
 
 enum { MAX_TEXT_SIZE = 1 << 20, TIME_LIMIT_S = 60 };
 
+/* A harmless shim option, for tests that need no particular one. */
+#define PLACEHOLDER_OPTION "log_files=2"
+
 /* ---- the OCI runtime ---- */
 
 static const char *option_value(int argc, char **argv, const char *option)
@@ -149,7 +152,7 @@ static struct {
 	char dir[40];
 	char *answer; /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
 	char *log;    /* lines of the form "TIME STREAM F TEXT", where F marks a full line */
-	/* "CODE SIGNAL UNIX_TIME"; the tests ignore everything after the time's first digit */
+	/* "CODE SIGNAL UNIX_TIME"; the tests compare only a prefix of this text */
 	char *exit_file_text;
 } fixture;
 
@@ -227,10 +230,7 @@ static void wait_for_shim(pid_t shim_pid)
 	fixture.exit_file_text = read_fixture_file("exit");
 }
 
-/*
- * Runs a container until it exits. If a test needs no particular option, it passes "log_files=2" as
- * a placeholder.
- */
+/* Runs a container until it exits. */
 static void run_container(const char *script, const char *option)
 {
 	wait_for_shim(start_shim(script, option));
@@ -252,7 +252,7 @@ static void the_shim_records_the_output_and_the_exit_status(void **state)
 	sw_autofree char *pid_text = NULL, *expected_answer = NULL;
 
 	(void)state;
-	run_container("out one\nerr two\nout three\nexit 7\n", "log_files=2");
+	run_container("out one\nerr two\nout three\nexit 7\n", PLACEHOLDER_OPTION);
 	pid_text = read_fixture_file("pid");
 	expected_answer = sw_asprintf("ok %s\n", pid_text);
 	assert_string_equal(fixture.answer, expected_answer);
@@ -292,7 +292,7 @@ static void the_end_of_the_output_is_not_lost_if_the_disk_is_slow(void **state)
 		_exit(count_lines_slowly(fifo));
 	for (int i = 0; i < N_LINES; i++)
 		sw_buf_addf(&script, "out %01000d\n", i);
-	run_container(sw_buf_str(&script), "log_files=2");
+	run_container(sw_buf_str(&script), PLACEHOLDER_OPTION);
 	sw_buf_fini(&script);
 	assert_int_equal(waitpid(reader_pid, &status, 0), reader_pid);
 	assert_int_equal(WEXITSTATUS(status), N_LINES);
@@ -301,14 +301,14 @@ static void the_end_of_the_output_is_not_lost_if_the_disk_is_slow(void **state)
 static void death_by_signal_is_distinguished_from_a_normal_exit(void **state)
 {
 	(void)state;
-	run_container("signal 9\n", "log_files=2");
+	run_container("signal 9\n", PLACEHOLDER_OPTION);
 	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "137 9 1"));
 }
 
 static void a_runtime_error_is_reported(void **state)
 {
 	(void)state;
-	run_container("refuse no such file: /srv\n", "log_files=2");
+	run_container("refuse no such file: /srv\n", PLACEHOLDER_OPTION);
 	assert_string_equal(fixture.answer, "err no such file: /srv\n");
 	assert_string_equal(fixture.exit_file_text, "");
 }
@@ -317,7 +317,7 @@ static void a_container_does_not_inherit_ignored_signals(void **state)
 {
 	(void)state;
 	/* Signal 13 is SIGPIPE. */
-	run_container("signal 13\nout survived\n", "log_files=2");
+	run_container("signal 13\nout survived\n", PLACEHOLDER_OPTION);
 	assert_null(strstr(fixture.log, "survived"));
 }
 
@@ -352,7 +352,7 @@ static void the_size_of_a_log_is_limited(void **state)
 static void unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open(void **state)
 {
 	(void)state;
-	run_container("orphan\nunfinished last\nexit 3\n", "log_files=2");
+	run_container("orphan\nunfinished last\nexit 3\n", PLACEHOLDER_OPTION);
 	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "3 0 1"));
 	assert_non_null(strstr(fixture.log, " last\n"));
 	assert_non_null(strstr(fixture.log, "stdout"));
@@ -416,7 +416,8 @@ static void disconnected_clients_do_not_count_toward_the_attach_limit(void **sta
 	assert_int_equal(mkfifo(fifo, 0600), 0);
 	shim_pid = start_shim(script, "attach=1");
 	/*
-	 * Each real client follows a disconnected one. Only the last real client is over the limit.
+	 * Attach disconnected and connected clients alternately. Only the connected ones count, so
+	 * only the very last client exceeds the limit.
 	 */
 	for (int i = 0; i <= ATTACH_CLIENTS_MAX; i++) {
 		attach_client(NULL);
@@ -498,7 +499,7 @@ static void the_exit_file_appears_only_after_it_is_synced(void **state)
 	(void)state;
 	assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
 	assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter), 0);
-	run_container("exit 0\n", "log_files=2");
+	run_container("exit 0\n", PLACEHOLDER_OPTION);
 	assert_non_null(sw_skip_prefix(fixture.answer, "ok "));
 	assert_string_equal(fixture.exit_file_text, "");
 }

@@ -70,8 +70,8 @@ static void the_signal_is_delayed_while_connections_are_queued(void **state)
 }
 
 /*
- * Counting queued connections is slow. If the agent always counted them, it would spend five
- * seconds doing so when a thousand tasks stop together.
+ * Counting queued connections is slow. If the agent counted them at every poll, stopping a thousand
+ * tasks at once would cost five seconds of counting.
  */
 static void queued_connections_are_counted_only_when_needed(void **state)
 {

@@ -88,8 +88,8 @@ function networkLines() {
 }
 
 /**
- * Draws the parts of the network lines that cross one row. A stack's heading lies between two service rows,
- * so its `rowIndex` is fractional, such as 2.5.
+ * Draws the parts of the network lines that cross one row. A stack's title row lies between two service rows, so its
+ * `rowIndex` is fractional, such as 2.5.
  */
 const networkSegments = (lines, rowIndex, attachedNetworks) => html('span.networks',
 	{ 'aria-hidden': 'true', title: attachedNetworks.join(', ') },
@@ -99,7 +99,7 @@ const networkSegments = (lines, rowIndex, attachedNetworks) => html('span.networ
 		style: { '--lane': line.lane },
 	})));
 
-const stackHeading = (row, networkCell) => html('div.row.stack-heading', { 'aria-hidden': 'true' },
+const stackTitleRow = (row, networkCell) => html('div.row.stack-heading', { 'aria-hidden': 'true' },
 	html('span.label', html('b', row.heading.group), `generation ${row.generation}`),
 	networkCell,
 	cluster.overview.columns.map((column, i) =>
@@ -261,7 +261,7 @@ function rebuild() {
 	meterRows = RESOURCES.map(newMeterRow);
 	const body = html('div', { role: 'rowgroup' },
 		overview.rows.map((row, i) => [
-			isFirstRowOfStack(row, i) && stackHeading(row, networkSegments(lines, i - 0.5, [])),
+			isFirstRowOfStack(row, i) && stackTitleRow(row, networkSegments(lines, i - 0.5, [])),
 			rowViews[i].element,
 		]),
 		meterRows.map(meter => meter.element));

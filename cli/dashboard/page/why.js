@@ -20,7 +20,8 @@ function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 	let isFetching = false;
 
 	async function refresh() {
-		// dataChanged remembers one value per element. Here errorBox serves only as the key for that value.
+		// dataChanged compares its second argument with the one from the previous call. It stores that argument
+		// under an element; any element would do, so we use errorBox.
 		if (isFetching ||
 			!dataChanged(errorBox,
 				[watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_INTERVAL_MS)]))

@@ -82,11 +82,12 @@ static bool parse_mode(const char *s, struct bld_mode *m)
 			.symbol = '=', .class_mask = ALL_BITS, .bits = (mode_t)octal};
 		return *end == 0 && octal >= 0 && octal <= ALL_BITS;
 	}
-	do
-		if (!parse_clause(&s, m))
-			return false;
-	while (*s == ',' && s++ != NULL);
-	return *s == 0;
+	while (parse_clause(&s, m)) {
+		if (*s != ',')
+			return *s == 0;
+		s++;
+	}
+	return false;
 }
 
 int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err)
