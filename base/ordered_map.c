@@ -42,8 +42,8 @@ void ordered_map_fini(struct ordered_map *m)
 }
 
 /*
- * Returns the index of the chunk in which `k` belongs: the last one whose lower bound is <= k.
- * Returns 0 if there is no such chunk.
+ * Returns the index of the chunk in which `k` belongs. This is the last chunk whose lower bound is
+ * <= k. The first chunk also takes any key that is below all the bounds.
  */
 static size_t find_chunk(const struct ordered_map *m, struct ordered_map_key k)
 {

@@ -66,8 +66,8 @@ void relay_resume(struct relay *r);
  */
 bool relay_write(struct relay *r, const void *p, size_t n);
 /**
- * Shuts down the writing side once everything queued has been written. If the file is not a socket,
- * it is closed instead.
+ * Shuts down the writing side once everything queued has been written. Only sockets support this;
+ * any other file is closed completely.
  */
 void relay_end_writing(struct relay *r);
 /**

@@ -78,5 +78,8 @@ static inline void sw_strv_cleanup(char ***v)
 #define sw_autostrv __attribute__((cleanup(sw_strv_cleanup)))
 /** Splits `s` at each `sep`. If `s` is empty, the result holds one empty string. */
 char **sw_strv_split(const char *s, char sep);
-/** Whether name[i] starts a new word, as "Status" does in "TLSStatus". False if `i` is 0. */
+/**
+ * Whether a word ends just before name[i] and another begins there. In "TLSStatus", this is true
+ * only if `i` is 3.
+ */
 bool sw_is_camel_case_boundary(const char *name, size_t i);

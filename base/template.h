@@ -1,7 +1,7 @@
 /**
  * The subset of Go templates that is commonly used with Docker: text, fields, pipelines, variables,
- * if, with, range, comments, and the functions in template_functions.c. {{define}} and {{template}}
- * are not supported.
+ * comments, {{if}}, {{with}}, {{range}}, and the functions in template_functions.c. {{define}} and
+ * {{template}} are not supported.
  *
  * A template's output is bounded by the buffer's limit, and its running time by a maximum number of
  * steps. Errors begin with "template:LINE:COLUMN: ".
@@ -23,8 +23,8 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out,
 struct template_options {
 	/**
 	 * If set, the template is only checked for errors, so the data need not be known yet. Every
-	 * branch is checked, whether or not it would be taken. A null in the data stands for an
-	 * unknown value, which is assumed to have every field. `lookup` is not called.
+	 * branch is checked, whether or not it would be taken. Use null for any value that is not
+	 * known; accessing a field of such a value is not an error. `lookup` is not called.
 	 */
 	bool check_only;
 	/**

@@ -3,7 +3,8 @@
  *
  * The file lists the zone's clock changes. For times after the last one, the offset comes from the
  * POSIX TZ string in the file's footer, such as "EST5EDT,M3.2.0,M11.1.0". The dates in that string
- * must have the form Mmonth.week.weekday, which is the only form that tzdata uses.
+ * must be written as in this example: "M", followed by the month, week and weekday. The tz database
+ * uses no other form.
  */
 #pragma once
 

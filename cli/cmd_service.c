@@ -382,8 +382,8 @@ struct log_printer {
 	bool is_single_container; /* the argument names one container, so lines get no prefix */
 	bool interrupted;
 	/*
-	 * Long lines arrive in pieces. While a line is only partly printed, this is the line's
-	 * destination (stdout or stderr). Otherwise it is NULL.
+	 * Long lines arrive in pieces. This is the stream (stdout or stderr) that holds a partly
+	 * printed line, or NULL if there is no such line.
 	 */
 	FILE *partial_line_file;
 	uint64_t partial_line_task_id; /* the task that wrote the partly printed line */

@@ -23,7 +23,7 @@ as_root() {
 	if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
 }
 
-# Waits for dpkg's lock, because a host that has just booted may still be installing its own updates.
+# Runs apt-get, and lets it wait for dpkg's lock: a host that has just booted may still be installing its own updates.
 apt_get() { as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300 "$@" </dev/null; }
 
 main() {

@@ -1,5 +1,6 @@
 /*
- * The manager uses its node's certificate, which the agent renews.
+ * Loads the manager's certificate. The manager shares this certificate with its node's agent, which
+ * normally keeps it renewed.
  *
  * If the cluster is switched off for months, all certificates expire. The managers then reject each
  * other's connections, so there is no leader to issue new certificates. However, each manager has
@@ -100,8 +101,8 @@ static void ca_key_search_on_entry(void *arg, uint64_t index, const uint8_t *dat
  * the result.
  *
  * The unapplied entries of the Raft log are searched too, because after a restart, nothing is
- * applied until there is a leader. Even an uncommitted entry is safe to use, since this node
- * already trusts that root CA.
+ * applied until there is a leader. It does not matter whether an entry is committed: we accept it
+ * only if it holds the root CA that this node already trusts.
  */
 static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, const char *ca_pem)
 {

@@ -22,8 +22,9 @@ struct gate_service {
 	uint64_t id;
 	uint64_t last_change_generation;
 	/*
-	 * The last generation in which the service's layout changed. The layout consists of the
-	 * service's ports and whether it has any ready task.
+	 * The last generation in which the service's layout changed. A layout change means that the
+	 * service's ports changed, or that the service gained its first ready task or lost its last
+	 * one.
 	 */
 	uint64_t layout_generation;
 	struct gate_port_mapping *ports;
@@ -54,7 +55,7 @@ struct gate {
 	uint32_t (*get_local_address)(void *arg, uint64_t task_id);
 	void *arg;
 	uint64_t generation;
-	/* the last generation in which the nodes or any service's layout changed */
+	/* The last generation that changed either the set of nodes or the layout of a service. */
 	uint64_t layout_generation;
 	uint64_t nodes_generation;     /* the last generation in which nodes changed */
 	uint64_t rebuild_generation;   /* the last generation that required new tables */

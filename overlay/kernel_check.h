@@ -7,7 +7,7 @@
  * - `ret_missing_features`: the features that this kernel lacks, each with an error message.
  * The caller frees both lists. An empty list is returned as NULL.
  *
- * Call this function on a short-lived thread that has its own file descriptor table. The function
- * leaves the thread in a temporary network namespace, which is destroyed when the thread exits.
+ * This function moves the calling thread into a temporary network namespace, which is destroyed
+ * when the thread exits. Call it on a short-lived thread that has its own file descriptor table.
  */
 void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_features);

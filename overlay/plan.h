@@ -36,10 +36,10 @@ enum {
 	PLAN_ETH0_INDEX = 2,             /* eth0; eth1 and the others follow */
 	PLAN_OVERFLOW_BRIDGE_BASE_INDEX = 900000,
 	PLAN_OVERFLOW_VETH_BASE_INDEX = 800000, /* veth pairs that link overflow bridges to gw0 */
-	/* A bridge has at most 1,023 ports, and gw0 also needs one per overflow bridge. */
+	/* Less than a bridge's limit of 1,023 ports, to leave ports for overflow bridges. */
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
-	/* prefix length of the subnet that contains all nodes' ingress and mesh addresses */
+	/* One subnet holds every node_ingress_address and node_mesh_address (see below). */
 	INGRESS_AND_MESH_PREFIX_LEN = 15,
 };
 
@@ -145,7 +145,7 @@ struct host_net_config {
 	char interface_to_gate[PLAN_NAME_SIZE];   /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
 	bool has_ipv6;                            /* this host has IPv6 */
-	/* the port that all agents listen on; containers may not connect to it; 0 = none */
+	/* The port that all agents listen on, or 0. Containers are blocked from it. */
 	uint16_t agent_port;
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to this port are dropped */
 	uint16_t encrypted_vxlan_port;
@@ -203,16 +203,15 @@ enum plan_op {
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
 	PLAN_PUT_NEIGH,
 	PLAN_DEL_NEIGH,
-	/* `inner_name` is the end in the inner namespace; `name` is the end in the outer one */
+	/* creates a veth pair whose ends are called `name` and `inner_name` (see plan_side) */
 	PLAN_ADD_VETH,
 	PLAN_OP_COUNT,
 };
 
 /**
- * The namespace in which a step runs. For a sandbox's interface, the sandbox is the inner namespace
- * and the bridge is in the outer one. For the link between host and gate, the gate is the inner
- * namespace. A plan that involves only one namespace (the host, the gate or a network) uses
- * PLAN_OUTER_NETNS.
+ * The namespace in which a step runs. A veth pair links an inner namespace to an outer one. It
+ * leads either from a sandbox (inner) to a bridge's namespace (outer), or from the gate (inner) to
+ * the host (outer). Plans for just the host, the gate or a network use PLAN_OUTER_NETNS.
  */
 enum plan_side { PLAN_OUTER_NETNS, PLAN_INNER_NETNS };
 
@@ -237,9 +236,8 @@ struct plan {
 
 void plan_fini(struct plan *p);
 /**
- * Whether the namespace's state must be read again after the plan has run. Steps that add routes,
- * rules and neighbors don't count, because the gate's plans include those steps even when nothing
- * has changed.
+ * Whether the plan changes the namespace, so that its netns_state must be read again. Steps that
+ * add routes, rules and neighbors are ignored here, because every plan for the gate repeats them.
  */
 bool plan_invalidates_netns_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);

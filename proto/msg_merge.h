@@ -13,9 +13,9 @@
  * result, which the caller frees, is `stored` with the differences between `shown` and `sent`
  * applied to it.
  *
- * Reordering a list of messages does not count as a change. Each element of such a list is merged
- * with the stored element that has the same `target` (or `name`, if its type has no `target`). For
- * that to work, `shown` and `stored` must list the elements in the same order.
+ * Reordering a list of messages does not count as a change. List elements are identified by their
+ * `target` field, or by `name` if they have no such field. The elements of `sent` may therefore be
+ * in any order, but `shown` must keep the order of `stored`.
  */
 void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent);

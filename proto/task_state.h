@@ -37,8 +37,8 @@ static inline bool task_has_ended(const Pb__Task *t)
 }
 
 /**
- * Returns the time at which a running task last started. If its container has been restarted, the
- * task's `updated_ms` field is used, because each restart updates the stored task.
+ * Returns the time at which a running task last started. The time of a restart is not stored, so
+ * after a restart the time of the task's last update serves as an estimate.
  */
 static inline int64_t task_up_since_ms(const Pb__Task *t)
 {
@@ -46,9 +46,9 @@ static inline int64_t task_up_since_ms(const Pb__Task *t)
 }
 
 /**
- * Whether the replica has been restarted at least three times, either in place (`restarts`) or by
- * replacing its task (`attempt`). One or two restarts are normal while the task's dependencies are
- * still starting.
+ * Whether the task has been restarted at least three times. This counts both the restarts of its
+ * container (`restarts`) and the failed tasks that came before it (`attempt`). One or two restarts
+ * are normal while the task's dependencies are still starting.
  */
 static inline bool task_is_crash_looping(const Pb__Task *t)
 {

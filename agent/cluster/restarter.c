@@ -38,6 +38,7 @@ static void postpone_restart(struct restarter *r, const char *reason)
 	sw_timer_set(&r->timer, RETRY_INTERVAL_MS);
 }
 
+/* Restarts without permission if the leader has been silent for too long. */
 static void postpone_or_force_restart(struct restarter *r, const char *reason)
 {
 	if (sw_mono_ms() < r->last_reply_at_ms + MAX_WAIT_FOR_LEADER_MS)

@@ -29,8 +29,8 @@ struct host_manager_probe {
 };
 
 /**
- * All strings and lists except `state_dir` are freed by host_facts_fini. A NULL field means that
- * there is nothing to report.
+ * The facts that were collected about this host. A NULL field means that there is nothing to
+ * report. host_facts_fini frees all strings and lists except `state_dir`.
  */
 struct host_facts {
 	bool is_in_cluster;         /* already in a cluster: skip the port and address checks */
@@ -43,7 +43,7 @@ struct host_facts {
 	char *firewall_error;            /* why the firewall may block container traffic */
 	bool clock_unsynchronized;
 	char *address_error;   /* why this host has no address to advertise */
-	char *dhcp_interface;  /* interface name, if the advertised address comes from DHCP */
+	char *dhcp_interface;  /* the advertised address's interface, if it uses DHCP */
 	char *overlayfs_error; /* why overlayfs does not work in the state directory */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state directory */

@@ -12,8 +12,8 @@
 enum {
 	POLL_INTERVAL_MS = 200,
 	/*
-	 * The polling interval while there is nothing to report. It can be long, because each
-	 * image command or pull triggers its own report.
+	 * The polling interval while there is nothing to report. It can be long, because pulls and
+	 * image commands trigger a report without waiting for the timer.
 	 */
 	IDLE_POLL_INTERVAL_MS = 2000,
 	REPORT_RETRY_MS = 3000,

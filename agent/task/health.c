@@ -36,6 +36,10 @@ bool health_record_probe(struct health *h, const struct rt_health_config *check,
 		h->failing_streak = 0;
 	} else if (should_count_probe) {
 		h->failing_streak++;
+		/*
+		 * During startup, probes run more often. At most one failure is counted per normal
+		 * interval, so that the retries are not used up sooner.
+		 */
 		h->ignore_failures_until_ms = probe_started_ms + check->interval_ms;
 		if (h->failing_streak >= check->retries)
 			h->state = HEALTH_UNHEALTHY;

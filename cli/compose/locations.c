@@ -8,7 +8,7 @@
 
 static const struct {
 	const char *key;
-	const char *kind; /* the first word of a manager's errors about such an object */
+	const char *kind; /* as it appears in error messages, such as "service web: ..." */
 } sections[] = {
 	{"services", "service"}, {"networks", "network"}, {"volumes", "volume"},
 	{"secrets", "secret"},   {"configs", "config"},

@@ -17,8 +17,9 @@ enum { VALUES_PER_KEY_MAX = 2000, PATTERNS_PER_KEY_MAX = 32 };
 /* ---- filters ---- */
 
 /*
- * Returns false for backreferences, nested repetitions and runs of empty alternatives, because they
- * can make the C library's regex engine take exponential time or memory.
+ * Whether a regular expression is safe to run. Backreferences, nested repetitions and empty
+ * alternatives ("||") are refused, because they can make the C library's regex engine take
+ * exponential time or memory.
  */
 static bool is_safe_pattern(const char *pattern)
 {
@@ -65,7 +66,7 @@ static int add_values(json_t *list, const struct query_filter *f, json_t *values
 	for (size_t i = 0; i < json_array_size(values); i++)
 		if (add_value(list, f, json_string_value(json_array_get(values, i)), err) != 0)
 			return err->code;
-	/* In the object form, such as {"web": true}, the keys are the filter's values. */
+	/* Docker clients may also send the list ["web"] in the form {"web": true}. */
 	json_object_foreach (values, value, unused) {
 		if (add_value(list, f, value, err) != 0)
 			return err->code;

@@ -48,8 +48,8 @@ static void tick_election(struct consensus_core *c)
 		return;
 	c->next_election_ms = c->now + MIN_ELECTION_GAP_MS;
 	/*
-	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
-	 * To force a new term, we restart libraft instead.
+	 * If we are the only voter, a timeout would make us leader again without starting a new
+	 * term. Restarting libraft forces a new term (workaround S5 in guards.c).
 	 */
 	if (core_is_sole_voter(c) && guard_enabled(c, GUARD_SOLE_VOTER_NEW_TERM))
 		core_schedule_raft_restart(c);
@@ -58,9 +58,9 @@ static void tick_election(struct consensus_core *c)
 }
 
 /*
- * Whether the newest configuration we received (committed or not) excludes us. In that case no
- * leader sends us anything, and we are not allowed to campaign. A new member, which has no
- * configuration yet, does not count as excluded.
+ * Whether we are missing from the newest configuration (list of members) that we have received,
+ * committed or not. An excluded member gets no log entries and may not campaign. A new member has
+ * no configuration yet, and does not count as excluded.
  */
 static bool is_excluded(const struct consensus_core *c)
 {

@@ -48,8 +48,8 @@ static char *prepend_cross_cert(const char *cross_cert, const ProtobufCBinaryDat
 }
 
 /*
- * Returns the next node that is up and has a certificate from a former CA, or NULL. Each CA has a
- * `ca_version`, which increases with every rotation.
+ * Returns the next ready node whose certificate came from a former CA, or NULL if there is none.
+ * The cluster's `ca_version` increases with every rotation.
  */
 static const Pb__Node *next_node_with_old_cert(const struct store *s, const Pb__Cluster *c,
 					       struct store_iter *it)

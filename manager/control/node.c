@@ -52,9 +52,9 @@ int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const Protobu
 			       "node %s is the last manager: promote another node first",
 			       store_object_name(PB__KIND__KIND_NODE, object));
 	/*
-	 * A node can't be promoted while it is still being demoted. `old->spec->role` is only the
-	 * desired role. The demotion is complete once the node has left the Raft group and has a
-	 * worker's certificate (`old->role`).
+	 * A node can't be promoted while it is still being demoted. The demotion is complete once
+	 * the node has left the Raft group and has a worker's certificate. `spec->role` is the
+	 * desired role, whereas `old->role` is the role in the certificate.
 	 */
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER &&
 	    (old->raft_id != 0 || old->role == PB__NODE_ROLE__MANAGER))

@@ -1,9 +1,9 @@
 /*
  * Creates one-off tasks. `swarmctl stack run` derives the task's spec from a service, whereas
  * `swarmctl run` supplies a spec of its own. Either way, the manager creates a job with a single
- * task, which is never retried. It also sets the job's `one_off` flag, so that orch/jobs.c removes
- * the job an hour after the job ends. Standalone containers (from `docker run`) are created here
- * too, but they do not expire in this way.
+ * task, which is never retried. The job has its `one_off` flag set, so it is removed an hour after
+ * it ends (see orch/jobs.c). Standalone containers (from `docker run`) are created here too, but
+ * they do not expire.
  */
 #include "manager/control/internal.h"
 

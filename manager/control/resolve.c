@@ -18,7 +18,7 @@ enum {
 	LOOKUPS_MAX = 8,   /* the limit on concurrent lookups per request */
 	IMAGES_MAX = 1000, /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
-	/* used instead of REGISTRY_TIMEOUT_MS if a local image takes precedence anyway */
+	/* how long to wait for the registry when a local image will be used in any case */
 	LOCAL_IMAGE_TIMEOUT_MS = 1000,
 };
 
@@ -46,10 +46,9 @@ struct lookup {
 };
 
 /*
- * Returns the digest by which all nodes identify the image's content. This is normally the digest
- * of its manifest. The image ID is used instead if the image has no manifest, or if only a worker
- * has reported the digest. A worker's report is not trusted, because it could give the digest of
- * another image.
+ * Returns the digest that identifies the image on all nodes. This is the digest of its manifest, if
+ * that is known and confirmed, and the image ID otherwise. A digest is unconfirmed if only a worker
+ * node has reported it, because a compromised worker could lie.
  */
 static const char *digest_of(const Pb__Image *image)
 {
@@ -169,7 +168,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
 	struct sw_error err = {0};
-	struct sw_error node_problem; /* a phrase such as "is down" */
+	struct sw_error node_problem; /* its message is a phrase such as "is down" */
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {

@@ -15,7 +15,7 @@ struct reports *reports_new(void);
 void reports_free(struct reports *r);
 void reports_clear(struct reports *r);
 
-/** These two functions copy their last argument. */
+/** The next two functions add a report. They keep their own copy of the status or description. */
 void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s);
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d);
 /**
@@ -24,8 +24,8 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
  */
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes);
 /**
- * Call this when the pass has been committed or refused. If it was refused, its reports are queued
- * again for the next pass.
+ * Call this once the pass's transaction has been committed or refused. If it was refused, the
+ * reports in it are queued again for the next pass.
  */
 void reports_finish_pass(struct reports *r, bool committed);
 /** Whether reports are waiting for a pass. */

@@ -1,9 +1,11 @@
 /*
  * Assigns waiting tasks to nodes. The tasks are placed one group at a time. A group's tasks have
- * the same service and the same revision, which is a version of the service's task spec. The
- * cluster nodes that pass all filters are arranged in a tree, which has one level for each spread
- * preference. Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best
- * node in the emptiest branch.
+ * the same service and the same revision (version of the service's task spec).
+ *
+ * For each group, filters select the cluster nodes that can run its tasks. Those nodes are sorted
+ * into a tree, with one level for each label that the service is spread over, such as zone and
+ * rack. Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best node in
+ * the emptiest branch.
  *
  * During a pass (one call to sched_run), each task's resources are reserved tentatively. These
  * reservations are undone at the end of the pass. The permanent reservations are made when the
@@ -25,10 +27,10 @@
 /* A cluster node's sort keys, most significant first. Lower is better. */
 struct rank {
 	uint64_t is_faulty;  /* 1 if the revision's tasks keep failing on the node */
-	uint64_t free_share; /* when bin packing, lower for a fuller node; otherwise 0 */
+	uint64_t free_share; /* the node's unreserved fraction; 0 unless bin packing is on */
 	/*
-	 * The number of the node's tasks that belong to the revision's family. A family consists of
-	 * revisions that differ only in placement or pull policy.
+	 * How many of the node's tasks are in the same family as the tasks being placed. Tasks are
+	 * in one family if their revisions differ at most in placement or pull policy.
 	 */
 	uint64_t n_family_tasks;
 	uint64_t n_service_tasks, n_all_tasks;
@@ -273,12 +275,14 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 /*
  * Leaves the task waiting, because a filter has refused the node that holds the task's data (its
- * home node). The task's `home_node_id` is set only while that node is unavailable, so pass 0 as
- * `unavailable_node_id` if the node was refused for any other reason.
+ * home node). If that node is unavailable, its ID is recorded in the task.
  */
-static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
-			       const char *reason)
+static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t node_id,
+			       int refusing_filter, const char *reason)
 {
+	bool is_unavailable = sched_filters[refusing_filter].accepts == passes_availability_filter;
+	uint64_t unavailable_node_id = is_unavailable ? node_id : 0;
+
 	if (t->home_node_id != unavailable_node_id)
 		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_node_id =
 			unavailable_node_id;
@@ -304,8 +308,8 @@ static void place_preassigned(struct pass *p, const struct task_group *g, const 
 
 /*
  * Places the task on its home node (the one with its data), or makes it wait for that node. Returns
- * false if the task may be placed anywhere. If a constraint excludes the home node, the task is
- * placed elsewhere, because an operator chose that constraint deliberately.
+ * false if the caller should choose a node instead. That happens if the task has no home node, or
+ * if a placement constraint excludes that node.
  */
 static bool place_on_home_node(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
@@ -322,12 +326,7 @@ static bool place_on_home_node(struct pass *p, const struct task_group *g, const
 		sw_autofree char *reason =
 			sched_explain_wait_for_home_node(p->sched, &home, refusing_filter);
 
-		wait_for_home_node(p, t,
-				   sched_filters[refusing_filter].accepts ==
-						   passes_availability_filter
-					   ? home.node_id
-					   : 0,
-				   reason);
+		wait_for_home_node(p, t, home.node_id, refusing_filter, reason);
 	}
 	free(home.volume);
 	return n != NULL;
@@ -371,7 +370,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		if (i > 0 && colocate &&
 		    place_on_home_node(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
 			if (root != NULL)
-				branch_free(root); /* the tree has not counted this task */
+				branch_free(root); /* its task counts are now out of date */
 			root = NULL;
 			continue;
 		}

@@ -22,15 +22,15 @@ struct build {
 	char source_date_rfc3339[32];     /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
 	char *mounts_dir;                 /* holds the mount points */
 	char *secrets_dir;                /* holds the files of the build's secrets */
-	struct stage *stages;             /* one per stage of stage_defs */
+	struct stage *stages;             /* the progress and result of each stage */
 	pthread_mutex_t lock;
 	pthread_cond_t step_or_stage_ended;
 	unsigned n_free_step_slots; /* how many more steps may run concurrently */
 	unsigned last_step_number;  /* steps are numbered to identify them in events */
-	char **held_layers;         /* diff IDs of the layers to release when the build ends */
+	char **held_layers;         /* digests of the layers to release when the build ends */
 	char **pinned_images;       /* IDs of the images to unpin when the build ends */
 	struct bld_warnings warnings;
-	/* These fields record the first failure. Steps may read `failed` without the lock. */
+	/* The first failure. As an exception, `failed` may be read without the lock. */
 	atomic_bool failed;
 	struct sw_error err;
 	struct bld_pos err_pos;

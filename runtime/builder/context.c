@@ -42,7 +42,7 @@ struct bld_context {
 	char *pool_dir;
 	struct entry *entries; /* sorted by path once the context is finalized */
 	size_t n_entries, cap_entries;
-	size_t path_bytes;                /* including link targets */
+	size_t path_bytes;                /* total length of all paths and link targets */
 	uint32_t *client_to_sorted_index; /* client's index -> index in `entries` */
 
 	/* The file that is being received: */
@@ -56,7 +56,7 @@ struct bld_context {
 	char *tree_dir;       /* NULL until the tree is needed */
 };
 
-/* Totals over all contexts, for the quota. */
+/* All contexts on this node share one quota. These totals show how much of it is in use. */
 static atomic_size_t total_entries, total_path_bytes;
 
 struct bld_context *bld_context_new(const char *pool_dir)
@@ -356,9 +356,9 @@ static void hash_entry(struct sw_sha256 *hash, const struct entry *e, const char
 }
 
 /*
- * Hashes everything below a directory. A binary search finds the directory's first entry. The
- * search key has a trailing slash, because a sibling such as "a.b" sorts between the directory "a"
- * and its contents, "a/...".
+ * Hashes everything below a directory. A binary search finds the directory's first entry. For the
+ * directory "a", we search for "a/" rather than "a", because an unrelated name such as "a.b" sorts
+ * between the two.
  */
 static void hash_dir_contents(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
 			      const struct bld_ignore *exclude)

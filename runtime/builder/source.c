@@ -101,9 +101,9 @@ static int hash_matching_files(struct step *s, const struct bld_root *root, cons
 }
 
 /*
- * Files in layers must be read and hashed. Files in a build context usually need not be read,
- * because the client has sent their digests. The exception is a path that passes through a symbolic
- * link, for which bld_context_digest returns SW_EUNSUPP.
+ * For a build context, this function uses the file digests that the client has sent. That is not
+ * possible if a path passes through a symbolic link, in which case bld_context_digest returns
+ * SW_EUNSUPP. The files are then read and hashed, as they always are for a stage or an image.
  */
 int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
 			  const struct bld_ignore *exclude, char hex[65])

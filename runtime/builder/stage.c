@@ -280,8 +280,8 @@ static int execute_instr(struct step *s)
 }
 
 /*
- * Warns about any unset variables that the instruction used. Forms such as ${x:-y} allow for an
- * unset variable, so they cause no warning.
+ * Warns about any unset variables that the instruction used. There is no warning for forms such as
+ * ${x:-y}, which say what to do if the variable is unset.
  */
 static void warn_about_unset_variables(struct step *s)
 {

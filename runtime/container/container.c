@@ -67,8 +67,9 @@ static void mark_exited(struct rt_container *c)
 }
 
 /*
- * Kills any leftover processes, and reports the container's exit once they are all gone. An earlier
- * report could let a replacement container start while those processes are still using its volumes.
+ * Kills any leftover processes, and reports the container's exit once they are all gone. If we
+ * reported it sooner, a replacement container could start while those processes were still using
+ * the same volumes.
  */
 static void finish_exit(struct rt_container *c)
 {
@@ -184,7 +185,10 @@ static void begin_op(struct rt_container *c, enum rt_op_kind kind, rt_done_fn do
 
 /* ---- the API ---- */
 
-/* The timer either polls for leftover processes or ends the grace period of rt_stop. */
+/*
+ * This timer has two uses. While a container is stopping, it fires at the end of the grace period.
+ * After the shim has exited, it repeats the check for leftover processes.
+ */
 static void container_on_stop_timer(struct sw_timer *t)
 {
 	struct rt_container *c = container_of(t, struct rt_container, stop_timer);

@@ -49,7 +49,10 @@ int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err
 
 /** Reads a PID file; returns 0 if the file does not exist. */
 pid_t rt_read_pid_file(const char *dir, const char *file);
-/** Whether the container's main process has started running the container's command. */
+/**
+ * Whether `pid`, the container's main process, has begun to execute the user's command. Until the
+ * container is started, that process is still part of the OCI runtime.
+ */
 bool rt_command_has_started(pid_t pid);
 /**
  * Fills in *ret from the file "exit" and the cgroup's count of OOM kills. If the "exit" file is

@@ -3,9 +3,9 @@
  * reused.
  *
  * On every run, the OCI runtime (crun or runc) normally makes a sealed copy of itself and executes
- * the copy, so that containers can't overwrite the installed binary. The copying doubles the cost
- * of the `start` and `exec` commands, and thus of every health check. The OCI runtime skips the
- * copying if it is already running from a sealed copy.
+ * the copy, so that containers can't overwrite the installed binary. That step doubles the cost of
+ * the `start` and `exec` commands, and thus of every health check. The runtime skips the step if we
+ * start it from our own sealed copy.
  */
 #pragma once
 

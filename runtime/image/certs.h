@@ -38,8 +38,10 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 
 /**
  * Sets up `ctx` to offer the client certificates in TLS handshakes. Call this with a new `ctx` for
- * each connection. As in Docker, the connection presents the first client certificate (in order of
- * file name) whose CA the registry accepts. If there is no such certificate, the handshake
- * continues without one. `c` must outlive `ctx`.
+ * each connection.
+ *
+ * During the handshake, the registry lists the CAs that it accepts. The certificates are searched
+ * in order of file name, and the first one issued by such a CA is sent, as in Docker. If there is
+ * none, the handshake continues without a client certificate. `c` must outlive `ctx`.
  */
 void img_certs_offer_client_certs(const struct img_certs *c, SSL_CTX *ctx);

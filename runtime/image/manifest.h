@@ -106,7 +106,7 @@ const struct img_descriptor *img_index_choose_manifest(const struct img_index *i
 struct img_platform img_platform_host(void);
 
 /**
- * Returns SW_EUNSUPP for anything that is not an ordinary layer, such as an encrypted layer or an
- * OCI artifact (a file that is not part of an image). Accepts uncompressed, gzip and zstd layers.
+ * Accepts the media types of uncompressed, gzip and zstd layers. Returns SW_EUNSUPP for any other
+ * type, such as that of an encrypted layer.
  */
 int img_check_layer_type(const char *media_type, struct sw_error *err) SW_MUST_CHECK;

@@ -21,7 +21,7 @@
 enum {
 	ATTEMPTS_MAX = 5,
 	RETRY_AFTER_MAX_S = 60, /* the longest Retry-After delay that we wait for */
-	SHORT_WAIT_MAX_S = 5,   /* the limit that applies if refuse_long_waits is set */
+	SHORT_WAIT_MAX_S = 5,   /* replaces RETRY_AFTER_MAX_S if refuse_long_waits is set */
 };
 
 #define ACCEPT_MANIFESTS                                                     \
@@ -512,8 +512,8 @@ static int report_retry_after(struct img_registry *r, int64_t seconds, struct sw
  * Tries each base URL in order. If a failure may be temporary, the URLs are all tried again, for at
  * most ATTEMPTS_MAX rounds. `kind` is "manifests" or "blobs".
  *
- * If there is no response at all, only blob requests are retried, because a registry that
- * disappears in the middle of a pull may be restarting. Manifest requests fail after one round, so
+ * A blob request is retried even if no server responded, because a registry that disappears in the
+ * middle of a pull may be restarting. In the same situation, a manifest request fails at once, so
  * that the caller can ask other nodes for the image.
  */
 static int fetch_with_retry(struct registry_call *c, const char *kind, const char *tag_or_digest,

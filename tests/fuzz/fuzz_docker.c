@@ -2,8 +2,8 @@
 /*
  * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
  * bytes are seldom valid JSON, so the input is not used directly as a request body. Instead, it
- * selects changes to make to a valid body. If the body is accepted as a service, that service must
- * survive a round trip through JSON.
+ * selects changes to make to a valid body. If the changed body parses as a service, then converting
+ * that service to JSON and back must not alter it.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -24,7 +24,7 @@ build() { # NODE ARGS...: builds an image on the node
 build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...: builds without a context
 last_output_has() { grep -qE "$1" "$work_dir/out"; } # PATTERN: searches the output of the last check
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE: prints the image's OCI index
-# has_no_build_leftovers NODE: succeeds if builds left no processes, mounts, bundles or secrets.
+# has_no_build_leftovers NODE: succeeds if no processes, mounts, bundles or secrets remain from any build.
 # This test's sleep command and secret both contain the arbitrary number 4711, so that they are easy to search for.
 has_no_build_leftovers() {
 	local build_dir=/run/swarm-lab/$LAB/$1/run/build

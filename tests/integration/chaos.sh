@@ -59,8 +59,8 @@ inject_fault() { # kill|cut NODE
 	esac
 	fault="$1 $2" fault_ends_at=$((SECONDS + 1 + RANDOM % 10))
 }
-# Ends the current fault. If a node was killed, random_action may have restarted its agent since then. The agent is
-# therefore killed again before the node is started.
+# Ends the current fault. Before a killed node is started, its agent is killed once more, in case random_action has
+# restarted that agent in the meantime.
 heal() {
 	case $fault in
 	kill*) "$lab_script" kill "${fault#kill }" agent && "$lab_script" start "${fault#kill }" ;;

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Checks that swarmctl's output and exit status can be trusted: a command must never exit with 0 if its output is wrong.
+# Checks that swarmctl's output is complete and correct, and that its exit status is 0 only on success.
 # The variable RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-results}

@@ -3,7 +3,8 @@
 set -uo pipefail
 LAB=demo
 # A deploy normally watches new tasks for a few seconds before it returns, but most tests skip that wait. This test
-# clears SWARM_MONITOR to restore the wait, which gives the shop's servers time to start listening.
+# needs the wait, so that the shop's servers have time to start listening. An empty SWARM_MONITOR selects the normal
+# behavior.
 SWARM_MONITOR=
 integration_dir=$(dirname "$(readlink -f "$0")")
 ! LAB=$LAB "$integration_dir/../../deploy/lab" status >/dev/null 2>&1 ||

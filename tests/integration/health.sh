@@ -17,8 +17,8 @@ node_and_pid() {
 	list_containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
 }
 container_root() { local location; location=$(node_and_pid "$1"); echo "/proc/${location#* }/root"; }
-# touch_in_container SERVICE FILE: creates the file in the service's container. Fails while the container is being
-# created, because at that stage its process still uses the host's root directory.
+# touch_in_container SERVICE FILE: creates the file in the service's container. The function fails if the container is
+# still being created, because the file would end up in the host's root directory.
 touch_in_container() {
 	local root
 	root=$(container_root "$1")
@@ -152,7 +152,7 @@ check "a restarted agent kills the leftover health check" within 5 test ! -e "/p
 check "the restarted agent starts a new health check" within 10 hanging_check_pid
 ctl n1 service rm bad hangs slow long >/dev/null
 check "the health check ends when its container is removed" within 10 not hanging_check_pid
-check "an event records that db was unhealthy earlier" \
+check "db's earlier health check failure is in the event log" \
 	output_matches 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
 echo "== a health check defined in the image"

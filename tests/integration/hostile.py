@@ -1,5 +1,7 @@
-"""Sends hostile traffic, with or without a stolen key. HTTP/2 frames and protobuf messages are encoded by hand,
-because our own client would refuse to send such traffic. hostile.sh checks the effects.
+"""Attacks a cluster, either anonymously or with a key stolen from a node.
+
+HTTP/2 frames and protobuf messages are encoded by hand, because our own client would refuse to send such traffic.
+hostile.sh checks the effects.
 
     hostile.py idle ADDRESS COUNT              opens silent connections, and reopens any that the server closes
     hostile.py unfinished ADDRESS COUNT        starts COUNT certificate requests, and never completes them
@@ -7,8 +9,8 @@ because our own client would refuse to send such traffic. hostile.sh checks the 
                                                sent early, in the last packet of the TLS handshake
     hostile.py node DIR ADDRESS PAYLOAD [ARG]  opens a session with the key in DIR, and sends one of PAYLOADS
     hostile.py images DIR ADDRESS...           reports a million image names
-    hostile.py impostor ADDRESS ROOT CERT      poses as a manager: answers a joining node with the real root
-                                               certificate ROOT, followed by the impostor's certificate CERT
+    hostile.py impostor ADDRESS ROOT CERT      poses as a manager: sends a joining node the cluster's real root
+                                               certificate (ROOT), with its own certificate (CERT) appended
 
 DIR holds a node's key and certificate. PATH is a gRPC method's path, and HEX is the request in hexadecimal.
 The modes "idle", "unfinished", "node" and "impostor" run until killed.
@@ -34,7 +36,7 @@ def varint(n):
 
 
 def encode_field(number, value):
-    """Encodes a protobuf field: bytes or str with a length prefix, int as a varint, and Id as a fixed64."""
+    """Encodes a protobuf field. An int becomes a varint, an Id becomes a fixed64, and a string is length-prefixed."""
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
     if isinstance(value, Id):

@@ -20,7 +20,7 @@ with_apt_config() { APT_CONFIG=$work_dir/apt.conf "$@"; }
 apt_update() { rm -rf apt/var/lib/apt/lists/* && with_apt_config apt-get update --error-on=any; }
 
 check "a release is published" publish_release 1 first
-# Each release is signed with a new key. This copy keeps the key of the first release.
+# In this test, each release is signed with a new key. Save the file that holds the first key, for the last check.
 cp www/swarm.sources old-key.sources
 check "a second release is published" publish_release 2 second
 # "not" means that the command after it is expected to fail.

@@ -1,8 +1,10 @@
 /**
  * Commands for inspecting a host's networks. They are used in the transcripts (test scripts) of
- * unit/test_net_host.c. Each command's comment begins with its arguments. NS selects a network
- * namespace: it is "host", "gate" (the namespace for published ports and outgoing traffic), or the
- * ID of a task or network whose namespace is in /run/netns.
+ * unit/test_net_host.c.
+ *
+ * Each command receives its arguments as one string. Their syntax is shown before the colon in the
+ * command's comment. The argument NS selects a network namespace: "host", "gate", or the ID of a
+ * task or network. (The gate is the namespace for published ports and outgoing traffic.)
  */
 #pragma once
 
@@ -11,8 +13,8 @@
 #include <uv.h>
 
 /**
- * Starts DNS servers at 127.0.0.2 and 127.0.0.3. Every answer contains the address of the server
- * that sent it. The commands write their results to `out`.
+ * Prepares for the commands, which will write their results to `out`. Also starts two fake DNS
+ * servers, at 127.0.0.2 and 127.0.0.3. Each server answers queries with its own address.
  */
 void probe_begin(uv_loop_t *loop, struct sw_buf *out);
 void probe_end(void);

@@ -1,8 +1,8 @@
 /**
- * Uses transcripts (test scripts; see transcript.h) to drive parts of the agent. script.c replaces
- * proto/rpc and the clocks: the transcript acts as the other end of every call, and only the "wait"
- * command advances the clock. After each command, the event loop runs until it is idle and all
- * background jobs have ended.
+ * Uses transcripts (test scripts; see transcript.h) to drive parts of the agent. script.c provides
+ * fake versions of the RPC library and the clock. The transcript acts as the other end of every
+ * RPC, and only the "wait" command advances the clock. After each command, the event loop runs
+ * until it is idle and all background jobs have ended.
  *
  * Each command is followed in the transcript by its results. Messages that the agent sends are
  * marked with ">". Results from threads other than the main one are listed first, marked with "*".

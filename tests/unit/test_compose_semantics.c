@@ -213,7 +213,7 @@ static void the_first_file_decides_whether_compose_or_stack_deploy_rules_apply(v
 
 /* ---- environment ---- */
 
-static void the_environment_key_overrides_every_env_file_under_compose_rules(void **state)
+static void inline_variables_override_env_files_under_compose_rules(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",   "services: {a: {image: x, environment: {A: own, E: ''}}}",
@@ -500,7 +500,7 @@ int main(void)
 		cmocka_unit_test(additional_yaml_documents_are_merged),
 		cmocka_unit_test(
 			the_first_file_decides_whether_compose_or_stack_deploy_rules_apply),
-		cmocka_unit_test(the_environment_key_overrides_every_env_file_under_compose_rules),
+		cmocka_unit_test(inline_variables_override_env_files_under_compose_rules),
 		cmocka_unit_test(an_env_file_may_have_crlf_line_endings),
 		cmocka_unit_test(a_dependency_that_must_run_to_completion_becomes_a_job),
 		cmocka_unit_test(container_names_and_links_become_aliases),

@@ -163,7 +163,7 @@ static size_t count_missing(struct bld_context *c)
 	return bld_context_find_missing(c, &missing, &missing_bytes);
 }
 
-static void content_is_identified_by_digest_mode_and_size(void **state)
+static void a_cached_file_is_reused_only_if_it_matches_exactly(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/identity", pool_dir),
 			 *path = content_path(dir, "one");
@@ -479,10 +479,8 @@ static void a_digest_depends_on_names_modes_contents_and_link_targets(void **sta
 	}
 }
 
-/*
- * A symlink's digest would be unreliable: it would stay the same even if the target file changed.
- */
-static void a_path_to_or_through_a_symlink_has_no_digest(void **state)
+/* If a symlink itself were hashed, changes to the file that it points to would go unnoticed. */
+static void a_path_that_includes_a_symlink_has_no_digest(void **state)
 {
 	static const struct {
 		const char *pattern;
@@ -516,7 +514,7 @@ int main(void)
 		cmocka_unit_test(duplicate_paths_are_refused),
 		cmocka_unit_test(identical_files_are_requested_only_once),
 		cmocka_unit_test(truncated_content_is_requested_again),
-		cmocka_unit_test(content_is_identified_by_digest_mode_and_size),
+		cmocka_unit_test(a_cached_file_is_reused_only_if_it_matches_exactly),
 		cmocka_unit_test(pruning_removes_the_least_recently_used_content),
 		cmocka_unit_test(the_tree_is_built_from_the_pool_only_once),
 		cmocka_unit_test(the_total_size_does_not_overflow),
@@ -524,7 +522,7 @@ int main(void)
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_directory_depends_on_its_own_files_only),
 		cmocka_unit_test(a_digest_depends_on_names_modes_contents_and_link_targets),
-		cmocka_unit_test(a_path_to_or_through_a_symlink_has_no_digest),
+		cmocka_unit_test(a_path_that_includes_a_symlink_has_no_digest),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -81,8 +81,8 @@ static void disk_on_changed(void *arg, bool full)
 }
 
 /*
- * Sets the free space and waits for 20 checks. Returns fake_disk.n_changes, the running count of
- * transitions between full and not full.
+ * Sets the free space and waits for 20 checks. Returns how many times so far the disk has become
+ * full or has recovered.
  */
 static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
@@ -94,7 +94,7 @@ static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_
 }
 
 /* A large disk counts as full when less than 32 MB is free, and recovers when 64 MB is free. */
-static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
+static void a_full_disk_recovers_only_when_64_mb_is_free(void **state)
 {
 	/*
 	 * The loop and the monitor are never freed. They are static so that the leak sanitizer does
@@ -187,7 +187,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_disk_counts_as_full_until_twice_the_minimum_is_free),
+		cmocka_unit_test(a_full_disk_recovers_only_when_64_mb_is_free),
 		cmocka_unit_test(the_disk_full_message_says_what_uses_the_most_space),
 	};
 

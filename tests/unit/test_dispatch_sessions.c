@@ -342,7 +342,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->end_code = STILL_OPEN; /* open_session ended the old session on this stream */
+	agent1->end_code = STILL_OPEN; /* forget how the old session ended */
 	send_as_agent(agent1, "hello { last_version: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -722,7 +722,7 @@ static void an_idle_manager_reports_every_five_seconds(void **state)
 	fire_timer_after(1);
 	answer_report(0);
 	fake_now_ms += 5000;
-	send_as_agent(agent1, "heartbeat: true"); /* only the timer sends an empty report */
+	send_as_agent(agent1, "heartbeat: true"); /* a heartbeat does not trigger the report */
 	assert_null(fixture.report);
 }
 
@@ -737,9 +737,9 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 }
 
 /*
- * A node's applied index tells the leader how up to date the node's networks are. Network versions
- * are store indexes. If some networks are out of date, the applied index is the oldest of their
- * acknowledged versions. Otherwise it is the store's current index.
+ * A node's applied index tells the leader how up to date the node's networks are. It is the store's
+ * current index if the agent has acknowledged every network change. Otherwise it is the version of
+ * the network that is furthest behind. (A network's version is a store index too.)
  */
 static void the_applied_index_of_a_node_is_its_oldest_network_version(void **state)
 {

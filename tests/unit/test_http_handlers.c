@@ -6,7 +6,8 @@
  *
  * The test cases are the transcripts in data/http_handlers: text files of commands and their
  * expected output. The commands are listed in `commands` below. In a command, $ID stands for the
- * most recent "Id" in a response, or for the access key in the dashboard's URL.
+ * last "Id" that the Docker API returned. Once the dashboard has started, $ID stands for the access
+ * key in its URL instead.
  */
 #include "base/assert.h"
 #include "base/listen.h"
@@ -89,7 +90,7 @@ static void add_exec_bytes(char *args)
 	dockerd.exec_bytes += (size_t)atol(args);
 }
 
-/* ---- mock relay (the connection to a build's thread); its queue is always full ---- */
+/* ---- a mock of the relay that carries an image build's input and output ---- */
 
 static struct relay *build_relay;
 static const struct relay_ops *build_ops;
@@ -102,6 +103,7 @@ int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reading, const str
 	return close(fd);
 }
 
+/* Always returns false, which means that the relay's queue is full. */
 bool relay_write(struct relay *r, const void *p, size_t n)
 {
 	mock_print("the build receives \"%.*s\"", (int)n, (const char *)p);

@@ -223,7 +223,7 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
 	assert_int_equal(handle_request(w, ctl_tx_for_image_report, r, &reply), 0);
-	/* Only a node that is already over the limit is refused, so one more image is accepted. */
+	/* The limit is checked before a report is applied, so one report may exceed it. */
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")),
 			 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
@@ -257,14 +257,14 @@ static void a_worker_cannot_change_a_digest(void **state)
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
-	/* A digest from a worker needs a manager's confirmation, but this report has no digest. */
+	/* If a worker reports no digest, there is nothing for a manager to confirm. */
 	assert_int_equal(send_report(w, WORKER, false, make_change(2, 'a', NULL, "")), 0);
 	assert_false(store_image(w->store, 2)->digest_unconfirmed);
 }
 
 /*
- * An imported image has no digest. Services are pinned to their image's digest, so a worker that
- * could add a digest would control which image a service runs.
+ * An image that was imported from an archive may have no digest. Services refer to images by
+ * digest. If a worker could supply the missing digest, it could make a service run another image.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
@@ -305,7 +305,7 @@ static void add_task(struct world *w, uint64_t node_id, const char *image)
  * If nodes could freely fetch images from each other, a compromised worker could read private
  * images without the registry's credentials.
  */
-static void only_nodes_that_run_an_image_may_fetch_it(void **state)
+static void a_worker_may_fetch_a_pulled_image_only_if_it_runs_that_image(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *pulled_id = make_image_id(1, 'a'), *built_id = make_image_id(2, 'a'),
@@ -325,7 +325,7 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 }
 
 /* Regression test: a report with many names kept the leader's only thread busy for minutes. */
-static void many_names_are_resolved_in_a_single_scan(void **state)
+static void the_store_is_not_scanned_once_per_name(void **state)
 {
 	struct world *w = *state;
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
@@ -377,9 +377,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_worker_cannot_change_a_digest, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_worker_cannot_add_a_digest_to_an_imported_image,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(only_nodes_that_run_an_image_may_fetch_it, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(many_names_are_resolved_in_a_single_scan, setup,
+		cmocka_unit_test_setup_teardown(
+			a_worker_may_fetch_a_pulled_image_only_if_it_runs_that_image, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(the_store_is_not_scanned_once_per_name, setup,
 						teardown),
 	};
 

@@ -110,8 +110,8 @@ static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 }
 
 /*
- * Compares the planned probes with `expected`, in which "n1>n2" means that n1 probes n2. Frees the
- * world.
+ * Compares the planned probes with `expected`, in which "n1>n2" means that n1 probes n2. Frees
+ * `owned_world`.
  */
 static void expect_probes(struct world *owned_world, const char *expected)
 {

@@ -146,7 +146,7 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 	close_all();
 	assert_int_equal(
 		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL), 0);
-	/* "S" is the snapshot, which already covers entries 9 and 10 ("ab"). */
+	/* Entries 9 to 12 are "a" to "d". The snapshot, "S", replaces the first two of them. */
 	expect_new_group(12, 7, "Scd!");
 }
 
@@ -360,10 +360,13 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 	while (!consensus_is_leader(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(n_calls, 1); /* on_members_changed has been called */
-	/* A stand-in for an old snapshot. Its removal shows that a new one has been taken. */
+	/* Create a fake old snapshot, which the member will delete when it takes a new one. */
 	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
 	consensus_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
-	/* By default, a snapshot is due after 8192 entries, and the last 4096 stay in the log. */
+	/*
+	 * Together with the entries above and the barrier below, these proposals reach the 8192
+	 * entries that trigger a snapshot. The last 4096 entries then stay in the log.
+	 */
 	for (int i = 0; i < 8189; i++)
 		consensus_propose(fixture.member, (const uint8_t *)"", 0, NULL, NULL);
 	consensus_barrier(fixture.member, request_on_answer, &answer);

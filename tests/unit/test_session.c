@@ -380,7 +380,7 @@ static void the_session_sends_network_acks_and_the_node_description(void **state
 	assert_null(session_manager_address(node->session));
 }
 
-static void the_manager_can_set_the_heartbeat_change_the_role_and_remove_the_node(void **state)
+static void the_manager_can_reconfigure_and_remove_the_node(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
@@ -478,9 +478,7 @@ int main(void)
 		cmocka_unit_test_setup(manager_addresses_are_saved, setup),
 		cmocka_unit_test_setup(the_session_sends_network_acks_and_the_node_description,
 				       setup),
-		cmocka_unit_test_setup(
-			the_manager_can_set_the_heartbeat_change_the_role_and_remove_the_node,
-			setup),
+		cmocka_unit_test_setup(the_manager_can_reconfigure_and_remove_the_node, setup),
 		cmocka_unit_test_setup(a_revoked_certificate_means_that_the_node_was_removed,
 				       setup),
 		cmocka_unit_test_setup(a_certificate_for_a_new_role_is_requested_until_it_is_issued,

@@ -67,7 +67,7 @@ static void an_update_whose_tasks_never_start_rolls_back_at_the_deadline(void **
 	set_progress_deadline(w, 3000);
 	run_for_ms(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
-	/* No old task has been stopped, because no new task has been prepared yet. */
+	/* An old task is stopped only once its successor is ready to start. */
 	assert_int_equal(count_running_with_image(w, "v1"), 5);
 	run_for_ms(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
@@ -102,8 +102,8 @@ static void the_previous_revision_is_kept_after_an_update(void **state)
 }
 
 /*
- * The progress deadline applies to each task that is not running yet; the update as a whole may
- * take longer.
+ * The progress deadline limits how long each task may take to start. The update as a whole may take
+ * longer.
  */
 static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 {
@@ -430,8 +430,8 @@ static void tasks_move_to_a_node_that_returns(void **state)
 }
 
 /*
- * A task is not moved to a less loaded node that has no room for it, because rebalancing must never
- * reduce the number of running replicas.
+ * Node 3 has the fewest tasks, but too little memory to take one. No task is moved there, because
+ * rebalancing must never reduce the number of running replicas.
  */
 static void rebalancing_ignores_full_nodes(void **state)
 {

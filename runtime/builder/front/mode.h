@@ -16,7 +16,7 @@ struct bld_mode_op {
 	mode_t class_mask;     /* the bits that belong to the selected classes */
 	mode_t bits;           /* the permissions that follow the operator */
 	bool conditional_exec; /* "X": the execute bit, only for directories and executables */
-	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
+	char copy_from;        /* the class to copy bits from, such as 'u' in "g=u"; or 0 */
 };
 
 /** A parsed --chmod value. A zeroed struct leaves a file's permissions unchanged. */

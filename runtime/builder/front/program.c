@@ -385,7 +385,7 @@ int bld_instr_from_node(const struct bld_ast_node *node, struct bld_instr *ret,
 		instr.kind++;
 	if (instr.kind == BLD_INSTR_KIND_COUNT)
 		return fail_unknown_instruction(node->name, err);
-	/* If both a flag and the number of arguments are wrong, the flag is reported. */
+	/* Flags are checked before arguments, and only the first error is reported. */
 	for (char **f = node->flags; rc == 0 && f != NULL && *f != NULL; f++)
 		rc = parse_flag(&instr, *f, err);
 	if (rc == 0)

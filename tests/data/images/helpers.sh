@@ -4,7 +4,8 @@ oci=application/vnd.oci.image
 digest() { printf 'sha256:%.64s' "$(sha256sum "blobs/$1")"; }
 descriptor() { printf '{"mediaType":"%s","digest":"%s","size":%s%s}' "$oci.$1" "$(digest "$2")" "$(wc -c <"blobs/$2")" "$3"; }
 
-# layers NAME…: writes the blobs NAME.tar and NAME.gz, which contain the files NAME and "top".
+# layers NAME…: for each NAME, writes a layer to blobs/NAME.tar, and a compressed copy to blobs/NAME.gz.
+# The layer has two files: one called NAME, and one called "top" that contains the layer's name.
 layers() {
 	for l; do
 		mkdir -p "files/$l" && seq 99 >"files/$l/$l" && echo "$l" >"files/$l/top"
@@ -50,7 +51,7 @@ oci_archive() {
 # docker_archive MANIFEST_JSON: writes a Docker archive to the file "in".
 docker_archive() { echo "$1" >manifest.json && tar czf in manifest.json -C blobs .; }
 
-# Prints the layers in the store, the number of split files, and any temporary files. A layer's "split file" records how
-# to rebuild its tar archive from the unpacked files.
+# Prints the layers in the image store, the number of tar-split files, and any temporary files. A tar-split file holds
+# the metadata needed to rebuild a layer's original archive.
 stored() { echo "layers: $(cat store/l/*/top 2>/dev/null | sort | xargs), split files: $(find store/s -type f | wc -l)" && ls store/tmp; }
 sql() { python3 -IS -c 'import sqlite3, sys; sqlite3.connect("store/images.db").executescript(sys.argv[1])' "$1"; }

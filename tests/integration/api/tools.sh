@@ -22,7 +22,7 @@ x-site: &site
   stop_signal: SIGKILL
 services:
   proxy:
-    image: nginx # any image with a dynamic loader, which the mounted traefik binary needs
+    image: nginx # only supplies the dynamic loader for the traefik binary that is mounted below
     entrypoint: >
       /traefik --entrypoints.web.address=:80 --global.checknewversion=false --log.nocolor
       --providers.swarm.exposedbydefault=false --providers.swarm.refreshseconds=1 --providers.docker.exposedbydefault=false
@@ -46,8 +46,8 @@ YML
 responding_backends() {
 	for _ in {1..6}; do outside_cluster curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs
 }
-# sen lists images and containers together, newest first. Pull the image now, so that the standalone container started
-# below comes first in that list.
+# The tests of sen expect the container "standalone" to be at the top of sen's list. That list shows both images and
+# containers, newest first, so the image must be pulled before the container is created.
 check "the image is pulled" docker_cli pull busybox
 check "the stack is deployed" docker_cli stack deploy -c "$work_dir/stack.yml" t
 check "Traefik balances requests across the tasks" within 120 output_is "t_pool-1 t_pool-2" responding_backends t-pool
