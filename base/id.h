@@ -1,10 +1,9 @@
 /**
  * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lowercase).
  *
- * The ID 0 means "no object". An ID is generated before its object is written to the managers'
- * replicated log, so that every manager gets the same ID from the log. With a million objects of
- * one kind, the chance that any two IDs collide is 3 in 10^8. If two IDs do collide, the second
- * object can't be created.
+ * The ID 0 means "no object". One manager generates an object's ID, and the others read it from the
+ * replicated log. With a million objects of one kind, the chance of a collision is 3 in 10^8. If
+ * two IDs do collide, the second object can't be created.
  */
 #pragma once
 

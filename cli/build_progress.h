@@ -8,8 +8,8 @@
 struct build_progress;
 
 /**
- * Progress is printed to standard error, as plain lines unless `redraw_in_place` is set. If `quiet`
- * is set, only warnings are shown.
+ * Creates a display on standard error. `redraw_in_place` selects the live list instead of plain
+ * lines. If `quiet` is set, only warnings are shown.
  */
 struct build_progress *build_progress_new(bool redraw_in_place, bool quiet);
 /** Reports an event from one step of the build, such as its start or a line of output. */

@@ -28,8 +28,8 @@ enum {
 };
 
 /*
- * The state of one wait. It is kept up to date by a watch: a stream from a manager that delivers a
- * snapshot of the objects, followed by their changes.
+ * The state of a command that is waiting. The command learns of changes through a watch, which is a
+ * stream from a manager. A watch delivers a snapshot of the objects, followed by their changes.
  */
 struct wait {
 	struct cli *cli;
@@ -53,9 +53,9 @@ struct wait {
 };
 
 /*
- * New tasks are watched for failure during their service's monitor period (--update-monitor).
- * SWARM_MONITOR overrides that period, for scripts and tests that deploy often. If the variable is
- * unset, *ret_ms is -1.
+ * A new task without a health check counts as ready once it has stayed up for the monitor period
+ * (--update-monitor). The environment variable SWARM_MONITOR overrides that period, for scripts and
+ * tests that deploy often. If the variable is unset, *ret_ms is -1.
  */
 static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 {
@@ -254,9 +254,8 @@ static void print_logs_of_failing_tasks(struct wait *w)
 		struct sw_error ignored;
 
 		/*
-		 * Prefer the task with the most recent problem, provided that it has run
-		 * (`running_ms` is set) and has no health check. Otherwise fall back to a task that
-		 * is in a crash loop.
+		 * By default, show the log of a task that keeps crashing. The task with the most
+		 * recent problem takes priority if it has ever run and has no health check.
 		 */
 		if (problem_task != NULL && problem_task->running_ms != 0 &&
 		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
@@ -351,8 +350,8 @@ static void clear_objects(struct ordered_map *objects)
 }
 
 /*
- * The watch ends early if the leader changes or if we read the events too slowly. This function
- * then restarts the watch with a fresh snapshot.
+ * Runs the watch until the wait is over. The manager may end a watch early, for example if the
+ * leader changes or we read too slowly. In that case, a new watch is started.
  */
 static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {

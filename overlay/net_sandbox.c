@@ -90,10 +90,10 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
 }
 
 /*
- * Allocates a sandbox's offset, which determines its address and the bridge that it joins. The gate
- * has one main bridge and may have overflow bridges. An overflow bridge adds a hop, so it is used
- * only when the main bridge is full. Offsets on the main bridge are assigned in rotation, to delay
- * the reuse of addresses.
+ * Allocates an egress offset, which determines a sandbox's address and its bridge in the gate. Low
+ * offsets belong to the main bridge. They are assigned in rotation, to delay the reuse of
+ * addresses. Higher offsets belong to overflow bridges, which add a hop, so they are used only when
+ * the main bridge is full.
  */
 static int allocate_egress_offset(struct host_networking *net, uint32_t *ret, struct sw_error *err)
 {
@@ -273,7 +273,10 @@ const char *net_sandbox_adopt(struct host_networking *net, const struct net_sand
 	    spec->has_egress != (sandbox->egress_offset != 0))
 		return NULL;
 	sandbox_copy_spec(sandbox, spec);
-	/* The sandbox's networks must not be removed as leftovers before their views arrive. */
+	/*
+	 * Mark the sandbox's networks as in use. Otherwise, the cleanup after an agent restart
+	 * could remove them before their views arrive.
+	 */
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		struct network *network = network_get(net, sandbox->networks[i].network_id);
 
@@ -382,8 +385,8 @@ void sandbox_record_result(struct host_networking *net, struct sync_sandbox *res
 	void *arg;
 
 	/*
-	 * Ignore the result if its sandbox has been removed. A sandbox that is still waiting has
-	 * not been part of any batch, so the result is for an earlier sandbox of the same task.
+	 * Ignore the result if its sandbox has been removed. The task may have been given a new
+	 * sandbox since then, but that one is still waiting for its first batch.
 	 */
 	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
 		sw_close_fd(&result->resolver_fd);

@@ -47,11 +47,13 @@ void ns_shorten_conntrack_timeouts(void);
 void ns_switch_back(int original_ns_fd);
 
 /**
- * Turns the directory that holds the namespace mounts into a private mount point. This helps the
- * shims (the containers' parent processes), each of which has its own mount namespace. New mounts
- * in the directory are not propagated to running shims, and a shim needs only one call to remove
- * all the mounts that it inherited. This is only an optimization, so failures are ignored. This
- * function does nothing unless the directory is empty.
+ * Turns the directory that holds the namespace mounts into a private mount point. Does nothing
+ * unless the directory is empty.
+ *
+ * This is only an optimization, so failures are ignored. Each shim (a container's parent process)
+ * starts with its own copy of our mounts, but does not need the ones in this directory. With a
+ * private mount point, the shim can unmount them all in one call, and mounts that we add later are
+ * not copied to it.
  */
 void ns_isolate_dir(const char *directory);
 /** Undoes ns_isolate_dir: unmounts the directory and all mounts in it. Ignores failures. */

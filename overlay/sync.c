@@ -28,8 +28,9 @@
 #include <unistd.h>
 
 /*
- * Closing an nftables socket is slow, so we normally close it later. A descriptor above
- * DEFERRED_FD_MAX is closed at once, because libnftables needs a free descriptor below 1,024.
+ * Closing an nftables socket is slow, so we normally put it off. However, libnftables works only
+ * with descriptors below 1,024, and the unclosed sockets must not use them all up. A socket whose
+ * descriptor is above DEFERRED_FD_MAX is therefore closed at once.
  */
 enum { DEFERRED_FD_MAX = 511 };
 /*
@@ -66,13 +67,14 @@ void sync_batch_free(struct sync_batch *batch)
 	}
 	free(batch->lb_updates);
 	/*
-	 * This does not close the sockets in sockets_to_close. The applier threads have their own
-	 * descriptor table, so on this thread the same numbers refer to unrelated files.
+	 * Free the list, but don't close the descriptors in it. They belong to the applier threads,
+	 * which have their own descriptor table. On this thread, the same numbers refer to
+	 * unrelated files.
 	 */
 	free(batch->sockets_to_close.fds);
 	free(batch->host.peers);
 	free(batch->gate.commands);
-	free(batch->gate.takeover_commands); /* for taking over a gate left by an earlier run */
+	free(batch->gate.takeover_commands);
 	if (batch->wireguard.config != NULL)
 		explicit_bzero(batch->wireguard.config, strlen(batch->wireguard.config));
 	free(batch->wireguard.config);
@@ -414,10 +416,12 @@ static bool is_nft_socket(int fd)
 }
 
 /*
- * nft_ctx_free closes the context's socket, which takes 10 ms. To postpone that cost, we keep the
- * socket open by duplicating its descriptor. libnftables does not expose the descriptor, so we rely
- * on the socket getting the lowest free number. If another thread takes that number first, we can't
- * find the socket, and nft_ctx_free closes it at once.
+ * Closing the socket inside an nft_ctx takes 10 ms. To postpone that cost, we duplicate the
+ * socket's descriptor before calling nft_ctx_free, and close the duplicate later.
+ *
+ * libnftables does not expose the descriptor, so we predict it: a new socket gets the lowest free
+ * number. If another thread takes that number first, the prediction fails, and nft_ctx_free closes
+ * the socket at once.
  */
 int run_nft_and_defer_close(struct sync_close_list *sockets_to_close, const char *commands,
 			    struct sw_error *err)
@@ -594,7 +598,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		sw_wrap(&batch->gate.err, "can't update the gate's rules for published ports");
 	if (apply_nat(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "can't update the host's NAT rules");
-	else if (batch->should_verify_host_setup) /* net_firewall_error() reports failures */
+	else if (batch->should_verify_host_setup) /* any error is kept in firewall_err */
 		(void)!apply_firewall(ctx, batch, /* remove_all */ false, &batch->firewall_err);
 	close_namespaces(ctx);
 }

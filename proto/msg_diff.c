@@ -45,7 +45,7 @@ static uint32_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDes
 	return (uint32_t) * (const size_t *)((const char *)m + f->quantifier_offset);
 }
 
-/* A field is active unless it is an unselected member of a oneof. */
+/* In a oneof, only the member that is set is active. Fields outside a oneof are always active. */
 static bool is_active_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)

@@ -13,8 +13,8 @@
 #define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
 /*
- * Hashes a message. The hashes can be sorted or used as map keys, so comparing long lists does not
- * take quadratic time.
+ * Hashes a message. Lists of messages are compared by sorting or indexing these hashes, which is
+ * faster than comparing every pair of elements.
  */
 static struct ordered_map_key hash_message(const ProtobufCMessage *m)
 {

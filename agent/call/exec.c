@@ -4,9 +4,10 @@
  *
  *	awaiting the start message → running → ended (sending the last output) → exit reported
  *
- * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
- * output, and if the command stops reading its input, we pause the stream. If the caller
- * disconnects, the command gets SIGHUP and then SIGKILL. A detached command keeps running.
+ * At most one chunk of data is buffered. If the stream is full, we stop reading the command's
+ * output. If the command stops reading its input, we pause the stream.
+ *
+ * If the caller disconnects, the command gets SIGHUP and then SIGKILL, unless it is detached.
  */
 #include "agent/call/stdio.h"
 
@@ -167,9 +168,9 @@ static void command_on_end(const struct rt_process_result *result, void *ctx)
 	e->ended = true;
 	e->exit_reply.exit_code = result->code;
 	/*
-	 * If the command failed to start, the exit reply says why. That is needed only if the
-	 * command has a terminal or is detached. In other cases, the caller has already received
-	 * the reason on standard error.
+	 * When a command fails to start, the reason normally reaches the caller on standard error.
+	 * Commands that are detached or use a terminal have no pipe for standard error, so the
+	 * reason goes into the exit reply instead.
 	 */
 	if (!result->started && (e->tty || e->detach))
 		snprintf(e->reason, sizeof e->reason, "%s", result->reason);

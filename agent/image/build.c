@@ -29,7 +29,7 @@
 
 enum {
 	CONTEXTS_MAX = 32,
-	EVENTS_MAX = 512, /* the build's threads wait while this many events are queued */
+	EVENTS_MAX = 512, /* capacity of the event queue; threads block when it is full */
 	ARCHIVE_CHUNK_BYTES = 256 << 10,
 	DOCKERFILE_MAX_BYTES = 1 << 20,
 	BUILDS_MAX = 16,
@@ -339,7 +339,7 @@ static void free_build_call(struct build_call *call)
 	free(call);
 }
 
-static void build_on_async_closed(uv_handle_t *h)
+static void build_on_wakeup_closed(uv_handle_t *h)
 {
 	struct build_call *call = container_of((uv_async_t *)h, struct build_call, wakeup);
 	free_build_call(call);
@@ -522,7 +522,7 @@ static void finish_call(struct build_call *call)
 		rpc_stream_finish(call->stream, call->err.code != 0 ? &call->err : NULL);
 		call->stream = NULL;
 	}
-	uv_close((uv_handle_t *)&call->wakeup, build_on_async_closed);
+	uv_close((uv_handle_t *)&call->wakeup, build_on_wakeup_closed);
 }
 
 static void build_on_image_reported(void *arg)

@@ -33,7 +33,7 @@ struct peers {
 	size_t n_images;
 	struct sw_error listing_error;
 	uint64_t change_count_at_listing; /* img_store_change_count() when `images` was read */
-	uint64_t change_count_at_report;  /* the same count, as of the last successful report */
+	uint64_t change_count_at_report;  /* its value as of the last successful report */
 	struct sw_strmap reported_images; /* image ID -> hash of the details last reported */
 	bool reporting;         /* a report is being prepared or has not been answered yet */
 	bool full_report_sent;  /* if false, the next report lists all images */

@@ -96,7 +96,7 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 
 /*
  * Records on disk whether a standalone container should be running. Call this before starting or
- * stopping the container, so that an agent that is killed partway through can finish the operation
+ * stopping the container. If the agent is killed partway through, it can then finish the operation
  * after it restarts.
  */
 static void set_desired_running(struct task *t, bool running)

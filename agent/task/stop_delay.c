@@ -1,11 +1,12 @@
 #include "agent/task/stop_delay.h"
 
 /*
- * Returns how long the task has gone without a new connection. `n_connections` is the number of
- * connections so far.
+ * Returns how long the task has gone without a new connection. `n_connections` is the total number
+ * of connections that the task has received; the caller polls it at regular intervals.
  *
- * If a poll is late, the host is probably overloaded, and connections may be delayed too. Each poll
- * therefore adds at most two poll intervals to the idle time.
+ * If a poll is late, the host is probably overloaded, and connections may be delayed too. A long
+ * gap between polls therefore does not prove that the task is idle, and counts as only two
+ * intervals.
  */
 static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_connections)
 {

@@ -6,9 +6,9 @@
  * asynchronous, and their callbacks run on the loop. A single `struct tasks` lasts for the life of
  * the program.
  *
- * When the agent exits, the containers keep running. Each task is recorded on disk, so a restarted
- * agent can take it over without a manager. Secrets and configs are kept only in memory, and the
- * managers send them again whenever the agent reconnects.
+ * When the agent exits, the containers keep running. Tasks are recorded on disk, so a restarted
+ * agent can resume them without asking a manager. Secrets and configs are kept only in memory, and
+ * the managers send them again whenever the agent reconnects.
  */
 #pragma once
 
@@ -88,8 +88,8 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg);
 size_t tasks_count(const struct tasks *tasks);
 size_t tasks_count_running(const struct tasks *tasks);
 /**
- * Whether the task has ended. Also returns true for an unknown task, and for a stopped standalone
- * container. Standalone containers are the ones that `docker run` creates.
+ * Returns true if the task has ended, is unknown, or is a standalone container that has stopped.
+ * Standalone containers are the ones that `docker run` creates.
  */
 bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */

@@ -55,8 +55,8 @@ static void record_unset(struct interpolation *state, const char *name, size_t n
 }
 
 /*
- * Parses the operator and the word that follow "${NAME", and appends either the variable's value or
- * the word.
+ * Expands an expression such as ${NAME:-word}, with `*cursor` just past NAME. The operator
+ * determines what is appended to `out`: the variable's value, the word, or nothing.
  */
 static int expand_operator(struct interpolation *state, const char *dollar_sign,
 			   const char **cursor, const char *name, size_t name_len,

@@ -1,8 +1,8 @@
 /*
- * Reports values that are valid in Compose but that we ignore or don't support. Such a value would
- * otherwise go unnoticed, or cause a problem only when a task runs. The checks run at load time, so
- * that each report can point to a position in the file. Keys that are always ignored, regardless of
- * their value, are marked in schema.c instead.
+ * Reports values that Compose allows but we don't support. The checks run while the file is being
+ * loaded, so that each report can point to a position in the file. Without them, such a value would
+ * go unnoticed, or cause a problem only when a task runs. Keys that are always ignored, regardless
+ * of their value, are marked in schema.c instead.
  */
 #include "base/mem.h"
 #include "base/str.h"

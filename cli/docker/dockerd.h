@@ -10,8 +10,8 @@
 #include "proto/rpc/rpc.h"
 
 /**
- * The state of the program. A restart loses only the exec instances (commands created by `docker
- * exec`), since no other state is kept between requests.
+ * The program's state. Only `execs`, the commands created by `docker exec`, must be remembered from
+ * one request to the next. They are lost if the program restarts.
  */
 struct dockerd {
 	uv_loop_t *loop;

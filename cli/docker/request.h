@@ -13,10 +13,11 @@
  *         reply_json(r, 200, docker_node_json(n, &r->json_context));
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
- * these calls, it must have no side effects before its last await_* call. While a request is
- * waiting, and after it has failed, every await_* call returns NULL, and reply_json, reply_empty
- * and reply_list do nothing. A single check after several calls is therefore enough. To report an
- * error, a handler sets r->err.
+ * these calls, it must have no side effects before its last await_* call.
+ *
+ * To report an error, a handler sets r->err. If the request has failed or is waiting for an answer,
+ * all further await_* calls return NULL. A handler therefore needs to check only the last of
+ * several calls. Likewise, reply_json, reply_empty and reply_list do nothing in those states.
  */
 #pragma once
 
@@ -167,14 +168,14 @@ void request_discard_last_answer(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
 void request_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like request_retry_in, but the delay grows over time. A request that is more than two minutes old
- * fails with the message "timed out waiting for <awaited>".
+ * Like request_retry_in, but the delay grows over time. After two minutes, the request fails with
+ * the message "timed out waiting for ", followed by the text in `awaited`.
  */
 void request_poll_for(struct request *r, const char *awaited);
 
 /**
- * Returns all objects of a kind or, if `service_id` is not 0, those of that service. The list is
- * empty while the request is waiting, and after it has failed.
+ * Returns all objects of the given kind. A nonzero `service_id` limits the list to that service's
+ * objects. The list is empty if the request is waiting or has failed.
  */
 struct object_list await_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *await_object(struct request *r, Pb__Kind kind, const char *ref);

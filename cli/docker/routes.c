@@ -91,9 +91,9 @@ static const struct query_filter volume_prune_filters[] = {
 #define MANAGER_ONLY_WITH_BODY (ROUTE_MANAGER_ONLY | ROUTE_JSON_BODY)
 
 /*
- * Each row is {method, path, handler, flags, filters}. The first matching row wins. ROUTE_SENSITIVE
- * routes are refused on the read-only socket. ROUTE_PRECONDITION_409 routes report a failed
- * precondition with status 409.
+ * Each row is {method, path, handler, flags, filters}. The first matching row wins. A route with
+ * the flag ROUTE_SENSITIVE is refused on the read-only socket. With ROUTE_PRECONDITION_409, a
+ * failed precondition is reported as HTTP status 409.
  */
 static const struct route routes[] = {
 	{"GET", "/_ping", system_ping},

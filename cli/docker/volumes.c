@@ -9,16 +9,21 @@
 #include "cli/docker/find.h"
 #include "proto/volume_name.h"
 
-/* Lists this node's volumes. If `name_to_remove` is not NULL, that volume is removed first. */
-static const Pb__NodeUsage *await_local_volumes(struct request *r, const char *name_to_remove)
+static const Pb__NodeUsage *await_local_volumes(struct request *r)
 {
 	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
 
-	req.remove = (char **)&name_to_remove;
-	req.n_remove = name_to_remove != NULL;
-	return name_to_remove != NULL
-		       ? await_rpc_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */)
-		       : await_rpc(r, METHOD_NodeVolumes, &req);
+	return await_rpc(r, METHOD_NodeVolumes, &req);
+}
+
+/* Removes this node's copy of a volume. The volume's entry in the reply gives the outcome. */
+static const Pb__NodeUsage *await_local_removal(struct request *r, const char *name)
+{
+	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
+
+	req.remove = (char **)&name;
+	req.n_remove = 1;
+	return await_rpc_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */);
 }
 
 static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node_usage, const char *name)
@@ -45,7 +50,7 @@ json_t *list_all_volumes(struct request *r)
 	struct object_list cluster_volumes =
 		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0 /* service_id */)
 				    : (struct object_list){0};
-	const Pb__NodeUsage *node_usage = await_local_volumes(r, /* name_to_remove */ NULL);
+	const Pb__NodeUsage *node_usage = await_local_volumes(r);
 	json_t *volumes_by_name;
 
 	if (node_usage == NULL)
@@ -100,7 +105,10 @@ void volumes_create(struct request *r)
 {
 	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
 
-	/* A generated name is saved in the request body, so the handler's next run reuses it. */
+	/*
+	 * If the client gave no name, generate one. Store it in the request body, so that the name
+	 * stays the same when the handler runs again.
+	 */
 	if (json_at_path(r->body, "Name") == NULL ||
 	    (json_is_string(json_at_path(r->body, "Name")) && !is_set_at_path(r->body, "Name")))
 		set_json_text_at_path(r->body, "Name", sw_id_format(sw_rand_new_seed()).text);
@@ -145,8 +153,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
-	/* Passing the name to await_local_volumes removes this node's copy. */
-	local_volume = find_volume_usage(await_local_volumes(r, name), name);
+	local_volume = find_volume_usage(await_local_removal(r, name), name);
 	if (local_volume != NULL && !local_volume->removed)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, local_volume->error);
 }

@@ -100,7 +100,7 @@ static void write_node(json_t *j, const void *message,
 		set_json_at_path(
 			j, "Description.TLSInfo",
 			tls_info(n->ca_version == c->ca_version ? &c->ca_cert : &c->former_ca));
-	/* A node with a Raft ID is a member of the managers' Raft group. */
+	/* A demoted node is shown as a manager until it has left the Raft group. */
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
 		set_json_at_path(j, "ManagerStatus", manager_status(n, json_context->cluster));
 	else

@@ -161,10 +161,10 @@ static void normalize_networks(json_t *j, const struct docker_json_context *json
 }
 
 /*
- * Resets the parallelism of UpdateConfig or RollbackConfig if the client's request omits that
- * section. The section can survive the merge with the stored spec, because it also holds the
- * progress deadline, which Docker's clients never see. Its parallelism would then be 0, which means
- * "all at once".
+ * If the client's request omits UpdateConfig or RollbackConfig, that section should return to its
+ * defaults. However, merging the request with the stored spec only zeroes the fields that Docker
+ * knows. The section remains if it has other fields, such as our progress deadline. This function
+ * sets its parallelism back to 1, because 0 would mean "all tasks at once".
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -210,8 +210,9 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 					     ? s->job->history[s->job->n_history - 1]
 					     : NULL;
 	/*
-	 * A client that waits for a job reads JobIteration (the number of the run) only once,
-	 * perhaps before the run has begun. We therefore count a run that is about to begin.
+	 * JobIteration is the number of the job's latest run. A client reads this number once, and
+	 * then waits for that run to finish. The number must therefore include a run that has been
+	 * requested but has not yet begun.
 	 */
 	bool has_pending_run = s->spec->schedule == NULL &&
 			       (last_run == NULL || last_run->revision_id != s->revision_id);

@@ -1,6 +1,6 @@
 # Alert rules for Prometheus. Each cluster needs a scrape job of its own.
-# Some metrics come only from the leader. The rules group those metrics by scrape job, so that an election does not
-# reset an alert.
+# Some metrics come only from the leader, so their "instance" label changes when a new leader is elected. The rules drop
+# that label with "max by (job)"; otherwise, an election would reset the alerts.
 groups:
   - name: swarm
     rules:
@@ -59,8 +59,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The cluster has not been backed up for two days. Run "swarmctl cluster backup".
-      # A certificate is normally renewed before 80% of its lifetime has passed.
-      # Lower the 14-day threshold if --cert-expiry is under 70 days.
+      # Certificates are normally renewed with at least 20% of their lifetime left. If the lifetime (--cert-expiry) is
+      # under 70 days, lower the 14-day threshold to avoid false alarms.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }

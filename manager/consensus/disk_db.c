@@ -24,7 +24,10 @@
 
 #define REJOIN_ADVICE "remove this manager's data directory and rejoin the cluster as a new manager"
 
-/* The file "mark" (see write_mark) has this name until create_files has finished. */
+/*
+ * The file "mark" holds a count of commits, which is used to detect lost data (see write_mark). It
+ * has this temporary name while a new database is being created.
+ */
 #define NEW_MARK_NAME "mark.new"
 
 /* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */
@@ -43,8 +46,12 @@ enum {
 };
 
 /*
- * The columns (docs/formats/raft-log.md): i is an entry's index, t is its term * 4 + its type, k is
- * RECORD_TERM or RECORD_SNAPSHOT_META, and b is encrypted data.
+ * The tables have these columns (see docs/formats/raft-log.md):
+ * - i: an entry's index
+ * - t: an entry's term and type, packed as term * 4 + type
+ * - k: the kind of record, RECORD_TERM or RECORD_SNAPSHOT_META
+ * - b: the encrypted data
+ * - n: the number of commits
  */
 static const char *const query_texts[N_QUERIES] = {
 	[Q_INSERT_ENTRY] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
@@ -55,9 +62,9 @@ static const char *const query_texts[N_QUERIES] = {
 };
 
 /*
- * Disk space reserved beyond the end of the database and of its WAL. Even when tasks have filled
- * the disk, the log entries that remove those tasks can still be written. Reserved blocks belong to
- * the file, so nothing else can take them.
+ * The disk space that is reserved at the end of the database file, and also at the end of its
+ * write-ahead log (WAL). If containers fill the disk, the manager can still write the log entries
+ * that are needed to remove them.
  */
 #define RESERVED_BYTES ((off_t)16 << 20)
 
@@ -166,10 +173,9 @@ static void open_reservations(struct disk_db *d)
 /* ---- the mark file: a transaction count kept outside the database ---- */
 
 /*
- * Records the number of commits outside the database. SQLite can lose commits silently: recovery of
- * a WAL stops at the first bad frame, and without the WAL the database reverts to the last
- * checkpoint. The mark file, written after each commit, reveals such a loss. The file holds the
- * number of commits and, as a check, that number's bitwise complement.
+ * Writes the number of commits to the mark file. SQLite silently loses recent commits if its WAL is
+ * damaged or deleted. We detect that by comparing the database's own count with this one. The file
+ * also holds the count's bitwise complement, as a checksum.
  */
 static int write_mark(struct disk_db *d, struct sw_error *err)
 {

@@ -1,6 +1,6 @@
 /**
- * Makes the leader's decisions in passes. A pass looks at the recent changes and produces one
- * transaction.
+ * The leader's decision logic. It runs in rounds, called passes. Each pass looks at the recent
+ * changes and produces one transaction.
  *
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in that order. These steps share one transaction,
@@ -87,14 +87,16 @@ void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
 /**
- * Whether any reports from agents are being held back for batching. The result of
- * leader_ms_until_next_pass already takes the batch's deadline into account.
+ * Whether any reports from agents are being held back so that one pass can apply several together.
+ * That pass is already scheduled (see leader_ms_until_next_pass).
  */
 bool leader_has_delayed_reports(const struct leader *l);
 /**
  * Returns the time left until leader_compute_pass must be called. Returns UINT64_MAX if no pass is
- * scheduled or one is still in flight. If leader_compute_pass is called late, the leader assumes
- * that its process was paused, and extends the nodes' heartbeat deadlines.
+ * scheduled, or if a pass is still in flight.
+ *
+ * If leader_compute_pass is called late, the leader assumes that it was suspended and may have
+ * missed heartbeats. It then gives the nodes more time before marking them as down.
  */
 uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 

@@ -4,8 +4,8 @@
  *
  * Once all nodes support a newer format version, the leader waits for a day before switching to it.
  * During that day, any node can still be downgraded to its previous release. An operator can
- * shorten or extend the wait (`swarmctl update --data-format-upgrade`). Nodes that are down must
- * support the new format too, because they may come back. This module does no I/O.
+ * shorten or extend the wait (`swarmctl update --data-format-upgrade`). "All nodes" includes those
+ * that are down, because they may come back. This module does no I/O.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /**
- * An overview tracks the state of the cluster on behalf of one dashboard, and builds a series of
- * replies. Each reply is an OverviewReply (proto/overview.proto). It contains a list of problems
- * and a grid of services and nodes. This module does no I/O.
+ * An overview tracks the state of the cluster for one dashboard, and builds the replies that keep
+ * the dashboard up to date (OverviewReply in proto/overview.proto). A reply contains a list of
+ * problems, and a grid of task counts by service and node. This module does no I/O.
  *
  * Counting the tasks for the first time may take several calls to overview_build_reply; after that,
  * the counts are updated incrementally. The cost of building a reply depends on the number of
@@ -30,9 +30,8 @@ struct overview *overview_new(struct store *s, const Pb__OverviewRequest *reques
 void overview_free(struct overview *o);
 
 /**
- * Builds a complete reply, which the caller frees. A call that needs to count more than
- * `max_tasks` tasks may stop early and return NULL. In that case, call the function again to
- * continue.
+ * Builds a complete reply, which the caller frees. To limit the work per call, the function may
+ * stop after counting `max_tasks` tasks, and return NULL. In that case, call it again to continue.
  */
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
 					size_t max_tasks);

@@ -14,7 +14,7 @@
 enum {
 	TRIM_SLACK = 200, /* how many events beyond EVENTS_TO_KEEP may exist before trimming */
 	MESSAGE_MAX_BYTES = 300,
-	/* An event's ID is the time in ms, followed by this many random bits. */
+	/* An event ID has the time in ms in its high bits. This many low bits are random. */
 	ID_RANDOM_BITS = 20,
 };
 
@@ -139,8 +139,8 @@ static const struct {
 
 /*
  * If the transaction deletes the service or stack `id`, returns the operator who requested its
- * removal; otherwise returns NULL. The deletion happens some time after the request, so
- * events_set_actor has saved the operator's name in `removed_by`.
+ * removal; otherwise returns NULL. The request was made in an earlier transaction, in which
+ * events_set_actor saved the operator's name in `removed_by`.
  */
 static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 {

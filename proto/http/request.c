@@ -64,8 +64,9 @@ static void request_free(struct http_request *r)
 }
 
 /*
- * Without an on_end callback, the handler can't be told that the request has ended. If the handler
- * has yet to respond, the request is marked as abandoned, and is freed once the handler responds.
+ * Detaches the request from its connection, and normally frees it. There is one exception: a
+ * handler that has no on_end callback and has not finished its response still needs the request.
+ * The request is then marked as abandoned, and response_end frees it later.
  */
 void http_request_end(struct http_request *r)
 {
@@ -166,9 +167,9 @@ void http_add_header(struct http_request *r, const char *name, const char *value
 }
 
 /*
- * Sends the response's status line and headers. `framing` is the Content-Length or
- * Transfer-Encoding header line, or empty. `close_after` is set if the connection ends with this
- * response.
+ * Sends the response's status line and headers. `framing` is a complete Content-Length or
+ * Transfer-Encoding header line, or an empty string. If `close_after` is true, the connection is
+ * closed after this response.
  */
 static void response_begin(struct http_request *r, int status, const char *content_type,
 			   const char *framing, bool close_after)

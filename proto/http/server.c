@@ -6,7 +6,10 @@
 #include <sys/socket.h>
 
 enum {
-	/* Up to this many excess connections get a 503; the rest are closed at once. */
+	/*
+	 * Connections beyond options.max_connections are answered with status 503. If there are
+	 * already this many of them, new ones are closed without an answer.
+	 */
 	EXCESS_CONNECTIONS_MAX = 16,
 	ACCEPT_BATCH_SIZE = 64,
 	ACCEPT_RETRY_MS = 100,

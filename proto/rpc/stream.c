@@ -11,8 +11,7 @@
  * - NOTIFIED: on_end was called, and the stream is freed. If a server's handler has no on_end
  *   callback, the stream is kept until the handler calls rpc_stream_finish.
  *
- * A server's stream goes straight from WAITING to CLOSED if it is refused before
- * stream_deliver_events has run for it.
+ * If a server refuses a call as soon as it arrives, the stream may skip OPEN.
  *
  * Each direction of an open stream also has a state, which advances as follows:
  *
@@ -226,7 +225,7 @@ static ssize_t stream_on_data_request(nghttp2_session *h2, int32_t id, uint8_t *
 	struct rpc_stream *s = nghttp2_session_get_stream_user_data(h2, id);
 
 	(void)source, (void)arg;
-	/* A detached stream is being reset, and no data may follow its RST_STREAM frame. */
+	/* `s` is NULL if we have aborted the call. No data may follow its RST_STREAM frame. */
 	return s != NULL ? stream_dequeue_output(s, buf, n, flags) : NGHTTP2_ERR_DEFERRED;
 }
 
@@ -465,8 +464,8 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 
 /*
  * Gives the peer flow-control credit for the bytes received, so that it can send more. Bytes that
- * are still in s->in are credited only if `include_buffered` is true. A paused stream passes false,
- * so that the peer has to wait.
+ * are still in s->in are credited only if `include_buffered` is true. It is false while the stream
+ * is paused, so that the peer has to wait.
  */
 static void replenish_window(struct rpc_stream *s, bool include_buffered)
 {

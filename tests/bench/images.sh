@@ -70,7 +70,8 @@ layer_bytes=$(cat "$work_dir"/three-layers/*.tar | wc -c)
 remove_repository() { rm -rf "$repo_dir/build/lab-registry/docker/registry/v2/repositories/bench/three"; }
 measure "push of three layers, $((layer_bytes / 1000000)) MB" "" remove_repository \
 	ctl n1 image push "$registry/bench/three:1"
-# Copy the image to a name that no node has, so that a pull of that name must use the registry.
+# Copy the image to a second name within the registry. No node knows that name, so the pull can't be served by another
+# node.
 in_registry_ns skopeo copy -q --src-tls-verify=false --dest-tls-verify=false \
 	"docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
 mkdir "$work_dir/bare"
@@ -109,7 +110,7 @@ pull_on_five_nodes() {
 	wait "${pids[@]}"
 }
 prune_five_nodes() { prune_images n2 n3 n4 n5 n6; }
-measure "pull from one node to five at once (sharing $(nproc) processors)" "" prune_five_nodes pull_on_five_nodes
+measure "five nodes pull from one node at once (sharing $(nproc) processors)" "" prune_five_nodes pull_on_five_nodes
 
 echo
 app=$work_dir/app

@@ -34,11 +34,6 @@ static void bidi_on_half_close(struct rpc_stream *s, void *arg)
 	rpc_stream_finish(s, NULL);
 }
 
-static const struct rpc_stream_ops bidi_ops = {
-	.on_message = bidi_on_message,
-	.on_half_close = bidi_on_half_close,
-};
-
 static void bidi_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)status, (void)arg;
@@ -46,11 +41,13 @@ static void bidi_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 
 static void handle_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static struct rpc_stream_ops ops;
+	static const struct rpc_stream_ops ops = {
+		.on_message = bidi_on_message,
+		.on_half_close = bidi_on_half_close,
+		.on_end = bidi_on_end,
+	};
 
 	(void)m;
-	ops = bidi_ops;
-	ops.on_end = bidi_on_end;
 	rpc_stream_set_ops(s, &ops, arg);
 }
 
@@ -73,11 +70,11 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 	 * The HTTP/2 preface, an empty SETTINGS frame, and a HEADERS frame that calls /a/b on
 	 * stream 1. The headers are :method POST, :scheme http, :authority, :path and content-type.
 	 */
-	static const char call_opening[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-					   "\0\0\0\4\0\0\0\0\0"
-					   "\0\0\x1e\1\4\0\0\0\1"
-					   "\x83\x86\x01\x01x\x04\x04/a/b\x0f\x10\x10"
-					   "application/grpc";
+	static const char start_of_call[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+					    "\0\0\0\4\0\0\0\0\0"
+					    "\0\0\x1e\1\4\0\0\0\1"
+					    "\x83\x86\x01\x01x\x04\x04/a/b\x0f\x10\x10"
+					    "application/grpc";
 	struct conn *c = server_new_conn(server);
 	size_t read_size;
 
@@ -85,7 +82,7 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)
-		conn_receive(c, call_opening, sizeof call_opening - 1);
+		conn_receive(c, start_of_call, sizeof start_of_call - 1);
 	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
 	/*
 	 * After each read, reactor_run does the RPC layer's pending work. We don't run the event

@@ -217,7 +217,7 @@ check "a port bound to one node's address answers from outside" \
 check "the port is closed on another node" bash -c "! ask_from_outside tcp 192.168.77.2 5433"
 check "a port bound to one node's IPv6 address answers from outside" \
 	bash -c "ask_from_outside tcp fd77::1 5434 | grep -q '^bound6 $client_ip6 '"
-check "the port is closed on another node, and over IPv4" \
+check "the port refuses connections to another node, and connections over IPv4" \
 	bash -c "ask_from_outside tcp fd77::2 5434 | grep -q Refused &&
 	ask_from_outside tcp 192.168.77.1 5434 | grep -q Refused"
 check "a port bound to an interface answers over IPv4 and IPv6" \
@@ -301,7 +301,7 @@ check "a port bound to an interface is not probed" \
 	output_matches '^t_iface +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_iface
 check "the port of a service without tasks is not probed" \
 	output_matches '^t_empty +9500/tcp +- +- +no running task, and none is expected' net_check t_empty
-check "--all lists every probe: from each node to itself and to the next node" bash -c \
+check "--all lists every probe: each node probes itself and one other node" bash -c \
 	"[ \"\$(ctl n1 net check --all t_remote |
 	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok in [0-9.]+ ms')\" = 6 ]"
 check "refused probes are listed" fails_with '^closed +9600/tcp +n1 +n1 +refused' net_check closed
@@ -322,7 +322,7 @@ check "all probes pass without the firewall" net_check $working_services
 check "'net check' also works through another manager" ctl n3 net check t_remote
 check "an unknown service is reported" fails_with 'no_such_service' net_check no_such_service
 
-echo "== a UDP client keeps using one source port while tasks start and are replaced"
+echo "== a UDP client with a fixed source port reaches new tasks and their replacements"
 for a in 192.168.77.3 fd77::3; do
 	for p in 9800 9801; do ask_from_outside udp $a $p 42000; done
 done >/dev/null 2>&1

@@ -189,7 +189,7 @@ l = tarfile.TarInfo("top/l"); l.type = tarfile.SYMTYPE; l.linkname = "/tmp"; t.a
 f = tarfile.TarInfo("top/l/evil-cp"); f.size = 4; t.addfile(f, io.BytesIO(b"evil"))
 t.close()
 PY
-check "an archive that writes through its own link is refused" \
+check "an archive may not create a symlink and then write through it" \
 	output_matches "symlink" sh -c "LAB=$LAB $lab_script ctl n1 cp - s_web.1:/mnt <$work_dir/evil.tar"
 check "nothing was written through the link" not ctl n1 exec s_web.1 ls /tmp/evil-cp
 
@@ -292,10 +292,11 @@ state_root=/var/lib/swarm-lab/$LAB
 for n in n3 n4; do mkdir "$work_dir/$n" && cp "$state_root/$n"/identity/*.pem "$work_dir/$n/"; done
 printf '\0\0\0\0\0' >"$work_dir/empty_request" # a message without fields
 printf '\0\0\0\0\06\012\04none' >"$work_dir/image_request" # a request for the image "none"
-# call_method CERT_OWNER METHOD REQUEST_FILE [HEADER...]: calls n1's agent from n2 with CERT_OWNER's certificate, and
-# prints the gRPC status. 7 (PERMISSION_DENIED) means that the caller was rejected; 3 (INVALID_ARGUMENT) and 5
-# (NOT_FOUND) mean that the caller was accepted. The call is retried if curl exits with 92, which happens when the
-# answer arrives before the request is complete.
+# call_method CERT_OWNER METHOD REQUEST_FILE [HEADER...]: calls n1's agent with the certificate of the node CERT_OWNER,
+# and prints the gRPC status.
+# Status 7 (PERMISSION_DENIED) means that the caller was rejected. The requests are deliberately invalid, so a caller
+# that is accepted gets status 3 (INVALID_ARGUMENT) or 5 (NOT_FOUND).
+# The call is retried if curl exits with 92, which happens when the answer arrives before the request is complete.
 call_method() {
 	local cert_owner=$1 method=$2 request_file=$3 headers=() try rc
 	shift 3

@@ -76,7 +76,10 @@ void replace_random_node_if_down(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-/* Reinstalls each host whose join request was committed but never answered. */
+/*
+ * Settles the replacements whose outcome is still unknown. If the new node is in the store, the
+ * replacement succeeded, and the host takes that node's ID.
+ */
 void finish_pending_joins(struct world *w, const struct store *s)
 {
 	for (int i = 0; i < N_AGENTS; i++) {

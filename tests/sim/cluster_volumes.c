@@ -38,9 +38,9 @@ uint64_t create_stateful_service(struct store_tx *tx, struct control *c)
 }
 
 /*
- * Returns the node that holds the data of `t`'s slot. That is the node of the slot's newest task,
- * ignoring tasks that never started. Returns 0 if there is no such task, or if its node was
- * removed. Tasks are compared by creation time, because status reports may arrive out of order.
+ * Returns the node that holds the data for the slot of task `t`. Of the slot's tasks that have ever
+ * started, the newest one determines the node. Tasks are compared by creation time, because status
+ * reports may arrive out of order. Returns 0 if no task has started, or if the node was removed.
  */
 static uint64_t find_node_with_slot_data(const struct store *s, const Pb__Task *t)
 {

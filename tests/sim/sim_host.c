@@ -30,8 +30,9 @@ enum {
 enum { EXIT_SIGKILL = 137, EXIT_SIGTERM = 143 };
 
 /*
- * One run of the agent, from its start until it is killed. A killed agent frees nothing, so every
- * run is kept until the simulator exits.
+ * One run of the agent, from its start until it is killed. A killed agent has no chance to free its
+ * memory. All runs are therefore kept in a list, so that the leak checker doesn't report that
+ * memory.
  */
 struct agent_run {
 	struct sim_process process;
@@ -39,7 +40,7 @@ struct agent_run {
 	struct agent_run *previous;
 };
 
-static struct agent_run *all_runs; /* keeps the runs reachable, so they are not reported as leaks */
+static struct agent_run *all_runs;
 
 struct rt_container {
 	struct rt_container *next;
@@ -144,7 +145,10 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return 0;
 }
 
-/* The pull is not actually canceled. A real pull also continues if another task needs the image. */
+/*
+ * Does nothing. Callers must cope with that, because a real pull may also continue after it is
+ * canceled, if another task needs the same image.
+ */
 void img_pull_cancel(struct img_puller *p, const void *ctx)
 {
 	(void)p, (void)ctx;
@@ -373,7 +377,7 @@ static void op_on_due(void *arg, bool should_run)
 	}
 	if (op->kind == START) {
 		finish_start(c);
-	} else if (op->kind != CREATE) {
+	} else if (op->kind == REMOVE || op->kind == RESET) {
 		finish_removal(c);
 	} else if (should_fail(c->host, 5)) {
 		(void)sw_fail(&err, SW_EIO, "no space left");
@@ -506,7 +510,7 @@ const char *rt_describe_current_op(const struct rt_container *c)
 	return NULL;
 }
 
-/* Pretends that one container in eight is mounting volumes while it is being created. */
+/* One container in eight appears to be busy mounting volumes during its creation. */
 bool rt_is_mounting(const struct rt_container *c)
 {
 	return c->state == RT_CREATING && c->task_id % 8 == 0;

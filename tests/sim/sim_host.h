@@ -45,9 +45,9 @@ struct host {
 	bool faults_disabled;              /* nothing fails at random anymore */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
-	struct host_networking *net;       /* a fake that really points to this struct */
 	char *address;                     /* the node's IP address */
-	char records_dir[32];              /* a fake path: this struct's memory address as text */
+	struct host_networking *net;       /* a fake handle: a pointer to this struct host */
+	char records_dir[32];              /* a fake path: the same pointer, printed as text */
 	struct ordered_map images;         /* the set of pulled images, keyed by (name hash, 0) */
 	struct ordered_map containers;     /* (task ID, 0) -> struct rt_container */
 	struct ordered_map sandboxes; /* (task ID, 0) -> the agent process that owns the sandbox */

@@ -46,7 +46,7 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 /*
  * Adds a service without a virtual IP. `second_network_id` may be 0.
  *
- * `address` is the fixed address of the first replica (slot 1); the other replicas get the
+ * `address` is the address requested for the first replica (slot 1); the other replicas get the
  * addresses that follow it. If `address` is "", the allocator chooses the addresses.
  *
  * To keep the service from getting any tasks, set `depends_on` to the name of a service that does
@@ -195,7 +195,7 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 	world_free(w);
 }
 
-/* Other nodes may still have connections to the removed node. */
+/* Reusing the number would be unsafe, because connections to the removed node may still exist. */
 static void a_node_number_is_not_reused_after_its_node_is_removed(void **state)
 {
 	struct world *w = world_new();
@@ -503,8 +503,8 @@ static void a_service_reserves_at_least_1_and_at_most_4096_addresses(void **stat
 	} cases[] = {
 		{"10.9.0.1", 0, SW_EINVAL}, /* the gateway */
 		{"10.9.0.2", 0, 0},
-		{"10.9.239.255", 5000, 0},
-		{"10.9.240.0", 5000, SW_EINVAL},
+		{"10.9.239.255", 5000, 0},       /* exactly 4096 addresses fit */
+		{"10.9.240.0", 5000, SW_EINVAL}, /* only 4095 fit */
 	};
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -548,7 +548,7 @@ static void a_published_port_is_kept_when_another_is_added(void **state)
 	world_free(w);
 }
 
-static void each_slot_gets_the_address_that_it_asked_for(void **state)
+static void replicas_get_consecutive_addresses_starting_at_the_requested_one(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -559,7 +559,7 @@ static void each_slot_gets_the_address_that_it_asked_for(void **state)
 	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 2);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
-		assert_int_equal(t->networks[0]->address, 0x0a090013 + t->slot); /* slot 1: .20 */
+		assert_int_equal(t->networks[0]->address, 0x0a090014 + (t->slot - 1));
 	add_service(w, 101, 1, 1, 0, "10.9.0.21", NULL);
 	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 0);
@@ -706,7 +706,7 @@ int main(void)
 		cmocka_unit_test(an_automatic_port_is_freed_when_its_target_port_changes),
 		cmocka_unit_test(a_service_reserves_at_least_1_and_at_most_4096_addresses),
 		cmocka_unit_test(a_published_port_is_kept_when_another_is_added),
-		cmocka_unit_test(each_slot_gets_the_address_that_it_asked_for),
+		cmocka_unit_test(replicas_get_consecutive_addresses_starting_at_the_requested_one),
 		cmocka_unit_test(a_virtual_ip_is_freed_when_the_service_no_longer_needs_it),
 		cmocka_unit_test(an_automatic_subnet_does_not_overlap_a_larger_one),
 		cmocka_unit_test(the_allocator_continues_after_a_partial_pass),

@@ -31,7 +31,7 @@ static bool line_is_accepted(const char *prefix, const char *line)
 	return rc == 0;
 }
 
-/* Checks that the first line of each row is accepted, and that the second is refused. */
+/* Each row holds a valid line and an invalid one. Checks that only the valid one is accepted. */
 static void check_rows(const char *prefix, const char *const rows[][2], size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -89,10 +89,11 @@ static void a_config_has_exactly_one_source(void **state)
 }
 
 /*
- * A bare name has no "=" after it. The stack file declares version 3.9, so the rules of `docker
- * stack deploy` apply. The env file starts with a byte order mark, which must be ignored.
+ * The env file "vars" lists the variables SET and UNSET without values. Only SET is defined in the
+ * shell. The env file also starts with a byte order mark, which must be ignored. The stack file
+ * declares version 3.9, which selects the rules of `docker stack deploy`.
  */
-static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
+static void missing_values_in_an_env_file_are_taken_from_the_shell(void **state)
 {
 	const struct fixture fixture = {
 		(const char *[]){"a.yml",
@@ -113,7 +114,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(invalid_service_values_are_refused),
 		cmocka_unit_test(a_config_has_exactly_one_source),
-		cmocka_unit_test(a_bare_name_in_an_env_file_takes_its_value_from_the_shell),
+		cmocka_unit_test(missing_values_in_an_env_file_are_taken_from_the_shell),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,7 @@
  *
  *     out PATH        writes PATH to stdout as a tar stream
  *     follow PATH     does the same, but follows PATH if it is a symlink
- *     in PATH         unpacks such a stream from stdin to PATH
+ *     in PATH         reads the output of "out" or "follow" from stdin, and unpacks it to PATH
  *     extract PATH    unpacks any tar archive into the directory PATH
  *     stat PATH       prints the mode, size, mtime and link target of PATH
  */

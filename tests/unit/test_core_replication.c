@@ -32,7 +32,7 @@ static void large_batches_are_split_into_frames(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	propose_large_entries();
-	assert_int_equal(fixture.n_sent, 2 * 2);
+	assert_int_equal(fixture.n_sent, 2 * 2); /* two frames to each follower */
 	f = last_frame_sent(2, CONSENSUS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
@@ -113,8 +113,8 @@ static void only_durable_entries_are_acknowledged(void **state)
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 4);
 	/*
-	 * A replacement entry gets its own acknowledgment, even though the entry that it replaces
-	 * was already on disk.
+	 * A new leader overwrites entry 4. The follower must acknowledge index 4 again once the new
+	 * entry is on disk.
 	 */
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
 	clear_sent_frames();
@@ -188,8 +188,8 @@ static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
 }
 
 /*
- * The frames in this test claim to come from member 0, from the core itself, or from a second
- * leader in the same term.
+ * The frames in this test claim to come from ID 0 (which is invalid), from the receiver itself, or
+ * from a second leader in the same term.
  */
 static void frames_from_impossible_senders_are_ignored(void **state)
 {

@@ -55,7 +55,7 @@ static void start_follower_with_snapshot(struct consensus_core_options options, 
 		commit_entry();
 }
 
-static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(void **state)
+static void snapshot_thresholds_can_be_given_in_bytes(void **state)
 {
 	(void)state;
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 3,
@@ -210,7 +210,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	assert_int_equal(fixture.requested_snapshot_index, 0);
 }
 
-static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
+static void incoming_chunks_are_dropped_while_a_local_snapshot_is_being_saved(void **state)
 {
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	struct consensus_frame f = {CONSENSUS_FRAME_SNAPSHOT, 5,
@@ -336,7 +336,7 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
 
-static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void **state)
+static void a_transfer_can_restart_only_after_the_resend_timeout(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
@@ -467,8 +467,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(the_log_is_compacted_once_a_snapshot_is_durable,
 					  teardown),
-		cmocka_unit_test_teardown(
-			size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep, teardown),
+		cmocka_unit_test_teardown(snapshot_thresholds_can_be_given_in_bytes, teardown),
 		cmocka_unit_test_teardown(
 			no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot,
 			teardown),
@@ -484,7 +483,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
-			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
+			incoming_chunks_are_dropped_while_a_local_snapshot_is_being_saved,
+			teardown),
 		cmocka_unit_test_teardown(
 			a_snapshot_transfer_restarts_if_the_sender_or_term_or_size_changes,
 			teardown),
@@ -493,8 +493,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
 		cmocka_unit_test_teardown(each_chunk_is_resent_until_it_is_acknowledged, teardown),
-		cmocka_unit_test_teardown(
-			a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over, teardown),
+		cmocka_unit_test_teardown(a_transfer_can_restart_only_after_the_resend_timeout,
+					  teardown),
 		cmocka_unit_test_teardown(
 			a_restarted_receiver_is_detected_even_after_a_chunk_is_resent, teardown),
 		cmocka_unit_test_teardown(

@@ -41,8 +41,9 @@ static size_t get_no_views(void *arg, uint64_t task_id, const struct view **ret,
 }
 
 /*
- * When the agent exits, it closes the sandboxes and the server in one loop iteration, but libuv
- * does not finish closing their handles until the next iteration.
+ * When the agent exits, it closes the sandboxes and the server at the same time. libuv closes
+ * handles asynchronously, so the server must not be freed until the sandboxes have finished
+ * closing.
  */
 static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 {

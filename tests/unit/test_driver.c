@@ -110,9 +110,9 @@ static void the_open_files_limit_is_the_hard_rlimit_of_this_process(void **state
 }
 
 /*
- * In cgroup.procs, a process from another PID namespace appears as PID 0. Signaling PID 0 would
- * kill the caller's process group, so this test calls rt_cgroup_kill in a child with its own
- * session.
+ * In cgroup.procs, a process from another PID namespace appears as PID 0. rt_cgroup_kill must skip
+ * that entry, because signaling PID 0 kills the caller's own process group. For safety, the test
+ * calls the function in a child process with its own session.
  */
 static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 {
@@ -145,7 +145,7 @@ static void a_runtime_returns_its_exit_code_or_is_killed_at_the_deadline(void **
 	assert_int_equal(rt_run_program(failing_argv, 100000, out, sizeof out, &exit_code, &err),
 			 0);
 	assert_int_equal(exit_code, 3);
-	assert_string_equal(out, "outerr");
+	assert_string_equal(out, "outerr"); /* "out" and "error", truncated to fit */
 	assert_int_equal(rt_run_program(hanging_argv, 1, out, sizeof out, &exit_code, &err), 0);
 	assert_int_equal(exit_code, -1);
 }

@@ -187,7 +187,7 @@ static void addresses_routes_and_rules_are_written(void **state)
  * holds an IPv4 address and prefix length. rtnetlink_read_state ignores IPv6 addresses that are not
  * derived in this way, such as fd77::1.
  */
-static void addresses_of_both_families_are_read(void **state)
+static void ipv4_and_ipv6_addresses_are_read(void **state)
 {
 	static const struct plan_step steps[] = {
 		{.op = PLAN_PUT_ADDR,
@@ -297,7 +297,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
 	for (int with_ipv6 = 0; with_ipv6 <= 1; with_ipv6++) {
 		assert_int_equal(ns_create("/run/ns", original_ns_fd, with_ipv6, &fd, &err), 0);
-		/* ns_create has returned to the original namespace. */
+		/* ns_create must leave the caller in the original namespace. */
 		assert_string_equal(read_ipv6_sysctl("default/hop_limit"), "7");
 		assert_int_equal(ns_enter(fd, &err), 0);
 		assert_string_equal(read_ipv6_sysctl("all/disable_ipv6"), with_ipv6 ? "0" : "1");
@@ -373,7 +373,7 @@ int main(void)
 		cmocka_unit_test(the_mtu_leaves_room_for_vxlan_and_encryption_headers),
 		cmocka_unit_test(interfaces_are_created_with_their_settings),
 		cmocka_unit_test(addresses_routes_and_rules_are_written),
-		cmocka_unit_test(addresses_of_both_families_are_read),
+		cmocka_unit_test(ipv4_and_ipv6_addresses_are_read),
 		cmocka_unit_test(only_permanent_neighbors_are_read),
 		cmocka_unit_test(the_first_error_in_a_batch_is_reported),
 		cmocka_unit_test(a_namespace_is_created_with_or_without_ipv6),

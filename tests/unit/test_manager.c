@@ -140,7 +140,7 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 	struct manager_group *g = *state;
 
 	add_other_managers(g);
-	/* The first manager's list of join addresses holds only its own address. */
+	/* The fixture sets a join address for the other managers, but not for the first. */
 	g->members[0].join_addresses[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
@@ -163,7 +163,8 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 	stop_all_managers(g);
 	/* These certificates expired half an hour ago. */
 	for (size_t i = 0; i < N_MANAGERS; i++)
-		write_identity(g->rpc_fixture, &g->members[i], FIRST_MANAGER_ID + i, -DAY_MS / 48);
+		write_identity(g->rpc_fixture, &g->members[i], FIRST_MANAGER_ID + i,
+			       -30 * 60 * 1000);
 	for (size_t i = 0; i < N_MANAGERS; i++)
 		start_manager(g, i);
 	for (size_t i = 0; i < N_MANAGERS; i++)
@@ -256,12 +257,15 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	assert_true(has_event(first_manager_store(g), "recover"));
 	for (unsigned i = 0; i < N_MANAGERS; i++) {
 		const Pb__Node *node = store_node(first_manager_store(g), FIRST_MANAGER_ID + i);
+		bool is_still_manager = i == 0, is_lost = i == 1;
 
-		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
-		assert_int_equal(node->raft_id != 0, i == 0);
-		assert_int_equal(*node->manager_address != 0, i == 0);
-		assert_true(i == 0 || (node->manager_cert_signed_ms != 0 &&
-				       (node->state == PB__NODE_STATE__NODE_DOWN) == (i == 1)));
+		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, is_still_manager);
+		assert_int_equal(node->raft_id != 0, is_still_manager);
+		assert_int_equal(*node->manager_address != 0, is_still_manager);
+		if (!is_still_manager) {
+			assert_int_not_equal(node->manager_cert_signed_ms, 0);
+			assert_int_equal(node->state == PB__NODE_STATE__NODE_DOWN, is_lost);
+		}
 	}
 }
 

@@ -209,7 +209,7 @@ static void the_usage_report_includes_each_running_task(void **state)
 	assert_non_null(strstr(text, "} memory: "));
 }
 
-static void host_only_usage_omits_the_tasks(void **state)
+static void tasks_are_omitted_if_host_only_is_set(void **state)
 {
 	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
 	sw_automsg Pb__NodeUsage *u = NULL;
@@ -287,7 +287,7 @@ static void a_failure_to_list_the_volumes_is_reported(void **state)
 	vol_list_fails = false;
 }
 
-static void removal_deletes_unused_volumes_and_lists_the_users_of_the_others(void **state)
+static void only_unused_volumes_can_be_removed(void **state)
 {
 	char *names[] = {(char *)"old", (char *)"data", (char *)"none"};
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
@@ -308,13 +308,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_usage_report_includes_each_running_task),
-		cmocka_unit_test(host_only_usage_omits_the_tasks),
+		cmocka_unit_test(tasks_are_omitted_if_host_only_is_set),
 		cmocka_unit_test(counters_that_cannot_be_read_are_left_out),
 		cmocka_unit_test(usage_can_be_limited_to_one_task),
 		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
 		cmocka_unit_test(a_volume_whose_tasks_are_stopping_is_marked_as_being_released),
 		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
-		cmocka_unit_test(removal_deletes_unused_volumes_and_lists_the_users_of_the_others),
+		cmocka_unit_test(only_unused_volumes_can_be_removed),
 	};
 
 	reply_text.max = REPLY_BYTES_MAX;

@@ -89,7 +89,7 @@ static void a_fixed_address_must_be_valid_and_used_by_only_one_task(void **state
 	world_free(w);
 }
 
-/* Updates the cluster with the autolock setting and the webhooks in `fields`. */
+/* Updates the cluster's autolock setting and webhooks. `fields` gives the new values as text. */
 static int update_cluster(struct world *w, const char *fields)
 {
 	sw_automsg Pb__Cluster *settings = msg_text_read(&pb__cluster__descriptor, fields);

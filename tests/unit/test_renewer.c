@@ -28,10 +28,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return node.world->channel;
 }
 
-/*
- * The manager process is already running when the test begins. It is therefore running whenever the
- * number of starts equals the number of stops.
- */
+/* The fake manager process begins in the running state, so equal counts mean that it is running. */
 bool managerd_is_started(const struct managerd *m)
 {
 	(void)m;

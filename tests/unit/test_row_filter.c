@@ -51,7 +51,7 @@ static void values_match_by_prefix(void **state)
 		     row_matches("node=web"));
 }
 
-static void a_filter_without_a_value_matches_any_value_of_its_key(void **state)
+static void a_filter_with_only_a_key_matches_any_value(void **state)
 {
 	(void)state;
 	assert_true(row_matches("name"));
@@ -104,7 +104,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(values_match_by_prefix),
-		TEST(a_filter_without_a_value_matches_any_value_of_its_key),
+		TEST(a_filter_with_only_a_key_matches_any_value),
 		TEST(numbers_never_match),
 		TEST(keys_with_a_common_prefix_are_distinct),
 		TEST(labels_match_by_key_or_by_key_and_value),

@@ -138,7 +138,7 @@ static void scaling_down_balances_the_nodes(void **state)
 	world_free(w);
 }
 
-static void restart_attempts_are_counted_even_without_task_history(void **state)
+static void max_attempts_is_enforced_even_if_old_tasks_are_deleted(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -227,7 +227,7 @@ int main(void)
 		cmocka_unit_test(restarting_tasks_do_not_count_as_healthy),
 		cmocka_unit_test(scaling_down_removes_pending_tasks_first),
 		cmocka_unit_test(scaling_down_balances_the_nodes),
-		cmocka_unit_test(restart_attempts_are_counted_even_without_task_history),
+		cmocka_unit_test(max_attempts_is_enforced_even_if_old_tasks_are_deleted),
 		cmocka_unit_test(a_standalone_container_runs_once_and_can_be_removed_automatically),
 		cmocka_unit_test(a_new_leader_acts_on_changes_from_before_its_term),
 		cmocka_unit_test(a_dependency_delays_only_the_first_start),

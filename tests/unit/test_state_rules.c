@@ -61,6 +61,7 @@ static void a_task_never_moves_backward_or_changes_its_slot_or_node(void **state
 	after.node_id = 7;
 	/* A task that has no node yet may be assigned to one. */
 	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &before, &after));
+	/* Creating or deleting a task breaks no rule. */
 	assert_null(find_broken_rule(PB__KIND__KIND_TASK, NULL, &after));
 	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &before, NULL));
 }
@@ -117,8 +118,8 @@ static void node_numbers_subnets_and_vnis_never_change_once_assigned(void **stat
 }
 
 /*
- * The test creates an impossible network, which has a VNI (VXLAN network identifier) but no subnet.
- * The leader's allocator then gives the network a new VNI, and this change breaks a rule.
+ * To make the leader break a rule, the test stores a network that has a VNI (VXLAN network
+ * identifier) but no subnet. The leader then allocates both, although a VNI must never change.
  */
 static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 {

@@ -26,8 +26,8 @@ static json_t *sample_data(void)
 }
 
 /*
- * A fake lookup: sets `*ret` to "FUNCTION:KEY", or fails if the key is "none". Counts calls in
- * `*arg`.
+ * Implements the template functions "env" and "secret". Sets `*ret` to "FUNCTION:KEY", or fails if
+ * the key is "none". `arg` points to a counter of the calls.
  */
 static int fake_lookup(void *arg, const char *function, const char *key, json_t **ret,
 		       struct sw_error *err)
@@ -475,7 +475,7 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 		sw_buf_add_str(&declarations, "{{$a:=1}}");
 	sw_buf_add_str(&declarations, "{{$a = 2}}{{$a}}");
 	assert_renders(sw_buf_str(&declarations), "2");
-	/* A loop's variables are counted only once, not once per iteration. */
+	/* A loop's variables count toward the limit of 32 once, not once per iteration. */
 	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
 	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		       "$a}}{{end}}{{len $a}}",

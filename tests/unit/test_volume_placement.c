@@ -2,6 +2,9 @@
 /*
  * Tests that tasks are placed on the nodes that hold their volumes. A constraint that forces a task
  * elsewhere is obeyed, with a warning.
+ *
+ * Each replica of a service has a number, called its slot. For each node that has a copy of a
+ * volume, the store records which slots use that copy.
  */
 #include "manager/sched/sched.h"
 #include "tests/unit/control_fixture.h"
@@ -181,6 +184,7 @@ static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **st
 {
 	(void)state;
 	for (uint64_t most_recent_node_id = 1; most_recent_node_id <= 2; most_recent_node_id++) {
+		uint64_t other_node_id = most_recent_node_id == 1 ? 2 : 1;
 		struct world *w = world_new();
 		Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
@@ -190,7 +194,7 @@ static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **st
 		add_node(w, 1, "n1");
 		add_node(w, 2, "n2");
 		add_volume_copy(w, most_recent_node_id, 20);
-		add_volume_copy(w, 3 - most_recent_node_id, 10);
+		add_volume_copy(w, other_node_id, 10);
 		leader_begin_term(w->control.env.leader, w->now_ms);
 		request.spec = database_spec(NULL);
 		request.spec->replicas = 1;
@@ -204,9 +208,9 @@ static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **st
 	}
 }
 
-/* Records, in a single transaction, that the given slots have started on the node. */
-static void start_slots(struct world *w, uint64_t service_id, const uint32_t *slots, size_t n_slots,
-			uint64_t node_id)
+/* Records, in a single transaction, that a task in each given slot has started on the node. */
+static void record_task_starts(struct world *w, uint64_t service_id, const uint32_t *slots,
+			       size_t n_slots, uint64_t node_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
 	Pb__Task t = PB__TASK__INIT;
@@ -230,8 +234,8 @@ static void several_slots_can_leave_a_node_in_one_transaction(void **state)
 	const Pb__VolumeCopy *copy;
 
 	(void)state;
-	start_slots(w, service_id, (uint32_t[]){1, 2, 3}, 3, /* node_id */ 1);
-	start_slots(w, service_id, (uint32_t[]){1, 3}, 2, /* node_id */ 2);
+	record_task_starts(w, service_id, (uint32_t[]){1, 2, 3}, 3, /* node_id */ 1);
+	record_task_starts(w, service_id, (uint32_t[]){1, 3}, 2, /* node_id */ 2);
 	do
 		copy = store_next_volume_copy(w->store, "pgdata", &it);
 	while (copy->node_id != 1);
@@ -240,7 +244,7 @@ static void several_slots_can_leave_a_node_in_one_transaction(void **state)
 	world_free(w);
 }
 
-static void a_slot_that_starts_twice_in_one_transaction_uses_only_the_later_copy(void **state)
+static void only_the_last_location_of_a_slot_in_a_transaction_is_kept(void **state)
 {
 	struct world *w = world_new();
 	uint64_t service_id = create_database(w);
@@ -269,8 +273,7 @@ int main(void)
 		cmocka_unit_test(a_late_report_does_not_change_the_recorded_data_location),
 		cmocka_unit_test(a_task_goes_to_the_node_that_used_its_volume_most_recently),
 		cmocka_unit_test(several_slots_can_leave_a_node_in_one_transaction),
-		cmocka_unit_test(
-			a_slot_that_starts_twice_in_one_transaction_uses_only_the_later_copy),
+		cmocka_unit_test(only_the_last_location_of_a_slot_in_a_transaction_is_kept),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

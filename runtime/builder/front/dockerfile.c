@@ -109,7 +109,7 @@ static size_t length_without_newline(const char *p, size_t n)
 	return n;
 }
 
-/* Like read_raw_line, but returns a string without the newline. The caller frees the result. */
+/* Returns the next line without its newline, or NULL at the end. The caller frees the result. */
 static char *read_line(struct line_reader *reader)
 {
 	const char *p;
@@ -170,7 +170,7 @@ static int parse_directive(struct parser *p, const char *line)
 
 	if (p->directives_done)
 		return 0;
-	p->directives_done = true;
+	p->directives_done = true; /* reset below if this line is a directive */
 	if (*s != '#')
 		return 0;
 	s = skip_spaces(s + 1);
@@ -199,8 +199,10 @@ static int parse_directive(struct parser *p, const char *line)
 	*seen = true;
 	if (seen == &p->has_escape_directive)
 		return set_escape(p, value);
-	*(seen == &p->has_syntax_directive ? &p->file->syntax_directive
-					   : &p->file->check_directive) = take_ptr(&value);
+	if (seen == &p->has_syntax_directive)
+		p->file->syntax_directive = take_ptr(&value);
+	else
+		p->file->check_directive = take_ptr(&value);
 	return 0;
 }
 
