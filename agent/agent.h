@@ -30,8 +30,8 @@ struct agent_options {
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
 	char *const *registry_certs;      /* directories laid out like Docker's certs.d */
 	/*
-	 * Unused images are removed when disk usage exceeds this percentage. Set it to 0 to keep
-	 * them.
+	 * Unused images are removed when disk usage exceeds this percentage. A value of 0 disables
+	 * the cleanup.
 	 */
 	unsigned disk_watermark_percent;
 	unsigned peer_port;              /* port for calls from other nodes, or 0 to disable */

@@ -115,9 +115,9 @@ static bool is_bound_to(int fd, const char *path)
 }
 
 /*
- * Takes the sockets from a swarm-dockerd that was started before the agent restarted. Then kills
- * that process, because it may be running an older version. Returns false if there is no such
- * process.
+ * After the agent restarts, the previous swarm-dockerd may still be running. This function takes
+ * over its sockets and then kills it, because it may be an older version. Returns false if no
+ * swarm-dockerd was running.
  */
 static bool take_over_sockets(struct docker_sockets *d)
 {

@@ -156,8 +156,8 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 /* ---- sending ---- */
 
 /*
- * Sets *ret to ex->request, the next message to send. The caller must already have filled in the
- * field of ex->request that `part_case` selects.
+ * Sets *ret to ex->request, the next message to send. `part_case` says which of the message's
+ * fields the caller has filled in.
  */
 static int set_next_request(struct exchange *ex, Pb__BuildRequest__PartCase part_case,
 			    ProtobufCMessage **ret)
@@ -361,14 +361,12 @@ static int register_tags(struct client *c, const Pb__ImageSummary *image, struct
 {
 	Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
-	int rc;
 
 	request.image_id = image->id;
 	request.digest = image->digest;
 	request.names = image->names;
 	request.n_names = image->n_names;
-	rc = client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
-	return rc;
+	return client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
 }
 
 /*

@@ -126,9 +126,9 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 }
 
 /*
- * A rotation invalidates every operator's certificate, so this function writes a new one to the
- * user's context file. It requests the certificate over the connection that is already open, which
- * stays usable for a short time after the rotation.
+ * A rotation invalidates every operator's certificate, so this function writes a new certificate to
+ * the user's context file. It requests the certificate over the connection that is already open,
+ * which stays usable for a short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {

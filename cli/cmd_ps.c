@@ -74,7 +74,7 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	set_json_text_at_path(row, "Status", json_text_at_path(summary, "Status"));
 	set_json_text_at_path(row, "Ports", ports);
 	set_json_text_at_path(row, "Names", name);
-	/* These last two fields are there for --filter to match against. */
+	/* The last two fields are used by --filter. */
 	set_json_at_path(row, "LabelMap", json_incref(json_at_path(summary, "Labels")));
 	set_json_at_path(row, "FilterOnly",
 			 json_pack("{s[s]ssssss}", "Name", name, "ID",

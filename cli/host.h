@@ -23,6 +23,6 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Finds the task that a container belongs to. `ref` is the container's name or full ID. A short ID
- * works only for a container on this host. Returns false if `ref` is none of these.
+ * works only for a container on this host. Returns false if `ref` does not identify a container.
  */
 bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret_task_id);

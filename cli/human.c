@@ -158,12 +158,14 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
  */
 int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
 {
-	int64_t n = 0; /* a duration in nanoseconds, or a time in seconds since 1970 */
+	enum { MIN_TIMESTAMP = 100000000 };
+	int64_t ago_ns = 0, unix_s = 0;
 
-	if (sw_streq(text, "now") || (unit_parse_duration(text, &n) && n >= 0))
-		*ret_ms = now_ms - n / 1000000;
-	else if (sw_parse_i64(text, 100000000, UINT32_MAX, &n) || parse_date(text, &n))
-		*ret_ms = n * 1000;
+	if (sw_streq(text, "now") || (unit_parse_duration(text, &ago_ns) && ago_ns >= 0))
+		*ret_ms = now_ms - ago_ns / 1000000;
+	else if (sw_parse_i64(text, MIN_TIMESTAMP, UINT32_MAX, &unix_s) ||
+		 parse_date(text, &unix_s))
+		*ret_ms = unix_s * 1000;
 	else
 		return sw_fail(err, SW_EINVAL,
 			       "expected a duration (10m), "

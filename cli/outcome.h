@@ -1,7 +1,7 @@
 /**
  * Decides whether a new or changed service has converged, has failed, or is still in progress. A
- * task counts as ready once it is both reachable over the network and stable. It is stable once it
- * has passed its health check or has stayed up for the monitor period (--update-monitor). This
+ * task counts as ready once it is both reachable over the network and stable. "Stable" means that
+ * it has passed its health check or has stayed up for the monitor period (--update-monitor). This
  * module does no I/O; wait.c supplies the data.
  */
 #pragma once

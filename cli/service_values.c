@@ -220,8 +220,8 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 
 /*
  * Defines the setters of the --update-* or --rollback-* options. `config` names the field of the
- * spec: `update` or `rollback`. `extra_action` is a failure action to accept besides "pause" and
- * "continue", or NULL.
+ * spec: `update` or `rollback`. The failure actions "pause" and "continue" are always accepted.
+ * `extra_action` is a third one, or NULL.
  */
 #define UPDATE_SETTERS(config, extra_action)                                                       \
 	SETTER(config##_parallelism)                                                               \

@@ -10,7 +10,7 @@
 
 enum {
 	OVERDUE_NODES_MAX = 256,   /* maximum number of probes started at once */
-	CONNECT_TIMEOUT_MS = 1500, /* a host that is up answers at once */
+	CONNECT_TIMEOUT_MS = 1500, /* short, because a running host answers quickly */
 };
 
 /* An attempt to connect to the agent's port on one node. */

@@ -104,8 +104,9 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 }
 
 /*
- * Adds an entry to lb->stale_flows, or updates an identical one. The list can't be trimmed while a
- * sandbox keeps failing to apply its rules, so duplicates could make it grow without limit.
+ * Adds an entry to lb->stale_flows, or updates an identical one. Avoiding duplicates keeps the list
+ * bounded: entries stay until every sandbox has applied the change, which a broken sandbox may
+ * never do.
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
@@ -177,8 +178,8 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	if (s->vip != 0 && s->vip != service_view->vip) {
 		/*
 		 * The VIP has changed, because the service switched to DNS round robin (dnsrr) and
-		 * back. An incremental update would leave the old VIP in the map, so make every
-		 * sandbox replace its whole table.
+		 * back. An incremental update would leave the old VIP in the rules. Marking the
+		 * history as discarded makes every sandbox replace its whole table instead.
 		 */
 		lb->trimmed_up_to = lb->generation + 1;
 		is_new = true;
@@ -289,10 +290,10 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 }
 
 /*
- * The kernel runs NAT chains only for tracked connections, and it tracks connections only if some
- * rule contains "ct" or performs NAT. A service with no backends has no NAT rule. Without the "ct"
- * match in the rule below, packets to such a service would be sent unchanged instead of being
- * rejected, and the client would hang for several seconds.
+ * This rule sends each packet for a VIP to the chain of its service. The "ct" match is there to
+ * turn on connection tracking, without which the kernel skips NAT chains. We can't rely on NAT
+ * rules to turn tracking on, because services without backends have none. Their clients would hang
+ * instead of being rejected.
  */
 static const char vip_dispatch_rule[] = "ct state new ip daddr vmap @vips";
 

@@ -23,7 +23,7 @@ struct autolock_env {
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
 	 * Called when autolock has been enabled and the disk key is available. The manager has a
-	 * separate key for its Raft log, and must now encrypt it with the disk key.
+	 * separate key for its Raft log, and must now encrypt that key with the disk key.
 	 */
 	void (*on_enabled)(void *arg);
 	void *arg;

@@ -41,7 +41,7 @@ static inline bool identity_in_cluster(const struct identity *identity)
 {
 	return identity->cert != NULL && !identity->leaving;
 }
-/** Returns false if the certificate has expired, or is not valid yet because a clock is wrong. */
+/** Whether `wall_ms` is within the certificate's validity period. */
 static inline bool identity_is_valid_at(const struct identity *identity, int64_t wall_ms)
 {
 	return identity->not_before_ms <= wall_ms && wall_ms < identity->not_after_ms;

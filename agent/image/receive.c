@@ -114,7 +114,7 @@ void receiver_take_contexts(struct receiver *r, struct bld_context **ret)
 
 /*
  * Handles the end of a job. Returns false if the job failed, or if receiver_free was called while
- * the job ran. In either case, `r` must not be used afterward.
+ * the job ran. After a false result, the caller must not use `r`.
  */
 static bool end_job(struct receiver *r)
 {
@@ -140,8 +140,9 @@ void receiver_end_input(struct receiver *r)
 	struct sw_error err;
 
 	r->client_finished = true;
+	/* If work is in progress, this function is called again when that work is done. */
 	if (r->job_running || r->phase == REQUESTING_FILES)
-		return; /* this function is called again when the job or the phase ends */
+		return;
 	sw_fail(&err, SW_EINVAL, "the build context is incomplete");
 	r->on_done(r->arg, &err);
 }

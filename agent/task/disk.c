@@ -23,15 +23,14 @@ enum {
 };
 
 /*
- * The disk counts as full once its free space drops below FULL_THRESHOLD_BYTES. It stays full until
- * the free space reaches RECOVERY_THRESHOLD_BYTES.
+ * The disk counts as full once its free space drops below FULL_THRESHOLD_BYTES. It continues to
+ * count as full until the free space reaches RECOVERY_THRESHOLD_BYTES.
  *
- * To allow for small disks, the first threshold is capped at the disk's size divided by
- * SMALL_DISK_DIVISOR, and the second at twice that.
+ * Small disks get lower thresholds: at most 1/32 and 1/16 of the disk's size, respectively.
  */
 #define FULL_THRESHOLD_BYTES     ((uint64_t)32 << 20)
 #define RECOVERY_THRESHOLD_BYTES ((uint64_t)64 << 20)
-enum { SMALL_DISK_DIVISOR = 32 };
+enum { FULL_THRESHOLD_DIVISOR = 32, RECOVERY_THRESHOLD_DIVISOR = 16 };
 
 struct disk_monitor {
 	struct disk_monitor_env env;
@@ -56,7 +55,7 @@ static bool is_full(const struct disk_monitor *d)
 		return false;
 	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 	relative_threshold = (uint64_t)fs.f_blocks * fs.f_frsize /
-			     (d->full ? SMALL_DISK_DIVISOR / 2 : SMALL_DISK_DIVISOR);
+			     (d->full ? RECOVERY_THRESHOLD_DIVISOR : FULL_THRESHOLD_DIVISOR);
 	return free_bytes <
 	       (relative_threshold < absolute_threshold ? relative_threshold : absolute_threshold);
 }

@@ -22,7 +22,7 @@ char *format_wait_reason(enum task_step step, const char *activity, const char *
 {
 	const char *reason = reasons[step];
 
-	/* During a pull, the status message already names the image. */
+	/* Keep the status message of a pull, because it already names the image. */
 	if (reason == NULL || (step == STEP_PULLING && *status_message != 0))
 		return NULL;
 	return activity != NULL && !sw_streq(activity, reason)

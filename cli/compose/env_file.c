@@ -13,7 +13,7 @@ enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_FILE_LINES_MAX = 10000 };
 
 struct env_reader {
 	struct compose_loader *loader;
-	/* The directory and variables of the stack file that refers to the current env file. */
+	/* A stack file's directory and variables, used to resolve the current env file. */
 	const struct scope *scope;
 	const struct yaml_node *environment; /* the service's `environment`; may be NULL */
 	struct sw_strmap file_variables;     /* the variables read so far: name -> char * */

@@ -106,8 +106,8 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 			port = port_to_long_form(c, ports[i], item);
 		}
 		/*
-		 * Stop appending once the list is one item over its size limit. The caller then
-		 * reports that the list is too long.
+		 * Let the list exceed its limit by just one item. That is enough for the caller to
+		 * report that it is too long.
 		 */
 		if (list->n_children <= YAML_MAP_KEYS_MAX)
 			yaml_append_item(c->pool, list, port);
@@ -398,7 +398,8 @@ static struct yaml_node *hosts_from_map(struct schema_checker *c, const struct y
 }
 
 /*
- * Converts a mapping, or a list of "name=address" or "name:address", to a list of "name:address".
+ * Produces a list of "name:address" strings. The input is either a mapping or a list. A list item
+ * may use "=" instead of ":".
  */
 struct yaml_node *normalize_extra_hosts(struct schema_checker *c, struct yaml_node *n,
 					const struct compose_path *path)

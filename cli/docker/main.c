@@ -53,8 +53,8 @@ static void fetch_containers(struct program *p, uint64_t after_task_id);
 
 /*
  * Handles one page of the agent's list of containers. The program exits after the last page, unless
- * a client has been active in the meantime, a build is running, or one of our sockets is mounted in
- * a container.
+ * it is still needed. It is needed if a client has been active recently, if a build is running, or
+ * if a container has mounted one of our sockets.
  */
 static void program_on_containers_page(const ProtobufCMessage *m, const struct sw_error *status,
 				       void *arg)
@@ -136,8 +136,8 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	};
 
 	/*
-	 * Calling listen() again puts our PID in the socket's peer credentials. That is how a
-	 * restarted agent finds this process.
+	 * The agent has already called listen(). Calling it again makes SO_PEERCRED report our PID
+	 * to anyone who connects. That is how a restarted agent finds this process.
 	 */
 	if (listen(FIRST_SOCKET_FD + i, SOMAXCONN) < 0)
 		return sw_fail_sys(err, errno,

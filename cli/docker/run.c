@@ -17,8 +17,8 @@
 
 /*
  * Fails the request with `reason`. Docker's CLI exits with status 127 if the message contains
- * "executable file not found", and with 126 if it contains "permission denied". Those are runc's
- * phrases. crun words the same errors differently, so its messages are rewritten to match.
+ * "executable file not found", and with 126 if it contains "permission denied". These phrases come
+ * from runc. Messages from crun are worded differently, so we rewrite them to match.
  */
 static void report_create_error(struct request *r, const char *reason)
 {
@@ -98,7 +98,8 @@ void containers_create(struct request *r)
 			"Conflict. The container name \"/%s\" "
 			"or one of its ports is already in use",
 			name);
-	else if (r->err.code == SW_ENOTFOUND) /* no such network; a 404 would trigger a pull */
+	/* Don't report a missing network as a 404, because the client would pull the image. */
+	else if (r->err.code == SW_ENOTFOUND)
 		r->err.code = SW_EINVAL;
 	if (run_reply != NULL && (t = await_container_creation(r, run_reply->id)) != NULL)
 		reply_json(
@@ -172,8 +173,8 @@ void containers_resize(struct request *r)
 
 /*
  * The agent's first message confirms that the agent has begun to wait. Only then do we send the
- * response headers. A client that starts the container after receiving the headers therefore cannot
- * miss its exit.
+ * response headers. Clients wait for the headers before they start the container, so even an
+ * immediate exit is reported.
  */
 static void wait_call_on_message(struct request *r, const ProtobufCMessage *m)
 {

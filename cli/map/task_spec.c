@@ -2,8 +2,9 @@
  * Converts a TaskSpec to and from Docker's TaskTemplate.
  *
  * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
- * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
- * names a field that is either omitted or handled by the table's hook functions. See map.h.
+ * "Write" means converting to JSON, and "read" means converting from JSON. If a row's path is NULL,
+ * its field is not converted automatically, although the table's hook functions may handle it. See
+ * map.h.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -104,7 +105,7 @@ static void write_privilege(json_t *j, const char *security_opt)
 	sw_autofree char *option = sw_strdup(security_opt);
 	char *separator = strpbrk(option, ":=");
 
-	/* Turns "NAME:VALUE" into "NAME=VALUE", and drops a value of "true". */
+	/* Turns "NAME:VALUE" into "NAME=VALUE", and "NAME=true" into just "NAME". */
 	if (separator != NULL)
 		*separator = sw_streq(separator + 1, "true") ? 0 : '=';
 	for (size_t i = 0; i < SW_COUNT(privilege_options); i++)

@@ -196,9 +196,9 @@ static void mark_service(struct allocator *a, const Pb__Service *s, bool in_use)
 	if (s == NULL)
 		return;
 	/*
-	 * Mark the service's assigned ports, and the requested ones that the next allocator_run
-	 * will assign. A port that the service no longer requests is not marked as in use, because
-	 * the same transaction may have given it to another service.
+	 * Mark both the assigned ports (s->ports) and the requested ones (s->spec->ports). Don't
+	 * reserve an assigned port that the spec has dropped, because it may already belong to
+	 * another service.
 	 */
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (!in_use || still_requests_port(s, s->ports[i]))
@@ -248,8 +248,8 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
- * keeps the port stable across updates. A port is not reused if the spec requests it explicitly
- * elsewhere, or if it is in `assigned`, the list of ports that this update has assigned so far.
+ * keeps the port stable across updates. Ports that are taken are skipped: those that the spec
+ * requests by number, and those that this update has already assigned (`assigned`).
  */
 static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
 				   Pb__PortConfig *const *assigned, size_t n_assigned)

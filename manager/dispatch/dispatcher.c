@@ -189,9 +189,9 @@ static void send_part(struct session_stream *s)
 }
 
 /*
- * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. The assigner does not wake us again until we have taken all of its messages, so we ask
- * the stream to call us back when its queue is empty.
+ * Sends the agent's next batch of assignments, but only if the stream's queue is empty. Changes
+ * that happen in the meantime accumulate in the assigner. To send those, we ask the stream to call
+ * us back once its queue has drained.
  */
 static void send_assignments(struct session_stream *s)
 {
@@ -445,9 +445,9 @@ static void check_held_back_sessions(struct dispatcher *d)
 
 /*
  * Ends the sessions if this manager can't reach a leader, so that the agents try other managers,
- * which may still be in contact with a leader. We end even the local agent's session: if the other
- * managers have rotated the CA, we can't rejoin them until that agent has fetched a new certificate
- * from one of them.
+ * which may still be in contact with a leader. Even the agent on this host is sent away. If the
+ * cluster's CA has been rotated in the meantime, this manager needs a new certificate, and only
+ * that agent can fetch one.
  */
 static void end_sessions_if_isolated(struct dispatcher *d)
 {
@@ -725,11 +725,10 @@ static bool advances_task_state(const struct dispatcher *d, const Pb__TaskStatus
 }
 
 /*
- * We must not resend outdated statuses from a dead session. (If a host changes its address, its old
- * session stays open here until it times out, while the agent is already reporting to another
- * manager.) Task states never move backwards, so it is always safe to resend a status that is ahead
- * of the stored state. The other statuses are resent only after the agent's next message has shown
- * that the session is alive.
+ * A session may look open although its agent has moved to another manager, for example after a
+ * change of address. Resending that session's statuses could overwrite newer ones. So statuses are
+ * resent only after the agent's next message proves that the session is alive. The exception is a
+ * status that advances a task's state: states never move backward, so it is safe to resend at once.
  */
 void dispatcher_resend_reports(struct dispatcher *d)
 {

@@ -1,17 +1,16 @@
 /**
- * Waits for the nodes to learn that a task has started or is about to stop. A task counts as
- * reachable only after the nodes know that it has started, and it may be stopped only after they
- * know that it is about to stop. The nodes learn this from their network views. A view is the list
- * of one network's endpoints.
+ * Waits for the nodes to learn that a task has started or is about to stop. Until they know, a new
+ * task does not count as reachable, and an old task must keep running. The nodes learn this from
+ * their network views. A view is the list of one network's endpoints (task addresses).
  *
- * Two Raft log entries change a task's endpoint in the views. At the entry that marks the task as
- * running, the endpoint starts receiving new connections. At the entry that asks the task to stop,
- * the endpoint stops receiving them. Each node applies its views to its kernel, and reports the log
- * index that it has reached (NodeReport.applied_index).
+ * An endpoint starts receiving new connections when its task is marked as running, and stops
+ * receiving them when the task is asked to stop. Each of these changes is a Raft log entry. Each
+ * node applies its views to its kernel, and reports the log index that it has reached
+ * (NodeReport.applied_index).
  *
- * The wait ends once all ready nodes that use one of the task's networks have reached the entry
- * that changed the endpoint. If the task publishes an ingress port, every ready node must reach
- * that entry. A starting task is then marked as reachable. A stopping task is marked with
+ * The wait ends once the affected nodes have reached the change's log entry. A node is affected if
+ * it uses one of the task's networks. If the task publishes an ingress port, all nodes are
+ * affected. After the wait, a starting task is marked as reachable. A stopping task is marked with
  * Task.may_stop, and only then is its agent told to stop it. Nodes that are down don't count, and
  * nothing waits longer than PROPAGATION_TIMEOUT_MS.
  *

@@ -53,7 +53,10 @@ static void count_satisfied_slots(const struct service_view *v, const Pb__Servic
 	*ret_n_satisfied = ordered_map_count(&slots);
 }
 
-/* If the dependency is a job, one successful run meets any condition. */
+/*
+ * A job that has had a successful run meets every condition. Before that, a single task is enough
+ * for "started" or "healthy".
+ */
 static bool job_meets_condition(const struct service_view *v, const Pb__Service *s, Pb__Condition c)
 {
 	uint64_t n_satisfied, n_live;

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-/* Each ordered_map below is used as a set of pairs, and its comment says what the pairs contain. */
+/* Each ordered_map below is used as a set. Its keys are pairs of numbers, shown in parentheses. */
 struct orch {
 	struct store *store;
 	struct orch_placement placement;
@@ -96,11 +96,11 @@ bool service_view_is_node_drained_or_excluded(const struct service_view *v, cons
  * that must move (see above) is live only if it is already running.
  */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t);
-/** Whether the task has the service's current revision, or another of the same family. */
+/** Whether the task's revision is in the same family as the service's current revision. */
 bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
 /**
- * A task is current if its revision is in the current family and it may stay on its node. Any other
- * task is outdated.
+ * A task is current if it belongs to the current family and does not have to leave its node. Any
+ * other task is outdated.
  */
 bool service_view_task_is_current(const struct service_view *v, const Pb__Task *t);
 /**
@@ -184,8 +184,8 @@ bool slot_is_restarting(const struct service_view *v, const struct slot *s);
 bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
 enum { WANT_OUTDATED_TASK = false, WANT_CURRENT_TASK = true }; /* values of `want_current` below */
 /**
- * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
- * (service_view_task_is_current) if `want_current` is set, and only outdated ones otherwise.
+ * Returns the slot's live task that is furthest along in its lifecycle, or NULL. `want_current`
+ * selects whether to search the current tasks or the outdated ones.
  */
 const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
 			       bool want_current);

@@ -2,8 +2,8 @@
  * Starts the runs of a job and keeps their history. A job without a schedule runs once for each
  * revision (version) of its spec. A job with a schedule runs at each tick, that is, at each time
  * that matches the schedule. The time of the next tick is stored with the service, and is updated
- * in the same transaction that begins a run, so a change of leader can't lose or repeat a run.
- * Ticks that get no run are counted as missed, and the reason is stored too.
+ * in the same transaction that begins a run, so a change of leader can't lose or repeat a run. If a
+ * tick does not start a run, it is recorded as missed, along with the reason.
  */
 #include "manager/orch/internal.h"
 
@@ -17,7 +17,7 @@
 
 enum { DEFAULT_SUCCEEDED_RUNS_KEPT = 3, DEFAULT_FAILED_RUNS_KEPT = 1 };
 enum { MAX_ACTIVE_RUNS = 100 };    /* applies if the schedule lets runs overlap */
-enum { MAX_MISSED_TICKS = 10000 }; /* counting stops here after a long outage */
+enum { MAX_MISSED_TICKS = 10000 }; /* limits the work of catching up after an outage */
 
 /* How long a one-off service (created by `swarmctl run`) is kept after its run has ended. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
@@ -126,9 +126,9 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
 }
 
 /*
- * Returns the most recent tick that is due, searching forward from `tick_ms`. The earlier ticks get
- * no run, and are recorded as missed. The search stops early after MAX_MISSED_TICKS ticks, and
- * returns the tick that it has reached. Sets *ret_next_ms to the first tick in the future.
+ * Several ticks may have passed since `tick_ms`, for example during an outage. Returns the latest
+ * of them, and records the earlier ones as missed. At most MAX_MISSED_TICKS ticks are skipped. Sets
+ * *ret_next_ms to the first tick in the future.
  */
 static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cron *cron,
 				     const struct sw_zone *zone, int64_t tick_ms,
@@ -151,7 +151,7 @@ static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cro
 	return tick_ms;
 }
 
-/* Returns the reason for skipping the tick, or NULL if it gets a run. */
+/* Returns the reason for skipping the tick, or NULL if a run should start. */
 static char *reason_for_skipping(struct service_view *v, int64_t tick_ms)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
@@ -184,7 +184,10 @@ static void handle_tick(struct service_view *v, const struct sw_cron *cron,
 	edit_job(v)->next_ms = next_ms;
 }
 
-/* Returns NULL both for UTC and for an unknown zone; *ret_known tells them apart. */
+/*
+ * Returns the schedule's time zone, or NULL for UTC. If the zone is unknown, returns NULL and sets
+ * *ret_known to false.
+ */
 static const struct sw_zone *schedule_zone(struct service_view *v, bool *ret_known)
 {
 	const char *name = v->service->spec->schedule->timezone;

@@ -45,7 +45,10 @@ char *keyfile_new_secret(void);
 /** Like keyfile_read. Returns SW_EAUTH if `secret` does not decrypt the file. */
 int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_len,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** Like keyfile_write. If `secret` is not NULL, this also wipes the file that it replaces. */
+/**
+ * Like keyfile_write. If `secret` is not NULL, the old file's contents are also wiped from the
+ * disk.
+ */
 int keyfile_write_with_secret(const char *secret, const char *path, const void *data, size_t len,
 			      mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 /** Like keyfile_read_with_secret, for file contents that are already in memory. Does no I/O. */

@@ -165,8 +165,9 @@ struct dns_lookup {
 };
 
 /*
- * A hostname may resolve to several hosts, some of which may be down, so this function picks an
- * address at random. It considers only the address family of the first result.
+ * A hostname may resolve to several addresses. Picking one at random keeps retries from always
+ * hitting the same dead host. Only addresses of the same family (IPv4 or IPv6) as the first result
+ * are considered.
  */
 static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *results)
 {

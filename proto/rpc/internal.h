@@ -43,11 +43,11 @@ enum {
 	/* how long a peer without a certificate may stay connected (enough to join the cluster) */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_TIMEOUT_MS = 10000,
-	RPC_LINGER_MS = 1000, /* the time allowed for a refused peer to read the reason */
+	RPC_LINGER_MS = 1000, /* how long a peer has to read why we refused its connection */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
-	 * trusted. A legitimate client reconnects within this time, because it checks for a new
-	 * root whenever its keepalive timer fires.
+	 * trusted. A legitimate client reconnects before then, because it checks for new
+	 * certificates at every keepalive.
 	 */
 	RPC_UNTRUSTED_ROOT_GRACE_MS = 60000,
 };
@@ -63,7 +63,7 @@ struct reactor {
 	struct sw_timer timer;           /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;           /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct ordered_map deadlines;    /* (time, deadline ID) -> stream */
-	uint64_t last_deadline_id;       /* the IDs keep the keys of `deadlines` unique */
+	uint64_t last_deadline_id;       /* IDs distinguish deadlines that have the same time */
 	struct sw_list ready_streams;    /* streams with events to deliver */
 	struct sw_list dirty_conns;      /* connections with data to send */
 	size_t n_streams;
@@ -119,14 +119,14 @@ struct conn {
 	struct sw_refcount refcount;
 	SSL *ssl; /* NULL on Unix sockets */
 	struct rpc_tls *tls;
-	/* tls->version when the peer was last verified; used to detect new certificates */
+	/* the value of tls->version when the peer was last verified */
 	unsigned tls_config_version;
 	BIO *in;                   /* received bytes; owned by `ssl` */
 	BIO *out;                  /* bytes to send; owned by `ssl` if TLS is used */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
-	bool allow_any_node;       /* client: a channel option that turns `expect_manager` off */
+	bool allow_any_node;       /* client: the peer may be a worker or a manager */
 	bool is_unix;
 	bool uses_fake_io;          /* for tests: there is no socket, and output is discarded */
 	bool handshake_done;        /* the TLS handshake, if any, has completed */
@@ -266,7 +266,7 @@ struct rpc_stream {
 	bool dispatched;    /* server: the call was passed to its handler, or is being forwarded */
 	bool owner_done;    /* the owner has finished or canceled the call */
 	bool headers_sent;  /* used only by servers */
-	bool send_deferred; /* the send queue ran empty, so nghttp2 is waiting to be resumed */
+	bool send_deferred; /* nghttp2 has paused sending, because the queue was empty */
 	bool paused;        /* incoming messages are held back (rpc_stream_set_paused) */
 	bool queue_full;    /* call on_writable when the queue has room */
 	bool notify_when_empty; /* call on_writable when the queue is empty */

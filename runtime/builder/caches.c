@@ -32,6 +32,8 @@
 
 #define TRASH_PREFIX '.' /* directories with this prefix are being removed */
 
+enum { DIR_BUSY = 1 };
+
 static int lock_dir(int fd, int lock_mode)
 {
 	int rc;
@@ -50,7 +52,7 @@ static bool is_still_at_path(int fd, const char *dir)
 	       opened.st_dev == at_path.st_dev && opened.st_ino == at_path.st_ino;
 }
 
-/* Returns 1 if another step holds a conflicting lock. */
+/* Returns DIR_BUSY if another step holds a conflicting lock. */
 static int open_and_lock_dir(const char *dir, const char *id, int lock_mode, int *ret_fd,
 			     struct sw_error *err)
 {
@@ -66,7 +68,7 @@ static int open_and_lock_dir(const char *dir, const char *id, int lock_mode, int
 			return sw_fail_sys(err, errno, "can't open cache %s", id);
 		if (lock_dir(fd, lock_mode | LOCK_NB) < 0) {
 			rc = errno == EWOULDBLOCK
-				     ? 1
+				     ? DIR_BUSY
 				     : sw_fail_sys(err, errno, "can't lock cache %s", id);
 			close(fd);
 			return rc;
@@ -85,10 +87,10 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 {
 	unsigned n_dirs = sharing == BLD_PRIVATE ? BLD_MAX_PRIVATE_DIRS : 1;
 	char id_hash[SW_SHA256_HEX_SIZE];
-	int rc = 1;
+	int rc = DIR_BUSY;
 
 	sw_sha256_hex(id, strlen(id), id_hash);
-	for (unsigned k = 0; rc == 1 && k < n_dirs; k++) {
+	for (unsigned k = 0; rc == DIR_BUSY && k < n_dirs; k++) {
 		sw_autofree char *dir = k == 0 ? sw_asprintf("%s/%.32s", caches_dir, id_hash)
 					       : sw_asprintf("%s/%.32s-%u", caches_dir, id_hash, k);
 
@@ -122,7 +124,10 @@ static int compare_most_recent_first(const void *a, const void *b)
 						   : strcmp(x->name, y->name);
 }
 
-/* Returns a directory's disk usage in bytes. A file's size is divided among its hard links. */
+/*
+ * Returns a directory's disk usage in bytes. If a file has N hard links, each link counts for 1/N
+ * of its size.
+ */
 static uint64_t disk_usage(char *dir)
 {
 	char *const roots[] = {dir, NULL};

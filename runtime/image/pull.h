@@ -45,8 +45,8 @@ struct img_peer_ops {
 			 struct sw_error *err);
 	/**
 	 * Called when `peer` has sent a corrupt layer, so that the peer's copy can be repaired.
-	 * `peer` is NULL if the corrupt bytes came from an earlier, interrupted pull. The puller
-	 * itself fetches the layer again.
+	 * `peer` is NULL if the corrupt bytes came from an earlier, interrupted pull. The callback
+	 * need not retry, because the puller fetches the layer again.
 	 */
 	void (*on_corrupt)(void *ctx, const char *peer, const char *diff_id,
 			   const struct sw_error *err);

@@ -20,9 +20,9 @@ enum {
 };
 
 /*
- * The reader first searches for the starting point, going from the newest file to the oldest. It
- * uses binary search for `options.since_ns`, and counts lines backward for `options.tail`. Then it
- * reads forward from the starting point.
+ * The reader first searches for the starting point, going from the newest file to the oldest. If
+ * `options.since_ns` is set, it finds that time by binary search. If `options.tail` is set, it
+ * counts lines backward. Then it reads forward from the starting point.
  */
 struct log_reader {
 	char *path;
@@ -32,8 +32,8 @@ struct log_reader {
 	off_t read_offset;
 	size_t budget_bytes;   /* how much more the current call to log_reader_next may read */
 	bool searching;        /* the starting point has not been found yet */
-	bool skip_older_files; /* all records in the older files are too old */
-	off_t min_offset;      /* in this file, the records before this offset are too old */
+	bool skip_older_files; /* the remaining files hold only records from before `since_ns` */
+	off_t min_offset;      /* records before this offset are older than `since_ns` */
 	int64_t n_lines;       /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
 	ino_t end_inode;
@@ -144,7 +144,8 @@ static bool is_record_too_old(struct log_reader *r, char *chunk, off_t offset,
 
 	if (n <= 0 || line == NULL)
 		return false;
-	line += offset != 0;
+	if (offset != 0)
+		line++; /* skips the newline */
 	end = memchr(line, '\n', (size_t)(chunk + n - line));
 	*ret_line_offset = offset + (line - chunk);
 	return end != NULL && log_parse_line(line, (size_t)(end - line), &rec) &&

@@ -32,7 +32,7 @@ static void drop_client(struct attach_server *a, int i)
 	memmove(a->pipes[i], a->pipes[a->n_clients], sizeof a->pipes[i]);
 }
 
-/* If a pipe's reader is gone, poll() reports an error even though no events are requested. */
+/* When a client closes its end of a pipe, poll() reports POLLERR on our end. */
 static void drop_disconnected_clients(struct attach_server *a)
 {
 	for (int i = a->n_clients; i-- > 0;)

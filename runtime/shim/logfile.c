@@ -22,8 +22,8 @@ void log_open(struct logfile *l)
 }
 
 /*
- * Renames PATH to PATH.1, PATH.1 to PATH.2, and so on; the oldest file is deleted. Readers find a
- * renamed file by its inode.
+ * Renames PATH to PATH.1, PATH.1 to PATH.2, and so on; the oldest file is deleted. A process that
+ * is following the log recognizes its file by the inode, so renaming is safe.
  */
 static void rotate(struct logfile *l)
 {

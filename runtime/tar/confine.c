@@ -174,8 +174,8 @@ static int restrict_capabilities(uint64_t caps_to_keep, struct sw_error *err)
 
 /*
  * Creates a bind mount of the directory, and returns the mount's descriptor. Devices can't be
- * opened on this mount. The function does not work on a container's root, which is in another mount
- * namespace.
+ * opened on this mount. The directory must be in our own mount namespace, so it can't be a
+ * container's root.
  */
 static int clone_mount_nodev(int root_fd, struct sw_error *err)
 {

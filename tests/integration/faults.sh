@@ -1,6 +1,6 @@
 #!/bin/bash
-# Provokes failures in registries, containers and the runtime. Each failure must be reported by the commands that a
-# user would try first, and must not block other work.
+# Provokes failures in registries, containers and the runtime. Each failure must be visible in everyday commands such as
+# `service ps`, and must not block other work.
 set -uo pipefail
 LAB=${LAB:-faults}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"

@@ -68,7 +68,7 @@ unpack_firewalls() {
 	cp -r "$work_dir/root/lib/." "$work_dir/root/usr/lib/" && rm -r "$work_dir/root/lib"
 	cp "$work_dir"/root/usr/share/ufw/{iptables/*.rules,ufw.conf,*.init} "$work_dir/root/etc/ufw/"
 }
-# Mounts the unpacked files over /etc and /usr in a private mount namespace, which in_firewall_ns enters.
+# Mounts the unpacked files over /etc and /usr in a private mount namespace, where in_firewall_ns runs commands.
 mount_firewall_files() { # NODE
 	on_node "$1" unshare --mount sh -c "
 		mount -t tmpfs upper '$work_dir/upper' && mkdir '$work_dir/upper/etc' '$work_dir/upper/usr' '$work_dir/upper/w1' '$work_dir/upper/w2' &&
@@ -113,7 +113,7 @@ YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_web web 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
-# A server for the egress checks. It does not use run_outside_cluster, because $! would then be a subshell's PID.
+# Start a server for the egress checks. Call nsenter directly, so that $! is the server's PID and not a subshell's.
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
@@ -121,7 +121,7 @@ egress_works() { # NODE
 	output_matches '^outside ' on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 \
 		"$integration_dir/echo.py" ask tcp $outside_ip 7000
 }
-traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the host-mode port, and egress
+traffic_passes() { # NODE: tries the ingress-mode port (TCP and UDP), the host-mode port, and egress
 	output_matches "^web $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9000 &&
 		output_matches "^web $outside_ip " query_from_outside udp "192.168.77.${1#n}" 9000 &&
 		output_matches "^$1 $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests that the commands in docs/operate work as written. firewall.sh covers firewall.md, and tests/machines/run covers
-# the commands that need apt, ssh or systemd.
+# Tests that the commands in docs/operate work as written. Some are tested elsewhere: those in firewall.md by
+# firewall.sh, and those that need apt, ssh or systemd by tests/machines/run.
 set -uo pipefail
 LAB=${LAB:-docs}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -45,7 +45,7 @@ check_doc_example n1 'swarmctl init --advertise-addr eth0'
 token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_doc_example n1 'swarmctl net check'
-check_doc_example n1 'swarmctl operator create --read-only -o wall.ctx wall' # for a wall display
+check_doc_example n1 'swarmctl operator create --read-only -o wall.ctx wall' # "wall" is the operator's name
 check_doc_example n1 'swarmctl cluster inspect'
 check_doc_example n1 'swarmctl update --data-format-upgrade hold'
 check "'update --data-format-upgrade now' fails, because the cluster already uses the newest data format" \

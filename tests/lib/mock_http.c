@@ -13,7 +13,7 @@ enum { TEXT_MAX = 1 << 16, WEBSOCKET_TEXT_FRAME = 0x81, WEBSOCKET_CLOSE_FRAME = 
 
 struct http_request {
 	struct sw_list link;
-	/* These four strings share one allocation, which is freed through `method`. */
+	/* These four strings share one allocation, which starts at `method`. */
 	char *method, *path, *body, *selected_fields;
 	char **query;
 	const struct http_request_ops *ops;
@@ -44,12 +44,14 @@ void http_server_listen(struct http_server *s, int owned_fd)
 struct http_request *mock_http_new_request(const char *line)
 {
 	struct http_request *r = sw_new(struct http_request);
+	char *after_bar = sw_strdup(line);
+	char *words = strsep(&after_bar, "|");
 	char *query;
 
-	r->selected_fields = sw_strdup(line);
-	r->body = strsep(&r->selected_fields, "|");
-	r->method = transcript_next_word(&r->body);
-	query = transcript_next_word(&r->body);
+	r->selected_fields = after_bar;
+	r->method = transcript_next_word(&words);
+	query = transcript_next_word(&words);
+	r->body = words;
 	r->path = strsep(&query, "?");
 	while (query != NULL)
 		r->query = sw_strv_add(r->query, strsep(&query, "&"));
@@ -161,7 +163,8 @@ static void print_fields(const struct http_request *r, const json_t *j)
 
 static void print_body(const struct http_request *r, const char *p, size_t n)
 {
-	size_t comma_len = n > 0 && *p == ','; /* skips the separator in a streamed list */
+	/* An element of a streamed JSON array may start with a comma. */
+	size_t comma_len = n > 0 && *p == ',' ? 1 : 0;
 	sw_autojson json_t *j = json_loadb(p + comma_len, n - comma_len, 0, NULL);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 

@@ -19,7 +19,7 @@ struct raft_dir_fixture {
 	uv_loop_t loop;
 	struct consensus *member;
 	struct consensus_disk *disk;
-	struct consensus_disk_state loaded; /* reopen() sets this and `snapshot` */
+	struct consensus_disk_state loaded; /* the state that reopen() read from disk */
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	struct sw_error err;

@@ -28,7 +28,7 @@ static struct {
 	pthread_mutex_t lock;        /* protects the fields below */
 	struct sw_strmap items;      /* by path, such as "/v2/REPOSITORY/blobs/DIGEST" */
 	struct sw_buf log;           /* "METHOD PATH" for each authorized request */
-	int64_t cut_off_after_bytes; /* see registry_cut_off_next_blob; 0 disables this */
+	int64_t cut_off_after_bytes; /* if nonzero, the next blob download is cut short */
 } registry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
@@ -61,7 +61,8 @@ static bool read_more(int fd, struct request *r)
 
 /*
  * Reads one request. Returns false at the end of the stream, or if the client starts a TLS
- * handshake. Clients try HTTPS first, and fall back to HTTP when the connection closes.
+ * handshake. This server speaks only plain HTTP; closing the connection makes the client retry
+ * without TLS.
  */
 static bool read_request(int fd, struct request *r)
 {

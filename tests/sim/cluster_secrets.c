@@ -1,7 +1,7 @@
 /*
- * Simulates changes to secrets and configs, which are both called "files" here. Each version of a
- * file contains a unique number, so that a container with the wrong version can be detected.
- * Changes go through the real API code (manager/control/files.c).
+ * Simulates changes to secrets and configs. Here, "file" means either a secret or a config. Each
+ * version of a file contains a unique number, so that a container with the wrong version can be
+ * detected. Changes go through the real API code (manager/control/files.c).
  *
  * The invariants:
  * - The content of a version never changes.

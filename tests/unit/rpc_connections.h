@@ -22,8 +22,8 @@ enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into the RPC library's health_me
 enum { MAX_FIRST_BACKOFF_MS = 125 }; /* the first reconnect delay: 100 ms plus 25% jitter */
 
 /*
- * Replaces the channel with one whose calls fail as soon as a connection attempt fails. Unless
- * `options` says otherwise, the new channel connects to the fixture's server as a worker.
+ * Replaces the channel with a new one that has `fail_fast` set, so calls fail if it can't connect.
+ * Unless `options` says otherwise, the new channel connects to the fixture's server as a worker.
  */
 static inline void reopen_channel(struct world *w, struct rpc_channel_options options)
 {

@@ -25,7 +25,7 @@ static struct termios settings_of(int fd)
 	return settings;
 }
 
-static void raw_mode_keeps_the_erase_key_and_is_undone_only_once(void **state)
+static void raw_mode_can_be_set_and_undone(void **state)
 {
 	sw_autoclose int master = -1, slave = -1;
 	struct termios expected;
@@ -38,6 +38,7 @@ static void raw_mode_keeps_the_erase_key_and_is_undone_only_once(void **state)
 	assert_int_equal(settings_of(slave).c_cc[VERASE], expected.c_cc[VERASE]);
 	terminal_restore();
 	assert_int_equal(settings_of(slave).c_lflag, expected.c_lflag);
+	/* A second call to terminal_restore must not overwrite later changes. */
 	expected.c_lflag &= ~(tcflag_t)ECHO;
 	assert_int_equal(tcsetattr(slave, TCSANOW, &expected), 0);
 	terminal_restore();
@@ -86,7 +87,7 @@ static void a_pipe_is_polled_directly(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(raw_mode_keeps_the_erase_key_and_is_undone_only_once),
+		cmocka_unit_test(raw_mode_can_be_set_and_undone),
 		cmocka_unit_test(bad_descriptors_are_reported_but_a_broken_pipe_is_not),
 		cmocka_unit_test(a_pipe_is_polled_directly),
 	};

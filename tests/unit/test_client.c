@@ -259,7 +259,10 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 	reconnect(dir, "ann");
 	expect_new_channel(1, "b:2", "b:2");
 	expect_new_channel(2, "a:1", "a:1");
-	/* If no other manager answers, retries stay on the current channel. */
+	/*
+	 * When its manager stops answering and no other is available, the client keeps retrying the
+	 * same manager.
+	 */
 	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
 	peer = (struct rpc_stream){.code = SW_EUNAVAIL};
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", NULL, &error), SW_EUNAVAIL);
@@ -392,7 +395,7 @@ static void a_retry_discards_the_replies_of_the_failed_call(void **state)
 
 	peer = (struct rpc_stream){.first_reply = "self_id: a", .reply = "self_id: b"};
 	assert_int_equal(client_call(client, METHOD_ClusterGet, &empty.base, &cluster, &error), 0);
-	assert_int_equal(cluster->self_id, 11); /* "b" in base 36 */
+	assert_int_equal(cluster->self_id, 11); /* IDs are written in base 36, so "b" is 11 */
 	peer = (struct rpc_stream){.first_reply = "objects: \"\" objects: garbage",
 				   .reply = "objects: \"\""};
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &node, &error), 0);
@@ -416,7 +419,7 @@ static void missing_and_undecodable_replies_are_errors(void **state)
 
 /* ---- commands ---- */
 
-/* The command checks its end time (--until) on a periodic timer tick. */
+/* The command uses a periodic timer to check whether its end time (--until) has passed. */
 static void the_events_command_exits_at_the_first_tick_after_its_end_time(void **state)
 {
 	static const struct {
@@ -450,15 +453,12 @@ static void exec_with_a_terminal_keeps_its_stream_open_for_resize_messages(void 
 	assert_int_equal(peer.n_half_closes, 0);
 }
 
-/*
- * An observer is a set of callbacks that monitor a build. This callback cancels the build by
- * returning false.
- */
+/* A build observer's should_continue callback. It cancels the build by returning false. */
 static bool never_continue(void *arg)
 {
 	struct sigaction action;
 
-	/* The observer does not set `interruptible`, so the build installs no signal handler. */
+	/* The build must not install a signal handler unless the observer asks for one. */
 	assert_int_equal(sigaction(SIGTERM, NULL, &action), 0);
 	assert_true(action.sa_handler == SIG_DFL || action.sa_handler == SIG_IGN);
 	return false;
@@ -541,6 +541,7 @@ static void check_image_resolution(const struct dashboard_config *config)
 	assert_string_equal(sw_buf_str(&warnings), "warning: image a: slow\n");
 }
 
+/* A fake that checks the dashboard's configuration, and then fails so that the command exits. */
 struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err)
 {
 	sw_autofree char *name = NULL;

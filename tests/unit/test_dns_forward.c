@@ -72,11 +72,12 @@ static void answer_query(int fd, uint8_t rcode)
 	if (recvfrom(fd, packet, sizeof packet, 0, (struct sockaddr *)&from, &from_len) < 0)
 		return;
 	packet[2] |= 0x80; /* marks it as a response */
-	for (int is_real = 0; is_real <= 1; is_real++) {
-		packet[0] ^= 1;
-		packet[3] = is_real ? rcode : 15;
-		sendto(fd, packet, sizeof packet, 0, (struct sockaddr *)&from, from_len);
-	}
+	packet[0] ^= 1;    /* corrupts the ID */
+	packet[3] = 15;    /* a response code that no test expects */
+	sendto(fd, packet, sizeof packet, 0, (struct sockaddr *)&from, from_len);
+	packet[0] ^= 1; /* restores the ID */
+	packet[3] = rcode;
+	sendto(fd, packet, sizeof packet, 0, (struct sockaddr *)&from, from_len);
 }
 
 /*
@@ -87,7 +88,9 @@ static void answer_query(int fd, uint8_t rcode)
  */
 static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {
-	/* The response code shows which server answered. */
+	/*
+	 * Each upstream server uses its own response code, so that we can tell which one answered.
+	 */
 	enum { SERVFAIL = 2, FROM_HOST_UPSTREAM = 8, FROM_CONTAINER_UPSTREAM = 9 };
 	static char *const host_servers[] = {"127.0.0.2", NULL};
 	static char *const container_servers[] = {"127.0.0.99", "127.0.0.4", "127.0.0.3", NULL};
@@ -295,7 +298,7 @@ static void expect_query_limit(int client, int limit)
 	expect_answer(client, DNS_SERVFAIL);
 }
 
-static void a_flood_from_one_sandbox_limits_the_others_to_eight_pending_queries(void **state)
+static void during_a_flood_other_sandboxes_may_still_have_eight_pending_queries(void **state)
 {
 	sw_autoclose int flooder = open_udp("127.0.1.12", false);
 	struct dns_sandbox *sandbox;
@@ -409,7 +412,7 @@ int main(void)
 		cmocka_unit_test_teardown(
 			the_server_ignores_responses_and_truncated_headers_from_clients, teardown),
 		cmocka_unit_test_teardown(
-			a_flood_from_one_sandbox_limits_the_others_to_eight_pending_queries,
+			during_a_flood_other_sandboxes_may_still_have_eight_pending_queries,
 			teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),

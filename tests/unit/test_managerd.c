@@ -57,8 +57,8 @@ static void increment_counter(const char *state_dir, const char *counter)
 }
 
 /*
- * The fake manager counts its starts and its reloads (SIGHUP). Further counters record facts about
- * its process. For example, "confined" means that it has its own session and cannot gain
+ * The fake manager counts its starts and its reloads (SIGHUP). It also uses counters to report how
+ * it was started. For example, it increments "confined" if it has its own session and cannot gain
  * privileges.
  *
  * A test can make the manager exit at once by creating the file "broken" in the fixture's
@@ -144,8 +144,8 @@ static struct managerd *make_managerd(struct fixture *f, uv_loop_t *loop)
 }
 
 /*
- * A struct managerd cannot be freed. The fixtures are static so that each one's managerd stays
- * reachable, which keeps the leak sanitizer quiet.
+ * There is no function to free a struct managerd. The fixtures that point to these structs are
+ * static, so that the leak sanitizer does not report them.
  */
 static int setup(void **state)
 {
@@ -221,7 +221,7 @@ static void run_until_start_count(struct fixture *f, unsigned n)
 	run_until_counter_reaches(f, "starts", n);
 }
 
-/* Runs an agent that starts the manager and exits. */
+/* Simulates an earlier run of the agent: a child process starts the manager and then exits. */
 static void run_earlier_agent(struct fixture *f, bool mark_outdated)
 {
 	pid_t pid = fork();
@@ -260,7 +260,7 @@ static void a_manager_that_exits_is_restarted_with_a_backoff(void **state)
 	assert_true(sw_mono_ms() - start_ms >= 150 + 300);
 }
 
-static void a_start_requested_during_a_stop_takes_effect_afterward(void **state)
+static void starting_waits_until_the_previous_manager_has_stopped(void **state)
 {
 	struct fixture *f = *state;
 
@@ -297,7 +297,7 @@ static void the_next_agent_takes_over_a_running_manager(void **state)
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(f, false);
+	run_earlier_agent(f, /* mark_outdated */ false);
 	managerd_start(f->managerd);
 	managerd_reload(f->managerd);
 	run_until_counter_reaches(f, "reloads", 1);
@@ -311,7 +311,7 @@ static void a_manager_is_restarted_when_its_options_change(void **state)
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(f, false);
+	run_earlier_agent(f, /* mark_outdated */ false);
 	f->identity.address = (char *)"127.0.0.2";
 	managerd_start(f->managerd);
 	run_until_start_count(f, 2);
@@ -327,7 +327,7 @@ static void an_outdated_manager_stays_marked_until_it_restarts(void **state)
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(f, true);
+	run_earlier_agent(f, /* mark_outdated */ true);
 	managerd_start(f->managerd);
 	assert_int_equal(count_starts(f), 1);
 	assert_true(managerd_is_outdated(f->managerd));
@@ -455,7 +455,7 @@ static void a_wipe_deletes_the_state_and_the_pid_file(void **state)
 	assert_false(has_run_file(f, "manager.pid"));
 }
 
-static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
+static void stopping_and_starting_both_wait_for_a_wipe_to_finish(void **state)
 {
 	struct fixture *f = *state;
 
@@ -474,7 +474,7 @@ static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 	assert_int_equal(f->n_stops, 1);
 }
 
-static void a_manager_started_after_a_stop_does_not_inherit_blocked_signals(void **state)
+static void a_manager_does_not_inherit_blocked_signals(void **state)
 {
 	struct fixture *f = *state;
 	sigset_t sigusr1_set;
@@ -637,7 +637,7 @@ static void an_agent_can_stop_a_manager_that_an_earlier_agent_started(void **sta
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(f, false);
+	run_earlier_agent(f, /* mark_outdated */ false);
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	assert_int_equal(f->n_stops, 0);
 	while (f->n_stops == 0)
@@ -664,7 +664,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(a_manager_that_exits_is_restarted_with_a_backoff,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_start_requested_during_a_stop_takes_effect_afterward, setup, teardown),
+			starting_waits_until_the_previous_manager_has_stopped, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_state_of_a_former_manager_is_deleted_before_the_next_start, setup,
 			teardown),
@@ -684,11 +684,10 @@ int main(int argc, char **argv)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_wipe_deletes_the_state_and_the_pid_file, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_stop_or_a_start_waits_for_a_wipe_to_finish, setup,
-						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_manager_started_after_a_stop_does_not_inherit_blocked_signals, setup,
-			teardown),
+			stopping_and_starting_both_wait_for_a_wipe_to_finish, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_manager_does_not_inherit_blocked_signals, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(only_a_running_manager_can_be_outdated, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(

@@ -1,9 +1,9 @@
 // links: image
 // with: lib/registry.c
 /*
- * Tests how an image is pulled from other nodes (peers) that disconnect, send corrupt data, or
- * both. The nodes are fakes that count the bytes they send. Each test specifies how the nodes
- * fail. A "part file" holds a partly downloaded layer on disk.
+ * Tests pulling an image from other nodes (peers), which may disconnect or send corrupt data. The
+ * nodes are fakes that count the bytes they send. Each test specifies how the nodes fail. A "part
+ * file" holds a partly downloaded layer on disk.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -314,7 +314,7 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	const struct img_puller_options options = {0};
 	struct concurrent_pulls pulls = {0};
 	struct sw_error err;
-	size_t n_differences = 0;
+	size_t n_distinct_pulls = 1;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&pulls.state.loop), 0);
@@ -327,13 +327,13 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	uv_run(&pulls.state.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
 	/*
-	 * Two of the four requests have the same credentials, so there should be three pulls. The
-	 * callbacks of a shared pull run consecutively, so neighboring elements of `finished`
-	 * should differ in exactly two places.
+	 * Two of the four requests have the same credentials, so there should be three pulls. A
+	 * shared pull appears in consecutive elements of `finished`.
 	 */
 	for (size_t i = 1; i < pulls.n_finished; i++)
-		n_differences += pulls.finished[i] != pulls.finished[i - 1];
-	assert_int_equal(n_differences, 2);
+		if (pulls.finished[i] != pulls.finished[i - 1])
+			n_distinct_pulls++;
+	assert_int_equal(n_distinct_pulls, 3);
 }
 
 static void pull_on_canceled(struct img_pull *p, const char *id, const struct sw_error *err,
@@ -579,8 +579,9 @@ static void the_sender_of_a_corrupt_part_file_is_still_blamed_after_a_retry(void
 		(struct node){.n_good_calls = 1, .n_failing_calls = 1, .fail_after_bytes = 2500000};
 	assert_string_equal(run_pull().msg, "");
 	/*
-	 * Node "b" sends the rest of the layer, which then fails verification. The next call to "b"
-	 * starts from the beginning and is cut off.
+	 * Node "a" sent a corrupt first part. Node "b" was then called twice: once for the rest of
+	 * the layer, and again for the whole layer after verification failed. That second call was
+	 * cut off.
 	 */
 	assert_int_equal(fixture.nodes[1].n_calls, 2);
 	assert_int_equal(fixture.nodes[0].n_calls, 2); /* node "a" completes the download */

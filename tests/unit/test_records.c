@@ -120,8 +120,8 @@ static void incomplete_records_are_dropped(void **state)
 		size_t n = msg_pack(&record->base, &bytes);
 
 		/*
-		 * Each row lacks a required field. It is written once as it is, and once without
-		 * its last byte.
+		 * Each row lacks a required field. Test it twice: intact, and with its last byte
+		 * cut off.
 		 */
 		for (size_t n_omitted = 0; n_omitted <= 1; n_omitted++) {
 			assert_int_equal(

@@ -134,12 +134,14 @@ static void address_changed_ms_is_updated_only_for_a_new_address(void **state)
 		sw_automsg Pb__NodeDescription *d =
 			msg_text_read(&pb__node_description__descriptor, descriptions[i]);
 		int64_t before_ms = store_node(w->store, 1)->address_changed_ms;
+		bool has_same_address = i == 1;
 
 		leader_record_description(w->leader, 1,
 					  &(Pb__NodeDescription)PB__NODE_DESCRIPTION__INIT);
 		leader_record_description(w->leader, 1, d); /* replaces the empty description */
 		run_for_ms(w, 20);
-		assert_int_equal(store_node(w->store, 1)->address_changed_ms == before_ms, i == 1);
+		assert_int_equal(store_node(w->store, 1)->address_changed_ms == before_ms,
+				 has_same_address);
 	}
 	world_free(w);
 }

@@ -14,9 +14,9 @@ struct bld_ignore;
 enum { BLD_IGNORE_FILE_MAX_BYTES = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
- * Limits on a build context. The client applies them to each context separately. On the node that
- * runs the build, the limit on entries (files, directories and links) applies to the contexts of
- * all running builds together.
+ * Limits on a build context. The client applies them to each context separately. The node that runs
+ * the build is stricter about entries (files, directories and links): all of its running builds
+ * share that limit.
  */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
