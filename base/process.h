@@ -16,8 +16,9 @@ enum { SW_SPAWN_MAX_FDS = 5 }; /* sw_spawn can give a program at most this many 
 /**
  * Starts the program argv[0] (looked up in PATH) in a new session, so that kill(-PID) also reaches
  * its children. fds[i] becomes descriptor i of the program. If fds[i] is -1, the program gets
- * /dev/null instead. Descriptors 0 to 2 also default to /dev/null if `fds` is too short. No other
- * file is inherited, even if a library opened it without CLOEXEC. Does not wait for the program.
+ * /dev/null instead. If `n_fds` is less than 3, the remaining standard streams also get /dev/null.
+ * No other file is inherited, even if a library opened it without CLOEXEC. Does not wait for the
+ * program.
  */
 int sw_spawn(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -58,7 +59,7 @@ struct sw_child {
  * Calls on_end when the process exits. `status` is the value that sw_child_wait would return, or -1
  * if the process is not our child (for example, if an earlier run of this program started it). Once
  * on_end is called, `c` may be freed, or reused for another process. Returns false if there is no
- * such process. `refcount`, if not NULL, counts `c` as an open handle until on_end has returned.
+ * such process. If `refcount` is not NULL, a reference is held until on_end has returned.
  */
 bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_refcount *refcount, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status)) SW_MUST_CHECK;

@@ -314,7 +314,10 @@ static int remove_volume(struct cli *cli, size_t arg_index, void *volume_listing
 	return rc;
 }
 
-/* Whether the command line names a volume that is held only by tasks that are stopping. */
+/*
+ * Checks the volumes on the command line. A volume is "being released" if all the tasks that use it
+ * are stopping.
+ */
 static bool is_any_volume_being_released(const struct cli *cli, const Pb__UsageReply *r)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)

@@ -68,7 +68,7 @@ static int find_reachable_manager(char *const *managers, size_t n_managers)
 	return found;
 }
 
-/* If the original cluster were still running, the two clusters would compete for the same nodes. */
+/* If the original cluster were still running, it would compete with the restored one for nodes. */
 static int fail_if_original_cluster_is_up(const ProtobufCBinaryData *packed_bootstrap,
 					  struct sw_error *err)
 {

@@ -9,8 +9,8 @@
 
 /*
  * Other names for our commands: Docker's, and those of earlier releases. The first matching row
- * applies. An empty `our_name` drops the matched words, so "container logs" becomes "logs". The
- * rows that map a name to itself exempt that name from this rule.
+ * applies. An empty `our_name` drops the matched words, so "container logs" becomes "logs".
+ * "container prune" and "container update" must keep their first word, so they have their own rows.
  */
 static const struct {
 	const char *other_name, *our_name;

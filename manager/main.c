@@ -61,7 +61,7 @@ static void main_on_sighup(uv_signal_t *s, int signum)
 		sw_info("identity reloaded");
 }
 
-/* An orderly shutdown would gain nothing, because all important state is already on disk. */
+/* Exits without an orderly shutdown, because all important state is already on disk. */
 static void main_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;

@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, SERVER_CLOSE_GRACE_MS = 1000 };
-/* After this long without a leader, agents have backed off and need more time to reconnect. */
+/* After this long without a leader, agents retry less often and need more time to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
@@ -367,8 +367,8 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 }
 
 /*
- * If several Raft configurations are applied together (after a restart, for example), this runs
- * only once, because only the latest configuration matters.
+ * Reacts to a change in the Raft membership. The call is deferred so that it runs only once when
+ * several changes are applied together, as they are after a restart.
  */
 static void manager_on_members_update(struct sw_deferred *deferred)
 {
@@ -657,9 +657,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 }
 
 /*
- * The remaining functions shut the manager down, and appear in reverse order of execution.
- * manager_close closes the RPC server first, followed by the agents' sessions (dispatcher), the
- * operators' API (control), and finally Raft (consensus).
+ * The remaining functions shut the manager down; read them from the bottom up. The RPC server is
+ * closed first, then the agents' sessions (dispatcher), then the operators' API (control), and
+ * finally Raft (consensus).
  */
 static void manager_on_all_closed(struct sw_refcount *refcount)
 {

@@ -92,9 +92,8 @@ void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The ingress network is an exception: if this node has an address in it,
-		 * net_gate.c reports it later, after the rules for published ports have been
-		 * applied.
+		 * The exception is the ingress network, if this node has an ingress address.
+		 * net_gate.c reports that network once the rules for published ports are in place.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -125,10 +124,12 @@ static void add_sandboxes_in_state(struct host_networking *net, enum sandbox_sta
 }
 
 /*
- * Besides adding the dirty sandboxes, this function decides whether to update all the others. When
- * a task starts, the load-balancing rules must be updated in every sandbox on the task's networks.
- * Updating hundreds of sandboxes takes longer than creating a new one. These updates are therefore
- * limited to a third of the applier's time while new sandboxes are waiting.
+ * Adds the dirty sandboxes to the batch, and decides whether to do a full update.
+ *
+ * A full update refreshes the load-balancing rules in every sandbox, which is necessary after a
+ * task has started. With hundreds of sandboxes, that takes longer than creating a new sandbox.
+ * While new sandboxes are waiting, `next_full_update_ms` therefore limits full updates to a third
+ * of the applier's time.
  */
 void batch_add_sandboxes(struct host_networking *net, struct sync_batch *batch)
 {

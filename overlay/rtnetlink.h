@@ -38,9 +38,9 @@ struct rtnetlink_namespaces {
 };
 
 /**
- * Queues a step. If the current batch is full, that batch is sent first, so an error may come from
- * an earlier step. For a PLAN_ADD_VXLAN step, `rtnl` must have been opened in the host's namespace,
- * so that the VXLAN device's UDP socket stays there.
+ * Queues a step. If the queue is full, it is flushed first, so the returned error may belong to an
+ * earlier step. For a PLAN_ADD_VXLAN step, `rtnl` must have been opened in the host's namespace, so
+ * that the VXLAN device's UDP socket stays there.
  */
 int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 			 const struct rtnetlink_namespaces *namespaces,

@@ -8,9 +8,9 @@
 #include "proto/probe.pb-c.h"
 
 /**
- * Fills in the `n` results, which the caller has initialized. Stops when sw_mono_ms reaches
- * `deadline_ms` or when `cancel_fd` becomes readable, and leaves the remaining results as
- * PROBE_NOT_TRIED. A negative `cancel_fd` is ignored.
+ * Probes the `n` targets and fills in their results, which the caller must have initialized. Stops
+ * when sw_mono_ms reaches `deadline_ms` or when `cancel_fd` becomes readable, and leaves the
+ * remaining results as PROBE_NOT_TRIED. A negative `cancel_fd` is ignored.
  */
 void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		    uint64_t deadline_ms, int cancel_fd);

@@ -1,6 +1,7 @@
 /*
- * Autolock keeps a manager's private key encrypted on disk. Three keys are involved: the cluster's
- * unlock key encrypts this node's disk key, and the disk key encrypts the node's private key.
+ * Autolock keeps a manager's private key encrypted on disk. Three keys are involved. The private
+ * key is encrypted with this node's disk key, which is in turn encrypted with the cluster's unlock
+ * key.
  */
 #include "agent/cluster/autolock.h"
 
@@ -76,8 +77,8 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		rc = write_decrypted_disk_key(a, disk_key, err);
 	pki_free_secret(disk_key);
 	/*
-	 * Set the group of the private key again, in case the agent was killed between rewriting
-	 * the file and setting its group.
+	 * If the agent was killed just after rewriting the private key, the file still belongs to
+	 * the wrong group.
 	 */
 	if (rc == 0 && sw_path_exists(a->private_key_path))
 		rc = chgrp_to_manager(a, a->private_key_path, err);

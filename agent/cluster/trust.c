@@ -60,6 +60,7 @@ int trust_check_manager(const struct trust *t, const struct rpc_peer *manager, s
 {
 	if (check_not_revoked(t, manager, err) != 0)
 		return err->code;
+	/* A manager whose certificate is newer than the roster may not be listed yet. */
 	if (t->roster_time_ms == 0 ||
 	    ordered_map_has(&t->managers, ordered_map_id_key(manager->node_id)) ||
 	    manager->issued_ms > t->roster_time_ms)

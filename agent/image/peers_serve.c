@@ -69,8 +69,8 @@ static void peers_serve_on_authorize_reply(const ProtobufCMessage *reply,
 }
 
 /*
- * Asks a manager whether the caller may fetch the image. Layers need no such check, because a node
- * can learn a layer's digest only from the image's config or manifest.
+ * Asks a manager whether the caller may fetch the image. Requests for layers are not checked: they
+ * must give the layer's digest, which a node can learn only from the image's metadata.
  */
 void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

@@ -4,7 +4,9 @@
  *	STARTING --success--> HEALTHY --`retries` failures in a row--> UNHEALTHY (final)
  *	    '---------- `retries` failures after the start period ---------^
  *
- * The health check defines `retries`, the start period, the start interval and the normal interval.
+ * The health check's settings include `retries`, a start period, and two intervals between probes:
+ * the start interval and the normal interval.
+ *
  * While the container is STARTING:
  * - Probes run at the shorter of the two intervals.
  * - Failures are ignored for the length of the start period plus one normal interval.

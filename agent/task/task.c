@@ -74,9 +74,8 @@ static void send_status(void *arg)
 /*
  * Tells the network layer whether the task accepts connections.
  *
- * A task that begins to accept connections must not be reported until its published ports work. If
- * they don't work yet, this function returns true, and the network layer calls send_status once
- * they do.
+ * A task must not be reported as running until its published ports work. Returns true if the report
+ * has to wait; the network layer then calls send_status when the ports are ready.
  */
 static bool set_accepting(struct task *t, bool accepting)
 {
@@ -347,8 +346,8 @@ static void begin_joining_networks(struct task *t)
 	struct net_sandbox_spec sandbox;
 
 	/*
-	 * A task that has run before keeps its recorded egress setting, because after a reboot the
-	 * managers may not have sent the networks' specs yet.
+	 * Decide on egress only before the task's first run. The decision needs the networks'
+	 * specs, and after a reboot the managers may not have sent those yet.
 	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0)
 		t->has_egress = is_egress_allowed(t);
@@ -456,9 +455,8 @@ static void begin_container_creation(struct task *t)
 static const char health_wait_message[] = "waiting for its health check";
 
 /*
- * Starts the probes. A service's task keeps its reported state until a probe succeeds. For a new
- * task, that state is STARTING. For a task that was healthy before a restart, it is RUNNING, with
- * `restarting` set.
+ * Starts the probes. Until one succeeds, the managers see a new task as STARTING. If the task was
+ * healthy and has been restarted, they see it as RUNNING with `restarting` set.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -612,13 +610,11 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 	/*
 	 * A task that was healthy must pass its health check again after the restart. An unhealthy
 	 * task stays unhealthy until the restart.
-	 *
-	 * If the task has a health check, its reported state does not change. Otherwise, a task
-	 * that has never been healthy would appear as RUNNING.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
 	tasks_save_record(t->tasks, t);
+	/* A task with a health check keeps its state: only a successful probe makes it RUNNING. */
 	report_state(t,
 		     t->status.health == PB__TASK_HEALTH__HEALTH_NONE ? PB__TASK_STATE__TASK_RUNNING
 								      : t->status.state,

@@ -35,7 +35,7 @@ struct task {
 	const struct tasks_env *env;
 	uint64_t id;
 	Pb__TaskAssignment *assignment;
-	Pb__Revision *revision; /* the version of the task spec and ports that this task uses */
+	Pb__Revision *revision; /* holds the task's spec and ports */
 	Pb__TaskStatus status;  /* status.message is freed with the task */
 	enum task_step step;
 	enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
@@ -193,7 +193,7 @@ const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id);
  */
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
 /**
- * Saves the task's record if the agent would need it after restarting. Call this when the task's
+ * Saves the task's record if a restarted agent would need it. Call this when the task's
  * status has changed.
  */
 void tasks_save_if_needed(struct tasks *tasks, struct task *t);

@@ -113,8 +113,8 @@ static struct yaml_node *without_duplicates(struct compose_loader *l, const stru
 }
 
 /*
- * Returns the included project's objects, except those that the including file, `root`, defines
- * identically. The project's `name` and its x-* extension keys are left out.
+ * Returns the included project's objects, without its `name` and x-* extension keys. An object is
+ * skipped if the including file (`root`) has an identical definition.
  */
 static struct yaml_node *included_objects(struct compose_loader *l, const struct yaml_node *project,
 					  const struct yaml_node *root)

@@ -51,8 +51,8 @@ struct browser_call {
 };
 
 /*
- * A LoadStack call in progress. We answer this call ourselves, by parsing the uploaded stack files
- * on a separate thread.
+ * A LoadStack call in progress. This call is not forwarded to a manager: the uploaded stack files
+ * are parsed here, on a separate thread.
  */
 struct load_job {
 	struct sw_job job;

@@ -1,9 +1,9 @@
 /*
  * The logs of services, tasks and containers.
  *
- * The first time a handler calls an await_* function, the function only starts an RPC. When the
- * reply arrives, the handler runs again from the top. This time, the function returns the reply
- * (see request.h).
+ * A handler may run several times for one request. On the first run, await_object starts an RPC and
+ * returns NULL. When the reply arrives, the handler runs again from the top, and await_object
+ * returns the object (see request.h).
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -94,8 +94,8 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 
 /*
  * Streams the log of the service or task `id`. `seen_version` is the version that the object had
- * when we looked it up. A manager that lags behind waits until it has that version before it
- * answers. With `until_task_ends`, the stream ends when the task does.
+ * when we looked it up. The manager does not answer until it has caught up with that version. With
+ * `until_task_ends`, the stream ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_task_ends)

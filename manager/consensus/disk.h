@@ -37,8 +37,8 @@ bool consensus_disk_set_term_and_vote(struct consensus_disk *d, uint64_t term, u
 void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_index,
 			  struct consensus_entry *const *entries, size_t n);
 /**
- * Queues an operation that makes the snapshot described by `m` the current one, and deletes the
- * entries below `first_kept_index`.
+ * Queues a switch to the snapshot that `m` describes. The log entries below `first_kept_index` are
+ * deleted.
  */
 void consensus_disk_commit_snapshot(struct consensus_disk *d, uint64_t seq,
 				    const struct consensus_snapshot_meta *m,

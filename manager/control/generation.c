@@ -82,8 +82,8 @@ static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
 }
 
 /*
- * Finds a generation by number. If `generation` is 0, finds the newest generation that precedes the
- * current one and did not fail.
+ * Finds a generation by number. The number 0 means the previous generation, skipping any that
+ * failed.
  */
 static const Pb__StackGeneration *find_generation(const struct store *s, const Pb__Stack *stack,
 						  uint64_t generation)

@@ -30,7 +30,7 @@ struct node_query {
 	const ProtobufCMessage *request; /* not owned; valid only during ctl_ask_nodes */
 };
 
-/* Adds an entry for the node to the reply, and returns a copy of the caller's request. */
+/* Returns a copy of the caller's request, and reserves the node's entry in the reply. */
 static ProtobufCMessage *build_node_request(struct ctl_fanout *fanout, size_t index,
 					    const Pb__Node *n)
 {

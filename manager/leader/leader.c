@@ -27,15 +27,15 @@
  */
 enum { MAX_CHANGES_PER_PASS = 2000 };
 /*
- * How long a report may be held back for batching. The agent sends a report each time it restarts
- * the container of a running task. These reports are batched, so that even many crash-looping tasks
- * cause only a few Raft entries per second.
+ * The longest time that an agent's report may be held back for batching. Agents report every
+ * restart of a container. Thanks to batching, even many crash-looping tasks cause only a few Raft
+ * entries per second.
  */
 enum { MAX_BATCH_DELAY_MS = 250 };
 /*
  * Whenever one task of a service changes, the next pass reads all of the service's tasks. That is
- * costly for a large service, so the reports about its starting tasks are batched. The delay grows
- * in proportion to the number of replicas.
+ * costly for a large service, so reports are also batched while its tasks are starting. The delay
+ * grows in proportion to the number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
 /* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
@@ -47,7 +47,7 @@ struct leader {
 	struct orch *orch;
 	struct allocator *allocator;
 	struct sched *sched;
-	struct propagation *propagation; /* makes tasks wait until the nodes know about them */
+	struct propagation *propagation; /* tracks how far network changes have spread */
 	struct liveness *liveness;
 	struct address_owners *address_owners; /* resolves conflicts between node addresses */
 	struct sw_rand rand;
@@ -58,7 +58,7 @@ struct leader {
 	bool is_leader;
 	bool pass_in_flight;     /* a pass has been proposed, and its result is pending */
 	bool needs_pass;         /* something has changed since the last pass */
-	bool has_urgent_reports; /* some waiting reports must not be delayed for batching */
+	bool has_urgent_reports; /* at least one report must be applied without delay */
 	uint64_t mono_ms;        /* as of the last set_clock */
 	uint64_t batch_due_ms;   /* when the batched reports are due, or UINT64_MAX */
 	struct leader_violation violation;
@@ -236,8 +236,8 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 }
 
 /*
- * A node may report only on its own tasks. Otherwise a false report could displace the genuine one,
- * because only the latest report for each task is kept.
+ * Reports about another node's tasks are dropped here. Only the latest report for each task is
+ * kept, so a false one could otherwise displace the genuine one.
  */
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s)
 {

@@ -10,9 +10,10 @@ void restart_turns_begin_term(struct restart_turns *t, uint64_t mono_ms)
 }
 
 /*
- * A manager may restart if all the other managers have caught up with the Raft log, or if those
- * that have caught up form a majority. Otherwise it must wait, because the cluster would lose its
- * quorum if the manager failed to come back after the upgrade.
+ * A manager might not come back from its restart, so the others must be able to form a majority
+ * without it. A manager counts toward that majority only if its Raft log is up to date. With just
+ * one or two managers, such a majority is impossible; it is then enough that no other manager is
+ * behind.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {

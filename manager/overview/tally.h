@@ -47,8 +47,8 @@ struct tally {
 void tally_clear(struct tally *t);
 void tally_on_change(struct tally *t, const struct store_change *c);
 /**
- * Assigns the node to `column`, where its tasks are counted from now on. Tasks that have no node
- * are counted under node 0. Returns how many tasks were recounted.
+ * Assigns the node to `column`, where its tasks are counted from now on. A `node_id` of 0 stands
+ * for the tasks that have no node. Returns how many tasks were recounted.
  */
 size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column);
 /** Stops counting the tasks of nodes that were removed. */

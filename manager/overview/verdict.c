@@ -47,8 +47,8 @@ static bool failure_matters(const struct tally *tally, const Pb__Service *s, con
 }
 
 /*
- * Records whether a troubled task (one that is unhealthy, has failed or has crashed often) is
- * failing now, and whether the failure persists.
+ * A task is "troubled" if it is unhealthy, has failed or has crashed often. This function records
+ * whether such a task is failing now, and whether its failure is persistent.
  */
 static void verdict_add_troubled_task(struct service_verdict *v, const struct tally *tally,
 				      const Pb__Task *task, int64_t now_ms)

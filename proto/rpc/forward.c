@@ -4,9 +4,9 @@
  * cancellations are passed on too. The caller's identity is sent as metadata, which the upstream
  * server accepts only from managers.
  *
- * A call that only the leader may handle is forwarded once its request is complete and there is a
- * leader. If the leader is lost, the call is forwarded again, provided that it is idempotent or
- * that the old leader definitely did not start processing it:
+ * Some calls may be handled only by the leader. Such a call waits until its whole request has
+ * arrived and a leader is known. If the leader is then lost, the call is retried when that is safe:
+ * either the call is idempotent, or the old leader never started to process it.
  *
  *	waiting -> forwarded -> answered -> finished
  *	   ^            |
@@ -252,7 +252,7 @@ static bool has_final_status(const struct rpc_stream *upstream, const struct sw_
 	       status->code == SW_EREVOKED;
 }
 
-/* Whether the upstream server certainly did not start to process the call. */
+/* Returns true only if we can be sure that the upstream server never began the call. */
 static bool was_not_processed(const struct rpc_stream *upstream, const struct sw_error *status)
 {
 	if (has_final_status(upstream, status))

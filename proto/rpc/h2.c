@@ -103,9 +103,8 @@ static int h2_on_frame_recv(nghttp2_session *h2, const nghttp2_frame *f, void *a
 		break;
 	case NGHTTP2_PING:
 		/*
-		 * A graceful shutdown (conn_drain) sends a PING and waits for the answer. Only
-		 * servers do this, and they send no other PINGs, so any answer must be for that
-		 * PING.
+		 * A server that shuts down gracefully (conn_drain) sends a PING and waits for the
+		 * answer. Servers send no other PINGs, so there is no need to check the payload.
 		 */
 		if ((f->hd.flags & NGHTTP2_FLAG_ACK) != 0)
 			c->drain_acked = c->draining;

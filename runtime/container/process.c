@@ -66,8 +66,8 @@ static char *path_in_process_dir(const struct rt_process *p, const char *name)
 /* ---- process.json ---- */
 
 /*
- * Adds or replaces a NAME=value entry. apply_spec checks the encoding later, once all variables are
- * set.
+ * Adds or replaces a NAME=value entry. The entry is not checked for valid UTF-8 here, because
+ * apply_spec checks all entries at the end.
  */
 static void env_set(json_t *env, const char *entry)
 {
@@ -364,9 +364,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 	    ppid != p->exec_command.pid)
 		return false;
 	/*
-	 * If the process is still in the exec command's process group, signal only the process.
-	 * Otherwise, signal its whole group. The group's ID may differ from `pid`, because crun
-	 * makes an intermediate process the group's leader.
+	 * Signal the whole process group, unless the exec command is in that group too. The group's
+	 * ID may differ from `pid`, because crun creates the group in an intermediate process.
 	 */
 	if (pgid > 1 && pgid != p->exec_command.pid)
 		(void)kill((pid_t)-pgid, sig);

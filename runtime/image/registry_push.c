@@ -1,8 +1,9 @@
 /*
- * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
- * ("mount") it from another repository. Only the registry itself (the "origin") is contacted, never
- * a mirror. After a temporary failure, an HTTP request (a "call") is retried within the limits in
- * retry.h.
+ * Uploads blobs and manifests to a registry. Blobs are sent in chunks. If the registry already has
+ * a blob in another repository, the blob can be linked ("mounted") from there instead.
+ *
+ * Uploads never go to a mirror, only to the registry itself, which is called the origin. Each HTTP
+ * request is a struct registry_call. Temporary failures are retried within the limits in retry.h.
  */
 #include "base/clock.h"
 #include "base/mem.h"

@@ -52,8 +52,8 @@ static uint8_t next_byte(struct input *in)
 }
 
 /*
- * Reads a length byte, and then reads a name of that length into `field`. If the length byte's top
- * bit is set, the name's last byte is repeated to fill the field.
+ * Reads a length-prefixed name into `field`. If the top bit of the prefix is set, the rest of the
+ * field is filled with the last character of the name.
  */
 static void read_name(struct input *in, uint8_t *field)
 {

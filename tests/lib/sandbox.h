@@ -26,7 +26,7 @@ struct sandbox {
 int sandbox_replay(const struct sandbox *s);
 /** Adds a line to the result of the current command. This function is not thread-safe. */
 void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/** Returns true if `rc` is 0, and prints the error otherwise. */
+/** Returns true if `rc` is 0. Otherwise, prints the error and returns false. */
 bool sandbox_check(int rc, const struct sw_error *err);
 /** Runs a shell command and prints its output. Also prints the exit status, unless it is 0. */
 void sandbox_shell(const char *command);

@@ -1,8 +1,8 @@
 /*
  * A manager for the dashboard's tests. Its store, orchestration logic and operator API are real,
  * but its nodes are simulated. There is no Raft, so proposals are applied directly. No containers
- * are started. Each task is immediately reported as running, or as failed if its first environment
- * variable is BROKEN=1. SIGUSR1 stops the heartbeats of one node.
+ * are started. Instead, each task is immediately reported as running. To make a task fail, set
+ * BROKEN=1 as its first environment variable. SIGUSR1 stops the heartbeats of one node.
  *
  *	fake_cluster SOCKET NODES ZONES
  *

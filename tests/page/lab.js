@@ -188,7 +188,8 @@ async function testHostileText(page) {
 			({ image: 'busybox', command, deploy: { restart_policy: { condition: 'none' } } });
 
 		assert.throws(() => ctl('service', 'create', '-d', '--name', MARKUP, 'busybox'));
-		// "loud" writes hostile text to its log. "odd" can't start, so its hostile command appears in an error.
+		// "loud" writes hostile text to its log. "odd" has hostile text as its command, which the error message
+		// then quotes.
 		deploy('evil', {
 			services: { loud: oneShotService(['sh', '-c', script]), odd: oneShotService([`\u202e${MARKUP}`]) },
 		});

@@ -247,8 +247,8 @@ void sim_member_tick(struct sim_member *m)
 	if (m->is_writing_snapshot && sim_chance(m->net->sim, 10)) {
 		m->is_writing_snapshot = false;
 		/*
-		 * Let 90% of snapshots succeed. The core waits longer between snapshots if they are
-		 * large, so report a size of 0 to keep them frequent.
+		 * Let 90% of snapshots succeed. Report their size as 0, because large snapshots
+		 * would make the core take them less often.
 		 */
 		consensus_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}

@@ -94,8 +94,8 @@ static bool is_still_mounted(const char *path)
 }
 
 /*
- * The agent must take the sockets from the old server and then kill that server with SIGKILL. The
- * test also sends SIGTERM, so that it does not wait forever if the agent fails to kill the server.
+ * A server is already running. The agent must take over its sockets and kill it with SIGKILL. The
+ * test's own SIGTERM only prevents a hang if the agent fails to do so.
  */
 static void the_sockets_are_taken_over_from_the_old_server(void **state)
 {

@@ -78,7 +78,7 @@ static void the_last_manager_cannot_be_demoted(void **state)
 	world_free(w);
 }
 
-static void a_manager_cannot_be_removed_and_removing_a_live_worker_needs_force(void **state)
+static void forced_removal_works_for_a_live_worker_but_not_for_a_manager(void **state)
 {
 	struct world *w = world_new();
 
@@ -117,8 +117,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_last_manager_cannot_be_demoted),
-		cmocka_unit_test(
-			a_manager_cannot_be_removed_and_removing_a_live_worker_needs_force),
+		cmocka_unit_test(forced_removal_works_for_a_live_worker_but_not_for_a_manager),
 		cmocka_unit_test(the_start_of_a_drain_is_recorded),
 	};
 

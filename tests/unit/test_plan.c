@@ -8,9 +8,9 @@
  * is the veth pair that connects the gate to the host. In these tests, the gate's end is named
  * "up0" and the host's end is named "xup".
  *
- * Some plans span two namespaces, called "outer" and "inner". In a plan for the uplink, the host is
- * outer and the gate is inner. In a plan for a container's interface, the network's namespace is
- * outer and the container's is inner.
+ * Some plans span two namespaces, called "outer" and "inner". The uplink leads from the host
+ * (outer) to the gate (inner). A container's interface leads from a network's namespace (outer) to
+ * the container (inner).
  */
 #include "overlay/plan.h"
 
@@ -218,7 +218,7 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
  * docker_gwbridge (index 3) already has 172.18.0.1, but a step is still needed to give the same
  * address to br0 (index 5).
  */
-static void an_address_on_another_link_does_not_count(void **state)
+static void an_address_is_added_even_if_another_link_has_it(void **state)
 {
 	struct plan p = {0};
 
@@ -318,7 +318,7 @@ int main(void)
 		cmocka_unit_test(only_a_container_bridge_counts_as_foreign),
 		cmocka_unit_test(the_order_of_entries_does_not_matter),
 		cmocka_unit_test(a_link_that_differs_is_repaired_or_replaced),
-		cmocka_unit_test(an_address_on_another_link_does_not_count),
+		cmocka_unit_test(an_address_is_added_even_if_another_link_has_it),
 		cmocka_unit_test(the_uplink_is_replaced_if_its_host_end_is_missing),
 		cmocka_unit_test(a_broken_veth_pair_is_replaced_and_gets_its_address_back),
 		cmocka_unit_test(foreign_routes_are_left_alone),

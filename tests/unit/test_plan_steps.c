@@ -315,12 +315,11 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	}
 	plan_object(object, &remaining, &outer, &inner);
 	/*
-	 * Some steps appear only in this second plan, such as giving the host's end of the uplink
-	 * its address.
+	 * Some steps appear only in this second plan. For example, the host's end of the uplink
+	 * gets its address only after the first plan has created the uplink.
 	 *
-	 * Every plan repeats the steps that add routes, rules and neighbors, so those steps are not
-	 * printed again. They are the only steps for which plan_invalidates_netns_state returns
-	 * false.
+	 * Every plan repeats the steps that add routes, rules and neighbors. The check below keeps
+	 * those steps from being printed twice.
 	 */
 	for (size_t i = 0; i < remaining.n_steps; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};

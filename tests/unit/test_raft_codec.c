@@ -153,7 +153,7 @@ static void impossible_frames_are_refused(void **state)
 	assert_int_equal(round_trip(billions_of_entries, sizeof billions_of_entries), SW_EINVAL);
 }
 
-/* encode_raft_conf takes a string of roles. For example, "VV" means two voters. */
+/* encode_raft_conf takes a string with one letter per member: "VV" means two voters. */
 static void damaged_configurations_are_refused(void **state)
 {
 	static const struct {

@@ -342,7 +342,7 @@ static void an_oversized_message_is_refused(void **state)
 	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE_BYTES - 100);
 }
 
-static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void **state)
+static void a_channel_fails_its_calls_and_reconnects_when_the_server_restarts(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	uint64_t start_ms;
@@ -466,14 +466,15 @@ static void many_quick_cancellations_do_not_close_the_connection(void **state)
 	assert_int_equal(w->n_disconnects, 0);
 }
 
+static Pb__HealthCheckResponse__ServingStatus last_serving_status;
+
 static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
 	(void)s;
 	w->n_client_messages++;
-	/* The fixture's byte counter is reused for the serving status. */
-	w->bytes_received = (size_t)((const Pb__HealthCheckResponse *)m)->status;
+	last_serving_status = ((const Pb__HealthCheckResponse *)m)->status;
 }
 
 static const struct rpc_stream_ops watch_ops = {
@@ -496,7 +497,7 @@ static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state
 	assert_int_equal(w->n_ended_client_calls, 1);
 }
 
-static void health_can_be_watched_and_checking_an_unknown_service_fails(void **state)
+static void the_health_api_reports_changes_and_rejects_unknown_services(void **state)
 {
 	struct world *w = *state;
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
@@ -509,10 +510,11 @@ static void health_can_be_watched_and_checking_an_unknown_service_fails(void **s
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	run_until(w, &w->n_client_messages, 1);
-	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
+	assert_int_equal(last_serving_status, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
 	rpc_server_set_serving(w->server, false);
 	run_until(w, &w->n_client_messages, 2);
-	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
+	assert_int_equal(last_serving_status,
+			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
 	rpc_stream_cancel(s);
 	run_until(w, &w->n_ended_client_calls, 1);
 	request.service = (char *)"no.such";
@@ -525,8 +527,8 @@ static void health_can_be_watched_and_checking_an_unknown_service_fails(void **s
 /* ---- The schema, encodings and invalid requests ---- */
 
 /*
- * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the `depth`
- * types that enclose `d`. `*n_visited` is incremented for each type visited.
+ * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the types
+ * that enclose `d`, and `depth` is its length. `*n_visited` is incremented for each type visited.
  */
 static bool is_recursive(const ProtobufCMessageDescriptor *d,
 			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *n_visited)
@@ -709,13 +711,13 @@ int main(void)
 		TEST(a_cancellation_reaches_the_other_side),
 		TEST(a_late_reply_is_dropped),
 		TEST(an_oversized_message_is_refused),
-		TEST(losing_the_server_ends_calls_at_once_and_the_channel_reconnects),
+		TEST(a_channel_fails_its_calls_and_reconnects_when_the_server_restarts),
 		TEST(reconnection_attempts_back_off),
 		TEST(a_closing_server_lets_calls_finish),
 		TEST(callers_on_a_unix_socket_have_the_local_role),
 		TEST(many_quick_cancellations_do_not_close_the_connection),
 		TEST(the_number_of_calls_waiting_for_a_connection_is_limited),
-		TEST(health_can_be_watched_and_checking_an_unknown_service_fails),
+		TEST(the_health_api_reports_changes_and_rejects_unknown_services),
 		cmocka_unit_test(no_message_type_contains_itself),
 		cmocka_unit_test(timeouts_are_parsed_and_status_texts_are_percent_encoded),
 		cmocka_unit_test(messages_are_framed),

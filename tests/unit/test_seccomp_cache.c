@@ -66,9 +66,9 @@ static int try_syscalls(const char *bpf_base64, bool is_chroot_allowed)
 	if (personality(0xffffffff) == -1 || personality(READ_IMPLIES_EXEC) != -1)
 		return 9;
 	/*
-	 * The filter must refuse the namespace flags with EPERM. No call creates a thread:
-	 * CLONE_THREAD without CLONE_SIGHAND is invalid, so any call that passes the filter fails
-	 * with EINVAL.
+	 * The filter must refuse the namespace flags with EPERM. Calls with other flags pass the
+	 * filter, but create no thread, because the kernel rejects CLONE_THREAD without
+	 * CLONE_SIGHAND (EINVAL).
 	 */
 	for (long flag = CLONE_NEWNS; flag <= CLONE_NEWNET; flag <<= 1)
 		if (syscall(SYS_clone, flag | CLONE_THREAD, 0L, 0L, 0L, 0L) != -1 ||
@@ -106,7 +106,7 @@ static void a_seccomp_profile_is_enforced(void **state)
 }
 
 /*
- * Returns a profile that refuses a getppid call if its arguments meet the conditions. All other
+ * Returns a profile that refuses getppid if the call's arguments match `conditions`. All other
  * calls are allowed.
  */
 static json_t *profile_with_conditions(json_t *conditions)

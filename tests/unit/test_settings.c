@@ -166,7 +166,10 @@ static void writing_unchanged_settings_keeps_the_version(void **state)
 	world_free(w);
 }
 
-/* A stored address pool may predate a validation rule, so unchanged values are not validated. */
+/*
+ * An update validates only the values that it changes, because a stored address pool may break a
+ * rule that was introduced later.
+ */
 static void old_invalid_pools_do_not_block_other_changes(void **state)
 {
 	struct world *w = world_new();
@@ -185,7 +188,7 @@ static void old_invalid_pools_do_not_block_other_changes(void **state)
 }
 
 /* Shortening the lifetime of new certificates does not affect an existing 90-day certificate. */
-static void the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate(void **state)
+static void a_removed_node_stays_revoked_until_its_certificate_expires(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -359,7 +362,7 @@ int main(void)
 		cmocka_unit_test(each_setting_can_be_changed),
 		cmocka_unit_test(writing_unchanged_settings_keeps_the_version),
 		cmocka_unit_test(old_invalid_pools_do_not_block_other_changes),
-		cmocka_unit_test(the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate),
+		cmocka_unit_test(a_removed_node_stays_revoked_until_its_certificate_expires),
 		cmocka_unit_test(the_ca_key_cannot_be_changed),
 		cmocka_unit_test(an_update_with_an_invalid_setting_changes_nothing),
 		cmocka_unit_test(

@@ -63,8 +63,8 @@ export function setExpandedGroups(groups) {
 }
 
 /**
- * Sets the search text. Some matches may be hidden in collapsed groups. If there are such groups, we request a new
- * overview, in which each match has its own row or column.
+ * Sets the search text. If any group is collapsed, it may be hiding matches, so we request a new overview in which each
+ * match has its own row or column.
  */
 export function setSearch(text) {
 	const { rows = [], columns = [] } = cluster.overview ?? {};

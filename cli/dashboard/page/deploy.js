@@ -1,5 +1,5 @@
-// Deploys stack files that the user drops, pastes or selects. If they refer to variables or to other files, the dialog
-// asks for those.
+// Deploys stack files that the user drops, pastes or selects. A dialog asks for any variables and other files that the
+// stack needs.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, html } from './dom.js';
@@ -27,7 +27,7 @@ async function encodeFiles(files) {
 }
 
 /**
- * Guesses from the file names which files are stack files. Shorter names come first, so that compose.yml precedes
+ * Returns the names that look like those of stack files. Shorter names come first, so that compose.yml precedes
  * compose.override.yml.
  */
 function pickStackFiles(names) {

@@ -24,9 +24,9 @@ const messageText = event => event.message.replace(UPDATE_STATE_PREFIX, '').repl
 // ---- the list ----
 
 /**
- * Returns a grouping key: events with the same key share a line in the list. Identical task failures of one service are
- * grouped, since they would otherwise flood the list. Other events are grouped if they come from the same transaction,
- * that is, if they have the same `version`.
+ * Returns a grouping key: events with the same key share a line in the list. If a service's tasks keep failing with the
+ * same message, the failures are grouped so that they don't flood the list. Other events are grouped if they come from
+ * the same transaction, that is, if they have the same `version`.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 

@@ -19,7 +19,7 @@ struct lexer {
 };
 
 struct output {
-	struct sw_buf text; /* the whole text as one word */
+	struct sw_buf text; /* the whole result, not split into words */
 	struct sw_buf word; /* the current word, not yet added to `words` */
 	bool in_word;
 	char **words;
@@ -204,7 +204,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool has_colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] is the operator itself */
+	char op;
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -220,16 +220,19 @@ static int expand_braced(struct lexer *lex, char **ret)
 		return 0;
 	}
 	has_colon = *lex->cursor == ':';
-	memcpy(op, lex->cursor, has_colon && lex->cursor[1] != 0 ? 2 : *lex->cursor != 0);
-	lex->cursor += strlen(op);
-	if (!has_colon && *op == '/')
+	if (has_colon)
+		lex->cursor++;
+	op = *lex->cursor;
+	if (op != 0)
+		lex->cursor++;
+	if (!has_colon && op == '/')
 		return expand_replacement(lex, name, ret);
-	if (op[has_colon] == 0 && !has_colon)
+	if (op == 0 && !has_colon)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
-	if (op[has_colon] == 0 || strchr(has_colon ? "+-?" : "+-?#%", op[has_colon]) == NULL)
-		return sw_fail(lex->err, SW_EINVAL, "unsupported modifier (%s) in substitution",
-			       op);
-	return expand_with_modifier(lex, name, op[has_colon], has_colon, ret);
+	if (op == 0 || strchr(has_colon ? "+-?" : "+-?#%", op) == NULL)
+		return sw_fail(lex->err, SW_EINVAL, "unsupported modifier (%s%.1s) in substitution",
+			       has_colon ? ":" : "", &op);
+	return expand_with_modifier(lex, name, op, has_colon, ret);
 }
 
 /* Expands $name or ${…}; the cursor is on the dollar sign. */
@@ -260,15 +263,12 @@ static int expand_dollar(struct lexer *lex, char **ret)
 	return 0;
 }
 
-/*
- * Reads a quoted string; the cursor is on the opening quote. Some calls to append_literal pass a
- * bool as the length: true appends one character, and false appends none.
- */
+/* Reads a quoted string; the cursor is on the opening quote. */
 static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 {
 	char escape = lex->options->escape != 0 ? lex->options->escape : '\\';
 
-	append_literal(o, lex->cursor, lex->options->keep_quotes);
+	append_literal(o, lex->cursor, lex->options->keep_quotes ? 1 : 0);
 	lex->cursor++;
 	while (*lex->cursor != quote) {
 		if (*lex->cursor == 0)
@@ -288,7 +288,7 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 		if (quote == '"' && *lex->cursor == escape) {
 			char next = lex->cursor[1];
 
-			append_literal(o, lex->cursor, lex->keep_escapes);
+			append_literal(o, lex->cursor, lex->keep_escapes ? 1 : 0);
 			if (next == 0) {
 				lex->cursor++;
 				continue;
@@ -303,7 +303,7 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 		append_literal(o, lex->cursor, 1);
 		lex->cursor++;
 	}
-	append_literal(o, lex->cursor, lex->options->keep_quotes);
+	append_literal(o, lex->cursor, lex->options->keep_quotes ? 1 : 0);
 	lex->cursor++;
 	return 0;
 }
@@ -324,7 +324,7 @@ static int lex_next(struct lexer *lex, struct output *o)
 	if (!lex->options->disable_quoting && (*lex->cursor == '\'' || *lex->cursor == '"'))
 		return lex_quoted(lex, *lex->cursor, o);
 	if (*lex->cursor == escape) {
-		append_literal(o, lex->cursor, lex->keep_escapes);
+		append_literal(o, lex->cursor, lex->keep_escapes ? 1 : 0);
 		lex->cursor++;
 		if (*lex->cursor != 0)
 			append_literal(o, lex->cursor++, 1);
