@@ -121,8 +121,10 @@ static int sync_parent(const char *path)
 	char *slash = strrchr(dir, '/');
 	sw_autoclose int fd = -1;
 
-	if (slash != NULL)
-		slash[slash == dir] = 0; /* keeps the slash if the parent is "/" */
+	if (slash == dir)
+		dir[1] = 0; /* the parent is "/" */
+	else if (slash != NULL)
+		*slash = 0;
 	fd = open(slash != NULL ? dir : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	return fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
 }
@@ -209,9 +211,9 @@ int sw_mkdir_p_durable(const char *path, mode_t mode, struct sw_error *err)
 }
 
 /*
- * A container can nest directories tens of thousands of levels deep. Directories deeper than
- * REMOVE_DEPTH_MAX are moved to the top of the tree and removed from there. This limits both the
- * recursion depth and the number of open descriptors.
+ * A container can nest directories tens of thousands of levels deep. So when we remove a tree, any
+ * directory deeper than REMOVE_DEPTH_MAX is first moved to the top of the tree, and removed from
+ * there. This limits both the recursion depth and the number of open descriptors.
  */
 enum { REMOVE_DEPTH_MAX = 32 };
 

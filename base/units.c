@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-#define MAX_DOUBLE_IN_INT64 9.2e18 /* a double up to this value fits in an int64_t */
+#define INT64_SAFE_LIMIT 9.2e18 /* a double up to this value fits in an int64_t */
 
 static const struct {
 	const char *name;
@@ -74,7 +74,7 @@ enum unit_duration_status unit_parse_duration_with_status(const char *s, int64_t
 		if (s == NULL)
 			return UNIT_DURATION_UNKNOWN_UNIT;
 		total_ns += value * ns_per_unit;
-		if (total_ns > MAX_DOUBLE_IN_INT64)
+		if (total_ns > INT64_SAFE_LIMIT)
 			return UNIT_DURATION_INVALID;
 	} while (*s != 0);
 	*ret_ns = (int64_t)llround(negative ? -total_ns : total_ns);
@@ -175,7 +175,7 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 		return false;
 	for (unsigned i = 0; i < exponent; i++)
 		value *= base;
-	if (value > MAX_DOUBLE_IN_INT64 || (negative && value > 0))
+	if (value > INT64_SAFE_LIMIT || (negative && value > 0))
 		return false;
 	*ret = (int64_t)value;
 	return true;
@@ -205,7 +205,8 @@ bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 			return false;
 		if (decimals < 9) {
 			nano_cpus = nano_cpus * 10 + (*s - '0');
-			decimals += decimals >= 0;
+			if (decimals >= 0)
+				decimals++;
 		}
 	}
 	for (int i = decimals < 0 ? 0 : decimals; i < 9; i++)
@@ -266,7 +267,7 @@ bool unit_parse_int(const char *s, int64_t *ret)
 	if (*s || !isdigit((unsigned char)text[0]))
 		return false;
 	base = parse_base_prefix(&p);
-	/* strtoull would also accept a sign, or a second "0x". */
+	/* Allow only digits here, because strtoull would accept a sign or another "0x" prefix. */
 	if (*p == 0 || p[strspn(p, "0123456789abcdefABCDEF")] != 0)
 		return false;
 	errno = 0;
@@ -401,7 +402,10 @@ char **split_shell_words(const char *s)
 	}
 }
 
-/* An edit inserts, deletes or replaces a character, or swaps two adjacent characters. */
+/*
+ * Counts the edits needed to turn `a` into `b`. An edit inserts, deletes or replaces a character,
+ * or swaps two adjacent characters.
+ */
 unsigned edit_distance(const char *a, const char *b)
 {
 	enum { LENGTH_MAX = 40, NOT_SIMILAR = 100 };

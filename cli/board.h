@@ -42,7 +42,7 @@ void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n
 			unsigned height);
 /**
  * Returns the number of screen lines that `text` occupies on a terminal `width` columns wide.
- * `text` comes from board_format_table; its lines wrap if the terminal has become narrower since
- * the table was formatted.
+ * `text` comes from board_format_table. If the terminal has shrunk since the table was formatted,
+ * long lines wrap and take up extra screen lines.
  */
 unsigned board_count_lines(const char *text, unsigned width);

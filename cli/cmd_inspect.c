@@ -200,9 +200,9 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 }
 
 /*
- * As in Docker, {{json .Spec}} omits unset fields, so a template that calls the `json` function is
- * first tried on the compact form. If that fails, for example because the template names an unset
- * field, the full form is used. All other templates use the full form.
+ * Templates normally use the full form. However, {{json .Spec}} must omit unset fields, as it does
+ * in Docker. So if a template mentions `json`, we try the compact form first, and fall back to the
+ * full form if that fails.
  */
 static int render_template(const char *format, const struct json_forms *forms, struct sw_buf *out,
 			   struct sw_error *err)

@@ -1,3 +1,8 @@
+/*
+ * Reads and writes registry credentials in Docker's config.json. The file's "auths" object holds
+ * credentials directly. Alternatively, a helper program can hold them: "credHelpers" names a helper
+ * for each registry, and "credsStore" names the default helper.
+ */
 #include "cli/registry_auth.h"
 
 #include "base/fs.h"
@@ -59,10 +64,7 @@ static const char *find_credential_helper(const json_t *config, const char *host
 	const char *helper = json_string_value(json_object_get(helpers, config_key_for_host(host))
 						       ?: json_object_get(helpers, host));
 
-	/*
-	 * If credsStore is set, "auths" has an empty entry for each registry whose credentials are
-	 * in that store.
-	 */
+	/* An empty entry in "auths" means that the default helper has the credentials. */
 	if (helper == NULL && sw_is_empty(find_inline_auth(config, host)) &&
 	    json_object_get(json_object_get(config, "auths"), config_key_for_host(host)) != NULL)
 		helper = json_string_value(json_object_get(config, "credsStore"));
@@ -147,8 +149,8 @@ int registry_auth_save(const char *host, const char *user, const char *password,
 	remove_entries(config, host);
 	json_object_set(json_object_get(config, "auths"), key, entry);
 	/*
-	 * The empty entry must be added first: without it, find_credential_helper ignores
-	 * credsStore.
+	 * This call must come after the empty entry has been added, or it would not find the
+	 * default helper.
 	 */
 	helper = find_credential_helper(config, host);
 	if (helper != NULL) {

@@ -20,8 +20,11 @@ int resolve_policy_from_text(const char *text, enum resolve_policy *ret,
 			     struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds a digest to each image that has none. A service in `deployed_services` keeps its current
- * digest, unless its spec names a different tag or a lookup shows that the tag has moved.
+ * Adds a digest to each image in `specs` that has none. `policy` selects the images to look up.
+ *
+ * A service that is already deployed (one of `deployed_services`) normally keeps its digest. It
+ * gets a new one if its spec names a different image or tag, or if the lookup finds that the tag
+ * now points to another image.
  *
  * Prints a warning for each image that can't be resolved. If that leaves a service without a
  * digest, the nodes will pull its image by tag.

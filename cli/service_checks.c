@@ -39,8 +39,8 @@ static char *target_path(const char *option, const char *value)
 }
 
 /*
- * Fails if the command line gives the same target path twice. A target that the service already has
- * is not an error: the option replaces that mount, secret or config.
+ * Fails if the command line gives the same target path twice. An option may, however, reuse a
+ * target from the service's current spec. It then replaces the existing mount, secret or config.
  */
 static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 {

@@ -10,17 +10,16 @@
 int terminal_set_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
- * Writes to standard output or error without buffering. The call blocks even if `fd` is
- * non-blocking. (On a terminal, `fd` becomes non-blocking whenever standard input does.) A broken
- * pipe is not an error.
+ * Writes to standard output or error without buffering. The call waits until everything is written,
+ * even if `fd` is non-blocking. A broken pipe is not an error.
  */
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /** Gets the terminal's size. Returns false if `fd` is not a terminal. */
 bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /**
  * Reads a line from standard input. On a terminal, the function first prints the prompt and, if
- * `is_secret` is set, turns off echo. An empty line is an error, whose message is derived from the
- * prompt: "Enter passphrase" or "passphrase" becomes "no passphrase was given".
+ * `is_secret` is set, turns off echo. An empty line is an error. The error message is based on the
+ * prompt: for "Enter passphrase", it is "no passphrase was given".
  */
 int terminal_prompt(const char *prompt, bool is_secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -10,15 +10,16 @@ void net_set_smallest_mtu(struct host_networking *net, uint32_t mtu)
 {
 	net->smallest_mtu = mtu;
 	/*
-	 * The overlay MTU also applies to the interface that carries a container's outbound
-	 * traffic, because that interface serves the published ports. A connection to such a port
-	 * may arrive through another node, and the replies must then fit into VXLAN packets.
+	 * net->host.mtu is the MTU of each container's interface to the outside world. It must not
+	 * exceed the overlay MTU, because that interface also serves published ports. A connection
+	 * to such a port may arrive through another node, and the replies then travel back in VXLAN
+	 * packets.
 	 */
 	net->host.mtu = view_overlay_mtu(mtu);
 	net->host.has_ipv6 = is_ipv6_usable(net->host.mtu);
 }
 
-/* A view is the managers' description of a network. The ingress view lists every node's MTU. */
+/* `ingress` is the managers' description of the ingress network. It lists every node's MTU. */
 void net_update_cluster_mtu(struct host_networking *net, const struct view *ingress)
 {
 	uint64_t low_mtu_node_id;
@@ -38,9 +39,9 @@ void net_update_cluster_mtu(struct host_networking *net, const struct view *ingr
 }
 
 /*
- * Runs periodically, because the underlay's MTU may change, and the node's address may move to
- * another interface. If no interface has the address, the MTU is left unchanged, since the node is
- * disconnected anyway.
+ * Reads the underlay's MTU again. This is done periodically, because the MTU may change, and the
+ * node's address may move to another interface. If no interface has the address, the MTU is left
+ * unchanged, since the node is disconnected anyway.
  */
 void net_check_underlay(struct host_networking *net, bool rescan_interfaces)
 {

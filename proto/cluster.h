@@ -5,7 +5,7 @@
 #include "proto/types.pb-c.h"
 
 enum {
-	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* agents send two heartbeats in this period */
+	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* an agent sends two heartbeats per period */
 	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per replica, including the current one */
 	CLUSTER_DEFAULT_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
 	CLUSTER_DEFAULT_CERT_EXPIRY_HOURS = 90 * 24,
@@ -29,7 +29,7 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
  * Whether `a` and `b` are equal apart from the fields `webhooks`, `version` and `updated_ms`. Those
- * fields change whenever the cluster records a webhook delivery, even though no setting has
- * changed. Returns false if either argument is NULL.
+ * fields are ignored because they change with every webhook delivery. Returns false if either
+ * argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -19,8 +19,8 @@ uint64_t generic_resources_count(Pb__GenericResource *const *resources, size_t n
 
 /**
  * Picks the `requested` resources from the node's `available` ones, and appends them to *ret. Named
- * resources are picked in order, and those in `taken` are skipped. A shortage is not reported, so
- * check with generic_resources_count first.
+ * resources are picked in order, and those in `taken` are skipped. The function does not report an
+ * error if too few are available, so check with generic_resources_count first.
  */
 void generic_resources_pick(const Pb__Resources *available, const Pb__Resources *requested,
 			    Pb__GenericResource *const *taken, size_t n_taken,

@@ -30,7 +30,7 @@ enum { CONNECT_TIMEOUT_MS = 10000 };
 
 struct forward {
 	struct call call;
-	uint64_t task_id; /* 0 until the start message has arrived */
+	uint64_t task_id; /* 0 until the caller's start message has arrived */
 	unsigned port;
 	struct sw_job job;
 	bool connecting, connected;
@@ -42,7 +42,7 @@ struct forward {
 	struct relay relay;
 };
 
-static void close_if_finished(struct forward *f)
+static void release_if_stream_ended(struct forward *f)
 {
 	if (f->call.stream != NULL || f->connecting || f->call.refcount.closing)
 		return;
@@ -54,7 +54,7 @@ static void close_if_finished(struct forward *f)
 static void forward_finish(struct forward *f, const struct sw_error *err)
 {
 	call_finish(&f->call, err);
-	close_if_finished(f);
+	release_if_stream_ended(f);
 }
 
 /* ---- connecting ---- */
@@ -170,7 +170,7 @@ static void forward_on_connect_done(struct sw_job *job)
 	if (f->call.stream != NULL)
 		forward_finish(f, &f->err);
 	else
-		close_if_finished(f);
+		release_if_stream_ended(f);
 }
 
 /* ---- the caller's stream ---- */
@@ -224,7 +224,7 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 	f->caller_closed = true;
 	if (f->task_id == 0) {
 		call_reject_missing_request(&f->call);
-		close_if_finished(f);
+		release_if_stream_ended(f);
 		return;
 	}
 	if (f->connected)
@@ -251,7 +251,7 @@ static void forward_on_stream_end(struct rpc_stream *s, const struct sw_error *s
 	(void)s;
 	(void)status;
 	f->call.stream = NULL;
-	close_if_finished(f);
+	release_if_stream_ended(f);
 }
 
 void port_forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

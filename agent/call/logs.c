@@ -87,7 +87,10 @@ static void track_container_log(const Pb__TaskAssignment *assignment,
 {
 	uint64_t task_id = assignment->task->id, service_id = assignment->task->service_id;
 	struct subscription *sub = arg;
-	/* `tail` applies only to the first scan; the logs of tasks found later are sent in full. */
+	/*
+	 * `tail` applies only to the tasks found by the first scan. The logs of later tasks are
+	 * sent in full.
+	 */
 	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
 					    .tail = sub->n_scans > 1 ? -1 : sub->request->tail,
 					    .follow = sub->request->follow};
@@ -218,7 +221,7 @@ static void send_lines(struct subscription *sub)
 			n_lines = LINES_PER_BATCH;
 			break;
 		default:
-			sub->current_task_id++; /* ordered_map_seek then finds the next log */
+			sub->current_task_id++; /* move on to the next task's log */
 			n_idle_logs++;
 		}
 	}

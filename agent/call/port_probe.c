@@ -189,8 +189,8 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 }
 
 /*
- * Ends the attempts that have a result or have timed out. Iterates backwards, because an ended
- * attempt is replaced by the last one in the array.
+ * Ends the attempts that have a result or have timed out. The loop runs backwards, because removing
+ * an attempt moves the array's last element into its place.
  */
 static void finish_attempts(struct port_probe *probe, const struct pollfd *fds)
 {
@@ -251,12 +251,12 @@ void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *res
 	struct port_probe probe = {.targets = targets, .results = results, .n_targets = n};
 
 	probe.deadline_us = deadline_ms * 1000;
-	do
+	do {
 		while (probe.next_target < n && probe.n_attempts < PROBE_OPEN_SOCKETS_MAX &&
 		       sw_mono_us() < probe.deadline_us)
 			begin_attempt(&probe, probe.next_target++);
-	while (probe.n_attempts > 0 && sw_mono_us() < probe.deadline_us &&
-	       poll_attempts(&probe, cancel_fd));
+	} while (probe.n_attempts > 0 && sw_mono_us() < probe.deadline_us &&
+		 poll_attempts(&probe, cancel_fd));
 	while (probe.n_attempts > 0)
 		close(probe.attempts[--probe.n_attempts].fd);
 }

@@ -12,8 +12,8 @@ enum {
 
 /**
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. If `text` is
- * NULL or empty, this function looks up the host's address, and fails unless there is exactly one.
- * Loopback addresses don't count.
+ * NULL or empty, the host's own address is used. In that case, the host must have exactly one
+ * address, not counting loopback addresses.
  */
 int host_address_parse(const char *text, unsigned default_port, char ret_ip[64], unsigned *ret_port,
 		       struct sw_error *err) SW_MUST_CHECK;
@@ -21,7 +21,7 @@ int host_address_parse(const char *text, unsigned default_port, char ret_ip[64],
  * Resolves `advertise`, the address or interface that was given to `init` or `join`. The agent does
  * this at each start, because an interface's address may change. If `advertise` is NULL or empty,
  * the result is the first of these that applies:
- * - `previous` (may be NULL), if this host still has that address;
+ * - `previous`, the address used last time (may be NULL), if this host still has it;
  * - the host's address, if it has only one;
  * - the source address of the default route.
  */

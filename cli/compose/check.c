@@ -150,9 +150,9 @@ static bool check_pair_value(struct schema_checker *c, struct yaml_node *n,
 }
 
 /*
- * Decides what happens to a name that is listed without a value. Under `environment` and `args`,
- * the value stays null, so that it can later be filled in from the environment. Under other keys,
- * such as `labels`, the value becomes "".
+ * A name may be listed without a value, as in "environment: [HOME]". Under `environment` and
+ * `args`, the value stays null, so that it can later be filled in from the environment. Under other
+ * keys, such as `labels`, the value becomes "".
  */
 static bool missing_value_stays_null(const struct schema_key *k)
 {

@@ -75,9 +75,9 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 }
 
 /*
- * Records where the stack file declares a bind mount with a relative source path. The directory
- * might not exist on other machines, and a node that lacks it creates an empty one. The caller of
- * compose_load decides whether to warn the user, because that depends on the number of nodes.
+ * Records the file position of a bind mount whose source path is relative. Such a mount is risky in
+ * a cluster with several nodes, because a node that lacks the source directory creates an empty
+ * one. The caller of compose_load can use the position to warn the user.
  */
 static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
 				 const struct compose_path *path)
@@ -111,7 +111,9 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
-		/* Resolve the path against the base directory of its stack file. */
+		/*
+		 * The path is relative to the base directory of the file that declares the mount.
+		 */
 		sw_autofree char *absolute_path = scope_resolve_path(
 			scope_of_yaml_node(c->loader, yaml_get(entry, "source")), source);
 

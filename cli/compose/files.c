@@ -38,9 +38,11 @@ static char *find_first_existing_file(struct compose_loader *l, const char *dire
 
 /*
  * Returns the files listed in COMPOSE_FILE. If that variable is not set, searches upward from the
- * current directory for a file with a default name. Returns that file, followed by its override
- * file if there is one. `cwd_scope` holds the variables from the environment and from the current
- * directory's .env.
+ * current directory for a file with a default name. In that case, the result is the file that was
+ * found, followed by its override file if there is one.
+ *
+ * Variables are looked up in `cwd_scope`, which combines the environment with the current
+ * directory's .env file.
  */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {

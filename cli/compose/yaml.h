@@ -38,15 +38,15 @@ struct yaml_pair {
 
 struct yaml_node {
 	enum yaml_kind kind;
-	uint16_t file;         /* the source file's number, from diag_add_source */
-	bool quoted;           /* the scalar was quoted, written as a block, or interpolated */
-	bool is_being_parsed;  /* if set, an alias to this node would form a cycle */
-	bool had_errors;       /* an invalid child was removed; suppresses "missing key" errors */
-	bool print_unquoted;   /* scalar: a number or boolean, printed without quotes */
-	bool from_short_form;  /* mapping: generated from a short form, such as "80:80" */
-	bool has_reset_tag;    /* !reset: removes the value set by earlier files */
-	bool has_override_tag; /* !override: replaces the value instead of merging */
-	uint32_t line, col;    /* 1-based */
+	uint16_t file;              /* the source file's number, from diag_add_source */
+	bool quoted;                /* the scalar was quoted, written as a block, or interpolated */
+	bool is_being_parsed;       /* if set, an alias to this node would form a cycle */
+	bool had_errors;            /* an invalid child was removed, so don't report missing keys */
+	bool print_unquoted;        /* scalar: a number or boolean, printed without quotes */
+	bool from_short_form;       /* mapping: generated from a short form, such as "80:80" */
+	bool has_reset_tag;         /* !reset: removes the value set by earlier files */
+	bool has_override_tag;      /* !override: replaces the value instead of merging */
+	uint32_t line, col;         /* 1-based */
 	uint32_t end_line, end_col; /* just past the last character */
 	uint32_t source_index;      /* list item: its index in the list as written */
 	const char *text;           /* scalar: its text */

@@ -1,9 +1,10 @@
 /*
- * Runs a Raft member on an event loop. Requests and incoming frames are queued, and `run_turn`
- * handles them later, in the current or the next turn (iteration) of the loop. run_turn first feeds
- * the Raft logic (core.c) with completed disk writes, frames from peers, proposals and timeouts.
- * Then it runs the callbacks that are due. As a result, no callback ever fires inside the call that
- * queued its work.
+ * Runs a Raft member on an event loop. Requests and incoming frames (messages from peers) are only
+ * queued at first, so a callback never runs inside the call that made the request.
+ *
+ * run_turn handles the queues later, in the current or the next turn (iteration) of the loop. It
+ * passes completed disk writes, frames, proposals and timeouts to the Raft logic (core.c), and then
+ * runs the callbacks that are due.
  */
 #include "manager/consensus/consensus.h"
 
@@ -66,7 +67,7 @@ struct consensus {
 	char address[128];
 	struct consensus_core *core;
 	struct consensus_disk *disk;
-	struct seal *seal; /* the key that the loop's thread uses to decrypt outgoing snapshots */
+	struct seal *seal; /* decrypts snapshot files for sending; used only on the loop thread */
 	struct sw_refcount refcount;
 	struct sw_timer timer;
 	struct sw_deferred next_turn; /* schedules run_turn */
@@ -369,13 +370,14 @@ static void handle_events(struct consensus *c)
 }
 
 /*
- * Moves one kind of request from `pending` to `in_flight`, which stays sorted by index. If
- * `move_proposals` is true, it moves the proposals, and numbers them from `index` upward. Otherwise
- * it moves the read requests, which all get `index`. If `rc` is an error, the requests fail with
- * that error instead.
+ * Moves either the proposals or the read requests from `pending` to `in_flight`. Proposals get
+ * consecutive log indexes, starting at `index`. Read requests all share `index`.
+ *
+ * `submit_rc` is the result of submitting the requests to the core. If it is an error, they fail at
+ * once with that error.
  */
 static void move_to_in_flight(struct consensus *c, bool move_proposals, uint64_t index,
-			      uint64_t term, int rc)
+			      uint64_t term, int submit_rc)
 {
 	sw_list_each_safe (l, &c->pending) {
 		struct consensus_request *req = sw_list_entry(l, struct consensus_request, link);
@@ -388,8 +390,8 @@ static void move_to_in_flight(struct consensus *c, bool move_proposals, uint64_t
 		sw_list_append(&c->in_flight, &req->link);
 		if (req->entry != NULL)
 			consensus_entry_unref(take_ptr(&req->entry));
-		if (rc != 0)
-			answer_request(c, req, rc);
+		if (submit_rc != 0)
+			answer_request(c, req, submit_rc);
 	}
 }
 
@@ -421,8 +423,8 @@ static void submit_pending(struct consensus *c)
 	if (rc == 0)
 		rc = consensus_core_propose(c->core, sw_mono_ms(), entries, n_entries, &first_index,
 					    &term);
-	move_to_in_flight(c, true, first_index, term, rc);                  /* the proposals */
-	move_to_in_flight(c, false, first_index + n_entries - 1, term, rc); /* the read requests */
+	move_to_in_flight(c, /* move_proposals */ true, first_index, term, rc);
+	move_to_in_flight(c, /* move_proposals */ false, first_index + n_entries - 1, term, rc);
 	if (barrier != NULL)
 		consensus_entry_unref(barrier);
 	free(entries);

@@ -52,8 +52,8 @@ static size_t fill_chunk(size_t (*read_data)(void *arg, uint8_t *buf, size_t cap
 }
 
 /*
- * A chunk's record ID is authenticated, and says whether the chunk is the last one. This lets us
- * detect a file that was truncated at a chunk boundary.
+ * Each chunk is sealed together with a record ID, which includes an "is last" bit. An earlier chunk
+ * therefore can't pass as the last one in a truncated file.
  */
 static struct seal_record_id chunk_record_id(uint64_t index, uint64_t chunk_number, bool is_last)
 {

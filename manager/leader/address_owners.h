@@ -1,8 +1,9 @@
 /**
  * Resolves conflicts between nodes that report the same address. Among the nodes that are up, the
- * one that claimed the address first owns it. As a result, a later claim can't take the address
- * from a node that is up. A reinstalled host joins as a new node, and gets its address back as soon
- * as the old node is marked as down.
+ * one that claimed the address first owns it.
+ *
+ * For example, a reinstalled host joins as a new node, and gets its address back as soon as the old
+ * node is marked as down.
  */
 #pragma once
 

@@ -24,7 +24,9 @@ unsigned webhooks_count_failing(const struct webhooks *w);
 /** Cancels the requests in flight, and stops proposing changes to the store. */
 void webhooks_close(struct webhooks *w);
 /**
- * Frees `w`. Before that, call webhooks_close and wait for `refcount` to reach zero. Any change
- * that `w` has proposed to the store must also have been committed or refused.
+ * Frees `w`. Call this only when all of the following are true:
+ * - webhooks_close has been called;
+ * - the refcount passed to webhooks_new has reached zero;
+ * - every change that `w` proposed to the store has been committed or refused.
  */
 void webhooks_free(struct webhooks *w);

@@ -88,7 +88,10 @@ void service_view_fini(struct service_view *v)
 	free(v->slots);
 }
 
-/* The editable copy replaces the task in the view, so that later decisions see the edit. */
+/*
+ * Returns an editable copy of the task. The copy replaces the task in the view, so that later
+ * decisions see the edit.
+ */
 Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
 {
 	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
@@ -151,9 +154,11 @@ bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the node is being drained, or is excluded by the task's placement constraints. A task
- * keeps its old revision if an update changes only the placement, but the new constraints still
- * apply to it. So a task in the current family is checked against the current revision.
+ * Whether the node is being drained, or is excluded by the task's placement constraints.
+ *
+ * An update that changes only the placement leaves tasks on their old revision, yet they must obey
+ * the new constraints. So the constraints come from the service's current revision if the task's
+ * revision is in the same family. Otherwise they come from the task's own revision.
  */
 static bool is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t,
 					const Pb__Node *n)
@@ -179,8 +184,9 @@ bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t
 }
 
 /*
- * A task that must move to another node counts as live only if it is running. If it has not started
- * yet, it can be replaced at no cost.
+ * A task is live if it counts as a replica and its node is not lost. There is one exception: a task
+ * that must move to another node is not live unless it is already running. Until then, it can be
+ * replaced without disruption.
  */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 {

@@ -1,4 +1,8 @@
-/* Assigns nodes or services to the lines (columns or rows) of the dashboard's grid. */
+/*
+ * Lays out one axis of the dashboard's grid. The axis has items (nodes or services), which are
+ * assigned to lines (columns or rows). If there are too many items, several of them share a line,
+ * which is called a fold.
+ */
 #include "manager/overview/axis.h"
 
 #include "base/mem.h"
@@ -68,9 +72,9 @@ static void add_line_for_item(struct axis *a, size_t i)
 }
 
 /*
- * Adds a fold, which is one line shared by the span's items. Items marked in `has_own_line` get
- * separate lines after the fold. If only one item would be left in the fold, that item gets its own
- * line too.
+ * Adds a fold for the span's items. Items marked in `has_own_line` are left out of the fold, and
+ * get separate lines after it. If that leaves only one item, it also gets its own line, and no fold
+ * is added.
  */
 static void add_fold(struct axis *a, struct span span, size_t fold_number, const bool *has_own_line)
 {

@@ -1,5 +1,5 @@
 /*
- * Copies, finds and hashes the source files of a Dockerfile's COPY or ADD instruction. Directories
+ * Finds, hashes and copies the source files of a Dockerfile's COPY or ADD instruction. Directories
  * may contain untrusted symbolic links, so we traverse directories by file descriptor rather than
  * by path, and never follow the links that we find.
  */
@@ -161,7 +161,10 @@ static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_pa
 	return mtime >= 0 ? mtime : st->st_mtime;
 }
 
-/* Sets the owner, mode and times. For a regular file, the caller has set the owner already. */
+/*
+ * Sets an entry's mode and times. Also sets its owner, except for a regular file, which gets its
+ * owner when its content is written.
+ */
 static int set_metadata(const struct bld_copy_options *o, int dir_fd, const char *name,
 			const struct stat *st, struct sw_error *err)
 {
@@ -355,8 +358,8 @@ static bool dest_is_dir(const struct bld_copy_options *o, const char *dest)
 }
 
 /*
- * Calls open_parent on the path that the file `source` will be copied to. If `dest` is a directory,
- * that path is `dest` plus the base name of `source`. Otherwise, it is `dest` itself.
+ * Works out the path of the copy of `source`, and passes that path to open_parent. If `dest` is a
+ * directory, the copy goes inside it and keeps its name. Otherwise, the path is `dest` itself.
  */
 static int open_dest_parent(const struct bld_copy_options *o, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)

@@ -250,7 +250,7 @@ int run_mounts_parse(struct run *r)
 
 /* ---- the step's key in the build cache ---- */
 
-/* Returns the ID of a type=cache mount. */
+/* Returns the ID of the directory that a type=cache mount uses. */
 static const char *cache_id(const struct run_mount *m)
 {
 	return m->id != NULL ? m->id : m->target;
@@ -415,8 +415,10 @@ static int bind_from_source(struct run *r, const struct bld_root *root, const st
 
 /*
  * Orders cache mounts by ID, so that every step acquires its cache locks in the same order, which
- * prevents deadlock. For equal IDs, the strictest sharing mode comes first, because a cache is
- * opened only once, with the mode of its first mount.
+ * prevents deadlock.
+ *
+ * A cache that is mounted twice is opened only once, with the sharing mode of the mount that sorts
+ * first. Mounts with the same ID are therefore ordered with the strictest mode first.
  */
 static int compare_cache_mounts(const void *a, const void *b)
 {

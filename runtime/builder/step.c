@@ -89,8 +89,9 @@ void step_begin(struct step *s, enum bld_event_kind kind)
 }
 
 /*
- * Returns SOURCE_DATE_EPOCH as a timestamp if it is set, or else the creation time of the last
- * layer. The current time is not used, so that a fully cached build produces the same image again.
+ * Returns the timestamp for the step's entry in the image history. This is SOURCE_DATE_EPOCH if
+ * that is set, or else the creation time of the last layer. Using the current time would make a
+ * fully cached build produce a different image each time.
  */
 const char *step_history_timestamp(const struct step *s)
 {
@@ -179,8 +180,8 @@ static int build_layer(struct step *s, bool from_scratch,
 }
 
 /*
- * Sets the image's creation time to the mtime of its newest layer's directory, unless
- * SOURCE_DATE_EPOCH is set.
+ * Sets the image's creation time to the modification time of the directory that holds the layer
+ * `diff_id`. Does nothing if SOURCE_DATE_EPOCH is set.
  */
 static void set_created_time(struct step *s, const char *diff_id)
 {

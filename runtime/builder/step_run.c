@@ -31,9 +31,10 @@ enum {
 /*
  * Sets r->argv to the command to run.
  *
- * If the instruction is just "RUN <<EOF", the heredoc is a script for the shell. If that script
- * begins with "#!", it is instead stored in r->script, to be executed directly. In an instruction
- * such as "RUN cat <<EOF", the heredoc is the command's input.
+ * A heredoc can be used in three ways:
+ * - With a command, as in "RUN cat <<EOF", it is the command's input.
+ * - On its own, as in "RUN <<EOF", it is a script for the shell.
+ * - On its own and beginning with "#!", it is stored in r->script and executed directly.
  */
 static void prepare_command(struct run *r)
 {
@@ -69,8 +70,8 @@ static void prepare_command(struct run *r)
 }
 
 /*
- * Returns the build's proxy variables. As in Docker, they need no ARG and are not part of the cache
- * key.
+ * Returns the build arguments that configure proxies, such as http_proxy. As in Docker, they apply
+ * even without an ARG instruction, and are not part of the cache key.
  */
 static char **proxy_env(const struct step *s)
 {

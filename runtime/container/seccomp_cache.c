@@ -180,9 +180,9 @@ static char *compile_profile(const json_t *profile)
 	if (ctx == NULL)
 		return NULL;
 	/*
-	 * Arrange the rules as a binary tree instead of a list. The program then runs faster.
-	 * Loading is faster too, because the kernel evaluates the program for every system call
-	 * number at load time.
+	 * Arrange the rules as a binary tree instead of a list. This makes the program faster. It
+	 * also speeds up loading, during which the kernel runs the program once for every system
+	 * call number.
 	 */
 	(void)seccomp_attr_set(ctx, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	if (add_archs_and_rules(ctx, profile))

@@ -149,9 +149,9 @@ static int query_one_image_id(struct img_db *db, sqlite3_stmt *stmt, char **ret,
 }
 
 /*
- * Sets whether commits wait for the disk. A commit that adds a layer or a build step does not wait:
- * the layer's files have not been synced yet, so a power failure could lose them anyway. A commit
- * that adds an image does wait, which makes the earlier commits durable too.
+ * Sets whether commits are synced to disk. Syncing is turned off while a layer or a build step is
+ * added, because a power failure could lose the layer's files anyway. Those commits become durable
+ * with the next synced commit, such as the one that adds the image.
  */
 static void set_synchronous(struct img_db *db, bool sync)
 {

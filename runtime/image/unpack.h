@@ -2,9 +2,9 @@
  * Unpacks untrusted layers and archives with swarm-tar (runtime/tar). That program is confined to
  * the target directory by chroot, so no path in the archive can lead outside that directory.
  *
- * The caller passes in compressed bytes as they arrive. The caller's thread hashes and decompresses
- * them, while swarm-tar, a child process, writes the files. The thread and the child are connected
- * by a socket, with no other buffering.
+ * The caller passes in compressed bytes as they arrive. They are hashed and decompressed on the
+ * caller's thread, and then sent through a socket to swarm-tar, which runs as a child process and
+ * writes the files.
  *
  * The functions below all block, so call them on a worker thread.
  */

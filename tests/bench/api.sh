@@ -1,6 +1,6 @@
 #!/bin/bash
-# Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time that
-# `docker service ls` takes. The last measurement is repeated with Docker's own daemon, for comparison.
+# Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time to list many services.
+# For comparison, the services are also listed with Docker's own daemon.
 # SERVICES (default 1000) and TASKS (default 10000) set how many services and tasks are created.
 # Each line of output shows what is measured, the result, and the target, if there is one.
 #

@@ -11,7 +11,7 @@ state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 agent_pid() { cat "$run_dir/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
-# "containers" appears twice in the path. The outer directory holds the runtime's state, and the inner directory has a
+# "containers/containers" is not a typo: the outer directory holds all of the runtime's state, and the inner one has a
 # subdirectory for each container.
 container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
 task_id_of() { # SERVICE: prints the ID of its running task
@@ -114,7 +114,7 @@ build_pid=$!
 check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"
 pid=$(agent_pid n2)
 check "the node leaves the cluster" ctl n2 leave --force
-kill "$(pgrep -xf "sleep 9999$$")" # ends the sleep, so that the build can finish now that the node has left
+kill "$(pgrep -xf "sleep 9999$$")" # lets the build finish
 wait $build_pid
 check "the agent is still running after the build ends" is_alive "$pid"
 

@@ -14,7 +14,7 @@ build() { # NODE ARGS...
 	ctl "$node" image build --progress plain "$@"
 }
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
-list_uncached_steps() { # prints the steps, other than FROM, that the saved build log does not show as cached
+list_uncached_steps() { # prints the steps in build.log that were actually executed, ignoring FROM
 	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work_dir/build.log"
 }
 service_node_count_is() { # N: succeeds if the service's tasks run on exactly N nodes

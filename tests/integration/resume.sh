@@ -13,8 +13,10 @@ store=/var/lib/swarm-lab/$LAB/n1/images # holds unpacked layers in l/, and partl
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$integration_dir/bad_registry.py" 192.168.77.250 5001 &
 background_pids+=($!)
-# query_registry PATH: fetches a path from the registry. "size/REPO/x" returns the layer's size, "sent/REPO/x" returns
-# the number of bytes sent so far, and "reset/REPO/x" sets that count back to zero. The "x" is ignored.
+# query_registry PATH: fetches a path from the registry. These paths are special (the "x" is just a placeholder):
+#   size/REPO/x    returns the size of the repository's first layer
+#   sent/REPO/x    returns the number of bytes sent so far
+#   reset/REPO/x   sets that number back to zero
 query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$registry/v2/$1"; }
 within 60 query_registry "" || exit 1
 
@@ -81,7 +83,7 @@ fake_host_crash() { query_store "UPDATE sync_state SET boot_id = 'another'" >/de
 check "an unrelated image is pulled" ctl n1 image pull busybox
 n_other_layers=$(count_layers)
 interrupt_pull twolayers
-check "the interrupted pull's completed layer survives the agent's restart" \
+check "the layer that was already complete survives the agent's restart" \
 	output_is $((n_other_layers + 1)) count_layers
 mkdir "$work_dir/ctx"
 printf 'FROM scratch\nADD Dockerfile /\nCOPY missing-file /\n' >"$work_dir/ctx/Dockerfile"

@@ -7,7 +7,7 @@ LAB=${LAB:-keys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-deploy() { # NAME [STACK]: deploys the stack file on standard input
+deploy() { # NAME [STACK]: reads a stack file from standard input, and deploys it
 	cat >"$work_dir/$1.yml"
 	ctl n1 stack deploy -c "$work_dir/$1.yml" "${2:-$1}"
 }

@@ -98,15 +98,15 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 		return "node reservations";
 	if (!same_keys_and_values(&a->service_task_counts, &b->service_task_counts))
 		return "task counts per service";
-	/* The revisions in a family differ only in placement or pull policy. */
+	/* A family is a group of service revisions that differ only in placement or pull policy. */
 	if (!same_keys_and_values(&a->family_task_counts, &b->family_task_counts))
 		return "task counts per family of revisions";
 	return same_keys(&a->waiting_tasks, &b->waiting_tasks) ? NULL : "pending tasks";
 }
 
 /*
- * Despite its name, m->leader_logic exists on followers too. It holds the allocator and the
- * scheduler.
+ * Compares the manager's allocator and scheduler with new ones built from its store. Every manager,
+ * even a follower, keeps these two in m->leader_logic.
  */
 void check_allocator_and_scheduler(struct manager *m)
 {

@@ -58,8 +58,8 @@ static void apply_entry(void *arg, uint64_t index, const struct consensus_entry 
 	if (!m->is_leader && index % 64 == 0)
 		check_allocator_and_scheduler(m);
 	/*
-	 * The overview holds the dashboard's counts. A wrong count never corrects itself, so it is
-	 * enough to check the overview now and then, on one manager at a time.
+	 * The overview holds the counts that the dashboard shows. Once a count is wrong, it stays
+	 * wrong, so an occasional check is enough. The managers take turns being checked.
 	 */
 	if (index % (32 * N_MANAGERS) == 32u * m->host_number)
 		check_overview(m);
@@ -170,7 +170,7 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 	return true;
 }
 
-static void proposal_on_done(void *arg, int rc)
+static void pass_on_done(void *arg, int rc)
 {
 	leader_finish_pass(((struct manager *)arg)->leader_logic, rc);
 }
@@ -187,7 +187,7 @@ static void run_pass(struct manager *m)
 			   leader_last_rule_violation(m->leader_logic)->id, now_ms);
 	if (tx == NULL)
 		return;
-	if (!manager_propose(m, tx, proposal_on_done, m))
+	if (!manager_propose(m, tx, pass_on_done, m))
 		leader_finish_pass(m->leader_logic, SW_ENOTLEADER);
 	store_tx_free(tx);
 }

@@ -1,8 +1,7 @@
 /*
  * Simulates a Raft group in virtual time, with an unreliable network and unreliable disks. Each
- * node runs the real consensus core, and is a member of the group unless it is joining or has been
- * removed. A node's Raft ID is its `host_number` plus 1. Host numbers are not reused, so a removed
- * member's ID never reappears. The same seed always produces the same run.
+ * node runs the real consensus core. A node's Raft ID is its `host_number` plus 1. Host numbers are
+ * not reused, so a removed member's ID never reappears. The same seed always produces the same run.
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
@@ -183,7 +182,7 @@ static void boot_node(struct node *node)
 		.snapshot_transfer_timeout_ms = 600000,
 		.snapshot_after_entries = 60,
 		.snapshot_keep_entries = 20,
-		/* Entries are 8 bytes long, so the byte limit is reached before the entry limit. */
+		/* With 8-byte entries, the two limits below are reached before the two above. */
 		.snapshot_after_bytes = 300,
 		.snapshot_keep_bytes = 80,
 		.chunk_bytes = 5};
@@ -237,10 +236,10 @@ static void boot_new_node(struct cluster *cluster)
 }
 
 /*
- * Picks a node to add or remove; request_member_change later asks the leader to make the change.
- * The last entry of `nodes` is reserved for check_new_node_can_join.
+ * Picks a node to add or remove; request_membership_change later asks the leader to make the
+ * change. The last entry of `nodes` is reserved for check_new_node_can_join.
  */
-static void plan_member_change(struct cluster *cluster)
+static void plan_membership_change(struct cluster *cluster)
 {
 	struct node *node =
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
@@ -257,7 +256,7 @@ static void plan_member_change(struct cluster *cluster)
 }
 
 /* Picks a random node. If it is joining or leaving, asks the leader to carry out that change. */
-static void request_member_change(struct cluster *cluster)
+static void request_membership_change(struct cluster *cluster)
 {
 	struct node *target =
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n_nodes)];
@@ -355,9 +354,9 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 			cause_or_repair_random_fault(cluster);
 		if (cluster->has_membership_changes && inject_faults &&
 		    sw_rand_below(&cluster->sim.rand, 600) == 0)
-			plan_member_change(cluster);
+			plan_membership_change(cluster);
 		if (cluster->has_membership_changes && sim_chance(&cluster->sim, 5))
-			request_member_change(cluster);
+			request_membership_change(cluster);
 	}
 }
 

@@ -22,7 +22,7 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 			bool is_scheduled);
 /**
  * Compares a job before and after a change. Checks that no tick was lost or repeated, and that no
- * run completed too many tasks. Returns the violation, or NULL.
+ * run has more completed tasks than it should. Returns the violation, or NULL.
  */
 const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new);
 /** Checks the final state, after a period without faults. Returns the violation, or NULL. */

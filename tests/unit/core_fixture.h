@@ -42,7 +42,7 @@ static struct core_fixture {
 	unsigned n_snapshots_opened; /* snapshots opened for sending */
 	uint64_t restored_index;
 	struct sw_error fatal_error;  /* the reason passed to on_fatal */
-	int membership_change_status; /* the result of the last change, or -1 */
+	int membership_change_status; /* -1 until a membership change has finished */
 	bool term_write_fails, send_fails, restore_fails, snapshot_open_fails, snapshot_read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
 	uint64_t requested_snapshot_index, requested_snapshot_term, discarded_snapshot_index,
@@ -56,7 +56,7 @@ static struct core_fixture {
 /* The initial options and state of the next core that is started. */
 static struct consensus_core_options initial_options;
 static uint64_t initial_vote;
-static uint64_t initial_snapshot_overlap; /* how many log entries the snapshot also covers */
+static uint64_t initial_snapshot_overlap; /* entries that are in both the log and the snapshot */
 
 /* ---- the core's callbacks ---- */
 
@@ -248,8 +248,8 @@ static inline void receive_frame(uint64_t from, struct consensus_frame f)
 
 /*
  * Finds the last frame of this type that was sent since the last clear_sent_frames(). `to` is the
- * recipient, or 0 for any peer. The frame's log entries have already been freed, so don't read them
- * through `ret`.
+ * recipient, or 0 for any peer. The frame is copied to *ret, but its pointer to the log entries is
+ * no longer valid.
  */
 static inline bool find_sent_frame(uint64_t to, enum consensus_frame_type type,
 				   struct consensus_frame *ret)
@@ -313,15 +313,15 @@ static inline size_t encode_raft_conf(const char *roles, uint8_t out[MAX_RAFT_CO
 }
 
 /*
- * A log entry as a test describes it: a term and, for a configuration entry, the members' roles
- * (see encode_raft_conf).
+ * A short description of a log entry. `roles` is NULL for an ordinary entry. For a configuration
+ * entry, it lists the members' roles (see encode_raft_conf).
  */
 struct test_entry {
 	uint64_t term;
 	const char *roles;
 };
 
-/* Expands to two arguments: an array of these entries, and its length. */
+/* Expands to two arguments: an array of struct test_entry, and its length. */
 #define ENTRIES(...)                                \
 	((const struct test_entry[]){__VA_ARGS__}), \
 		SW_COUNT(((const struct test_entry[]){__VA_ARGS__}))

@@ -211,9 +211,10 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	host.has_ipv6 = true;
 	plan_gate_changes(&host, &empty, &plan);
 	/*
-	 * There are six IPv6 steps. Two add addresses to the gate's bridge and VXLAN device. Three
-	 * set up routing between gates (a next hop, a route and a rule). One adds the filter for
-	 * traffic between sandboxes.
+	 * The six IPv6 steps add:
+	 * - an address each for the gate's bridge and its VXLAN device;
+	 * - a next hop, a route and a rule, for routing between gates;
+	 * - the filter for traffic between sandboxes.
 	 */
 	assert_int_equal(count_ipv6_steps(&plan), 6);
 	plan_fini(&plan);

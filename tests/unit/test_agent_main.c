@@ -46,11 +46,12 @@ static void check_process_and_raise_signal(uv_timer_t *t)
 	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &file_limit) == 0 &&
 		  file_limit.rlim_cur == file_limit.rlim_max);
 	/*
-	 * The daemon must have marked this thread as the loop thread, and started its stall
-	 * detector. sw_set_loop_thread_flag returns the previous value of the flag.
+	 * Check that the daemon has marked this thread as the event loop's thread. The setter
+	 * returns the flag's previous value.
 	 */
-	SW_ASSERT(sw_set_loop_thread_flag(true) && agent.options.stall_detector->due_ms != 0);
-	raise(SIGPIPE); /* must be ignored */
+	SW_ASSERT(sw_set_loop_thread_flag(true));
+	SW_ASSERT(agent.options.stall_detector->due_ms != 0); /* the stall detector is running */
+	raise(SIGPIPE);                                       /* must be ignored */
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);
 }
 
@@ -90,7 +91,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent
 
 void agent_exit(struct agent *a)
 {
-	_exit(a != &agent); /* the status is 1 if the daemon passed the wrong agent */
+	_exit(a == &agent ? 0 : 1);
 }
 
 int main(void)

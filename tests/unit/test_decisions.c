@@ -10,8 +10,8 @@
  * IDs, such as "web". The IDs that the leader generates are shown as @1, @2 and so on.
  *
  * A pass is one round of the leader's work, and produces at most one transaction. As in a real
- * manager, a pass runs only when the leader asks for one. If the leader fails to ask, an
- * expected change is missing from the output, and the test fails.
+ * manager, a pass runs only when the leader reports that it has work to do. The tests therefore
+ * also catch a leader that fails to notice new work.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -273,7 +273,7 @@ static void write_service(char *args, bool is_update)
 	if (s->spec == NULL) {
 		msg_text_edit(s, "spec { replicas: 1 task { container { } } }");
 		msg_set_str(&s->spec->name, name);
-		/* IDs are written in base 36, so the first revision of "web" gets the ID "web1". */
+		/* Append the digit 1 to the base-36 ID, so that "web" gets the revision "web1". */
 		s->revision_id = s->id * 36 + 1;
 	} else if (is_update) {
 		msg_text_edit(s, "-prev_spec -update update { state: UPDATE_RUNNING }");
@@ -303,9 +303,7 @@ static void do_update_service(char *args)
 	write_service(args, /* is_update */ true);
 }
 
-/*
- * Creates a task. Its creation time is far in the past, but later than that of the previous task.
- */
+/* Creates a task. Tasks get the creation times 1, 2, 3 and so on, which lie far in the past. */
 static void do_create_task(char *args)
 {
 	struct store_tx *tx = begin_tx();
@@ -690,10 +688,14 @@ static void do_attach(char *args)
 	assigner_attach(fixture.assigner, parse_id(&args), 0);
 }
 
-/* Appends `m` to `out` as text. `edit` is applied to `m` first, to remove irrelevant fields. */
-static void format_message(const char *name, void *m, const char *edit, struct sw_buf *out)
+/*
+ * Appends `m` to `out` as text. First removes the fields listed in `omitted_fields`, such as
+ * "-version".
+ */
+static void format_message(const char *name, void *m, const char *omitted_fields,
+			   struct sw_buf *out)
 {
-	msg_text_edit(m, edit);
+	msg_text_edit(m, omitted_fields);
 	sw_buf_add_str(out, name);
 	msg_text_append(m, out);
 	sw_buf_add_char(out, '\n');
@@ -852,7 +854,7 @@ static const struct transcript_command commands[] = {
 	{"down", do_mark_down},       /* NODE: marks it as down and begins a new term */
 	{"applied", do_mark_applied}, /* NODE…: these nodes have applied the current state */
 	{"attach", do_attach},        /* NODE: its agent opens a session */
-	/* [quietly]: sends the waiting messages to attached agents, and by default shows them */
+	/* [quietly]: sends the waiting messages to attached agents; "quietly" hides them */
 	{"send", do_send},
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
 	/* makes the leader write only one object per pass */

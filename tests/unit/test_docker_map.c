@@ -406,7 +406,8 @@ static void a_newer_api_version_is_treated_as_the_latest_supported_one(void **st
 	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
-static void an_object_must_match_every_label_but_only_one_value_of_other_filters(void **state)
+/* An object must match every value of a label filter. For other filters, one value is enough. */
+static void objects_are_matched_against_filters(void **state)
 {
 	static const struct query_filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
 							    {"id", "Id", FILTER_PREFIX},
@@ -639,8 +640,7 @@ int main(void)
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
 		cmocka_unit_test(a_newer_api_version_is_treated_as_the_latest_supported_one),
-		cmocka_unit_test(
-			an_object_must_match_every_label_but_only_one_value_of_other_filters),
+		cmocka_unit_test(objects_are_matched_against_filters),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_reported_as_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),

@@ -59,7 +59,7 @@ static void expect_no_change(const char *listing)
 	"-A swarm-abc -o abcup -j ACCEPT\n" \
 	"-A swarm-abc -i abcup -j ACCEPT\n"
 /* A whole listing, in which `rule` replaces the second rule of our chain. */
-#define OUR_CHAIN_ENDING_IN(rule) \
+#define LISTING_WITH_EDITED_RULE(rule) \
 	"-P FORWARD DROP\n" OUR_JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
 /* The rule in FORWARD that jumps to our chain. */
 #define OUR_JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
@@ -127,12 +127,13 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 		      "-D FORWARD 1\n-I FORWARD 3 ");
 	expect_change("-P FORWARD DROP\n" OUR_JUMP OUR_JUMP OUR_RULES,
 		      "-D FORWARD 2\n-D FORWARD 1\n-I FORWARD 1 ");
-	/* Another program already accepts our traffic, as a firewalld zone would. */
+	/* No jump is needed if another program, such as firewalld, already accepts our traffic. */
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
 	/*
-	 * Our jump is still needed, because none of these rules accepts our traffic. The first only
-	 * logs it, the second only counts it, and the third accepts all other traffic.
+	 * In the next three listings, another program's rule mentions our interface but does not
+	 * accept our traffic, so our jump is still needed. The first rule only logs packets, the
+	 * second only counts them, and the third is negated.
 	 */
 	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup -j LOG\n" OUR_RULES);
 	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup\n" OUR_RULES);
@@ -143,9 +144,9 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 	/* Our chain was edited. */
 	expect_change("-P FORWARD DROP\n" OUR_JUMP OUR_RULES "-A swarm-abc -j ACCEPT\n",
 		      ":swarm-abc");
-	expect_change(OUR_CHAIN_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
-	expect_change(OUR_CHAIN_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
-	expect_change(OUR_CHAIN_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
+	expect_change(LISTING_WITH_EDITED_RULE("-i abcup -j DROP"), ":swarm-abc");
+	expect_change(LISTING_WITH_EDITED_RULE("-i eth0 -j ACCEPT"), ":swarm-abc");
+	expect_change(LISTING_WITH_EDITED_RULE("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
 	/* Nothing is dropped anymore, so our rules are removed. */
 	expect_change("-P FORWARD ACCEPT\n-N swarm-abc\n" OUR_JUMP OUR_RULES,
 		      "-D FORWARD 1\n-X swarm-abc\n");
@@ -153,7 +154,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 
 /*
  * Like any other client, our containers can reach Docker's containers only through published ports.
- * A "foreign" bridge, such as docker0, connects another program's containers.
+ * A bridge is "foreign" if it belongs to another container runtime, as docker0 does.
  */
 static void docker_containers_are_reachable_only_through_published_ports(void **state)
 {
@@ -186,8 +187,8 @@ static void our_rules_are_removed_completely(void **state)
 		changes_for("-P FORWARD DROP\n-N swarm-abc\n" OUR_JUMP OUR_RULES, &config);
 	assert_string_equal(text,
 			    "*filter\n:swarm-abc - [0:0]\n-D FORWARD 1\n-X swarm-abc\nCOMMIT\n");
-	sw_autofree char *changes_if_absent = changes_for("-P FORWARD DROP\n", &config);
-	assert_true(sw_is_empty(changes_if_absent));
+	sw_autofree char *changes_if_already_removed = changes_for("-P FORWARD DROP\n", &config);
+	assert_true(sw_is_empty(changes_if_already_removed));
 }
 
 static void only_rules_that_differ_are_changed(void **state)

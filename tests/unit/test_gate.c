@@ -14,8 +14,8 @@
  *
  * After gate_fixture_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
  * The last three arguments of put_task are the task's ID, its overlay address (unused here), and
- * whether it is draining (finishing its connections before it stops). The gate reaches task N at
- * GATEWAY + N, so task 1 is at 172.18.0.2.
+ * whether it is draining (finishing its connections before it stops). In the gate, task N has the
+ * address GATEWAY + N, so task 1 is at 172.18.0.2.
  */
 #include "tests/unit/gate_fixture.h"
 
@@ -72,8 +72,8 @@ static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 
 /*
  * A node's tasks can stay in the view after the node goes down. The gate must not send them new
- * connections. Such connections would hang, because the gate ends a node's connections only once,
- * when the node goes down.
+ * connections. It closes the existing connections at the moment when the node goes down, but
+ * nothing would close later ones, so they would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -264,7 +264,7 @@ static void removing_a_port_removes_its_chains(void **state)
 	assert_true(contains(&commands, "delete element inet gate node_pickers { tcp . 8081 }"));
 	assert_true(contains(&commands, "delete chain inet gate pick_task_tcp_8081"));
 	assert_false(contains(&commands, "8080"));
-	/* Deleting the chains again would make the next change fail. */
+	/* The next update must not delete the chains again, or it would fail. */
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 	gate_fixture_generate_commands(&g, &commands);
 	assert_false(contains(&commands, "delete"));
@@ -348,22 +348,23 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 
 /*
  * A restarted agent takes over an existing table only if the table has the expected structure. A
- * hash of the structure is stored in the name of an empty chain ("tables_HASH"). A takeover begins
- * by flushing that chain, so the takeover fails if the hash is different.
+ * hash of the structure is stored in the name of an empty chain ("tables_HASH"). The agent begins
+ * by flushing the chain whose name has the expected hash. If the structure differs, no such chain
+ * exists, and the takeover fails.
  */
 static void existing_rules_are_taken_over_only_if_their_structure_matches(void **state)
 {
 	struct gate_fixture g, renumbered;
 	struct sw_buf commands, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *add_chain_command = NULL;
-	size_t chain_text_len;
+	const char *chain_text;
 
 	(void)state;
 	gate_fixture_setup_with_web(&g, &fresh_rules);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate tables_", 29), 0);
-	chain_text_len = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
-	add_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
+	chain_text = takeover.data + strlen("flush ");
+	add_chain_command = sw_asprintf("add %.*s\n", (int)strcspn(chain_text, "\n"), chain_text);
 	assert_true(contains(&fresh_rules, add_chain_command));
 	assert_false(contains(&takeover, "delete"));
 	gate_fixture_setup_with_web(&renumbered, &commands);

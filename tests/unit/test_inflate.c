@@ -1,7 +1,7 @@
 // links: image
 /*
- * Tests that image layers are compressed and decompressed correctly, however the input is split
- * into chunks.
+ * Tests that image layers are compressed and decompressed correctly, no matter how the input is
+ * split into chunks.
  */
 #include "base/buf.h"
 #include "runtime/image/deflate.h"

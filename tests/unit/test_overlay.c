@@ -324,8 +324,8 @@ static void a_service_that_reappears_is_added_again(void **state)
 }
 
 /*
- * A node sees a service's VIP change if the service switches to DNS round robin (dnsrr) and back
- * while the node is disconnected.
+ * A service gets a new VIP if it switches to DNS round robin (dnsrr) and back. A node that was
+ * disconnected in the meantime sees only that the VIP has changed.
  */
 static void the_whole_table_is_replaced_when_a_vip_changes(void **state)
 {
@@ -410,8 +410,8 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 }
 
 /*
- * While a sandbox cannot be updated, the load balancer must remember every flow that should be
- * ended there. Recording each flow only once keeps memory use bounded.
+ * A stale flow is one that should be ended. If a sandbox can't be updated, the load balancer must
+ * remember the stale flows until it can. Recording each flow only once keeps memory use bounded.
  */
 static void stale_flows_are_recorded_once(void **state)
 {
@@ -458,7 +458,7 @@ static void a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone(void 
 	whole_table = rules_since(f, 0);
 	assert_string_equal(rules, whole_table);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
-	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* and no second dnat rule */
+	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* only one dnat rule */
 	lb_collect_stale_flows(f->lb, old_generation, &filters, &n_filters, &cap_filters);
 	assert_int_equal(n_filters, 0);
 }

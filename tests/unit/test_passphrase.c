@@ -1,7 +1,8 @@
 // links: cli
 /*
  * Tests the passphrase prompt and passphrase-based encryption. Data is encrypted in numbered
- * chunks, and a chunk can be decrypted only with the right index, "last chunk" flag and salt.
+ * chunks, and each chunk has a flag that says whether it is the last. To decrypt a chunk, its
+ * index, its flag and the salt must all be correct.
  */
 #include "base/mem.h"
 #include "cli/passphrase.h"
@@ -55,7 +56,7 @@ static void only_a_new_passphrase_must_be_typed_twice(void **state)
 	assert_string_equal(*typed_answers, "never asked for");
 }
 
-static void decryption_needs_the_right_index_flag_and_salt(void **state)
+static void decryption_fails_if_any_parameter_is_wrong(void **state)
 {
 	struct passphrase_key *key = passphrase_key_from_secret("secret", "a", 1),
 			      *other_salt_key = passphrase_key_from_secret("secret", "b", 1);
@@ -77,7 +78,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_new_passphrase_must_be_typed_twice),
-		cmocka_unit_test(decryption_needs_the_right_index_flag_and_salt),
+		cmocka_unit_test(decryption_fails_if_any_parameter_is_wrong),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -59,7 +59,7 @@ static struct {
 	atomic_uint n_mirror_requests, n_registry_requests; /* requests for manifests */
 	atomic_bool token_leaked; /* a token was sent to the wrong server */
 	atomic_bool password_leaked;
-	atomic_bool redirects_to_mirror; /* the registry redirects every request */
+	atomic_bool redirects_to_mirror; /* if set, the registry redirects every request */
 	pthread_t thread;
 } server;
 

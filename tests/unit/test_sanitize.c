@@ -93,9 +93,9 @@ static bool can_be_unpacked(const Pb__NodeDescription *d)
 }
 
 /*
- * If an accepted description could not be unpacked, every transaction that contained it would
- * fail. msg_unpack refuses a message that needs too much memory relative to its packed size. This
- * test uses the shortest possible entries, because they need the most memory per packed byte.
+ * msg_unpack refuses a message that needs too much memory relative to its packed size. A manager
+ * must never accept such a description, because every transaction that contained it would fail.
+ * This test uses the shortest possible entries, because they need the most memory per packed byte.
  */
 static void an_accepted_description_can_be_unpacked(void **state)
 {

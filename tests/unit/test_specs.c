@@ -62,9 +62,9 @@ static bool expects_success(const json_t *test_case)
 }
 
 /*
- * Runs the cases in `file` through `check`, which returns false on a mismatch. If `go_function` is
- * not NULL, only the cases for the Docker function of that name are run. The test fails if fewer
- * than `min_cases` cases are run.
+ * Runs the cases in `file` through `check`, which returns false on a mismatch. Each case may name
+ * the Go function that it tests in Docker. If `go_function` is not NULL, only that function's cases
+ * are run. The test fails if fewer than `min_cases` cases are run.
  */
 static void run_cases(const char *file, const char *go_function, unsigned min_cases,
 		      bool (*check)(const json_t *test_case))
@@ -84,7 +84,7 @@ static void run_cases(const char *file, const char *go_function, unsigned min_ca
 			continue;
 		n_run++;
 		matches = check(test_case);
-		if (matches == !must_differ)
+		if (must_differ ? !matches : matches)
 			continue;
 		n_failed++;
 		printf("%s: \"%s\"%s\n", file, input, matches ? " no longer differs" : "");
@@ -424,7 +424,7 @@ static bool check_mount(const json_t *test_case)
 	return matches;
 }
 
-static bool check_short_mount(const json_t *test_case)
+static bool check_short_form_mount(const json_t *test_case)
 {
 	const json_t *has_source = json_object_get(test_case, "has_source");
 	Pb__Mount *m = NULL;
@@ -497,7 +497,7 @@ static void mounts_are_parsed(void **state)
 {
 	(void)state;
 	run_cases("specs/mount.json", NULL, 34, check_mount);
-	run_cases("specs/volume-short.json", NULL, 34, check_short_mount);
+	run_cases("specs/volume-short.json", NULL, 34, check_short_form_mount);
 }
 
 /* ---- other values ---- */

@@ -1,9 +1,9 @@
 // links: image
 /*
- * Tests for runtime/image/split.h. When an image layer is unpacked, everything in its tar archive
- * except the file contents is saved as a series of records in a "split file". It must then be
- * possible to rebuild the archive byte for byte from the split file and the unpacked files,
- * whatever the archive's format.
+ * Tests for runtime/image/split.h. When an image layer is unpacked, its tar archive is divided into
+ * two parts: the unpacked files, and a "split file". The split file is a series of records that
+ * hold everything else, such as headers and padding. These two parts must be enough to rebuild the
+ * archive byte for byte, whatever its format.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -42,8 +42,8 @@ static void an_archive_is_rebuilt_byte_for_byte(void **state)
 		"tar cf tar -C files -H pax .",
 		"tar cf tar -C files -H v7 a",
 		/*
-		 * The headers fill more than one record of the split file, and the hash set that
-		 * detects duplicate names has to grow.
+		 * This archive has so many entries that their headers need several records in the
+		 * split file. The hash set that detects duplicate names also has to grow.
 		 */
 		"cd files && touch $(seq 600) && tar cf ../tar a $(seq 600)",
 		"tar cf tar -C files a && truncate -s 1100 tar", /* ends in the middle of a block */
@@ -182,13 +182,14 @@ static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 
 static void an_archive_with_a_negative_entry_size_cannot_be_rebuilt(void **state)
 {
+	static const char types[] = {'0', 'x'}; /* a regular file and an extended header */
 	char dir[] = "/tmp/test_split.XXXXXX";
 	struct img_split *s;
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
-	for (const char *type = "0x"; *type != 0; type++) {
-		char header[512] = {'a', [TAR_TYPE_OFFSET] = *type};
+	for (size_t i = 0; i < SW_COUNT(types); i++) {
+		char header[512] = {'a', [TAR_TYPE_OFFSET] = types[i]};
 
 		memset(header + TAR_SIZE_OFFSET, 0xff, 12); /* -1 in base 256 */
 		assert_int_equal(img_split_new("split", &s, NULL), 0);
@@ -219,9 +220,9 @@ static void a_duplicate_name_is_detected_among_thousands_of_entries(void **state
 }
 
 /*
- * swarm-tar, which unpacks layers, limits the number of entries. However, it does not count entries
- * that come after the end of the archive. If those entries were parsed for the split file, their
- * names could exhaust memory.
+ * The program that unpacks layers (swarm-tar) limits the number of entries, but stops counting at
+ * the end-of-archive marker. The code that writes the split file must stop parsing there too.
+ * Otherwise, the names of any further entries could exhaust memory.
  */
 static void entries_after_the_end_of_the_archive_are_not_parsed(void **state)
 {

@@ -4,8 +4,7 @@
  * snapshots.
  *
  * A transaction is packed into a command, which is one entry in the Raft log and has one row per
- * changed object. A reference is what a user types to identify an object: an ID, an ID prefix or a
- * name.
+ * changed object.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -126,7 +125,7 @@ static void a_name_is_unique_but_can_be_freed_and_reused_in_one_transaction(void
 	store_free(s);
 }
 
-static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state)
+static void objects_are_found_by_id_or_name_or_unique_id_prefix(void **state)
 {
 	struct store *s = store_with_service(0x1234567890abcdefULL, "web");
 	struct sw_id_text id_text = sw_id_format(0x1234567890abcdefULL);
@@ -156,9 +155,10 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 	store_free(s);
 }
 
-static void ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids(void **state)
+static void a_full_id_takes_precedence_over_a_name(void **state)
 {
-	enum { LAST_ID_WITH_PREFIX = 2 * 36 - 1 }; /* the last ID with the prefix 000000000001 */
+	/* In base 36, this is 000000000001z, the highest ID with the prefix 000000000001. */
+	enum { LAST_ID_WITH_PREFIX = 2 * 36 - 1 };
 	struct store *s = store_with_service(LAST_ID_WITH_PREFIX, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
 	const struct store_object *object;
@@ -406,7 +406,7 @@ static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *pa
 	return store_apply(s, ++last_index, packed, n, NULL);
 }
 
-static void a_row_needs_a_kind_an_id_and_a_valid_object(void **state)
+static void incomplete_or_malformed_rows_are_refused(void **state)
 {
 	static const char object[] = "\x10\x05"; /* version 5, and no ID */
 	struct store *s = store_with_service(7, "web");
@@ -442,8 +442,8 @@ static void restoring_data_that_is_not_a_snapshot_leaves_the_state_alone(void **
 static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 {
 	/*
-	 * A frame is a 4-byte length followed by a row. The first row below is empty, the second
-	 * can't be decoded, and the third has an unknown kind.
+	 * In a snapshot, each row is stored as a frame: a 4-byte length followed by the row. The
+	 * first row below is empty, the second can't be decoded, and the third has an unknown kind.
 	 */
 	static const uint8_t frames[][6] = {
 		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_COUNT}};
@@ -536,7 +536,7 @@ static size_t pack_command_in_format(uint32_t format_version, uint8_t **ret)
 	return msg_pack(&c.base, ret);
 }
 
-static void the_error_for_an_entry_from_a_later_release_names_that_release(void **state)
+static void the_error_for_a_newer_entry_says_which_release_is_needed(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
@@ -628,7 +628,7 @@ static void an_edit_conflicts_with_a_removal_in_either_order(void **state)
 		struct store_tx *tx[] = {store_tx_new(s, 1), store_tx_new(s, 1)};
 
 		store_tx_remove(tx[removal_position], PB__KIND__KIND_SERVICE, 7);
-		store_tx_edit(tx[!removal_position], PB__KIND__KIND_SERVICE, 7);
+		store_tx_edit(tx[1 - removal_position], PB__KIND__KIND_SERVICE, 7);
 		assert_int_equal(commit(s, tx[0]), 0);
 		assert_int_equal(commit(s, tx[1]), SW_ECONFLICT);
 		store_free(s);
@@ -710,8 +710,8 @@ int main(void)
 		cmocka_unit_test(objects_have_a_version_and_timestamps),
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(a_name_is_unique_but_can_be_freed_and_reused_in_one_transaction),
-		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
-		cmocka_unit_test(ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids),
+		cmocka_unit_test(objects_are_found_by_id_or_name_or_unique_id_prefix),
+		cmocka_unit_test(a_full_id_takes_precedence_over_a_name),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
@@ -720,12 +720,12 @@ int main(void)
 		cmocka_unit_test(watchers_see_the_old_and_the_new_object),
 		cmocka_unit_test(watchers_are_notified_of_a_restored_snapshot),
 		cmocka_unit_test(invalid_commands_are_refused),
-		cmocka_unit_test(a_row_needs_a_kind_an_id_and_a_valid_object),
+		cmocka_unit_test(incomplete_or_malformed_rows_are_refused),
 		cmocka_unit_test(restoring_data_that_is_not_a_snapshot_leaves_the_state_alone),
 		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_reported_as_damaged),
 		cmocka_unit_test(fields_from_a_later_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_is_reported_as_unsupported),
-		cmocka_unit_test(the_error_for_an_entry_from_a_later_release_names_that_release),
+		cmocka_unit_test(the_error_for_a_newer_entry_says_which_release_is_needed),
 		cmocka_unit_test(a_newer_data_format_is_reported_as_unsupported),
 		cmocka_unit_test(digests_are_compared_at_the_same_index),
 		cmocka_unit_test(changes_to_revocations_and_operators_affect_access_checks),

@@ -4,9 +4,13 @@
  * containers are simulated: `fixture->requests` records the requests that a task makes, and the
  * test answers them. Everything else is the agent's real code.
  *
- * A slot is a replica number. When a task is replaced, its successor gets the same slot. The
- * requests "join" and "leave" concern the task's networks. The request "reset" cleans up an exited
- * container so that it can be restarted in place, that is, without a new task.
+ * A slot is a replica number. When a task is replaced, its successor gets the same slot.
+ *
+ * Three of the requests need an explanation:
+ * - "join" connects a task to its networks.
+ * - "leave" disconnects it from them.
+ * - "reset" cleans up an exited container so that it can be restarted in place, that is, as part of
+ *   the same task.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -329,9 +333,9 @@ struct desired_task {
 };
 
 /*
- * Assigns one or two tasks of a service in one message. If the tasks use a secret, the message is
- * marked as a snapshot (a complete list of assignments), like the first message that an agent gets
- * from a manager.
+ * Assigns one or two tasks of a service in one message. The test that uses a secret also restarts
+ * the agent. In that test, the message is marked as a snapshot (a complete list of assignments),
+ * because that is what a manager sends to a restarted agent.
  */
 static void assign_tasks(const struct desired_task *desired_tasks, size_t n_tasks)
 {
@@ -577,8 +581,8 @@ static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void *
 }
 
 /*
- * The managers distinguish FAILED from REJECTED: a failed task's successor is prepared during the
- * restart delay, whereas a rejected task's successor is prepared only after the delay.
+ * It matters whether a task ends as FAILED or as REJECTED. After FAILED, the replacement task is
+ * prepared at once. After REJECTED, it is not prepared until the restart delay has passed.
  */
 static void an_error_while_starting_the_process_fails_the_task(void **state)
 {

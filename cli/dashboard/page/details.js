@@ -39,7 +39,8 @@ function draw() {
 	const { selection } = cluster, tab = selection?.kind === 'service' && (selection.tab ?? 'why');
 	const title = selection?.name ?? 'The last hour', hadFocus = detailArea.contains(document.activeElement);
 	const pane = html('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
-	const cornerItem = selection
+	const drawPane = PANE_BY_TAB[tab] ?? (selection ? nodePane : lastHourPane);
+	const backButtonOrHint = selection
 		? button('Back to the last hour', () => select(null), { class: 'quiet align-right' })
 		: html('span.align-right.hint.muted', html('kbd', '↑'), ' ', html('kbd', '↓'), ' to move around the board, ',
 			html('kbd', '?'), ' for all shortcuts');
@@ -47,11 +48,10 @@ function draw() {
 	paneAbortController.abort();
 	paneAbortController = new AbortController();
 	setClasses(detailArea, { tall: selection });
-	setChildren(detailArea, html('div.tabs', html('h2', title), tab && tabList(tab), cornerItem), pane);
+	setChildren(detailArea, html('div.tabs', html('h2', title), tab && tabList(tab), backButtonOrHint), pane);
 	if (hadFocus)
 		selection ? (detailArea.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
-	(PANE_BY_TAB[tab] ?? (selection ? nodePane : lastHourPane))(pane, selection, paneAbortController.signal)
-		.catch(error => pane.prepend(errorElement(error)));
+	drawPane(pane, selection, paneAbortController.signal).catch(error => pane.prepend(errorElement(error)));
 }
 
 subscribe('selection', () => {

@@ -122,7 +122,8 @@ void bld_ignore_free(struct bld_ignore *ignore)
  * finally "a/b/c". These calls share the array `matched`, which has one flag for each pattern. Thus
  * a pattern that has matched a directory also applies to everything below that directory.
  *
- * As in Docker, a pattern is tested against `path` only if a match would change `excluded`.
+ * As in Docker, patterns that could not change the result are not tested. A "!" pattern is tested
+ * only while the path is excluded, and an ordinary pattern only while it is included.
  */
 static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bool *matched)
 {
