@@ -1,3 +1,7 @@
+/*
+ * Checks whether this host is fit to be a node. First reads facts about the host on another thread,
+ * then tests the connection to each manager, and finally replies with the findings.
+ */
 #include "agent/host_check.h"
 
 #include "agent/host/facts.h"
@@ -69,7 +73,10 @@ static void host_check_on_padded_reply(const ProtobufCMessage *reply, const stru
 	contact_next_manager(check);
 }
 
-/* Handles the result of the first call to a manager, a request for the root certificate. */
+/*
+ * Handles the result of the first call to a manager. The call asks for the root certificate, but
+ * its purpose is to test the connection and to compare clocks.
+ */
 static void host_check_on_first_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				      void *arg)
 {

@@ -64,7 +64,8 @@ static char *trim_spaces(char *s)
 
 /*
  * Reads the --config file. Flags and strings that were given on the command line take precedence
- * over the file. `command_line_options` holds those options, keyed by their index in `table`.
+ * over the file. `command_line_options` is the set of options seen on the command line; each key is
+ * an index into `table`.
  */
 static int read_config(const struct sw_option *table, const char *path,
 		       const struct ordered_map *command_line_options, struct sw_error *err)

@@ -178,9 +178,9 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 
 /*
- * Whether the JSON object represents a Go struct rather than a map (such as labels). We assume that
- * it does if all its keys begin with a capital letter. The difference matters because a template
- * may refer to a missing map key, but not to a missing struct field.
+ * Whether the JSON object represents a Go struct rather than a map (such as labels). An object
+ * counts as a struct if all its keys begin with a capital letter. The difference matters because a
+ * template may refer to a missing map key, but not to a missing struct field.
  */
 static bool is_go_struct(const json_t *v)
 {
@@ -588,8 +588,8 @@ static char **sorted_keys(json_t *v)
 }
 
 /*
- * Evaluates the body of a loop once. A single loop variable is set to the element. With two
- * variables, the first is set to the key or index, and the second to the element.
+ * Evaluates the body of a loop once. If the loop has one variable, it receives the element. If the
+ * loop has two, they receive the key (or index) and the element.
  */
 static int eval_iteration(struct eval *e, const struct assignees *assignees, json_t *key,
 			  json_t *element, bool is_taken, const char **ret_keyword)

@@ -26,9 +26,8 @@ int resolve_policy_from_text(const char *text, enum resolve_policy *ret, struct 
 }
 
 /*
- * Returns the pinned image that the service described by `spec` currently runs. Returns NULL if the
- * service is not deployed, if its image has no digest, or if `spec` asks for a different image name
- * or tag.
+ * Finds the deployed service with the same name as `spec`, and returns its image. The image must be
+ * pinned to a digest, and must have the name and tag that `spec` asks for. Otherwise, returns NULL.
  */
 static const char *find_deployed_image(const struct object_list *deployed_services,
 				       const Pb__ServiceSpec *spec)
@@ -122,8 +121,9 @@ static void pin_image(char **image, const Pb__ResolvedImage *resolved, const cha
 }
 
 /*
- * Whether the image must be looked up. An image that is already pinned (because it was just built,
- * for example) is looked up only to compare it with `deployed_image`.
+ * Whether the image must be looked up. An image may already be pinned, for example because it was
+ * just built. If its digest differs from that of `deployed_image`, a lookup shows whether the two
+ * digests refer to the same image.
  */
 static bool needs_lookup(const char *image, const char *deployed_image, enum resolve_policy policy)
 {

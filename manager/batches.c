@@ -86,8 +86,8 @@ static void batch_on_reply(const ProtobufCMessage *reply, const struct sw_error 
 }
 
 /*
- * Fails the pending batch without waiting for the former leader's answer. The pending_batch
- * struct is copied first, because the RPC still uses the original and will free it.
+ * Fails the pending batch without waiting for the former leader's answer. The failure is reported
+ * through a copy of the struct, because the unfinished RPC still owns the original.
  */
 void batches_on_leader_changed(struct manager *m)
 {
@@ -115,8 +115,8 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 	if (m->is_leader)
 		apply_reports(m, batch);
 	/*
-	 * Without a link to the leader, there is nothing to send. Either we are the leader, and
-	 * err.code is 0, or no leader is known.
+	 * There is no link if we are the leader or if no leader is known. Only the second case sets
+	 * `err`.
 	 */
 	if (leader_link == NULL) {
 		manager_defer(m, batch_finish_deferred, p, err.code);

@@ -24,8 +24,8 @@ void lb_free(struct lb *lb);
 /**
  * Updates `lb` from `v`, this node's view of the network's services and tasks. Only the services
  * that have changed since the last call are updated, and the view's record of changes is then
- * cleared. `round_robin_offset` is a random starting offset for round-robin balancing, so that not
- * all nodes send their first connection to the same backend.
+ * cleared. `round_robin_offset` selects the backend that gets the first connection. It should be
+ * random, so that different nodes start with different backends.
  */
 void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset);
 /**
@@ -53,7 +53,10 @@ struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
 	uint32_t mark, mask;   /* matches if (conntrack mark & mask) == mark; both 0 = any */
 	uint16_t port;         /* 0 = any */
-	/* If false, only UDP matches. True when the backend or node is gone, not just draining. */
+	/*
+	 * If false, only UDP connections match, so that TCP connections can finish. This is set to
+	 * true once the backend or its node is gone.
+	 */
 	bool all_protocols;
 };
 /**

@@ -49,7 +49,10 @@ static int set_address_and_mtu(struct sync_context *ctx, const struct host_net_c
 int apply_wireguard(struct sync_context *ctx, const struct host_net_config *host_config,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	/* The lowest bit is always set, because a digest of 0 means "none". */
+	/*
+	 * The digest shows whether the settings have changed since they were last applied. "| 1"
+	 * keeps it from being 0, which means that nothing has been applied.
+	 */
 	uint64_t digest = (sw_hash_str(wireguard->config) ^ (uint64_t)wireguard->mtu << 32) | 1;
 	int rc = 0;
 

@@ -1,9 +1,9 @@
 /**
- * Relays a program's standard input, output and error between its pipes and the caller's stream.
+ * Connects a program's stdin, stdout and stderr to the stream of an RPC call.
  *
- * Embed a `struct stdio` in the state of your RPC call. At most one chunk of data is buffered: if
- * the stream is full, we stop reading the program's output, and if the program stops reading its
- * input, we pause the stream. The call is not freed until every pipe has been closed.
+ * Embed a `struct stdio` in the state of your RPC call. At most one chunk of data is buffered. If
+ * the stream is full, we stop reading the program's output. If the program stops reading its input,
+ * we pause the stream. The call is not freed until every pipe has been closed.
  */
 #pragma once
 

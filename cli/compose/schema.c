@@ -11,8 +11,8 @@
 /*
  * Each section of a stack file has a table of allowed keys. Each row gives the key's name, its
  * type, and the minor version of the file format that introduced the key: 0 means version 3.0, and
- * 4 means 3.4. SPEC marks a key that is not tied to a version. Most such keys come from the Compose
- * specification.
+ * 4 means 3.4. A key that belongs to no 3.x version has SPEC in place of the number. Most such keys
+ * come from the Compose specification.
  *
  * By default, a key is supported and optional. Modifiers at the end of the row change that. For
  * example, WARN ignores the key with a warning, and REFUSE makes it an error. NORMALIZE names a
@@ -327,7 +327,8 @@ const char *schema_suggest_key(const struct schema_section *section, const char 
 {
 	size_t len = strlen(name);
 	/*
-	 * A suggestion's edit distance must be below this value. Longer names may have more typos.
+	 * Suggest a key only if it is closer than this initial distance. The limit is higher for
+	 * long names, which tend to have more typos.
 	 */
 	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
 	const char *nearest = NULL;

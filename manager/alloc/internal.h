@@ -14,7 +14,7 @@ enum {
 	/* the range from which a published port is chosen if the spec does not specify one */
 	DYNAMIC_PORT_FIRST = 30000,
 	DYNAMIC_PORT_LAST = 32767,
-	/* a node's number identifies it in the ingress network, a /16 with one address per node */
+	/* each node has a number, which selects its address in the ingress network (a /16) */
 	NODE_NUMBER_MAX = 65534,
 };
 
@@ -33,8 +33,8 @@ struct address_map {
 };
 
 /*
- * The keys of an ordered_map are pairs of integers. Below, a map whose comment has no "->" is used
- * as a set: its values are arbitrary non-NULL pointers.
+ * The keys of an ordered_map are pairs of integers. The comments below have the form "(key) ->
+ * value". If no value is shown, the map is used as a set.
  */
 struct allocator {
 	struct store *store;
@@ -84,7 +84,7 @@ void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
 void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id);
 /**
  * Reserves the addresses that services have claimed in this network. Call this after creating the
- * network's address map. If `tx` is not NULL, the services that `tx` adds or changes also count.
+ * network's address map. If `tx` is not NULL, claims made in that transaction are included.
  */
 void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */

@@ -18,7 +18,8 @@ static const char *const methods_that_add_data[] = {
 
 /*
  * If at least half of the managers have a full disk, the others can't form a majority. In that
- * case, returns the message that one of the affected managers reported. Otherwise returns NULL.
+ * case, returns the "disk is full" message from one of the affected managers. Otherwise returns
+ * NULL.
  */
 static const char *disk_full_reason(const struct store *s)
 {

@@ -46,8 +46,8 @@ static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n
 }
 
 /*
- * Nodes that were rejected for lack of resources are sorted by fit_score, highest first. Other
- * nodes are sorted by name.
+ * Whether node `a` is listed before node `b`. If the nodes lack resources (`requested` is not
+ * NULL), the higher fit_score comes first. Otherwise, they are sorted by name.
  */
 static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
@@ -246,14 +246,17 @@ static struct ordered_map_key slot_key(const Pb__Task *t)
 }
 
 /*
- * Whether to list task `t`. A task that is meant to run is listed if it is not running, or is
- * unhealthy. A failed task is listed if its slot has no running task, or if it was meant to replace
- * that task. `running_task` is the slot's running task, or NULL.
+ * Whether the reply should list task `t`. `running_task` is the task that is running in the same
+ * slot, or NULL if there is none.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {
 	if (task_counts_as_replica(t))
 		return !is_running(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+	/*
+	 * List a failed task if nothing is running in its slot, or if it was an attempt to replace
+	 * `running_task`.
+	 */
 	return task_state_info(t->state)->failed &&
 	       (running_task == NULL ||
 		(t->revision_id == s->revision_id && t->created_ms > running_task->created_ms));

@@ -31,7 +31,7 @@ struct reader {
 	Pb__QuorumReply *leader_reply;
 	uint64_t next_leader_query_ms; /* earliest time (uv_now) to ask again */
 	struct sw_timer timer;
-	struct sw_refcount refcount; /* delays freeing this struct */
+	struct sw_refcount refcount; /* counts the timer and any query to the leader */
 	bool send_once;              /* the stream ends after the first summary */
 };
 

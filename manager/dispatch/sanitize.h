@@ -22,8 +22,9 @@ enum {
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);
 /**
- * Returns SW_ETOOBIG if the description is too large or has too many generic resources. Returns
- * SW_EINVAL if it has more than one empty entry among its labels, resources, routes and privileges.
+ * Checks a node's description of itself. Returns SW_ETOOBIG if the description is too large or has
+ * too many generic resources. Returns SW_EINVAL if its lists contain more than one empty entry,
+ * because an attacker could use empty entries to get around the size limit.
  */
 int check_description_limits(const Pb__NodeDescription *reported,
 			     struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,7 @@
 /*
  * Reconciles a global service. Such a service has one slot on each node where it is allowed to run.
- * A slot is keyed by the node's ID, and holds a task and that task's predecessors. The service and
- * its slots are kept in a `struct service_view`.
+ * A slot's key is the node's ID. The slot holds the service's current and past tasks on that node.
+ * The service and its slots are kept in a `struct service_view`.
  */
 #include "manager/orch/internal.h"
 
@@ -31,27 +31,27 @@ static bool is_being_removed(const struct slot *s)
 }
 
 /*
- * If a node is no longer allowed to run the service, the service's tasks there are stopped. If the
- * node is down, its tasks are considered lost and are not replaced elsewhere. A paused node keeps
- * its tasks. `s` is NULL if the node has no slot yet.
+ * Starts, keeps or stops the service's task on one node. The task is stopped if the node is down or
+ * is no longer allowed to run the service. `s` is the node's slot, or NULL if it has none yet.
  */
 static void reconcile_node(struct service_view *v, const Pb__Node *n, const struct slot *s)
 {
-	bool eligible = v->orch->placement.is_node_eligible(v->revision->task, n);
+	bool accepts_new_task = v->orch->placement.is_node_eligible(v->revision->task, n);
 	bool task_may_stay = n->state == PB__NODE_STATE__NODE_READY &&
 			     v->orch->placement.task_may_stay(v->revision->task, n);
 
 	if (s != NULL && !is_being_removed(s)) {
 		/* A paused node gets no new task, but keeps any live task that it has. */
-		if (task_may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
-				      slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
+		if (task_may_stay &&
+		    (accepts_new_task || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
+		     slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n_tasks; i++)
 				service_view_stop_task(v, s->tasks[i],
 						       PB__TASK_STATE__TASK_SHUTDOWN);
 	}
-	if (eligible && (s == NULL || is_being_removed(s)))
+	if (accepts_new_task && (s == NULL || is_being_removed(s)))
 		service_view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
 					 /* wait_for_predecessor */ false);
 }

@@ -48,8 +48,9 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	sw_auto(ordered_map) struct ordered_map task_counts = {0};
 
 	/*
-	 * A node's k-th task has rank k. The highest ranks are removed first, so the fullest nodes
-	 * lose tasks first. As in Docker, tasks without a node get the highest rank of all.
+	 * The tasks on each node are ranked 1, 2, 3 and so on. The highest ranks are removed first,
+	 * so the fullest nodes lose tasks first. As in Docker, tasks without a node get the highest
+	 * rank of all.
 	 */
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
@@ -63,9 +64,8 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 }
 
 /*
- * During an update, a slot may have both an outdated task and a current one. The slot is normally
- * ranked by the current task. The outdated task is used if it is the only task, or the only one
- * that is running.
+ * During an update, a slot may have both an outdated task and a current one. Returns the one that
+ * is running. If both or neither are running, the current task is preferred.
  */
 static const Pb__Task *task_to_rank_by(struct service_view *v, const struct slot *s)
 {
@@ -100,9 +100,8 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 
 /*
  * Adds the missing slots. New slots get the lowest free numbers; the number of a slot that is being
- * removed counts as free. If an old task is still stopping in such a slot, the agent waits for that
- * task to end, and then gives the old task's volumes and name to the new task. This function
- * assumes that v->slots is sorted by number.
+ * removed counts as free. (The agent waits for that slot's old task to end before it reuses the
+ * task's volumes and name.) This function assumes that v->slots is sorted by number.
  */
 static void add_slots(struct service_view *v, uint64_t n_missing)
 {

@@ -30,11 +30,12 @@ struct axis_item {
 };
 
 struct axis_line {
-	/* the item's ID or, for a fold, a number that counts down from UINT64_MAX - 1 */
+	/* Identifies the line: the ID of its item, or a made-up ID if it is a fold. */
 	uint64_t key;
-	size_t first;     /* index of the line's first item */
-	size_t last;      /* index of the line's last item */
-	uint32_t n_items; /* does not count items in first..last that have their own lines */
+	size_t first; /* index of the line's first item */
+	size_t last;  /* index of the line's last item */
+	/* Items between `first` and `last` are not counted if they have lines of their own. */
+	uint32_t n_items;
 	bool is_fold;
 };
 

@@ -1,8 +1,8 @@
 /*
  * Serializes and restores the whole state (docs/formats/snapshot.md). A snapshot is a sequence of
  * frames, each of which consists of a 4-byte little-endian length and a packed message. The first
- * frame holds a Pb__SnapshotHeader, and each later frame holds one object as a Pb__Row. A row's
- * `expected_version` field holds the object's version.
+ * frame holds a Pb__SnapshotHeader, and each later frame holds one object as a Pb__Row. Despite its
+ * name, the row's `expected_version` field holds the object's current version.
  */
 #include "manager/store/internal.h"
 

@@ -47,7 +47,7 @@ static void free_bio(BIO **p)
 
 /* ---- PEM ---- */
 
-/* Never prompts for a password, because a daemon has no terminal. */
+/* A callback that keeps OpenSSL from prompting for a password, because a daemon has no terminal. */
 static int refuse_password(char *buf, int size, int rw, void *arg)
 {
 	(void)buf, (void)size, (void)rw, (void)arg;

@@ -1,7 +1,7 @@
 /*
  * Attaches to a running container through its shim, the helper process that manages the container's
- * standard streams. The input descriptor is duplicated from the shim with pidfd_getfd. The caller's
- * output pipes are sent to the shim over a socket in the container's directory.
+ * standard streams. For input, pidfd_getfd copies the shim's descriptor for the container's stdin.
+ * For output, the caller's pipes are sent to the shim over a socket in the container's directory.
  */
 #include "runtime/container/attach.h"
 

@@ -25,7 +25,7 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 
-/* The directory in which subdirectories of volumes are temporarily mounted; see mount_subpath. */
+/* Holds the temporary mount points that mount_subpath creates. */
 #define SUBPATHS_DIR "subpaths"
 
 enum {
@@ -269,9 +269,9 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = acquire_volume(volumes, m, m->source, s->id, &path, err);
 		/*
-		 * Access the path now, and ignore the result. If its file server is unresponsive,
-		 * it is better to block here. Blocking later would tie up one of the few threads
-		 * that run the OCI runtime.
+		 * This call only serves to touch the path, which may be on a network file system.
+		 * If the server is unresponsive, we want to block now, and not later on one of the
+		 * few threads that run the OCI runtime.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);

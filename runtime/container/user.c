@@ -179,9 +179,9 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	if (group_name != NULL)
 		rc = resolve_group(group_name, group_text, &u->gid, err);
 	/*
-	 * As in Docker, the primary group is also a supplementary group. This matters for files
-	 * whose permissions deny access to that group: a process could otherwise leave the group by
-	 * running a setgid program, and then open those files.
+	 * As in Docker, add the primary group to the supplementary groups. Otherwise, a process
+	 * could leave that group by running a setgid program. It could then open files whose
+	 * permissions allow everyone except that group.
 	 */
 	add_group(u, u->gid);
 	if (group_name == NULL && lookup.found_name != NULL) {

@@ -183,9 +183,9 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	int64_t peak_part_size; /* the largest size that the part file has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
 	/*
-	 * If a resumed download turns out to be corrupt, either the saved bytes or the new bytes
-	 * may be at fault. The peer that sent the saved bytes becomes the suspect. It is reported
-	 * only if a fresh download of the whole layer then succeeds.
+	 * A resumed download may turn out to be corrupt. The peer that sent the part file is then
+	 * only a suspect, because the bad bytes may have arrived later. The suspect is reported if
+	 * a fresh download of the whole layer succeeds.
 	 */
 	const char *suspect;
 	struct sw_error suspect_error; /* the error to report; its code is 0 if there is none */
@@ -217,8 +217,8 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 		if (rc == SW_ECORRUPT) {
 			fetch->excluded[peer_index] = true;
 			/*
-			 * Don't blame the suspect, because `peer` may also have corrupted the
-			 * resumed download.
+			 * This peer sent bad data in a fresh download, so it may also have caused
+			 * the earlier failure. Clear the suspect.
 			 */
 			fetch->suspect_error.code = 0;
 			ops->on_corrupt(ops->ctx, peer, fetch->diff_id, err);
@@ -260,9 +260,9 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 }
 
 /*
- * Fetches the layer from the peers that have the image. If `may_retry` is true, unavailable peers
- * are retried. Callers pass true when there is no other source. The retry limits are reset whenever
- * the download makes progress.
+ * Fetches the layer from the peers that have the image. Unavailable peers are retried only if
+ * `may_retry` is true, which means that the layer has no other source. The retry limits are reset
+ * whenever the download makes progress.
  */
 static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_retry,
 			    struct sw_error *err)

@@ -24,6 +24,9 @@ enum {
 	COMPRESSION_LEVEL = 3,
 };
 
+/* The types of records in a split file. */
+enum { RECORD_RAW = 'R', RECORD_FILE = 'F', RECORD_UNSUPPORTED = 'X' };
+
 /* ---- a set of hashed paths, for detecting duplicates ---- */
 
 struct hash_set { /* open addressing; 0 marks an empty slot */
@@ -36,7 +39,8 @@ static bool hash_set_insert(struct hash_set *s, uint64_t h)
 {
 	size_t i;
 
-	h |= h == 0; /* 0 is reserved, so store it as 1 */
+	if (h == 0) /* 0 marks an empty slot */
+		h = 1;
 	for (i = h & (s->cap - 1); s->hashes[i] != 0; i = (i + 1) & (s->cap - 1))
 		if (s->hashes[i] == h)
 			return false;
@@ -88,7 +92,7 @@ struct img_split {
 	char *path;
 	FILE *out;
 	ZSTD_CStream *zstd;
-	struct sw_buf raw; /* archive bytes collected for the next 'R' record (split.h) */
+	struct sw_buf raw; /* archive bytes collected for the next raw record (split.h) */
 	enum parse_state state;
 	unsigned char header[BLOCK_BYTES];
 	size_t header_len;          /* bytes of `header` received so far */
@@ -143,7 +147,7 @@ static void flush_raw(struct img_split *s)
 {
 	if (s->raw.len == 0)
 		return;
-	put_record_header(s, 'R', s->raw.len);
+	put_record_header(s, RECORD_RAW, s->raw.len);
 	write_compressed(s, s->raw.data, s->raw.len, ZSTD_e_continue);
 	sw_buf_reset(&s->raw);
 }
@@ -169,7 +173,7 @@ static void put_file_record(struct img_split *s, uint64_t size, const char *path
 	unsigned char encoded_len[10];
 
 	flush_raw(s);
-	put_record_header(s, 'F', size);
+	put_record_header(s, RECORD_FILE, size);
 	write_compressed(s, encoded_len, encode_varint(strlen(path), encoded_len), ZSTD_e_continue);
 	write_compressed(s, path, strlen(path), ZSTD_e_continue);
 }
@@ -177,8 +181,8 @@ static void put_file_record(struct img_split *s, uint64_t size, const char *path
 /* ---- parsing the tar archive ---- */
 
 /*
- * Parses a number, which is in octal, or in base 256 if the top bit of the first byte is set.
- * Returns -1 if it is invalid.
+ * Parses a number in a tar header, or returns -1 if it is invalid. Numbers are normally octal. If
+ * the top bit of the first byte is set, the number is in base 256.
  */
 static int64_t parse_tar_number(const unsigned char *p, size_t n)
 {
@@ -409,7 +413,7 @@ int img_split_end(struct img_split *s, struct sw_error *err)
 	if (s->header_len > 0) /* the last block was cut short */
 		put_raw(s, s->header, s->header_len);
 	if (s->cannot_rebuild)
-		put_record_header(s, 'X', 0);
+		put_record_header(s, RECORD_UNSUPPORTED, 0);
 	else
 		flush_raw(s);
 	write_compressed(s, NULL, 0, ZSTD_e_end);
@@ -576,11 +580,11 @@ static int copy_records(struct rebuilder *r)
 		uint64_t size;
 
 		rc = read_varint(r, &size);
-		if (rc == 0 && type == 'R')
+		if (rc == 0 && type == RECORD_RAW)
 			rc = copy_raw_record(r, size);
-		else if (rc == 0 && type == 'F')
+		else if (rc == 0 && type == RECORD_FILE)
 			rc = copy_file_record(r, size);
-		else if (rc == 0 && type == 'X')
+		else if (rc == 0 && type == RECORD_UNSUPPORTED)
 			rc = sw_fail(r->err, SW_EUNSUPP,
 				     "the layer's archive can't be rebuilt, because it contains "
 				     "duplicate names or sparse files");

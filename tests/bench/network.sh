@@ -2,7 +2,7 @@
 # Measures the throughput and latency of plain and encrypted overlay networks between two nodes, and compares them with
 # veth and a hand-built VXLAN. Also measures connections per second to a task: directly, through its service's virtual
 # IP, and through its published port on each node. SECONDS_EACH (default 3) sets the length of each measurement. Each
-# line of output shows what is measured, the result, and the target, if there is one.
+# line of output shows what is measured, the result, and the goal, if there is one.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -11,7 +11,7 @@
 set -uo pipefail
 LAB=${LAB:-benchnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-# "lab" and "peer" are sections of deploy/packages.list.
+# Install the packages in the sections "lab" and "peer" of deploy/packages.list.
 "$repo_dir/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
 duration_s=${SECONDS_EACH:-3}
 
@@ -19,10 +19,10 @@ print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
 in_netns() { local node=$1 ns=$2; shift 2; on_node "$node" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
 format_gbit_per_s() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
-# measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
+# measure LABEL GOAL ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
 # Measures throughput and round-trip time to ADDRESS. The prefixes, such as "on_node n2", say where each side runs.
 measure() {
-	local label=$1 target=$2 address=$3 server_prefix=() client_prefix bits_per_s rtt_ms
+	local label=$1 goal=$2 address=$3 server_prefix=() client_prefix bits_per_s rtt_ms
 	shift 3
 	while [ "$1" != -- ]; do server_prefix+=("$1"); shift; done
 	shift
@@ -34,7 +34,7 @@ measure() {
 	wait $!
 	rtt_ms=$("${client_prefix[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null |
 		sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
-	print_row "$label" "$(format_gbit_per_s "$bits_per_s")" "round trip ${rtt_ms:-?} ms   $target"
+	print_row "$label" "$(format_gbit_per_s "$bits_per_s")" "round trip ${rtt_ms:-?} ms   $goal"
 }
 connection_rate() { # COMMAND-PREFIX... URL: prints the rate of sequential connections
 	local url=${!#}

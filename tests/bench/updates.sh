@@ -33,9 +33,9 @@ services:
 YML
 }
 
-# Lists client connections that have been open for two seconds (a request takes only milliseconds), with their
-# conntrack entries on each node. The entries come from the node itself and from its "gate", the network namespace that
-# handles traffic to published ports. Comparing the entries shows where a reply was lost.
+# Reports client connections that stay open for two seconds; a request normally takes milliseconds. To show where the
+# reply was lost, prints the connection's conntrack entries on each node and in each node's "gate" (the network
+# namespace that handles traffic to published ports).
 report_stalled_connections() {
 	local n conn port
 	local -A old_counts=() counts # connection -> number of consecutive polls that have seen it

@@ -53,7 +53,7 @@ check "the lack of space is reported before the context is uploaded" \
 check "a RUN step that writes a large file fails" \
 	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
 check "no partial result is kept" within 10 has_no_partial_files
-check "an image that fits is built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
+check "a small image can still be built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
 check "an image is built, to be pushed later" build_inline n2 'FROM small\nRUN head -c 12000000 /dev/urandom > /noise\n' -t "$registry/disk/noise:1"
 head -c 200000000 /dev/zero >"$image_dir/filler" 2>/dev/null
 check "disk full: a build fails" fails_for_lack_of_space build_inline n2 'FROM small\nRUN echo more > /more\n'
@@ -78,14 +78,14 @@ prune_output_matches() { output_matches "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work_dir/slow.log" 2>&1 &
 build_pid=$!
 check "a running build uses a cache directory" within 20 find_cached_file
-check "a prune does not remove the directory" prune_output_matches 'and 0 cache directories'
+check "pruning skips the directory while it is in use" prune_output_matches 'and 0 cache directories'
 check "the directory still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $build_pid
-check "after the build, a prune removes the directory" prune_output_matches 'and 1 cache directory$'
+check "after the build, pruning removes the directory" prune_output_matches 'and 1 cache directory$'
 check "the directory is gone" cached_file_is_gone
-check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
-check "the build leaves no partial copy" within 10 has_no_partial_files
+check "a build with a private copy of the cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
+check "the build leaves no temporary files" within 10 has_no_partial_files
 check "the cache is kept for the next build" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c grep mine /c/x\n'
 
 echo "== garbage collection starts when disk usage exceeds a threshold (the watermark)"

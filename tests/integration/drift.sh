@@ -52,7 +52,7 @@ echo "== the host's rules"
 # The table "theirs" belongs to the other program. Any other table is the agent's.
 has_agent_rules() { on_node n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
-# The test does not check that the reload causes an outage, because the agent repairs its rules in less than a second.
+# The agent repairs its rules in less than a second, too quickly for the test to check that they were ever missing.
 on_node n1 nft "$firewall_reload"
 check "the host's rules are soon restored" within 5 has_agent_rules
 check "the published port answers" within 5 succeeds_repeatedly fetch_published_port

@@ -1,8 +1,7 @@
 #!/bin/bash
 # In this test, containers fill the disks of three managers. When only one disk is full, the other nodes must work as
-# usual. When all disks are full, it must still be possible to remove services, and error messages must name both a node
-# with a full disk and the task that filled that disk.
-# Set MANAGERS=1 to test a single node.
+# usual. When all disks are full, it must still be possible to remove services. Error messages must say which node is
+# full and which task filled it. Set MANAGERS=1 to test a single node.
 set -uo pipefail
 LAB=${LAB:-fulldisk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

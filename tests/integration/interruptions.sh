@@ -12,7 +12,7 @@ port_answers_on() { # NODE: succeeds if the published port answers on that node
 count_updated_tasks() { # prints how many of the web service's running tasks did not exist before the update
 	ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | while read -r task; do
 		ctl n1 task inspect "$task" 2>/dev/null | grep -q '"State": "running"' && echo "$task"
-	done | sort | comm -23 - "$work_dir/old" | wc -l
+	done | sort | comm -23 - "$work_dir/tasks_before_update" | wc -l
 }
 update_state() { ctl n1 service inspect shop_web | jq -r '.[0].UpdateStatus.State // empty'; }
 prints_at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
@@ -33,7 +33,7 @@ check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/shop.yml" shop
 check "the stack's service answers" within 10 port_answers_on n1
 
 echo "== a node dies in the middle of an update"
-ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/old"
+ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/tasks_before_update"
 check "the update begins" ctl n1 service update -d -q --env-add N=2 shop_web
 check "at least one task is updated" within 20 prints_at_least 1 count_updated_tasks
 "$lab_script" kill n3 all
@@ -67,7 +67,7 @@ check "a repeated deploy converges" ctl "$other_node" stack deploy -c "$work_dir
 check "no service is duplicated" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
 check "there is a leader" \
 	within 20 sh -c "[ -n \"\$('$lab_script' ctl $other_node node ls --format '{{.ManagerStatus}}' | grep Leader)\" ]"
-check "the stack is removed" ctl "$other_node" stack rm big
+check "the second stack is removed" ctl "$other_node" stack rm big
 
 echo "== a service's only node is cut off"
 check "a service is pinned to one node" \
@@ -111,7 +111,7 @@ check "no task was replaced" output_is "$tasks_before" web_task_ids
 check "the service answers" port_answers_on n1
 
 echo "== invalid stack files do not affect running services"
-expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
+expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: shop)
 	cat >"$work_dir/bad.yml"
 	check "$1" output_matches "$2" ctl n1 stack deploy -c "$work_dir/bad.yml" "${3:-shop}"
 }
@@ -149,13 +149,14 @@ check "a network is created" ctl n1 network create -d overlay backend
 check "a service that is slow to stop is created" \
 	create_lingering_service slow 1000 --publish 8085:80 --network backend
 check "another service that is slow to stop is created" create_lingering_service stuck 1000
-check "the first service is running" within 10 has_running_tasks n1 slow 1
-check "the second service is running too" within 10 has_running_tasks n1 stuck 1
+check "the service 'slow' is running" within 10 has_running_tasks n1 slow 1
+check "the service 'stuck' is running" within 10 has_running_tasks n1 stuck 1
 slow_pid=$(list_containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm stuck >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 output_matches "being removed" ctl n1 explain stuck >/dev/null
-# This command waits for the name "stuck", which is never freed. Its result is checked at the end.
+# This command blocks, because the name "stuck" stays taken as long as the old service's task is running. Its result is
+# checked at the end.
 create_lingering_service stuck 1 >"$work_dir/stuck" 2>&1 &
 blocked_command_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &

@@ -75,10 +75,11 @@ check "a container that is on two networks reaches the service" \
 server_ip=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "the service's name does not resolve on another network" \
 	output_matches "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
+# Make sure that in_task works here, so that the next check does not pass for the wrong reason.
 check "the task on the other network can run commands" in_task n3 shop_stranger true
 check "a server task's address is unreachable from another network" \
 	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
-check "that address is also unreachable from the task's own host" \
+check "that address is unreachable even from the host that runs the server" \
 	not "$lab_script" exec n2 curl -sf --max-time 2 "http://$server_ip/"
 check "a task on an internal network can't reach the outside" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
 check "a task on an ordinary network can reach the outside" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254

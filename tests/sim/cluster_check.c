@@ -10,7 +10,8 @@
  * - Once fault injection has ended: no acknowledged write is lost, and exactly the desired tasks
  *   are running and receiving connections.
  *
- * A node sends connections to a task if the task is ready in that node's view of the network.
+ * In this file, a node "sends connections" to a task if the node's view of the network lists the
+ * task's endpoint as ready.
  */
 #include "manager/leader/invariants.h"
 #include "manager/leader/propagation.h"
@@ -70,8 +71,8 @@ static bool assignments_include_task(const Pb__Assignments *assignments, uint64_
 }
 
 /*
- * A manager that lags behind does not know about the newest tasks. Even so, its snapshot of the
- * assignments must not make a node drop those tasks.
+ * A manager that lags behind does not know about the newest tasks. Such a manager must not send a
+ * node a snapshot (a full list of assignments) that omits a task that the node should keep running.
  */
 void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *assignments)
 {
@@ -474,9 +475,9 @@ void check_final_state(struct world *w)
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service lacks a virtual IP", expected->id, svc->n_vips);
 		/*
-		 * Don't count the tasks of a service that has a failing image. A service keeps such
-		 * an image if it had no tasks during the update, because nothing then triggers a
-		 * rollback.
+		 * Don't count healthy tasks if the service has a failing image. An update to such
+		 * an image is normally rolled back, but not if the service had no tasks at the
+		 * time.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_healthy_tasks(w, leader->store, expected->id) != svc->spec->replicas)

@@ -9,8 +9,8 @@
 #include <string.h>
 
 /*
- * Records the outcome of a service's creation in `arg`, which is a struct expected_service. Other
- * kinds of writes use this callback too, but they pass a dummy struct and ignore the outcome.
+ * Records in `arg`, a struct expected_service, whether the service was created. Callers that don't
+ * need the outcome of their write pass a dummy struct.
  */
 void client_on_write_done(void *arg, int rc)
 {
@@ -41,8 +41,9 @@ static void write_on_done(void *arg, int rc)
 }
 
 /*
- * Proposes an operator's write. An exclusive write must not overlap with any other write. The real
- * API (manager/control/writes.c) delays a write that would overlap; this function refuses it.
+ * Proposes an operator's write. An exclusive write must not overlap with any other write. If writes
+ * would overlap, the real API (manager/control/writes.c) delays the new one, but this function
+ * refuses it and returns false.
  */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg)

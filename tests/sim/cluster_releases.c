@@ -21,9 +21,9 @@ void upgrades_init(struct world *w)
 	for (int i = 0; i < N_MANAGERS; i++)
 		w->managers[i].max_format_version = OLD_FORMAT;
 	/*
-	 * In runs without downgrades, only one agent starts with the old release. The data format
-	 * can't change until all agents have been upgraded, and faults keep some hosts down for a
-	 * long time. With many old agents, the format would hardly ever change.
+	 * Runs without downgrades are meant to test a format upgrade, which has to wait until every
+	 * agent has been upgraded. To make that likely, only one agent starts with the old release
+	 * in those runs.
 	 */
 	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].max_format_version =

@@ -54,7 +54,7 @@ static void cause_or_repair_random_fault(struct world *w)
 		if (!a->is_down)
 			agent_crash_host(a);
 		break;
-	case 6: /* boots the host, unless it is being replaced */
+	case 6: /* boots a crashed host, unless the node is waiting to be replaced */
 		a->is_down = a->next_node_id != 0;
 		break;
 	case 7: /* cuts an agent off from all managers */
@@ -143,7 +143,7 @@ static void bootstrap_cluster(struct world *w)
 		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
 		control = control_context_of(leader);
 		w->stateful_service_id = create_stateful_service(tx, &control);
-		/* One service is global, one needs a device, and one has a dependency. */
+		/* These cover global mode, devices, and dependencies between services. */
 		create_special_case_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, /* inject_faults */ false);

@@ -233,7 +233,7 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 	}
 }
 
-static void the_top_command_redraws_its_table_on_a_terminal_until_a_call_fails(void **state)
+static void swarmctl_top_redraws_its_table_until_a_call_fails(void **state)
 {
 	const Pb__UsageReply usage = PB__USAGE_REPLY__INIT;
 	const ProtobufCMessage *const replies[] = {&usage.base, NULL};
@@ -470,8 +470,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_have_deadlines_and_are_retried_only_when_that_is_safe),
 		cmocka_unit_test(commands_retry_with_growing_delays_and_then_give_up),
-		cmocka_unit_test(
-			the_top_command_redraws_its_table_on_a_terminal_until_a_call_fails),
+		cmocka_unit_test(swarmctl_top_redraws_its_table_until_a_call_fails),
 		cmocka_unit_test(warnings_can_be_redirected),
 		cmocka_unit_test(the_client_is_created_once_and_has_a_default_run_directory),
 		cmocka_unit_test(a_broken_pipe_on_standard_output_is_not_an_error),

@@ -30,8 +30,8 @@
 #include <sys/un.h>
 
 /*
- * The agents started so far. Each has a container runtime (struct rt), which can't be freed. When a
- * new agent starts, the previous one is therefore abandoned, along with its loop.
+ * The agents started so far. An agent's container runtime (struct rt) can't be freed, so old agents
+ * stay in this array after a restart.
  */
 static struct agent {
 	uv_loop_t loop;
@@ -233,8 +233,8 @@ static void do_kill(char *args)
 }
 
 /*
- * Waits for the container to exit, and prints the result. If the runtime first begins another
- * operation, such as killing leftover processes, stops waiting and prints that operation instead.
+ * Waits until the container exits, or until the runtime begins a new operation on it (such as
+ * killing leftover processes). Prints whichever happened first.
  */
 static void do_wait(char *args)
 {

@@ -85,8 +85,8 @@ static void agent_reports_are_exempt_from_the_format_check(void **state)
 }
 
 /*
- * KIND_VOLUME_COPY is the last object kind that exists in release 0.1. Each later kind must have a
- * row in `format_requirements`, and the current release must support every format version in that
+ * Object kinds that were added after release 0.1 (those after KIND_VOLUME_COPY) need a row in
+ * `format_requirements`. The test also checks that this release supports every version in that
  * table.
  */
 static void every_new_object_kind_has_a_format_version(void **state)

@@ -39,8 +39,8 @@ static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /*
  * Sets up two servers: w->server is the leader and w->second_server is the follower. The client
- * calls the follower, using a certificate whose organizational unit (`org_unit`) sets the client's
- * role.
+ * calls the follower. `org_unit` is the organizational unit in the client's certificate, and
+ * determines the client's role.
  */
 static struct world *setup_follower(void **state, const char *org_unit)
 {
@@ -315,8 +315,8 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 }
 
 /*
- * The follower believes that its own address is the leader's. The call comes back marked as
- * forwarded, so the follower refuses the call.
+ * The follower believes that its own address is the leader's. It therefore forwards the call to
+ * itself, sees that the call has already been forwarded, and refuses it.
  */
 static void forwarding_does_not_loop(void **state)
 {
@@ -552,7 +552,8 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	start_call(w, &methods[LEADER_SLOW]);
 	RUN_UNTIL(w->unanswered_stream != NULL);
 	admission_recheck_now(w->server);
-	w->unanswered_stream->conn->peer.role = RPC_ROLE_WORKER; /* the next recheck undoes this */
+	/* Pretend that the follower is a worker, so that the next recheck promotes it. */
+	w->unanswered_stream->conn->peer.role = RPC_ROLE_WORKER;
 	admission_recheck_now(w->server);
 	reply_with_text(w->unanswered_stream, "done");
 	expect_calls_ended(w, 1, 0, "");

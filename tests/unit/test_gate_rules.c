@@ -5,10 +5,12 @@
  * give the same result as creating them from scratch. In a takeover, a restarted agent adopts the
  * existing rules instead of recreating them.
  *
- * WEB is a service ID. Each node has a number, which the rules use to mark connections. SELF is
- * both this node's ID and its initial number. A gate_fixture holds the gate and its view of the
- * cluster, and generates nftables commands. A rules_fixture is the network namespace in which those
- * commands are run. The rules refer to an interface named "vx", so the tests create one.
+ * WEB is a service ID, and SELF is this node's ID. Besides its ID, each node has a node number,
+ * which the rules use to mark connections. This node's number is initially equal to SELF.
+ *
+ * A gate_fixture holds the gate and its view of the cluster, and generates nftables commands. A
+ * rules_fixture is the network namespace in which those commands are run. The rules refer to an
+ * interface named "vx", so the tests create one.
  */
 #include "base/rand.h"
 #include "tests/unit/gate_fixture.h"
@@ -231,8 +233,8 @@ static void update_kernel_rules(struct fixture *f, struct rules_fixture *netns)
 }
 
 /*
- * Takes over the rules as a restarted agent would, without knowing what the loaded nftables maps
- * contain.
+ * Takes over the rules as a restarted agent would, without knowing which ports they publish. Does
+ * nothing if this node's number has changed, because a takeover would then fail.
  */
 static void take_over(struct fixture *f, struct rules_fixture *netns)
 {

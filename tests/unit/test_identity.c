@@ -147,12 +147,12 @@ static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 }
 
 /*
- * To simulate a crash, the test replaces each file in turn with a directory, so that the renewal
- * fails at that file. Index 0 of `keys` and `certs` is the old identity, and index 1 is the new
- * one.
+ * A renewal writes three files. To simulate a crash at one of them, the test puts a directory in
+ * its place, which makes the write fail.
  */
 static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 {
+	enum { OLD, NEW };
 	static const char *const files[] = {"ca.pem", "key.pem", "cert.pem"};
 	char dir[] = "/tmp/test-identity-XXXXXX";
 	char *ca, *ca_key, *keys[2], *certs[2];
@@ -176,19 +176,22 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, files[i]);
 		sw_autofree char *saved_path = sw_asprintf("%s/saved", dir);
 
-		assert_int_equal(identity_write(dir, getgid(), certs[0], keys[0], ca, &err), 0);
+		assert_int_equal(identity_write(dir, getgid(), certs[OLD], keys[OLD], ca, &err), 0);
 		assert_int_equal(sw_rename(path, saved_path, &err), 0);
 		assert_int_equal(sw_mkdir_p(path, 0700, &err), 0);
-		assert_int_not_equal(identity_write(dir, getgid(), certs[1], keys[1], ca, &err), 0);
+		assert_int_not_equal(identity_write(dir, getgid(), certs[NEW], keys[NEW], ca, &err),
+				     0);
 		assert_int_equal(rmdir(path), 0);
 		assert_int_equal(sw_rename(saved_path, path, &err), 0);
 		assert_int_equal(chown(dir, (uid_t)-1, dir_gid), 0);
 		assert_int_equal(identity_load(dir, &identity, &err), 0);
 		/*
 		 * If the renewal failed at cert.pem, the new key is already in place, so loading
-		 * completes the renewal. After an earlier failure, the old identity remains.
+		 * completes the renewal. If it failed at one of the other files, the old identity
+		 * remains.
 		 */
-		assert_string_equal(identity.cert, certs[sw_streq(files[i], "cert.pem")]);
+		assert_string_equal(identity.cert,
+				    certs[sw_streq(files[i], "cert.pem") ? NEW : OLD]);
 		identity_fini(&identity);
 	}
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);

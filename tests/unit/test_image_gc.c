@@ -101,7 +101,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	unsigned n_entries_before;
 
 	if (statvfs("/tmp", &disk) != 0 || (disk.f_blocks - disk.f_bfree) < disk.f_blocks / 50)
-		skip(); /* disk usage must be well above the 1% watermark */
+		skip(); /* the test sets the watermark to 1%, and needs at least 2% in use */
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(img_store_open(dir, &store, &err), 0);
 	manager.world = w;

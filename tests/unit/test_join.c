@@ -27,7 +27,7 @@ struct fixture {
 	struct sw_rand rand;
 	char tmp_dir[40], identity_dir[60], manager_dir[60], run_dir[60];
 	char *token;
-	unsigned n_node_starts, n_issue_requests;
+	unsigned n_node_starts, n_cert_requests;
 	bool ca_signs_wrong_key;    /* the CA issues a certificate for another key */
 	bool manager_not_ready;     /* the manager started by `init` refuses the next call */
 	struct sw_error ca_error;   /* if set, the CA answers with this error */
@@ -61,7 +61,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 			 *cert = NULL;
 	struct sw_error err;
 
-	f->n_issue_requests++;
+	f->n_cert_requests++;
 	if (f->replace_identity_during_join)
 		f->identity.cert = sw_strdup("another cluster's certificate");
 	if (f->ca_signs_wrong_key) {
@@ -253,7 +253,7 @@ static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 	identity_fini(&saved_identity);
 }
 
-static void a_joining_node_uses_the_given_advertise_address(void **state)
+static void a_joining_node_advertises_the_requested_address(void **state)
 {
 	struct fixture *f = *state;
 
@@ -303,13 +303,13 @@ static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 {
 	struct fixture *f = *state;
 
-	/* A leading zero in the port gives a second address for the same manager. */
+	/* With a leading zero in its port, the same manager looks like a second one. */
 	sw_autofree char *second_address =
 		sw_asprintf("127.0.0.1:0%d", rpc_server_port(f->world->server));
 
 	sw_fail(&f->ca_error, SW_EAUTH, "the token was rotated");
 	assert_int_equal(call_join(f, second_address, ""), SW_EAUTH);
-	assert_int_equal(f->n_issue_requests, 1);
+	assert_int_equal(f->n_cert_requests, 1);
 	assert_null(f->identity.cert);
 	assert_int_equal(f->n_node_starts, 0);
 }
@@ -326,7 +326,7 @@ static void the_token_is_not_sent_to_a_manager_of_another_cluster(void **state)
 	free(f->token);
 	f->token = pki_token_format(ca, secret, &err);
 	assert_int_equal(call_join(f, NULL, ""), SW_EAUTH);
-	assert_int_equal(f->n_issue_requests, 0);
+	assert_int_equal(f->n_cert_requests, 0);
 }
 
 /* ---- creating a cluster, and what `init` and `join` leave on disk ---- */
@@ -588,13 +588,13 @@ static void joining_saves_the_addresses_and_deletes_old_manager_state(void **sta
 static void joining_fails_when_every_manager_is_unavailable(void **state)
 {
 	struct fixture *f = *state;
-	/* A leading zero in the port gives a second address for the same manager. */
+	/* With a leading zero in its port, the same manager looks like a second one. */
 	sw_autofree char *second_address =
 		sw_asprintf("127.0.0.1:0%d", rpc_server_port(f->world->server));
 
 	sw_fail(&f->ca_error, SW_EUNAVAIL, "no leader");
 	assert_int_equal(call_join(f, second_address, ""), SW_EUNAVAIL);
-	assert_int_equal(f->n_issue_requests, 2);
+	assert_int_equal(f->n_cert_requests, 2);
 }
 
 static void a_certificate_for_another_key_is_refused(void **state)
@@ -664,7 +664,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			joining_tries_the_next_manager_if_one_is_unreachable, fixture_setup,
 			fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_joining_node_uses_the_given_advertise_address,
+		cmocka_unit_test_setup_teardown(a_joining_node_advertises_the_requested_address,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_join_reply_includes_the_granted_role,
 						fixture_setup, fixture_teardown),

@@ -24,8 +24,8 @@ static const char *stub_getenv(void *arg, const char *name)
 }
 
 /*
- * In these tests, a file's "path" is really its content, so this function returns a copy of `path`.
- * Absolute paths, such as /w/.env, are reported as missing.
+ * The tests pass each file's content in place of its path, so this fake reader returns a copy of
+ * `path`. Absolute paths, such as /w/.env, are reported as missing.
  */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)

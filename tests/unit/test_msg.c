@@ -125,9 +125,9 @@ static void the_later_of_two_duplicate_keys_wins(void **state)
 static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 {
 	/*
-	 * A client may read a message, see only the fields that it knows, and send back an edited
-	 * version. Each row has the stored message, what the client saw, what it sent back, and the
-	 * expected result of the merge.
+	 * A client reads a message, edits it and sends it back, but sees only the fields that it
+	 * knows about. The columns are: the stored message, what the client saw, what the client
+	 * sent back, and the expected result of the merge.
 	 */
 	static const char *const cases[][4] = {
 		{"replicas: 1 max_concurrent: 2", "replicas: 1", "", "max_concurrent: 2"},

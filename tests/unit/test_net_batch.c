@@ -99,7 +99,10 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* VNI 0 marks a network left by an earlier agent, and blocks all VNIs. */
+		    /*
+		     * A network left by an earlier agent has an unknown VNI (0). All new networks
+		     * wait for its removal.
+		     */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},
@@ -194,7 +197,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_true(network_awaiting_view.dirty);
 	network_awaiting_view.dirty = false;
 	f.network.partly_applied_version = 1;
-	/* The network is still pending, because its sandboxes are not up to date yet. */
+	/* A network counts as unapplied until its sandboxes are up to date too. */
 	assert_int_equal(net_count_unapplied_networks(&f.net), 1);
 	view_free(network_awaiting_view.view);
 	ordered_map_fini(&f.net.sandboxes);
@@ -219,7 +222,7 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
 	f.net.next_full_update_ms = 1;
 	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(5), &sandbox);
 	batch_add_sandboxes(&f.net, f.batch);
-	assert_true(f.batch->update_all_sandboxes); /* no new sandbox is waiting */
+	assert_true(f.batch->update_all_sandboxes); /* there is no sandbox to create first */
 	assert_int_equal(f.batch->n_host_ports, 0);
 	sandbox.state = SANDBOX_READY;
 	sandbox.dirty = true;
@@ -525,8 +528,8 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 }
 
 /*
- * Makes the fixture's network the ingress network. The network has one service, whose task is ready
- * on another node.
+ * Sets up a fixture with a gate, and uses the fixture's network as the ingress network. The network
+ * has one service, whose task is ready on another node.
  */
 static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *reported_result)
 {
@@ -546,8 +549,9 @@ static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *report
 }
 
 /*
- * The first batch tries to take over the rules that an earlier agent left in the gate. The nftables
- * generation is a counter that reveals whether another program has changed the rules.
+ * Only the first batch tries to take over the rules that an earlier agent left in the gate. After
+ * writing rules successfully, the agent remembers the kernel's nftables generation, so that it can
+ * tell if another program changes them.
  */
 static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked(void **state)
 {
@@ -746,10 +750,11 @@ static void a_failed_gate_update_is_retried_and_success_is_reported_once(void **
 		assert_int_equal(batch->n_ingress_ports, 1);
 		assert_int_equal(batch->gate.commands != NULL, rounds[i].rules_written);
 		batch->gate.err.code = rounds[i].error_code;
-		/* `closing` keeps an external change from waking the event loop. */
-		batch->gate.rules_changed_externally = f.net.closing =
-			rounds[i].rules_changed_externally;
-		reported_result = f.net.rules_need_retry = false;
+		batch->gate.rules_changed_externally = rounds[i].rules_changed_externally;
+		/* Without `closing`, an external change would wake the event loop. */
+		f.net.closing = rounds[i].rules_changed_externally;
+		f.net.rules_need_retry = false;
+		reported_result = 0;
 		gate_record_result(&f.net, batch);
 		assert_int_equal(reported_result, rounds[i].reported_result);
 		assert_int_equal(f.net.rules_need_retry, rounds[i].error_code != 0);

@@ -6,8 +6,9 @@
  * condensed.
  *
  * A "fold" is a single row or column that stands for several services or nodes. A request can
- * expand a fold by giving the fold's range. Nodes with the same zone label form a "group". Nodes
- * without that label form a group if their names differ only by a number.
+ * "expand" a fold, to see only the range of items that the fold covers. Nodes with the same zone
+ * label form a "group". Nodes without that label form a group if their names differ only by a
+ * number.
  *
  * The fixture has three managers, n1 to n3, and the service "web" with two running tasks.
  */
@@ -237,7 +238,7 @@ static void a_task_is_shown_as_starting_unless_it_is_pending_with_a_message(void
 	assert_string_equal(cells_text(), "1:r 2:s");
 }
 
-static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task(void **state)
+static void a_task_is_shown_as_failing_while_it_restarts_but_not_while_it_prepares(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING attempt: 3");
@@ -246,7 +247,7 @@ static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_tas
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
-static void only_running_tasks_count_as_desired_while_a_service_is_being_removed(void **state)
+static void the_desired_count_equals_the_running_count_during_a_removal(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
@@ -321,7 +322,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 		if (n == 10)
 			assert_string_equal(fixture.reply->headline, "10 things need attention.");
 	}
-	/* The problem with "z" sorts after the first 24, so it is left out. */
+	/* Service "z" sorts last, so its problem is left out. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
 	assert_string_equal(build_reply()->problems[23]->title, "s24 missed a run");
 }
@@ -417,7 +418,7 @@ static void put_zones(unsigned n_zones, unsigned nodes_per_zone)
 }
 
 /* The groups may take at most three quarters of the columns: here, six of eight. */
-static void nodes_are_folded_by_group_if_the_groups_need_few_enough_columns(void **state)
+static void each_group_gets_its_own_column_if_there_is_room(void **state)
 {
 	(void)state;
 	put_zones(6, 3);
@@ -489,7 +490,7 @@ static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
 	 * The requested maximum is clamped to the range 8-60, and 0 means 60. The 120 services in
-	 * this test never fit, so they are folded. The number of folds is half the maximum.
+	 * this test never fit, so they are folded. The folds then use half of the allowed rows.
 	 */
 	static const struct {
 		uint32_t requested, expected;
@@ -632,7 +633,7 @@ static void at_most_five_down_nodes_are_listed_by_name(void **state)
 	assert_string_equal(details_text(), "n2, n3, n4, n5, n6 and others swarmctl node ls");
 }
 
-static void no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks(void **state)
+static void a_problem_on_a_ready_node_does_not_mention_lost_tasks(void **state)
 {
 	sw_autofree char *expected =
 		sw_asprintf("Disk full. swarmctl explain %s", sw_id_format(2).text);
@@ -739,8 +740,8 @@ int main(void)
 		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_the_tasks_of_both_revisions),
 		TEST(a_task_is_shown_as_starting_unless_it_is_pending_with_a_message),
-		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
-		TEST(only_running_tasks_count_as_desired_while_a_service_is_being_removed),
+		TEST(a_task_is_shown_as_failing_while_it_restarts_but_not_while_it_prepares),
+		TEST(the_desired_count_equals_the_running_count_during_a_removal),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_shows_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
@@ -750,7 +751,7 @@ int main(void)
 		TEST(problems_are_sorted_by_urgency),
 		TEST(healthy_nodes_are_folded),
 		TEST(nodes_are_folded_only_if_they_outnumber_the_columns),
-		TEST(nodes_are_folded_by_group_if_the_groups_need_few_enough_columns),
+		TEST(each_group_gets_its_own_column_if_there_is_room),
 		TEST(nodes_without_zones_are_grouped_by_name_prefix),
 		TEST(changing_the_zone_of_a_node_moves_its_column),
 		TEST(an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored),
@@ -763,7 +764,7 @@ int main(void)
 		TEST(only_changes_are_sent),
 		TEST(only_tasks_that_need_replacing_are_counted_when_a_node_is_down),
 		TEST(at_most_five_down_nodes_are_listed_by_name),
-		TEST(no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks),
+		TEST(a_problem_on_a_ready_node_does_not_mention_lost_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_reported_in_the_singular),
 		TEST(waiting_tasks_show_their_own_message_if_there_is_no_scheduler),

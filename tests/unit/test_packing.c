@@ -79,7 +79,7 @@ static void placement_follows_the_strategy_and_the_reservations(void **state)
 }
 
 /* Tasks are first spread over the zones, and then packed within each zone. */
-static void spread_preferences_take_precedence_over_packing(void **state)
+static void a_spread_preference_takes_priority_over_packing(void **state)
 {
 	const uint64_t node_memory[N_NODES] = {1000, 1000, 1000};
 	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
@@ -104,15 +104,14 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, 3), 3);
-	/* Either node 1 or node 2 has no tasks. */
-	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0);
+	assert_true(count_running(w, 1) == 0 || count_running(w, 2) == 0);
 	assert_int_equal(count_running(w, 0), 6); /* node ID 0 means all nodes */
 	world_free(w);
 }
 
 /*
- * Node 1's CPU capacity drops below what its tasks have reserved. The new tasks reserve no CPU, so
- * they still fit there.
+ * The test overcommits node 1 by lowering its CPU capacity. It then adds two tasks that reserve no
+ * CPU. They still fit on node 1, so "binpack" must put them there.
  */
 static void an_overcommitted_node_keeps_its_tasks_and_counts_as_the_fullest(void **state)
 {
@@ -155,7 +154,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(placement_follows_the_strategy_and_the_reservations),
-		cmocka_unit_test(spread_preferences_take_precedence_over_packing),
+		cmocka_unit_test(a_spread_preference_takes_priority_over_packing),
 		cmocka_unit_test(an_overcommitted_node_keeps_its_tasks_and_counts_as_the_fullest),
 		cmocka_unit_test(packed_tasks_are_not_rebalanced),
 	};

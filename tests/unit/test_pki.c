@@ -274,7 +274,7 @@ static void a_token_contains_the_root_digest_and_a_secret(void **state)
 }
 
 /* An impostor sends the genuine root certificate, followed by a root of its own. */
-static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
+static void a_root_is_refused_if_it_comes_with_another_certificate(void **state)
 {
 	struct ca_pair *ca = *state;
 	sw_autofree char *genuine_first = sw_asprintf("%s%s", ca->cert, ca->other_cert);
@@ -371,8 +371,9 @@ static void only_identical_secrets_compare_equal(void **state)
 }
 
 /*
- * The time of issue must be exact, because agents rely on it. Each agent has a list of managers.
- * The agent trusts an unlisted manager only if that manager's certificate is newer than the list.
+ * The validity period is backdated, but the time of issue must be exact. An agent that meets an
+ * unknown manager trusts it only if its certificate was issued after the agent last got a list of
+ * managers.
  */
 static void the_time_of_issue_is_not_backdated(void **state)
 {
@@ -557,7 +558,8 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 		clock_offset_s = 0;
 		assert_int_equal(rc ?: pki_cert_info_from_pem(extended, &after, NULL), 0);
 		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
-		assert_in_range(after.serial[0], '4', '7'); /* positive, without a leading zero */
+		/* The serial number must be positive and have no leading zero. */
+		assert_in_range(after.serial[0], '4', '7');
 	}
 }
 
@@ -710,7 +712,7 @@ int main(void)
 		cmocka_unit_test(clocks_may_differ_by_an_hour),
 		cmocka_unit_test(signing_fails_with_an_invalid_csr_or_the_wrong_ca_key),
 		cmocka_unit_test(a_token_contains_the_root_digest_and_a_secret),
-		cmocka_unit_test(a_root_matches_a_token_only_if_it_is_sent_alone),
+		cmocka_unit_test(a_root_is_refused_if_it_comes_with_another_certificate),
 		cmocka_unit_test(the_error_says_what_is_wrong_with_a_mistyped_token),
 		cmocka_unit_test(cross_signing_links_the_new_root_to_the_old_one),
 		cmocka_unit_test(only_identical_secrets_compare_equal),

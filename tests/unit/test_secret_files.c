@@ -93,15 +93,15 @@ static void errors_say_whether_a_secret_or_a_config_is_at_fault_and_why(void **s
 		{true, 1, "root", "", "secret owner \"root\" is not a numeric user or group ID"},
 		{false, 2, "1", "4294967296",
 		 "config owner \"4294967296\" is not a numeric user or group ID"},
-		/* In these messages, "key" is the name of the secret or config. */
-		{true, 2, "", "", "secret \"key\" has not arrived from the manager"},
-		{false, 1, "", "", "config \"key\" has not arrived from the manager"},
+		/* There is no secret with ID 2, and no config with ID 1. */
+		{true, 2, "", "", "secret \"token\" has not arrived from the manager"},
+		{false, 1, "", "", "config \"token\" has not arrived from the manager"},
 	};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-		Pb__FileRef ref = make_ref(rows[i].id, "key"), *refs[] = {&ref};
+		Pb__FileRef ref = make_ref(rows[i].id, "token"), *refs[] = {&ref};
 		struct task t = {0};
 		struct rt_file *files;
 		struct sw_error err;

@@ -108,7 +108,8 @@ static void node_on_attached(void *arg)
 static void node_on_assignments(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
-	assert_int_equal(m->n_tasks, f->n_assignment_updates++ == 0);
+	assert_int_equal(m->n_tasks, f->n_assignment_updates == 0 ? 1 : 0);
+	f->n_assignment_updates++;
 }
 
 static void node_on_removed(void *arg)
@@ -301,7 +302,7 @@ static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 		sw_autofree uint8_t *packed = NULL;
 		size_t size;
 
-		assignments.n_tasks = i == 0;
+		assignments.n_tasks = i == 0 ? 1 : 0;
 		size = msg_pack(&assignments.base, &packed);
 		receive_from_manager((Pb__ManagerMessage){.assignments_part = {size, packed},
 							  .last_part = true});

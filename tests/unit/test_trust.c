@@ -36,7 +36,7 @@ static struct rpc_peer make_peer(enum rpc_role role, uint64_t node_id, const cha
 	return (struct rpc_peer){.role = role, .node_id = node_id, .name = name};
 }
 
-static void removed_nodes_and_operators_are_refused(void **state)
+static void operators_and_removed_nodes_are_refused(void **state)
 {
 	struct trust *t = trust_new();
 	struct rpc_peer removed_node = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
@@ -65,7 +65,7 @@ static void a_former_manager_counts_as_a_worker(void **state)
 	struct sw_error err;
 
 	(void)state;
-	/* There is no roster yet, so no peer is trusted as a manager. */
+	/* Until there is a roster, a caller with a manager's certificate counts as a worker. */
 	assert_int_equal(trust_admit_peer(t, &p, &err), 0);
 	assert_int_equal(p.role, RPC_ROLE_WORKER);
 	apply_roster(t, 5, 1, NULL);
@@ -90,7 +90,7 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 
 	(void)state;
 	p.issued_ms = ROSTER_TIME_MS - 1;
-	/* Before the node has a roster, it accepts any manager. */
+	/* Before the node has a roster, it accepts assignments from any manager. */
 	assert_int_equal(trust_check_manager(t, &(struct rpc_peer){.name = "no-issue-time"}, &err),
 			 0);
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);
@@ -121,7 +121,8 @@ static void an_older_roster_is_ignored(void **state)
 	apply_roster(t, 6, 1, "0000000000007");
 	apply_roster(t, 5, 1, NULL);
 	assert_int_equal(trust_admit_peer(t, &removed_node, &err), SW_EAUTH);
-	apply_roster(t, 7, 1, NULL); /* the certificate has expired, so it is no longer listed */
+	/* A newer roster may drop the name, as happens when a revoked certificate expires. */
+	apply_roster(t, 7, 1, NULL);
 	assert_int_equal(trust_admit_peer(t, &removed_node, &err), 0);
 	trust_free(t);
 }
@@ -147,7 +148,7 @@ static void open_connections_are_checked_against_each_new_roster(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(removed_nodes_and_operators_are_refused),
+		cmocka_unit_test(operators_and_removed_nodes_are_refused),
 		cmocka_unit_test(a_former_manager_counts_as_a_worker),
 		cmocka_unit_test(assignments_from_a_former_manager_are_refused),
 		cmocka_unit_test(an_older_roster_is_ignored),

@@ -10,7 +10,7 @@ import { showDialog } from './dialog.js';
 
 const searchBox = byId('search'), htmlElement = document.documentElement;
 
-/** Moves the access key from the address bar to storage that is private to this tab and survives a reload. */
+/** Returns the access key. A key in the URL is first moved to session storage, where it survives a reload. */
 function loadAccessKey() {
 	const key = new URLSearchParams(location.hash.slice(1)).get('k');
 
