@@ -101,10 +101,7 @@ static void init_names_and_paths(struct agent *a)
 		(void)gethostname(a->hostname, sizeof a->hostname - 1);
 }
 
-/*
- * Saves the name of this agent's cgroup to a file, for tools that clean up after the agent. The
- * name is the same in every cgroup hierarchy.
- */
+/* Saves the name of this agent's cgroup to a file, so that cleanup tools can find the cgroup. */
 static int save_cgroup_name(const struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup", a->options.run_dir);
@@ -849,7 +846,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
  */
 void agent_exit(struct agent *a)
 {
-	managerd_mark_outdated(a->managerd); /* the agent may be exiting for an upgrade */
+	/* This exit may be part of an upgrade, so have the next agent restart the manager. */
+	managerd_mark_outdated(a->managerd);
 	rt_kill_exec_processes(a->rt);
 	_exit(0);
 }

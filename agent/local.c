@@ -79,9 +79,9 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		return;
 	}
 	/*
-	 * If the key is correct, env->unlock also starts the node. If the node fails to start, we
-	 * exit so that systemd restarts the agent. The key does not have to be entered again after
-	 * that restart.
+	 * With a wrong key, env->unlock returns 0 and leaves the node locked. An error means that
+	 * the node was unlocked but could not start. In that case we exit, and systemd restarts the
+	 * agent. The key does not have to be entered again.
 	 */
 	if (env->unlock(env->arg, ((const Pb__UnlockRequest *)m)->key, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));

@@ -1,7 +1,7 @@
 /**
  * Applies `--filter key=value` to the rows of a list. Each row is a JSON object. Filters with
- * different keys must all match. If several filters have the same key, only one of them has to
- * match. Label filters are the exception: they must all match.
+ * different keys are combined with AND, and filters with the same key are combined with OR. Label
+ * filters are an exception: they are always combined with AND.
  */
 #pragma once
 

@@ -11,7 +11,6 @@
 
 /*
  * All methods of the Local service. The columns are: name, request type, reply type, kind of call.
- * ContainerAction performs an action, such as stop or kill, on one container.
  */
 #define LOCAL_METHODS(X)                                                                        \
 	X(ClusterInit, init_request, init_reply, RPC_UNARY)                                     \
@@ -51,7 +50,8 @@
 enum cli_method {
 #define X(name, ...) METHOD_##name,
 	CONTROL_METHODS(X) MANAGER_METHOD_COUNT,
-	MANAGER_METHOD_LAST = MANAGER_METHOD_COUNT - 1, /* avoids a gap in the numbering */
+	/* Steps back by one, so that the first Local method is numbered MANAGER_METHOD_COUNT. */
+	MANAGER_METHOD_LAST = MANAGER_METHOD_COUNT - 1,
 	LOCAL_METHODS(X) METHOD_COUNT
 #undef X
 };

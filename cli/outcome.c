@@ -15,8 +15,9 @@ enum {
 };
 
 /*
- * Counts the tasks of the job's most recent run. For a job, tally.n_running is the number of
- * completed tasks, including those that have since been deleted.
+ * Counts the tasks of the job's most recent run. A job's progress is measured in completed tasks,
+ * so tally.n_running counts those instead of running tasks. The count includes completed tasks that
+ * have since been deleted.
  */
 static struct outcome_tally count_job_tasks(const struct observed_state *observed,
 					    const Pb__Service *s)
@@ -60,8 +61,8 @@ static bool task_is_up(const Pb__Task *t)
 }
 
 /*
- * Whether the current revision had proved stable before we began watching: one of its tasks had
- * already been up for the monitor period. If so, the other tasks need not wait out that period.
+ * Whether a task of the current revision had already been up for the whole monitor period when this
+ * command started. If so, the revision is stable, and its other tasks need no monitoring.
  */
 static bool has_proved_stable(const struct observed_state *observed, const Pb__Service *s)
 {

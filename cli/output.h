@@ -70,10 +70,10 @@ void cli_count_tasks(const Pb__Service *s, const struct object_list *tasks, uint
 bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *tasks,
 			       uint64_t *ret_completed, uint64_t *ret_total);
 /**
- * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
- * service, or just SERVICE (its first running task). If a slot has several tasks, the running one
- * is preferred. Also returns an RPC channel for calls about the task, and the channel's event loop
- * (see client_connect_manager).
+ * Finds a task. `ref` can be an ID, an ID prefix, SERVICE.SLOT or (for a global service)
+ * SERVICE.NODE. A service name alone selects the service's first running task. If a slot has
+ * several tasks, the running one is preferred. Also returns an RPC channel for calls about the
+ * task, and the channel's event loop (see client_connect_manager).
  */
 int cli_find_task_and_connect(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,

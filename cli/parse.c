@@ -233,7 +233,7 @@ int cli_count_args_before_command(int argc, char **argv)
 	int i = 0;
 
 	while (i < argc && argv[i][0] == '-' && !sw_streq(argv[i], "--")) {
-		/* "--name=value" matches no option here, so it counts as one argument. */
+		/* Skip two arguments for "--name value", and one for any other form. */
 		const struct cli_option *o =
 			argv[i][1] == '-' ? find_option(NULL, argv[i] + 2, 0) : NULL;
 

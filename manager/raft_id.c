@@ -20,8 +20,9 @@
 #define RETIRED_SUFFIX ".removed"
 
 /*
- * Moves the Raft log out of the way if raft_id_retire has renamed the ID's file. The renamed file
- * is deleted last, so if we crash partway, the next start finishes the job.
+ * Moves the Raft log out of the way if its ID has been retired, that is, if the file
+ * raft-id.removed exists. That file is deleted last, so if we crash partway, the next start
+ * finishes the job.
  */
 static int move_retired_log_aside(const char *state_dir, struct sw_error *err)
 {

@@ -69,9 +69,9 @@ static struct sync_batch *acquire_barrier(struct sync_batch *batch)
 
 #ifdef __SANITIZE_THREAD__
 /*
- * The thread sanitizer assumes that a descriptor number refers to the same file in every
- * thread. That assumption causes false reports for the calls listed below. These calls only create
- * or close descriptors; they access no shared memory.
+ * The thread sanitizer assumes that all threads share one descriptor table. Since the appliers have
+ * their own, it wrongly reports races in the calls listed below. These calls only create or close
+ * descriptors; they access no shared memory.
  */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)

@@ -42,8 +42,8 @@ struct dns_query {
 };
 
 /**
- * Parses a query. Returns false if it is malformed. The caller may then send FORMERR, provided that
- * the header is complete.
+ * Parses a query. Returns false if it is malformed. The caller may answer a malformed query with
+ * FORMERR, provided that the query has a complete header.
  */
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**

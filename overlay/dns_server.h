@@ -4,12 +4,12 @@
  * sandbox's networks. It forwards queries for all other names to upstream servers, through sockets
  * in the host's network namespace. It runs entirely on the event loop's thread.
  *
- * If a name inside the cluster has no reachable address yet, a query for that name is deferred
- * until one of its addresses becomes reachable, but for no more than a few seconds.
+ * A new task's address is not reachable until this node has installed network rules for it. If a
+ * queried name has no reachable address yet, the resolver defers the query for up to a few seconds.
  *
- * The resolver starts listening on TCP in a sandbox only when it first sends a truncated answer
- * there, which makes the client retry over TCP. Until then, TCP port 53 is free for the container,
- * which may be a name server itself.
+ * At first, the resolver listens only on UDP. This leaves TCP port 53 free for a container that
+ * runs its own name server. The resolver opens a sandbox's TCP port when it has to truncate an
+ * answer, because the client will then retry over TCP.
  */
 #pragma once
 

@@ -115,16 +115,17 @@ struct net_sandbox_spec {
 
 /**
  * Creates the namespace with its interfaces, routes and resolver. `on_created` is called exactly
- * once, on a later loop iteration, with the path of the namespace (valid during the call) or the
- * reason for a failure. Creation waits up to 30 s for the views of the sandbox's networks.
+ * once, on a later loop iteration. It receives either an error or the path of the namespace, which
+ * is valid only during the callback. Creation waits up to 30 s for the views of the sandbox's
+ * networks.
  */
 void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this as soon as a task starts or stops accepting connections. Waiting for the next view to
- * report the change would not be safe: other nodes might get that view first, and forward
+ * Call this as soon as a task starts or stops accepting connections. The next view will report the
+ * same change, but that may be too late: other nodes might get the view first, and forward
  * connections to a new task before this node is ready for them.
  *
  * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`

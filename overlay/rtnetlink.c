@@ -183,8 +183,9 @@ static struct nl_msg *vxlan_message(const struct plan_step *s,
 }
 
 /*
- * This message is sent on the inner namespace's socket, because the kernel guarantees the requested
- * index only for the veth end in the socket's own namespace.
+ * Creates a veth pair, whose inner end needs a specific interface index. The kernel guarantees that
+ * index only if the request comes from the same namespace, so this message is sent on the inner
+ * namespace's socket.
  */
 static struct nl_msg *veth_message(const struct plan_step *s,
 				   const struct rtnetlink_namespaces *namespaces)
@@ -668,7 +669,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struc
 	return 0;
 }
 
-/* Returns 1 if the kernel's data changed during the dump, which must then be repeated. */
+/* Returns 1 if the kernel's data changed during the dump. The caller must then try again. */
 static int read_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struct netns_state *state,
 		     struct sw_error *err)
 {

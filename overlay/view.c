@@ -56,8 +56,8 @@ void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
 }
 
 /*
- * Whether the host name can serve as a DNS name for this task alone. It can't if it equals the
- * service's name or an alias, because those stand for all of the service's tasks.
+ * Whether the host name can serve as a DNS name for this task alone. The service's name and aliases
+ * do not qualify, because they stand for all of the service's tasks.
  */
 static bool is_task_specific_hostname(const Pb__Endpoint *e, const char *hostname)
 {
@@ -419,6 +419,13 @@ static bool name_differs(void *arg, const char *name)
 	return strcasecmp(arg, name) != 0;
 }
 
+static bool endpoint_has_name(const Pb__Endpoint *e, const char *name, bool with_service_names)
+{
+	bool all_differ = visit_names(e, with_service_names, name_differs, (void *)name);
+
+	return !all_differ;
+}
+
 size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
@@ -432,10 +439,10 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
-		 * Hashes can collide, so skip the endpoint if all of its names differ from `name`.
-		 * The service's name and aliases count only if the service has no virtual IP.
+		 * Hashes can collide, so compare the names themselves. A service's name and aliases
+		 * resolve to its endpoints only if the service has no virtual IP.
 		 */
-		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
+		if (!endpoint_has_name(e, name, s == NULL || s->vip == 0))
 			continue;
 		visit(arg, e);
 		n++;

@@ -16,9 +16,9 @@ const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #endif
 
 /*
- * Add a row for each new kind of object, and for each new field that an older manager could not
- * safely ignore. Fields of NodeDescription need no row, because the leader stores each description
- * exactly as the node sent it.
+ * The objects and fields that need a minimum format version. Add a row for each new kind of object,
+ * and for each new field that an older manager could not safely ignore. Fields of NodeDescription
+ * need no row, because the leader stores each description exactly as the node sent it.
  */
 const struct format_requirement format_requirements[] = {
 #ifdef SW_NEXT_RELEASE

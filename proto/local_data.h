@@ -15,8 +15,8 @@
 bool spec_uses_local_volumes(const Pb__TaskSpec *spec);
 /**
  * Returns the names of the task's local volumes, with placeholders expanded; free the list with
- * sw_strv_free. Returns NULL if there are none, or if the task belongs to a global service, since a
- * global service's tasks never move to another node.
+ * sw_strv_free. Returns NULL if there are none. Also returns NULL for a global service: its tasks
+ * never move to another node, so their volumes need not be tracked.
  */
 char **task_get_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
 			      const Pb__Task *task);

@@ -1,7 +1,7 @@
 /*
- * Converts protobuf-c messages to and from JSON. In protobuf-c, a field's "quantifier" holds the
- * element count if the field is repeated, or the field number of the selected member if the field
- * belongs to a oneof. All our fixed64 fields are object IDs.
+ * Converts protobuf-c messages to and from JSON. The protobuf-c library stores a "quantifier"
+ * beside some fields. For a repeated field, it is the number of elements. For a oneof, it
+ * identifies the member that is set. All our fixed64 fields are object IDs.
  */
 #include "proto/msg_json.h"
 

@@ -16,8 +16,8 @@ bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_update_is_paused(const Pb__Service *s);
 /**
- * Returns a job's last run, or NULL if there is none. For a job without a cron schedule, a run of
- * an older revision does not count.
+ * Returns a job's last run, or NULL if there is none. If the job has no cron schedule, only a run
+ * of its current revision counts.
  */
 const Pb__JobRun *service_last_run(const Pb__Service *s);
 /** Whether the service is a job whose last run is in the given state. */

@@ -3,8 +3,8 @@
  * role in the certificate decides whether the node runs the manager daemon, swarm-managerd.
  *
  * A certificate may have expired (for example, if the host was off for months), or may predate a CA
- * rotation. Managers accept such a certificate only for renewal, so the node must renew it before
- * doing anything else.
+ * rotation. The node must then renew the certificate first, because the managers refuse all other
+ * requests made with it.
  *
  * The agent has one renewer, which is never freed.
  */

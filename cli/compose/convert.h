@@ -51,9 +51,7 @@ uint64_t convert_uint(struct converter *c, const struct yaml_node *map, const ch
  */
 int convert_enum(struct converter *c, const struct yaml_node *map, const char *key,
 		 const char *const *names, const struct compose_path *path);
-/**
- * Reports an error at `node`. The message begins with `path` and then `key`, which may be NULL.
- */
+/** Reports an error at `node`. The message is prefixed with `path` and the optional `key`. */
 void converter_report_error(struct converter *c, const struct yaml_node *node,
 			    const struct compose_path *path, const char *key, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
@@ -61,8 +59,8 @@ void converter_report_error(struct converter *c, const struct yaml_node *node,
 void sort_pairs_by_key(Pb__KeyValue **pairs, size_t n);
 /**
  * Returns the full name of `object`: a network, volume, secret or config that is defined under
- * `key`. An explicit `name` takes precedence. Otherwise the result is "<stack>_<key>", or just the
- * key if the object is external. The caller frees the result.
+ * `key`. If the object has a `name` setting, the result is that name. Otherwise the result is
+ * "<stack>_<key>", or just the key if the object is external. The caller frees the result.
  */
 char *object_full_name(struct converter *c, const struct yaml_node *object, const char *key);
 bool object_is_external(const struct yaml_node *object);

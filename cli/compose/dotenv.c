@@ -65,13 +65,25 @@ static char *expand_variables(struct parser *parser, const char *text)
 	return interpolate(text, &env, &value, &ignored) == 0 ? value : sw_strdup(text);
 }
 
+/* Returns the character that `c` stands for after a backslash. */
+static char unescape(char c)
+{
+	switch (c) {
+	case 'n':
+		return '\n';
+	case 'r':
+		return '\r';
+	case 't':
+		return '\t';
+	default:
+		return c;
+	}
+}
+
 static int parse_quoted(struct parser *parser, char quote, char **ret)
 {
-	/* Each escape letter is followed by the character that it stands for. */
-	static const char escapes[] = "n\nr\rt\t";
 	struct sw_buf b = SW_BUF_INIT(VALUE_BYTES_MAX);
 	const char *start = parser->pos;
-	const char *escape;
 
 	for (parser->pos++; *parser->pos != quote; parser->pos++) {
 		if (*parser->pos == 0) {
@@ -80,13 +92,10 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 		}
 		if (quote == '"' && *parser->pos == '\\' && parser->pos[1] != 0) {
 			parser->pos++;
-			escape = strchr(escapes, *parser->pos);
 			if (*parser->pos == '$')
 				sw_buf_add_str(&b, "$$"); /* expand_variables turns this into $ */
 			else
-				sw_buf_add_char(&b, escape != NULL && (escape - escapes) % 2 == 0
-							    ? escape[1]
-							    : *parser->pos);
+				sw_buf_add_char(&b, unescape(*parser->pos));
 		} else {
 			sw_buf_add_char(&b, *parser->pos);
 		}

@@ -13,8 +13,8 @@ struct base_file {
 	const char *path;                   /* NULL for the current document */
 
 	/*
-	 * A list of the file's YAML documents, with aliases and variables expanded. For the current
-	 * document, the list instead holds a single item: the `services` mapping.
+	 * A list of the file's YAML documents, with aliases and variables expanded. If `path` is
+	 * NULL, the list holds only the current document's `services` mapping.
 	 */
 	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service, already merged with its base */
@@ -113,7 +113,7 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 
 /* ---- extending a service ---- */
 
-/* Returns how much the node and its descendants count toward YAML_VALUES_MAX. */
+/* Counts the values in a node and its descendants, for the size limit YAML_VALUES_MAX. */
 static size_t tree_value_count(const struct yaml_node *n)
 {
 	size_t sum = yaml_node_value_count(n);
@@ -121,6 +121,11 @@ static size_t tree_value_count(const struct yaml_node *n)
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		sum += tree_value_count(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
 	return sum;
+}
+
+static bool is_within_value_limit(struct compose_loader *l, const struct yaml_node *origin)
+{
+	return loader_add_to_value_count(l, 0, origin);
 }
 
 /* Reports an error and returns true if the chain is circular or too long. */
@@ -163,10 +168,10 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * Merging copies the base's values, which count toward YAML_VALUES_MAX. Counting them takes
-	 * time, so we first check whether the limit is already exceeded, by adding 0.
+	 * Merging copies the base's values, and the copies count toward YAML_VALUES_MAX. Once that
+	 * limit has been exceeded, we skip the slow work of counting them.
 	 */
-	if (base && loader_add_to_value_count(l, 0, extends) &&
+	if (base && is_within_value_limit(l, extends) &&
 	    loader_add_to_value_count(l, tree_value_count(base), extends))
 		service = merge_services(l, base, service);
 	service->had_errors |= base == NULL;

@@ -2,8 +2,8 @@
  * Expands variables in values. The forms are $V, ${V}, ${V:-default}, ${V:?error} and
  * ${V:+alternative}; the last three may omit the colon. $$ is a literal dollar sign. The text after
  * ":-", ":?" or ":+" may itself contain ${…}, as in Compose. Within that text, however, a $ without
- * braces is an ordinary character, as in Docker. A default value can therefore be a password hash,
- * as in ${PASSWORD:-$2y$05$…}.
+ * braces is an ordinary character, as in "docker stack deploy". A default value can therefore be a
+ * password hash, as in ${PASSWORD:-$2y$05$…}.
  */
 #pragma once
 

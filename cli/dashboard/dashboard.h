@@ -20,8 +20,8 @@ struct dashboard_config {
 	size_t n_methods;
 	/**
 	 * Opens a channel to a manager, and stores the manager's display name in *ret_name. The
-	 * dashboard closes the channel and frees the name. Increasing `attempt` by one selects the
-	 * next manager.
+	 * dashboard closes the channel and frees the name. The dashboard increments `attempt` when
+	 * it wants to try the next manager.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
 	/**

@@ -6,7 +6,7 @@
 #include "cli/docker/find.h"
 #include "proto/container.h"
 
-enum { ALL_EXECS_BYTES_MAX = 1 << 20 }; /* enough for a few thousand exec instances */
+enum { EXEC_MEMORY_LIMIT = 1 << 20 }; /* enough for a few thousand exec instances */
 enum { EXIT_CANNOT_RUN = 126 };
 
 /*
@@ -17,7 +17,7 @@ struct exec {
 	struct sw_list link;
 	char id[65];          /* 32 random bytes, in hex */
 	Pb__ExecStart *start; /* the RPC message that starts the command */
-	size_t memory_bytes;  /* counts toward ALL_EXECS_BYTES_MAX */
+	size_t memory_bytes;  /* counts toward EXEC_MEMORY_LIMIT */
 	bool is_local;        /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
 	/* The HTTP request that started the command. NULL unless the command is running. */
@@ -58,7 +58,7 @@ static void evict_old_execs(struct dockerd *d)
 	sw_list_each_safe (l, &d->execs) {
 		struct exec *e = sw_list_entry(l, struct exec, link);
 
-		if (d->exec_bytes <= ALL_EXECS_BYTES_MAX)
+		if (d->exec_bytes <= EXEC_MEMORY_LIMIT)
 			return;
 		if (e->active_request != NULL)
 			continue;
@@ -221,8 +221,9 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. Without stdin, the client sends EOF
- * immediately, but our RPC stream must stay open so that the terminal can still be resized.
+ * Forwards EOF only if the command's stdin is attached. A client that has not attached stdin sends
+ * EOF immediately. Forwarding that EOF would close our side of the RPC stream, which we still need
+ * for resizing the terminal.
  */
 static void exec_on_data_end(struct request *r)
 {

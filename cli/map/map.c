@@ -192,8 +192,8 @@ static json_t *write_bytes(const ProtobufCBinaryData *b)
 }
 
 /*
- * Our messages use fixed64 for IDs. A field whose name ends in _ms is a duration if it is a uint64,
- * and a point in time if it is an int64.
+ * Our messages use fixed64 for IDs. Fields named *_ms hold either a duration (uint64) or a point in
+ * time (int64).
  */
 static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescriptor *f,
 			   const void *p, const struct docker_json_context *json_context)

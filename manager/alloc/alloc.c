@@ -111,9 +111,9 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 		ordered_map_remove(&a->waiting_networks, ordered_map_id_key(new->id));
 		address_map_get_or_add(a, new->id);
 		/*
-		 * Services may have claimed addresses before the network had a subnet. Those
-		 * services have not changed, so allocator_on_service_change will not run for them,
-		 * and their claims must be reserved here.
+		 * Fixed addresses are normally reserved when a service changes, but that is
+		 * impossible until the network has a subnet. If the subnet has just been allocated,
+		 * reserve the addresses that services have claimed so far.
 		 */
 		if (old != NULL && old->prefix_len == 0 && has_explicit_subnet(new->spec))
 			allocator_reserve_claims(a, NULL, new->id);
@@ -250,8 +250,8 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
 	 * Try each number from 1 to NODE_NUMBER_MAX, starting at next_node_number and wrapping
 	 * around.
 	 */
-	for (uint32_t k = 1; k <= NODE_NUMBER_MAX; k++) {
-		uint32_t number = (a->next_node_number + k - 2) % NODE_NUMBER_MAX + 1;
+	for (uint32_t k = 0; k < NODE_NUMBER_MAX; k++) {
+		uint32_t number = (a->next_node_number - 1 + k) % NODE_NUMBER_MAX + 1;
 
 		if (ordered_map_set(&a->node_numbers, ordered_map_id_key(number), a) != NULL)
 			continue;
@@ -262,8 +262,8 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
 }
 
 /*
- * Allocates the address that the service claims for the task's slot (its replica number), or any
- * free address if there is no claim. On failure, returns 0 and sets `err`.
+ * Allocates the task's address in one network. If the service has a fixed address for the task's
+ * slot (replica number), only that address will do. On failure, returns 0 and sets `err`.
  */
 static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *network,
 				      const Pb__NetworkAttachment *attachment, const Pb__Task *t,

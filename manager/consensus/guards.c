@@ -73,9 +73,9 @@ uint32_t guard_max_batch_length(const struct consensus_core *c,
 }
 
 /*
- * S4: the entries from `from_index` onward are being deleted, so pending disk writes must not
- * report those entries as written. libraft tracks written entries by index alone, and would
- * otherwise acknowledge new entries at the same indexes before the new entries are on disk.
+ * S4: when the entries from `from_index` onward are deleted, some of them may still have disk
+ * writes pending. Those writes must not report the deleted entries as written. Because libraft
+ * tracks entries by index alone, it would conclude that their replacements are already on disk.
  */
 void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index)
 {
@@ -89,13 +89,13 @@ void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index
 }
 
 /*
- * S17: after asking us to send a snapshot, libraft sends the follower no entries until it gets an
- * answer that names the snapshot's index. Such an answer may never come: it can get lost, and once
- * a newer snapshot has been taken, heartbeats name that snapshot instead. libraft then waits until
- * its request times out.
+ * S17: once libraft has sent a snapshot to a follower, it holds back further entries until the
+ * follower answers with that snapshot's index. This answer can get lost. Answers to later
+ * heartbeats may not help: if the leader has taken a newer snapshot, they carry the newer index. In
+ * that case, libraft waits until its request times out.
  *
  * To avoid that wait, we treat an overdue snapshot as lost, and rewrite the follower's next
- * rejection to name the index that libraft is waiting for.
+ * rejection so that it carries the index that libraft is waiting for.
  */
 void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
 					       struct consensus_frame *f)
@@ -137,9 +137,10 @@ void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 }
 
 /*
- * S16: if we reject entries because the preceding entry in our log has a conflicting term, we
- * report that our log ends just before that term. The leader then skips back over the whole term in
- * one round trip. The reported index is never below our commit index.
+ * S16: as a follower, we reject new entries if our log and the leader's disagree about the term of
+ * the preceding entry. In such a rejection, we report that our log ends just before the first entry
+ * of the conflicting term. The leader then skips back over the whole term in one round trip. The
+ * reported index is never below our commit index.
  */
 static void guard_add_conflict_hint(const struct consensus_core *c,
 				    struct raft_append_entries_result *r)

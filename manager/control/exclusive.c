@@ -6,9 +6,9 @@
  * that uses it, and the store would see no conflict between the two writes. Similarly, two writes
  * could claim a resource that can have only one owner: a published port, a subnet or an address.
  *
- * A write is "exclusive" if it removes or replaces such an object, or claims such a resource. The
- * code in writes.c proposes an exclusive write only when no other write is in flight. Later writes
- * wait until the exclusive write has completed.
+ * We call a write "exclusive" if it claims such a resource, or if it removes or replaces a secret,
+ * config, network or volume. The code in writes.c proposes an exclusive write only when no other
+ * write is in flight. Later writes wait until the exclusive write has completed.
  */
 #include "manager/control/internal.h"
 
@@ -71,9 +71,9 @@ static bool claims_resources(const struct store_tx *tx)
 			return true;
 	it = (struct store_iter){0};
 	/*
-	 * A stack's name is a resource too. If a new object has a label that names an unknown
-	 * stack, that stack is created with generation 0 (stack_label.c). Two concurrent writes
-	 * with the same label would otherwise each create the stack.
+	 * A stack is created implicitly when a new object has a label with an unknown stack name
+	 * (stack_label.c). Such a stack has generation 0. The write must be exclusive, or two
+	 * concurrent writes could create two stacks with the same name.
 	 */
 	while (store_tx_next_changed_object(tx, PB__KIND__KIND_STACK, &it, &id, &edited))
 		if (edited != NULL && store_stack(s, id) == NULL &&

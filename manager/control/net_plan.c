@@ -1,8 +1,8 @@
 /*
  * Plans the probes for `swarmctl net check`. The nodes are arranged in a ring, sorted by ID. Each
- * node probes its own published ports and those of the next node. In this way, every port on every
- * node is probed both locally and over the network. No matter how large the cluster is, each node
- * makes only two probes per port. Nodes that are down are left out.
+ * node probes its own published ports and those of the next node. Every port on every node is thus
+ * probed both locally and over the network. No matter how large the cluster is, each node makes
+ * only two probes per port. Nodes that are down are left out.
  */
 #include "manager/control/internal.h"
 
@@ -224,7 +224,7 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 {
 	const Pb__ServiceSpec *spec = c->service->spec;
 	struct store_iter it = {0};
-	bool has_desired_task = false;
+	bool any_task_should_run = false;
 
 	memset(p->has_task, 0, sizeof *p->has_task * p->reply->n_nodes);
 	for (const Pb__Task *t;
@@ -233,16 +233,17 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
-		has_desired_task = true;
+		any_task_should_run = true;
 		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->restarting ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		p->has_task[index] = true;
 		c->has_running_task = true;
 	}
-	c->should_have_task = spec->mode == PB__SERVICE_MODE__REPLICATED
-				      ? spec->replicas > 0
-				      : spec->mode == PB__SERVICE_MODE__GLOBAL && has_desired_task;
+	c->should_have_task =
+		spec->mode == PB__SERVICE_MODE__REPLICATED
+			? spec->replicas > 0
+			: spec->mode == PB__SERVICE_MODE__GLOBAL && any_task_should_run;
 }
 
 static void plan_add_service(struct net_check_plan *p, const Pb__Service *s)

@@ -4,7 +4,8 @@
  * peers are the nodes that take part in the network.
  *
  * The ingress network is special. Its members are the tasks that have an ingress port (a port that
- * is published on every node). Once any service has such a port, every session uses the network.
+ * is published on every node). Once any service has such a port, every agent receives a view of
+ * this network.
  */
 #include "manager/dispatch/assigner_internal.h"
 
@@ -41,7 +42,7 @@ void session_network_free(struct session_network *net)
 	free(net);
 }
 
-enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_dirty */
+enum item_kind { ENDPOINT, SERVICE, PEER };
 
 /* Marks one item of a network as changed in every session that uses the network. */
 static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id)
@@ -53,8 +54,9 @@ static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind k
 	     (s = ordered_map_next_with_prefix(&it, network_id)) != NULL;) {
 		struct session_network *net =
 			ordered_map_get(&s->networks, ordered_map_id_key(network_id));
-		struct ordered_map *const sets[] = {&net->dirty_endpoints, &net->dirty_services,
-						    &net->dirty_peers};
+		struct ordered_map *const sets[] = {[ENDPOINT] = &net->dirty_endpoints,
+						    [SERVICE] = &net->dirty_services,
+						    [PEER] = &net->dirty_peers};
 
 		if (net->needs_full_view)
 			continue;
@@ -275,9 +277,8 @@ static const Pb__Node *next_node_with_address(const struct store *s, const char 
 }
 
 /*
- * Whether another node with the same address takes the place of `n` in the views. A reinstalled
- * host appears as two nodes with the same address. Views include only the node that is up. If both
- * nodes are down, the newer one is included.
+ * A reinstalled host appears as two nodes with the same address. Views include only the node that
+ * is up or, if both are down, the newer one. Returns true if `n` is the node that is left out.
  */
 static bool is_superseded(const struct store *s, const Pb__Node *n)
 {

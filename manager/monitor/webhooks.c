@@ -16,8 +16,8 @@ enum {
 };
 
 /*
- * A sender delivers one webhook's events in HTTP POST requests ("posts"). The first sender serves
- * the cluster's first webhook, and so on.
+ * A sender delivers one webhook's events in HTTP POST requests ("posts"). Senders are matched to
+ * webhooks by position: senders[i] serves webhooks[i] of the cluster object.
  */
 struct sender {
 	struct webhooks *owner;
@@ -48,7 +48,7 @@ static bool may_deliver(const struct webhooks *w)
 	return w->is_leader && !w->closing && store_cluster(w->store) != NULL;
 }
 
-/* Returns the sender's webhook, or NULL if it has none or if may_deliver is false. */
+/* Returns the webhook that the sender should deliver to now, or NULL if there is none. */
 static const Pb__Webhook *sender_webhook(const struct sender *s)
 {
 	const Pb__Cluster *c = store_cluster(s->owner->store);

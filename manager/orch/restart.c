@@ -74,23 +74,23 @@ static int64_t lifetime_ms(const Pb__Task *t)
 static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead_task)
 {
 	uint32_t n = 0;
-	bool no_other_ended_tasks = true;
+	bool is_only_ended_task = true;
 
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->revision_id != dead_task->revision_id || !task_has_ended(t))
 			continue;
-		no_other_ended_tasks = no_other_ended_tasks && t == dead_task;
+		is_only_ended_task = is_only_ended_task && t == dead_task;
 		if (lifetime_ms(t) >= STABLE_LIFETIME_MS)
 			break;
 		n++;
 	}
 	/*
-	 * The count above may be too low, because old tasks are removed from the store. The dead
-	 * task's attempt number still includes them.
+	 * The count above may be too low, because the store keeps only a slot's most recent tasks.
+	 * In that case we use the dead task's attempt number, which also counts the older ones.
 	 */
-	if ((n > 1 || (n == 1 && no_other_ended_tasks)) && dead_task->attempt > n)
+	if ((n > 1 || (n == 1 && is_only_ended_task)) && dead_task->attempt > n)
 		n = dead_task->attempt + 1;
 	return n > 0 ? n - 1 : 0;
 }
@@ -101,7 +101,7 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
-	/* The restart of a lost task is neither counted nor delayed. */
+	/* A lost task did not end by itself, so its restart is neither counted nor delayed. */
 	bool lost = !task_has_ended(dead_task) ||
 		    dead_task->state == PB__TASK_STATE__TASK_ORPHANED ||
 		    dead_task->state == PB__TASK_STATE__TASK_SHUTDOWN;

@@ -59,9 +59,9 @@ static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the task was told to stop but has not ended yet. A stopping task holds up its successor,
- * but must not do so forever. It therefore no longer counts as stopping once its node is lost, or
- * once it has overrun its grace period by STOP_MARGIN_MS.
+ * Whether the task was told to stop but has not ended yet. The task's successor has to wait while
+ * this is true. To limit the wait, we return false once the task's node is lost, or once the task
+ * has overrun its grace period by STOP_MARGIN_MS.
  */
 static bool is_stopping(struct service_view *v, const Pb__Task *t)
 {
@@ -129,8 +129,8 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 static void start_in_update_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
 {
 	/*
-	 * Wake up at not_before_ms even if the new task can't start yet, because update.c waits
-	 * until then to stop the outdated task.
+	 * Always wake up when the new task's restart delay ends (not_before_ms), because that is
+	 * when update.c stops the outdated task.
 	 */
 	if (t->not_before_ms > v->now_ms)
 		service_view_wake_at(v, t->not_before_ms);
@@ -203,8 +203,9 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 		return; /* update.c decides when the outdated task is stopped */
 	/*
 	 * A successor is normally created now, so that its node can prepare it during the restart
-	 * delay. But if the last task was rejected, its successor would be rejected immediately. In
-	 * that case the successor is not created until the delay is over.
+	 * delay. But if a node rejected the last task, the successor would probably be rejected at
+	 * once too, defeating the delay. In that case the successor is not created until the delay
+	 * is over.
 	 */
 	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
 	    not_before_ms > v->now_ms) {

@@ -72,8 +72,8 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 	rpc_stream_set_ops(s, &watch_ops, server);
 	/*
-	 * A server's methods are fixed, so the status of an unknown service never changes. The
-	 * protocol still requires the stream to stay open.
+	 * A client that watches an unknown service needs no updates, because services are never
+	 * added to a running server. Its stream stays open anyway, as the protocol requires.
 	 */
 	if (status != SERVICE_UNKNOWN)
 		sw_list_append(&server->health_watchers, &s->health_watch_link);

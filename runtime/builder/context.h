@@ -40,10 +40,10 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 int bld_context_finalize(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Finds the files whose content is not in the pool, and returns their count. *ret receives the
- * files' indexes (entries are numbered in the order they were added), and *ret_bytes receives the
- * files' total size. Identical files are listed only once. The caller frees *ret. This function
- * calls stat for every file, so don't call it on an event loop.
+ * Finds the files whose content is not in the pool, and returns their count. Stores their indexes
+ * in *ret and their total size in *ret_bytes. Indexes follow the order in which the entries were
+ * added. Identical files are listed only once. The caller frees *ret. This function calls stat for
+ * every file, so don't call it on an event loop.
  */
 size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
 /**

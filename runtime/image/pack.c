@@ -364,7 +364,10 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	if (rc == 0) {
 		sw_autofree char *proc_path = sw_asprintf("%s/.", root_proc_path);
 
-		/* The root gets no entry; this call only removes overlayfs's attributes. */
+		/*
+		 * The root directory has no entry in the archive, but overlayfs's attributes must
+		 * still be removed from it.
+		 */
 		rc = read_and_clean_xattrs(&packer, proc_path, &xattrs);
 		xattrs_free(&xattrs);
 	}

@@ -12,7 +12,10 @@
  * if the name does not include them.
  */
 struct img_ref {
-	/* "docker.io" or "host:5000". It can be empty only after img_ref_parse_without_defaults. */
+	/*
+	 * The registry, such as "docker.io" or "host:5000". Only img_ref_parse_without_defaults can
+	 * leave it empty.
+	 */
 	char *domain;
 	char *path; /* "library/redis" */
 	char *tag;
@@ -39,7 +42,10 @@ int img_ref_parse_canonical(const char *s, struct img_ref *ret, struct sw_error 
 
 /** Formats the reference as "domain/path[:tag][@digest]"; the caller frees the result. */
 char *img_ref_format_full(const struct img_ref *r);
-/** Returns Docker's "familiar" form, without docker.io and library/; the caller frees it. */
+/**
+ * Like img_ref_format_full, but omits the default prefixes "docker.io/" and "library/". The caller
+ * frees the result.
+ */
 char *img_ref_format_short(const struct img_ref *r);
 
 /** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lowercase hex digits. */

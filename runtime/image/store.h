@@ -1,8 +1,8 @@
 /**
- * Stores this node's images. Layers are unpacked into directories with short names; image names and
- * documents (configurations and manifests) are kept in SQLite. A layer is identified by its diff
- * ID, which is the digest of its uncompressed archive. To prevent removal, a caller can pin an
- * image or put a hold on a single layer.
+ * Stores this node's images. Layers are unpacked into directories with short names; the images'
+ * names, configurations and manifests are kept in SQLite. A layer is identified by its diff ID,
+ * which is the digest of its uncompressed archive. To prevent removal, a caller can pin an image or
+ * put a hold on a single layer.
  *
  * Every function may be called from any thread. All of them may block on disk I/O, except
  * img_store_change_count and the functions for pins and holds.
@@ -87,8 +87,9 @@ int img_store_prune_leftovers(struct img_store *s, int64_t before_ms,
 			      struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * These two functions add and remove a pin, and never block. A pinned image can't be removed. Pins
- * are counted, and kept only in memory, so they must be set again after a restart.
+ * These two functions add and remove a pin, and never block. A pinned image can't be removed. An
+ * image can have several pins. Pins are kept only in memory, so they must be set again after a
+ * restart.
  */
 void img_store_pin(struct img_store *s, const char *id);
 void img_store_unpin(struct img_store *s, const char *id);
@@ -108,8 +109,8 @@ uint64_t img_store_change_count(const struct img_store *s);
 int img_store_create_tmp_dir(struct img_store *s, char **ret_dir,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a temporary directory, along with the "split file" that records the layout of the layer's
- * archive (see split.h).
+ * Removes a temporary directory into which a layer was unpacked. Also removes the directory's
+ * "split file", which records how to rebuild the layer's archive (see split.h).
  */
 void img_store_remove_tmp_dir(const char *dir);
 

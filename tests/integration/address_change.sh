@@ -1,8 +1,8 @@
 #!/bin/bash
-# Hosts change their addresses ("move"), as happens with DHCP. First the managers move one at a time, while writes
-# continue. Then two managers swap addresses, and a host moves without a reboot. Finally, all nodes move at once, twice.
-# The first time, they find each other through a host name given with --manager. The second time, they need
-# `swarmctl rejoin`.
+# Tests that the cluster recovers when hosts "move" (change their addresses), as happens with DHCP. First the managers
+# move one at a time, while writes continue. Then two managers swap addresses, and a host moves without a reboot.
+# In the last two sections, all nodes move at once. They find each other again either through a host name given with
+# --manager, or through `swarmctl rejoin`.
 set -uo pipefail
 LAB=${LAB:-moved}
 export SWARM_ADVERTISE=eth0 # deploy/lab passes this to init and join as the address to advertise

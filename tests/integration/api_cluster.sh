@@ -1,6 +1,6 @@
 #!/bin/bash
-# Uses Docker's own clients to create a cluster of three managers and a worker, and to inspect and change it.
-# `python_client NAME` imitates the API calls of a third-party tool. The helpers are defined in api/lib.sh.
+# Uses Docker's own clients to create, inspect and change a cluster of three managers and a worker. `python_client NAME`
+# imitates the API calls of a third-party tool. The helpers are defined in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apiswarm}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -195,7 +195,7 @@ check "the update completes" \
 	within 120 output_is completed docker_cli service inspect -f '{{.UpdateStatus.State}}' s2_data
 check "the other service has kept its tasks" output_is "$old_tasks" web_task_ids
 echo second >"$work_dir/page"
-check "a deploy can change a config's content, although Docker's own daemon would refuse" \
+check "a deploy can change a config's content (Docker's own daemon does not allow this)" \
 	docker_cli stack deploy -c "$work_dir/stack.yml" s2
 check "the new content is served" within 120 output_is second outside_cluster curl -s -m 5 192.168.77.4:8080
 check "the config's old version is not listed" output_is s2_page docker_cli config ls --format '{{.Name}}'
@@ -212,7 +212,7 @@ check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
 check "its network is gone" output_is "" ctl n1 network ls -q
 check "docker builds the image of the demo application (deploy/shop)" \
 	docker_cli build -q -t shop/web "$repo_dir/deploy/shop/web"
-check "the demo's stack file is deployed, using the image built in the cluster" \
+check "docker deploys the demo with that image" \
 	not output_matches "could not be accessed|error" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
 check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
 old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
@@ -255,10 +255,10 @@ check "an update based on an old version is accepted if no other client has chan
 	python_client update_from_stale_version web
 check "an update based on an old version is refused if another client has changed the service" \
 	output_matches "^500 update out of sequence" python_client conflicting_updates web
-update_10_times_at_once() {
+run_10_concurrent_updates() {
 	seq 10 | xargs -P 10 -I N "$lab_script" ctl n1 service update -d --label-add updateN=1 web
 }
-check "ten concurrent updates by swarmctl succeed" update_10_times_at_once
+check "ten concurrent updates by swarmctl succeed" run_10_concurrent_updates
 check "none of their changes is lost" \
 	output_is 10 service_field web '.Spec.Labels | keys | map(select(startswith("update"))) | length'
 check "a job runs to completion" \
@@ -281,7 +281,7 @@ check "creating a service also fails with a wrong password" \
 check "no credentials were stored" output_is "" ctl n1 registry ls -q
 check "'login' succeeds" login horse
 check "'push' succeeds" build_and_push 1
-DOCKER_CONFIG=$work_dir/no-login check "a private base image needs a login" \
+DOCKER_CONFIG=$work_dir/no-login check "a build from a private base image fails without a login" \
 	fails_with "401|unauthorized" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "the same build succeeds with the client's credentials" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "a worker pulls the private image" docker_cli service create "${fast_rollout_options[@]}" \

@@ -1,13 +1,13 @@
 #!/bin/bash
-# Checks that a service is reachable as soon as its deployment has converged. Requests are sent by service name from
-# existing tasks, and to the published port on every node.
+# Checks that a service is reachable as soon as its deployment has converged. Existing tasks connect to the service by
+# name, and an outside client connects to its published port on every node.
 # Usage: first_request.sh [DEPLOYS]. MAX_LATENCY_MS sets the latency limit; use 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_deploys=${1:-25}
-# The latency limit is scaled up on a busy machine. A higher limit can't hide a lost packet, because the client
-# (request_client.py) reports such a loss as an error.
+# The latency limit is scaled up on a busy machine. Lost packets fail the test regardless of the limit, because the
+# client (request_client.py) reports them as errors.
 MAX_LATENCY_MS=${MAX_LATENCY_MS:-900}
 
 cat >"$work_dir/caller.yml" <<'YML'

@@ -11,8 +11,9 @@ issuer_key_id() {
 	openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1
 }
 run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-# cert_is_accepted DIR N: succeeds if the manager on node number N accepts the node certificate in DIR. Only
-# operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
+# cert_is_accepted DIR N: succeeds if the manager on node number N accepts the node certificate in DIR. The function
+# calls ClusterGet, which only operators may use. The answer "permission denied" (gRPC status 7) therefore shows that
+# the certificate itself was accepted.
 cert_is_accepted() {
 	run_outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \
 		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work_dir/empty-message" \

@@ -1,7 +1,7 @@
 /*
  * A mock of manager/consensus, controlled by commands in the test's script (its "transcript").
- * Proposals and barriers normally succeed at once. After the "hold" command, each one stays pending
- * until a "commit" command. Membership changes always wait for "commit".
+ * Proposals and barriers normally succeed at once. Once the script has run "hold", each of them
+ * stays pending until the script runs "commit". Membership changes always wait for "commit".
  */
 #include "base/assert.h"
 #include "base/fs.h"

@@ -19,26 +19,26 @@ const Pb__OverviewRequest sim_overview_request = {
 
 /*
  * Whether the reply shows as many running tasks as the store has. The reply splits the running
- * tasks between two fields. During an update, `updated` counts those that run the new version.
- * `running` counts the rest.
+ * tasks between two fields. The `updated` field counts those that run the new version during an
+ * update, and the `running` field counts the rest.
  */
 static bool running_count_is_correct(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
-	int64_t reply_minus_store = 0;
+	int64_t n_in_reply = 0, n_in_store = 0;
 
 	for (size_t i = 0; i < reply->n_rows; i++)
 		for (size_t k = 0; k < reply->rows[i]->n_cells; k++)
-			reply_minus_store += reply->rows[i]->cells[k]->running +
-					     reply->rows[i]->cells[k]->updated;
+			n_in_reply += reply->rows[i]->cells[k]->running +
+				      reply->rows[i]->cells[k]->updated;
 	for (const Pb__Task *t;
 	     (t = (const Pb__Task *)store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;)
-		reply_minus_store -= task_counts_as_replica(t) &&
-				     t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
-				     store_node(s, t->node_id) != NULL &&
-				     (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
-				      t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
-	return reply_minus_store == 0;
+		n_in_store += task_counts_as_replica(t) &&
+			      t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
+			      store_node(s, t->node_id) != NULL &&
+			      (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
+			       t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
+	return n_in_reply == n_in_store;
 }
 
 /*

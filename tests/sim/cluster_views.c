@@ -1,7 +1,7 @@
 /*
  * Models each node's view of the networks: the tasks to which the node sends new connections. A
- * node applies each change after a delay, and then acknowledges it. While a node's network is
- * stuck, its changes stay pending.
+ * node applies each change after a delay, and then acknowledges it. The simulator can also make a
+ * node's networking get stuck, in which case the changes stay pending.
  */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
@@ -147,8 +147,9 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
 }
 
 /*
- * Endpoints that no client could use are ignored. An ingress endpoint always counts. Any other
- * endpoint counts only if a local container may connect to the task.
+ * Whether the node's view has a visible endpoint for the task, with the given readiness. An
+ * endpoint in the ingress network is always visible, because its clients are outside the cluster.
+ * Other endpoints are visible only if a container on this node may connect to the task.
  */
 bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
 				     const Pb__Task *t, bool ready)

@@ -68,7 +68,7 @@ static void op_apply(struct sim_disk *d, struct op *op)
 
 static void start_next_op(struct sim_disk *d);
 
-/* `should_run` is false if the simulation ended before the write could complete. */
+/* If the simulation ends first, this is called with `should_run` false, only to free `arg`. */
 static void op_on_complete(void *arg, bool should_run)
 {
 	struct completion *c = arg;

@@ -1,7 +1,7 @@
 // links: dashboard
 /*
- * Tests the parts of the dashboard's server that do no I/O: access rules, WebSocket frames, and
- * stack files that the user uploads by dragging them onto the page.
+ * Tests the parts of the dashboard's server that do no I/O: checking access, parsing WebSocket
+ * frames, and loading uploaded stack files.
  */
 #include "base/str.h"
 #include "cli/dashboard/access_control.h"

@@ -35,7 +35,7 @@ static const char node_id_text[] = "0000000000abc";
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_refcount refcount; /* held by the next two fields until they are closed */
+	struct sw_refcount refcount; /* held by `timeout` and `deferred_answer` */
 	struct sw_timer timeout;
 	struct sw_deferred deferred_answer; /* delivers the fake leader's answer to a report */
 	struct store *store;

@@ -4,7 +4,7 @@
  * Tests each field's conversion to and from Docker's JSON. The tests are transcripts in
  * data/docker_json: text files of commands and their expected output. The commands are:
  *
- *     object TYPE FIELDS     creates or replaces the object of that type, and makes it current
+ *     object TYPE FIELDS     creates an object, which becomes the current one
  *     edit FIELDS            changes the current object
  *     show [PATH...]         prints the current object as the Docker API returns it
  *     inspect [PATH...]      like `show`, but includes the fields that Docker does not have
@@ -14,6 +14,7 @@
  *     image JSON             sets the image that containers use
  *
  * Each PATH, such as Spec.Name, selects a part of the JSON to print.
+ * The test keeps only the newest object of each type.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -138,9 +139,7 @@ static void print_paths(json_t *owned_json, char *paths)
 	json_decref(owned_json);
 }
 
-/*
- * Returns a context with the objects that the transcript has created, and the given output options.
- */
+/* Combines the transcript's objects and the given output options into a context. */
 static const struct docker_json_context *make_json_context(bool include_extensions,
 							   bool include_unset)
 {

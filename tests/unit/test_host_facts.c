@@ -180,7 +180,7 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 	assert_string_equal(facts->ports[HOST_PORT_WIREGUARD].used_by,
 			    "another WireGuard interface");
 	assert_int_equal(facts->n_routes, 0);
-	assert_null(facts->missing_controllers); /* the controllers are unknown, not missing */
+	assert_null(facts->missing_controllers); /* there is no list of controllers to check */
 }
 
 static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
@@ -255,7 +255,7 @@ static void a_host_whose_facts_cannot_be_read_does_not_pass_the_check(void **sta
 	assert_int_equal(reply->n_findings, 1);
 }
 
-/* The address of eth1 has a limited lifetime (see setup), so it looks like a DHCP address. */
+/* setup() gives eth1 an address with a limited lifetime, which looks like a DHCP address. */
 static void dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_name(void **state)
 {
 	(void)state;

@@ -1,8 +1,8 @@
 // links: agent_host
 /*
- * Tests the check that decides whether a host is fit to be a cluster node. The check turns facts
- * about the host into findings. Each finding concerns one checklist item, such as "kernel", and has
- * a verdict and a message.
+ * Tests how the agent decides whether a host is fit to be a cluster node. This "host check" turns
+ * facts about the host into findings. Each finding concerns one checklist item, such as "kernel",
+ * and has a verdict and a message.
  */
 #include "agent/host/findings.h"
 
@@ -110,10 +110,6 @@ static void ports_in_use_are_reported(void **state)
 	expect_finding(&f, "ports", WARNING, "encrypted");
 }
 
-/*
- * If the manager port and the fallback port are both in use, the verdict is only a warning, because
- * a worker needs neither port.
- */
 static void the_fallback_port_is_offered_only_if_it_is_free(void **state)
 {
 	struct host_facts f = good_host();
@@ -122,6 +118,7 @@ static void the_fallback_port_is_offered_only_if_it_is_free(void **state)
 	f.ports[HOST_PORT_MANAGER_FALLBACK] = (struct host_port_status){2387, (char *)"nginx"};
 	expect_finding(&f, "ports", OK, "");
 	f.ports[HOST_PORT_MANAGER] = (struct host_port_status){2377, (char *)"dockerd"};
+	/* Both ports are now taken. That is only a warning, because a worker needs neither. */
 	expect_finding(&f, "ports", WARNING,
 		       "2377/tcp is in use by dockerd, and 2387/tcp by nginx; to run a manager");
 }

@@ -57,8 +57,8 @@ void applier_stop(struct applier *applier, void (*cb)(void *arg))
 	cb(fixture.arg);
 }
 
-static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
-			   const struct sw_error *err)
+static void ignore_applied_view(void *arg, uint64_t network_id, uint64_t version,
+				const struct sw_error *err)
 {
 	(void)arg, (void)network_id, (void)version, (void)err;
 }
@@ -98,7 +98,7 @@ static int setup(void **state)
 				.node_id = 1,
 				.underlay_address = LOCAL_ADDR,
 				.underlay_mtu = 1500,
-				.on_applied = net_on_applied};
+				.on_applied = ignore_applied_view};
 	struct sw_error err;
 	struct host_networking *net;
 
@@ -139,8 +139,8 @@ static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **sta
 	struct host_networking *net = *state;
 
 	/*
-	 * Stop watching the test machine's firewall, because a change there would make the agent
-	 * submit an extra batch.
+	 * Keep the agent from watching this machine's real firewall. Otherwise, an unrelated
+	 * firewall change could cause an extra batch.
 	 */
 	sw_close_fd(&net->nft_generation_fd);
 	net->has_legacy_iptables = false;

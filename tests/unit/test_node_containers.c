@@ -13,8 +13,8 @@
 #include "tests/unit/rpc_fixture.h"
 
 /*
- * The IDs of the two tasks. The second is a standalone container, as created by `docker run`. Its
- * name, "00", is also a prefix of both IDs, because IDs are written with leading zeros.
+ * The IDs of the two tasks. The second is a standalone container, as created by `docker run`. It is
+ * deliberately named "00", so that its name could be mistaken for a prefix of either ID.
  */
 enum { SERVICE_TASK = 1, STANDALONE_TASK, N_TASKS = STANDALONE_TASK };
 
@@ -221,9 +221,9 @@ static void containers_are_selected_by_name_or_by_id_prefix(void **state)
 static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
-	 * After each request, the test emits these events. It increments the exit code before each
-	 * one. The N in "done N" is the exit code in the reply, so it shows how many events
-	 * preceded the reply.
+	 * After each request, the test emits these four events. In the expected results, "done N"
+	 * means that the reply was sent after N of them. To find N, the test uses the container's
+	 * exit code as an event counter, since the reply includes that code.
 	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,
 						 TASK_EVENT_DESTROY};

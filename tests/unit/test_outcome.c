@@ -160,7 +160,7 @@ static void scaling_up_a_stable_service_needs_no_monitor_period(void **state)
 	add_running_task(&f, 0, START_MS - 5000);
 	add_running_task(&f, 1, START_MS);
 	assert_true(outcome_has_converged(&f.observed, &f.service));
-	f.tasks[0].revision_id = 6; /* the task that has stayed up belongs to another revision */
+	f.tasks[0].revision_id = 6; /* now the stable task belongs to an older revision */
 	assert_false(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
@@ -303,8 +303,9 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
 			ordered_map_set(&observed.tasks, ordered_map_id_key(k), tasks[k]);
 		}
-		outcome = outcome_has_failed(&observed, s) ? FAILED
-							   : outcome_has_converged(&observed, s);
+		outcome = outcome_has_failed(&observed, s)      ? FAILED
+			  : outcome_has_converged(&observed, s) ? CONVERGED
+								: WAITING;
 		if (outcome != rows[i].outcome ||
 		    outcome_count_tasks(&observed, s).n_running != rows[i].n_running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,

@@ -30,7 +30,7 @@ enum { PIECE_SIZE = 128 << 10, N_PIECES = 64 };
 
 static struct {
 	struct world *world; /* the current test's event loop, RPC server and client */
-	/* Keeps the worlds, which are never freed (see main), from being reported as leaks. */
+	/* Worlds are never freed (see main). These pointers keep the leak checker quiet. */
 	struct world *all_worlds[3];
 	size_t n_worlds;
 	atomic_uint n_queue_overflows; /* how many times the send queue was full */
@@ -230,8 +230,9 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/*
-	 * The thread that reports images reads the store, so wait for a report to finish before
-	 * closing the store. The callback runs only after that thread has exited.
+	 * A background thread may still be reading the store to report its images to the manager.
+	 * Before closing the store, request a report and wait for it: its callback runs only after
+	 * that thread has exited.
 	 */
 	peers_report_images(peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
@@ -397,12 +398,13 @@ static void an_image_is_reported_to_the_manager_and_can_be_pulled_by_another_nod
 	run_until(w, &w->n_ended_client_calls, 2);
 
 	/*
-	 * Let the target report its new image now, so that all later reports come from the source.
+	 * Flush the target node's report of its new image, so that the checks below see only the
+	 * source node's reports.
 	 */
 	peers_report_images(target_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 2);
 
-	/* If the store can't be read, nothing is sent, because an empty report would be wrong. */
+	/* If the store can't be read, the node sends nothing rather than an empty report. */
 	sw_buf_reset(&fixture.report_log);
 	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
 	rename_table(source_dir, "images", "hidden");

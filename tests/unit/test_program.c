@@ -46,7 +46,7 @@ static void the_error_includes_the_name_of_a_missing_program(void **state)
 	assert_non_null(strstr(err.msg, argv[0]));
 }
 
-static void the_error_quotes_stderr(void **state)
+static void the_error_includes_what_the_program_wrote_to_stderr(void **state)
 {
 	char *noisy_argv[] = {"sh", "-c", "printf broken >&2; exit 1", NULL},
 	     *silent_argv[] = {"false", NULL};
@@ -65,7 +65,7 @@ int main(void)
 		cmocka_unit_test(large_input_and_output_do_not_cause_a_deadlock),
 		cmocka_unit_test(output_is_limited_to_16_mib),
 		cmocka_unit_test(the_error_includes_the_name_of_a_missing_program),
-		cmocka_unit_test(the_error_quotes_stderr),
+		cmocka_unit_test(the_error_includes_what_the_program_wrote_to_stderr),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -113,7 +113,7 @@ static Pb__Node *node_from_json(const json_t *json)
 	return n;
 }
 
-/* Replaces "nodeid-1" in `expr` with the text form of ID 1. The caller frees the result. */
+/* Replaces SwarmKit's "nodeid-1" in `expr` with our node's ID. The caller frees the result. */
 static char *translate_node_id(const char *expr)
 {
 	const char *match = strstr(expr, "nodeid-1");
@@ -367,8 +367,8 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 }
 
 /*
- * Stores only the service's revision, not the service itself. A revision is one version of a
- * service's task spec. Here, the service and its revision have the same ID.
+ * These tests need no service objects, so a service is represented only by its revision (a version
+ * of its task spec). The revision's ID doubles as the service's ID.
  */
 static void add_service(struct fixture *f, const char *name, const json_t *json)
 {

@@ -132,16 +132,16 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 static void values_at_and_beyond_the_ustar_limits_survive_a_round_trip(void **state)
 {
 	(void)state;
-	for (unsigned excess = 0; excess <= 1; excess++) {
-		sw_autofree char *name = sw_asprintf("%0*d", 100 + (int)excess, 1);
+	for (unsigned over_limit = 0; over_limit <= 1; over_limit++) {
+		sw_autofree char *name = sw_asprintf("%0*d", 100 + (int)over_limit, 1);
 
 		assert_round_trips(
 			&(struct img_tar_entry){.type = '2', .path = name, .target = name});
 		assert_round_trips(&(struct img_tar_entry){.type = '0',
 							   .path = "a",
-							   .size = 077777777777ULL + excess,
-							   .uid = 07777777 + excess,
-							   .gid = 07777777 + excess});
+							   .size = 077777777777ULL + over_limit,
+							   .uid = 07777777 + over_limit,
+							   .gid = 07777777 + over_limit});
 	}
 }
 

@@ -19,8 +19,6 @@
 
 #include <cmocka.h>
 
-enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
-
 static struct {
 	unsigned n_streams;
 	bool stream_canceled;
@@ -80,20 +78,23 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 	return 0;
 }
 
-/*
- * Reports a running task. If `task_id` is END_OF_SNAPSHOT, reports the end of the snapshot instead.
- */
-static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t task_id)
+static void send_end_of_snapshot(const struct client_stream_ops *ops, void *arg)
+{
+	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
+
+	event.action = PB__WATCH_EVENT__ACTION__SYNC;
+	ops->on_message(&event.base, arg);
+}
+
+static void send_running_task(const struct client_stream_ops *ops, void *arg, uint64_t task_id)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 	Pb__Task t = PB__TASK__INIT;
 
-	event.action = task_id != END_OF_SNAPSHOT ? PB__WATCH_EVENT__ACTION__PUT
-						  : PB__WATCH_EVENT__ACTION__SYNC;
+	event.action = PB__WATCH_EVENT__ACTION__PUT;
 	event.id = t.id = task_id;
 	t.state = PB__TASK_STATE__TASK_RUNNING;
-	if (task_id != END_OF_SNAPSHOT)
-		event.object.len = msg_pack(&t.base, &event.object.data);
+	event.object.len = msg_pack(&t.base, &event.object.data);
 	ops->on_message(&event.base, arg);
 	free(event.object.data);
 }
@@ -124,18 +125,18 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 	assert_int_equal(m, METHOD_Watch);
 	assert_int_equal(((const Pb__WatchRequest *)request)->node_id, 7);
 	if (fake.n_streams++ == 0 || fake.every_stream_breaks) {
-		send_task(ops, arg, 1);
-		send_task(ops, arg, 2);
-		send_task(ops, arg, END_OF_SNAPSHOT);
+		send_running_task(ops, arg, 1);
+		send_running_task(ops, arg, 2);
+		send_end_of_snapshot(ops, arg);
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
 	fake.stream_canceled = false;
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__PUT, PB__TASK_STATE__TASK_SHUTDOWN);
-	assert_false(fake.stream_canceled); /* the snapshot is incomplete */
+	assert_false(fake.stream_canceled); /* the CLI must wait for the whole snapshot */
 	if (fake.task_remains)
-		send_task(ops, arg, 2);
+		send_running_task(ops, arg, 2);
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__REMOVE, PB__TASK_STATE__TASK_RUNNING);
-	send_task(ops, arg, END_OF_SNAPSHOT);
+	send_end_of_snapshot(ops, arg);
 	for (; !fake.stream_canceled; fake_now_ms += ops->tick_ms, fake.n_ticks++)
 		ops->on_tick(arg);
 	return 0;

@@ -4,8 +4,8 @@ import { copyableCommand, html, setChildren } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
-// The pane gets its list of tasks from the manager's Explain method, which returns at most this many. The choice
-// "All tasks" is offered only for services with fewer tasks.
+// The pane gets its list of tasks from the manager's Explain method, which returns at most this many. The menu offers
+// "All tasks" only if the service is below this limit.
 const TASKS_MAX = 100;
 
 /**

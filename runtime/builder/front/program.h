@@ -121,5 +121,8 @@ int bld_heredoc_index(const struct bld_ast_node *node, size_t arg_index);
  */
 int bld_stage_find(const struct bld_program *p, const char *name, size_t n_stages_to_search);
 
-/** Parses a non-negative duration such as "1m30s". The errors are worded as in Go. */
+/**
+ * Parses a non-negative duration such as "1m30s". Error messages match those of Go's
+ * time.ParseDuration.
+ */
 int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err) SW_MUST_CHECK;
