@@ -139,12 +139,16 @@ static size_t choose_rows_to_show(const struct board_row *rows, size_t n, size_t
 {
 	size_t n_shown = 0;
 
-	for (int converged = 0; converged <= 1; converged++)
-		for (size_t i = 0; i < n && n_shown < max_rows; i++)
-			if (rows[i].converged == (converged == 1)) {
-				is_shown[i] = true;
-				n_shown++;
-			}
+	for (size_t i = 0; i < n && n_shown < max_rows; i++)
+		if (!rows[i].converged) {
+			is_shown[i] = true;
+			n_shown++;
+		}
+	for (size_t i = 0; i < n && n_shown < max_rows; i++)
+		if (rows[i].converged) {
+			is_shown[i] = true;
+			n_shown++;
+		}
 	return n_shown;
 }
 

@@ -10,7 +10,10 @@
 
 struct build_request {
 	Pb__BuildStart *start; /* owned; contexts[0] is the main context */
-	/* One file list for each of start->contexts. The list is empty for an image context. */
+	/*
+	 * files[i] lists the files of start->contexts[i]. The list is empty if that context comes
+	 * from an image.
+	 */
 	struct build_context_files *files;
 	bool live_progress; /* redraw the progress display in place (needs a terminal) */
 	bool quiet;         /* show only warnings */
@@ -42,8 +45,8 @@ void build_append_string(char ***list, size_t *n, const char *text);
 int build_read_inputs(struct build_request *b, const char *context_dir, const char *dockerfile,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends the request and its files, and shows the progress until the build ends. Unless `ret` is
- * NULL, sets *ret to a summary of the image; free it with msg_free.
+ * Sends the request and its files, and shows the progress until the build ends. Sets *ret to a
+ * summary of the image, which the caller frees with msg_free. `ret` may be NULL.
  */
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err) SW_MUST_CHECK;

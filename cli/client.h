@@ -78,10 +78,10 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
 			   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Opens another channel on the client's loop. The channel connects to this host's manager or, if a
- * context is in use, to one of the context's managers. `attempt` selects which one: increment it to
- * try the next manager. Calls fail immediately while the chosen manager is down. *ret_name is set
- * to the manager's name, for use in messages. The caller closes the channel and frees the name.
+ * Opens another channel on the client's loop. Without a context, the channel connects to this
+ * host's manager. With a context, `attempt` selects one of the listed managers; increment it to try
+ * the next. Calls fail immediately while the chosen manager is down. *ret_name is set to the
+ * manager's name, for use in messages. The caller closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 

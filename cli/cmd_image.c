@@ -65,9 +65,9 @@ static bool matches_name_argument(const struct cli *cli, const char *full_name)
  * Checks the image against each `--filter reference=PATTERN`, and returns the first pattern that
  * matches, or "" if none does.
  *
- * This is how wildcards are supported, since the general filtering code (filter.c) knows nothing
- * about them. The caller stores the pattern itself in the row's "Reference" field. That field then
- * equals the filter's value, so filter.c keeps the row.
+ * The caller stores the result in the row's "Reference" field. filter.c does not understand
+ * wildcards, but it keeps a row whose field equals the filter's value. Returning the pattern itself
+ * therefore makes a matching image pass the filter.
  */
 static const char *matching_reference_pattern(const struct cli *cli, const char *full_name)
 {

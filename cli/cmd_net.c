@@ -258,12 +258,11 @@ static void append_count(struct sw_buf *b, size_t n, const char *singular, const
 static int fail_if_any_problems(const struct report *r, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
-	/* append_count puts the number of failures in front, as in "2 of 9 probes failed". */
-	sw_autofree char *failed_text = sw_asprintf("of %zu probe%s failed", r->n_tried_probes,
-						    r->n_tried_probes == 1 ? "" : "s");
 	int rc = 0;
 
-	append_count(&b, r->n_failed_probes, failed_text, failed_text);
+	if (r->n_failed_probes > 0)
+		sw_buf_addf(&b, "%zu of %zu probe%s failed", r->n_failed_probes, r->n_tried_probes,
+			    r->n_tried_probes == 1 ? "" : "s");
 	append_count(&b, r->n_unprobed_ports, "port could not be probed",
 		     "ports could not be probed");
 	append_count(&b, r->n_unresponsive_nodes, "node did not answer", "nodes did not answer");

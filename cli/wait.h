@@ -7,9 +7,9 @@
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Waits until each service is running according to its spec, and each job has completed. Pass
- * either `stack_id` or `service_id`, and 0 for the other. Set `rollback_requested` if the user
- * asked for a rollback, so that a completed rollback counts as success.
+ * Waits until each service is running according to its spec, and each job has completed. Exactly
+ * one of `stack_id` and `service_id` must be nonzero. Set `rollback_requested` if the user asked
+ * for a rollback, so that a completed rollback counts as success.
  *
  * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. Returns SW_EPRECOND if a
  * service, an update or a job fails. A paused or rolled-back update also sets the command's exit

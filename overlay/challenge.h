@@ -1,8 +1,9 @@
 /**
  * Helps to reset a TCP connection that the client believes is still open. A reset is valid only if
- * it has the right sequence number. We therefore send the client a second SYN-ACK, which is invalid
- * on an open connection. The client's kernel replies with a "challenge ACK" (RFC 5961) that reveals
- * the current sequence numbers. Our SYN-ACK does not affect this host's connection tracking.
+ * it has the right sequence number. To learn that number, we send the client a SYN-ACK, which it
+ * does not expect on an open connection. The client's kernel replies with a "challenge ACK" (RFC
+ * 5961) that reveals the current sequence numbers. Our SYN-ACK does not affect this host's
+ * connection tracking.
  */
 #pragma once
 

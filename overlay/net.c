@@ -103,9 +103,9 @@ bool net_is_removing(const struct host_networking *net, uint64_t id, enum remova
 }
 
 /*
- * A network must wait while another network with the same VNI is being removed. If an earlier run
- * of the agent left a network behind, its VNI is unknown and is recorded as 0. Removing such a
- * network blocks every overlay network.
+ * A network must wait while another network with the same VNI is being removed. We don't know the
+ * VNIs of networks that an earlier run of the agent left behind, and record them as 0. While such a
+ * network is being removed, all overlay networks must wait.
  */
 bool network_is_blocked_by_removal(const struct host_networking *net, const struct network *network)
 {
@@ -218,9 +218,9 @@ static void maybe_submit_batch(struct host_networking *net)
 	if (net->batch_running || net->closing || !net->dirty)
 		return;
 	/*
-	 * Wait until the caller has said what to keep, by calling net_sandbox_adopt or
-	 * net_remove_leftovers. Submitting a batch sooner would remove the ports that the agent
-	 * published before it restarted.
+	 * Just after an agent restart, the desired state is still empty, and applying it would
+	 * remove the ports that are already published. Wait until the agent calls net_sandbox_adopt
+	 * or net_remove_leftovers.
 	 */
 	if (!net->leftovers_removed && net->n_queued_removals == 0 &&
 	    ordered_map_count(&net->networks) == 0 && ordered_map_count(&net->sandboxes) == 0)
@@ -234,7 +234,10 @@ static void maybe_submit_batch(struct host_networking *net)
 	batch_add_networks(net, batch);
 	batch_add_sandboxes(net, batch);
 	if (batch->update_all_sandboxes) {
-		/* This batch deletes the rules that refer to the namespaces queued for removal. */
+		/*
+		 * A namespace can be removed only when no rule refers to it. This batch deletes
+		 * such rules, so the queued removals can follow it.
+		 */
 		net->removals_after_batch = take_ptr(&net->queued_removals);
 		net->n_removals_after_batch = net->n_queued_removals;
 		net->n_queued_removals = net->cap_queued_removals = 0;
@@ -361,8 +364,8 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 }
 
 /*
- * Records a finished cleanup batch. A sandbox that had to wait for one of the batch's removals is
- * still marked dirty, so the next batch includes that sandbox.
+ * Records a finished cleanup batch. Some sandboxes may have been waiting for its removals. They are
+ * still marked dirty, so scheduling another batch is enough to set them up.
  */
 static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 {

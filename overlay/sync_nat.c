@@ -1,6 +1,7 @@
 /*
- * Loads the host's NAT rules, and ends the UDP flows that the new rules would send elsewhere. This
- * code runs on an applier thread, which executes batches of network changes.
+ * Loads the host's NAT rules. The kernel keeps sending an existing UDP flow to its old destination
+ * even after the rules change, so such stale flows are ended here too. This code runs on one of the
+ * two applier threads, which execute batches of network changes.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -61,8 +62,8 @@ static bool publishes_udp(const struct sync_batch *batch)
 }
 
 /*
- * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
- * rules have changed.
+ * Ends the stale UDP flows after the rules have changed. This is needed only if the old or the new
+ * rules publish a UDP port.
  */
 static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch *batch,
 			       struct sw_error *err)
@@ -80,9 +81,9 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 }
 
 /*
- * Loads the NAT rules. The base commands recreate the tables, and the port commands fill them. The
- * tables are recreated only if the base commands have changed or another program has modified the
- * tables.
+ * Loads the NAT rules. `base_commands` recreate the tables, and `port_commands` add the rules for
+ * the published ports. The tables are recreated only if the base commands have changed or another
+ * program has modified the tables.
  */
 static int load_nat(struct sync_context *ctx, const struct sync_batch *batch,
 		    const struct sw_buf *base_commands, const struct sw_buf *port_commands,

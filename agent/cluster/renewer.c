@@ -340,8 +340,9 @@ static void schedule_renewal(struct renewer *r)
 }
 
 /*
- * The timer fires at least once a minute to check whether a renewal is due, because the wall clock
- * can jump and the host can be suspended. It also fires after a failure or a change of role.
+ * Checks whether a renewal is due. One long timer would be unreliable, because the wall clock can
+ * jump and the host can be suspended, so this check runs at least once a minute. It also runs after
+ * a failure or a change of role.
  */
 static void renewer_on_timer(struct sw_timer *t)
 {
@@ -406,7 +407,7 @@ void renewer_set_role(struct renewer *r, Pb__NodeRole role)
 
 void renewer_stop(struct renewer *r)
 {
-	free(take_ptr(&r->roots)); /* another cluster will have different roots */
+	free(take_ptr(&r->roots)); /* the node may join a different cluster next */
 	r->cert_rejected = false;
 	sw_timer_stop(&r->timer);
 }

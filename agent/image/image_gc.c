@@ -10,15 +10,15 @@
  * three kinds fits within its size limit. Trimming examines every file, so it is done at most once
  * per INTERVAL_MS.
  *
- * The watermark is a configured limit on disk usage. If usage of the file system that holds the
- * images exceeds the watermark, the collector frees space until usage is HEADROOM_PERCENT below the
- * watermark. The collector first removes all leftovers and empties the build cache, except for
- * cache directories in use. Then it removes images, oldest first.
+ * The watermark is a configured limit on disk usage. It applies to the file system that holds the
+ * images. When the watermark is exceeded, the collector frees space until usage is HEADROOM_PERCENT
+ * below it. The collector first removes all leftovers and empties the build cache, except for cache
+ * directories in use. Then it removes images, oldest first.
  *
  * An image is kept if a container uses it, or if the current or previous revision of a service
  * refers to it. A tagged image that was built or loaded in the cluster may not be in any registry,
- * so it is removed only if another node keeps a copy. The collector must ask a manager about
- * revisions and copies. If no manager answers, all images are kept.
+ * so it is removed only if another node keeps a copy. The collector asks a manager which images the
+ * services need, and which images other nodes keep. If no manager answers, all images are kept.
  */
 #include "agent/image/image_gc.h"
 

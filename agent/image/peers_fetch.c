@@ -33,11 +33,7 @@ struct peer_request {
 	struct peers *peers;
 	const char *peer_address;
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
-	/*
-	 * Points to the pull's cancellation flag. To cancel just this layer's transfer, the thread
-	 * sets the pointer to NULL.
-	 */
-	const atomic_bool *cancel;
+	const atomic_bool *cancel; /* becomes true when the whole pull is canceled */
 	/* the answer */
 	bool done;
 	struct sw_error err;
@@ -49,6 +45,7 @@ struct peer_request {
 	struct sw_list pieces;
 	size_t queued_bytes;
 	bool paused;
+	bool abandoned; /* the pull thread no longer wants this layer */
 };
 
 static const struct rpc_method find_method = {
@@ -224,7 +221,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 				rc = sw_fail(err, SW_EUNAVAIL, "the node sent nothing for %d s",
 					     PEERS_STALL_TIMEOUT_MS / 1000);
 			if (rc < 0) {
-				req.cancel = NULL;         /* abandons the layer */
+				req.abandoned = true;
 				uv_async_send(&p->wakeup); /* the loop then ends the call */
 			}
 			wait_briefly(p);
@@ -237,7 +234,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 		last_data_at_ms = sw_mono_ms();
 		pthread_mutex_lock(&p->lock);
 		if (rc < 0)
-			req.cancel = NULL;
+			req.abandoned = true;
 	}
 	drop_pieces(&req);
 	pthread_mutex_unlock(&p->lock);
@@ -305,7 +302,10 @@ static void layer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	struct peer_request *req = arg;
 	struct piece *piece;
 
-	/* Empty pieces would fill the queue without ever reaching QUEUED_BYTES_MAX. */
+	/*
+	 * Drop empty pieces. They don't count toward QUEUED_BYTES_MAX, so they could pile up
+	 * without limit.
+	 */
 	if (d->data.len == 0)
 		return;
 	piece = sw_alloc(sizeof *piece + d->data.len);
@@ -380,7 +380,7 @@ static void resume_or_cancel_layers(struct peers *p)
 
 		if (req->stream == NULL)
 			continue;
-		if (req->cancel == NULL || atomic_load(req->cancel)) {
+		if (req->abandoned || atomic_load(req->cancel)) {
 			rpc_stream_cancel(req->stream);
 		} else if (req->paused && req->queued_bytes < QUEUED_BYTES_MAX / 2) {
 			req->paused = false;

@@ -227,12 +227,12 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 }
 
 /*
- * Applies a resource setting that appears directly under the service, such as `cpus`, by storing
- * its `value` in *field.
+ * Stores `value` in *field. The value comes from `key`, a resource setting directly under the
+ * service, such as `cpus`.
  *
- * The same resource may also be set under deploy.resources, as `deploy_key`. In that case,
- * `deploy_text` is the text found there, *field already holds its value, and the two values must
- * agree. Otherwise `deploy_text` is NULL.
+ * `deploy_key` names the equivalent setting under deploy.resources, and `deploy_text` is its text,
+ * or NULL if it is absent. If that setting is present, *field already holds its value, and `value`
+ * must match.
  */
 static void set_resource_field(struct converter *c, const struct yaml_node *service,
 			       const char *key, uint64_t value, const char *deploy_text,

@@ -111,7 +111,8 @@ static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent
 }
 
 /*
- * Appends a value and a newline. The caller has already appended "-" (if `after_dash`) or "key:".
+ * Appends a value and a newline. The caller has already begun the line: with "-" if `after_dash` is
+ * true, and with "key:" otherwise.
  */
 static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {

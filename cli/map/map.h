@@ -58,8 +58,8 @@ json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
 int map_from_json(const struct map *map, const json_t *j, void *message,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sets *ret to a copy of `stored` with a Docker client's changes applied. The changes are the
- * differences between `j` and the JSON form of `stored`. Fields that have no JSON equivalent keep
+ * Applies a Docker client's update. `j` is the client's edited version of the message `stored`.
+ * Sets *ret to a copy of `stored` with the same edits. Fields that have no JSON equivalent keep
  * their stored values (proto/msg_merge.h).
  */
 int map_merge_from_json(const struct map *map, const json_t *j, const void *stored, void *ret,

@@ -84,7 +84,8 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 			break;
 		json_array_append_new(events, event_to_json(e));
 		/* Once one line does not fit, all later ones are omitted too. */
-		n_omitted += n_omitted > 0 || !add_line_if_it_fits(&text, e);
+		if (n_omitted > 0 || !add_line_if_it_fits(&text, e))
+			n_omitted++;
 	}
 	if (n_omitted > 0)
 		sw_buf_addf(&text, "and %zu more\n", n_omitted);

@@ -38,7 +38,7 @@ static void measure_loads(struct load_table *table, const struct store *s,
 			  const Pb__Revision *r, int64_t now_ms)
 {
 	struct store_iter it = {0};
-	uint64_t n_moving = 0, n_without_node = svc->spec->replicas;
+	uint64_t n_moving = 0, n_unplaced_replicas = svc->spec->replicas;
 
 	table->loads = sw_new_n(struct node_load, store_count(s, PB__KIND__KIND_NODE) + 1);
 	for (const struct store_object *object;
@@ -57,12 +57,12 @@ static void measure_loads(struct load_table *table, const struct store *s,
 			continue;
 		if (t->moving)
 			n_moving++;
-		else if (n_without_node > 0)
-			n_without_node--;
+		else if (n_unplaced_replicas > 0)
+			n_unplaced_replicas--;
 		if (l != NULL && !t->moving)
 			l->n_tasks++;
 	}
-	table->n_in_transit = n_moving < n_without_node ? n_moving : n_without_node;
+	table->n_in_transit = n_moving < n_unplaced_replicas ? n_moving : n_unplaced_replicas;
 }
 
 /*
@@ -92,12 +92,12 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 }
 
 /*
- * Chooses a task to move off the node. Tasks that started after `latest_start_ms` are too young to
- * move; *ret_retry_at_ms is lowered to the time when the first of them will be old enough. Of the
- * other tasks, the youngest is chosen, because it has the least state to lose.
+ * Chooses a task to move off the node. Only tasks that have run for `min_uptime_ms` qualify. Among
+ * these, the newest is chosen, because it has the least state to lose. If a task does not qualify
+ * yet, *ret_retry_at_ms is lowered to the time when it will.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
-				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,
+				   int64_t now_ms, const uint64_t *chosen, size_t n_chosen,
 				   int64_t *ret_retry_at_ms, int64_t min_uptime_ms)
 {
 	const Pb__Task *best = NULL;
@@ -108,7 +108,7 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
 			continue;
 		/* `running_ms` is the time at which the task first ran. */
-		if (t->running_ms > latest_start_ms) {
+		if (t->running_ms > now_ms - min_uptime_ms) {
 			*ret_retry_at_ms = t->running_ms + min_uptime_ms < *ret_retry_at_ms
 						   ? t->running_ms + min_uptime_ms
 						   : *ret_retry_at_ms;
@@ -136,7 +136,9 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	    p->uses_binpack(s, r->task))
 		return 0;
 	measure_loads(&table, s, p, svc, r, now_ms);
-	/* The scheduler will place the tasks in transit on the emptiest nodes. */
+	/*
+	 * Count the moves that are already under way, assuming that they go to the emptiest nodes.
+	 */
 	for (uint64_t i = 0; i < table.n_in_transit; i++) {
 		find_extremes(&table, &fullest, &emptiest);
 		if (emptiest != NULL)
@@ -148,8 +150,8 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		find_extremes(&table, &fullest, &emptiest);
 		if (fullest == NULL || emptiest == NULL || fullest->n_tasks < emptiest->n_tasks + 2)
 			break;
-		t = choose_task(s, svc, fullest->node_id, now_ms - min_uptime_ms, ret_task_ids, n,
-				ret_retry_at_ms, min_uptime_ms);
+		t = choose_task(s, svc, fullest->node_id, now_ms, ret_task_ids, n, ret_retry_at_ms,
+				min_uptime_ms);
 		if (t == NULL)
 			break;
 		ret_task_ids[n++] = t->id;

@@ -38,9 +38,9 @@ struct orch_placement {
 
 /**
  * Plans how to spread a replicated service evenly over the nodes. Selects up to `max_moves` running
- * tasks to move, and writes their IDs to `ret_task_ids`. A task is not moved until it has run for
- * `min_uptime_ms`. If a task is still too young, *ret_retry_at_ms is lowered to the time at which
- * it will be old enough. Returns the number of tasks selected. Selects nothing if the service is
+ * tasks to move, and writes their IDs to `ret_task_ids`. Tasks that have run for less than
+ * `min_uptime_ms` are skipped, and *ret_retry_at_ms is lowered to the time when the first of them
+ * becomes old enough. Returns the number of tasks selected. Selects nothing if the service is
  * bin-packed, has placement preferences, or stores data on its nodes.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
@@ -63,9 +63,9 @@ void orch_on_change(struct orch *o, const struct store_change *c);
 void orch_reset(struct orch *o);
 
 /**
- * Reconciles the services that have changed or are due at the transaction's time. Uses `rng` to
- * generate IDs. Stops after changing about `max_changes` stored objects, or after checking a
- * limited number of services. Returns true if there is more to do now.
+ * Reconciles each service that has changed or whose timer has expired. The current time comes from
+ * `tx`. Uses `rng` to generate IDs. Stops after changing about `max_changes` stored objects, or
+ * after checking a limited number of services. Returns true if there is more to do now.
  */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_changes);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */

@@ -188,9 +188,9 @@ static void arrange_nodes(struct overview *o, const struct ordered_map *nodes_wi
 }
 
 /*
- * Tells the tally which column each node is in. If a node moves to another column, its tasks are
- * recounted. If more than `max_tasks` tasks have been recounted, this function stops early and
- * returns false.
+ * Tells the tally which column each node is in. When a node changes columns, its tasks have to be
+ * recounted. To limit the work per call, this function stops once it has recounted more than
+ * `max_tasks` tasks. Returns true if all nodes were assigned.
  */
 static bool assign_columns(struct overview *o, size_t max_tasks)
 {
@@ -220,8 +220,9 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 	if (!o->services_sorted)
 		sort_services(o);
 	/*
-	 * The verdicts can be computed only after the tasks of all nodes have been counted. The
-	 * verdicts in turn determine which nodes get columns of their own.
+	 * Columns are assigned twice. The first assignment counts every node's tasks, so that
+	 * arrange_services can find the failing ones. Nodes with failing tasks may then get columns
+	 * of their own, so a second assignment is needed.
 	 */
 	if (!assign_columns(o, max_tasks))
 		return NULL;

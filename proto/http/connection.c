@@ -75,8 +75,8 @@ static void connection_read(struct http_connection *c)
 		sw_buf_add(&c->in, bytes, (size_t)n);
 	/*
 	 * The whole head (the request line and headers) must arrive within one timeout period.
-	 * After the head, each read restarts the timeout: the timer is stopped here, and the next
-	 * step sets it again.
+	 * For the body, the timeout restarts after each read: we stop the timer here, and
+	 * connection_on_step starts it again.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->timeout_timer);
@@ -216,9 +216,8 @@ static void connection_update_poll_and_timeout(struct http_connection *c)
 {
 	const struct http_request *r = c->request;
 	/*
-	 * libuv has no hang-up event: it reports a hang-up through whichever events are being
-	 * watched. So when we are not reading, we watch for urgent data, just to be notified of
-	 * hang-ups.
+	 * libuv reports a hang-up only if we are watching for at least one event. While we are not
+	 * reading, we therefore watch for urgent data (UV_PRIORITIZED), which HTTP never uses.
 	 */
 	int events = !c->eof && c->in.len < IN_MAX_BYTES ? UV_READABLE : UV_PRIORITIZED;
 
@@ -259,8 +258,8 @@ static void connection_close(struct http_connection *c)
 }
 
 /*
- * Called when all output has been written. The next request is not parsed until this point.
- * Otherwise a client could fill the output queue by sending requests without reading the responses.
+ * Called when all output has been written. Only now do we begin the next request, so that a client
+ * can't fill the output queue by sending requests without reading the responses.
  */
 static void connection_on_drained(struct http_connection *c)
 {

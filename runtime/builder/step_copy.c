@@ -212,10 +212,9 @@ static char *url_file_name(const char *url)
 {
 	sw_autofree char *path = sw_strndup(url, strcspn(url, "?#"));
 	const char *slash = strrchr(path, '/');
-	/* A slash among the first 8 characters is taken to be part of "https://". */
-	bool has_no_name = slash == NULL || slash[1] == 0 || slash - path < 8;
+	bool has_path = slash != NULL && (size_t)(slash - path) >= strlen("https://");
 
-	return has_no_name ? NULL : sw_strdup(slash + 1);
+	return has_path && slash[1] != 0 ? sw_strdup(slash + 1) : NULL;
 }
 
 static int verify_checksum(struct step *s, const struct download *download, const char *url)
@@ -477,8 +476,8 @@ int step_execute_copy(struct step *s)
 	if (rc == 0)
 		rc = fill_cache_key(s, &c);
 	/*
-	 * With --link, the files are copied into an empty file system. --link is ignored if --chown
-	 * is given, because looking up the owner may require the image's /etc/passwd.
+	 * With --link, the files are copied into an empty file system. The flag is ignored if
+	 * --chown is given, because looking up the owner may require the image's /etc/passwd.
 	 */
 	if (rc == 0)
 		rc = step_add_layer(

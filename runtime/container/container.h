@@ -113,8 +113,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 int rt_start(struct rt_container *c, rt_done_fn done, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends the stop signal now and SIGKILL after the grace period. Pass 0 for `signal` or -1 for
- * `grace_ms` to use the value from the spec or the image. The exit is reported to on_exit. A second
+ * Sends the stop signal now and SIGKILL after the grace period. If `signal` is 0 or `grace_ms` is
+ * -1, that value is taken from the spec or the image. The exit is reported to on_exit. A second
  * call restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);

@@ -78,9 +78,9 @@ enum {
 	RT_POLL_MAX_MS = 1000       /* the longest interval */
 };
 /**
- * Kills the container's leftover processes. Returns false if there are none. On a worker thread,
- * `pid_fd` must be a duplicate of c->pid_fd: the event loop may close the original at any time, and
- * that descriptor number may then be reused for another container.
+ * Kills the container's leftover processes. Returns false if there are none. `pid_fd` is a pidfd
+ * for the main process. A worker thread must pass a dup() of c->pid_fd, because the event loop may
+ * close the original and reuse its number for another container.
  */
 bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd);
 
@@ -111,8 +111,8 @@ struct rt_op {
 	struct img_image *image;
 	pid_t pid;
 	/*
-	 * The remaining fields are private to ops.c. The two pidfds are duplicates, because the
-	 * event loop may close the originals at any time.
+	 * The remaining fields are private to ops.c. The operation has its own copies of the
+	 * container's pidfds, because the event loop may close the originals at any time.
 	 */
 	int pid_fd;      /* a pidfd for the container's main process */
 	int shim_pid_fd; /* a pidfd for the shim */

@@ -1,5 +1,5 @@
 # For `promtool test rules`: a cluster is healthy for 15 minutes, and then has every problem at once.
-# In the values, A+0x15 is promtool's notation for the value A followed by 15 repeats of it.
+# In promtool's notation, A+0x15 means "start at A, then add 0 fifteen times", so the value stays at A for 15 minutes.
 rule_files: [../../deploy/prometheus/swarm.rules.yml]
 tests:
   - interval: 1m

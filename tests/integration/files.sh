@@ -131,7 +131,7 @@ check "a service is created with -e HOSTNAME, which is unset on the client" \
 check "the task has no HOSTNAME, not even from the node or the image" output_is "" task_env_value bare HOSTNAME
 check "other variables are set" output_is 1 task_env_value bare B
 printf '{{.Service.Labels.none}}' | ctl n1 config create --template-driver golang late - >/dev/null
-check "a service can be created with a template that fails only when it is expanded" \
+check "a service is accepted if the error in its template appears only during expansion" \
 	ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late \
 	busybox sleep 100000
 check "the node rejects the task and gives the reason" \

@@ -73,7 +73,7 @@ task_pid() { # prints the pid of the init process of the global task on n1
 		awk '$1 == "n1" { print $2; exit }')
 	list_containers n1 | awk -v id="$id" '$1 == id { print $2 }'
 }
-has_new_process() { # PID: succeeds if the task has a new process, outside the host's network namespace
+has_new_process() { # OLD_PID: succeeds if the task has a new process, outside the host's network namespace
 	local new_pid
 	new_pid=$(task_pid)
 	[ -n "$new_pid" ] && [ "$new_pid" != "$1" ] &&

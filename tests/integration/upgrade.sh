@@ -2,8 +2,8 @@
 # Tests upgrades and downgrades of a cluster under a steady load. The nodes are upgraded one by one, then downgraded all
 # at once, and then upgraded again. Finally, the test upgrades the cluster's data format. After that, a downgrade is
 # impossible.
-# The old and new releases are both built from this source tree. In the new release, proto/format_version.c is
-# compiled differently, so that changing the placement strategy requires format version 0.2.
+# The old and new releases are both built from this source tree. To simulate a new feature, the new release pretends
+# that changing the placement strategy requires format version 0.2 (see proto/format_version.c).
 set -uo pipefail
 LAB=${LAB:-upgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -51,7 +51,8 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # direc
 check "a service is deployed with one task on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the cluster starts with format version 0.1" output_is 0.1 cluster_format_version
 touch "$work_dir/load"
-for n in 1 4; do # sends 20 requests a second to the current leader and to a worker, until $work_dir/load is removed
+# Send 20 requests a second to a manager (n1) and to a worker (n4), until $work_dir/load is removed.
+for n in 1 4; do
 	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 20 1800 192.168.77.$n 8080 "$work_dir/load" >"$work_dir/load.$n" 2>&1 &
 	background_pids+=($!)
 	eval "load_pid_$n=$!"

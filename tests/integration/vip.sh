@@ -133,10 +133,11 @@ check "no request was lost through the published port: $(head -n 1 "$work_dir/lo
 sed -n '2,$p' "$work_dir/load.port.out" | sed 's/^/     /'
 
 echo "== a task gets time to accept its queued connections before it is stopped"
-# queue.py PID TIMEOUT_MS runs in the task's network namespace. The script connects to its own listening socket,
-# waits for a line of input, and accepts the connection shortly afterward. Just before accepting, the script reports
-# whether the task's process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and
-# reports whether the process is dead or alive.
+# queue.py PID TIMEOUT_MS runs in the task's network namespace, so the agent treats its sockets as the task's. PID is
+# the task's main process. The script prints one line after each of these steps:
+# 1. It connects to its own listening socket, and leaves the connection in the accept queue.
+# 2. It waits for a line of input, which means that the service was scaled down, and checks that the task still runs.
+# 3. It accepts the connection, and waits up to TIMEOUT_MS for the task to exit.
 cat >"$work_dir/queue.py" <<'PY'
 import os, socket, sys, time
 def task_is_alive():

@@ -2,7 +2,8 @@
  * The simulated agents run the real task code (agent/task) on simulated hosts. This file also
  * simulates their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatcher.c.
  * Each task status reaches the leader at once, and all statuses are sent again when the session or
- * the leader changes. A leader gets a new, unique epoch number each time it is elected.
+ * the leader changes. To detect a change of leader, an agent compares epochs: every newly elected
+ * leader gets a unique epoch number.
  *
  * An agent is "attached" while it has a session. An agent's `host.tasks` is NULL while the agent is
  * not running, and a manager's `raft.core` is NULL while the manager is down.

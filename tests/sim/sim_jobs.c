@@ -46,9 +46,9 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 }
 
 /*
- * A tick is a time at which a scheduled job is due. A tick is counted in `runs` if it starts the
- * job; any other tick is counted in `missed`. The next due time must advance by exactly one period
- * for each tick that is counted.
+ * A tick is a time at which a scheduled job is due. Each tick increments either `runs` (if the job
+ * started) or `missed` (if it did not). For each increment, `next_ms` must advance by exactly one
+ * period.
  */
 static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus *after,
 			       bool suspended, int64_t now_ms)

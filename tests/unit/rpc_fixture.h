@@ -63,7 +63,7 @@ struct world {
 	bool follower_became_leader; /* second_server, a follower, now leads */
 	bool refuse_all;             /* admit() refuses every caller */
 	enum rpc_role role_override; /* the role that admit() assigns, or 0 for no change */
-	/* admit() treats callers as managers that the cluster does not list yet */
+	/* If set, admit() marks each caller as a manager that the cluster has not confirmed yet. */
 	bool managers_are_unconfirmed;
 	unsigned n_leader_lookups;
 };
@@ -349,13 +349,11 @@ enum {
 	MANAGER_UNARY,
 	MANAGER_BIDI,
 	PUBLIC, /* needs no certificate */
-	/* In the forwarding tests, the LEADER_* methods are routed to the leader. */
+	/* In the forwarding tests, the server routes the LEADER_* methods to the leader. */
 	LEADER_UNARY,
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
-	/*
-	 * The FORWARDED_* methods are instead forwarded explicitly, by a handler on the follower.
-	 */
+	/* In the same tests, a handler on the follower forwards the FORWARDED_* methods itself. */
 	FORWARDED_BIDI,
 	FORWARDED_UNARY,
 	N_METHODS
@@ -427,7 +425,10 @@ static inline void channel_on_state_change(struct rpc_channel *c, bool up,
 
 	(void)c;
 	assert_true(up == (reason == NULL));
-	*(up ? &w->n_connects : &w->n_disconnects) += 1;
+	if (up)
+		w->n_connects++;
+	else
+		w->n_disconnects++;
 }
 
 static inline void start_channel(struct world *w, struct rpc_tls *tls)

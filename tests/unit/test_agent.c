@@ -419,10 +419,10 @@ static void do_check_wiring(char *args)
 {
 	const struct images_env *images = server.images_env;
 	const struct call_env *call_env = server.call_env;
-	/* In each row, the first `n` references must point to `object`. */
+	/* Each row lists `n_references` pointers, all of which must point to `object`. */
 	const struct {
 		const void *object, *references[5];
-		size_t n;
+		size_t n_references;
 	} rows[] = {
 		{&session,
 		 {renewer.session, image_gc.session, peers.session, metrics.session,
@@ -441,7 +441,7 @@ static void do_check_wiring(char *args)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		for (size_t k = 0; k < rows[i].n; k++)
+		for (size_t k = 0; k < rows[i].n_references; k++)
 			if (rows[i].references[k] != rows[i].object)
 				script_print("reference %zu in row %zu is wrong", k, i);
 	script_print("hostname %s, manager user %s, mount_docker=%d", tasks.hostname,
@@ -593,7 +593,10 @@ static const struct transcript_command commands[] = {
 	{"disk", do_report_disk},
 	/* invokes the callbacks that the parts were given */
 	{"invoke-callbacks", do_invoke_callbacks},
-	/* FIELDS: delivers a ManagerMessage with a roster; index 0 marks the roster as outdated */
+	/*
+	 * FIELDS: delivers a ManagerMessage that contains a roster. The fake server rejects the
+	 * roster as outdated if its `index` field is 0.
+	 */
 	{"deliver", do_deliver_roster},
 	{0},
 };

@@ -201,7 +201,10 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	expect_sent(f, PULLING_NODE, "one");
 }
 
-/* A node's last task on a network ends, and another is assigned before the agent is notified. */
+/*
+ * A node's only task on a network ends. Before the agent is told, the node gets a new task on the
+ * same network.
+ */
 static void a_network_that_is_still_used_is_not_removed(void **state)
 {
 	struct fixture *f = *state;
@@ -470,7 +473,8 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 
 /*
  * THIRD_NODE claims to have PULLING_NODE's address, but writes it in unusual ways. The leader
- * compares addresses as text, so it would not notice the duplicate.
+ * compares addresses as text and would miss the duplicate, so the assigner must not pass such an
+ * address on.
  */
 static void a_noncanonical_address_is_not_announced(void **state)
 {

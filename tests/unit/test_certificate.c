@@ -9,7 +9,7 @@
 
 static struct {
 	struct manager manager;
-	struct member member; /* a manager in a test cluster; only identity_dir is used */
+	struct member member; /* tells write_identity which directory to write to */
 	Pb__Command entry;    /* the only valid entry in the Raft log; not applied yet */
 } fixture;
 
@@ -57,9 +57,9 @@ static int fixture_teardown(void **state)
 }
 
 /*
- * Adds a row (a changed object) to the log entry. The object is a cluster with the given root CA. A
- * test can pass the wrong `kind` to check that the manager reads only the rows that are marked as
- * clusters.
+ * Adds a cluster object with the given root CA to the log entry. The entry stores each object in a
+ * row, which is labeled with `kind`. The manager should ignore the row unless `kind` is
+ * KIND_CLUSTER.
  */
 static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 		    int64_t cert_lifetime_ms)

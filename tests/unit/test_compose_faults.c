@@ -111,7 +111,7 @@ static void every_error_names_its_line_and_column(void **state)
 		 "stack.yml:2:16: services.web.image: required variable X is missing a value: say "
 		 "which"},
 		{"services:\n  web: {image: \"a${X+${Y:?say which}}b\", scale: x}\n",
-		 "stack.yml:2:49: services.web.scale: "}, /* $Y is not needed when $X is not set */
+		 "stack.yml:2:49: services.web.scale: "}, /* $X is unset, so $Y is never expanded */
 		{"a: &a {b: *a}\n", "stack.yml:1:11: "},
 		{"services: {web: {image: x, <<: 3}}\n", "stack.yml:1:32: services.web: << takes"},
 	};
@@ -127,8 +127,9 @@ static void every_error_names_its_line_and_column(void **state)
 }
 
 /*
- * The user must get a warning or an error for every valid Docker or Compose setting that we ignore
- * or implement differently. The settings in `accepted` are supported, so they produce no message.
+ * We ignore some valid Docker and Compose settings, and implement others differently. Each such
+ * setting must produce a warning or an error. The settings in `accepted` are supported, so they
+ * produce no message.
  */
 static void no_key_is_silently_ignored(void **state)
 {
@@ -243,8 +244,8 @@ static void a_platform_restricts_placement(void **state)
 }
 
 /*
- * An error from a manager mentions an object but no line, so the CLI looks up that object's
- * definition.
+ * A manager's error message names an object but has no line number, so the CLI finds the line that
+ * defines the object.
  */
 static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 {

@@ -149,7 +149,7 @@ int fsync(int fd)
 	return strcmp(sync_log, sync_failure_trigger) == 0 ? -1 : 0;
 }
 
-static void writes_are_synced_and_reads_are_bounded_and_locks_are_exclusive(void **state)
+static void files_can_be_written_renamed_read_and_locked(void **state)
 {
 	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
 			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
@@ -386,15 +386,15 @@ static void removal_does_not_enter_a_mount_that_appears_concurrently(void **stat
 	assert_int_equal(err.sys_errno, EBUSY);
 }
 
-static void removal_reports_errors_except_for_entries_that_vanish(void **state)
+static void removal_reports_errors_but_tolerates_vanished_entries(void **state)
 {
 	struct sw_error err;
 
 	(void)state;
 	/*
-	 * Removing a non-empty directory takes three unlinkat calls. The first tries to remove it
-	 * as a file, and the second as a directory. The third succeeds, because the directory has
-	 * been emptied by then.
+	 * Removing a non-empty directory takes three unlinkat calls. The first fails because it
+	 * treats the directory as a file. The second fails because the directory is not empty yet.
+	 * The third succeeds. Inject an error into each call in turn.
 	 */
 	for (int call = 1; call <= 3; call++) {
 		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
@@ -462,9 +462,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_mounts, setup, teardown),
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			writes_are_synced_and_reads_are_bounded_and_locks_are_exclusive, setup,
-			teardown),
+		cmocka_unit_test_setup_teardown(files_can_be_written_renamed_read_and_locked, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			short_writes_are_resumed_and_the_old_file_survives_a_full_disk, setup,
@@ -483,7 +482,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			removal_does_not_enter_a_mount_that_appears_concurrently, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			removal_reports_errors_except_for_entries_that_vanish, setup, teardown),
+			removal_reports_errors_but_tolerates_vanished_entries, setup, teardown),
 		cmocka_unit_test_setup_teardown(removal_fails_when_it_runs_out_of_file_descriptors,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_interrupted_removal_can_be_repeated, setup,

@@ -22,8 +22,8 @@ static char dir[64];
 static char shared_log_path[80];
 
 /*
- * Appends the lines with numbers in the range [from, to). Each line contains its number n, and has
- * a timestamp n milliseconds after 10:00:00.
+ * Appends the lines with numbers in the range [from, to). Line number N has the text "line N", and
+ * its timestamp is 10:00:00 plus N milliseconds.
  */
 static void write_lines(const char *path, int from, int to)
 {

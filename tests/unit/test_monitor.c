@@ -242,8 +242,8 @@ static void a_summary_ends_before_the_first_line_that_does_not_fit(void **state)
 
 	(void)state;
 	/*
-	 * The summary reserves room for "and N more". Exactly 123 short lines fit in the remaining
-	 * space.
+	 * A summary has a size limit, and some of its space is reserved for the closing line "and N
+	 * more". Exactly 123 short lines fit in the rest.
 	 */
 	add_events(1, 123, short_line);
 	assert_int_equal(deliver(&webhook), 123);

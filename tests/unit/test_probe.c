@@ -29,7 +29,7 @@ static struct fixture {
 	unsigned n_health_reports;     /* calls to task_report_health */
 	char health_text[512];         /* from the last report */
 	rt_exec_done_fn on_check_done; /* the callback of the latest check */
-	void *check_ctx;               /* that check's task, passed to on_check_done */
+	void *check_ctx;               /* the callback's argument: the task being checked */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */

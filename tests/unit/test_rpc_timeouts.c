@@ -57,7 +57,8 @@ static void connecting_to_a_silent_server_times_out(void **state)
 	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &fd, NULL), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", sw_socket_port(fd));
 	for (unsigned i = 0; i < 2; i++) {
-		REOPEN_CHANNEL(.connect_timeout_ms = i * 700); /* 0 selects the default of 5 s */
+		/* A timeout of 0 selects the default of 5 s. */
+		REOPEN_CHANNEL(.connect_timeout_ms = i == 0 ? 0 : 700);
 		start_call(w, &methods[UNARY]);
 		advance_clock(w, 0);
 		advance_clock(w, i == 0 ? 4999 : 699);

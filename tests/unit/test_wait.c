@@ -292,9 +292,9 @@ static void reset_fake(const char *timeout)
 }
 
 /*
- * Plays `script` while waiting for the object with ID 5. If `removed_kind` is KIND_NONE, waits for
- * the object to converge; otherwise, waits for it to be removed. The output is stored in
- * `fake.printed`.
+ * Plays `script` while the command waits for the object with ID 5. To wait for the removal of that
+ * object, pass its kind as `removed_kind`. To wait for convergence, pass KIND_NONE. The output is
+ * stored in `fake.printed`.
  */
 static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
@@ -371,8 +371,8 @@ static void objects_that_are_gone_do_not_affect_the_outcome(void **state)
 				  {PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL}),
 			   0, 100);
 	/*
-	 * After a reconnect, neither the old snapshot nor an incomplete new one may decide the
-	 * outcome.
+	 * After a reconnect, the command must forget the old snapshot, and wait until the new one
+	 * is complete.
 	 */
 	expect_wait_result(SCRIPT({PUT, &web.task}, {SYNC, NULL}, {BREAK, NULL},
 				  {PUT, &web.service}, {SYNC, NULL}),

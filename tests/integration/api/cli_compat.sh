@@ -10,20 +10,21 @@ LAB=${LAB:-compat}
 
 node=n1
 registry=192.168.77.250:5001
-# docker ARG...: runs the tool under test on $node. $tool names that tool, and is either "swarmctl" or "docker".
+# docker ARG...: runs either swarmctl or the real docker CLI on $node, depending on $tool.
 docker() { if [ "$tool" = docker ]; then via_node $node docker_cli "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 # quiet COMMAND...: runs the command, and prints its output only if it fails.
 quiet() { "$@" >"$work_dir/quiet" 2>&1 || { cat "$work_dir/quiet"; return 1; }; }
-# Each tool modifies its own service, which is named after the tool. The next two functions apply a jq filter to
-# the current tool's service.
+# So that the two tools don't interfere, each works on its own service, named "swarmctl" or "docker". The next two
+# functions apply a jq filter to that service.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
 container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
 create_service() {
 	quiet docker service create -q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL "$@"
 }
 update_service() { quiet docker service update -q "$@" "$tool"; }
-# detect_change PROBE COMMAND...: prints "changed" if running COMMAND changes the output of the shell command PROBE.
+# detect_change QUERY COMMAND...: runs the shell command QUERY before and after COMMAND, and prints "changed" if the two
+# outputs differ.
 detect_change() {
 	local before
 	before=$(eval "$1") && quiet "${@:2}" && [ "$(eval "$1")" != "$before" ] && echo changed
@@ -60,7 +61,9 @@ outputs_are_equal() { # LINE
 	swarmctl_out=$(normalized_output swarmctl "$1") && docker_out=$(normalized_output docker "$1") &&
 		[ -n "$swarmctl_out" ] && output_is "$docker_out" echo "$swarmctl_out"
 }
-line_output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern starts with !, and succeed otherwise
+# line_output_matches TOOL LINE [!]PATTERN: runs LINE, and checks that it succeeds and that its output matches PATTERN.
+# With "!" before the pattern, LINE is expected to fail instead.
+line_output_matches() {
 	local out failure_mark= # becomes "!" if the line fails
 	out=$(run_line "$1" "$2" 2>&1 | join_lines) || failure_mark='!'
 	[ "$failure_mark${3#!}" = "$3" ] && grep -qE -- "${3#!}" <<<"$out" && return

@@ -1,7 +1,7 @@
 /*
- * The server of a sample web shop, which exists only to test multi-stage builds. It prints its
- * argument (the name of a configuration profile), the front end's page and a number from answer.c,
- * so that a test can see that each part was built.
+ * The server of a sample web shop, which exists only to test multi-stage builds. To show that each
+ * stage was built, it prints the front end's page and a number from answer.c. It also prints its
+ * argument, which names a configuration profile.
  */
 #include <stdio.h>
 #include <string.h>
