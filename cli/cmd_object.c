@@ -22,10 +22,12 @@
 
 enum { MAX_SECRET_OR_CONFIG_BYTES = 2 << 20 };
 
+#define NO_METHOD METHOD_COUNT
+
 struct object_kind {
 	const char *command_word; /* the first word of this kind's commands */
 	Pb__Kind pb_kind;
-	enum cli_method create_method, remove_method; /* METHOD_COUNT if there is no such method */
+	enum cli_method create_method, remove_method; /* either may be NO_METHOD */
 	const char *ls_format;                        /* the default format of `ls` */
 	const char *const *headers; /* pairs of a field name and its column header */
 };
@@ -46,12 +48,12 @@ static const struct object_kind kinds[] = {
 	{"config", PB__KIND__KIND_CONFIG, METHOD_ConfigCreate, METHOD_ConfigRemove,
 	 "table {{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", timestamp_headers},
 	/* `volume ls` and `volume rm` are in cmd_volume.c. */
-	{"volume", PB__KIND__KIND_VOLUME, METHOD_VolumeCreate, METHOD_COUNT, NULL, NULL},
-	{"registry", PB__KIND__KIND_REGISTRY, METHOD_COUNT, METHOD_RegistryRemove,
+	{"volume", PB__KIND__KIND_VOLUME, METHOD_VolumeCreate, NO_METHOD, NULL, NULL},
+	{"registry", PB__KIND__KIND_REGISTRY, NO_METHOD, METHOD_RegistryRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", registry_headers},
-	{"operator", PB__KIND__KIND_OPERATOR, METHOD_COUNT, METHOD_OperatorRemove,
+	{"operator", PB__KIND__KIND_OPERATOR, NO_METHOD, METHOD_OperatorRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}", timestamp_headers},
-	{"service", PB__KIND__KIND_SERVICE, METHOD_COUNT, METHOD_ServiceRemove, NULL, NULL},
+	{"service", PB__KIND__KIND_SERVICE, NO_METHOD, METHOD_ServiceRemove, NULL, NULL},
 };
 
 static const struct object_kind *command_kind(const struct cli *cli)

@@ -58,24 +58,25 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 	return cli_flag_is_on(cli, "no-trunc") ? sw_strdup(c->image) : image_display_name(c->image);
 }
 
-/*
- * Returns the text for the ERROR column: the task's message in quotes, or "". The message is
- * normally hidden if the task has shut down or is running as intended. As an exception, a task that
- * has a health status or is waiting to be restarted always shows its message.
- */
+static bool should_show_message(const Pb__Task *t)
+{
+	bool is_running_as_intended = t->state == PB__TASK_STATE__TASK_RUNNING &&
+				      t->desired <= PB__TASK_STATE__TASK_RUNNING;
+
+	if (t->restarting || t->health != PB__TASK_HEALTH__HEALTH_NONE)
+		return true;
+	return !is_running_as_intended && t->state != PB__TASK_STATE__TASK_SHUTDOWN;
+}
+
+/* Returns the text for the ERROR column: the task's message in quotes, or "". */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
-	bool should_show =
-		t->message[0] != 0 && (t->restarting || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
-				       ((t->state != PB__TASK_STATE__TASK_RUNNING ||
-					 t->desired > PB__TASK_STATE__TASK_RUNNING) &&
-					t->state != PB__TASK_STATE__TASK_SHUTDOWN));
 	bool is_truncated =
 		strlen(t->message) > TRUNCATED_ERROR_BYTES && !cli_flag_is_on(cli, "no-trunc");
 	int shown_len = (int)strnlen(t->message,
 				     is_truncated ? TRUNCATED_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
 
-	if (!should_show)
+	if (t->message[0] == 0 || !should_show_message(t))
 		return sw_strdup("");
 	/* Don't split a UTF-8 character. */
 	while (shown_len > 0 && (t->message[shown_len] & 0xc0) == 0x80)

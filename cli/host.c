@@ -70,6 +70,7 @@ bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
 	const char *last_dot = strrchr(ref, '.');
+	bool has_several_dots = last_dot != strchr(ref, '.');
 	struct sw_error ignored;
 
 	/*
@@ -78,7 +79,7 @@ bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret
 	 * name.
 	 */
 	if (container_id_parse(ref, ret_task_id) ||
-	    (last_dot != strchr(ref, '.') && sw_id_parse(last_dot + 1, ret_task_id)))
+	    (has_several_dots && sw_id_parse(last_dot + 1, ret_task_id)))
 		return true;
 	if (!is_short_container_id(ref) || host_list_containers(cli, ref, &found, &ignored) != 0)
 		return false;

@@ -29,7 +29,10 @@ struct member_link {
 	struct manager *manager;
 	uint64_t raft_id;
 	char address[MAX_ADDRESS_BYTES];
-	/* the last index in our Raft log when the member announced its address, or 0 */
+	/*
+	 * The index that our Raft log had reached when the member announced its address. It is 0 if
+	 * there has been no announcement.
+	 */
 	uint64_t raft_index_at_announcement;
 	char configured_address[MAX_ADDRESS_BYTES]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;                /* for Raft frames and agents' reports */
@@ -200,8 +203,8 @@ void hosts_cancel_probes(struct manager *m);
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
 void batches_on_agent_reports(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
- * Stops waiting for the former leader to acknowledge a batch. The answer might never come, and the
- * nodes' heartbeats can't be forwarded in the meantime.
+ * Stops waiting for the former leader to acknowledge a batch. The answer might never come, and
+ * waiting for it would hold up the nodes' heartbeats.
  */
 void batches_on_leader_changed(struct manager *m);
 /** Sends a batch to the leader. On success, cb gets the last Raft index that the leader applied. */

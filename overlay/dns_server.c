@@ -168,8 +168,8 @@ void dns_server_close(struct dns_server *server)
 }
 
 /*
- * A busy sandbox's new queries are refused once the server has reached half of IN_FLIGHT_MAX, so
- * that a flood of queries from one sandbox can't starve the others.
+ * Whether the sandbox may have another query in flight. Once the server has IN_FLIGHT_MAX / 2
+ * queries in flight, it takes no more from busy sandboxes, so that they can't starve the others.
  */
 static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 {

@@ -6,9 +6,9 @@
  *
  * The first gate on a connection's path chooses a node, favoring those with more tasks, and marks
  * the connection. The chosen node's gate then picks one of its own tasks and translates the
- * destination address. The client's address does not change. To route replies back, the second gate
- * sets a mark of its own, based on the first gate's MAC address. For details and pitfalls, see
- * docs/protocols/ingress.md.
+ * destination address. The client's address does not change. Replies must return through the first
+ * gate. The second gate therefore marks the connection with the node that it came from, which it
+ * recognizes by the source MAC address. For details and pitfalls, see docs/protocols/ingress.md.
  */
 #pragma once
 
@@ -34,9 +34,9 @@ struct gate *gate_new(uint32_t (*get_local_address)(void *arg, uint64_t task_id)
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections. This overrides the view (the managers'
- * description of the network; see view.h), which lags behind. The change takes effect when the
- * task's service is next refreshed.
+ * Records whether a local task accepts connections. This takes precedence over the task's state in
+ * the view, which may be out of date. (The view is the managers' description of the network; see
+ * view.h.) The change takes effect when the task's service is next refreshed.
  */
 void gate_set_task_accepting(struct gate *g, uint64_t task_id, bool accepting);
 /** Undoes gate_set_task_accepting, so that the task's state is again taken from the view alone. */
@@ -61,8 +61,8 @@ const struct remote_endpoint *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current generation. It starts at 0 and increases with each change. */
 uint64_t gate_rules_generation(const struct gate *g);
 /**
- * Returns the last generation that changed the ports, the nodes, or the set of services that accept
- * connections.
+ * Returns the last generation in which the layout changed. The layout consists of the ports, the
+ * nodes, and the set of services that accept connections.
  */
 uint64_t gate_layout_generation(const struct gate *g);
 
@@ -106,7 +106,7 @@ struct ingress_port {
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
- * many there are. `include_closed` adds the ports of closed services. The agent sets this flag
- * until it knows which tasks exist.
+ * many there are. `include_closed` adds the ports of closed services. The agent uses this flag at
+ * startup, when it does not yet know which tasks exist.
  */
 size_t gate_ports(const struct gate *g, bool include_closed, struct ingress_port **ret);

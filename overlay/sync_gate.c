@@ -1,8 +1,8 @@
 /*
  * Sets up the gate's devices, settings and rules. The gate is the namespace that routes containers'
  * outbound traffic and the traffic to published ports. Its interfaces are gw0 (a bridge for the
- * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on an applier
- * thread, which configures the kernel.
+ * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on a helper thread,
+ * not on the event loop.
  */
 #include "base/cidr.h"
 #include "base/fs.h"
@@ -204,7 +204,10 @@ int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_er
 		netns_fini(&ctx->gate); /* the next batch reopens or recreates it */
 		return rc;
 	}
-	/* nftables sockets are slow to close, so they are collected and closed later. */
+	/*
+	 * This check opens an nftables socket. Closing such a socket is slow, so it is added to
+	 * `sockets_to_close` and closed later.
+	 */
 	batch->gate.rules_changed_externally = !nft_rules_unchanged(
 		ctx, &batch->sockets_to_close, ctx->gate.fd, batch->gate.nft_generation);
 	return enter_gate_and_write_settings(ctx, err);
@@ -224,7 +227,10 @@ int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, s
 	if (update->takeover_commands == NULL ||
 	    run_nft_and_defer_close(&batch->sockets_to_close, update->takeover_commands, NULL) < 0)
 		rc = run_nft_and_defer_close(&batch->sockets_to_close, update->commands, err);
-	/* Record the kernel's count of rule changes, so that we notice other programs' changes. */
+	/*
+	 * Record the ruleset's generation number, so that we can tell later whether another program
+	 * has changed the rules.
+	 */
 	update->nft_generation = current_nft_generation(&batch->sockets_to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)

@@ -15,7 +15,7 @@
 
 #define FORMAT_VERSION(major, minor) ((uint32_t)(major) << 16 | (uint32_t)(minor))
 
-/** Assumed when a message has no format version. */
+/** The format version to assume when a message does not specify one. */
 enum { FORMAT_VERSION_FIRST = FORMAT_VERSION(0, 1) };
 
 /** This program's release number, and the range of format versions that it supports. */

@@ -17,7 +17,7 @@
  * - UnlockKeyGet and JoinTokenGet are listed here because they can also rotate the key or token.
  * - BackupDone records the time of a successful backup.
  * - ImageAddNames gives cluster-wide names to an image.
- * - VolumeForget abandons a volume's data on unavailable nodes.
+ * - VolumeForget gives up on the copies of a volume that are on unavailable nodes.
  * - OperatorIssue issues a certificate that lets a person or a program use this API.
  */
 #define CONTROL_WRITES(X)                                                                         \

@@ -99,7 +99,8 @@ struct compose_result {
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
 /**
- * Takes an error message from a manager, and finds the object that is named at its start. Returns
- * the position of the object's definition, or NULL if the stack has no such object.
+ * Finds the object that a manager's error message is about. The message must begin with the
+ * object's kind and name. Returns the position of the object's definition, or NULL if the stack has
+ * no such object.
  */
 const char *compose_position_for_error(const struct compose_result *r, const char *message);

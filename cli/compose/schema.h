@@ -58,13 +58,16 @@ struct schema_key {
 	 */
 	struct yaml_node *(*normalize)(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path);
-	/* Appended to the warning or error. For an honored key, it is only documentation. */
+	/*
+	 * Appended to the message about an ignored or refused key. For any other key, the note only
+	 * serves as documentation.
+	 */
 	const char *note;
 	bool required;
 	bool nullable;
 	/*
-	 * Restricts SCHEMA_IGNORED to files that declare version 3.x, which follow the rules of
-	 * `docker stack deploy`. In other files, the key takes effect, as it does in Compose.
+	 * For a SCHEMA_IGNORED key: ignore it only in files that declare version 3.x, as `docker
+	 * stack deploy` does. In other files, the key takes effect, as it does in Compose.
 	 */
 	bool ignored_only_by_stack_deploy;
 };

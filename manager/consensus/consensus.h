@@ -33,8 +33,8 @@ struct consensus_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. They normally run from the event loop, but consensus_open,
- * consensus_bootstrap_from_state and consensus_recover call them directly.
+ * loop's thread. Unlike most callbacks, they can run inside the call that registers them:
+ * consensus_open, consensus_bootstrap_from_state or consensus_recover.
  */
 struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */

@@ -22,9 +22,9 @@ static void end_change(struct consensus_core *c, int status, uint64_t index)
 }
 
 /*
- * Returns the address to record for the existing member `s`. The member being added may have taken
- * over the address of `s`. libraft refuses duplicate addresses, so `s` then gets a placeholder
- * until it reports its new address.
+ * Returns the address to record for the existing member `s`. This is normally its current address.
+ * If the member being added has taken over that address, the result is a placeholder, because
+ * libraft refuses duplicates. The placeholder stays until `s` reports its new address.
  */
 static const char *address_to_record(const struct consensus_core *c, const struct raft_server *s,
 				     char buf[64])
@@ -56,12 +56,12 @@ static int submit_change(struct consensus_core *c, int role)
 		if (s->id != c->membership_change.raft_id)
 			rc = raft_configuration_add(&conf, s->id,
 						    address_to_record(c, s, placeholder), s->role);
-		else if (role >= 0)
+		else if (role != ROLE_REMOVED)
 			rc = raft_configuration_add(&conf, s->id, c->membership_change.address,
 						    role);
 		is_in_old_conf = is_in_old_conf || s->id == c->membership_change.raft_id;
 	}
-	if (rc == 0 && !is_in_old_conf && role >= 0)
+	if (rc == 0 && !is_in_old_conf && role != ROLE_REMOVED)
 		rc = raft_configuration_add(&conf, c->membership_change.raft_id,
 					    c->membership_change.address, role);
 	if (rc == 0)

@@ -152,8 +152,8 @@ static bool position_advance(struct position *p, int64_t time_ms)
 }
 
 /*
- * Prepares the positions to skip the lines that a reopened stream will repeat. Returns the oldest
- * timestamp among them, or INT64_MAX if there are no positions.
+ * Call this before reopening a stream, so that repeated lines are skipped. Returns the timestamp of
+ * the oldest position, or INT64_MAX if the source has no positions.
  */
 static int64_t rewind_positions(struct source *src)
 {
@@ -330,8 +330,8 @@ static void source_open_stream(struct source *src)
 /* ---- choosing the nodes ---- */
 
 /*
- * If the task has started, adds it to the task count of its node's source. Creates that source if
- * necessary.
+ * If the task has started, finds or creates the source for the task's node, and increments the
+ * source's `n_tasks`.
  */
 static void track_task(struct log_reader *r, const Pb__Task *t)
 {

@@ -19,7 +19,7 @@
 CONTROL_WRITES(X)
 #undef X
 
-/* Writes come first in control_methods, so these values are indexes into that array. */
+/* The index of each write method in control_methods, which lists the write methods first. */
 enum {
 #define X(name, snake_name, in_, out_, kind_, routing_) WRITE_##snake_name,
 	CONTROL_WRITES(X)

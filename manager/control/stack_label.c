@@ -46,7 +46,7 @@ static bool has_remaining_services(const struct store_tx *tx, uint64_t stack_id)
 	return false;
 }
 
-/* Retired objects, which are kept only while something still uses them, do not count. */
+/* Ignores retired objects, because they will be deleted as soon as they are unused. */
 static bool has_remaining_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack_id)
 {
 	struct store_iter it = {0};

@@ -18,8 +18,9 @@ enum {
 	MAX_ATTEMPTS = 20, /* how many times a write is attempted if it keeps conflicting */
 	DEADLINE_CHECK_INTERVAL_MS = 250, /* how often to check the waiting writes' deadlines */
 	/*
-	 * A write that is still waiting fails this long before its deadline. Failing early gives
-	 * the caller the reason for the wait, rather than a bare timeout.
+	 * A waiting write gives up when its deadline is this close. Giving up early lets us tell
+	 * the caller what the write was waiting for; otherwise, the caller would see only a
+	 * timeout.
 	 */
 	DEADLINE_MARGIN_MS = 750,
 };

@@ -53,8 +53,8 @@ static char *format_count_with_verb(uint64_t count, uint64_t total, const char *
 
 /*
  * Inserts a new problem after all problems that are at least as urgent, and takes ownership of
- * `title`. If the list is full, the least urgent problem goes into a spare entry at the end, and is
- * dropped later. The caller therefore always gets a problem to fill in.
+ * `title`. The list has room for PROBLEMS_MAX + 1 entries, so the caller always gets a problem to
+ * fill in. The extra problem, which is the least urgent one, is dropped later.
  */
 static Pb__Problem *insert_problem(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
 				   char *title)
@@ -202,8 +202,9 @@ static const char *describe_closest_fit(struct reply_builder *b, const Pb__Task 
 		else if (cache[i].task_id == t->id)
 			return cache[i].text;
 	/*
-	 * Skip a task that is waiting for an address or for the node that holds its volumes,
-	 * because the task's status message is more specific.
+	 * Look for the closest fit only if the task's status message is "no suitable node". Other
+	 * messages, such as one about the node that holds the task's volumes, already explain the
+	 * wait.
 	 */
 	if (free_entry == NULL || b->context->sched == NULL || t->node_id != 0 ||
 	    sw_skip_prefix(t->message, "no suitable node") == NULL)
@@ -295,8 +296,8 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 }
 
 /*
- * Adds a single problem for all nodes that satisfy `is_affected`, if there are any. The overview
- * lists the nodes along one axis of its grid (axis.h), so each axis_item here is a node.
+ * Adds a single problem for all nodes that satisfy `is_affected`, if there are any. The overview is
+ * a grid of nodes and services (axis.h), and each axis_item here represents one node in that grid.
  */
 static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const Pb__Node *),
 			     const char *singular_phrase, const char *plural_phrase)

@@ -235,8 +235,9 @@ static bool gather_output(struct conn *c, bool *ret_has_more)
 }
 
 /*
- * Sends the final GOAWAY once the PING from conn_drain has been acknowledged. By then, all of the
- * peer's earlier requests have arrived, so none is lost.
+ * Completes a graceful shutdown. conn_drain has sent a shutdown notice and a PING. Once the PING is
+ * acknowledged, all of the peer's earlier requests have arrived, so the final GOAWAY can be sent
+ * without losing any.
  */
 static void maybe_send_final_goaway(struct conn *c)
 {

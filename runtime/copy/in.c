@@ -17,7 +17,10 @@ struct unpacker {
 	const char *source;   /* the path requested from the sender, or NULL */
 	char *top_level_name; /* replaces the first component of each name in the stream */
 	bool dest_chosen;     /* the working directory and `top_level_name` have been set */
-	/* If set, names are kept unchanged, gzip is accepted, and symbolic links are followed. */
+	/*
+	 * Set if the user supplied the archive itself, rather than a path to copy. Names are then
+	 * kept unchanged, gzip is accepted, and symbolic links are followed.
+	 */
 	bool is_arbitrary_archive;
 };
 

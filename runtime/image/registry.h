@@ -1,6 +1,6 @@
 /**
- * A libcurl client for Distribution v2 and OCI registries. Its calls block. Each client accesses
- * one repository, and is used by one thread.
+ * A libcurl client for Distribution v2 and OCI registries. All calls are blocking. Each client
+ * accesses one repository, and is used by one thread.
  */
 #pragma once
 

@@ -99,8 +99,8 @@ static int fail_startup(const char *action)
 }
 
 /*
- * Creates the temporary file for the exit status in advance, so that write_file needs no new disk
- * space for it. The disk may be full by the time the container exits.
+ * Reserves disk space for the exit status, because the disk may be full by the time the container
+ * exits. The space is held by "exit.tmp", which write_file later uses as its temporary file.
  */
 static void reserve_exit_file(const char *dir)
 {

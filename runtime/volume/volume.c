@@ -129,8 +129,9 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
 	 * A volume with options may be mounted from an unresponsive file server, and checking
-	 * whether data_dir exists would then hang. That is why the options file is checked first.
-	 * Calling mkdir on data_dir never hangs.
+	 * whether data_dir exists would then hang. So data_dir is checked only if there is no
+	 * options file. Calling mkdir on data_dir is safe either way, because that call never
+	 * hangs.
 	 */
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);

@@ -26,10 +26,9 @@ configs:
   c: { content: "a config" }
 YML
 # Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so swarmctl finds no local socket.
-# The two "x" arguments are placeholders: the first becomes $0, and `shift` drops the second.
 laptop_ctl() {
-	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
-		x x env -i HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
+	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && exec "$@"' \
+		sh env -i HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
 }
 check "without a context, swarmctl explains what is missing" output_matches "context|operator|agent" laptop_ctl node ls
 check "a context file is issued" ctl n1 operator create ann -o "$work_dir/ann.ctx"

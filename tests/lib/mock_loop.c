@@ -175,7 +175,6 @@ void sw_timer_close(struct sw_timer *t)
 	mock_loop_defer(on_handle_closed, t->refcount);
 }
 
-/* A deferred callback runs only once, even if it is scheduled several times before it runs. */
 static void deferred_on_due(void *d)
 {
 	((struct sw_deferred *)d)->cb(d);
@@ -188,6 +187,7 @@ void sw_deferred_init(struct sw_deferred *d, uv_loop_t *loop, struct sw_refcount
 	sw_refcount_acquire(refcount);
 }
 
+/* A deferred callback runs only once, even if it is scheduled several times before it runs. */
 void sw_deferred_schedule(struct sw_deferred *d)
 {
 	SW_ASSERT(d->cb != NULL);

@@ -208,8 +208,8 @@ void check_special_case_services_at_end(struct manager *m)
 				   is_eligible);
 	}
 	/*
-	 * There may be more tasks than eligible nodes, because a drained node may keep a task that
-	 * fits nowhere else.
+	 * Check only that "device" has enough running tasks. It may have more tasks than there are
+	 * eligible nodes, because a drained node may keep a task that fits nowhere else.
 	 */
 	if (count_running_tasks(m, w->device_service_id, 0) <
 	    (n_eligible_nodes < DEVICE_REPLICAS ? n_eligible_nodes : DEVICE_REPLICAS))

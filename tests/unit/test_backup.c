@@ -109,8 +109,9 @@ static void damage_is_detected(void **state)
 	 * Remove the whole final chunk. The remaining chunks are intact, but none of them is marked
 	 * as the last.
 	 *
-	 * The bootstrap message and its prefix make the content 8 bytes longer than 3 MiB. The
-	 * final chunk therefore consists of a 4-byte length, 8 bytes of content and a tag.
+	 * The content is 3 MiB of state plus 8 bytes for the length-prefixed bootstrap message.
+	 * Three full chunks hold all but the last 8 bytes, so the final chunk consists of a 4-byte
+	 * length, those 8 bytes and a tag.
 	 */
 	write_damaged(intact, n - (4 + 8 + PASSPHRASE_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");

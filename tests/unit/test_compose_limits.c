@@ -108,8 +108,8 @@ static void the_number_of_comparisons_during_merging_is_limited(void **state)
 {
 	/*
 	 * Service b inherits two lists of two items, and adds "z" to both. Each inherited item is
-	 * compared with "z" and then copied. A copy counts as 100 comparisons, so the total is 4 *
-	 * 101 = 404.
+	 * compared with "z" and then copied. A copy counts as 100 comparisons, so each of the four
+	 * items costs 101, for a total of 404.
 	 */
 	static const char text[] = "services: {a: {dns: [x, y], cap_add: [x, y]}, "
 				   "b: {extends: a, dns: [z], cap_add: [z]}}";

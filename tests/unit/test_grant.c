@@ -14,8 +14,8 @@
 #include <cmocka.h>
 
 /*
- * Checks whether `container` needs a grant that the node lacks. `node_grant` is the node's only
- * grant, and `expected` is the missing one. For both arguments, NULL means none.
+ * Asserts that `container` still needs the grant `expected` on a node that has only `node_grant`.
+ * Either argument may be NULL, which stands for no grant.
  */
 static void expect_missing_grant(Pb__ContainerSpec *container, const char *expected,
 				 const char *node_grant)

@@ -261,7 +261,10 @@ static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 
 /* ---- expired certificates, as on a node that was powered off for months ---- */
 
-/* Asks the CA to renew the expired certificate `cert`. The request is signed with `key`. */
+/*
+ * Asks the CA to renew `cert`, without using that certificate for TLS. The request is signed with
+ * `key`.
+ */
 static int request_renewal(struct world *w, const char *cert, const char *key)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
@@ -327,7 +330,7 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 	credentials_fini(&expired);
 }
 
-static void expired_certificates_that_a_thief_might_hold_are_refused(void **state)
+static void illegitimate_renewal_requests_are_refused(void **state)
 {
 	struct world *w = *state;
 	struct credentials expired =
@@ -488,9 +491,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_expired_certificate_that_names_no_node_is_refused, setup_with_ca,
 			teardown_with_ca),
-		cmocka_unit_test_setup_teardown(
-			expired_certificates_that_a_thief_might_hold_are_refused, setup_with_ca,
-			teardown_with_ca),
+		cmocka_unit_test_setup_teardown(illegitimate_renewal_requests_are_refused,
+						setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(a_node_that_was_offline_is_recognized_by_its_key,
 						setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(

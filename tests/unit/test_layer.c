@@ -2,8 +2,8 @@
 /*
  * Tests how image layers are packed, unpacked and stored. Identical files must give the same
  * digest, and it must be possible to rebuild the original archive from a stored layer. The archive
- * is rebuilt from the layer's files and its "split file", which holds the whole archive except the
- * files' contents.
+ * is rebuilt from the layer's files and its "split file", which holds the tar headers and
+ * everything else except the files' contents.
  */
 #include "base/buf.h"
 #include "base/digest.h"

@@ -226,8 +226,8 @@ void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 }
 
 /*
- * The next two functions need to print a network's ID, but print_result takes a container. They
- * therefore pass the entry of `host.containers` that has the same ID.
+ * The next two functions print a network's ID. print_result can only print the ID of a container,
+ * so they pass it the container whose ID equals the network's.
  */
 void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {
@@ -770,7 +770,7 @@ static const struct transcript_command commands[] = {
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: sets the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_set_probe_result},
-	/* TOTAL QUEUED: sets these two connection counts for every container */
+	/* TOTAL QUEUED: sets every container's connection count and accept queue length */
 	{"connections", do_set_connection_counts},
 	{"fail", do_set_failing_op},   /* [OPERATION]: this operation fails from now on */
 	{"refuse", do_set_refused_op}, /* [OPERATION]: this operation cannot start from now on */

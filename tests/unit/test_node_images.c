@@ -169,7 +169,7 @@ static int append_to_archive(void *ctx, const void *p, size_t n, struct sw_error
 	return 0;
 }
 
-static void make_archive(void)
+static void make_initial_archive(void)
 {
 	sw_autofree char *dir = sw_asprintf("%s/files", fixture.tmp_dir),
 			 *path = sw_asprintf("%s/a", dir);
@@ -516,7 +516,7 @@ static int setup(void **state)
 	for (size_t i = 3; i < sizeof file_content - 1; i += 50)
 		file_content[i] = '\n';
 	memcpy(file_content, "one", 3);
-	make_archive();
+	make_initial_archive();
 	fixture.registry_address = registry_start();
 	fixture.registry_host = (struct img_registry_host){.host = (char *)fixture.registry_address,
 							   .auth = REGISTRY_AUTH};

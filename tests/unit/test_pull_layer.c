@@ -226,8 +226,8 @@ static void only_the_missing_bytes_are_requested(void **state)
 }
 
 /*
- * Pulls the layer from nodes "a" and "b", which follow `script`, and then from `registry` unless it
- * is NULL.
+ * Pulls the layer from nodes "a" and "b"; `script` determines their answers. If both nodes fail and
+ * `registry` is not NULL, the pull falls back to the registry.
  */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
@@ -255,7 +255,7 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 	assert_int_equal(pull_from_nodes("cuuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.node_log, "a!bbbbb");
 	assert_true(fixture.paused_ms > 0);
-	/* The "p" is progress, so the count of failed attempts starts again. */
+	/* The request marked "p" makes progress, which resets the count of failed attempts. */
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.node_log, "a!bbbbbbbbb");
 	/*

@@ -32,10 +32,10 @@ static void list_syscalls(struct transcript *t, const char *cap)
 	sw_autostrv char **always_allowed = syscalls_allowed_with("none"),
 			 **calls = syscalls_allowed_with(cap);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 16);
+	size_t n_skipped = sw_streq(cap, "none") ? 0 : sw_strv_len(always_allowed);
 	unsigned n_listed = 0;
 
-	for (char **c = calls + (sw_streq(cap, "none") ? 0 : sw_strv_len(always_allowed));
-	     *c != NULL; c++)
+	for (char **c = calls + n_skipped; *c != NULL; c++)
 		sw_buf_addf(&b, "%s%c", *c, ++n_listed % 8 == 0 || c[1] == NULL ? '\n' : ' ');
 	transcript_add_result(t, "", sw_buf_str(&b));
 }

@@ -68,7 +68,7 @@ def portainer():
 
 
 def portainer_agent(hostname):
-    """Finds the container with this hostname, checks its overlay network, and prints the name of its service."""
+    """Imitates Portainer's agent: finds a container by hostname, checks its network and prints its service's name."""
     client = connect()
     container = client.containers.get(hostname)
     for endpoint in container.attrs["NetworkSettings"]["Networks"].values():
