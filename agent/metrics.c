@@ -55,7 +55,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 
 	metric = sw_metric_begin(
 		out, "swarm_build_info", "gauge",
-		"The agent's release, and the newest format version (level) it supports.");
+		"The agent's release, and the newest format version that it supports.");
 	sw_metric_add(metric, 1, "version", program_version, "level",
 		      format_version_text(newest_supported_format).text, NULL);
 	sw_metric_write_gauge(out, "swarm_node_manager", "Whether this node is a manager.",

@@ -260,9 +260,10 @@ static int fail_if_any_problems(const struct report *r, struct sw_error *err)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
 	int rc = 0;
 
-	if (r->n_failed_probes > 0)
-		sw_buf_addf(&b, "%zu of %zu probe%s failed", r->n_failed_probes, r->n_tried_probes,
-			    r->n_tried_probes == 1 ? "" : "s");
+	if (r->n_failed_probes > 0 && r->n_tried_probes == 1)
+		sw_buf_add_str(&b, "the only probe failed");
+	else if (r->n_failed_probes > 0)
+		sw_buf_addf(&b, "%zu of %zu probes failed", r->n_failed_probes, r->n_tried_probes);
 	append_count(&b, r->n_unprobed_ports, "port could not be probed",
 		     "ports could not be probed");
 	append_count(&b, r->n_unresponsive_nodes, "node did not answer", "nodes did not answer");

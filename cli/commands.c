@@ -323,7 +323,7 @@ static const struct cli_option exec_options[] = {
 
 static const struct cli_option deploy_options[] = {
 	STACK_FILE_OPTIONS,
-	{"prune", 0, NULL, "Remove services that the file no longer defines"},
+	{"prune", 0, NULL, "Remove services and other objects that the file no longer defines"},
 	{"build", 0, NULL, "Build images before deploying"},
 	{"resolve-image", 0, "WHEN",
 	 "Query the registry to resolve image digests: always (default), changed or never"},
@@ -338,7 +338,7 @@ static const struct cli_option plan_options[] = {
 	STACK_FILE_OPTIONS,
 	{"resolve-image", 0, "WHEN",
 	 "Query the registry to resolve image digests: always (default), changed or never"},
-	{"prune", 0, NULL, "Also show the services that \"deploy --prune\" would remove"},
+	{"prune", 0, NULL, "Also show what \"deploy --prune\" would remove"},
 	{0},
 };
 

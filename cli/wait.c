@@ -188,7 +188,8 @@ static void print_task_status(const Pb__Task *t, const Pb__Service *s)
 {
 	sw_autofree char *name = task_short_name(t, s);
 
-	fprintf(stderr, "%s: %s: %s\n", name, task_state_info(t->state)->name,
+	fprintf(stderr, "%s: %s: %s\n", name,
+		t->restarting ? "restarting" : task_state_info(t->state)->name,
 		t->message[0] != 0 ? t->message : "no reason given yet");
 }
 

@@ -28,7 +28,7 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 	char reason[160];
 
 	snprintf(reason, sizeof reason,
-		 "this manager's state differs from the leader's at entry %" PRIu64
+		 "the node's state differs from the leader's at entry %" PRIu64
 		 ": demote the node, then promote it again",
 		 index);
 	sw_err("a manager's state differs from the leader's", SW_ID("node", node_id),

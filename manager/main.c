@@ -18,7 +18,6 @@ struct program {
 	uv_signal_t sigterm, sighup, sigint;
 	struct sw_stall_detector stall_detector;
 	bool stopping;
-	int exit_status;
 };
 
 static void main_on_closed(void *arg)
@@ -159,5 +158,5 @@ int main(int argc, char **argv)
 	free(advertise_address);
 	free(disk_key_path);
 	sw_strv_free(join_addresses);
-	return program.exit_status;
+	return 0;
 }

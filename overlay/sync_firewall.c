@@ -66,7 +66,7 @@ static int fail_with_advice(const struct firewall_table *table,
 
 	if (sw_streq(table->name, "firewalld"))
 		return sw_fail(err, SW_EPRECOND,
-			       "firewalld does not accept rules from other programs; run "
+			       "firewalld does not accept rules from other programs; run: "
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s && "
 			       "firewall-cmd --reload",
 			       config->interface_to_gate);

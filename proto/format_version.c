@@ -77,7 +77,7 @@ int format_check_cluster_not_too_old(uint32_t oldest_supported, const Pb__Cluste
 	if (cluster == NULL || version >= oldest_supported)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
-		       "this release can't lead a cluster that uses format version %s: "
+		       "the cluster's format version %s is too old for this release: "
 		       "install release %s on all nodes first, "
 		       "then run \"swarmctl update --data-format-upgrade now\"",
 		       format_version_text(version).text,

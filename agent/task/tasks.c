@@ -281,7 +281,7 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	if (n_damaged > 0)
-		sw_warn("damaged task records dropped", SW_INT("count", n_damaged));
+		sw_warn("discarded damaged task records", SW_INT("count", n_damaged));
 	/* Remove stray containers, which belong to no task. */
 	for (struct rt_container *c = rt_next_container(tasks->env.rt, NULL); c != NULL; c = next) {
 		struct sw_error remove_err;
@@ -294,7 +294,7 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 		if (rt_remove(c, tasks_on_stray_removed, NULL, &remove_err) != 0)
 			sw_warn("can't remove a stray container", SW_ERR(&remove_err));
 	}
-	sw_info("tasks taken over", SW_INT("count", ordered_map_count(&tasks->tasks)));
+	sw_info("took over existing tasks", SW_INT("count", ordered_map_count(&tasks->tasks)));
 	return 0;
 }
 

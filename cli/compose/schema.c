@@ -47,7 +47,7 @@ SECTION(update_config, "update_config", {"parallelism", TYPE_INT, 0}, {"delay", 
 	 NOTE("extension: a new task fails if it is not running after this time "
 	      "(default 10m; 0s means no limit)")},
 	{"x-progress-deadline", TYPE_DURATION, 0,
-	 NOTE("same as progress_deadline, for files that other tools also read")});
+	 NOTE("same as progress_deadline, but other tools ignore it")});
 
 SECTION(discrete_resource, "discrete_resource_spec", {"kind", TYPE_TEXT, 5},
 	{"value", TYPE_INT, 5});
@@ -176,7 +176,7 @@ EXTENSIBLE_SECTION(
 	{"env_file", TYPE_OBJECT_LIST, 0, SUBSECTION(env_file), NORMALIZE(normalize_env_file)},
 	{"labels", TYPE_KEY_VALUES, 0}, {"deploy", TYPE_OBJECT, 0, SUBSECTION(deploy), NULLABLE},
 	{"x-cron", TYPE_OBJECT, 0, SUBSECTION(schedule),
-	 NOTE("same as deploy.schedule, for files that other tools also read")},
+	 NOTE("same as deploy.schedule, but other tools ignore it")},
 	{"x-rebalance", TYPE_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", TYPE_TEXT, 0},
 	{"domainname", TYPE_TEXT, 0}, {"user", TYPE_TEXT, 0}, {"working_dir", TYPE_TEXT, 0},
 	{"group_add", TYPE_TEXT_LIST, SPEC},

@@ -162,7 +162,8 @@ void check_requested_platform(struct request *r)
 	if (host_info != NULL &&
 	    !platform_has_arch(requested, host_info->description->platform->arch))
 		sw_fail(&r->err, SW_EUNSUPP,
-			"platform %.40s is not supported: this node only has images for linux/%s",
+			"platform %.40s is not supported: this node can only run images for "
+			"linux/%s",
 			requested, host_info->description->platform->arch);
 }
 

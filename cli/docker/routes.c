@@ -283,7 +283,8 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 	if (read_only && (!sw_streq(route_method, "GET") ||
 			  (found != NULL && (found->flags & ROUTE_SENSITIVE) != 0)))
 		return sw_fail(err, SW_EDENIED,
-			       "%s %.200s is not allowed on the read-only socket: use docker.sock",
+			       "%s %.200s is not allowed on the read-only socket: use the "
+			       "read-write socket",
 			       method, path);
 	if (found == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "page not found");

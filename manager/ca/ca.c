@@ -349,13 +349,14 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 
 	if (store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (req->csr.len == 0 || req->csr.len > MAX_PEM_BYTES ||
-	    req->old_certificate.len > MAX_PEM_BYTES)
-		return sw_fail(
-			err, SW_EINVAL,
-			"the signing request must be 1 to %d bytes (got %zu), and the expired "
-			"certificate must be at most %d bytes (got %zu)",
-			MAX_PEM_BYTES, req->csr.len, MAX_PEM_BYTES, req->old_certificate.len);
+	if (req->csr.len == 0 || req->csr.len > MAX_PEM_BYTES)
+		return sw_fail(err, SW_EINVAL,
+			       "the signing request must be 1 to %d bytes (got %zu)", MAX_PEM_BYTES,
+			       req->csr.len);
+	if (req->old_certificate.len > MAX_PEM_BYTES)
+		return sw_fail(err, SW_EINVAL,
+			       "the old certificate must be at most %d bytes (got %zu)",
+			       MAX_PEM_BYTES, req->old_certificate.len);
 	rc = identify_node(c, tx, rpc_stream_peer(issuance->stream), req, &issuance->reply.node_id,
 			   &issuance->reply.role, err);
 	if (rc == 0)

@@ -241,7 +241,10 @@ static void resume_or_clear_update(Pb__Service *s, int64_t now_ms)
 					   ? PB__UPDATE_STATE__UPDATE_RUNNING
 					   : PB__UPDATE_STATE__ROLLBACK_RUNNING;
 		s->update->started_ms = now_ms;
-		msg_set_str(&s->update->message, "update resumed");
+		msg_set_str(&s->update->message,
+			    s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING
+				    ? "update resumed"
+				    : "rollback resumed");
 		return;
 	case PB__UPDATE_STATE__UPDATE_COMPLETED:
 	case PB__UPDATE_STATE__ROLLBACK_COMPLETED:

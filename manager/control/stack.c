@@ -43,9 +43,10 @@ static int check_owner(const struct deployment *d, Pb__Kind kind, const char *na
 {
 	if (owner_id == d->stack_id)
 		return 0;
-	return sw_fail(err, SW_EEXIST,
-		       "%s %s already exists outside stack %s: declare it as external to use it",
-		       store_kinds[kind].name, name, d->spec->name);
+	return sw_fail(err, SW_EEXIST, "%s %s already exists outside stack %s: %s",
+		       store_kinds[kind].name, name, d->spec->name,
+		       kind == PB__KIND__KIND_SERVICE ? "remove it, or choose another name"
+						      : "declare it as external to use it");
 }
 
 static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, struct sw_error *err)

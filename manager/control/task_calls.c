@@ -66,7 +66,7 @@ struct rpc_channel *control_get_agent_channel(struct control *c, uint64_t node_i
 		sw_fail(err, SW_EUNAVAIL, "is down");
 	else if (n->description == NULL || n->description->peer_port == 0 ||
 		 *n->description->address == 0)
-		sw_fail(err, SW_EPRECOND, "can't be reached (its agent has no peer port)");
+		sw_fail(err, SW_EPRECOND, "can't be reached (its address or port is unknown)");
 	else
 		return ctl_get_or_open_channel(c, n);
 	return NULL;

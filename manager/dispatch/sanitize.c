@@ -49,8 +49,8 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 	 */
 	if (count_empty_entries(reported) > 1)
 		return sw_fail(err, SW_EINVAL,
-			       "the description of this host contains an empty label, resource, "
-			       "route or privilege");
+			       "the description of this host has several empty labels, resources, "
+			       "routes or privileges");
 	if (size <= AGENT_DESCRIPTION_MAX)
 		return 0;
 	return sw_fail(

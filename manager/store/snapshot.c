@@ -173,8 +173,8 @@ int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err
 	if (cursor != end || n_rows != expected_rows || s->digest != expected_digest) {
 		store_reset(s, 0);
 		return sw_fail(err, SW_ECORRUPT,
-			       "the snapshot is damaged (rows read: %llu, expected: %llu)",
-			       (unsigned long long)n_rows, (unsigned long long)expected_rows);
+			       "the snapshot is damaged (reading stopped after row %llu)",
+			       (unsigned long long)n_rows);
 	}
 	store_record_digest(s);
 	store_notify_reset(s);

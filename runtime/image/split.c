@@ -587,7 +587,7 @@ static int copy_records(struct rebuilder *r)
 		else if (rc == 0 && type == RECORD_UNSUPPORTED)
 			rc = sw_fail(r->err, SW_EUNSUPP,
 				     "the layer's archive can't be rebuilt, because it contains "
-				     "duplicate names or sparse files");
+				     "duplicate names, sparse files or unusual headers");
 		else if (rc == 0)
 			rc = fail_malformed(r);
 		if (rc < 0)

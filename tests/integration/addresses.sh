@@ -74,7 +74,7 @@ check "an overlap with the egress subnet is refused" \
 check "an invalid subnet is refused" output_matches 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
 stack_with_option 'ipv4_address: 10.99.0.1' >"$work_dir/bad1.yml"
 check "an address outside the subnet is refused" \
-	output_matches 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work_dir/bad1.yml" bad
+	output_matches 'does not fit in .* subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work_dir/bad1.yml" bad
 stack_with_option 'ipv4_address: 10.78.0.1' >"$work_dir/bad2.yml"
 check "giving a task the gateway's address is refused" \
 	output_matches 'gateway' ctl n1 stack deploy -c "$work_dir/bad2.yml" bad

@@ -64,7 +64,7 @@ on_node n1 sysctl -qw net.ipv4.ip_forward=0
 in_gate sysctl -qw net.ipv4.ip_forward=0
 # Delete the network link between the host and the gate. The link's name ends in "up" (for "uplink").
 on_node n1 ip link del "$(on_node n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
-check "the published port answers again within half a minute" within 40 succeeds_repeatedly fetch_published_port
+check "the published port answers again" within 40 succeeds_repeatedly fetch_published_port
 check "the virtual IP answers again" within 40 succeeds_repeatedly fetch_vip
 for namespace in gate sandbox; do
 	check "the agent logs the change to the $namespace's rules" \

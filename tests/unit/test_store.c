@@ -459,7 +459,8 @@ static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 		memcpy(data + n, frames[i], sizeof frames[i]);
 		assert_int_equal(store_restore(s, data, n + 4 + frames[i][0] + 1, &err),
 				 SW_ECORRUPT);
-		assert_string_equal(err.msg, "the snapshot is damaged (rows read: 1, expected: 1)");
+		assert_string_equal(err.msg,
+				    "the snapshot is damaged (reading stopped after row 1)");
 	}
 	store_free(s);
 }
