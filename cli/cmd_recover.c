@@ -30,10 +30,10 @@ static bool ask_for_confirmation(const char *lost_managers)
 	char line[16];
 
 	printf("WARNING! This manager will continue alone, from its own copy of the state.\n"
-	       "  - These managers will be removed: %s\n"
-	       "  - Their nodes will become workers if they come back\n"
-	       "  - Changes that only those managers know about will be lost\n"
-	       "If you can restart one of those managers, do that instead.\n"
+	       "  - Every other manager, reachable or not, will become a worker\n"
+	       "  - Changes that only other managers know about will be lost\n"
+	       "Unreachable managers: %s\n"
+	       "If you can restart an unreachable manager, do that instead.\n"
 	       "Are you sure you want to continue? [y/N] ",
 	       lost_managers);
 	fflush(stdout);
