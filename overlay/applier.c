@@ -12,12 +12,12 @@
  * directions. The socket also carries descriptors that the applier opens for the loop (SCM_RIGHTS).
  */
 #include "base/assert.h"
+#include "base/fd_table.h"
 #include "base/mem.h"
 #include "overlay/sync_internal.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sched.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -150,11 +150,11 @@ struct startup {
  * Gives this thread, and the threads that it starts, a new descriptor table that contains only the
  * standard streams and the appliers' sockets.
  */
-static int unshare_fd_table(const struct startup *s)
+static int create_fd_table(const struct startup *s)
 {
 	int temporary_fds[APPLIER_COUNT];
 
-	if (unshare(CLONE_FILES) < 0)
+	if (sw_unshare_fd_table() < 0)
 		return sw_fail_sys(s->err, errno, "can't unshare the file descriptor table");
 	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		temporary_fds[i] = fcntl(s->appliers[i]->thread_fd, F_DUPFD_CLOEXEC,
@@ -177,7 +177,7 @@ static void start_threads(void *arg)
 {
 	struct startup *s = arg;
 
-	s->result = unshare_fd_table(s);
+	s->result = create_fd_table(s);
 	for (size_t i = 0; i < APPLIER_COUNT && s->result == 0; i++)
 		s->result = sync_context_init(&s->appliers[i]->context, s->err);
 	for (size_t i = 0; i < APPLIER_COUNT && s->result == 0; i++)

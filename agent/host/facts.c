@@ -3,6 +3,7 @@
 #include "agent/cluster/address.h"
 #include "base/blocking.h"
 #include "base/cidr.h"
+#include "base/fd_table.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -309,7 +310,7 @@ static void read_all_facts(void *arg)
 	 * of open descriptors. To free up the low numbers, this thread takes a private copy of the
 	 * descriptor table and closes all but the three standard streams.
 	 */
-	if (unshare(CLONE_FILES) == 0)
+	if (sw_unshare_fd_table() == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);
 	if (!facts->is_in_cluster) {
 		read_port_owners(query, facts);

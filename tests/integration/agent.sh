@@ -37,6 +37,20 @@ for round in 1 2 3; do
 	ctl n1 service rm "burst$round" >/dev/null
 done
 
+echo "== SIGTERM is aimed at one of the agent's network threads"
+# The network threads have their own descriptor table, which is much smaller than that of the other threads.
+network_thread_id() { # PID
+	local dir
+	for dir in "/proc/$1"/task/*; do
+		echo "$(ls "$dir/fd" 2>/dev/null | wc -l) ${dir##*/}"
+	done | sort -n | awk '$1 > 0 { print $2; exit }'
+}
+pid=$(agent_pid n2)
+kill "$(network_thread_id "$pid")" # the kernel delivers the signal to that thread, unless the thread blocks it
+check "the agent exits" within 5 has_exited "$pid"
+"$lab_script" kill n2 agent
+"$lab_script" start n2 >/dev/null 2>&1
+
 echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
 	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
