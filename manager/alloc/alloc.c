@@ -15,16 +15,21 @@
 
 /* ---- resources in use ---- */
 
-static void allocator_clear(struct allocator *a)
+static void free_address_maps(struct ordered_map *maps)
 {
-	struct ordered_map_iter it = ordered_map_begin(&a->address_maps);
+	struct ordered_map_iter it = ordered_map_begin(maps);
 
 	for (struct address_map *map; (map = ordered_map_next(&it)) != NULL;) {
 		free(map->used);
 		free(map->claimed);
 		free(map);
 	}
-	ordered_map_fini(&a->address_maps);
+	ordered_map_fini(maps);
+}
+
+static void allocator_clear(struct allocator *a)
+{
+	free_address_maps(&a->address_maps);
 	ordered_map_fini(&a->vnis);
 	ordered_map_fini(&a->port_owners);
 	ordered_map_fini(&a->waiting_tasks);
@@ -67,6 +72,16 @@ static void set_addresses_used(struct allocator *a, const Pb__Task *t, bool used
 	}
 }
 
+static void advance_past_addresses(struct allocator *a, const Pb__Task *t)
+{
+	for (size_t i = 0; i < t->n_networks; i++) {
+		struct address_map *map = address_map_get_or_add(a, t->networks[i]->network_id);
+
+		if (map != NULL)
+			address_map_advance_past(map, t->networks[i]->address);
+	}
+}
+
 static void allocator_task_changed(struct allocator *a, const Pb__Task *old, const Pb__Task *new)
 {
 	bool had_addresses = old != NULL && !task_has_ended(old) && old->n_networks > 0;
@@ -78,6 +93,8 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 	}
 	if (has_addresses)
 		set_addresses_used(a, new, true);
+	if (new != NULL && (old == NULL || old->n_networks == 0))
+		advance_past_addresses(a, new);
 	if (old != NULL && needs_allocation(old))
 		ordered_map_remove(&a->waiting_tasks, ordered_map_id_key(old->id));
 	if (new != NULL && needs_allocation(new))
@@ -168,11 +185,29 @@ void allocator_on_change(struct allocator *a, const struct store_change *c)
 	}
 }
 
+/*
+ * The store does not record which addresses were freed recently, so each new map takes over the
+ * search position of the old one.
+ */
+static void restore_search_positions(struct allocator *a, const struct ordered_map *old_maps)
+{
+	struct ordered_map_iter it = ordered_map_begin(old_maps);
+
+	for (const struct address_map *old; (old = ordered_map_next(&it)) != NULL;) {
+		struct address_map *map = address_map_get(a, old->network_id);
+
+		if (map != NULL)
+			address_map_advance_past(map, old->subnet + old->next_offset - 1);
+	}
+}
+
 void allocator_rebuild(struct allocator *a)
 {
 	static const Pb__Kind kinds_to_load[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
 						 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
+	struct ordered_map old_maps = a->address_maps;
 
+	a->address_maps = (struct ordered_map){0};
 	allocator_clear(a);
 	a->next_node_number = 1;
 	for (size_t i = 0; i < SW_COUNT(kinds_to_load); i++) {
@@ -186,6 +221,8 @@ void allocator_rebuild(struct allocator *a)
 			allocator_on_change(a, &c);
 		}
 	}
+	restore_search_positions(a, &old_maps);
+	free_address_maps(&old_maps);
 	a->next_vni = VNI_FIRST;
 	allocator_schedule_retry(a);
 }

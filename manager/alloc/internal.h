@@ -68,6 +68,11 @@ uint32_t address_map_allocate_any(struct address_map *map);
 /** Allocates this specific address. Returns false if it is already in use or not in the subnet. */
 bool address_map_allocate_specific(struct address_map *map, uint32_t address);
 void address_map_set_used(struct address_map *map, uint32_t address, bool used);
+/**
+ * Moves `next_offset` past a newly assigned address, but never backward. This keeps followers in
+ * step with the leader. Claimed addresses are ignored, because they are not assigned in rotation.
+ */
+void address_map_advance_past(struct address_map *map, uint32_t address);
 /** Marks the address as claimed or unclaimed. address_map_allocate_any skips claimed addresses. */
 void address_map_set_claimed(struct address_map *map, uint32_t address, bool claimed);
 

@@ -209,11 +209,24 @@ static void mark_service(struct allocator *a, const Pb__Service *s, bool in_use)
 	mark_claims(a, s, 0, in_use);
 }
 
+static void advance_past_new_vips(struct allocator *a, const Pb__Service *old,
+				  const Pb__Service *new)
+{
+	for (size_t i = 0; new != NULL &&i < new->n_vips; i++) {
+		uint64_t network_id = new->vips[i]->network_id;
+		struct address_map *map = address_map_get(a, network_id);
+
+		if (map != NULL && (old == NULL || find_vip(old, network_id) == NULL))
+			address_map_advance_past(map, new->vips[i]->address);
+	}
+}
+
 void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
 				 const Pb__Service *new)
 {
 	mark_service(a, old, false);
 	mark_service(a, new, true);
+	advance_past_new_vips(a, old, new);
 	if (old != NULL && old->n_vips > (new != NULL ? new->n_vips : 0))
 		a->should_retry_tasks = true;
 	if (new != NULL && (ports_need_update(new) || vips_need_update(a->store, NULL, new)))

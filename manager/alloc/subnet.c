@@ -261,16 +261,21 @@ void address_map_set_used(struct address_map *map, uint32_t address, bool used)
 
 	if (i >= map->size)
 		return;
-	if (!used) {
+	if (used)
+		map->used[i / 64] |= 1ULL << (i % 64);
+	else
 		map->used[i / 64] &= ~(1ULL << (i % 64));
+}
+
+void address_map_advance_past(struct address_map *map, uint32_t address)
+{
+	uint32_t i = address - map->subnet;
+
+	if (i >= map->size || (map->claimed[i / 64] >> (i % 64) & 1) != 0)
 		return;
-	}
-	map->used[i / 64] |= 1ULL << (i % 64);
-	/*
-	 * next_offset is updated here, rather than in address_map_allocate_any, so that it is also
-	 * up to date on Raft followers. A follower never allocates, but it may become the leader.
-	 */
-	map->next_offset = i + 1;
+	/* The search wraps around, so an address counts as ahead if it is within half a lap. */
+	if ((i - map->next_offset) % map->size < map->size / 2)
+		map->next_offset = i + 1;
 }
 
 struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
@@ -283,7 +288,7 @@ struct address_map *address_map_add(struct allocator *a, uint64_t network_id, ui
 	map->size = 1U << (32 - prefix_len);
 	map->used = sw_new_n(uint64_t, (map->size + 63) / 64);
 	map->claimed = sw_new_n(uint64_t, (map->size + 63) / 64);
-	map->next_offset = 2;
+	map->next_offset = (gateway - subnet + 1) % map->size;
 	address_map_set_used(map, subnet, true);
 	address_map_set_used(map, subnet + map->size - 1, true);
 	address_map_set_used(map, gateway, true);
@@ -351,6 +356,7 @@ uint32_t address_map_allocate_any(struct address_map *map)
 		}
 		if ((taken >> (i % 64) & 1) == 0) {
 			address_map_set_used(map, map->subnet + i, true);
+			map->next_offset = i + 1;
 			return map->subnet + i;
 		}
 	}

@@ -25,7 +25,6 @@ struct model {
 static uint32_t model_mark_used(struct model *m, uint32_t i)
 {
 	m->used[i] = true;
-	m->search_start = i + 1;
 	return SUBNET + i;
 }
 
@@ -34,8 +33,10 @@ static uint32_t model_allocate(struct model *m)
 	for (uint32_t k = 0; k < m->size; k++) {
 		uint32_t i = (m->search_start + k) % m->size;
 
-		if (!m->used[i] && !m->claimed[i])
+		if (!m->used[i] && !m->claimed[i]) {
+			m->search_start = i + 1;
 			return model_mark_used(m, i);
+		}
 	}
 	return 0;
 }
@@ -45,7 +46,7 @@ static void compare_with_model(unsigned prefix_len)
 	struct allocator alloc = {0};
 	struct address_map *map =
 		address_map_add(&alloc, NETWORK_ID, SUBNET, prefix_len, SUBNET + 1);
-	struct model m = {.size = 1U << (32 - prefix_len)};
+	struct model m = {.size = 1U << (32 - prefix_len), .search_start = 2};
 	unsigned seed = prefix_len;
 
 	/* The network address, the broadcast address and the gateway are never allocated. */

@@ -358,6 +358,47 @@ static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subn
 	world_free(w);
 }
 
+/* Scales the service up to one task and back down to none. Returns the address that the task had. */
+static uint32_t run_and_remove_task(struct world *w, uint64_t service_id)
+{
+	uint32_t address;
+
+	set_replicas(w, service_id, 1);
+	run_for_ms(w, 1000);
+	address = store_next_service_task(w->store, service_id, &(struct store_iter){0})
+			  ->networks[0]
+			  ->address;
+	set_replicas(w, service_id, 0);
+	run_for_ms(w, 10000);
+	assert_null(store_next_service_task(w->store, service_id, &(struct store_iter){0}));
+	return address;
+}
+
+/* A node with outdated rules would send one service's connections to the address's new owner. */
+static void a_freed_address_is_not_reused_at_once(void **state)
+{
+	struct world *w = world_new();
+	struct leader *follower = leader_new(w->store, 2);
+	uint32_t first;
+
+	(void)state;
+	add_network(w, 1, "10.9.0.0/24");
+	add_service(w, 100, 0, 1, 0, "", NULL);
+	enable_vip(w, 100);
+	first = run_and_remove_task(w, 100);
+	assert_int_equal(run_and_remove_task(w, 100), first + 1);
+
+	switch_leader(w, follower);
+	assert_int_equal(run_and_remove_task(w, 100), first + 2);
+
+	/* A failed commit makes the leader rebuild its allocator. */
+	set_replicas(w, 100, 1);
+	store_tx_free(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
+	leader_finish_pass(w->leader, SW_ECONFLICT);
+	assert_true(run_and_remove_task(w, 100) > first + 2);
+	world_free(w);
+}
+
 static void a_waiting_task_reports_that_its_network_was_removed(void **state)
 {
 	struct world *w = world_new();
@@ -699,6 +740,7 @@ int main(void)
 			a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet),
 		cmocka_unit_test(
 			a_follower_reserves_requested_addresses_when_a_network_gets_its_subnet),
+		cmocka_unit_test(a_freed_address_is_not_reused_at_once),
 		cmocka_unit_test(a_waiting_task_reports_that_its_network_was_removed),
 		cmocka_unit_test(a_requested_address_is_not_assigned_to_another_service),
 		cmocka_unit_test(the_gateway_is_at_the_configured_address),
