@@ -4,6 +4,7 @@ import concurrent.futures
 import difflib
 import pathlib
 import re
+import subprocess
 import sys
 
 from engines import DockerCompose, DockerStack, Failure, Swarm, wait_for
@@ -31,10 +32,13 @@ class Case:
         self.name = path.stem
         self.head, steps = path.read_text("utf-8").split(STEPS_HEADING)
         self.steps = parse_answers(steps)
+        self.needs = re.findall(r"^# Needs: (.*)", self.head, flags=re.M)
+        self.is_last = "\n# Runs last" in self.head
         parts = re.split(r"^--- (\S+)\n", self.head, flags=re.M)
         self.files = dict(zip(parts[1::2], parts[2::2]))
 
     def write_files(self, directory):
+        directory.mkdir(parents=True)
         for name, text in self.files.items():
             path = directory / name
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -135,6 +139,10 @@ def main():
     def check(name):
         case = cases[name]
         docker = DockerStack if "stack.yml" in case.files else DockerCompose
+        for command in case.needs:
+            if subprocess.run(command, shell=True, capture_output=True).returncode != 0:
+                print(f"skip {name}: it needs \"{command}\"\n", end="", flush=True)
+                return None
         try:
             answers = run_case(case, docker if args.record else Swarm, args.work_dir / "cases" / name)
             if args.record:
@@ -147,8 +155,11 @@ def main():
         return not problems
 
     (DockerCompose if args.record else Swarm)("base", args.work_dir / "base").build("base")
+    names = args.names or list(cases)
     with concurrent.futures.ThreadPoolExecutor(PARALLEL_CASES) as pool:
-        results = list(pool.map(check, args.names or cases))
+        results = list(pool.map(check, (name for name in names if not cases[name].is_last)))
+    results += [check(name) for name in names if cases[name].is_last]
+    results = [result for result in results if result is not None]
     print(f"{sum(results)} of {len(results)} cases passed")
     return 0 if all(results) else 1
 

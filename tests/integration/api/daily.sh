@@ -1,9 +1,5 @@
 #!/bin/bash
-# Tests a developer's daily loop with Docker Compose and buildx, with their default settings. Debian 12 has neither, so
-# you must install them and put them on the PATH:
-#
-#   micromamba create -p build/tools -c conda-forge docker-compose docker-buildx
-#   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/daily.sh
+# Tests a developer's daily loop with Docker Compose and buildx (see plugins.sh), with their default settings.
 # shellcheck disable=SC2016
 set -uo pipefail
 LAB=${LAB:-daily}
@@ -11,22 +7,13 @@ LAB=${LAB:-daily}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 # shellcheck source=tests/integration/api/lib.sh
 . "$integration_dir/api/lib.sh"
+# shellcheck source=tests/integration/api/plugins.sh
+. "$integration_dir/api/plugins.sh"
 unset DOCKER_BUILDKIT
-mkdir -p "$DOCKER_CONFIG/cli-plugins" "$work_dir"/{app,extra}
-for plugin in docker-compose docker-buildx; do
-	path=$(command -v $plugin) || { echo "skipped: $plugin is not on the PATH"; exit 77; }
-	ln -s "$path" "$DOCKER_CONFIG/cli-plugins/$plugin"
-done
-
-# conda-forge's buildx calls itself v0.0.0, which Compose refuses as too old.
-if docker-buildx version | grep -qF v0.0.0; then
-	rm "$DOCKER_CONFIG/cli-plugins/docker-buildx"
-	install /dev/stdin "$DOCKER_CONFIG/cli-plugins/docker-buildx" <<-'SH'
-		#!/bin/sh
-		[ "$1" = docker-cli-plugin-metadata ] || exec docker-buildx "$@"
-		docker-buildx "$@" | sed 's/v0.0.0[^"]*/v0.17.0/'
-	SH
-fi
+link_docker_plugins || { echo "skipped: Compose or buildx is missing"; exit 77; }
+output_matches 'docker buildx build' docker_cli build --help >/dev/null ||
+	{ echo "skipped: this docker CLI does not hand its builds to buildx"; exit 77; }
+mkdir -p "$work_dir"/{app,extra}
 
 start_lab 1 1
 cd "$work_dir/app" || exit 1
