@@ -4,7 +4,7 @@
  * digests. Some builds need the context as a real directory, which is called the tree. Each file in
  * the tree is a hard link to a file in the pool.
  */
-#include "runtime/builder/context.h"
+#include "runtime/builder/context_internal.h"
 
 #include "base/buf.h"
 #include "base/clock.h"
@@ -27,34 +27,6 @@
 enum {
 	PRUNE_MIN_AGE_S = 600, /* only files that have been unused for this long are pruned */
 	SENDFILE_MAX_BYTES = 64 << 20,
-};
-
-struct entry {
-	char *path;
-	char *target; /* a symbolic link's target, or NULL */
-	mode_t mode;
-	uint64_t size;
-	int64_t mtime; /* seconds; not part of any digest */
-	uint8_t digest[SW_SHA256_SIZE];
-	uint32_t client_index; /* the entry's position in the client's list */
-};
-
-struct bld_context {
-	char *pool_dir;
-	struct entry *entries; /* sorted by path once the context is finalized */
-	size_t n_entries, cap_entries;
-	size_t path_bytes;                /* total length of all paths and link targets */
-	uint32_t *client_to_sorted_index; /* client's index -> index in `entries` */
-
-	/* The file that is being received: */
-	int fd; /* -1 if there is none */
-	uint32_t receiving_index;
-	uint64_t received_bytes;
-	struct sw_sha256 *hash;
-	char *tmp_path;
-
-	pthread_mutex_t lock; /* guards `tree_dir` */
-	char *tree_dir;       /* NULL until the tree is needed */
 };
 
 /* All contexts on this node share one quota. These totals show how much of it is in use. */
@@ -86,6 +58,8 @@ void bld_context_free(struct bld_context *c)
 	if (c == NULL)
 		return;
 	stop_receiving(c);
+	if (c->borrows_entries)
+		c->n_entries = 0;
 	for (size_t i = 0; i < c->n_entries; i++) {
 		free(c->entries[i].path);
 		free(c->entries[i].target);
@@ -178,7 +152,7 @@ int bld_context_finalize(struct bld_context *c, struct sw_error *err)
 	return 0;
 }
 
-static const struct entry *find_entry(const struct bld_context *c, const char *path)
+const struct entry *context_find_entry(const struct bld_context *c, const char *path)
 {
 	const struct entry key = {.path = (char *)path};
 
@@ -325,7 +299,7 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 int64_t bld_context_mtime(const struct bld_context *c, const char *path)
 {
 	sw_autofree char *clean_path = sw_path_clean(path);
-	const struct entry *e = find_entry(c, clean_path);
+	const struct entry *e = context_find_entry(c, clean_path);
 
 	return e != NULL && e->mtime > 0 ? e->mtime : -1;
 }
@@ -334,7 +308,7 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
 			  char **ret, size_t *ret_n, struct sw_error *err)
 {
 	sw_autofree char *clean_path = sw_path_clean(path);
-	const struct entry *e = find_entry(c, clean_path);
+	const struct entry *e = context_find_entry(c, clean_path);
 
 	if (e == NULL || !S_ISREG(e->mode))
 		return sw_fail(err, SW_ENOTFOUND, "the context has no file named %s", clean_path);
@@ -390,7 +364,7 @@ static bool matches_symlink(const struct bld_context *c, const char *pattern)
 	bool found = false;
 
 	if (!bld_glob_has_wildcard(pattern)) {
-		const struct entry *e = find_entry(c, pattern);
+		const struct entry *e = context_find_entry(c, pattern);
 
 		return e != NULL && S_ISLNK(e->mode);
 	}
@@ -441,7 +415,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	} else if (passes_through_symlink(c, path)) {
 		rc = sw_fail(err, SW_EUNSUPP, "the path passes through a symbolic link");
 	} else if (!bld_glob_has_wildcard(path)) {
-		const struct entry *e = find_entry(c, path);
+		const struct entry *e = context_find_entry(c, path);
 
 		n_matches = e != NULL;
 		if (e != NULL)
@@ -541,6 +515,13 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 	return 0;
 }
 
+static bool are_siblings(const char *a, const char *b)
+{
+	const char *slash = strrchr(b, '/');
+
+	return slash == NULL || strncmp(a, b, (size_t)(slash - b) + 1) == 0;
+}
+
 /*
  * Creates the tree in `dir`. Symbolic links are created after all directories and files, so that no
  * directory or file is created through a link.
@@ -552,7 +533,8 @@ static int make_tree(const struct bld_context *c, const char *dir, struct sw_err
 
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; rc == 0 && i < c->n_entries; i++) {
-			if (pass == 0)
+			if (pass == 0 &&
+			    (i == 0 || !are_siblings(c->entries[i - 1].path, c->entries[i].path)))
 				rc = make_parents(root_fd, c->entries[i].path, err);
 			if (rc == 0 && S_ISLNK(c->entries[i].mode) == (pass == 1))
 				rc = make_entry(c, root_fd, &c->entries[i], err);

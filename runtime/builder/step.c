@@ -13,10 +13,14 @@
 #include "runtime/builder/front/shellword.h"
 #include "runtime/image/pack.h"
 
+#include <errno.h>
+#include <ftw.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
+enum { OPEN_DIRS_MAX = 16 };
 enum { MASKED_SECRET_MIN_LEN = 3 }; /* shorter secrets are not masked in the output */
 
 void step_emit_line(struct step *s, const char *line)
@@ -160,9 +164,15 @@ static int store_layer(struct step *s, char *upper_dir, char **ret_diff_id)
 	return rc;
 }
 
-static int build_layer(struct step *s, bool from_scratch,
-		       int (*make_changes)(struct step *s, struct bld_root *root, void *arg),
-		       void *arg, char **ret_diff_id)
+static int make_transparent(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+	(void)st, (void)ftw;
+	return type == FTW_D && lremovexattr(path, "trusted.overlay.opaque") != 0 &&
+	       errno != ENODATA;
+}
+
+static int build_layer(struct step *s, bool from_scratch, step_changes_fn *make_changes,
+		       const struct step_part *part, char **ret_diff_id)
 {
 	sw_autofree char *upper_dir = NULL;
 	struct bld_root root;
@@ -172,10 +182,16 @@ static int build_layer(struct step *s, bool from_scratch,
 
 	if (rc < 0)
 		return rc;
-	rc = make_changes(s, &root, arg);
+	rc = make_changes(s, &root, part->arg);
 	if (rc == 0 && step_is_canceled(s))
 		rc = sw_fail(s->err, SW_ECANCELED, "canceled");
 	bld_root_close(&root, rc == 0 ? &upper_dir : NULL);
+	/* overlayfs may mark a new directory as opaque, which would hide the other parts' files. */
+	if (rc == 0 && part->key != NULL &&
+	    nftw(upper_dir, make_transparent, OPEN_DIRS_MAX, FTW_PHYS) != 0) {
+		rc = sw_fail_sys(s->err, errno, "can't prepare the layer's directories");
+		img_store_remove_tmp_dir(upper_dir);
+	}
 	return rc == 0 ? store_layer(s, upper_dir, ret_diff_id) : rc;
 }
 
@@ -183,7 +199,7 @@ static int build_layer(struct step *s, bool from_scratch,
  * Sets the image's creation time to the modification time of the directory that holds the layer
  * `diff_id`. Does nothing if SOURCE_DATE_EPOCH is set.
  */
-static void set_created_time(struct step *s, const char *diff_id)
+static void set_created_time(struct step *s, const char *diff_id, bool only_if_later)
 {
 	sw_autofree char *dir = NULL;
 	struct sw_error ignored;
@@ -192,49 +208,92 @@ static void set_created_time(struct step *s, const char *diff_id)
 
 	if (s->build->source_date_rfc3339[0] == 0 && diff_id != NULL &&
 	    img_store_get_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
-	    stat(dir, &st) == 0)
-		json_object_set_new(s->image->oci_config, "created",
-				    json_string(sw_time_rfc3339(st.st_mtime * 1000, text)));
+	    stat(dir, &st) == 0 &&
+	    (strcmp(sw_time_rfc3339(st.st_mtime * 1000, text), step_history_timestamp(s)) > 0 ||
+	     !only_if_later))
+		json_object_set_new(s->image->oci_config, "created", json_string(text));
 }
 
-int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
-		   int (*make_changes)(struct step *s, struct bld_root *root, void *arg), void *arg)
-{
-	struct img_store *store = s->build->host->store;
-	sw_autofree char *diff_id = NULL;
+/* One of the layers that a step adds. */
+struct layer {
 	char key[SW_SHA256_HEX_SIZE];
+	char *diff_id; /* NULL if there are no changes */
+	bool is_cached;
+};
+
+static void look_up_layer(struct step *s, const char *part_key, struct layer *layer)
+{
+	size_t common_len = s->cache_key_input.len;
 	struct sw_error ignored;
+
+	if (part_key != NULL)
+		step_cache_key_add(s, "part", part_key);
+	sw_sha256_hex(s->cache_key_input.data, s->cache_key_input.len, layer->key);
+	s->cache_key_input.len = common_len;
+	layer->is_cached = !s->build->options->no_cache && !s->cache_key_input.overflow &&
+			   img_store_find_cached_step(s->build->host->store, layer->key,
+						      &layer->diff_id, &ignored) == 0;
+	if (layer->diff_id != NULL) /* img_store_find_cached_step has put a hold on the layer */
+		record_held_layer(s->build, layer->diff_id);
+}
+
+static int build_missing_layers(struct step *s, bool from_scratch, step_changes_fn *make_changes,
+				const struct step_part *parts, struct layer *layers, size_t n)
+{
 	uint64_t start_ms = sw_mono_ms();
-	int rc;
+	int rc = 0;
+
+	acquire_step_slot(s->build);
+	step_begin(s, BLD_EV_START);
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		if (layers[i].is_cached)
+			continue;
+		rc = step_is_canceled(s) ? sw_fail(s->err, SW_ECANCELED, "canceled")
+					 : build_layer(s, from_scratch, make_changes, &parts[i],
+						       &layers[i].diff_id);
+		if (rc == 0)
+			rc = img_store_cache_step(s->build->host->store, layers[i].key,
+						  layers[i].diff_id, s->err);
+	}
+	release_step_slot(s->build);
+	build_emit_event(s->build, rc < 0 ? BLD_EV_FAILED : BLD_EV_DONE, s->number, NULL,
+			 rc < 0 ? s->err->msg : NULL, sw_mono_ms() - start_ms);
+	return rc;
+}
+
+int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
+		    step_changes_fn *make_changes, const struct step_part *parts, size_t n)
+{
+	sw_autofree struct layer *layers = sw_new_n(struct layer, n);
+	bool all_are_cached = true;
+	int rc = 0;
 
 	if (!from_scratch)
 		step_cache_key_add_list(s, "layers", s->image->layers);
+	for (size_t i = 0; i < n; i++) {
+		look_up_layer(s, parts[i].key, &layers[i]);
+		all_are_cached &= layers[i].is_cached;
+	}
 	if (s->cache_key_input.overflow)
-		return sw_fail(s->err, SW_ETOOBIG, "the instruction is too large");
-	sw_sha256_hex(s->cache_key_input.data, s->cache_key_input.len, key);
-	if (!s->build->options->no_cache &&
-	    img_store_find_cached_step(store, key, &diff_id, &ignored) == 0) {
+		rc = sw_fail(s->err, SW_ETOOBIG, "the instruction is too large");
+	else if (all_are_cached)
 		step_begin(s, BLD_EV_CACHED);
-		if (diff_id != NULL) /* img_store_find_cached_step has put a hold on the layer */
-			record_held_layer(s->build, diff_id);
-		set_created_time(s, diff_id);
-		bld_image_record_step(s->image, created_by, step_history_timestamp(s), diff_id);
-		return 0;
+	else
+		rc = build_missing_layers(s, from_scratch, make_changes, parts, layers, n);
+	for (size_t i = 0; i < n; i++) {
+		if (rc == 0) {
+			set_created_time(s, layers[i].diff_id, /* only_if_later */ i > 0);
+			bld_image_record_step(s->image, created_by, step_history_timestamp(s),
+					      layers[i].diff_id);
+		}
+		free(layers[i].diff_id);
 	}
-	acquire_step_slot(s->build);
-	step_begin(s, BLD_EV_START);
-	rc = step_is_canceled(s) ? sw_fail(s->err, SW_ECANCELED, "canceled")
-				 : build_layer(s, from_scratch, make_changes, arg, &diff_id);
-	release_step_slot(s->build);
-	if (rc == 0)
-		rc = img_store_cache_step(store, key, diff_id, s->err);
-	if (rc < 0) {
-		build_emit_event(s->build, BLD_EV_FAILED, s->number, NULL, s->err->msg,
-				 sw_mono_ms() - start_ms);
-		return rc;
-	}
-	build_emit_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
-	set_created_time(s, diff_id);
-	bld_image_record_step(s->image, created_by, step_history_timestamp(s), diff_id);
-	return 0;
+	return rc;
+}
+
+int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
+		   step_changes_fn *make_changes, void *arg)
+{
+	return step_add_layers(s, from_scratch, created_by, make_changes,
+			       &(struct step_part){.arg = arg}, 1);
 }

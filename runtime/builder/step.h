@@ -48,6 +48,8 @@ bool step_is_canceled(const struct step *s);
 /** The timestamp for the step's entry in the image's history. */
 const char *step_history_timestamp(const struct step *s);
 
+typedef int step_changes_fn(struct step *s, struct bld_root *root, void *arg);
+
 /**
  * Adds a layer to the image, with `created_by` as the text of its history entry. The layer is first
  * looked up in the cache, under the hash of s->cache_key_input. On a miss, `make_changes` runs in a
@@ -55,8 +57,20 @@ const char *step_history_timestamp(const struct step *s);
  * starts with the contents of the stage's layers, or starts empty if `from_scratch` is set.
  */
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
-		   int (*make_changes)(struct step *s, struct bld_root *root, void *arg),
-		   void *arg) SW_MUST_CHECK;
+		   step_changes_fn *make_changes, void *arg) SW_MUST_CHECK;
+
+struct step_part {
+	const char *key; /* what this part adds to the cache key */
+	void *arg;       /* for `make_changes` */
+};
+
+/**
+ * Like step_add_layer, but adds a layer for each part. All start from the same file system, so none
+ * depends on another. A part may add or replace files, but must not delete any.
+ */
+int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
+		    step_changes_fn *make_changes, const struct step_part *parts,
+		    size_t n) SW_MUST_CHECK;
 
 /* These functions execute the instructions that may change files. */
 int step_execute_copy(struct step *s) SW_MUST_CHECK;    /* ADD and COPY; in step_copy.c */

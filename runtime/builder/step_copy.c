@@ -10,9 +10,11 @@
 #include "runtime/builder/fetch.h"
 #include "runtime/builder/front/glob.h"
 #include "runtime/builder/front/shellword.h"
+#include "runtime/builder/parts.h"
 #include "runtime/builder/source.h"
 #include "runtime/builder/step.h"
 #include "runtime/container/user.h"
+#include "runtime/image/pack.h"
 #include "runtime/image/reference.h"
 #include "runtime/image/unpack.h"
 
@@ -22,6 +24,7 @@
 
 enum {
 	DOWNLOAD_MAX_BYTES = 1 << 30,
+	DIVIDE_MAX_LAYERS = 48,    /* leaves room for later steps: Docker runs at most 125 layers */
 	ARCHIVE_HEADER_BYTES = 512 /* how much of a file is read to recognize an archive */
 };
 
@@ -441,10 +444,9 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 	return rc;
 }
 
-static int fill_cache_key(struct step *s, struct copy_instr *c)
+static void add_options_to_cache_key(struct step *s, const struct copy_instr *c)
 {
 	char flags[16];
-	int rc = 0;
 
 	step_cache_key_add(s, "kind", bld_instr_kind_name(s->instr->kind));
 	step_cache_key_add(s, "dest", c->dest);
@@ -453,6 +455,21 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	snprintf(flags, sizeof flags, "%d %d", c->keep_parents, c->unpack_archives);
 	step_cache_key_add(s, "options", flags);
 	step_cache_key_add_list(s, "heredocs", c->heredocs);
+}
+
+/*
+ * With --link, the files are copied into an empty file system. The flag is ignored if --chown is
+ * given, because looking up the owner may require the image's /etc/passwd.
+ */
+static bool starts_from_scratch(const struct step *s, const struct copy_instr *c)
+{
+	return bld_instr_flag_is_true(s->instr, BLD_FLAG_LINK) && c->owner == NULL;
+}
+
+static int copy_whole(struct step *s, struct copy_instr *c)
+{
+	int rc = 0;
+
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {
 		char hex[65] = "";
@@ -461,12 +478,45 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 		step_cache_key_add(s, "source", *pattern);
 		step_cache_key_add(s, "content", hex);
 	}
-	return rc;
+	return rc
+		       ?: step_add_layer(s, starts_from_scratch(s, c),
+					 s->instr->node->original_text, copy_into_root, c);
+}
+
+/* A reproducible build keeps its single layer, and so the digest that earlier releases gave it. */
+static bool may_divide(const struct step *s, const struct copy_instr *c)
+{
+	return c->source_tree.context != NULL && sw_strv_len(c->patterns) == 1 &&
+	       c->heredocs == NULL && c->urls == NULL &&
+	       s->build->options->source_date_epoch == IMG_KEEP_TIMESTAMPS &&
+	       sw_strv_len(s->image->layers) <= DIVIDE_MAX_LAYERS;
+}
+
+static int copy_in_parts(struct step *s, const struct copy_instr *c, const struct bld_parts *parts)
+{
+	char digests[BLD_N_PARTS][SW_SHA256_HEX_SIZE];
+	struct copy_instr copies[BLD_N_PARTS];
+	struct step_part step_parts[BLD_N_PARTS];
+	int rc = 0;
+
+	step_cache_key_add(s, "source", c->patterns[0]);
+	for (size_t i = 0; rc == 0 && i < parts->n; i++) {
+		copies[i] = *c;
+		copies[i].source_tree.context = parts->contexts[i];
+		step_parts[i] = (struct step_part){digests[i], &copies[i]};
+		rc = source_compute_digest(s, &copies[i].source_tree, c->patterns[0], c->exclude,
+					   digests[i]);
+	}
+	return rc
+		       ?: step_add_layers(s, starts_from_scratch(s, c),
+					  s->instr->node->original_text, copy_into_root, step_parts,
+					  parts->n);
 }
 
 int step_execute_copy(struct step *s)
 {
 	struct copy_instr c = {0};
+	struct bld_parts parts = {0};
 	char epoch[24];
 	int rc = parse_instruction(s, &c);
 
@@ -474,16 +524,13 @@ int step_execute_copy(struct step *s)
 	step_cache_key_add(s, "epoch", epoch);
 	if (rc == 0)
 		rc = fetch_urls(s, &c);
-	if (rc == 0)
-		rc = fill_cache_key(s, &c);
-	/*
-	 * With --link, the files are copied into an empty file system. The flag is ignored if
-	 * --chown is given, because looking up the owner may require the image's /etc/passwd.
-	 */
-	if (rc == 0)
-		rc = step_add_layer(
-			s, bld_instr_flag_is_true(s->instr, BLD_FLAG_LINK) && c.owner == NULL,
-			s->instr->node->original_text, copy_into_root, &c);
+	if (rc == 0 && may_divide(s, &c))
+		parts = bld_context_divide(c.source_tree.context, c.patterns[0]);
+	if (rc == 0) {
+		add_options_to_cache_key(s, &c);
+		rc = parts.n > 1 ? copy_in_parts(s, &c, &parts) : copy_whole(s, &c);
+	}
+	bld_parts_fini(&parts);
 	copy_instr_fini(&c);
 	return rc;
 }

@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "runtime/builder/build.h"
 #include "runtime/builder/context.h"
+#include "runtime/image/pack.h"
 #include "runtime/image/store.h"
 
 #include <setjmp.h>
@@ -32,6 +33,7 @@ struct fixture {
 	atomic_bool cancel;
 	struct img_image *image; /* the result of the last build */
 	struct sw_error err;
+	int64_t source_date_epoch;
 };
 
 /* ---- callbacks that the builder invokes ---- */
@@ -148,6 +150,7 @@ static int build(struct fixture *f, const char *dockerfile)
 					    .dockerfile_len = strlen(dockerfile),
 					    .target = "",
 					    .context = f->context,
+					    .source_date_epoch = f->source_date_epoch,
 					    .network = "",
 					    .platform = ""};
 	int rc;
@@ -288,9 +291,70 @@ static void the_add_instruction_unpacks_archives_but_copy_does_not(void **state)
 	assert_false(find_in_image(f, "/a/tar", &st));
 }
 
+enum { N_DIRS = 60, N_FILES = 100 };
+
+/* Replaces the context with a large one. The file d07/f07 holds `special_text`. */
+static void make_large_context(struct fixture *f, const char *special_text)
+{
+	static const char *texts[N_DIRS * (N_FILES + 1)];
+	sw_autofree char *pool = sw_asprintf("%s/store/pool", f->dir);
+	char path[32];
+	size_t n = 0;
+
+	bld_context_free(f->context);
+	f->context = bld_context_new(pool);
+	for (int dir = 0; dir < N_DIRS; dir++) {
+		snprintf(path, sizeof path, "d%02d", dir);
+		add_entry(f, path, S_IFDIR | 0750, texts[n++] = NULL);
+		for (int file = 0; file < N_FILES; file++) {
+			snprintf(path, sizeof path, "d%02d/f%02d", dir, file);
+			add_entry(f, path, S_IFREG | 0644,
+				  texts[n++] = dir == 7 && file == 7 ? special_text : "text");
+		}
+	}
+	finish_context(f, texts);
+}
+
+static void an_edit_in_a_large_context_changes_one_layer_of_many(void **state)
+{
+	static const char dockerfile[] = "FROM scratch\nCOPY --chown=5:6 . /app\n";
+	struct fixture *f = *state;
+	sw_autostrv char **first_layers = NULL;
+	size_t n_new = 0;
+	char path[32];
+	struct stat st;
+
+	if (geteuid() != 0)
+		skip();
+	f->source_date_epoch = IMG_KEEP_TIMESTAMPS;
+	make_large_context(f, "before");
+	assert_int_equal(build(f, dockerfile), 0);
+	first_layers = take_ptr(&f->image->layer_dirs);
+	assert_in_range(sw_strv_len(first_layers), 8, 16);
+	make_large_context(f, "and after");
+	assert_int_equal(build(f, dockerfile), 0);
+	for (char **layer = f->image->layer_dirs; *layer != NULL; layer++)
+		n_new += !sw_strv_has(first_layers, *layer);
+	assert_int_equal(n_new, 1);
+	for (int i = 0; i < N_DIRS * N_FILES; i++) {
+		snprintf(path, sizeof path, "/app/d%02d/f%02d", i / N_FILES, i % N_FILES);
+		assert_true(find_in_image(f, path, &st));
+		assert_int_equal(st.st_size, i == 7 * N_FILES + 7 ? 9 : 4);
+		assert_int_equal(st.st_uid, 5);
+		*strrchr(path, '/') = 0;
+		assert_true(find_in_image(f, path, &st));
+		assert_int_equal(st.st_mode, S_IFDIR | 0750);
+		assert_int_equal(st.st_gid, 6);
+	}
+	assert_true(find_in_image(f, "/app", &st));
+	assert_int_equal(st.st_uid, 5);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			an_edit_in_a_large_context_changes_one_layer_of_many, setup, teardown),
 		cmocka_unit_test_setup_teardown(copied_files_get_the_requested_owner_and_mode,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(only_an_identical_step_comes_from_the_cache, setup,
