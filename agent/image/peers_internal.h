@@ -31,6 +31,8 @@ struct peers {
 	struct sw_job image_listing_job; /* fills `images` or `listing_error` on a worker thread */
 	struct img_image **images;
 	size_t n_images;
+	char **removed_ids;
+	bool lists_only_changes; /* the last report succeeded, so the next can build on it */
 	struct sw_error listing_error;
 	uint64_t change_count_at_listing; /* img_store_change_count() when `images` was read */
 	uint64_t change_count_at_report;  /* its value as of the last successful report */

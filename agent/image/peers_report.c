@@ -56,6 +56,7 @@ static void free_images(struct peers *p)
 	free(p->images);
 	p->images = NULL;
 	p->n_images = 0;
+	sw_strv_free(take_ptr(&p->removed_ids));
 }
 
 static Pb__ImageChange *new_image_change(const struct img_image *image)
@@ -79,12 +80,17 @@ static Pb__ImageChange *new_image_change(const struct img_image *image)
 	return change;
 }
 
-static bool is_in_image_list(const struct peers *p, const char *id)
+static void find_removed_ids(struct peers *p)
 {
+	struct sw_strmap listed = {0};
+
 	for (size_t i = 0; i < p->n_images; i++)
-		if (sw_streq(p->images[i]->id, id))
-			return true;
-	return false;
+		sw_strmap_set(&listed, p->images[i]->id, NULL);
+	for (size_t i = 0; i < p->reported_images.n_entries; i++)
+		if (!sw_strmap_has(&listed, p->reported_images.entries[i].key))
+			p->removed_ids =
+				sw_strv_add(p->removed_ids, p->reported_images.entries[i].key);
+	sw_strmap_fini(&listed, NULL);
 }
 
 /*
@@ -101,16 +107,15 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 			continue;
 		msg_add(&r->images, &r->n_images, new_image_change(image));
 	}
-	for (size_t i = 0;
-	     !r->full && i < p->reported_images.n_entries && r->n_images < CHANGES_PER_REPORT_MAX;
-	     i++) {
+	for (char **id = p->removed_ids;
+	     !r->full && id != NULL && *id != NULL && r->n_images < CHANGES_PER_REPORT_MAX; id++) {
 		Pb__ImageChange *change;
 
-		if (is_in_image_list(p, p->reported_images.entries[i].key))
+		if (!sw_strmap_has(&p->reported_images, *id))
 			continue;
 		change = sw_new(Pb__ImageChange);
 		pb__image_change__init(change);
-		msg_set_str(&change->image_id, p->reported_images.entries[i].key);
+		msg_set_str(&change->image_id, *id);
 		change->removed = true;
 		msg_add(&r->images, &r->n_images, change);
 	}
@@ -165,9 +170,10 @@ static void report_call_on_reply(const ProtobufCMessage *reply, const struct sw_
 
 	(void)reply;
 	p->reporting = false;
+	p->lists_only_changes = status->code == 0;
 	if (status->code == 0) {
-		sw_strmap_fini(&p->reported_images, NULL);
-		p->reported_images = (struct sw_strmap){0};
+		for (char **id = p->removed_ids; id != NULL && *id != NULL; id++)
+			sw_strmap_remove(&p->reported_images, *id);
 		for (size_t i = 0; i < p->n_images; i++)
 			sw_strmap_set(&p->reported_images, p->images[i]->id,
 				      (void *)(uintptr_t)fingerprint_of(p->images[i]));
@@ -184,10 +190,16 @@ static void report_call_on_reply(const ProtobufCMessage *reply, const struct sw_
 static void list_images_in_thread(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, image_listing_job);
+	int rc;
 
 	p->change_count_at_listing = img_store_change_count(p->env.store);
-	p->listing_error.code = 0;
-	if (img_store_list(p->env.store, &p->images, &p->n_images, &p->listing_error) != 0)
+	if (p->lists_only_changes)
+		rc = img_store_list_changed(p->env.store, &p->images, &p->n_images, &p->removed_ids,
+					    &p->listing_error);
+	else
+		rc = img_store_list(p->env.store, &p->images, &p->n_images, &p->listing_error);
+	p->listing_error.code = rc;
+	if (rc != 0)
 		p->n_images = 0;
 }
 
@@ -200,15 +212,18 @@ static void image_listing_on_done(struct sw_job *j)
 
 	pb__image_report__init(r);
 	r->full = !p->full_report_sent;
+	if (!p->lists_only_changes && p->listing_error.code == 0)
+		find_removed_ids(p);
 	fill_report(p, r);
 	/*
 	 * If the list of changes has reached the limit, some may be missing. Start over, and report
 	 * all images instead of the changes.
 	 */
-	if (!r->full && r->n_images == CHANGES_PER_REPORT_MAX) {
-		p->full_report_sent = false;
+	if (r->full ? p->lists_only_changes : r->n_images == CHANGES_PER_REPORT_MAX) {
+		p->full_report_sent = p->lists_only_changes = false;
 		msg_free(&r->base);
-		image_listing_on_done(j);
+		free_images(p);
+		sw_job_start(j, p->env.loop, NULL, list_images_in_thread, image_listing_on_done);
 		return;
 	}
 	if (r->full && p->n_images > CHANGES_PER_REPORT_MAX)

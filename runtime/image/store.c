@@ -285,22 +285,21 @@ int img_store_get_and_pin(struct img_store *s, const char *name, struct img_imag
 	return get_image(s, name, true, ret, err);
 }
 
-static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret_n,
-		       struct sw_error *err)
+static int load_images(struct img_store *s, char *const *ids, struct img_image ***ret,
+		       size_t *ret_n, char ***missing_ids, struct sw_error *err)
 {
-	char **ids = NULL;
-	struct img_image **images;
+	struct img_image **images = sw_new_n(struct img_image *, sw_strv_len(ids) + 1);
 	size_t n = 0;
-	int rc = img_db_list_image_ids(s->db, &ids, err);
+	int rc = 0;
 
-	if (rc < 0)
-		return rc;
-	images = sw_new_n(struct img_image *, sw_strv_len(ids) + 1);
-	for (char **id = ids; rc == 0 && id != NULL && *id != NULL; id++) {
+	for (char *const *id = ids; rc == 0 && id != NULL && *id != NULL; id++) {
 		rc = img_db_load_image(s->db, s->dir, *id, &images[n], err);
 		n += rc == 0;
+		if (rc == SW_ENOTFOUND && missing_ids != NULL) {
+			*missing_ids = sw_strv_add(*missing_ids, *id);
+			rc = 0;
+		}
 	}
-	sw_strv_free(ids);
 	if (rc < 0) {
 		while (n > 0)
 			img_image_free(images[--n]);
@@ -312,6 +311,15 @@ static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret
 	return 0;
 }
 
+static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret_n,
+		       struct sw_error *err)
+{
+	sw_autostrv char **ids = NULL;
+	int rc = img_db_list_image_ids(s->db, &ids, err);
+
+	return rc != 0 ? rc : load_images(s, ids, ret, ret_n, NULL, err);
+}
+
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err)
 {
@@ -320,6 +328,21 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	lock_store(s);
 	rc = list_locked(s, ret, ret_n, err);
 	unlock_store(s);
+	return rc;
+}
+
+int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t *ret_n,
+			   char ***ret_removed_ids, struct sw_error *err)
+{
+	sw_autostrv char **ids = NULL, **removed_ids = NULL;
+	int rc;
+
+	lock_store(s);
+	ids = img_db_take_changed_ids(s->db);
+	rc = load_images(s, ids, ret, ret_n, &removed_ids, err);
+	unlock_store(s);
+	if (rc == 0)
+		*ret_removed_ids = take_ptr(&removed_ids);
 	return rc;
 }
 

@@ -64,6 +64,12 @@ int img_store_get_and_pin(struct img_store *s, const char *name, struct img_imag
 /** Lists all images, newest first; the caller frees each image and the array. */
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Lists the images that were added or changed since the last call, and the IDs of those that were
+ * removed. After a failure, only img_store_list shows what was missed.
+ */
+int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t *ret_n,
+			   char ***ret_removed_ids, struct sw_error *err) SW_MUST_CHECK;
 
 /** Adds a name to the image. A name that belongs to another image is moved to this one. */
 int img_store_tag(struct img_store *s, const char *id, const char *name,

@@ -5,6 +5,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/strmap.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -16,6 +17,7 @@ enum { SCHEMA_VERSION = 1, INDEXES_PER_IMAGE_MAX = 16 };
 
 struct img_db {
 	sqlite3 *conn;
+	struct sw_strmap changed_ids;
 };
 
 static const char schema[] =
@@ -210,6 +212,7 @@ void img_db_close(struct img_db *db)
 	if (db == NULL)
 		return;
 	sqlite3_close(db->conn);
+	sw_strmap_fini(&db->changed_ids, NULL);
 	free(db);
 }
 
@@ -396,8 +399,34 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 	return 0;
 }
 
+static void note_change(struct img_db *db, const char *id)
+{
+	sw_strmap_set(&db->changed_ids, id, NULL);
+}
+
+static void note_change_by_name(struct img_db *db, const char *full_name)
+{
+	sw_autofree char *id = NULL;
+
+	if (img_db_find_by_name(db, full_name, &id, &(struct sw_error){0}) == 0)
+		note_change(db, id);
+}
+
+char **img_db_take_changed_ids(struct img_db *db)
+{
+	char **ids = sw_new_n(char *, db->changed_ids.n_entries + 1);
+
+	for (size_t i = 0; i < db->changed_ids.n_entries; i++)
+		ids[i] = sw_strdup(db->changed_ids.entries[i].key);
+	sw_strmap_fini(&db->changed_ids, NULL);
+	db->changed_ids = (struct sw_strmap){0};
+	return ids;
+}
+
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err)
 {
+	note_change_by_name(db, full_name);
+	note_change(db, id);
 	return run_statement(db,
 			     db_prepare(db,
 					"INSERT OR REPLACE INTO names(name, image) VALUES(?, ?)",
@@ -407,6 +436,7 @@ int img_db_set_name(struct img_db *db, const char *full_name, const char *id, st
 
 int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err)
 {
+	note_change_by_name(db, full_name);
 	return run_statement(db, db_prepare(db, "DELETE FROM names WHERE name = ?", "s", full_name),
 			     err);
 }
@@ -431,6 +461,7 @@ int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_
 
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err)
 {
+	note_change(db, id);
 	return run_statement(db, db_prepare(db, "DELETE FROM images WHERE id = ?", "s", id), err);
 }
 
@@ -534,6 +565,7 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 
 	if (rc < 0)
 		return rc;
+	note_change(db, id);
 	rc = run_statement(db,
 			   db_prepare(db,
 				      "INSERT INTO images(id, digest, config, manifest, added_ms)"
@@ -604,6 +636,7 @@ int img_db_add_index(struct img_db *db, const char *id, const char *digest,
 
 	if (rc < 0)
 		return rc;
+	note_change(db, id);
 	rc = run_statement(db,
 			   db_prepare(db, "INSERT OR REPLACE INTO indexes VALUES(?, ?, ?, ?)",
 				      "ssbb", id, digest, d->index, d->index_len, d->manifest,
@@ -718,6 +751,7 @@ int img_db_prune_steps(struct img_db *db, int64_t last_used_before_ms, uint64_t 
 
 int img_db_mark_built_or_loaded(struct img_db *db, const char *id, struct sw_error *err)
 {
+	note_change(db, id);
 	return run_statement(
 		db, db_prepare(db, "UPDATE images SET local = 1 WHERE id = ?", "s", id), err);
 }

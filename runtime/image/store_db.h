@@ -32,6 +32,8 @@ int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err);
 int img_db_list_image_ids(struct img_db *db, char ***ret, struct sw_error *err);
+/** Returns the images that were added, changed or removed since the last call. */
+char **img_db_take_changed_ids(struct img_db *db);
 int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		      struct img_image **ret, struct sw_error *err);
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);

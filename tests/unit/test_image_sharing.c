@@ -8,6 +8,7 @@
 #include "agent/image/answer.h"
 #include "agent/image/image_gc.h"
 #include "base/clock.h"
+#include "base/strmap.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/builder/caches.h"
 #include "runtime/builder/context.h"
@@ -23,6 +24,7 @@ static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leav
 static size_t n_images;
 static size_t n_filler_images; /* extra images with the IDs "0", "1" and so on */
 static uint64_t store_change_count;
+static struct sw_strmap listed_ids; /* of every image that was ever listed */
 static unsigned disk_used_percent;
 static bool has_session;    /* the node is connected to a manager */
 static struct peers *peers; /* the module that exchanges images with other nodes */
@@ -99,7 +101,25 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		for (size_t i = 0; i < stored->n_names; i++)
 			image->names = sw_strv_add(image->names, stored->names[i]);
 	}
+	for (size_t i = 0; i < *ret_n; i++)
+		sw_strmap_set(&listed_ids, (*ret)[i]->id, NULL);
 	return 0;
+}
+
+/* Every image counts as changed. The removed ones are those that only an earlier listing had. */
+int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t *ret_n,
+			   char ***ret_removed_ids, struct sw_error *err)
+{
+	struct sw_strmap present = {0};
+	int rc = img_store_list(s, ret, ret_n, err);
+
+	for (size_t i = 0; rc == 0 && i < *ret_n; i++)
+		sw_strmap_set(&present, (*ret)[i]->id, NULL);
+	for (size_t i = 0; rc == 0 && i < listed_ids.n_entries; i++)
+		if (!sw_strmap_has(&present, listed_ids.entries[i].key))
+			*ret_removed_ids = sw_strv_add(*ret_removed_ids, listed_ids.entries[i].key);
+	sw_strmap_fini(&present, NULL);
+	return rc;
 }
 
 void img_image_free(struct img_image *image)

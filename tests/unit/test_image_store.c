@@ -168,6 +168,19 @@ static void do_list(char *args)
 		print_and_free_image(images[i]);
 }
 
+static void do_list_changed(char *args)
+{
+	sw_autofree struct img_image **images = NULL;
+	sw_autostrv char **removed = NULL;
+	size_t n = 0;
+
+	(void)args;
+	succeeded(img_store_list_changed(store, &images, &n, &removed, &error));
+	for (size_t i = 0; i < n; i++)
+		print_and_free_image(images[i]);
+	sandbox_print("%zu removed", sw_strv_len(removed));
+}
+
 static void do_get(char *args)
 {
 	struct img_image *image;
@@ -552,6 +565,7 @@ int main(void)
 		{"reopen", do_reopen},
 		{"open-twice", do_open_second_handle},
 		{"list", do_list},
+		{"list-changed", do_list_changed},
 		{"get", do_get},
 		{"get-prefix", do_get_prefix},
 		{"inspect", do_inspect},
