@@ -333,6 +333,7 @@ int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 /* ---- rm ---- */
 
 enum { RELEASE_TIMEOUT_MS = 10000 }; /* how long to wait for tasks to release their volumes */
+enum { REMOVALS_PER_CALL = 1000 };   /* a node ignores the names beyond these */
 
 /* Fails if a task is using the volume. Sets *ret_found to true if any node has the volume. */
 static int fail_if_in_use(const Pb__UsageReply *r, const char *name, bool *ret_found,
@@ -364,16 +365,64 @@ static int first_removal_error(const Pb__UsageReply *r, struct sw_error *err)
 	return 0;
 }
 
-static int remove_volume(struct cli *cli, size_t arg_index, void *volume_listing,
-			 struct sw_error *err)
+struct removal {
+	const Pb__UsageReply *listing;
+	struct sw_strmap errors; /* name -> text; "" if the volume was removed */
+};
+
+static void record_errors(struct sw_strmap *errors, const Pb__UsageReply *r)
 {
-	char *name = cli->args[arg_index], *names[] = {name, NULL};
-	sw_automsg Pb__UsageReply *removal_reply = NULL;
+	for (size_t i = 0; i < r->n_nodes; i++)
+		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
+			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
+
+			if (*u->error != 0)
+				free(sw_strmap_set(
+					errors, u->name,
+					sw_asprintf("node %s: %s", r->nodes[i]->node, u->error)));
+		}
+}
+
+/* Each reply lists all volumes, so the nodes are asked for as many removals as a call allows. */
+static int remove_from_nodes(struct cli *cli, struct removal *removal, struct sw_error *err)
+{
+	size_t n = removal->errors.n_entries;
+	int rc = 0;
+
+	for (size_t first = 0; rc == 0 && first < n; first += REMOVALS_PER_CALL) {
+		sw_automsg Pb__UsageReply *reply = NULL;
+		sw_autostrv char **names = NULL;
+
+		for (size_t i = first; i < n && i < first + REMOVALS_PER_CALL; i++)
+			names = sw_strv_add(names, removal->errors.entries[i].key);
+		rc = send_volumes_request(cli, names, &reply, err);
+		if (rc == 0)
+			record_errors(&removal->errors, reply);
+	}
+	return rc;
+}
+
+static int report_removal(struct cli *cli, size_t arg_index, void *arg, struct sw_error *err)
+{
+	const struct removal *removal = arg;
+	const char *error = sw_strmap_get(&removal->errors, cli->args[arg_index]);
+
+	if (error != NULL && *error != 0)
+		return sw_fail(err, SW_EPRECOND, "%s", error);
+	if (error != NULL)
+		printf("%s\n", cli->args[arg_index]);
+	return 0;
+}
+
+static int release_volume(struct cli *cli, size_t arg_index, void *arg, struct sw_error *err)
+{
+	struct removal *removal = arg;
+	char *name = cli->args[arg_index];
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
 	bool found_on_node = false;
-	int rc = fail_if_in_use(volume_listing, name, &found_on_node, err);
+	int rc = fail_if_in_use(removal->listing, name, &found_on_node, err);
 
 	request.ref = name;
 	if (rc == 0)
@@ -385,12 +434,26 @@ static int remove_volume(struct cli *cli, size_t arg_index, void *volume_listing
 	if (rc == SW_ENOTFOUND && cli_flag_is_on(cli, "force"))
 		return 0;
 	if (rc == 0)
-		rc = send_volumes_request(cli, names, &removal_reply, err);
-	if (rc == 0)
-		rc = first_removal_error(removal_reply, err);
-	if (rc == 0)
-		printf("%s\n", name);
+		free(sw_strmap_set(&removal->errors, name, sw_strdup("")));
 	return rc;
+}
+
+static int remove_volumes(struct cli *cli, const Pb__UsageReply *listing, struct sw_error *err)
+{
+	struct removal removal = {.listing = listing};
+	struct sw_error node_err;
+	int rc = cli_for_each_arg(cli, release_volume, &removal, err);
+	int node_rc = remove_from_nodes(cli, &removal, &node_err);
+
+	if (node_rc == 0)
+		node_rc = cli_for_each_arg(cli, report_removal, &removal, &node_err);
+	sw_strmap_fini(&removal.errors, free);
+	if (node_rc == 0)
+		return rc;
+	if (rc != 0)
+		cli_print_error(cli, err);
+	*err = node_err;
+	return node_rc;
 }
 
 /*
@@ -428,7 +491,7 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 		client_backoff_sleep(&backoff);
 	}
 	if (rc == 0)
-		rc = cli_for_each_arg(cli, remove_volume, volume_listing, err);
+		rc = remove_volumes(cli, volume_listing, err);
 	return rc;
 }
 
@@ -474,10 +537,27 @@ static int release_volumes(struct cli *cli, char **names, char ***ret_released,
 	return rc;
 }
 
+static int prune_on_nodes(struct cli *cli, char **names, struct sw_error *err)
+{
+	sw_automsg Pb__UsageReply *reply = NULL;
+	int rc = send_volumes_request(cli, names, &reply, err);
+
+	for (size_t i = 0; rc == 0 && i < reply->n_nodes; i++)
+		for (size_t k = 0; k < reply->nodes[i]->n_volumes; k++) {
+			Pb__VolumeUsage *u = reply->nodes[i]->volumes[k];
+
+			if (u->removed)
+				printf("%s\n", u->name);
+			else if (u->n_users > 0)
+				msg_set_str(&u->error, "");
+		}
+	return rc == 0 ? first_removal_error(reply, err) : rc;
+}
+
 /* Removes only anonymous volumes, because a service may need a named volume again later. */
 int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 {
-	sw_automsg Pb__UsageReply *volume_listing = NULL, *removal_reply = NULL;
+	sw_automsg Pb__UsageReply *volume_listing = NULL;
 	sw_autostrv char **unused = NULL, **released = NULL;
 	int rc = send_volumes_request(cli, NULL, &volume_listing, err);
 
@@ -485,16 +565,12 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 		return rc;
 	unused = list_unused_anonymous_volumes(volume_listing);
 	rc = release_volumes(cli, unused, &released, err);
-	if (rc == 0 && released != NULL)
-		rc = send_volumes_request(cli, released, &removal_reply, err);
-	for (size_t i = 0; removal_reply != NULL && i < removal_reply->n_nodes; i++)
-		for (size_t k = 0; k < removal_reply->nodes[i]->n_volumes; k++) {
-			Pb__VolumeUsage *u = removal_reply->nodes[i]->volumes[k];
+	for (size_t i = 0, n = sw_strv_len(released); rc == 0 && i < n; i += REMOVALS_PER_CALL) {
+		char *names[REMOVALS_PER_CALL + 1] = {0};
 
-			if (u->removed)
-				printf("%s\n", u->name);
-			else if (u->n_users > 0)
-				msg_set_str(&u->error, "");
-		}
-	return rc == 0 && removal_reply != NULL ? first_removal_error(removal_reply, err) : rc;
+		memcpy(names, released + i,
+		       (n - i < REMOVALS_PER_CALL ? n - i : REMOVALS_PER_CALL) * sizeof *names);
+		rc = prune_on_nodes(cli, names, err);
+	}
+	return rc;
 }
