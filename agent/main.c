@@ -3,6 +3,7 @@
 
 #include "agent/cluster/describe.h"
 #include "base/blocking.h"
+#include "base/heap_trimmer.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/options.h"
@@ -29,6 +30,7 @@ struct program {
 	struct agent *agent;
 	uv_signal_t sigterm, sigint;
 	struct sw_stall_detector stall_detector;
+	struct sw_heap_trimmer heap_trimmer;
 };
 
 static void main_on_stop_signal(uv_signal_t *s, int signum)
@@ -328,6 +330,7 @@ int main(int argc, char **argv)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
 	sw_close_fd(&notify_fd);
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
+	sw_heap_trimmer_start(&program.heap_trimmer, &program.loop);
 	(void)sw_set_loop_thread_flag(true); /* from here on, this thread must not block */
 	return uv_run(&program.loop, UV_RUN_DEFAULT);
 }

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { CHUNK_ENTRIES = 128, PREFETCH_STRIDE = 8 };
+enum { CHUNK_ENTRIES = 128, FIRST_CHUNK_ENTRIES = 4, PREFETCH_STRIDE = 8 };
 
 struct entry {
 	struct ordered_map_key key;
@@ -14,7 +14,8 @@ struct entry {
 /* The map's entries are kept sorted, in chunks. A slot is a position within a chunk. */
 struct chunk {
 	uint32_t n_entries;
-	struct entry entries[CHUNK_ENTRIES];
+	uint32_t capacity; /* below CHUNK_ENTRIES only in a map's sole chunk: most maps are tiny */
+	struct entry entries[];
 };
 
 /*
@@ -61,13 +62,15 @@ static size_t find_chunk(const struct ordered_map *m, struct ordered_map_key k)
 }
 
 /* Returns the position in the chunk of the first entry whose key is >= k. */
-static uint32_t find_slot(const struct chunk *chunk, struct ordered_map_key k)
+static uint32_t find_slot(const struct ordered_map *m, const struct chunk *chunk,
+			  struct ordered_map_key k)
 {
-	uint32_t lo = 0, hi = chunk->n_entries;
+	uint32_t lo = 0, hi;
 
 	/* Without prefetching, each step of the search would miss the cache in a large map. */
-	for (size_t i = 0; i < CHUNK_ENTRIES; i += PREFETCH_STRIDE)
+	for (size_t i = 0; m->n_chunks > 1 && i < CHUNK_ENTRIES; i += PREFETCH_STRIDE)
 		__builtin_prefetch(&chunk->entries[i]);
+	hi = chunk->n_entries;
 	while (lo < hi) {
 		uint32_t mid = (lo + hi) / 2;
 
@@ -77,6 +80,16 @@ static uint32_t find_slot(const struct chunk *chunk, struct ordered_map_key k)
 			hi = mid;
 	}
 	return lo;
+}
+
+/* `chunk` is NULL for a new chunk. */
+static struct chunk *resize_chunk(struct chunk *chunk, uint32_t capacity)
+{
+	uint32_t n_entries = chunk != NULL ? chunk->n_entries : 0;
+
+	chunk = sw_realloc(chunk, sizeof *chunk + capacity * sizeof *chunk->entries);
+	*chunk = (struct chunk){n_entries, capacity};
+	return chunk;
 }
 
 static void insert_chunk(struct ordered_map *m, size_t chunk_index,
@@ -96,7 +109,7 @@ static void insert_chunk(struct ordered_map *m, size_t chunk_index,
 static void split_chunk(struct ordered_map *m, size_t chunk_index, bool appending)
 {
 	struct chunk *chunk = m->chunk_refs[chunk_index].chunk;
-	struct chunk *upper = sw_alloc(sizeof *upper);
+	struct chunk *upper = resize_chunk(NULL, CHUNK_ENTRIES);
 	uint32_t n_kept = appending ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
 
 	upper->n_entries = chunk->n_entries - n_kept;
@@ -112,10 +125,10 @@ void *ordered_map_set(struct ordered_map *m, struct ordered_map_key k, void *v)
 	uint32_t slot;
 
 	if (m->n_chunks == 0)
-		insert_chunk(m, 0, k, sw_alloc(sizeof(struct chunk)));
+		insert_chunk(m, 0, k, resize_chunk(NULL, FIRST_CHUNK_ENTRIES));
 	chunk_index = find_chunk(m, k);
 	chunk = m->chunk_refs[chunk_index].chunk;
-	slot = find_slot(chunk, k);
+	slot = find_slot(m, chunk, k);
 	if (slot < chunk->n_entries && compare_keys(chunk->entries[slot].key, k) == 0) {
 		void *old = chunk->entries[slot].value;
 
@@ -128,7 +141,9 @@ void *ordered_map_set(struct ordered_map *m, struct ordered_map_key k, void *v)
 		if (compare_keys(m->chunk_refs[chunk_index + 1].lower_bound, k) <= 0)
 			chunk_index++;
 		chunk = m->chunk_refs[chunk_index].chunk;
-		slot = find_slot(chunk, k);
+		slot = find_slot(m, chunk, k);
+	} else if (chunk->n_entries == chunk->capacity) {
+		chunk = m->chunk_refs[chunk_index].chunk = resize_chunk(chunk, chunk->capacity * 2);
 	}
 	memmove(&chunk->entries[slot + 1], &chunk->entries[slot],
 		(chunk->n_entries - slot) * sizeof *chunk->entries);
@@ -146,7 +161,7 @@ void *ordered_map_get(const struct ordered_map *m, struct ordered_map_key k)
 	if (m->n_chunks == 0)
 		return NULL;
 	chunk = m->chunk_refs[find_chunk(m, k)].chunk;
-	slot = find_slot(chunk, k);
+	slot = find_slot(m, chunk, k);
 	return slot < chunk->n_entries && compare_keys(chunk->entries[slot].key, k) == 0
 		       ? chunk->entries[slot].value
 		       : NULL;
@@ -163,7 +178,7 @@ void *ordered_map_remove(struct ordered_map *m, struct ordered_map_key k)
 		return NULL;
 	chunk_index = find_chunk(m, k);
 	chunk = m->chunk_refs[chunk_index].chunk;
-	slot = find_slot(chunk, k);
+	slot = find_slot(m, chunk, k);
 	if (slot >= chunk->n_entries || compare_keys(chunk->entries[slot].key, k) != 0)
 		return NULL;
 	old = chunk->entries[slot].value;
@@ -186,7 +201,7 @@ struct ordered_map_iter ordered_map_seek(const struct ordered_map *m, struct ord
 
 	if (m->n_chunks > 0) {
 		it.chunk_index = find_chunk(m, k);
-		it.slot = find_slot(m->chunk_refs[it.chunk_index].chunk, k);
+		it.slot = find_slot(m, m->chunk_refs[it.chunk_index].chunk, k);
 	}
 	return it;
 }

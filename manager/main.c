@@ -2,6 +2,7 @@
 #include "manager/manager.h"
 
 #include "base/blocking.h"
+#include "base/heap_trimmer.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/options.h"
@@ -17,6 +18,7 @@ struct program {
 	struct manager *manager;
 	uv_signal_t sigterm, sighup, sigint;
 	struct sw_stall_detector stall_detector;
+	struct sw_heap_trimmer heap_trimmer;
 	bool stopping;
 };
 
@@ -39,6 +41,7 @@ static void program_stop(struct program *p)
 	p->stopping = true;
 	close_signal_handles(p);
 	sw_stall_detector_stop(&p->stall_detector);
+	sw_heap_trimmer_stop(&p->heap_trimmer);
 	manager_close(p->manager, main_on_closed, p);
 }
 
@@ -152,6 +155,7 @@ int main(int argc, char **argv)
 		SW_STR("advertise", manager_options.advertise_address),
 		SW_STR("version", SW_VERSION));
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
+	sw_heap_trimmer_start(&program.heap_trimmer, &program.loop);
 	(void)sw_set_loop_thread_flag(true); /* from here on, this thread must not block */
 	uv_run(&program.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&program.loop);

@@ -21,6 +21,8 @@
 #include <unistd.h>
 
 enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, SERVER_CLOSE_GRACE_MS = 1000 };
+/* One manager may have to take all the agents, and each may be opening a second connection. */
+enum { MAX_CONNECTIONS = 16384 };
 /* After this long without a leader, agents retry less often and need more time to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
@@ -413,6 +415,15 @@ static void recheck_admission(struct manager *m)
 		rpc_server_recheck_admission(m->server);
 }
 
+static void log_if_marked_down(const Pb__Node *old, const Pb__Node *n)
+{
+	if (old != NULL && n != NULL && old->state != n->state &&
+	    n->state == PB__NODE_STATE__NODE_DOWN)
+		sw_info("node is down", SW_ID("node", n->id),
+			SW_STR("address", n->description != NULL ? n->description->address : ""),
+			SW_STR("reason", n->message));
+}
+
 static void manager_on_store_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct manager *m = arg;
@@ -421,6 +432,8 @@ static void manager_on_store_change(void *arg, const struct store_change *c, uin
 	schedule_pass_if_needed(m);
 	if (m->is_leader)
 		cluster_metrics_on_change(&m->cluster_metrics, c);
+	if (m->is_leader && c->kind == PB__KIND__KIND_NODE)
+		log_if_marked_down((const Pb__Node *)c->old, (const Pb__Node *)c->new);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
 	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->refcount.closing)
 		membership_reconcile(m);
@@ -618,6 +631,8 @@ static int open_server(struct manager *m, struct sw_error *err)
 		.tables = tables,
 		.arg = m,
 		.max_message_bytes = 16 << 20,
+		.max_connections = MAX_CONNECTIONS,
+		.limits_workers = true,
 		.leader_channel = links_leader_channel,
 		.admit_peer = admit_caller,
 	};

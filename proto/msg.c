@@ -55,6 +55,29 @@ void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n)
 	return protobuf_c_message_unpack(d, &allocator, n, p);
 }
 
+bool msg_append(struct sw_buf *out, const ProtobufCMessage *m)
+{
+	uint8_t *space = sw_buf_reserve(out, protobuf_c_message_get_packed_size(m));
+
+	if (space == NULL)
+		return false;
+	out->len += protobuf_c_message_pack(m, space);
+	out->data[out->len] = 0;
+	return true;
+}
+
+bool msg_append_field(struct sw_buf *out, unsigned number, const struct sw_buf *value)
+{
+	uint8_t header[11] = {(uint8_t)(number << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED)};
+	size_t n = 1, len = value->len;
+
+	for (; len >= 0x80; len >>= 7)
+		header[n++] = (uint8_t)(len | 0x80);
+	header[n++] = (uint8_t)len;
+	return sw_buf_reserve(out, n + value->len) != NULL && sw_buf_add(out, header, n) &&
+	       sw_buf_add(out, value->data, value->len);
+}
+
 void msg_free(ProtobufCMessage *m)
 {
 	if (m != NULL)

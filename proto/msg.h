@@ -4,6 +4,8 @@
  */
 #pragma once
 
+#include "base/buf.h"
+
 #include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -22,6 +24,10 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
  * bounded, since no message type contains itself.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
+/** Appends the packed message. Returns false if that would exceed the buffer's limit. */
+bool msg_append(struct sw_buf *out, const ProtobufCMessage *m);
+/** Appends a field that holds a string or a packed message. `number` must be below 16. */
+bool msg_append_field(struct sw_buf *out, unsigned number, const struct sw_buf *value);
 /** Returns a deep copy, leaving out any unknown fields. */
 void *msg_clone(const ProtobufCMessage *m);
 /**

@@ -29,6 +29,7 @@
  * the new leader would mark the node as down.
  */
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
+enum { PATIENT_HANDSHAKE_MS = 9000 };
 
 static const struct rpc_method session_method = {.path = "/swarm.v1.Dispatch/Session",
 						 .request_type = &pb__agent_message__descriptor,
@@ -47,6 +48,7 @@ struct session {
 	struct rpc_stream *stream;
 	char *manager_address; /* the address that `channel` connects to */
 	struct manager_choice manager_choice;
+	unsigned n_failures;     /* of streams, since the node was last attached */
 	bool running;            /* between session_start and session_stop */
 	bool attached;           /* the manager has answered */
 	bool statuses_changed;   /* a status has been queued since the first hello */
@@ -298,6 +300,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		s->was_refused = false;
 		manager_choice_reset(&s->manager_choice);
 		sw_backoff_reset(&s->backoff);
+		s->n_failures = 0;
 		sw_info("attached", SW_STR("manager", s->manager_address));
 		dequeue_statuses_of_hello(s);
 		s->env.on_attached(s->env.arg);
@@ -353,6 +356,7 @@ static void session_on_stream_end(struct rpc_stream *stream, const struct sw_err
 
 	(void)stream;
 	s->stream = NULL;
+	s->n_failures++;
 	manager_choice_mark_failed(&s->manager_choice, s->manager_address);
 	if (s->running)
 		sw_warn("detached", SW_STR("manager", s->manager_address), SW_ERR(status));
@@ -423,11 +427,13 @@ static void connect_to_manager(struct session *s)
 		.tls = *s->env.tls,
 		.max_message_bytes = 16 << 20,
 		.connect_timeout_ms = 2000,
+		/* Managers that have all been too slow are swamped, and retries add to that. */
+		.handshake_timeout_ms = s->n_failures > 2 ? PATIENT_HANDSHAKE_MS : 0,
 		/*
 		 * If a manager's host dies, this node must attach to another manager quickly, to
 		 * avoid being marked as down.
 		 */
-		.keepalive_ms = 1000,
+		.keepalive_ms = s->heartbeat_ms > 2000 ? s->heartbeat_ms / 2 : 1000,
 		.fail_fast = true, /* try another manager instead of retrying this one */
 		.admit_peer = s->env.verify_manager,
 		.arg = s->env.arg,

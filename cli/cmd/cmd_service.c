@@ -95,17 +95,50 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s,
 	return row;
 }
 
+static uint64_t service_id_of(const ProtobufCMessage *task)
+{
+	return ((const Pb__Task *)task)->service_id;
+}
+
+static int by_service_id(const void *pa, const void *pb)
+{
+	uint64_t a = service_id_of(*(ProtobufCMessage *const *)pa),
+		 b = service_id_of(*(ProtobufCMessage *const *)pb);
+
+	return a < b ? -1 : a > b;
+}
+
+/* Sorts the tasks, and maps each service's ID to its first task's place in the list. */
+static struct ordered_map index_by_service(const struct object_list *tasks)
+{
+	struct ordered_map firsts = {0};
+
+	if (tasks->n_items > 0)
+		qsort(tasks->items, tasks->n_items, sizeof *tasks->items, by_service_id);
+	for (size_t i = tasks->n_items; i-- > 0;)
+		ordered_map_set(&firsts, ordered_map_id_key(service_id_of(tasks->items[i])),
+				&tasks->items[i]);
+	return firsts;
+}
+
 int cli_print_services(struct cli *cli, const struct object_list *services, struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list tasks = {0};
 	sw_autojson json_t *rows = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_TASK, &tasks, err);
+	sw_auto(ordered_map) struct ordered_map firsts = index_by_service(&tasks);
 
 	if (services->n_items > 0)
 		qsort(services->items, services->n_items, sizeof *services->items, by_service_name);
-	for (size_t i = 0; rc == 0 && i < services->n_items; i++)
-		json_array_append_new(
-			rows, service_row(cli, (const Pb__Service *)services->items[i], &tasks));
+	for (size_t i = 0; rc == 0 && i < services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services->items[i];
+		struct object_list own = {ordered_map_get(&firsts, ordered_map_id_key(s->id))};
+
+		while (own.items != NULL && own.items + own.n_items < tasks.items + tasks.n_items &&
+		       service_id_of(own.items[own.n_items]) == s->id)
+			own.n_items++;
+		json_array_append_new(rows, service_row(cli, s, &own));
+	}
 	if (rc == 0)
 		rc = cli_print_rows(cli, rows,
 				    "table {{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t"

@@ -145,6 +145,24 @@ const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *
 	return node;
 }
 
+/* The set of the addresses at which a network begins. It rules out most candidates at little cost. */
+static struct ordered_map list_first_addresses(const struct allocator *a, const struct store_tx *tx)
+{
+	struct store_iter stored = {0}, changed = {0};
+	struct ordered_map addresses = {0};
+	const struct store_object *object;
+	uint64_t id;
+
+	while ((object = store_next(a->store, PB__KIND__KIND_NETWORK, &stored)) != NULL ||
+	       store_tx_next_changed_object(tx, PB__KIND__KIND_NETWORK, &changed, &id, &object)) {
+		const Pb__Network *n = (const Pb__Network *)object;
+
+		if (n != NULL && n->prefix_len != 0)
+			ordered_map_set(&addresses, ordered_map_id_key(n->subnet), (void *)n);
+	}
+	return addresses;
+}
+
 /*
  * Walks the cluster's address pools and skips subnets that are in use. This is fast enough for a
  * few thousand networks. The block of size `margin_prefix_len` around each node is skipped too.
@@ -153,6 +171,7 @@ static int find_free_subnet(const struct allocator *a, const struct store_tx *tx
 			    unsigned margin_prefix_len, uint32_t *ret_subnet,
 			    unsigned *ret_prefix_len, struct sw_error *err)
 {
+	sw_auto(ordered_map) struct ordered_map taken = list_first_addresses(a, tx);
 	const Pb__Cluster *c = store_cluster(a->store);
 	/* Despite its name, which comes from Docker, subnet_size is a prefix length. */
 	unsigned subnet_prefix_len =
@@ -170,7 +189,8 @@ static int find_free_subnet(const struct allocator *a, const struct store_tx *tx
 		for (uint64_t candidate = pool_start;
 		     candidate < (uint64_t)pool_start + (1ULL << (32 - pool_prefix_len));
 		     candidate += addresses_per_subnet) {
-			if (is_near_node(a, (uint32_t)candidate, margin_prefix_len) ||
+			if (ordered_map_has(&taken, ordered_map_id_key(candidate)) ||
+			    is_near_node(a, (uint32_t)candidate, margin_prefix_len) ||
 			    subnet_find_overlapping_network(a, (uint32_t)candidate,
 							    subnet_prefix_len) != NULL ||
 			    subnet_find_node_with_overlapping_route(

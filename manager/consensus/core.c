@@ -258,6 +258,7 @@ static void apply_entry(struct consensus_core *c, struct consensus_entry *e)
 			   conf_has_member(&c->applied_conf, c->options.raft_id);
 
 	c->bytes_since_snapshot += e->len;
+	c->quiet_since_ms = c->now;
 	if (e->type == CONSENSUS_CONF_CHANGE) {
 		free(c->applied_conf.conf);
 		c->applied_conf.conf = sw_memdup(e->data, e->len);
@@ -294,10 +295,15 @@ static void apply_committed(struct consensus_core *c)
  * A snapshot is due once the new entries take up `snapshot_after_bytes`. It is also due after
  * `snapshot_after_entries` new entries, but only if they take up at least as much space as the last
  * snapshot. That condition makes snapshots rarer as the state grows and they become more expensive.
+ * A quiet cluster needs much less growth for a snapshot, which frees the entries' memory.
  */
 static bool is_snapshot_due(const struct consensus_core *c)
 {
+	enum { QUIET_MS = 10000, QUIET_DIVISOR = 16 };
+
 	return c->bytes_since_snapshot >= c->options.snapshot_after_bytes ||
+	       (c->bytes_since_snapshot > c->options.snapshot_after_bytes / QUIET_DIVISOR &&
+		c->now >= c->quiet_since_ms + QUIET_MS) ||
 	       (c->applied_index >= c->snapshot.index + c->options.snapshot_after_entries &&
 		c->bytes_since_snapshot >= c->last_snapshot_size);
 }
@@ -313,6 +319,7 @@ static void maybe_snapshot(struct consensus_core *c)
 	c->new_snapshot.term = memlog_term(&c->log, c->applied_index);
 	c->entry_bytes_in_new_snapshot = c->bytes_since_snapshot;
 	c->taking_snapshot = true;
+	c->quiet_since_ms = c->now; /* if this one fails, the next waits */
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
 }
 

@@ -149,7 +149,8 @@ struct consensus_core_options {
 	/*
 	 * A snapshot is taken when the log has grown by snapshot_after_bytes (default 64 MiB). One
 	 * is also taken after snapshot_after_entries new entries (default 8192), but only if those
-	 * entries take up at least as many bytes as the previous snapshot.
+	 * entries take up at least as many bytes as the previous snapshot. After ten quiet seconds, a
+	 * sixteenth of snapshot_after_bytes is enough.
 	 *
 	 * The log is held in memory, so it is trimmed after a snapshot. The snapshot_keep_* fields
 	 * limit how much remains (default 4096 entries or 16 MiB). In all four fields, 0 selects

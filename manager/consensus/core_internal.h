@@ -113,6 +113,7 @@ struct consensus_core {
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
 	size_t bytes_since_snapshot; /* size of the entries applied since the last snapshot */
+	uint64_t quiet_since_ms;     /* when an entry was last applied, or a snapshot begun */
 	size_t entry_bytes_in_new_snapshot; /* how many of those bytes `new_snapshot` covers */
 	size_t last_snapshot_size;          /* size of the last snapshot that this process took */
 	/* the number of entries that stay in the log even though `new_snapshot` covers them */

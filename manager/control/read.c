@@ -233,7 +233,7 @@ static const struct store_object *next_object(struct list_call *l, struct store_
 
 static void fill_page(struct list_call *l, Pb__ListReply *page)
 {
-	struct store_iter it = {0};
+	struct store_iter it = {.after_id = l->last_id};
 	size_t n_bytes = 0;
 
 	for (const struct store_object *object; n_bytes < PAGE_BYTES;) {
@@ -242,8 +242,7 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 			l->done = true;
 			return;
 		}
-		if (object->id <= l->last_id ||
-		    !matches_filters(l->control->env.store, l->request, object))
+		if (!matches_filters(l->control->env.store, l->request, object))
 			continue;
 		struct store_object *copy =
 			ctl_copy_for_caller(l->stream, l->request->kind, object);

@@ -14,7 +14,8 @@
 #include "proto/registry_login.h"
 #include "proto/task_state.h"
 
-enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_ENDPOINTS = 5000 };
+enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_VIEW_BYTES = 64 << 10 };
+enum { NETWORKS_FIELD = 7 }; /* in Assignments */
 
 /*
  * A session's `sent_tasks` maps each task to the ID of its revision (its version of the service's
@@ -42,11 +43,8 @@ static void session_free(struct agent_session *s)
 {
 	struct ordered_map_iter it = ordered_map_begin(&s->networks);
 
-	for (struct session_network *net; (net = ordered_map_next(&it)) != NULL;) {
-		ordered_map_remove(&s->owner->sessions_by_network,
-				   ordered_map_pair_key(it.key.first, s->node_id));
+	for (struct session_network *net; (net = ordered_map_next(&it)) != NULL;)
 		session_network_free(net);
-	}
 	ordered_map_fini(&s->networks);
 	ordered_map_fini(&s->dirty_tasks);
 	ordered_map_fini(&s->sent_tasks);
@@ -73,11 +71,8 @@ void session_ref_network(struct agent_session *s, uint64_t network_id)
 	struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(network_id));
 
 	if (net == NULL) {
-		net = sw_new(struct session_network);
-		net->needs_full_view = true;
+		net = session_network_new(s, network_id);
 		ordered_map_set(&s->networks, ordered_map_id_key(network_id), net);
-		ordered_map_set(&s->owner->sessions_by_network,
-				ordered_map_pair_key(network_id, s->node_id), s);
 		ordered_map_remove(&s->networks_to_remove, ordered_map_id_key(network_id));
 		session_wake(s);
 	}
@@ -91,10 +86,9 @@ void session_unref_network(struct agent_session *s, uint64_t network_id)
 	if (net == NULL || --net->n_tasks > 0)
 		return;
 	ordered_map_remove(&s->networks, ordered_map_id_key(network_id));
-	ordered_map_remove(&s->owner->sessions_by_network,
-			   ordered_map_pair_key(network_id, s->node_id));
 	ordered_map_set(&s->networks_to_remove, ordered_map_id_key(network_id), s);
 	session_network_free(net);
+	session_wake(s);
 }
 
 static void ref_networks(struct agent_session *s, const Pb__Task *t)
@@ -290,6 +284,7 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 					 (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_CLUSTER:
+		assigner_drop_cache(a); /* it has the port for WireGuard */
 		if (http_settings((const Pb__Cluster *)c->old)->encrypt_ingress !=
 		    http_settings((const Pb__Cluster *)c->new)->encrypt_ingress)
 			views_on_network_changed(a, PB__NETWORK_ID__NETWORK_INGRESS);
@@ -336,7 +331,7 @@ void assigner_free(struct assigner *a)
 	for (uint64_t node_id; (node_id = assigner_next_node(a, 0)) != 0;)
 		assigner_detach(a, node_id);
 	ordered_map_fini(&a->sessions);
-	ordered_map_fini(&a->sessions_by_network);
+	ordered_map_fini(&a->logs);
 	views_fini(a);
 	free(a);
 }
@@ -505,19 +500,19 @@ static void flush_tasks(struct agent_session *s, Pb__Assignments *m)
 	}
 }
 
-static void flush_networks(struct agent_session *s, Pb__Assignments *m)
+/* The views go into `views`, as packed fields of the message. */
+static void flush_networks(struct agent_session *s, Pb__Assignments *m, struct sw_buf *views)
 {
 	struct ordered_map_iter it = ordered_map_begin(&s->networks);
-	size_t n_endpoints = 0;
+	sw_auto(sw_buf) struct sw_buf view = SW_BUF_INIT(SIZE_MAX);
 
 	for (struct session_network *net;
-	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (net = ordered_map_next(&it)) != NULL;) {
+	     views->len < MESSAGE_MAX_VIEW_BYTES && (net = ordered_map_next(&it)) != NULL;) {
 		if (!session_network_is_dirty(net))
 			continue;
-		Pb__NetworkView *v = build_network_view(s, it.key.first, net);
-
-		n_endpoints += v->n_endpoints;
-		msg_add(&m->networks, &m->n_networks, v);
+		sw_buf_reset(&view);
+		views_pack(s, it.key.first, net, &view);
+		msg_append_field(views, NETWORKS_FIELD, &view);
 	}
 	it = ordered_map_begin(&s->networks_to_remove);
 	while (ordered_map_next(&it) != NULL)
@@ -546,32 +541,35 @@ bool assigner_is_waiting_to_catch_up(const struct assigner *a, uint64_t node_id)
 	       store_applied_index(a->store) < s->agent_raft_index;
 }
 
-Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
+bool assigner_pack_next_message(struct assigner *a, uint64_t node_id, struct sw_buf *out)
 {
 	struct agent_session *s = session_of(a, node_id);
-	Pb__Assignments *m;
+	sw_auto(sw_buf) struct sw_buf views = SW_BUF_INIT(SIZE_MAX);
+	sw_automsg Pb__Assignments *m = NULL;
 
 	if (s == NULL || assigner_is_waiting_to_catch_up(a, node_id))
-		return NULL;
-	m = sw_new(Pb__Assignments);
-	pb__assignments__init(m);
+		return false;
+	m = msg_new(&pb__assignments__descriptor);
 	m->snapshot = s->needs_full_state;
 	m->version = store_applied_index(a->store);
 	flush_tasks(s, m);
 	flush_registries(s, m);
 	duties_flush(s, m);
 	m->http = http_view_build(s); /* first, or it would be sent as a network */
-	flush_networks(s, m);
+	flush_networks(s, m, &views);
 	if (!m->snapshot && m->http == NULL &&
-	    m->n_tasks + m->n_removed_tasks + m->n_networks + m->n_removed_networks +
-			    m->n_registries + m->n_duties + m->n_removed_duties ==
+	    m->n_tasks + m->n_removed_tasks + views.len + m->n_removed_networks + m->n_registries +
+			    m->n_duties + m->n_removed_duties ==
 		    0) {
-		msg_free(&m->base);
 		s->wake_is_pending = false;
-		return NULL;
+		return false;
 	}
 	s->needs_full_state = false;
-	return m;
+	/* With one allocation, no copy of a secret is left behind. */
+	(void)sw_buf_reserve(out, protobuf_c_message_get_packed_size(&m->base) + views.len);
+	msg_append(out, &m->base);
+	sw_buf_add(out, views.data, views.len);
+	return true;
 }
 
 void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t network_id,

@@ -5,7 +5,7 @@
  *
  * An agent is attached while it has a session. The session's first message is a snapshot of all the
  * assignments; later messages contain only changes. This module does no I/O. When the store
- * changes, the module records which updates each session needs, and assigner_next_message then
+ * changes, the module records which updates each session needs, and assigner_pack_next_message then
  * builds the message. Only the affected sessions are touched: a task is sent to its own node, and
  * an endpoint is sent to the nodes that use its network.
  *
@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "base/buf.h"
 #include "manager/store/store.h"
 #include "proto/dispatch.pb-c.h"
 
@@ -24,7 +25,7 @@ void assigner_free(struct assigner *a);
 
 /**
  * Sets the callback that runs when a session has something to send. The callback does not run again
- * for that session until assigner_next_message has returned NULL.
+ * for that session until assigner_pack_next_message has returned false.
  */
 void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, uint64_t node_id),
 				void *arg);
@@ -60,12 +61,14 @@ bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 uint64_t assigner_next_node(const struct assigner *a, uint64_t after_id);
 
 /**
- * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
- * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
+ * Appends the next Assignments message to `out`, or returns false if there is nothing to send. A
+ * message's size is limited, so keep calling this function until it returns false. Also
  * call it periodically while assigner_is_waiting_to_catch_up is true, because `on_wake` does not
  * run when the store catches up.
  */
-Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
+bool assigner_pack_next_message(struct assigner *a, uint64_t node_id, struct sw_buf *out);
+/** Frees the packed views that sessions share. Call this now and then, to save memory. */
+void assigner_drop_cache(struct assigner *a);
 
 /** Records that the node's kernel now uses the given version of the network's view. */
 void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t network_id,

@@ -7,18 +7,23 @@
  */
 #pragma once
 
+#include "base/list.h"
 #include "base/ordered_map.h"
 #include "manager/dispatch/assigner.h"
 
+/* The parts of a view. ALL_ITEMS, with the ID 0, stands for all of a network's. */
+enum item_kind { ENDPOINT, SERVICE, PEER, ALL_ITEMS };
+
 /* The state that a session keeps for each network it uses, including what remains to be sent. */
 struct session_network {
-	uint64_t n_tasks;                   /* how many of the agent's tasks use the network */
-	uint64_t sent_version;              /* version of the last view that was sent */
-	uint64_t acked_version;             /* version of the last view that the node has applied */
-	bool needs_full_view;               /* the whole view is to be sent */
-	struct ordered_map dirty_endpoints; /* (task, 0): endpoints to be sent or removed */
-	struct ordered_map dirty_services;  /* (service, 0): services to be sent or removed */
-	struct ordered_map dirty_peers;     /* (node, 0): peer nodes to be sent or removed */
+	uint64_t n_tasks;       /* how many of the agent's tasks use the network */
+	uint64_t sent_version;  /* version of the last view that was sent */
+	uint64_t acked_version; /* version of the last view that the node has applied */
+	bool needs_full_view;   /* the whole view is to be sent */
+	struct agent_session *session;
+	struct view_log *log;
+	struct sw_list link; /* among the log's readers */
+	uint64_t position;   /* in the log; the changes before it have been sent */
 };
 
 /* Tracks what has been sent to one agent, and what remains to be sent. */
@@ -49,8 +54,8 @@ struct agent_session {
 struct assigner {
 	struct store *store;
 	struct store_watcher watcher;
-	struct ordered_map sessions;            /* (node, 0) -> struct agent_session */
-	struct ordered_map sessions_by_network; /* (network ID, node ID) -> the node's session */
+	struct ordered_map sessions; /* (node, 0) -> struct agent_session */
+	struct ordered_map logs;     /* (network, 0) -> struct view_log, if a session uses it */
 	/*
 	 * (network, task): the network's members. A task is a member if it has not ended and has an
 	 * address or a published port on the network.
@@ -60,6 +65,8 @@ struct assigner {
 	struct ordered_map services;
 	struct ordered_map member_counts;    /* (network, node) -> number of members on that node */
 	struct ordered_map certificate_uses; /* (certificate, 0) -> number of rules that need it */
+	struct ordered_map nodes_by_address; /* (hash of the address, node) */
+	struct ordered_map packed_items[ALL_ITEMS + 1]; /* (network, item) -> see view_cache.c */
 	/*
 	 * Set once any service publishes an ingress port. From then on, every node is sent the
 	 * ingress network.
@@ -87,21 +94,41 @@ void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Ta
 void views_on_service_changed(struct assigner *a, const Pb__Service *old,
 			      const Pb__Service *updated);
 void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__Node *updated);
-void views_on_network_changed(struct assigner *a, uint64_t id);
 void views_on_site_changed(struct assigner *a, uint64_t id, const Pb__HttpSite *old,
 			   const Pb__HttpSite *updated);
-enum item_kind { ENDPOINT, SERVICE, PEER };
+bool task_is_starting(const Pb__Task *t);
+/** These two accept NULL. */
+const char *node_address(const Pb__Node *n);
+bool node_is_down(const Pb__Node *n);
+bool node_is_superseded(const struct assigner *a, const Pb__Node *n);
+
+/* view_log.c */
+struct session_network *session_network_new(struct agent_session *s, uint64_t network_id);
 /** Marks one item of a network as changed in every session that uses the network. */
 void views_mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id);
 void session_network_mark_clean(struct session_network *net);
 bool session_network_is_dirty(const struct session_network *net);
 void session_network_free(struct session_network *net);
+/** The set of (item_kind, ID) that the session has yet to be sent; empty if it needs them all. */
+struct ordered_map session_network_changes(const struct session_network *net);
+void views_on_network_changed(struct assigner *a, uint64_t id);
+
+/* view_items.c */
 /**
- * Builds the view of network `id` for the session's node, and marks `net` as clean. The view
+ * Appends the packed view of network `id` for the session's node, and marks `net` as clean. The view
  * contains only the changes, unless `needs_full_view` is set.
  */
-Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id,
-				    struct session_network *net);
+void views_pack(struct agent_session *s, uint64_t id, struct session_network *net,
+		struct sw_buf *out);
+/** Appends a packed view with just this item. Returns false if it lists the item as removed. */
+bool views_pack_item(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id,
+		     struct sw_buf *out);
+
+/* view_cache.c */
+/** Like views_pack_item, but reuses the result. */
+void view_cache_append(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id,
+		       struct sw_buf *out);
+void view_cache_forget(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id);
 
 /* http_view.c */
 /** Starts sending the HttpView to the session, if its node has anything to serve. */

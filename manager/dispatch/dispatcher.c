@@ -3,7 +3,7 @@
  * sends the agent its assignments, such as the tasks to run. The session also collects the agent's
  * heartbeats and task statuses, which are forwarded to the leader in reports.
  */
-#include "manager/dispatch/dispatcher.h"
+#include "manager/dispatch/dispatcher_internal.h"
 
 #include "base/clock.h"
 #include "base/id.h"
@@ -11,7 +11,6 @@
 #include "base/log.h"
 #include "base/loop.h"
 #include "base/mem.h"
-#include "manager/dispatch/newcomers.h"
 #include "manager/dispatch/sanitize.h"
 #include "manager/store/access.h"
 #include "proto/cluster.h"
@@ -27,397 +26,24 @@ enum {
 	MAX_ISOLATED_MS = 10000,    /* how long to keep sessions when no leader can be reached */
 };
 /*
- * A manager without agents still reports to the leader at this interval, so that the leader can
- * check that all managers hold the same data.
- */
-enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
-/*
- * An Assignments message that exceeds this size is split into parts, so that other messages can
- * be sent between the parts.
- */
-enum { PART_BYTES = 1 << 20 };
-/*
  * The maximum number of task statuses kept for one node. It is enough for 1,000 running tasks plus
  * the older tasks that they have replaced.
  */
 enum { MAX_STATUSES = 20000 };
-/*
- * The limits of one report to the leader. An item is a task status or a node description.
- * Heartbeats do not count toward the limits, and are always included.
- */
-enum { REPORT_MAX_ITEMS = 2000, REPORT_MAX_BYTES = 1 << 20 };
-
-struct status_entry { /* the latest status that the agent has sent for a task */
-	Pb__TaskStatus *status;
-	bool sent; /* the status has been sent to the current leader */
-};
-
-struct session_stream {
-	struct dispatcher *dispatcher;
-	struct rpc_stream *stream;
-	uint64_t node_id;
-	uint64_t started_at_ms;    /* monotonic time */
-	bool has_hello;            /* the agent's hello has arrived */
-	bool must_send_settings;   /* see send_node_settings */
-	bool must_send_roster;     /* see send_roster */
-	bool heartbeat_pending;    /* the node's heartbeat has yet to be sent to the leader */
-	bool heard_from_agent;     /* a message has arrived since the last report */
-	bool must_resend_statuses; /* resend the statuses after the agent's next message */
-	bool in_report;            /* the node is included in the report that is in flight */
-	bool has_unsent_data;      /* a task status or the description has not been sent */
-	Pb__NodeDescription *description;
-	bool description_sent;
-	struct ordered_map statuses; /* task ID -> struct status_entry */
-	uint8_t *packed_assignments; /* set while large assignments are being sent in parts */
-	size_t packed_len, packed_offset;
-};
-
-struct dispatcher {
-	struct dispatcher_env env;
-	struct assigner *assigner;   /* computes each agent's assignments */
-	struct ordered_map sessions; /* node ID -> struct session_stream */
-	struct newcomers newcomers;
-	struct store_watcher watcher;
-	struct sw_refcount refcount;
-	struct sw_deferred flush;        /* sends the pending statuses and assignments */
-	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
-	bool is_reporting;               /* a report to the leader is in flight */
-	uint64_t reported_at_ms;         /* when the last report was sent */
-	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one succeeded */
-	uint64_t first_node_id;    /* the next report begins at this node ID */
-	Pb__StatusBatch *report_in_flight;
-	void (*on_closed)(void *);
-	void *on_closed_arg;
-};
-
-/* ---- messages to agents ---- */
-
-/* Sends the node's role, the managers' addresses and the heartbeat interval. */
-static bool send_node_settings(struct session_stream *s)
-{
-	const Pb__Node *n = store_node(s->dispatcher->env.store, s->node_id);
-	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	char **managers = s->dispatcher->env.get_manager_addresses(s->dispatcher->env.arg);
-	bool ok;
-
-	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatcher->env.store));
-	m.node_id = s->node_id;
-	m.removed = n == NULL;
-	m.has_role = n != NULL;
-	if (n != NULL)
-		m.role = access_effective_role(n);
-	m.managers = managers;
-	while (managers != NULL && managers[m.n_managers] != NULL)
-		m.n_managers++;
-	ok = rpc_stream_send(s->stream, &m.base);
-	for (size_t i = 0; i < m.n_managers; i++)
-		free(managers[i]);
-	free(managers);
-	return ok;
-}
-
-/*
- * Sends the roster: the managers' IDs, the root certificates and the revocations. Omits the
- * revocations of expired certificates, because such certificates are refused anyway.
- */
-static bool send_roster(const struct session_stream *s)
-{
-	const struct store *store = s->dispatcher->env.store;
-	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	Pb__Roster roster = PB__ROSTER__INIT;
-	Pb__Autolock autolock = PB__AUTOLOCK__INIT;
-	const Pb__Node *node = store_node(store, s->node_id);
-	sw_autofree uint64_t *managers =
-		sw_new_n(uint64_t, store_count(store, PB__KIND__KIND_NODE) + 1);
-	sw_autofree char **revoked =
-		sw_new_n(char *, store_count(store, PB__KIND__KIND_REVOCATION) + 1);
-	const Pb__Cluster *cluster = store_cluster(store);
-	struct store_iter node_it = {0}, revocation_it = {0};
-	int64_t now_ms = sw_wall_ms();
-	sw_autofree char *roots = NULL;
-
-	for (const struct store_object *object;
-	     (object = store_next(store, PB__KIND__KIND_NODE, &node_it)) != NULL;)
-		if (access_effective_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
-			managers[roster.n_managers++] = object->id;
-	for (const struct store_object *object;
-	     (object = store_next(store, PB__KIND__KIND_REVOCATION, &revocation_it)) != NULL;)
-		if (((const Pb__Revocation *)object)->expires_ms > now_ms)
-			revoked[roster.n_revoked++] = ((const Pb__Revocation *)object)->subject;
-	if (cluster != NULL) {
-		roots = sw_asprintf(
-			"%.*s%.*s", (int)cluster->ca_cert.len, (const char *)cluster->ca_cert.data,
-			(int)cluster->former_ca.len, (const char *)cluster->former_ca.data);
-		roster.root_certs = (ProtobufCBinaryData){strlen(roots), (uint8_t *)roots};
-	}
-	if (cluster != NULL && node != NULL) {
-		autolock.enabled = cluster->autolock;
-		if (access_effective_role(node) == PB__NODE_ROLE__MANAGER)
-			autolock.key = cluster->unlock_key;
-		m.autolock = &autolock;
-	}
-	roster.index = store_applied_index(store);
-	roster.time_ms = now_ms;
-	roster.managers = managers;
-	roster.revoked = revoked;
-	m.roster = &roster;
-	return rpc_stream_send(s->stream, &m.base);
-}
-
-/* Wipes the buffer before freeing it, because assignments may contain secrets. */
-static void wipe_packed_assignments(struct session_stream *s)
-{
-	if (s->packed_assignments != NULL)
-		explicit_bzero(s->packed_assignments, s->packed_len);
-	free(take_ptr(&s->packed_assignments));
-}
-
-/*
- * Sends the next part of the assignments. The stream's queue must be empty, so that the part fits.
- */
-static void send_part(struct session_stream *s)
-{
-	size_t remaining = s->packed_len - s->packed_offset;
-	size_t part_len = remaining < PART_BYTES ? remaining : PART_BYTES;
-	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-
-	m.assignments_part =
-		(ProtobufCBinaryData){part_len, s->packed_assignments + s->packed_offset};
-	m.last_part = part_len == remaining;
-	if (!rpc_stream_send(s->stream, &m.base))
-		return;
-	s->packed_offset += part_len;
-	if (m.last_part)
-		wipe_packed_assignments(s);
-}
-
-/*
- * Sends the agent's next batch of assignments, but only if the stream's queue is empty. Changes
- * that happen in the meantime accumulate in the assigner. To send those, we ask the stream to call
- * us back once its queue has drained.
- */
-static void send_assignments(struct session_stream *s)
-{
-	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-
-	if (rpc_stream_queued_bytes(s->stream) == 0 && s->packed_assignments == NULL) {
-		m.assignments = assigner_next_message(s->dispatcher->assigner, s->node_id);
-		if (m.assignments == NULL)
-			return;
-		if (protobuf_c_message_get_packed_size(&m.assignments->base) > PART_BYTES) {
-			s->packed_len = msg_pack(&m.assignments->base, &s->packed_assignments);
-			s->packed_offset = 0;
-		} else if (!rpc_stream_send(s->stream, &m.base)) {
-			/*
-			 * The changes in the unsent message would be lost, so the next message must
-			 * be a full snapshot.
-			 */
-			assigner_attach(s->dispatcher->assigner, s->node_id,
-					/* agent_raft_index */ 0);
-		}
-		msg_free(&m.assignments->base);
-	}
-	if (rpc_stream_queued_bytes(s->stream) == 0 && s->packed_assignments != NULL)
-		send_part(s);
-	rpc_stream_notify_when_empty(s->stream);
-}
-
-static void session_send_pending(struct session_stream *s)
-{
-	if (!s->has_hello)
-		return;
-	if (s->must_send_settings) {
-		if (!send_node_settings(s))
-			return;
-		s->must_send_settings = false;
-	}
-	if (s->must_send_roster) {
-		if (!send_roster(s))
-			return;
-		s->must_send_roster = false;
-	}
-	send_assignments(s);
-}
-
 static void dispatcher_on_wake(void *arg, uint64_t node_id)
 {
-	struct dispatcher *d = arg;
+	struct session_stream *s = dispatcher_session(arg, node_id);
 
-	(void)node_id;
-	if (!d->refcount.closing)
-		sw_deferred_schedule(&d->flush);
-}
-
-/* ---- reports to the leader ---- */
-
-struct budget { /* the space left in a report */
-	size_t items, bytes;
-};
-
-static bool spend_budget(struct budget *b, const ProtobufCMessage *m)
-{
-	size_t size = protobuf_c_message_get_packed_size(m);
-
-	if (b->items == 0 || b->bytes < size)
-		return false;
-	b->items--;
-	b->bytes -= size;
-	return true;
-}
-
-static bool is_description_stored(const struct session_stream *s)
-{
-	const Pb__Node *n = store_node(s->dispatcher->env.store, s->node_id);
-
-	return n != NULL && n->description != NULL &&
-	       msg_equal(&n->description->base, &s->description->base);
-}
-
-static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget *budget)
-{
-	Pb__NodeReport *r = sw_new(Pb__NodeReport);
-	struct ordered_map_iter it = ordered_map_begin(&s->statuses);
-	bool everything_fits = true;
-
-	pb__node_report__init(r);
-	r->node_id = s->node_id;
-	r->applied_index = assigner_acked_index(s->dispatcher->assigner, s->node_id);
-	/*
-	 * Resend the node's description if the store has a different one. Ours may have been lost
-	 * in a change of leader, or overwritten by the node's old session on another manager.
-	 */
-	if (s->heard_from_agent && s->description != NULL && !is_description_stored(s))
-		s->description_sent = false;
-	if (!s->description_sent && s->description != NULL) {
-		everything_fits = spend_budget(budget, &s->description->base);
-		if (everything_fits)
-			r->description = msg_clone_of(Pb__NodeDescription, s->description);
-		s->description_sent = everything_fits;
-	}
-	for (struct status_entry *entry;
-	     s->has_unsent_data && (entry = ordered_map_next(&it)) != NULL;) {
-		if (entry->sent)
-			continue;
-		if (!spend_budget(budget, &entry->status->base)) {
-			everything_fits = false;
-			break;
-		}
-		entry->sent = true;
-		msg_add(&r->statuses, &r->n_statuses, msg_clone(&entry->status->base));
-	}
-	s->in_report = true;
-	s->heartbeat_pending = s->heard_from_agent = false;
-	s->has_unsent_data = !everything_fits;
-	return r;
-}
-
-static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *batch)
-{
-	for (size_t i = 0; i < batch->n_nodes; i++) {
-		struct session_stream *s =
-			ordered_map_get(&d->sessions, ordered_map_id_key(batch->nodes[i]->node_id));
-
-		if (s == NULL)
-			continue;
-		s->heartbeat_pending = s->has_unsent_data = true;
-		if (batch->nodes[i]->description != NULL)
-			s->description_sent = false;
-		for (size_t k = 0; k < batch->nodes[i]->n_statuses; k++) {
-			struct status_entry *entry = ordered_map_get(
-				&s->statuses,
-				ordered_map_id_key(batch->nodes[i]->statuses[k]->task_id));
-
-			if (entry != NULL)
-				entry->sent = false;
-		}
-	}
-}
-
-static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index)
-{
-	struct dispatcher *d = arg;
-	Pb__StatusBatch *batch = take_ptr(&d->report_in_flight);
-	bool any_unsent_data = false;
-	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
-
-	d->is_reporting = false;
-	if (rc == 0)
-		d->failing_since_ms = 0;
-	else if (d->failing_since_ms == 0)
-		d->failing_since_ms = sw_mono_ms();
-	if (rc != 0)
-		requeue_failed_report(d, batch);
-	msg_free(&batch->base);
-	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
-		any_unsent_data |= s->has_unsent_data;
-		if (s->in_report && rc == 0)
-			assigner_set_leader_raft_index(d->assigner, s->node_id, leader_raft_index);
-		s->in_report = false;
-	}
-	/* Send any remaining data at once. After a failure, the heartbeat timer retries. */
-	if (any_unsent_data && rc == 0 && !d->refcount.closing)
-		sw_deferred_schedule(&d->flush);
-	sw_refcount_release(&d->refcount);
-}
-
-/*
- * Adds the nodes' reports to the batch. Nodes take turns, so that a node with a constant backlog
- * does not hold up the others.
- */
-static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *batch, bool with_heartbeats)
-{
-	struct ordered_map_iter it =
-		ordered_map_seek(&d->sessions, ordered_map_id_key(d->first_node_id));
-	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
-
-	for (size_t n_left = ordered_map_count(&d->sessions); n_left > 0; n_left--) {
-		struct session_stream *s = ordered_map_next(&it);
-		bool had_budget = budget.items > 0;
-
-		if (s == NULL) {
-			it = ordered_map_begin(&d->sessions);
-			s = ordered_map_next(&it);
-		}
-		if (!s->has_hello ||
-		    (!s->has_unsent_data && !(with_heartbeats && s->heartbeat_pending)))
-			continue;
-		msg_add(&batch->nodes, &batch->n_nodes, build_node_report(s, &budget));
-		if (had_budget && s->has_unsent_data) {
-			d->first_node_id = s->node_id + 1;
-			budget.items = 0;
-		}
-	}
-}
-
-static void send_report(struct dispatcher *d, bool with_heartbeats)
-{
-	Pb__StatusBatch *batch;
-
-	if (d->is_reporting || d->refcount.closing)
-		return;
-	batch = sw_new(Pb__StatusBatch);
-	pb__status_batch__init(batch);
-	add_node_reports(d, batch, with_heartbeats);
-	if (batch->n_nodes == 0 &&
-	    (!with_heartbeats || sw_mono_ms() - d->reported_at_ms < EMPTY_REPORT_INTERVAL_MS)) {
-		msg_free(&batch->base);
-		return;
-	}
-	d->is_reporting = true;
-	d->reported_at_ms = sw_mono_ms();
-	d->report_in_flight = batch;
-	sw_refcount_acquire(&d->refcount);
-	d->env.send_reports(d->env.arg, batch, dispatcher_on_reported, d);
+	if (s != NULL)
+		to_agents_queue(s);
 }
 
 static void dispatcher_on_flush(struct sw_deferred *flush)
 {
 	struct dispatcher *d = container_of(flush, struct dispatcher, flush);
-	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
-		session_send_pending(s);
-	send_report(d, /* with_heartbeats */ false);
+	to_agents_flush(d);
+	to_leader_flush(d);
 }
 
 static void end_session(struct session_stream *s, int code, const char *reason);
@@ -431,14 +57,12 @@ static void check_held_back_sessions(struct dispatcher *d)
 {
 	uint64_t now_ms = sw_mono_ms();
 
-	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
-		struct session_stream *s =
-			ordered_map_get(&d->sessions, ordered_map_id_key(node_id));
+	sw_list_each_safe (l, &d->held_back) {
+		struct session_stream *s = sw_list_entry(l, struct session_stream, send_link);
 
-		if (!assigner_is_waiting_to_catch_up(d->assigner, node_id) || s == NULL)
-			continue;
-		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
-			sw_deferred_schedule(&d->flush);
+		if (now_ms - s->started_at_ms < MAX_BEHIND_MS ||
+		    !assigner_is_waiting_to_catch_up(d->assigner, s->node_id))
+			to_agents_queue(s);
 		else
 			end_session(s, SW_EUNAVAIL,
 				    "this manager is behind or has no leader: its state may be "
@@ -472,7 +96,12 @@ static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 {
 	struct dispatcher *d = container_of(t, struct dispatcher, heartbeat_timer);
 
-	send_report(d, /* with_heartbeats */ true);
+	d->heartbeats_are_due = true;
+	to_leader_flush(d);
+	if (sw_list_is_empty(&d->to_send))
+		assigner_drop_cache(d->assigner);
+	else
+		dispatcher_schedule_flush(d);
 	newcomers_tick(&d->newcomers);
 	check_held_back_sessions(d);
 	end_sessions_if_isolated(d);
@@ -565,8 +194,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		assigner_ack_network_view(s->dispatcher->assigner, s->node_id,
 					  message->acks[i]->network_id, message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgments before it lets a task stop. */
-	s->has_unsent_data = s->has_unsent_data || message->n_acks > 0;
-	sw_deferred_schedule(&s->dispatcher->flush);
+	if (s->has_unsent_data || message->n_acks > 0)
+		to_leader_queue(s);
 }
 
 static void session_free(struct session_stream *s)
@@ -581,7 +210,9 @@ static void session_free(struct session_stream *s)
 	for (struct status_entry *entry; (entry = ordered_map_next(&it)) != NULL;)
 		status_entry_free(entry);
 	ordered_map_fini(&s->statuses);
-	wipe_packed_assignments(s);
+	sw_list_remove(&s->send_link);
+	sw_list_remove(&s->report_link);
+	to_agents_wipe_assignments(s);
 	msg_free(s->description != NULL ? &s->description->base : NULL);
 	free(s);
 }
@@ -604,7 +235,7 @@ static void session_on_half_close(struct rpc_stream *stream, void *arg)
 static void session_on_writable(struct rpc_stream *stream, void *arg)
 {
 	(void)stream;
-	session_send_pending(arg);
+	to_agents_queue(arg);
 }
 
 static const struct rpc_stream_ops session_ops = {
@@ -638,6 +269,7 @@ static void dispatcher_on_admitted(struct newcomers *newcomers, struct rpc_strea
 	s->stream = stream;
 	s->node_id = node_id;
 	s->started_at_ms = sw_mono_ms();
+	s->packed_assignments.max = SIZE_MAX;
 	ordered_map_set(&d->sessions, ordered_map_id_key(node_id), s);
 	rpc_stream_set_ops(stream, &session_ops, s);
 	session_on_message(stream, &first->base, s);
@@ -678,19 +310,21 @@ static void broadcast_node_settings(struct dispatcher *d)
 {
 	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
 		s->must_send_settings = true;
-	if (!d->refcount.closing)
-		sw_deferred_schedule(&d->flush);
+		to_agents_queue(s);
+	}
 }
 
 static void broadcast_roster(struct dispatcher *d)
 {
 	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
+	free(take_ptr(&d->manager_ids));
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
 		s->must_send_roster = true;
-	sw_deferred_schedule(&d->flush);
+		to_agents_queue(s);
+	}
 }
 
 static void dispatcher_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -700,6 +334,7 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 	struct status_entry *entry;
 
 	(void)index;
+	to_agents_retry_held_back(d);
 	if (access_is_affected_by(c))
 		broadcast_roster(d);
 	if (c->kind == PB__KIND__KIND_CLUSTER &&
@@ -713,7 +348,7 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 		if (updated == NULL ||
 		    (old != NULL && access_effective_role(old) != access_effective_role(updated))) {
 			s->must_send_settings = true;
-			sw_deferred_schedule(&d->flush);
+			to_agents_queue(s);
 		}
 		if (old != NULL && updated != NULL &&
 		    descriptions_name_different_hosts(old->description, updated->description) &&
@@ -756,13 +391,12 @@ void dispatcher_resend_reports(struct dispatcher *d)
 	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
 		struct ordered_map_iter status_it = ordered_map_begin(&s->statuses);
 
-		s->has_unsent_data = s->heartbeat_pending = s->must_resend_statuses = true;
+		s->heartbeat_pending = s->must_resend_statuses = true;
+		to_leader_queue(s);
 		for (struct status_entry *entry; (entry = ordered_map_next(&status_it)) != NULL;)
 			if (advances_task_state(d, entry->status))
 				entry->sent = false;
 	}
-	if (!d->refcount.closing)
-		sw_deferred_schedule(&d->flush);
 }
 
 void dispatcher_on_managers_changed(struct dispatcher *d)
@@ -779,6 +413,9 @@ struct dispatcher *dispatcher_new(const struct dispatcher_env *env)
 	d->env = *env;
 	d->newcomers = (struct newcomers){
 		.env = &d->env, .refcount = &d->refcount, .on_admitted = dispatcher_on_admitted};
+	sw_list_init(&d->to_send);
+	sw_list_init(&d->held_back);
+	sw_list_init(&d->to_report);
 	d->assigner = assigner_new(env->store);
 	assigner_set_wake_callback(d->assigner, dispatcher_on_wake, d);
 	sw_deferred_init(&d->flush, env->loop, &d->refcount, dispatcher_on_flush);
@@ -798,6 +435,7 @@ static void dispatcher_on_closed(struct sw_refcount *refcount)
 
 	ordered_map_fini(&d->sessions);
 	assigner_free(d->assigner);
+	free(d->manager_ids);
 	free(d);
 	cb(arg);
 }

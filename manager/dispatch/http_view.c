@@ -145,16 +145,20 @@ static void view_update_certificate(const struct assigner *a, Pb__HttpView *view
 static void add_items(const struct assigner *a, Pb__HttpView *view,
 		      const struct session_network *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&net->dirty_services);
+	sw_auto(ordered_map) struct ordered_map changes = session_network_changes(net);
+	struct ordered_map_iter it = ordered_map_begin(&changes);
 	struct store_iter all = {0};
 
 	for (const struct store_object *o;
 	     view->snapshot && (o = store_next(a->store, PB__KIND__KIND_HTTP_SITE, &all)) != NULL;)
 		view_update_site(a, view, o->id);
-	while (!view->snapshot && ordered_map_next(&it) != NULL)
-		view_update_site(a, view, it.key.first);
-	it = ordered_map_begin(view->snapshot ? &a->certificate_uses : &net->dirty_endpoints);
 	while (ordered_map_next(&it) != NULL)
+		if (it.key.first == SERVICE)
+			view_update_site(a, view, it.key.second);
+		else
+			view_update_certificate(a, view, it.key.second);
+	it = ordered_map_begin(&a->certificate_uses);
+	while (view->snapshot && ordered_map_next(&it) != NULL)
 		view_update_certificate(a, view, it.key.first);
 }
 

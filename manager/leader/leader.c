@@ -43,6 +43,11 @@ enum { MAX_BATCH_DELAY_MS = 250 };
  * grows in proportion to the number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
+/*
+ * A sweep looks at every node, which takes about a microsecond for each. In a large cluster, a pass
+ * skips it if there was one a moment ago: within one millisecond for each NODES_PER_SWEEP_MS nodes.
+ */
+enum { NODES_PER_SWEEP_MS = 50 };
 /* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
 enum { FIRST_RETRY_MS = 50, MAX_RETRY_MS = 5000 };
 
@@ -67,8 +72,11 @@ struct leader {
 	bool pass_in_flight;     /* a pass has been proposed, and its result is pending */
 	bool needs_pass;         /* something has changed since the last pass */
 	bool has_urgent_reports; /* at least one report must be applied without delay */
-	uint64_t mono_ms;        /* as of the last set_clock */
-	uint64_t batch_due_ms;   /* when the batched reports are due, or UINT64_MAX */
+	bool has_backlog;       /* the last pass could not allocate or place all that was waiting */
+	bool has_swept;         /* the last pass included a sweep */
+	uint64_t next_sweep_ms; /* no pass has one before this time */
+	uint64_t mono_ms;       /* as of the last set_clock */
+	uint64_t batch_due_ms;  /* when the batched reports are due, or UINT64_MAX */
 	struct leader_violation violation;
 };
 
@@ -108,8 +116,10 @@ static void rebuild_scheduler_and_allocator(struct leader *l)
 /* Discards the state derived from a pass that was refused or whose outcome is unknown. */
 static void abandon_pass(struct leader *l)
 {
-	if (l->pass_in_flight)
-		rebuild_scheduler_and_allocator(l);
+	if (l->pass_in_flight) {
+		allocator_rebuild(l->allocator);
+		sched_retry_waiting_tasks(l->sched); /* it has undone its own reservations */
+	}
 	l->pass_in_flight = false;
 }
 
@@ -216,7 +226,7 @@ void leader_begin_term(struct leader *l, uint64_t mono_ms)
 	abandon_pass(l);
 	l->mono_ms = mono_ms;
 	l->batch_due_ms = UINT64_MAX;
-	l->retry_at_ms = 0;
+	l->retry_at_ms = l->next_sweep_ms = 0;
 	sw_backoff_reset(&l->backoff);
 	liveness_start_tracking(l->liveness, mono_ms);
 	propagation_on_elected(l->propagation);
@@ -309,7 +319,8 @@ Pb__ClaimVerdict leader_judge_claim(struct leader *l, const Pb__IdentityClaim *c
 
 size_t leader_list_overdue_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
-	return l->is_leader ? liveness_list_overdue_nodes(l->liveness, ret, max) : 0;
+	return l->is_leader && l->has_swept ? liveness_list_overdue_nodes(l->liveness, ret, max)
+					    : 0;
 }
 
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
@@ -322,7 +333,8 @@ void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64
 
 size_t leader_take_nodes_to_probe(struct leader *l, uint64_t *ret, size_t max)
 {
-	return l->is_leader ? liveness_take_nodes_to_probe(l->liveness, ret, max) : 0;
+	return l->is_leader && l->has_swept ? liveness_take_nodes_to_probe(l->liveness, ret, max)
+					    : 0;
 }
 
 void leader_record_probe(struct leader *l, uint64_t node_id, bool connected)
@@ -334,6 +346,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 {
 	if (!l->is_leader)
 		return;
+	liveness_record_new_session(l->liveness, node_id); /* each begins with a description */
 	reports_add_description(l->reports, node_id, d);
 	l->needs_pass = true;
 }
@@ -419,6 +432,7 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 /* Returns true if some changes had to be left for the next pass. */
 static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 {
+	uint64_t interval_ms = store_count(l->store, PB__KIND__KIND_NODE) / NODES_PER_SWEEP_MS;
 	struct store_iter it = {0};
 
 	for (const struct store_object *object;
@@ -427,6 +441,9 @@ static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 			return true;
 		update_liveness(l, tx, (const Pb__Node *)object);
 	}
+	l->next_sweep_ms = l->mono_ms + (interval_ms < LIVENESS_MAX_TICK_INTERVAL_MS
+						 ? interval_ms
+						 : LIVENESS_MAX_TICK_INTERVAL_MS);
 	return false;
 }
 
@@ -448,7 +465,7 @@ static bool violates_invariant(struct leader *l, const struct store_tx *tx)
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	struct store_tx *tx;
-	bool more_work;
+	bool more_work = false;
 
 	l->violation = (struct leader_violation){0};
 	if (!l->is_leader || must_delay_pass(l, mono_ms))
@@ -456,19 +473,28 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
 	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_changes);
-	upgrade_format_when_due(tx);
 	if (!l->has_urgent_reports)
 		l->batch_due_ms = UINT64_MAX;
-	more_work = update_liveness_of_all_nodes(l, tx);
-	rotation_try_retire_former_ca(l->store, tx);
+	l->has_swept = mono_ms >= l->next_sweep_ms;
+	if (l->has_swept) {
+		upgrade_format_when_due(tx);
+		liveness_check_for_silent_crowd(l->liveness);
+		more_work = update_liveness_of_all_nodes(l, tx);
+		rotation_try_retire_former_ca(l->store, tx);
+	}
 	more_work |= groups_run(l->groups, tx, l->max_changes);
-	more_work |= orch_run(l->orch, tx, &l->rand, l->max_changes);
+	/*
+	 * A task is cheapest if one pass creates and places it. If both kept the same pace, a backlog
+	 * would never shrink, and every later task would be written twice.
+	 */
+	more_work |= orch_run(l->orch, tx, &l->rand,
+			      l->has_backlog ? (l->max_changes + 1) / 2 : l->max_changes);
 	copies_forget_deleted_services(tx);
 	more_work |= sites_run(l->sites, tx, &l->rand, l->max_changes);
 	propagation_run(l->propagation, tx, mono_ms, l->max_changes);
-	more_work |= allocator_run(l->allocator, tx, l->max_changes);
-	more_work |= sched_run(l->sched, tx, l->max_changes);
-	l->needs_pass = more_work || l->has_urgent_reports;
+	l->has_backlog = allocator_run(l->allocator, tx, l->max_changes);
+	l->has_backlog |= sched_run(l->sched, tx, l->max_changes);
+	l->needs_pass = more_work || l->has_backlog || l->has_urgent_reports;
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);
 		store_tx_free(tx);
@@ -535,10 +561,20 @@ bool leader_has_delayed_reports(const struct leader *l)
 	return l->is_leader && l->batch_due_ms != UINT64_MAX;
 }
 
+static uint64_t ms_until_next_sweep(const struct leader *l, uint64_t mono_ms)
+{
+	uint64_t earliest_ms = l->next_sweep_ms > mono_ms ? l->next_sweep_ms - mono_ms : 0;
+	uint64_t due_ms = l->has_swept || l->next_sweep_ms == 0
+				  ? liveness_ms_until_next_tick(l->liveness, mono_ms)
+				  : 0;
+
+	return due_ms > earliest_ms ? due_ms : earliest_ms;
+}
+
 uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	uint64_t propagation_remaining_ms = propagation_ms_until_due(l->propagation, mono_ms);
-	uint64_t wait_ms = liveness_ms_until_next_tick(l->liveness, mono_ms);
+	uint64_t wait_ms = ms_until_next_sweep(l, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch),
 		upgrade_wall_ms = upgrade_due_at_ms(l->store);
 

@@ -5,6 +5,10 @@
 #include "proto/cluster.h"
 
 enum { PROBE_INTERVAL_MS = 30000, PROBE_RETRY_MS = 3000, FAILED_PROBES_MIN = 3 };
+/* This many nodes that reconnect within half a grace period make a wave. */
+enum { WAVE_NODES = 8 };
+/* When this many nodes fall silent together, the likely cause is their manager: a wave will come. */
+enum { SILENT_CROWD_NODES = 100 };
 
 /*
  * What the leader has heard from one node. "Listening time" is a clock that stops while the leader
@@ -23,8 +27,11 @@ struct contact {
 	 * this manager became the leader.
 	 */
 	bool has_sent_heartbeat;
-	uint64_t next_probe_ms;   /* in listening time */
-	unsigned n_failed_probes; /* since the last one that succeeded */
+	bool was_in_silent_crowd; /* since its last heartbeat */
+	bool is_lost; /* it was past its deadline when a wave began, which does not revive it */
+	uint64_t counts_for_wave_at_ms; /* so that a few nodes can't keep a wave going */
+	uint64_t next_probe_ms;         /* in listening time */
+	unsigned n_failed_probes;       /* since the last one that succeeded */
 };
 
 struct liveness {
@@ -40,6 +47,9 @@ struct liveness {
 	 * once this leader has received a first heartbeat from it.
 	 */
 	uint64_t last_reconnect_ms;
+	uint64_t new_sessions_ms[WAVE_NODES]; /* a ring of the latest, in listening time */
+	uint64_t n_new_sessions;
+	uint64_t wave_ends_ms; /* in listening time */
 };
 
 struct liveness *liveness_new(const struct store *s)
@@ -102,6 +112,7 @@ static struct contact *reset_contact(struct liveness *l, uint64_t node_id)
 	}
 	c->last_heard_ms = l->listening_ms;
 	c->refused_at_ms = 0;
+	c->is_lost = c->was_in_silent_crowd = false;
 	return c;
 }
 
@@ -118,7 +129,7 @@ void liveness_start_tracking(struct liveness *l, uint64_t mono_ms)
 
 	liveness_stop_tracking(l);
 	liveness_set_time(l, mono_ms);
-	l->reconnect_deadline_ms = 0;
+	l->reconnect_deadline_ms = l->wave_ends_ms = l->n_new_sessions = 0;
 	for (const struct store_object *object;
 	     (object = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (is_ready(l, object->id))
@@ -148,6 +159,55 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
 	c->has_sent_heartbeat = true;
 }
 
+static uint64_t grace_ms(const struct liveness *l)
+{
+	return LIVENESS_GRACE_HEARTBEATS * l->heartbeat_interval_ms;
+}
+
+static void extend_wave(struct liveness *l)
+{
+	struct ordered_map_iter it = ordered_map_begin(&l->contacts);
+
+	for (struct contact *c;
+	     l->listening_ms >= l->wave_ends_ms && (c = ordered_map_next(&it)) != NULL;)
+		c->is_lost = !liveness_is_node_alive(l, it.key.first);
+	l->wave_ends_ms = l->listening_ms + grace_ms(l);
+}
+
+void liveness_record_new_session(struct liveness *l, uint64_t node_id)
+{
+	struct contact *c = ordered_map_get(&l->contacts, ordered_map_id_key(node_id));
+
+	if (c == NULL || l->listening_ms < c->counts_for_wave_at_ms)
+		return;
+	c->counts_for_wave_at_ms = l->listening_ms + grace_ms(l);
+	l->new_sessions_ms[l->n_new_sessions++ % WAVE_NODES] = l->listening_ms;
+	if (l->n_new_sessions >= WAVE_NODES &&
+	    l->listening_ms <= l->new_sessions_ms[l->n_new_sessions % WAVE_NODES] + grace_ms(l) / 2)
+		extend_wave(l);
+}
+
+static bool is_newly_silent(const struct liveness *l, uint64_t node_id, const struct contact *c)
+{
+	return l->listening_ms >= c->last_heard_ms + grace_ms(l) / 2 && !c->was_in_silent_crowd &&
+	       liveness_is_node_alive(l, node_id);
+}
+
+void liveness_check_for_silent_crowd(struct liveness *l)
+{
+	struct ordered_map_iter it = ordered_map_begin(&l->contacts);
+	size_t n = 0;
+
+	for (const struct contact *c; (c = ordered_map_next(&it)) != NULL;)
+		n += is_newly_silent(l, it.key.first, c);
+	if (n < SILENT_CROWD_NODES)
+		return;
+	it = ordered_map_begin(&l->contacts);
+	for (struct contact *c; (c = ordered_map_next(&it)) != NULL;)
+		c->was_in_silent_crowd |= is_newly_silent(l, it.key.first, c);
+	extend_wave(l);
+}
+
 void liveness_record_connection_refused(struct liveness *l, uint64_t node_id)
 {
 	struct contact *c = ordered_map_get(&l->contacts, ordered_map_id_key(node_id));
@@ -170,11 +230,6 @@ void liveness_forget_node(struct liveness *l, uint64_t node_id)
 
 /* ---- deadlines ---- */
 
-static uint64_t grace_ms(const struct liveness *l)
-{
-	return LIVENESS_GRACE_HEARTBEATS * l->heartbeat_interval_ms;
-}
-
 /*
  * If a host refuses connections, the host is up and only its agent is missing. The agent is then
  * given time to restart. Returns the listening time by which the agent must be back, or 0 if the
@@ -190,19 +245,21 @@ static uint64_t agent_restart_deadline(const struct liveness *l, const struct co
 
 /*
  * The deadline of the node's next heartbeat, in listening time. If this leader has not heard from
- * the node yet, the deadline is extended while other nodes are still reconnecting. This extension
- * ends at most LIVENESS_NEW_LEADER_WAIT_MS after the election.
+ * the node yet, the deadline is extended while other nodes are still reconnecting. So is every
+ * deadline during a wave. An extension ends after LIVENESS_NEW_LEADER_WAIT_MS of silence.
  */
 static uint64_t heartbeat_deadline(const struct liveness *l, const struct contact *c)
 {
 	uint64_t grace = grace_ms(l), deadline = c->last_heard_ms + grace;
-	uint64_t straggler_deadline = l->last_reconnect_ms + grace / 2;
+	uint64_t straggler_deadline = c->has_sent_heartbeat ? 0 : l->last_reconnect_ms + grace / 2;
 
 	if (agent_restart_deadline(l, c) > deadline)
 		return agent_restart_deadline(l, c);
 	if (!c->has_sent_heartbeat && l->reconnect_deadline_ms > deadline)
 		deadline = l->reconnect_deadline_ms;
-	if (c->has_sent_heartbeat || straggler_deadline <= deadline)
+	if (l->wave_ends_ms > straggler_deadline && !c->is_lost)
+		straggler_deadline = l->wave_ends_ms;
+	if (straggler_deadline <= deadline)
 		return deadline;
 	return straggler_deadline < c->last_heard_ms + LIVENESS_NEW_LEADER_WAIT_MS
 		       ? straggler_deadline

@@ -4,7 +4,8 @@
  * The grace period is measured in "listening time", a clock that stops while the leader's process
  * or host is paused, because a paused leader can't receive heartbeats. After a change of leader,
  * nodes can reconnect only as fast as the managers accept them. The new leader therefore gives the
- * missing nodes more time while other nodes are still reconnecting.
+ * missing nodes more time while other nodes are still reconnecting. Any leader does the same during a
+ * wave of reconnections, as when a follower has died with many agents attached to it.
  *
  * If a host refuses connections to its agent's port, the host is up and its containers are still
  * running; only the agent is gone, because it is being upgraded or was killed. While the host keeps
@@ -50,6 +51,10 @@ void liveness_stop_tracking(struct liveness *l);
 /** Sets the current time; call at least every LIVENESS_MAX_TICK_INTERVAL_MS. */
 void liveness_set_time(struct liveness *l, uint64_t mono_ms);
 void liveness_record_heartbeat(struct liveness *l, uint64_t node_id);
+/** Gives a crowd of nodes that fell silent together more time, once. Call this on every tick. */
+void liveness_check_for_silent_crowd(struct liveness *l);
+/** Call this after the first heartbeat of a node's session. */
+void liveness_record_new_session(struct liveness *l, uint64_t node_id);
 /**
  * Fills `ret` with the IDs of the ready nodes that have been silent for half the grace period, and
  * returns the number of IDs.

@@ -20,10 +20,12 @@ struct orch {
 	uint64_t max_changes;              /* how many stored objects this pass may change */
 	struct ordered_map dirty_services; /* (service, 0): services to reconcile */
 	uint64_t next_turn;                /* the service ID at which the next pass begins */
-	bool sweeping;                     /* a sweep (a check of all services) is in progress */
-	uint64_t sweep_cursor;             /* services up to this ID have been checked */
-	struct ordered_map timers;         /* (wall-clock ms, service): scheduled checks */
-	struct ordered_map dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
+	/* These call for a look at every service or stack, once for all changes since the last run. */
+	bool nodes_have_changed, must_check_all_stacks;
+	bool sweeping;                   /* a sweep (a check of all services) is in progress */
+	uint64_t sweep_cursor;           /* services up to this ID have been checked */
+	struct ordered_map timers;       /* (wall-clock ms, service): scheduled checks */
+	struct ordered_map dirty_stacks; /* (stack, 0): stacks to check for unused objects */
 	/* (hash of a dependency's name, ID of a service that is waiting for that dependency) */
 	struct ordered_map dependents;
 	orch_find_time_zone_fn find_time_zone;

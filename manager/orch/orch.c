@@ -96,7 +96,7 @@ static void mark_services_affected_by_node(struct orch *o, uint64_t node_id)
 
 	for (const Pb__Task *t; (t = store_next_node_task(o->store, node_id, &it)) != NULL;)
 		mark_service_dirty(o, t->service_id);
-	mark_services_that_depend_on_nodes(o);
+	o->nodes_have_changed = true;
 }
 
 void orch_reset(struct orch *o)
@@ -128,11 +128,10 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 		if (c->new != NULL)
 			mark_service_dirty(o, c->id);
 		else
-			mark_all_stacks_dirty(o); /* any stack's network may now be unused */
+			o->must_check_all_stacks = true; /* any stack's network may now be unused */
 		return;
 	case PB__KIND__KIND_REVISION:
-		if (c->new == NULL)
-			mark_all_stacks_dirty(o);
+		o->must_check_all_stacks |= c->new == NULL;
 		return;
 	case PB__KIND__KIND_NETWORK:
 	case PB__KIND__KIND_CONFIG:
@@ -264,6 +263,11 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t
 	int64_t now_ms = store_tx_now(tx);
 
 	o->max_changes = max_changes;
+	if (o->nodes_have_changed)
+		mark_services_that_depend_on_nodes(o);
+	if (o->must_check_all_stacks)
+		mark_all_stacks_dirty(o);
+	o->nodes_have_changed = o->must_check_all_stacks = false;
 	for (;;) {
 		struct ordered_map_iter it = ordered_map_begin(&o->timers);
 

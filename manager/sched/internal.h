@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/buf.h"
+#include "base/list.h"
 #include "base/ordered_map.h"
 #include "manager/sched/constraint.h"
 #include "manager/sched/sched.h"
@@ -30,11 +31,15 @@ struct node_info {
 	struct ordered_map reserved_generic_resources; /* sched_resource_key -> amount held */
 	struct ordered_map network_task_counts;        /* (network, 0) -> number of tasks */
 	struct ordered_map egress_tasks; /* (task, 0): the tasks that have an egress address */
+	uint64_t load;                   /* the first part of its key in nodes_by_load */
+	struct sw_list stale_link;       /* in stale_nodes */
 };
 
 struct sched {
 	struct store *store;
-	struct ordered_map nodes; /* id -> node_info */
+	struct ordered_map nodes;         /* id -> node_info */
+	struct ordered_map nodes_by_load; /* see sched_nodes_by_load */
+	struct sw_list stale_nodes;       /* those whose place in nodes_by_load may be wrong */
 	/* (service, node) -> number of tasks that have not ended */
 	struct ordered_map service_task_counts;
 	/* (family of revisions, node) -> number of tasks that should keep running */
@@ -128,6 +133,8 @@ bool is_excluded_by_constraints(const struct sched *s, const struct task_group *
 char *describe_filter_refusals(const struct task_group *g, const unsigned *refusal_counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
+/** Iterates over the nodes by their number of tasks, then their dominant share, then their ID. */
+struct ordered_map_iter sched_nodes_by_load(struct sched *s);
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
 /**
  * Counts the node's tasks that belong to the revision's family. Tasks that are marked to be stopped

@@ -29,6 +29,7 @@ struct sched *sched_new(struct store *store)
 	struct sched *s = sw_new(struct sched);
 
 	s->store = store;
+	sw_list_init(&s->stale_nodes);
 	sched_reset(s);
 	return s;
 }
@@ -48,6 +49,8 @@ static void sched_clear(struct sched *s)
 	for (struct recent_failures *f; (f = ordered_map_next(&it)) != NULL;)
 		free(f);
 	ordered_map_fini(&s->nodes);
+	ordered_map_fini(&s->nodes_by_load);
+	sw_list_init(&s->stale_nodes);
 	ordered_map_fini(&s->failures);
 	ordered_map_fini(&s->service_task_counts);
 	ordered_map_fini(&s->family_task_counts);
@@ -65,6 +68,28 @@ void sched_free(struct sched *s)
 struct node_info *node_info_get(const struct sched *s, uint64_t id)
 {
 	return ordered_map_get(&s->nodes, ordered_map_id_key(id));
+}
+
+static void mark_load_stale(struct sched *s, struct node_info *n)
+{
+	if (!sw_list_is_linked(&n->stale_link))
+		sw_list_append(&s->stale_nodes, &n->stale_link);
+}
+
+struct ordered_map_iter sched_nodes_by_load(struct sched *s)
+{
+	for (struct sw_list *link; (link = sw_list_pop(&s->stale_nodes)) != NULL;) {
+		struct node_info *n = sw_list_entry(link, struct node_info, stale_link);
+		uint64_t share = sched_dominant_share(n);
+		uint64_t load = n->n_tasks << 32 | (share < UINT32_MAX ? share : UINT32_MAX);
+
+		if (load == n->load)
+			continue;
+		ordered_map_remove(&s->nodes_by_load, ordered_map_pair_key(n->load, n->id));
+		n->load = load;
+		ordered_map_set(&s->nodes_by_load, ordered_map_pair_key(n->load, n->id), n);
+	}
+	return ordered_map_begin(&s->nodes_by_load);
 }
 
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
@@ -194,6 +219,7 @@ void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task
 	if (n == NULL)
 		return;
 	n->n_tasks += (uint64_t)sign;
+	mark_load_stale(s, n);
 	account_networks(s, n, t, r, sign);
 	if (requested != NULL) {
 		n->reserved_nano_cpus += requested->nano_cpus * (uint64_t)sign;
@@ -300,6 +326,8 @@ static void add_node(struct sched *s, const Pb__Node *node)
 	n->id = node->id;
 	n->node = node;
 	ordered_map_set(&s->nodes, ordered_map_id_key(node->id), n);
+	ordered_map_set(&s->nodes_by_load, ordered_map_pair_key(0, node->id), n);
+	mark_load_stale(s, n);
 }
 
 static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const Pb__Node *after)
@@ -311,6 +339,8 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 		if (n == NULL)
 			return;
 		ordered_map_remove(&s->nodes, ordered_map_id_key(n->id));
+		ordered_map_remove(&s->nodes_by_load, ordered_map_pair_key(n->load, n->id));
+		sw_list_remove(&n->stale_link);
 		ordered_map_fini(&n->ports);
 		ordered_map_fini(&n->reserved_generic_resources);
 		ordered_map_fini(&n->network_task_counts);
@@ -320,6 +350,7 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 		add_node(s, after);
 	} else {
 		n->node = after;
+		mark_load_stale(s, n);
 	}
 }
 

@@ -210,16 +210,23 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 /*
  * Builds the tree of nodes that pass all filters. `refusal_counts` receives the number of nodes
  * that each filter refused. The nodes must also suit each of the `others`.
+ *
+ * The tree is for at most `n_tasks` tasks. When tasks are simply spread, each goes to the least loaded
+ * node that is not faulty and has none of the service's tasks. Once there are enough such nodes, the
+ * rest need not be looked at.
  */
 static struct branch *tree_build(struct pass *p, const struct task_group *g,
-				 const struct task_group *others, size_t n_others,
+				 const struct task_group *others, size_t n_others, size_t n_tasks,
 				 unsigned *refusal_counts)
 {
 	struct branch *root = sw_new(struct branch);
-	struct ordered_map_iter it = ordered_map_begin(&p->sched->nodes);
+	const Pb__Placement *placement = g->revision != NULL ? g->revision->task->placement : NULL;
+	bool is_simply_spread = !g->binpack && (placement == NULL || placement->n_spread == 0);
+	struct ordered_map_iter it = sched_nodes_by_load(p->sched);
 	int64_t now_ms = store_tx_now(p->tx);
+	size_t n_ideal = 0;
 
-	for (struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
+	for (struct node_info *n; n_ideal < n_tasks && (n = ordered_map_next(&it)) != NULL;) {
 		int refusing_filter = first_failing_filter(p->sched, g, n);
 		struct rank r = {.info = n};
 
@@ -237,6 +244,7 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 		r.is_faulty = g->revision != NULL &&
 			      sched_node_is_faulty(p->sched, g->revision->id, n->id, now_ms);
 		tree_add(root, g, &r);
+		n_ideal += is_simply_spread && !r.is_faulty && r.n_service_tasks == 0;
 	}
 	tree_heapify(root);
 	return root;
@@ -244,7 +252,7 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 
 /* Builds the tree of nodes that the companions could follow to. Returns NULL if there are none. */
 static struct branch *tree_build_for_companions(struct pass *p, const struct task_group *g,
-						const struct companions *c)
+						const struct companions *c, size_t n_tasks)
 {
 	sw_autofree struct task_group *others = sw_new_n(struct task_group, c->n - 1);
 	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
@@ -252,7 +260,7 @@ static struct branch *tree_build_for_companions(struct pass *p, const struct tas
 
 	for (size_t i = 1; i < c->n; i++)
 		task_group_init_for_service(&others[i - 1], p->sched, p->tx, c->members[i].service);
-	root = tree_build(p, g, others, c->n - 1, refusal_counts);
+	root = tree_build(p, g, others, c->n - 1, n_tasks, refusal_counts);
 	for (size_t i = 1; i < c->n; i++)
 		task_group_fini(&others[i - 1]);
 	if (root->n_available > 0)
@@ -435,9 +443,9 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			continue;
 		}
 		if (root == NULL && colocate && !sched_service_needs_several_nodes(g.service->spec))
-			root = tree_build_for_companions(p, &g, &companions);
+			root = tree_build_for_companions(p, &g, &companions, n - i);
 		if (root == NULL)
-			root = tree_build(p, &g, NULL, 0, refusal_counts);
+			root = tree_build(p, &g, NULL, 0, n - i, refusal_counts);
 		if (root->n_available > 0) {
 			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
@@ -451,7 +459,8 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		 * during this pass.
 		 */
 		unsigned final_refusal_counts[SCHED_FILTERS_MAX] = {0};
-		struct branch *empty_tree = tree_build(p, &g, NULL, 0, final_refusal_counts);
+		struct branch *empty_tree =
+			tree_build(p, &g, NULL, 0, SIZE_MAX, final_refusal_counts);
 		sw_autofree char *reason = describe_filter_refusals(&g, final_refusal_counts);
 
 		branch_free(empty_tree);

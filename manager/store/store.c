@@ -478,7 +478,8 @@ const struct store_object *store_next(const struct store *s, Pb__Kind kind, stru
 	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->map_iter = ordered_map_begin(&s->tables[kind].by_id);
+		it->map_iter = ordered_map_seek(&s->tables[kind].by_id,
+						ordered_map_pair_key(it->after_id, 1));
 	item = ordered_map_next(&it->map_iter);
 	return item != NULL ? item->object : NULL;
 }
@@ -500,8 +501,8 @@ static const struct store_object *next_by_key(const struct store *s, Pb__Kind ki
 
 	if (it->n_calls++ == 0)
 		it->map_iter = ordered_map_seek(&s->tables[kind].by_key[index_number],
-						ordered_map_id_key(key));
-	item = ordered_map_next_with_prefix(&it->map_iter, key);
+						ordered_map_pair_key(key, it->after_id + 1));
+	item = it->after_id < UINT64_MAX ? ordered_map_next_with_prefix(&it->map_iter, key) : NULL;
 	return item != NULL ? item->object : NULL;
 }
 

@@ -162,7 +162,8 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
  */
 struct store_iter {
 	struct ordered_map_iter map_iter;
-	int n_calls; /* the first call positions map_iter */
+	int n_calls;       /* the first call positions map_iter */
+	uint64_t after_id; /* if set at the start, the store's objects up to this ID are skipped */
 };
 /** Iterates over the objects of one kind. */
 const struct store_object *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);

@@ -87,17 +87,9 @@ void admission_remove_anonymous_conn(struct conn *c)
 	c->server->n_anonymous_conns--;
 }
 
-static int check_connections_per_peer(const struct conn *c, struct sw_error *err)
+static int check_connections_per_peer(struct conn *c, struct sw_error *err)
 {
-	unsigned n_peer_conns = 0;
-
-	sw_list_each (l, &c->server->conns) {
-		const struct conn *other = sw_list_entry(l, struct conn, link);
-
-		n_peer_conns += !other->dead && other->cert_role == c->cert_role &&
-				sw_streq(other->name, c->name);
-	}
-	if (n_peer_conns <= CONNECTIONS_PER_PEER_MAX)
+	if (callers_add_conn(c) <= CONNECTIONS_PER_PEER_MAX)
 		return 0;
 	return sw_fail(err, SW_EFULL, "%s has more than %d connections", c->name,
 		       CONNECTIONS_PER_PEER_MAX);

@@ -137,6 +137,8 @@ static void conn_on_connect(uv_connect_t *req, int status)
 		conn_start(conn, NULL);
 		return;
 	}
+	if (c->options.handshake_timeout_ms != 0)
+		sw_timer_set(&conn->timer, c->options.handshake_timeout_ms);
 	conn_start(conn, rpc_tls_ctx(c->options.tls));
 	if (conn->dead)
 		return;

@@ -15,6 +15,7 @@
 #include "proto/rpc/internal.h"
 
 #include <netinet/tcp.h>
+#include <openssl/buffer.h>
 #include <openssl/err.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -22,6 +23,7 @@
 enum {
 	TLS_RECORD_SIZE = 16 * 1024,
 	READ_BUF_SIZE = 64 * 1024,
+	FREE_BUFFERS_MS = 1000, /* not more often, because a transfer needs them again at once */
 	TCP_USER_TIMEOUT_MS = 30000,
 	TCP_KEEPALIVE_S = 20
 };
@@ -77,6 +79,7 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	sw_fail(&err, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
 		c->refusal_reason.code != 0 ? c->refusal_reason.msg : reason->msg);
 	sw_list_remove(&c->dirty_link);
+	sw_list_remove(&c->handshake_link);
 	while (!sw_list_is_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			     NGHTTP2_NO_ERROR);
@@ -141,6 +144,17 @@ static void conn_on_written(uv_write_t *uv, int status)
 	conn_schedule_flush(c);
 }
 
+/* A memory BIO never shrinks, and a manager may have thousands of connections. */
+static void free_buffers(struct conn *c)
+{
+	if (BIO_ctrl_pending(c->in) > 0)
+		return;
+	BIO_set_mem_buf(c->in, BUF_MEM_new(), BIO_CLOSE);
+	BIO_set_mem_buf(c->out, BUF_MEM_new(), BIO_CLOSE);
+	c->has_large_buffers = false;
+	c->buffers_freed_ms = uv_now(c->reactor->loop);
+}
+
 /* Sends everything in the outgoing BIO. This takes a single system call if the socket has room. */
 static void flush_bio(struct conn *c)
 {
@@ -184,6 +198,11 @@ static void flush_bio(struct conn *c)
 		}
 	}
 	(void)BIO_reset(c->out);
+	if (n_pending_bytes > RPC_KEPT_BUFFER_BYTES)
+		c->has_large_buffers = true;
+	else if (c->has_large_buffers && c->ssl != NULL &&
+		 uv_now(c->reactor->loop) >= c->buffers_freed_ms + FREE_BUFFERS_MS)
+		free_buffers(c);
 }
 
 static bool write_record(struct conn *c, const uint8_t *p, size_t n)
@@ -393,7 +412,7 @@ void conn_handshake(struct conn *c)
 	begin_http2(c);
 }
 
-static void receive_tls(struct conn *c)
+void conn_receive_tls(struct conn *c)
 {
 	uint8_t buf[TLS_RECORD_SIZE];
 	int n;
@@ -431,10 +450,17 @@ void conn_receive(struct conn *c, const void *p, size_t n)
 		receive_plaintext(c, p, n);
 		return;
 	}
-	if (BIO_write(c->in, p, (int)n) != (int)n)
+	c->has_large_buffers |= n > RPC_KEPT_BUFFER_BYTES;
+	if (BIO_write(c->in, p, (int)n) != (int)n) {
 		fail_with_ssl_error(c, "TLS");
-	else
-		receive_tls(c);
+	} else if (c->handshake_done || c->server == NULL ||
+		   BIO_ctrl_pending(c->in) > RPC_KEPT_BUFFER_BYTES) {
+		sw_list_remove(&c->handshake_link);
+		conn_receive_tls(c);
+	} else if (!sw_list_is_linked(&c->handshake_link)) {
+		sw_list_insert_after(&c->reactor->handshakes, &c->handshake_link);
+		reactor_wake(c->reactor);
+	}
 }
 
 static void conn_on_alloc(uv_handle_t *h, size_t hint, uv_buf_t *buf)

@@ -50,6 +50,13 @@ enum {
 	 * certificates at every keepalive.
 	 */
 	RPC_UNTRUSTED_ROOT_GRACE_MS = 60000,
+	/* What one worker may send (callers.c). A message counts once more for each KiB. */
+	RPC_WORKER_CALLS_PER_S = 100,
+	RPC_WORKER_CALLS_BURST = 1000,
+	RPC_WORKER_MESSAGES_PER_S = 2000,
+	RPC_WORKER_MESSAGES_BURST = 20000,
+	/* A buffer that has grown beyond this size is freed once it is no longer needed. */
+	RPC_KEPT_BUFFER_BYTES = 16 * 1024,
 };
 
 #define RPC_MAX_TIMEOUT_MS (100ULL * 24 * 3600 * 1000)
@@ -66,6 +73,7 @@ struct reactor {
 	uint64_t last_deadline_id;       /* IDs distinguish deadlines that have the same time */
 	struct sw_list ready_streams;    /* streams with events to deliver */
 	struct sw_list dirty_conns;      /* connections with data to send */
+	struct sw_list handshakes;       /* connections whose handshake waits for its turn */
 	size_t n_streams;
 	void (*after_run)(struct reactor *); /* called after each run */
 	char *read_buf;                      /* shared by all connections */
@@ -99,6 +107,8 @@ struct conn {
 	struct sw_list link;           /* in the server's or channel's list */
 	struct sw_list dirty_link;     /* in the reactor's list of connections to flush */
 	struct sw_list anonymous_link; /* in server->anonymous_conns */
+	struct sw_list handshake_link; /* in reactor->handshakes */
+	struct caller *caller;         /* server: the account of the peer's certificate, or NULL */
 	struct reactor *reactor;
 	struct rpc_server *server; /* exactly one of `server` and `channel` is set */
 	struct rpc_channel *channel;
@@ -142,8 +152,10 @@ struct conn {
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool peer_root_is_untrusted;
 	nghttp2_session *h2;
+	bool has_large_buffers;    /* `in` or `out` has held more than RPC_KEPT_BUFFER_BYTES */
 	size_t unwritten_bytes;    /* bytes given to uv_write and not yet written */
 	size_t unhandled_bytes;    /* bytes received but not yet handled */
+	uint64_t buffers_freed_ms; /* on uv_now's clock */
 	uint64_t last_received_ms; /* on uv_now's clock */
 	uint64_t keepalive_ms;     /* the idle time before a PING is sent */
 	size_t max_message_bytes;
@@ -164,6 +176,8 @@ struct conn *conn_new(struct reactor *r, const struct conn_ops *ops);
 void conn_start(struct conn *c, SSL_CTX *ctx);
 /** Advances the TLS handshake. A client calls this to start it. */
 void conn_handshake(struct conn *c);
+/** Handles the TLS data that has been received. */
+void conn_receive_tls(struct conn *c);
 /** Processes bytes received from the socket. */
 void conn_receive(struct conn *c, const void *p, size_t n);
 /** Schedules conn_flush for the reactor's next run. */
@@ -242,6 +256,7 @@ struct rpc_stream {
 	struct sw_list link;              /* in conn->streams or channel->waiting */
 	struct sw_list ready_link;        /* in the reactor's list of ready streams */
 	struct sw_list health_watch_link; /* in server->health_watchers, for a health watch */
+	struct sw_list held_link; /* in a caller's queue, while a rate limit holds the stream */
 	struct reactor *reactor;
 	struct conn *conn; /* NULL while waiting for a connection, and after the call ends */
 	struct rpc_server *server;
@@ -372,6 +387,9 @@ struct rpc_server {
 	size_t buffered_request_bytes;     /* total size of the requests in `forwarded_calls` */
 	struct sw_strmap calls_per_caller; /* caller -> number of calls in `forwarded_calls` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
+	struct sw_strmap callers;          /* role and name -> struct caller */
+	struct sw_list pending_callers;    /* those with held streams, or without connections */
+	struct sw_timer callers_timer;
 	size_t n_conns;
 	bool serving, closing, reactor_closed;
 	struct sw_timer shutdown_grace_timer;
@@ -390,6 +408,21 @@ struct conn *server_new_conn(struct rpc_server *s);
 
 extern const struct rpc_method health_methods[];
 void health_notify_watchers(struct rpc_server *server);
+
+/* ---- callers.c ---- */
+
+enum caller_rate { CALLER_CALLS, CALLER_MESSAGES, N_CALLER_RATES };
+
+void callers_init(struct rpc_server *s);
+void callers_fini(struct rpc_server *s);
+/** Counts a connection whose peer has a certificate. Returns how many that peer now has. */
+unsigned callers_add_conn(struct conn *c);
+void callers_remove_conn(struct conn *c);
+/**
+ * Counts a call or a message against its sender's rate. Returns true if it has to wait; the stream's
+ * events are then delivered again when its turn has come.
+ */
+bool callers_must_hold(struct rpc_stream *s, enum caller_rate kind, size_t n_bytes);
 
 /* ---- forward.c ---- */
 

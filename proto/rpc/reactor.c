@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "proto/rpc/internal.h"
 
-enum { READ_BUF_BYTES = 64 * 1024 };
+enum { READ_BUF_BYTES = 64 * 1024, HANDSHAKE_STEPS_PER_RUN = 8 };
 
 static void move_all(struct sw_list *from, struct sw_list *to)
 {
@@ -17,10 +17,25 @@ static void move_all(struct sw_list *from, struct sw_list *to)
 		sw_list_append(to, link);
 }
 
+/*
+ * A step of a handshake takes up to a few milliseconds. When thousands of nodes connect at once, they must
+ * not keep a manager from its heartbeats. The newest go first: in a long queue, the oldest would time
+ * out before their last step, and then none would ever finish.
+ */
+static void advance_handshakes(struct reactor *r)
+{
+	for (int i = 0; i < HANDSHAKE_STEPS_PER_RUN && !sw_list_is_empty(&r->handshakes); i++)
+		conn_receive_tls(
+			sw_list_entry(sw_list_pop(&r->handshakes), struct conn, handshake_link));
+	if (!sw_list_is_empty(&r->handshakes))
+		reactor_wake(r);
+}
+
 void reactor_run(struct reactor *r)
 {
 	struct sw_list batch, *link;
 
+	advance_handshakes(r);
 	/*
 	 * Streams that become ready during this run are served in the next run, so that a busy
 	 * stream can't starve the others.
@@ -95,6 +110,7 @@ void reactor_init(struct reactor *r, uv_loop_t *loop, struct sw_refcount *refcou
 	r->after_run = after_run;
 	sw_list_init(&r->ready_streams);
 	sw_list_init(&r->dirty_conns);
+	sw_list_init(&r->handshakes);
 	sw_deferred_init(&r->deferred_run, loop, refcount, reactor_on_iteration_end);
 	sw_timer_init(&r->timer, loop, refcount, reactor_on_timer);
 	r->read_buf = sw_alloc(READ_BUF_BYTES);

@@ -183,6 +183,7 @@ struct rpc_server_options {
 	void *arg;                             /* passed to the callbacks below */
 	size_t max_message_bytes;              /* defaults to 4 MiB */
 	unsigned max_connections;              /* defaults to 4096 */
+	bool limits_workers;      /* slow down a worker that sends too many calls or messages */
 	bool require_certificate; /* refuse peers without a certificate during the handshake */
 	/**
 	 * Returns the channel on which to forward calls to the leader, or NULL if we are the
@@ -240,10 +241,11 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 /* ---- Client side ---- */
 
 struct rpc_channel_options {
-	const char *address;         /* "host:port", or "unix:/path" */
-	struct rpc_tls *tls;         /* the channel takes a reference; NULL for Unix sockets */
-	size_t max_message_bytes;    /* defaults to 4 MiB */
-	uint64_t connect_timeout_ms; /* defaults to 5 s */
+	const char *address;           /* "host:port", or "unix:/path" */
+	struct rpc_tls *tls;           /* the channel takes a reference; NULL for Unix sockets */
+	size_t max_message_bytes;      /* defaults to 4 MiB */
+	uint64_t connect_timeout_ms;   /* defaults to 5 s */
+	uint64_t handshake_timeout_ms; /* if set, replaces that once the host has answered */
 	/*
 	 * The idle time after which a PING is sent; defaults to 20 s. The peer then has 1.5 times
 	 * this interval to answer, but at most 10 s.

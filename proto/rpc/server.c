@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BACKLOG = 512, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000 };
+enum { BACKLOG = 4096, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000 };
 
 struct listener {
 	struct sw_list link;
@@ -62,6 +62,7 @@ static void server_after_reactor_run(struct reactor *reactor)
 	s->reactor_closed = true;
 	sw_timer_close(&s->shutdown_grace_timer);
 	sw_timer_close(&s->leader_poll_timer);
+	sw_timer_close(&s->callers_timer);
 	reactor_close(reactor);
 }
 
@@ -106,6 +107,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	reactor_init(&s->reactor, loop, &s->refcount, server_after_reactor_run);
 	sw_timer_init(&s->shutdown_grace_timer, loop, &s->refcount, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll_timer, loop, &s->refcount, server_on_leader_poll);
+	callers_init(s);
 	register_methods(s, health_methods, s);
 	for (const struct rpc_method_table *t = o->tables; t != NULL && t->methods != NULL; t++)
 		register_methods(s, t->methods, t->arg);
@@ -122,6 +124,7 @@ static void server_on_closed(struct sw_refcount *refcount)
 	reactor_fini(&s->reactor);
 	sw_strmap_fini(&s->methods, free);
 	sw_strmap_fini(&s->calls_per_caller, NULL);
+	callers_fini(s);
 	free(s);
 	if (cb != NULL)
 		cb(arg);
@@ -179,6 +182,7 @@ static void server_on_conn_gone(struct conn *c, const struct sw_error *reason)
 {
 	(void)reason;
 	admission_remove_anonymous_conn(c);
+	callers_remove_conn(c);
 }
 
 static void server_on_conn_free(struct conn *c)

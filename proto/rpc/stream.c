@@ -107,6 +107,7 @@ void stream_detach(struct rpc_stream *s)
 	if (c == NULL && s->channel != NULL && sw_list_is_linked(&s->link))
 		channel_on_waiting_call_ended(s->channel);
 	sw_list_remove(&s->link);
+	sw_list_remove(&s->held_link);
 	if (c == NULL)
 		return;
 	if (s->id > 0)
@@ -201,6 +202,8 @@ ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint
 			sw_buf_drop_front(&s->out, s->out_offset);
 			s->out_offset = 0;
 		}
+		if (s->out.len == 0 && s->out.cap > RPC_KEPT_BUFFER_BYTES && s->notify_when_empty)
+			sw_buf_fini(&s->out); /* this sender has no steady flow */
 		if (should_notify_writable(s))
 			stream_schedule_delivery(s);
 	}
@@ -447,6 +450,11 @@ void stream_on_remote_end(struct rpc_stream *s)
 		s->incoming = DIRECTION_ENDING;
 }
 
+static bool is_held(const struct rpc_stream *s)
+{
+	return sw_list_is_linked(&s->held_link);
+}
+
 /* After answering, a server does not read the rest of the request. */
 static bool wants_input(const struct rpc_stream *s)
 {
@@ -540,6 +548,8 @@ static void drop_input(struct rpc_stream *s, size_t n)
 		s->conn->unhandled_bytes -=
 			n < s->conn->unhandled_bytes ? n : s->conn->unhandled_bytes;
 	sw_buf_drop_front(&s->in, n);
+	if (s->in.len == 0 && s->in.cap > RPC_KEPT_BUFFER_BYTES && n < RPC_KEPT_BUFFER_BYTES / 4)
+		sw_buf_fini(&s->in);
 }
 
 static void deliver_messages(struct rpc_stream *s)
@@ -550,9 +560,12 @@ static void deliver_messages(struct rpc_stream *s)
 	int rc;
 
 	while (wants_input(s) && !s->paused) {
-		rc = frame_next(&s->in, &offset, s->max_incoming_message_bytes, &p, &n, &err);
-		if (rc == 0)
+		size_t next = offset;
+
+		rc = frame_next(&s->in, &next, s->max_incoming_message_bytes, &p, &n, &err);
+		if (rc == 0 || (rc > 0 && callers_must_hold(s, CALLER_MESSAGES, n)))
 			break;
+		offset = next;
 		if (rc < 0) {
 			fail_call(s, &err);
 			break;
@@ -562,7 +575,7 @@ static void deliver_messages(struct rpc_stream *s)
 	if (s->phase >= PHASE_ABORTED)
 		return;
 	drop_input(s, wants_input(s) ? offset : s->in.len);
-	replenish_window(s, !s->paused);
+	replenish_window(s, !s->paused && !is_held(s));
 }
 
 /* ---- Ending and event delivery ---- */
@@ -651,7 +664,7 @@ static void notify_end(struct rpc_stream *s)
 
 static void notify_half_close(struct rpc_stream *s)
 {
-	if (s->incoming != DIRECTION_ENDING || !wants_input(s) || s->paused)
+	if (s->incoming != DIRECTION_ENDING || !wants_input(s) || s->paused || is_held(s))
 		return;
 	s->incoming = DIRECTION_ENDED;
 	if (s->ops != NULL && s->ops->on_half_close != NULL)
@@ -664,7 +677,7 @@ static void dispatch_single_request(struct rpc_stream *s)
 	ProtobufCMessage *m = s->request;
 	struct sw_error err;
 
-	if (s->incoming == DIRECTION_OPEN || s->dispatched || !wants_input(s))
+	if (s->incoming == DIRECTION_OPEN || s->dispatched || !wants_input(s) || is_held(s))
 		return;
 	if (m == NULL) {
 		sw_fail(&err, SW_EINVAL, "%s expects a message, but got none", s->method->path);
@@ -684,6 +697,8 @@ void stream_deliver_events(struct rpc_stream *s)
 		return;
 	}
 	if (s->server_side && s->phase == PHASE_WAITING) {
+		if (callers_must_hold(s, CALLER_CALLS, 0))
+			return;
 		stream_set_phase(s, PHASE_OPEN);
 		server_accept_call(s);
 	}

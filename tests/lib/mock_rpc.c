@@ -119,6 +119,14 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return true;
 }
 
+bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
+{
+	sw_automsg ProtobufCMessage *m = msg_unpack(s->method->reply_type, p, n);
+
+	SW_ASSERT(m != NULL);
+	return rpc_stream_send(s, m);
+}
+
 /* The mock has no queue, so this function returns 1 if the stream is full and 0 otherwise. */
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {

@@ -9,6 +9,7 @@
  * not running, and a manager's `raft.core` is NULL while the manager is down.
  */
 #include "proto/msg.h"
+#include "tests/lib/assignments.h"
 #include "tests/sim/cluster.h"
 
 static bool is_attached(const struct agent *a)

@@ -13,6 +13,7 @@
 #include "manager/http/sites.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
+#include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/sim_seeds.h"
 

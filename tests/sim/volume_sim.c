@@ -15,6 +15,7 @@
 #include "proto/cluster.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/sim_seeds.h"
 

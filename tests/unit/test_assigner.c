@@ -8,6 +8,7 @@
  * the agent has seen.
  */
 #include "manager/dispatch/assigner.h"
+#include "tests/lib/assignments.h"
 #include "tests/unit/assignment_fixture.h"
 
 #include <stdlib.h>

@@ -70,6 +70,22 @@ static void snapshot_thresholds_can_be_given_in_bytes(void **state)
 	assert_int_equal(fixture.requested_snapshot_index, 16);
 }
 
+static void a_quiet_cluster_takes_a_snapshot_early(void **state)
+{
+	(void)state;
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 32},
+				     2);
+	advance_clock(20000);
+	assert_int_equal(fixture.requested_snapshot_index, 0);
+	teardown(state);
+	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 32},
+				     3);
+	advance_clock(9000);
+	assert_int_equal(fixture.requested_snapshot_index, 0);
+	advance_clock(2000);
+	assert_int_equal(fixture.requested_snapshot_index, 13);
+}
+
 static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
@@ -504,6 +520,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_transfer_ends_when_its_receiver_is_removed, teardown),
 		cmocka_unit_test_teardown(a_newer_snapshot_ends_the_transfer_of_the_old_one,
 					  teardown),
+		cmocka_unit_test_teardown(a_quiet_cluster_takes_a_snapshot_early, teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_at_its_deadline, teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_when_leadership_is_lost, teardown),
 	};

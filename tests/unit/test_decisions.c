@@ -26,6 +26,7 @@
 #include "proto/cluster.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
+#include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
 

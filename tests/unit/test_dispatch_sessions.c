@@ -91,6 +91,14 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return !s->is_full;
 }
 
+bool rpc_stream_send_packed(struct rpc_stream *s, const void *data, size_t n)
+{
+	sw_automsg Pb__ManagerMessage *m = pb__manager_message__unpack(NULL, n, data);
+
+	assert_non_null(m);
+	return rpc_stream_send(s, &m->base);
+}
+
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->queued_bytes;
@@ -143,6 +151,7 @@ static void run_loop_once(void)
 		       s->end_code == STILL_OPEN) {
 			s->is_waiting_for_room = false;
 			s->ops->on_writable(s, s->arg);
+			uv_run(&fixture.loop, UV_RUN_NOWAIT);
 		}
 }
 
@@ -344,6 +353,29 @@ static void messages_wait_while_the_stream_is_full(void **state)
 	expect_sent_when_writable("roster");
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED");
 	expect_sent_when_writable("TASK_FAILED");
+}
+
+static void a_node_that_never_stops_reporting_waits_for_the_heartbeats(void **state)
+{
+	int n_reports = 0;
+
+	(void)state;
+	for (int i = 0; i < 6000; i++) {
+		send_as_agent(agent1, i % 2 == 0 ? "statuses { task_id: 1 message: even }"
+						 : "statuses { task_id: 1 message: odd }");
+		if (fixture.report != NULL) {
+			n_reports++;
+			answer_report(0);
+		}
+	}
+	assert_in_range(n_reports, 4990, 5000);
+	send_as_agent(agent2, "statuses { task_id: 9 }");
+	assert_int_equal(fixture.report->n_nodes, 1);
+	assert_int_equal(fixture.report->nodes[0]->node_id, 2);
+	answer_report(0);
+	fire_timer_after(250);
+	assert_int_equal(fixture.report->nodes[0]->node_id, 1);
+	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
 }
 
 /* A batch of changes has at most 500 tasks. */
@@ -670,7 +702,7 @@ static void a_report_has_at_most_2000_statuses_and_descriptions_in_total(void **
 	send_statuses(agent1, 2001);
 	send_as_agent(agent2, "hello { description { hostname: new } }");
 	assert_int_equal(fixture.report->nodes[0]->n_statuses, 2000);
-	assert_null(fixture.report->nodes[1]->description);
+	assert_int_equal(fixture.report->n_nodes, 1);
 	answer_report(0);
 	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
 	assert_int_equal(fixture.report->nodes[1]->n_statuses, 1);
@@ -694,7 +726,7 @@ static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
 	}
 	send_as_agent(agent2, "statuses { task_id: a }");
 	assert_in_range(fixture.report->nodes[0]->n_statuses, 1000, 1048);
-	assert_int_equal(fixture.report->nodes[1]->n_statuses, 0);
+	assert_int_equal(fixture.report->n_nodes, 1);
 	for (; fixture.report != NULL; answer_report(0))
 		for (size_t i = 0; i < fixture.report->n_nodes; i++)
 			n_reported += fixture.report->nodes[i]->n_statuses;
@@ -1037,6 +1069,9 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_moved_is_admitted_after_the_verdict,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_node_that_never_stops_reporting_waits_for_the_heartbeats, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_reboot_needs_no_verdict, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_claim_has_a_deadline, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_session_ends_when_its_node_moves, setup,

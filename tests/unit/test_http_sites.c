@@ -19,6 +19,7 @@
 #include "manager/dispatch/assigner.h"
 #include "manager/monitor/http_metrics.h"
 #include "proto/http_route.h"
+#include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
 #include "tests/unit/control_fixture.h"

@@ -25,14 +25,14 @@ struct fixture {
 	uint64_t now_ms;
 };
 
-static struct fixture fixture_new(void)
+static struct fixture fixture_with_nodes(uint64_t last_node)
 {
 	struct fixture f = {.store = store_new(), .now_ms = 5000};
 	struct store_tx *tx = store_tx_new(f.store, 1);
 	uint8_t *bytes;
 	size_t n;
 
-	for (uint64_t id = 1; id <= LAST_NODE; id++) {
+	for (uint64_t id = 1; id <= last_node; id++) {
 		Pb__Node *node = sw_new(Pb__Node);
 
 		pb__node__init(node);
@@ -49,6 +49,11 @@ static struct fixture fixture_new(void)
 	return f;
 }
 
+static struct fixture fixture_new(void)
+{
+	return fixture_with_nodes(LAST_NODE);
+}
+
 static void fixture_free(struct fixture *f)
 {
 	liveness_free(f->liveness);
@@ -63,6 +68,7 @@ static void advance_time(struct fixture *f, uint64_t ms, uint64_t last_live_node
 		liveness_set_time(f->liveness, f->now_ms);
 		for (uint64_t id = 1; id <= last_live_node; id++)
 			liveness_record_heartbeat(f->liveness, id);
+		liveness_check_for_silent_crowd(f->liveness);
 	}
 }
 
@@ -310,9 +316,60 @@ static void only_a_live_node_that_keeps_failing_probes_is_unreachable(void **sta
 	fixture_free(&f);
 }
 
+/* Nodes 1 to 20 stay. The others lose their manager, and five of them return each second. */
+static void nodes_are_not_lost_during_a_wave_of_reconnections(void **state)
+{
+	struct fixture f = fixture_with_nodes(91);
+
+	(void)state;
+	advance_time(&f, 5000, 91);
+	advance_time(&f, 5000, 90); /* node 91 is dead before all this */
+	advance_time(&f, 2000, 20);
+	for (uint64_t id = 21; id < 90; id++) {
+		advance_time(&f, 200, id);
+		liveness_record_new_session(f.liveness, id);
+		assert_true(liveness_is_node_alive(f.liveness, 90));
+		assert_false(liveness_is_node_alive(f.liveness, 91));
+	}
+	advance_time(&f, GRACE_MS, 89);
+	assert_false(liveness_is_node_alive(f.liveness, 90));
+	fixture_free(&f);
+}
+
+static void a_few_nodes_can_not_make_a_wave(void **state)
+{
+	struct fixture f = fixture_new();
+
+	(void)state;
+	advance_time(&f, 1000, LAST_NODE);
+	for (int i = 0; i < GRACE_MS / 100; i++) {
+		advance_time(&f, 100, 2);
+		liveness_record_new_session(f.liveness, 1);
+		liveness_record_new_session(f.liveness, 2);
+	}
+	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
+	fixture_free(&f);
+}
+
+static void a_silent_crowd_gets_more_time_once(void **state)
+{
+	struct fixture f = fixture_with_nodes(150);
+
+	(void)state;
+	advance_time(&f, 1000, 150);
+	advance_time(&f, GRACE_MS * 3 / 2 - 100, 50);
+	assert_true(liveness_is_node_alive(f.liveness, 150));
+	advance_time(&f, 100, 50);
+	assert_false(liveness_is_node_alive(f.liveness, 150));
+	fixture_free(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(nodes_are_not_lost_during_a_wave_of_reconnections),
+		cmocka_unit_test(a_few_nodes_can_not_make_a_wave),
+		cmocka_unit_test(a_silent_crowd_gets_more_time_once),
 		cmocka_unit_test(only_a_live_node_that_keeps_failing_probes_is_unreachable),
 		cmocka_unit_test(a_node_is_dead_after_the_grace_period),
 		cmocka_unit_test(a_host_that_refuses_connections_is_alive_for_a_limited_time),

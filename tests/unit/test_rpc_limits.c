@@ -99,6 +99,7 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 		admission_remove_anonymous_conn(c);
 		c->cert_role = i == 0 ? RPC_ROLE_MANAGER : RPC_ROLE_WORKER;
 		strcpy(c->name, i == 1 ? "0000000000xyz" : "0000000000abc");
+		callers_add_conn(c);
 	}
 	call_and_expect(w, UNARY, 0, "");
 	c = add_conn(w, "10.0.0.1:1");
@@ -107,6 +108,23 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 	strcpy(c->name, "0000000000abc");
 	admission_on_handshake_done(c);
 	assert_true(c->dead);
+}
+
+static void a_worker_over_its_rate_waits_even_after_reconnecting(void **state)
+{
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
+
+	w->server->options.limits_workers = true;
+	for (int i = 0; i < RPC_WORKER_CALLS_BURST; i++)
+		call_and_expect(w, UNARY, 0, "");
+	REOPEN_CHANNEL(.max_message_bytes = 100);
+	start_unary_call(w, &methods[UNARY], "hello", 0);
+	RUN_UNTIL(!sw_list_is_empty(&w->server->pending_callers) && w->server->n_conns == 1);
+	for (int i = 0; i < 100; i++)
+		advance_clock(w, 0);
+	assert_int_equal(w->n_ended_client_calls, RPC_WORKER_CALLS_BURST);
+	advance_clock(w, 100);
+	expect_calls_ended(w, RPC_WORKER_CALLS_BURST + 1, 0, "");
 }
 
 static void canceled_calls_do_not_count_against_the_limit_on_waiting_calls(void **state)
@@ -401,6 +419,7 @@ int main(void)
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(silent_connections_are_evicted_first_and_then_the_oldest),
 		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
+		TEST(a_worker_over_its_rate_waits_even_after_reconnecting),
 		TEST(canceled_calls_do_not_count_against_the_limit_on_waiting_calls),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent),
