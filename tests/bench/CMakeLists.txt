@@ -6,3 +6,6 @@ target_link_libraries(bench_writes PRIVATE sw_flags sw_cli)
 
 add_executable(bench_net bench_net.c)
 target_link_libraries(bench_net PRIVATE sw_flags sw_overlay)
+add_executable(bench_fleet bench_fleet.c)
+target_link_libraries(bench_fleet PRIVATE sw_flags sw_agent_cluster)
+target_link_options(bench_fleet PRIVATE -Wl,--wrap=msg_unpack)

@@ -1,7 +1,7 @@
 /*
  * Measures how fast the leader places tasks in a simulated cluster, and how much memory each task
  * uses. The benchmark times the leader's passes (rounds of decisions), including the transactions
- * that they produce. It does not use Raft or the disk.
+ * that they produce and the nodes' heartbeats. It does not use Raft or the disk.
  *
  *	bench_leader [NODES [TASKS [SERVICES]]]
  */
@@ -14,6 +14,8 @@
 
 #include <malloc.h>
 #include <stdio.h>
+
+enum { HEARTBEAT_MS = 500 };
 
 struct bench {
 	struct store *store;
@@ -96,7 +98,7 @@ int main(int argc, char **argv)
 	uint64_t n_tasks = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
 	uint64_t n_services = argc > 3 ? strtoull(argv[3], NULL, 10) : n_tasks / 1000;
 	struct bench b = {.store = store_new()};
-	uint64_t start_us, elapsed_us, apply_us = 0, n_passes = 0;
+	uint64_t start_us, elapsed_us, apply_us = 0, n_passes = 0, mono_ms = 0, n_heartbeats = 0;
 	size_t heap_before;
 	struct store_tx *tx;
 
@@ -108,7 +110,10 @@ int main(int argc, char **argv)
 	heap_before = heap_bytes();
 	start_us = sw_mono_us();
 	while (leader_has_work(b.leader)) {
-		tx = leader_compute_pass(b.leader, /* wall_ms */ 1000, /* mono_ms */ 0);
+		mono_ms = (sw_mono_us() - start_us) / 1000;
+		for (; n_heartbeats < mono_ms * n_nodes / HEARTBEAT_MS; n_heartbeats++)
+			leader_record_heartbeat(b.leader, n_heartbeats % n_nodes + 1, mono_ms);
+		tx = leader_compute_pass(b.leader, /* wall_ms */ 1000, mono_ms);
 		if (tx == NULL)
 			continue;
 		leader_finish_pass(b.leader, commit(&b, tx, &apply_us));
@@ -124,8 +129,8 @@ int main(int argc, char **argv)
 	/* Simulate an election: end the leader's term, and begin a new one. */
 	leader_end_term(b.leader);
 	start_us = sw_mono_us();
-	leader_begin_term(b.leader, 1);
-	tx = leader_compute_pass(b.leader, /* wall_ms */ 2000, /* mono_ms */ 1);
+	leader_begin_term(b.leader, mono_ms);
+	tx = leader_compute_pass(b.leader, /* wall_ms */ 2000, mono_ms);
 	printf("a new leader finishes its first pass %.1f ms after its election\n",
 	       (double)(sw_mono_us() - start_us) / 1e3);
 	store_tx_free(tx);

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Benchmarks a cluster of three managers: deployment and removal times, memory use, write throughput and failover.
-# Each line of output shows a measurement. Some lines also show the design target and Docker's result.
+# Each line of output shows a measurement. Some lines also show the design target.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -78,7 +78,7 @@ pids=("$(cat "$run_dir/n1/agent.pid")" "$(cat "$run_dir/n1/run/manager.pid")")
 print_row "memory when idle: agent" "$(format_rss "${pids[0]}")"
 print_row "memory when idle: manager (leader)" "$(format_rss "${pids[1]}")"
 print_row "memory when idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" \
-	"<= 20 MiB; Docker: 131 MiB"
+	"<= 20 MiB"
 
 for n in 1 10 100; do
 	for mode in overlay host; do
@@ -93,12 +93,12 @@ for n in 1 10 100; do
 			elapsed_ms ctl n1 stack rm s >>"$work_dir/rm_ms"
 		done
 		target=
-		[ $mode$n = overlay1 ] && target="<= 150 ms; Docker: 1140 ms"
-		[ $mode$n = overlay100 ] && target="<= 2500 ms; Docker: 29300 ms"
+		[ $mode$n = overlay1 ] && target="<= 150 ms"
+		[ $mode$n = overlay100 ] && target="<= 2500 ms"
 		print_row "stack deploy, replicas=$n, $mode: until all are running" \
 			"$(median <"$work_dir/deploy_ms") ms" "$target"
-		[ $mode$n = overlay1 ] && target="<= 300 ms; Docker: 5900 ms"
-		[ $mode$n = overlay100 ] && target="<= 2000 ms; Docker: 15500 ms"
+		[ $mode$n = overlay1 ] && target="<= 300 ms"
+		[ $mode$n = overlay100 ] && target="<= 2000 ms"
 		print_row "stack rm, replicas=$n, $mode: until nothing is left" "$(median <"$work_dir/rm_ms") ms" "$target"
 	done
 	print_row "$runtime alone, containers=$n: run and delete" "$(elapsed_ms run_bare_runtime $n) ms"
@@ -112,7 +112,7 @@ n_containers=$(count_containers n1)
 shim_pss_kib=$(for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
 done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
-print_row "memory per container: swarm-shim (PSS)" "$shim_pss_kib KiB" "shim + agent <= 307 KiB; Docker: 4800 KiB"
+print_row "memory per container: swarm-shim (PSS)" "$shim_pss_kib KiB" "shim + agent <= 307 KiB"
 print_row "memory per container: agent, $n_containers containers" \
 	"$(((pss_after_kib - pss_before_kib) / (n_containers > 0 ? n_containers : 1))) KiB"
 cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
@@ -130,7 +130,7 @@ start_ms=$(now_ms)
 "$lab_script" kill n3 all
 until [ "$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' 2>/dev/null | grep -v '^n3 ' | grep -ci running)" = 20 ]; do sleep 0.05; done
 print_row "node killed: time until all 20 tasks are running again" \
-	"$(($(now_ms) - start_ms)) ms" "<= 5000 ms; Docker: 15500 ms"
+	"$(($(now_ms) - start_ms)) ms" "<= 5000 ms"
 "$lab_script" start n3
 within 20 node_is n3 ready
 ctl n1 stack rm s >/dev/null
@@ -142,7 +142,7 @@ for in_flight in 1 64 1024; do
 	print_row "services created through the leader, $in_flight in flight" \
 		"$("$repo_dir/build/release/bin/bench_writes" $in_flight 3 "$(manager_socket "$leader_node")" |
 			sed 's/.*failed, //; s/, longest.*//')" \
-		"$([ $in_flight = 64 ] && echo '>= 5,000/s; Docker: 224/s')"
+		"$([ $in_flight = 64 ] && echo '>= 5,000/s')"
 done
 follower=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
 print_row "services created through a follower, 64 in flight" \
@@ -162,7 +162,7 @@ for ((i = 0; i < n_runs; i++)); do
 	within 20 output_is 3 sh -c "'$lab_script' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
 done | median >"$work_dir/out"
 print_row "leader's process killed: longest time without a write" "$(cat "$work_dir/out") ms" \
-	"< 50 ms; Docker: 10600 ms"
+	"< 50 ms"
 for ((i = 0; i < n_runs; i++)); do
 	leader_node=$(current_leader n1 || current_leader n2)
 	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)

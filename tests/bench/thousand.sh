@@ -38,7 +38,7 @@ ctl n1 service create -q -d --name many --replicas "$replicas" ${NETWORK:+--netw
 print_row "$replicas containers of one service: the first is running" \
 	"$(($(wait_until_running many 1) - start_ms)) ms" "<= 500 ms"
 print_row "all are running" "$(($(wait_until_running many "$replicas") - start_ms)) ms" \
-	"<= 25000 ms on 2 cores; Docker: 279000 ms"
+	"<= 25000 ms on 2 cores"
 print_row "CPU time: agent, manager" \
 	"$(($(cpu_ms "$agent_pid") - agent_cpu_before)), $(($(cpu_ms "$manager_pid") - manager_cpu_before)) ms"
 print_row "the agent's open file descriptors" "$(find "/proc/$agent_pid/fd" -type l | wc -l)"

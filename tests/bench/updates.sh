@@ -135,7 +135,7 @@ for parallelism in 1 5; do
 	start_ms=$(now_ms)
 	ctl n1 service update -q --update-parallelism $parallelism --env-add "P=$parallelism" t_web >/dev/null 2>&1
 	print_row "update of 20 replicas on an overlay, parallelism $parallelism" "$(($(now_ms) - start_ms)) ms" \
-		"$([ $parallelism = 1 ] && echo '<= 4000 ms; Docker: 80700 ms')"
+		"$([ $parallelism = 1 ] && echo '<= 4000 ms')"
 done
 ctl n1 stack rm t >/dev/null
 finish_test
