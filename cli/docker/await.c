@@ -14,6 +14,7 @@ enum {
 	RETRY_DELAY_MS = 200,      /* delay between retries during a leader election */
 	POLL_DELAY_MIN_MS = 1,
 	POLL_DELAY_MAX_MS = 500,
+	QUICK_POLLS_MS = 50, /* most containers have started by then */
 };
 
 /*
@@ -71,7 +72,8 @@ void request_retry_in(struct request *r, uint64_t delay_ms)
 
 void request_poll_for(struct request *r, const char *awaited)
 {
-	uint64_t delay_ms = POLL_DELAY_MIN_MS + request_age_ms(r) / 8;
+	uint64_t delay_ms = POLL_DELAY_MIN_MS +
+			    (request_age_ms(r) < QUICK_POLLS_MS ? 0 : request_age_ms(r) / 8);
 
 	if (request_age_ms(r) > WRITE_TIMEOUT_MS)
 		sw_fail(&r->err, SW_ETIMEOUT, "timed out waiting for %s", awaited);

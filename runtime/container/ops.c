@@ -204,16 +204,17 @@ static int create_container(struct rt_op *op)
 			 *memory_cgroup = NULL;
 	sw_autofree char *hook_log = rt_container_path(c, "hooks.log");
 	const Pb__Resources *limits = op->spec.task->limits;
-	struct rt_bundle_args bundle_args = {.spec = &op->spec,
-					     .device_edits = op->device_edits,
-					     .hook_log = hook_log,
-					     .dir = c->dir,
-					     .secrets_dir = c->secrets_dir,
-					     .shim = rt->shim,
-					     .cgroup_parent = rt->cgroup_parent,
-					     .images = rt->images,
-					     .volumes = rt->volumes,
-					     .seccomp_cache = rt->seccomp_cache};
+	struct rt_bundle_args bundle_args = {
+		.spec = &op->spec,
+		.device_edits = op->device_edits,
+		.hook_log = hook_log,
+		.dir = c->dir,
+		.secrets_dir = c->secrets_dir,
+		.shim = rt->shim,
+		.cgroup_parent = rt->cgroup_parent,
+		.images = rt->images,
+		.volumes = rt->volumes,
+		.seccomp_cache = op->spec.files_only ? NULL : rt->seccomp_cache};
 	int rc = img_store_get_and_pin(rt->images, op->spec.image, &op->image, &op->err);
 
 	/* If the OCI runtime has been upgraded, our in-memory copy of it must be replaced. */

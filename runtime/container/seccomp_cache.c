@@ -198,7 +198,7 @@ static char *compile_profile(const json_t *profile)
 
 char *rt_seccomp_cache_get(struct rt_seccomp_cache *cache, const json_t *profile)
 {
-	sw_autofree char *key = json_dumps(profile, JSON_COMPACT | JSON_SORT_KEYS);
+	sw_autofree char *key = json_dumps(profile, JSON_COMPACT);
 	char *program;
 
 	if (key == NULL)
