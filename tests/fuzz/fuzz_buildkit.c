@@ -42,7 +42,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	start->dockerfile_text = (ProtobufCBinaryData){strlen(dockerfile), (uint8_t *)dockerfile};
 	secrets = options_secret_ids(start);
 	hosts = options_registry_hosts(start);
-	for (char **host = hosts; *host != NULL; host++)
+	SW_ASSERT(sw_strv_len(secrets) <= strlen(dockerfile));
+	for (char **host = hosts; host != NULL && *host != NULL; host++)
 		SW_ASSERT(strpbrk(*host, "/@ \n") == NULL);
 	return 0;
 }
