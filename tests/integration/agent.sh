@@ -31,7 +31,7 @@ for round in 1 2 3; do
 	kill "$pid"
 	check "the agent exits promptly" within 1 has_exited "$pid"
 	"$lab_script" kill n2 agent
-	"$lab_script" start n2 >/dev/null 2>&1
+	check "the agent starts again" "$lab_script" start n2
 	check "all the tasks are running" within 20 has_running_tasks n1 "burst$round" 20
 	check "no task was reported as failed" output_is "" list_failed_tasks "burst$round"
 	ctl n1 service rm "burst$round" >/dev/null
@@ -43,7 +43,7 @@ pid=$(agent_pid n2)
 kill "$(other_thread_id "$pid")" # the kernel delivers the signal to that thread, unless the thread blocks it
 check "the agent exits" within 5 has_exited "$pid"
 "$lab_script" kill n2 agent
-"$lab_script" start n2 >/dev/null 2>&1
+check "the agent starts again" "$lab_script" start n2
 
 echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
@@ -61,7 +61,7 @@ check "the old task's process has already exited" has_exited "$old_pid"
 task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
 "$lab_script" kill n2 agent
 kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
-"$lab_script" start n2 >/dev/null 2>&1
+check "the agent starts again" "$lab_script" start n2
 check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_is_running
 check "the old task's process has already exited" has_exited "$old_pid"
 
