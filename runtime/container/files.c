@@ -19,6 +19,7 @@
 #include <sched.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h> /* glibc 2.34 has no wrappers for the new mount calls */
 
 struct rt_files *rt_files_new(const struct rt_container *c, const Pb__TaskSpec *spec)
 {
@@ -48,7 +49,8 @@ void rt_files_free(struct rt_files *f)
 
 static int clone_tree(const char *path)
 {
-	return open_tree(AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
+	return (int)syscall(SYS_open_tree, AT_FDCWD, path,
+			    OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
 }
 
 /* Mounts the overlay, and makes it this thread's working directory. */
@@ -153,8 +155,8 @@ static int attach_mount(const struct detached_mount *m, struct sw_error *err)
 	if (!S_ISDIR(st.st_mode))
 		(void)mknod(m->target, S_IFREG | 0644, 0);
 	/* The copy may share mount events with the host, which must not see the next ones. */
-	if (move_mount(m->fd, "", AT_FDCWD, m->target,
-		       MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS) != 0 ||
+	if (syscall(SYS_move_mount, m->fd, "", AT_FDCWD, m->target,
+		    MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS) != 0 ||
 	    mount(NULL, m->target, NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
 	    (m->read_only && make_read_only(m->target) != 0))
 		return sw_fail_sys(err, errno, "can't mount %s", m->target);
