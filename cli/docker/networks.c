@@ -164,6 +164,11 @@ void networks_remove(struct request *r)
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
 			r->name_from_url);
 	await_rpc_for_object(r, METHOD_NetworkRemove, json_text_at_path(network, "Id"));
+	/* Docker's clients look for this status and these words. */
+	if (r->err.code == SW_EPRECOND && sw_streq(json_text_at_path(network, "Scope"), "local")) {
+		sw_wrap(&r->err, "network %s has active endpoints", r->name_from_url);
+		r->err.code = SW_EDENIED;
+	}
 	reply_empty(r, 204);
 }
 

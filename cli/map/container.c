@@ -13,6 +13,7 @@
 #include "cli/map/written.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
+#include "proto/container_options.h"
 #include "proto/enum_names.h"
 #include "proto/log_driver.h"
 #include "proto/msg.h"
@@ -307,6 +308,14 @@ static json_t *health_log_json(const Pb__Container *c)
 	return list;
 }
 
+static const char *state_error(const Pb__Container *c)
+{
+	if (task_state_info(c->status->state)->failed)
+		return c->status->message;
+	return *c->start_error != 0 ? c->start_error
+				    : strstr(c->status->message, NOT_APPLIED_PREFIX) ?: "";
+}
+
 static json_t *state_json(const Pb__Container *c, const struct docker_json_context *json_context)
 {
 	bool running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
@@ -318,9 +327,7 @@ static json_t *state_json(const Pb__Container *c, const struct docker_json_conte
 
 	set_json_at_path(j, "Pid", json_integer(c->pid));
 	set_json_at_path(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
-	set_json_text_at_path(j, "Error",
-			      task_state_info(c->status->state)->failed ? c->status->message
-									: c->start_error);
+	set_json_text_at_path(j, "Error", state_error(c));
 	set_json_at_path(j, "StartedAt", time_to_json(c->started_ms));
 	set_json_at_path(j, "FinishedAt", time_to_json(c->finished_ms));
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)

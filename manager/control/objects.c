@@ -68,10 +68,14 @@ int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind
 	if (rc != 0)
 		return rc;
 	service = find_service_that_uses(c->env.store, object->id);
-	if (service != NULL && !service->removing)
-		return sw_fail(err, SW_EPRECOND, "%s %s is in use by service %s",
-			       store_kinds[kind].name, store_object_name(kind, object),
-			       service->spec->name);
+	if (service != NULL && !service->removing) {
+		const Pb__StandaloneContainer *container = service->spec->task->standalone;
+
+		return sw_fail(err, SW_EPRECOND, "%s %s is in use by %s %s", store_kinds[kind].name,
+			       store_object_name(kind, object),
+			       container != NULL ? "container" : "service",
+			       container != NULL ? container->name : service->spec->name);
+	}
 	((Pb__IdReply *)reply)->id = object->id;
 	if (service == NULL)
 		store_tx_remove(tx, kind, object->id);

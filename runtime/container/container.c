@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/fs.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
@@ -187,6 +188,8 @@ static void container_on_op_ended(struct rt_op *op)
 	if (op->notice != NULL && strstr(c->data.notice ?: "", op->notice) == NULL) {
 		sw_autofree char *earlier = c->data.notice;
 
+		sw_warn("container has a notice", SW_STR("container", c->record.id),
+			SW_STR("text", op->notice));
 		c->data.notice = earlier != NULL ? sw_asprintf("%s; %s", op->notice, earlier)
 						 : take_ptr(&op->notice);
 	}

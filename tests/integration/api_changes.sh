@@ -1,6 +1,6 @@
 #!/bin/bash
 # Changes "docker run" containers through the Docker API: names, networks, limits and files. Also tests the options
-# that protect a container, and the syslog log driver.
+# that protect a container, and the log drivers syslog and journald.
 # shellcheck disable=SC2016
 set -uo pipefail
 LAB=${LAB:-apichg}
@@ -35,6 +35,23 @@ check "a network that is missing is refused" fails_with "not found|no such" dock
 check "'network disconnect' succeeds" docker_cli network disconnect net web
 check "the name is gone" within 10 not fetch b site
 check "the process is still the same" output_is "$pid" field web .State.Pid
+race_connect_and_rm() { # NETWORK DELAY: prints both status codes, and the container's networks
+	local connect_status
+	docker_cli network create "$1" >/dev/null
+	{ sleep 0.02; http_status "/networks/$1" -X DELETE >rm_status; } &
+	sleep "$2"
+	connect_status=$(http_status "/networks/$1/connect" -H 'Content-Type: application/json' -d '{"Container": "web"}')
+	wait $!
+	echo "$connect_status $(<rm_status) $(field web 'range $name, $_ := .NetworkSettings.Networks}}{{$name}},{{end')"
+	docker_cli network disconnect "$1" web &>/dev/null
+}
+for delay in 0 0.015 0.02 0.025 0.06; do
+	check "of 'connect' and 'network rm' at the same time, exactly one succeeds" \
+		output_matches "^(200 403 bridge,race$delay,|404 204 bridge,)\$" race_connect_and_rm "race$delay" $delay
+done
+check "the container joins another network" docker_cli network connect "$(docker_cli network create brief)" web
+check "'network disconnect' succeeds again" docker_cli network disconnect brief web
+check "and 'network rm' right after it" docker_cli network rm brief
 check "a network without enable_icc is created" \
 	docker_cli network create -o com.docker.network.bridge.enable_icc=false apart
 serve c --network apart >/dev/null && serve d --network apart >/dev/null
@@ -133,6 +150,28 @@ check "the line arrives" within 10 output_matches '<30>.* mine.*a line' cat sysl
 check "'logs' still works" output_is "a line" docker_cli logs logger
 check "a receiver that is away blocks nothing" output_is 300000 bash -c "$docker_path run --rm --log-driver syslog \
 	--log-opt syslog-address=tcp://127.0.0.1:5515 busybox seq 300000 | tail -n 1"
+
+echo "== journald"
+# The node gets directories of its own, so that the host's journal sees nothing.
+mkdir -p /run/systemd /run/log
+on_node n1 sh -c 'mount -t tmpfs tmpfs /run/systemd && mount -t tmpfs tmpfs /run/log' || exit 1
+check "without a journal, a container runs" serve mute --log-driver journald
+check "and 'inspect' says what is missing" output_matches 'not applied: .*no journal' field mute .State.Error
+check "as does the agent's log" grep -q 'not applied: .*no journal' "$run_dir/n1/agent.log"
+if [ -x /lib/systemd/systemd-journald ]; then
+	on_node n1 timeout 120 /lib/systemd/systemd-journald &>journald.log &
+	background_pids+=($!)
+	journal() { on_node n1 journalctl -q -D /run/log/journal -o cat "$@"; }
+	check "the journal listens" within 10 on_node n1 test -S /run/systemd/journal/socket
+	check "a container logs to it" docker_cli run --name scribe --log-driver journald --log-opt tag=mine \
+		busybox sh -c 'echo PRIORITY=0; echo trouble >&2'
+	check "stdout has the priority info, and stays text" \
+		within 10 output_is PRIORITY=0 journal CONTAINER_NAME=scribe PRIORITY=6
+	check "stderr has the priority err" within 10 output_is trouble journal -t mine PRIORITY=3
+	check "'logs' still works" output_matches trouble docker_cli logs scribe
+else
+	echo "skipped: systemd is not installed"
+fi
 
 echo "== a killed agent"
 check "a container is renamed" docker_cli rename web kept
