@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/task_state.h"
@@ -31,6 +32,15 @@ static bool follows_compose_rules(const struct task *t)
 	       msg_kv_get(c->labels, c->n_labels, "com.docker.compose.config-hash") != NULL;
 }
 
+/*
+ * Before format 0.2, the node may return to release 0.1. That release would move the route to
+ * another interface, which breaks the container's open connections.
+ */
+static bool has_default_route_on_eth0(const struct task *t)
+{
+	return t->assignment->format_version >= FORMAT_VERSION(0, 2) && follows_compose_rules(t);
+}
+
 bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)
 {
 	const Pb__Revision *revision = t->revision;
@@ -45,7 +55,7 @@ bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)
 		.networks = (const Pb__TaskNetwork *const *)t->assignment->task->networks,
 		.n_networks = t->assignment->task->n_networks,
 		.has_egress = t->has_egress,
-		.default_route_on_eth0 = follows_compose_rules(t),
+		.default_route_on_eth0 = has_default_route_on_eth0(t),
 		.owns_routes = task_can_reroute(t),
 		.attachments = revision->task->networks,
 		.n_attachments = revision->task->n_networks,

@@ -104,19 +104,25 @@ bool node_allows(const Pb__NodeDescription *d, const char *grant)
 	return false;
 }
 
-static int fetch_support(struct cli *cli, struct optional_support *ret, struct sw_error *err)
+static int fetch_has_new_format(struct cli *cli, bool *ret, struct sw_error *err)
 {
 	const Pb__Empty request = PB__EMPTY__INIT;
-	sw_auto(object_list) struct object_list nodes = {0};
 	sw_automsg Pb__ClusterReply *reply = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err)
 			 ?: client_call(c, METHOD_ClusterGet, &request.base, &reply, err);
 
-	if (rc != 0)
-		return rc;
-	ret->new_format = format_version_of_cluster(reply->cluster) >= FORMAT_VERSION(0, 2);
-	rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+	if (rc == 0)
+		*ret = format_version_of_cluster(reply->cluster) >= FORMAT_VERSION(0, 2);
+	return rc;
+}
+
+static int fetch_support(struct cli *cli, struct optional_support *ret, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list nodes = {0};
+	int rc = fetch_has_new_format(cli, &ret->new_format, err)
+			 ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+
 	for (size_t i = 0; i < nodes.n_items; i++)
 		ret->device_rules |=
 			node_allows(((const Pb__Node *)nodes.items[i])->description, "devices");
@@ -146,6 +152,22 @@ static bool restarts_with_dependency(const Pb__ServiceSpec *s)
 		if (s->depends_on[i]->restart)
 			return true;
 	return false;
+}
+
+/* Agents put the default route on eth0 only in format 0.2 (agent/task/sandbox_spec.c). */
+static int warn_about_default_route(struct cli *cli, const Pb__StackSpec *spec,
+				    struct sw_error *err)
+{
+	bool follows_compose = false, new_format = true;
+
+	for (size_t i = 0; i < spec->n_services; i++)
+		follows_compose |= spec_follows_compose(spec->services[i]);
+	if (follows_compose && fetch_has_new_format(cli, &new_format, err) != 0)
+		return err->code;
+	if (!new_format)
+		cli_warn("a container's default route is on eth0, as under Compose, only if it is "
+			 "created in format version 0.2: see \"swarmctl cluster inspect\"");
+	return 0;
 }
 
 int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struct sw_error *err)
@@ -188,5 +210,5 @@ int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struc
 		for (char **text = warnings; text != NULL && *text != NULL; text++)
 			cli_warn("service %s: %s", s->name, *text);
 	}
-	return 0;
+	return warn_about_default_route(cli, spec, err);
 }

@@ -9,6 +9,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/registry_login.h"
@@ -438,6 +439,7 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	assignment->task = msg_clone_of(Pb__Task, t);
 	assignment->task->desired = desired_state_for_agent(t);
 	assignment->stop_pending = announces_pending_stop(store, t);
+	assignment->format_version = format_version_of_cluster(store_cluster(store));
 	if (service != NULL) {
 		msg_set_str(&assignment->service_name, service->spec->name);
 		for (size_t i = 0; i < service->spec->n_depends_on; i++)
