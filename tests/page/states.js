@@ -47,6 +47,16 @@ async function testFortyNodes() {
 		server = await startDashboard('--write');
 	const page = await newPage();
 
+	await step('if a script fails to load, the page says so, and a reload helps', async () => {
+		const otherPage = await newPage();
+
+		await otherPage.route('**/alerts.js', route => route.abort(), { times: 1 });
+		await otherPage.goto(server.link);
+		await otherPage.waitForVisible('h1', 'did not load completely');
+		await otherPage.reload();
+		await otherPage.waitForVisible('#board', 'Begin with a stack file');
+		await otherPage.close();
+	});
 	await step('the page shows that it is loading', async () => {
 		manager.kill('SIGSTOP');
 		await page.goto(server.link);
