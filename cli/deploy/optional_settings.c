@@ -108,9 +108,7 @@ static int fetch_has_new_format(struct cli *cli, bool *ret, struct sw_error *err
 {
 	const Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *reply = NULL;
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err)
-			 ?: client_call(c, METHOD_ClusterGet, &request.base, &reply, err);
+	int rc = cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err);
 
 	if (rc == 0)
 		*ret = format_version_of_cluster(reply->cluster) >= FORMAT_VERSION(0, 2);
@@ -131,14 +129,11 @@ static int fetch_support(struct cli *cli, struct optional_support *ret, struct s
 
 int optional_settings_check_routes(struct cli *cli, const Pb__ServiceSpec *s, struct sw_error *err)
 {
-	Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *reply = NULL;
+	bool new_format = true;
 
-	if (s->n_http == 0)
-		return 0;
-	if (cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err) != 0)
+	if (s->n_http > 0 && fetch_has_new_format(cli, &new_format, err) != 0)
 		return err->code;
-	if (format_version_of_cluster(reply->cluster) >= FORMAT_VERSION(0, 2))
+	if (new_format)
 		return 0;
 	return sw_fail(
 		err, SW_EPRECOND,
