@@ -6,12 +6,12 @@
 #include <stdio.h>
 
 #ifdef SW_NEXT_RELEASE /* simulates the next release, for tests/integration/upgrade.sh */
-const char program_version[] = "0.3.0";
-const uint32_t newest_supported_format = FORMAT_VERSION(0, 3);
+const char program_version[] = "0.4.0";
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 4);
 const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #else
 const char program_version[] = SW_VERSION;
-const uint32_t newest_supported_format = FORMAT_VERSION(0, 2);
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 3);
 const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #endif
 
@@ -68,8 +68,9 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 2), &pb__standalone_container__descriptor, "n_changes"},
 	{FORMAT_VERSION(0, 2), &pb__standalone_container__descriptor, "bridge"},
 	{FORMAT_VERSION(0, 2), &pb__cluster__descriptor, "snapshot_interval"},
+	{FORMAT_VERSION(0, 3), &pb__cluster__descriptor, "backup_origin"},
 #ifdef SW_NEXT_RELEASE
-	{FORMAT_VERSION(0, 3), &pb__cluster__descriptor, "placement"},
+	{FORMAT_VERSION(0, 4), &pb__cluster__descriptor, "placement"},
 #endif
 	{0},
 };
