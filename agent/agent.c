@@ -451,6 +451,7 @@ static Pb__NodeDescription *build_node_description(void *arg)
 
 	http_entry_describe(a->http, description);
 	device_monitor_describe(a->devices, description);
+	duties_describe(a->duties, description);
 	if (tasks_is_host_shutting_down(a->tasks)) {
 		description->shutting_down = true;
 		msg_set_str(&description->problem, "its host is shutting down");
@@ -706,6 +707,7 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 {
 	session_send_status(((struct agent *)arg)->session, status);
+	duties_on_task_status(((struct agent *)arg)->duties, status);
 }
 
 static void agent_on_image_pulled(void *arg)
@@ -807,6 +809,9 @@ static void create_server(struct agent *a)
 		.node_id = &a->identity.node_id,
 		.address = &a->identity.address,
 		.local_address = &a->identity.local_address,
+		.duties = a->duties,
+		.serve_directories = duties_serve_volumes,
+		.on_volumes_removed = duties_survey_soon,
 	};
 	a->server = server_new(&env);
 }

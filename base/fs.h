@@ -51,6 +51,17 @@ int sw_remove_tree(const char *path, struct sw_error *err) SW_MUST_CHECK;
  */
 int sw_lock_file(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 
+struct sw_tree_usage {
+	uint64_t n_bytes;   /* on disk */
+	int64_t written_ms; /* the latest modification of an entry */
+	bool is_partial;
+};
+/**
+ * Adds what is below the directory `owned_fd`, which may be -1, to *usage. Follows no link. Gives
+ * up at the monotonic `deadline_ms`, and on very deep directories.
+ */
+void sw_measure_tree(int owned_fd, uint64_t deadline_ms, struct sw_tree_usage *usage);
+
 bool sw_path_exists(const char *path);
 
 /** Writes all `n` bytes, continuing after partial writes. Returns 0 or -errno. */

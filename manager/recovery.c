@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/store/events.h"
+#include "manager/volumes/requests.h"
 #include "proto/cluster.h"
 #include "proto/msg.h"
 
@@ -121,6 +122,7 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 		edited->state_ms = store_tx_now(tx);
 		msg_set_str(&edited->message, "the cluster was recovered without this node");
 	}
+	volumes_distrust_records(tx);
 	if (store_node(r->store, r->manager->node_id) == NULL)
 		add_own_node(r->manager, tx);
 	events_add(tx, &r->manager->rand,

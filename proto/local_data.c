@@ -8,6 +8,7 @@
 #include "proto/anonymous_volumes.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
+#include "proto/volume_group.h"
 
 #include <fnmatch.h>
 #include <string.h>
@@ -264,14 +265,15 @@ const char *tie_noun(const char *name)
 	return *name == '/' ? "directory" : "volume";
 }
 
-char *tie_forget_command(const char *name)
+char *tie_command(const char *subcommand, const char *tie_name)
 {
 	static const char plain[] =
-		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-/";
+		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-/:";
+	sw_autofree char *name = member_display_name(tie_name);
 	const char *quote = name[strspn(name, plain)] == 0 ? "" : "'";
 	struct sw_buf b = SW_BUF_INIT(4 * strlen(name) + 64);
 
-	sw_buf_addf(&b, "swarmctl volume forget %s", quote);
+	sw_buf_addf(&b, "swarmctl volume %s %s", subcommand, quote);
 	for (const char *p = name; *p != 0; p++)
 		if (*p == '\'')
 			sw_buf_add_str(&b, "'\\''");

@@ -20,62 +20,63 @@
  * - VolumeForget gives up on the copies of a volume that are on unavailable nodes.
  * - OperatorIssue issues a certificate that lets a person or a program use this API.
  */
-#define CONTROL_WRITES(X)                                                                         \
-	X(StackApply, stack_apply, stack_apply_request, stack_apply_reply, RPC_UNARY,             \
-	  RPC_TO_LEADER_WITH_RETRY)                                                               \
-	X(StackRollback, stack_rollback, stack_rollback_request, stack_apply_reply, RPC_UNARY,    \
-	  RPC_TO_LEADER)                                                                          \
-	X(StackRemove, stack_remove, ref, stack_remove_reply, RPC_UNARY, RPC_TO_LEADER)           \
-	X(ServiceCreate, service_create, service_create_request, id_reply, RPC_UNARY,             \
-	  RPC_TO_LEADER)                                                                          \
-	X(ServiceUpdate, service_update, service_update_request, id_reply, RPC_UNARY,             \
-	  RPC_TO_LEADER)                                                                          \
-	X(ServiceScale, service_scale, service_scale_request, id_reply, RPC_UNARY,                \
-	  RPC_TO_LEADER_WITH_RETRY)                                                               \
-	X(ServiceRemove, service_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                 \
-	X(ServiceRun, service_run, service_run_request, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
-	X(ContainerUpdate, container_update, container_update_request, container_update_reply,    \
-	  RPC_UNARY, RPC_TO_LEADER)                                                               \
-	X(ClusterUpdate, cluster_update, cluster_update_request, id_reply, RPC_UNARY,             \
-	  RPC_TO_LEADER)                                                                          \
-	X(CaRotate, ca_rotate, empty, id_reply, RPC_UNARY, RPC_TO_LEADER)                         \
-	X(UnlockKeyGet, unlock_key_get, unlock_key_request, unlock_key_reply, RPC_UNARY,          \
-	  RPC_TO_LEADER)                                                                          \
-	X(BackupDone, backup_done, empty, id_reply, RPC_UNARY, RPC_TO_LEADER_WITH_RETRY)          \
-	X(NodeUpdate, node_update, node_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
-	X(NodeRemove, node_remove, node_remove_request, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
-	X(Rebalance, rebalance, rebalance_request, rebalance_reply, RPC_UNARY, RPC_TO_LEADER)     \
-	X(NetworkCreate, network_create, network_create_request, id_reply, RPC_UNARY,             \
-	  RPC_TO_LEADER)                                                                          \
-	X(NetworkRemove, network_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                 \
-	X(ImageAddNames, image_add_names, image_add_names_request, id_reply, RPC_UNARY,           \
-	  RPC_TO_LEADER_WITH_RETRY)                                                               \
-	X(RegistrySet, registry_set, registry_set_request, id_reply, RPC_UNARY, RPC_TO_LEADER)    \
-	X(RegistryRemove, registry_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)               \
-	X(SecretCreate, secret_create, secret_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
-	X(SecretUpdate, secret_update, secret_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
-	X(SecretRemove, secret_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
-	X(ConfigCreate, config_create, config_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
-	X(ConfigUpdate, config_update, config_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
-	X(ConfigRemove, config_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
-	X(VolumeCreate, volume_create, volume_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
-	X(VolumeRemove, volume_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
-	X(VolumeForget, volume_forget, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
-	X(VolumeMove, volume_move, volume_move_request, volume_reply, RPC_UNARY,                  \
-	  RPC_TO_LEADER_WITH_RETRY)                                                               \
-	X(VolumePromote, volume_promote, volume_promote_request, volume_reply, RPC_UNARY,         \
-	  RPC_TO_LEADER)                                                                          \
-	X(VolumeBackup, volume_backup, volume_backup_request, volume_reply, RPC_UNARY,            \
-	  RPC_TO_LEADER)                                                                          \
-	X(VolumeRestore, volume_restore, volume_restore_request, volume_reply, RPC_UNARY,         \
-	  RPC_TO_LEADER)                                                                          \
-	X(BackupTargetSet, backup_target_set, backup_target_set_request, id_reply, RPC_UNARY,     \
-	  RPC_TO_LEADER)                                                                          \
-	X(BackupTargetRemove, backup_target_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)      \
-	X(JoinTokenGet, join_token_get, join_token_request, join_token_reply, RPC_UNARY,          \
-	  RPC_TO_LEADER)                                                                          \
-	X(OperatorIssue, operator_issue, operator_issue_request, operator_issue_reply, RPC_UNARY, \
-	  RPC_TO_LEADER)                                                                          \
+#define CONTROL_WRITES(X)                                                                          \
+	X(StackApply, stack_apply, stack_apply_request, stack_apply_reply, RPC_UNARY,              \
+	  RPC_TO_LEADER_WITH_RETRY)                                                                \
+	X(StackRollback, stack_rollback, stack_rollback_request, stack_apply_reply, RPC_UNARY,     \
+	  RPC_TO_LEADER)                                                                           \
+	X(StackRemove, stack_remove, ref, stack_remove_reply, RPC_UNARY, RPC_TO_LEADER)            \
+	X(ServiceCreate, service_create, service_create_request, id_reply, RPC_UNARY,              \
+	  RPC_TO_LEADER)                                                                           \
+	X(ServiceUpdate, service_update, service_update_request, id_reply, RPC_UNARY,              \
+	  RPC_TO_LEADER)                                                                           \
+	X(ServiceScale, service_scale, service_scale_request, id_reply, RPC_UNARY,                 \
+	  RPC_TO_LEADER_WITH_RETRY)                                                                \
+	X(ServiceRemove, service_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                  \
+	X(ServiceRun, service_run, service_run_request, id_reply, RPC_UNARY, RPC_TO_LEADER)        \
+	X(ContainerUpdate, container_update, container_update_request, container_update_reply,     \
+	  RPC_UNARY, RPC_TO_LEADER)                                                                \
+	X(ClusterUpdate, cluster_update, cluster_update_request, id_reply, RPC_UNARY,              \
+	  RPC_TO_LEADER)                                                                           \
+	X(CaRotate, ca_rotate, empty, id_reply, RPC_UNARY, RPC_TO_LEADER)                          \
+	X(UnlockKeyGet, unlock_key_get, unlock_key_request, unlock_key_reply, RPC_UNARY,           \
+	  RPC_TO_LEADER)                                                                           \
+	X(BackupDone, backup_done, empty, id_reply, RPC_UNARY, RPC_TO_LEADER_WITH_RETRY)           \
+	X(NodeUpdate, node_update, node_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER)        \
+	X(NodeRemove, node_remove, node_remove_request, id_reply, RPC_UNARY, RPC_TO_LEADER)        \
+	X(Rebalance, rebalance, rebalance_request, rebalance_reply, RPC_UNARY, RPC_TO_LEADER)      \
+	X(NetworkCreate, network_create, network_create_request, id_reply, RPC_UNARY,              \
+	  RPC_TO_LEADER)                                                                           \
+	X(NetworkRemove, network_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                  \
+	X(ImageAddNames, image_add_names, image_add_names_request, id_reply, RPC_UNARY,            \
+	  RPC_TO_LEADER_WITH_RETRY)                                                                \
+	X(RegistrySet, registry_set, registry_set_request, id_reply, RPC_UNARY, RPC_TO_LEADER)     \
+	X(RegistryRemove, registry_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                \
+	X(SecretCreate, secret_create, secret_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER)  \
+	X(SecretUpdate, secret_update, secret_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER)  \
+	X(SecretRemove, secret_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                    \
+	X(ConfigCreate, config_create, config_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER)  \
+	X(ConfigUpdate, config_update, config_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER)  \
+	X(ConfigRemove, config_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                    \
+	X(VolumeCreate, volume_create, volume_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER)  \
+	X(VolumeRemove, volume_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                    \
+	X(VolumeForget, volume_forget, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                    \
+	X(VolumeMove, volume_move, volume_move_request, volume_reply, RPC_UNARY,                   \
+	  RPC_TO_LEADER_WITH_RETRY)                                                                \
+	X(VolumePromote, volume_promote, volume_promote_request, volume_reply, RPC_UNARY,          \
+	  RPC_TO_LEADER)                                                                           \
+	X(VolumeAdopt, volume_adopt, volume_adopt_request, volume_reply, RPC_UNARY, RPC_TO_LEADER) \
+	X(VolumeBackup, volume_backup, volume_backup_request, volume_reply, RPC_UNARY,             \
+	  RPC_TO_LEADER)                                                                           \
+	X(VolumeRestore, volume_restore, volume_restore_request, volume_reply, RPC_UNARY,          \
+	  RPC_TO_LEADER)                                                                           \
+	X(BackupTargetSet, backup_target_set, backup_target_set_request, id_reply, RPC_UNARY,      \
+	  RPC_TO_LEADER)                                                                           \
+	X(BackupTargetRemove, backup_target_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
+	X(JoinTokenGet, join_token_get, join_token_request, join_token_reply, RPC_UNARY,           \
+	  RPC_TO_LEADER)                                                                           \
+	X(OperatorIssue, operator_issue, operator_issue_request, operator_issue_reply, RPC_UNARY,  \
+	  RPC_TO_LEADER)                                                                           \
 	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)
 
 /* A manager handles these calls outside a transaction. Only Recover changes any state. */

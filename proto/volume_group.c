@@ -132,7 +132,25 @@ uint64_t group_source_for(const Pb__VolumeGroup *g, uint64_t node_id)
 		       : 0;
 }
 
+bool group_mirror_lacks(const Pb__GroupMirror *mirror, const char *member)
+{
+	for (size_t i = 0; mirror != NULL && i < mirror->n_lacks; i++)
+		if (sw_streq(mirror->lacks[i], member))
+			return true;
+	return false;
+}
+
 /* ---- names ---- */
+
+const char *member_kept_suffix(const char *name)
+{
+	const char *suffix = strrchr(name, '.');
+	const char *number = suffix != NULL ? sw_skip_prefix(suffix, ".kept-") : NULL;
+
+	if (sw_is_empty(number) || number[strspn(number, "0123456789-")] != 0)
+		return NULL;
+	return suffix;
+}
 
 bool member_contains(const char *outer, const char *inner)
 {

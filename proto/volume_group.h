@@ -7,6 +7,7 @@
 #include <stdbool.h>
 
 enum { GROUP_DEFAULT_MAX_PAUSE_MS = 5000 };
+#define GROUP_EPOCH_MAX (1ULL << 48) /* a node that reports a later epoch is not believed */
 
 /** These never return NULL. */
 const Pb__GroupOperation *group_operation(const Pb__VolumeGroup *g);
@@ -33,6 +34,11 @@ uint64_t group_source_for(const Pb__VolumeGroup *g, uint64_t node_id);
 /** Whether the node's mirror must hold one instant at all times. */
 bool group_mirror_is_protected(const Pb__VolumeGroup *g, uint64_t node_id);
 
+/** Whether the mirror's instant is from before the member joined the group. */
+bool group_mirror_lacks(const Pb__GroupMirror *mirror, const char *member);
+
+/** If `name` is that of kept data, returns its ending, such as ".kept-2". Otherwise returns NULL. */
+const char *member_kept_suffix(const char *name);
 /** Whether `inner` is the volume or directory `outer`, or a directory inside it. */
 bool member_contains(const char *outer, const char *inner);
 /** Whether `name` is a volume's name, or the clean path of a stack's directory. */

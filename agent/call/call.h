@@ -11,6 +11,7 @@
 #include "base/loop.h"
 #include "overlay/net.h"
 #include "proto/rpc/rpc.h"
+#include "proto/task_access.pb-c.h"
 
 /** Everything referenced here must outlive the RPC servers that use these handlers. */
 struct call_env {
@@ -22,6 +23,11 @@ struct call_env {
 	const char *state_dir, *hostname;
 	const uint64_t *node_id; /* *node_id is 0 while this node is not in a cluster */
 	char *const *address, *const *local_address; /* as in struct identity; both may be NULL */
+	/* agent/volume's part in the Volumes call (duties.h); all three may be NULL */
+	struct duties *duties;
+	void (*serve_directories)(const struct duties *d, const Pb__VolumesRequest *request,
+				  char *const *in_use, Pb__NodeUsage *reply);
+	void (*on_volumes_removed)(struct duties *d);
 };
 
 /*

@@ -4,11 +4,13 @@
  */
 #include "agent/call/call.h"
 
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
+#include "proto/volume_group.h"
 
 enum { MAX_REMOVALS_PER_CALL = 1000 };
 
@@ -20,6 +22,9 @@ struct volumes_call {
 	Pb__NodeUsage *reply;
 	struct sw_strmap task_names;        /* container ID -> task name */
 	struct sw_strmap active_containers; /* IDs of containers that are not stopping */
+	struct sw_strmap
+		ended_containers; /* IDs of services' containers that will never run again */
+	char **directories_in_use;
 };
 
 static void record_container_info(const Pb__TaskAssignment *a, const struct rt_container *c,
@@ -31,6 +36,37 @@ static void record_container_info(const Pb__TaskAssignment *a, const struct rt_c
 	/* A desired state later than RUNNING means that the task is being shut down. */
 	if (a->task->desired <= PB__TASK_STATE__TASK_RUNNING)
 		sw_strmap_set(&call->active_containers, rt_container_id(c), call);
+}
+
+/* Only a call that removes something needs to know this. */
+static void record_users(struct volumes_call *call)
+{
+	Pb__Container c;
+
+	for (uint64_t id = 0; tasks_describe_next(call->env->tasks, id, &c);) {
+		const Pb__TaskSpec *spec = c.revision->task;
+
+		id = c.assignment->task->id;
+		if (spec->standalone == NULL && c.status->state > PB__TASK_STATE__TASK_RUNNING) {
+			sw_strmap_set(&call->ended_containers, sw_id_format(id).text, call);
+			continue;
+		}
+		for (size_t i = 0; i < spec->container->n_mounts; i++)
+			if (spec->container->mounts[i]->project != NULL)
+				call->directories_in_use =
+					sw_strv_add(call->directories_in_use,
+						    spec->container->mounts[i]->source);
+	}
+}
+
+/* A stopped task stays on record for its logs, which must not keep replaced data on the disk. */
+static void release_from_ended_tasks(const struct volumes_call *call, const char *name)
+{
+	sw_autostrv char **ids = vol_list_containers(call->env->volumes, name);
+
+	for (char **id = ids; id != NULL && *id != NULL; id++)
+		if (sw_strmap_has(&call->ended_containers, *id))
+			vol_mark_unused(call->env->volumes, name, *id);
 }
 
 static void add_volume_to_reply(struct volumes_call *call, const char *name, const char *error,
@@ -71,8 +107,13 @@ static void remove_and_list_in_thread(struct sw_job *job)
 
 	for (size_t i = 0; i < call->request->n_remove && i < MAX_REMOVALS_PER_CALL; i++) {
 		const char *name = call->request->remove[i];
-		int rc = vol_remove(call->env->volumes, name, &err);
+		int rc;
 
+		if (*name == '/')
+			continue;
+		if (call->request->node_id != 0 || member_kept_suffix(name) != NULL)
+			release_from_ended_tasks(call, name);
+		rc = vol_remove(call->env->volumes, name, &err);
 		if (rc == 0)
 			add_volume_to_reply(call, name, "", true);
 		else if (rc != SW_ENOTFOUND)
@@ -87,6 +128,9 @@ static void remove_and_list_in_thread(struct sw_job *job)
 	}
 	sw_strv_free(names);
 	sw_strmap_fini(&errors, free);
+	if (call->env->duties != NULL)
+		call->env->serve_directories(call->env->duties, call->request,
+					     call->directories_in_use, call->reply);
 }
 
 static void volumes_on_listed(struct sw_job *job)
@@ -97,10 +141,14 @@ static void volumes_on_listed(struct sw_job *job)
 		rpc_stream_set_ops(call->stream, NULL, NULL);
 		rpc_stream_reply(call->stream, &call->reply->base);
 	}
+	if (call->env->duties != NULL && call->request->n_remove > 0)
+		call->env->on_volumes_removed(call->env->duties);
 	msg_free(&call->reply->base);
 	msg_free(&call->request->base);
 	sw_strmap_fini(&call->task_names, free);
 	sw_strmap_fini(&call->active_containers, NULL);
+	sw_strmap_fini(&call->ended_containers, NULL);
+	sw_strv_free(call->directories_in_use);
 	free(call);
 }
 
@@ -126,6 +174,11 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	call->reply->node_id = *env->node_id;
 	call->reply->node = sw_strdup(env->hostname);
 	tasks_for_each_container(env->tasks, record_container_info, call);
+	for (size_t i = 0; i < call->request->n_remove_on_node; i++)
+		msg_add_str(&call->request->remove, &call->request->n_remove,
+			    call->request->remove_on_node[i]);
+	if (call->request->n_remove > 0)
+		record_users(call);
 	rpc_stream_set_ops(s, &ops, call);
 	sw_job_start_on_own_thread(&call->job, env->loop, NULL, remove_and_list_in_thread,
 				   volumes_on_listed);

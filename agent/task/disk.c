@@ -6,12 +6,12 @@
 #include "agent/task/disk.h"
 
 #include "base/clock.h"
+#include "base/fs.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -19,7 +19,6 @@
 enum {
 	POLL_INTERVAL_MS = 500,
 	SEARCH_TIMEOUT_MS = 1000, /* time limit for the whole search */
-	DEPTH_MAX = 32,           /* deeper directories are not searched */
 };
 
 /*
@@ -63,44 +62,16 @@ static bool is_full(const struct disk_monitor *d)
 /* ---- the search ---- */
 
 /*
- * Returns the disk usage of the directory `fd`, in bytes. Stops counting at the search's deadline.
- * Takes ownership of `fd`.
- */
-static uint64_t tree_size(const struct disk_monitor *d, int fd, int depth)
-{
-	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-	uint64_t total_bytes = 0;
-
-	for (struct dirent *e;
-	     dir != NULL && sw_mono_ms() < d->deadline_ms && (e = readdir(dir)) != NULL;) {
-		struct stat st;
-
-		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, "..") ||
-		    fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0)
-			continue;
-		total_bytes += (uint64_t)st.st_blocks * 512;
-		if (S_ISDIR(st.st_mode) && depth < DEPTH_MAX)
-			total_bytes +=
-				tree_size(d,
-					  openat(fd, e->d_name,
-						 O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
-					  depth + 1);
-	}
-	if (dir != NULL)
-		closedir(dir);
-	return total_bytes;
-}
-
-/*
  * Measures the directory `path`. If it is the largest so far, stores its size and description in
  * `d`. Takes ownership of the description.
  */
 static void measure_candidate(struct disk_monitor *d, const char *path, char *owned_description)
 {
-	uint64_t bytes = tree_size(d, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
+	struct sw_tree_usage usage = {0};
 
-	if (bytes > d->largest_consumer_bytes) {
-		d->largest_consumer_bytes = bytes;
+	sw_measure_tree(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), d->deadline_ms, &usage);
+	if (usage.n_bytes > d->largest_consumer_bytes) {
+		d->largest_consumer_bytes = usage.n_bytes;
 		free(d->largest_consumer);
 		d->largest_consumer = take_ptr(&owned_description);
 	}

@@ -72,14 +72,29 @@ bool task_handle_reboot_exit(struct task *t, const struct rt_exit *e)
 	return true;
 }
 
+static bool mounts_data(const struct task *t)
+{
+	const Pb__ContainerSpec *spec = t->revision->task->container;
+
+	for (size_t i = 0; i < spec->n_mounts; i++) {
+		const Pb__Mount *m = spec->mounts[i];
+
+		if ((m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0) ||
+		    (m->project != NULL && m->project->shared))
+			return true;
+	}
+	return false;
+}
+
 /*
  * If such a task started over, the managers would count it as running all along, and send it
- * connections. It starts over only if they would not replace it.
+ * connections. It starts over only if they would not replace it, and never with data: managers
+ * that have gone back to older state may not know that the data has moved.
  */
 void task_end_if_forgotten(struct task *t)
 {
 	if (t->assignment->task->state >= PB__TASK_STATE__TASK_STARTING && !task_is_standalone(t) &&
-	    has_restart_policy(t))
+	    (has_restart_policy(t) || mounts_data(t)))
 		task_end_for_reboot(t);
 }
 

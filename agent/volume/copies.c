@@ -1,5 +1,6 @@
 #include "agent/volume/copies.h"
 
+#include "base/assert.h"
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -78,7 +79,7 @@ char *copies_live_path(const struct copies *c, const char *member)
 
 static char *stamp_path(const struct copies *c, const char *member)
 {
-	return is_directory(member) ? copies_side_dir(c, ".epochs", member)
+	return is_directory(member) ? copies_side_dir(c, AREA_STAMPS, member)
 				    : vol_path(c->volumes, member, "epoch");
 }
 
@@ -357,6 +358,58 @@ static int retire(const struct copies *c, const Pb__GroupMember *m, const char *
 	return sw_remove_tree(dir, err) ?: copies_write_state(dir, &state, err) ?: exchange(c, m->name, dir, /* to_side */ true, err);
 }
 
+static int adopt_kept(const struct copies *c, const Pb__GroupMember *m, struct sw_error *err)
+{
+	sw_auto(place) struct place from = {.dir_fd = -1}, to = {.dir_fd = -1};
+	int rc = place_open(c, m->kept_name, /* create */ false, &from, err)
+			 ?: place_open(c, m->name, /* create */ true, &to, err)
+			 ?: move(from.dir_fd, from.name, to.dir_fd, to.name, err);
+
+	return rc ?: clear(c, m->kept_name, err);
+}
+
+static int create(const struct copies *c, const char *member, struct sw_error *err)
+{
+	sw_auto(place) struct place place = {.dir_fd = -1};
+	int rc = place_open(c, member, /* create */ true, &place, err);
+
+	if (rc == 0 && (mkdirat(place.dir_fd, place.name, 0755) != 0 || fsync(place.dir_fd) != 0))
+		return sw_fail_sys(err, errno, "can't create %s", place.path);
+	return rc;
+}
+
+/* The rename keeps a crash from leaving half of the files for a task to find. */
+int copies_remove_directory(const struct copies *c, const char *member, struct sw_error *err)
+{
+	sw_autofree char *trash = copies_side_dir(c, AREA_TRASH, member);
+	sw_auto(place) struct place place = {.dir_fd = -1};
+	sw_autoclose int trash_fd = -1;
+	struct stat st;
+	int rc;
+
+	SW_ASSERT(is_directory(member) && member_name_is_valid(member));
+	if ((rc = sw_remove_tree(trash, err) ?: place_open(c, member, false, &place, err)) != 0)
+		return rc;
+	if (place.dir_fd < 0 || fstatat(place.dir_fd, place.name, &st, AT_SYMLINK_NOFOLLOW) != 0)
+		return sw_fail(err, SW_ENOTFOUND, "%s does not exist", place.path);
+	if ((rc = sw_mkdir_p(trash, 0700, err)) != 0)
+		return rc;
+	trash_fd = open(trash, DIR_FLAGS);
+	if ((rc = move(place.dir_fd, place.name, trash_fd, "_data", err)) != 0)
+		return rc;
+	return clear(c, member, err) ?: sw_remove_tree(trash, err);
+}
+
+int copies_open_in_place(const struct copies *c, const char *member, bool parent)
+{
+	sw_auto(place) struct place place = {.dir_fd = -1};
+
+	if (place_open(c, member, /* create */ false, &place, NULL) != 0 || place.dir_fd < 0)
+		return -1;
+	return parent ? take_fd(&place.dir_fd)
+		      : openat(place.dir_fd, place.name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+}
+
 int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan_step step,
 		     const struct copy_facts *f, int64_t instant_ms, char **ret_kept,
 		     struct sw_error *err)
@@ -381,6 +434,10 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 	case PLAN_ADOPT_MIRROR:
 	case PLAN_ADOPT_RESTORED:
 		return exchange(c, m->name, dir, /* to_side */ false, err);
+	case PLAN_ADOPT_KEPT:
+		return adopt_kept(c, m, err);
+	case PLAN_CREATE:
+		return create(c, m->name, err);
 	default: /* Without its state, what a crash leaves of it counts as incomplete. */
 		return copies_write_state(dir, NULL, err) ?: sw_remove_tree(dir, err);
 	}

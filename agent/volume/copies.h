@@ -7,6 +7,9 @@
 #include "agent/volume/plan.h"
 #include "runtime/volume/volume.h"
 
+#define AREA_MARKS     ".marks"
+#define AREA_STAMPS    ".epochs"
+#define AREA_TRASH     ".trash"
 #define AREA_MIRRORS   ".mirrors"
 #define AREA_RESTORED  ".restored"
 #define AREA_SNAPSHOTS ".snapshots"
@@ -49,6 +52,15 @@ int copies_look(const struct copies *c, const char *member, struct copy_facts *r
 int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan_step step,
 		     const struct copy_facts *f, int64_t instant_ms, char **ret_kept,
 		     struct sw_error *err) SW_MUST_CHECK;
+
+/** Deletes a stack's directory and its stamp. Returns SW_ENOTFOUND if the node does not have it. */
+int copies_remove_directory(const struct copies *c, const char *member,
+			    struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Opens the place that containers mount, with O_PATH, or else the directory that has it. Follows no
+ * link. Returns -1 if there is none.
+ */
+int copies_open_in_place(const struct copies *c, const char *member, bool parent);
 
 /** How much may be written to the file system, without taking the room that the node needs. */
 uint64_t copies_room(int fd);

@@ -165,6 +165,8 @@ static void duty_on_job_end(void *arg, const struct sw_error *err)
 		duty_advance(duty);
 	if (job->kind == JOB_SETTLE)
 		wake_tasks(d);
+	if (job->kind == JOB_SETTLE || job->kind == JOB_ABANDON)
+		duties_survey_soon(d);
 }
 
 static int run_job(struct worker *w, void *arg, struct sw_error *err)
@@ -390,6 +392,7 @@ void duties_start(struct duties *d)
 	DIR *dir = d->has_started ? NULL : opendir(d->copies.groups_dir);
 
 	d->has_started = true;
+	inventory_start(d);
 	if (dir == NULL)
 		return;
 	for (const struct dirent *entry; (entry = readdir(dir)) != NULL;) {

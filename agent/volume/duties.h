@@ -7,6 +7,7 @@
 
 #include "agent/cluster/session.h"
 #include "agent/task/tasks.h"
+#include "proto/task_access.pb-c.h"
 
 struct duties;
 
@@ -33,6 +34,16 @@ void duties_forget_cluster(struct duties *d);
 void duties_on_assignments(struct duties *d, const Pb__Assignments *m);
 /** Returns why a container with these mounts must wait, or NULL. The caller frees the result. */
 char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec);
+
+/** Adds the inventory of the node's data to its description, which is sent anew when it changes. */
+void duties_describe(const struct duties *d, Pb__NodeDescription *description);
+/** Call this with each status of a task, which tells what the task has written to. */
+void duties_on_task_status(struct duties *d, const Pb__TaskStatus *status);
+/** Call this after volumes have been removed. */
+void duties_survey_soon(struct duties *d);
+/** See holdings_serve. Blocks, and may run on any thread. */
+void duties_serve_volumes(const struct duties *d, const Pb__VolumesRequest *request,
+			  char *const *in_use, Pb__NodeUsage *reply);
 
 /** The handlers' `arg` is a `struct duties`. */
 extern const struct rpc_method duty_methods[];

@@ -6,14 +6,26 @@
 #include "agent/volume/worker.h"
 #include "base/list.h"
 #include "base/ordered_map.h"
+#include "base/strmap.h"
 #include "proto/msg.h"
 
 #include <stdatomic.h>
+
+/** What the node's disk holds. While `is_busy`, `saving` and `found` belong to the job's thread. */
+struct inventory {
+	Pb__DataInventory *current, *found; /* `current` is NULL until the node has started */
+	struct sw_strmap marks, saving; /* a directory -> the enum holding_mark that it is to get */
+	struct sw_timer timer;
+	struct sw_job job;
+	uint64_t due_ms; /* monotonic */
+	bool is_busy;
+};
 
 /** Only `env` and `copies` may be read on other threads. */
 struct duties {
 	struct duties_env env;
 	struct copies copies;
+	struct inventory inventory;
 	struct ordered_map by_id; /* (group, 0) -> struct duty */
 	struct sw_list senders;   /* of struct sender */
 	struct sw_timer timer;
@@ -53,6 +65,10 @@ struct duty {
 /* duties.c */
 /** Has the duty look at the disk again. */
 void duty_recheck(struct duty *duty);
+
+/* inventory.c */
+/** Surveys the disk at once, so that the node's first message already has the result. */
+void inventory_start(struct duties *d);
 
 /* jobs.c: this runs on a worker's thread, like the functions of the next three files. */
 int job_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;

@@ -1,4 +1,5 @@
 /* What each kind of job does, on its worker's thread. Each records its outcome in job->report. */
+#include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
 #include "base/str.h"
 
@@ -62,18 +63,17 @@ static int fetch_image(const struct job *job, struct worker *w, const Pb__DutyIm
 
 /* ---- the steps of a move or a restore ---- */
 
+/* What a project merely sent to the node is no obstacle: the switch puts it aside. */
 static int check_name_is_free(const struct job *job, const Pb__GroupMember *m, struct sw_error *err)
 {
-	sw_autofree char *name = member_display_name(m->name),
-			 *path = copies_live_path(&job->duties->copies, m->name);
-	struct copy_facts f;
-	int rc = copies_look(&job->duties->copies, m->name, &f, err);
+	sw_autofree char *name = member_display_name(m->name);
 
-	if (rc == 0 && f.has_files)
-		return sw_fail(err, SW_EEXIST,
-			       "the target has other data as %s: remove or rename %s there first",
-			       name, path);
-	return rc;
+	if (!holdings_has_data(&job->duties->copies, m->name))
+		return 0;
+	return sw_fail(err, SW_EEXIST,
+		       "the target has other data as %s: \"swarmctl volume inspect\" describes it, "
+		       "and \"swarmctl volume rm --node NODE\" deletes it",
+		       name);
 }
 
 static int do_step(struct job *job, struct worker *w, struct sw_error *err)

@@ -23,11 +23,23 @@ static enum plan_step put_aside(const struct copy_facts *f)
 	return f->has_files ? PLAN_KEEP : PLAN_CLEAR;
 }
 
+/* The step that fills the place that tasks mount, or PLAN_MISSING if there is nothing to use. */
+static enum plan_step step_to_fill(const Pb__GroupMember *m, const struct copy_facts *f)
+{
+	if (m->origin == PB__ORIGIN__ORIGIN_RESTORE)
+		return is_complete(m, &f->restored) ? PLAN_ADOPT_RESTORED : PLAN_MISSING;
+	if (m->origin == PB__ORIGIN__ORIGIN_KEPT)
+		return f->has_kept ? PLAN_ADOPT_KEPT : PLAN_MISSING;
+	if (is_complete(m, &f->mirror))
+		return PLAN_ADOPT_MIRROR;
+	return m->origin == PB__ORIGIN__ORIGIN_EMPTY ? PLAN_CREATE : PLAN_MISSING;
+}
+
 /* The stamp comes before the data, so data under this epoch's stamp is always the adopted data. */
 static enum plan_step plan_for_primary(const Pb__GroupMember *m, const struct copy_facts *f)
 {
 	bool is_current = is_stamped(m, f) && f->stamp_epoch == m->epoch;
-	bool is_restore = m->origin == PB__ORIGIN__ORIGIN_RESTORE;
+	enum plan_step fill = step_to_fill(m, f);
 
 	if (m->origin == PB__ORIGIN__ORIGIN_NONE || (is_current && f->has_data))
 		return PLAN_DONE;
@@ -38,11 +50,11 @@ static enum plan_step plan_for_primary(const Pb__GroupMember *m, const struct co
 	if (m->origin == PB__ORIGIN__ORIGIN_NEWEST && is_stamped(m, f) && f->has_data &&
 	    f->stamp_epoch == plan_newest_epoch(m, f))
 		return PLAN_STAMP;
-	if (!is_complete(m, is_restore ? &f->restored : &f->mirror))
+	if (fill == PLAN_MISSING)
 		return PLAN_MISSING;
 	if (f->has_data)
 		return put_aside(f);
-	return !is_current ? PLAN_STAMP : is_restore ? PLAN_ADOPT_RESTORED : PLAN_ADOPT_MIRROR;
+	return is_current ? fill : PLAN_STAMP;
 }
 
 /* Only a copy that is known to have been handed over whole becomes a mirror, which may be deleted. */
@@ -108,4 +120,20 @@ enum plan_access plan_access(const Pb__VolumeGroup *g, const Pb__GroupMember *m,
 	/* Nothing has been copied from it yet, and its tasks may be about to create it. */
 	return m->origin == PB__ORIGIN__ORIGIN_FOUND && !m->is_established ? ACCESS_GRANTED
 									   : ACCESS_IF_SETTLED;
+}
+
+void plan_describe_instant(const Pb__VolumeGroup *g, uint64_t node_id, const int64_t *instants_ms,
+			   Pb__VolumeReport *report)
+{
+	const Pb__GroupMirror *entry = group_find_mirror(g, node_id);
+	int64_t common_ms = -1;
+
+	for (size_t i = 0; i < g->n_members; i++)
+		if (!group_mirror_lacks(entry, g->members[i]->name))
+			common_ms =
+				common_ms < 0 || common_ms == instants_ms[i] ? instants_ms[i] : 0;
+	report->instant_ms = common_ms > 0 ? common_ms : 0;
+	report->lacks_members = false;
+	for (size_t i = 0; common_ms > 0 && i < g->n_members; i++)
+		report->lacks_members |= instants_ms[i] != common_ms;
 }

@@ -19,6 +19,7 @@ struct copy_facts {
 	bool has_files; /* and is not empty */
 	uint64_t stamp_lineage, stamp_epoch;
 	struct side_copy mirror, restored;
+	bool has_kept; /* the member's kept_name exists */
 };
 
 enum plan_step {
@@ -31,6 +32,8 @@ enum plan_step {
 	PLAN_RETIRE,  /* make it the mirror */
 	PLAN_ADOPT_MIRROR,
 	PLAN_ADOPT_RESTORED,
+	PLAN_ADOPT_KEPT,
+	PLAN_CREATE,      /* make the place that tasks mount, empty */
 	PLAN_KEEP_MIRROR, /* make an ordinary volume of it */
 	PLAN_DELETE_MIRROR,
 	PLAN_DELETE_RESTORED,
@@ -42,6 +45,12 @@ enum plan_step plan_next_step(const Pb__VolumeGroup *g, const Pb__GroupMember *m
 enum plan_step plan_step_for_orphan(const struct copy_facts *f);
 /** The latest epoch of the member of which the node has data, or 0. */
 uint64_t plan_newest_epoch(const Pb__GroupMember *m, const struct copy_facts *f);
+/**
+ * Puts into the report the instant that the node's mirror holds, given that of each member's copy.
+ * Members that joined the group later don't void it.
+ */
+void plan_describe_instant(const Pb__VolumeGroup *g, uint64_t node_id, const int64_t *instants_ms,
+			   Pb__VolumeReport *report);
 
 enum plan_access {
 	ACCESS_GRANTED,

@@ -1,5 +1,6 @@
 /* Brings a node's disk in line with a duty, by the steps of plan.h. */
 #include "agent/project/places.h"
+#include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -19,6 +20,7 @@ static int take_step(struct job *job, const Pb__GroupMember *m, enum plan_step s
 				  entry != NULL ? entry->handed_over_ms : 0, &kept, err);
 
 	if (rc == 0 && kept != NULL) {
+		holdings_mark(&job->duties->copies, m->name, MARK_KNOWN);
 		sw_warn("kept replaced data", SW_STR("volume", m->name), SW_STR("as", kept));
 		msg_add_str(&job->report->kept, &job->report->n_kept, kept);
 	}
@@ -55,6 +57,18 @@ static int check_is_ours(const struct job *job, const Pb__GroupMember *m,
 	return 0;
 }
 
+static int look(const struct job *job, const Pb__GroupMember *m, struct copy_facts *ret,
+		struct sw_error *err)
+{
+	struct copy_facts kept = {0};
+	int rc = copies_look(&job->duties->copies, m->name, ret, err);
+
+	if (rc == 0 && member_name_is_valid(m->kept_name))
+		rc = copies_look(&job->duties->copies, m->kept_name, &kept, err);
+	ret->has_kept = kept.has_data;
+	return rc;
+}
+
 static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_error *err)
 {
 	struct copy_facts f;
@@ -63,8 +77,7 @@ static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_er
 	for (unsigned n = 0; rc == 0 && n < STEPS_MAX; n++) {
 		enum plan_step step;
 
-		if ((rc = copies_look(&job->duties->copies, m->name, &f, err)
-				  ?: check_is_ours(job, m, &f, err)) != 0)
+		if ((rc = look(job, m, &f, err) ?: check_is_ours(job, m, &f, err)) != 0)
 			return rc;
 		step = plan_next_step(job->duty->group, m, job->node_id, &f);
 		if (step == PLAN_DONE)
@@ -146,22 +159,21 @@ static void remove_leftovers(const struct job *job)
 void settle_describe_mirror(struct job *job)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
+	sw_autofree int64_t *instants_ms = sw_new_n(int64_t, g->n_members);
 	Pb__VolumeReport *report = job->report;
 
 	msg_set_str(&report->damage, "");
-	report->instant_ms = 0;
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *dir =
 			copies_side_dir(&job->duties->copies, AREA_MIRRORS, g->members[i]->name);
 		sw_automsg Pb__CopyState *state = copies_read_state(dir);
-		int64_t instant_ms = state != NULL && state->lineage == g->members[i]->lineage
-					     ? state->instant_ms
-					     : 0;
 
-		report->instant_ms = i == 0 || instant_ms == report->instant_ms ? instant_ms : 0;
+		if (state != NULL && state->lineage == g->members[i]->lineage)
+			instants_ms[i] = state->instant_ms;
 		if (state != NULL && *state->damage != 0)
 			msg_set_str(&report->damage, state->damage);
 	}
+	plan_describe_instant(g, job->node_id, instants_ms, report);
 }
 
 /* A duty that bars containers from starting is on disk before anyone relies on that. */

@@ -83,6 +83,7 @@ cmd_handler cmd_volume_prune;
 cmd_handler cmd_volume_inspect;
 cmd_handler cmd_volume_move;
 cmd_handler cmd_volume_promote;
+cmd_handler cmd_volume_adopt;
 cmd_handler cmd_volume_backup;
 cmd_handler cmd_volume_backups;
 cmd_handler cmd_volume_restore;

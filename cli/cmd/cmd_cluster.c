@@ -11,10 +11,14 @@
 #include "cli/backup/restore.h"
 #include "cli/cmd/host_check.h"
 #include "cli/cmd/settings.h"
+#include "cli/cmd/volume_data.h"
 #include "cli/output/output.h"
 #include "cli/ssh/remote.h"
 #include "proto/local.pb-c.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
+#include "proto/volume_group.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -229,16 +233,59 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 	return rc;
 }
 
-static void warn_about_containers(struct client *c)
+static bool has_index(const uint32_t *indexes, size_t n, size_t wanted)
+{
+	for (size_t i = 0; i < n; i++)
+		if (indexes[i] == wanted)
+			return true;
+	return false;
+}
+
+/* Returns how many places it has warned about. */
+static size_t warn_about_data(const Pb__Container *container)
+{
+	const Pb__Task *t = container->assignment->task;
+	const Pb__TaskData *data = container->status != NULL ? container->status->data : NULL;
+	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
+	Pb__Service service = PB__SERVICE__INIT;
+	sw_auto(ties) struct ties ties = {0};
+	size_t n = 0;
+
+	spec.name = container->assignment->service_name;
+	spec.labels = container->assignment->service_labels;
+	spec.n_labels = container->assignment->n_service_labels;
+	service.id = t->service_id;
+	service.spec = &spec;
+	if (data != NULL && task_counts_as_replica(t))
+		ties = ties_of_task(&service, container->revision->task, t);
+	for (size_t i = 0; data != NULL && i < ties.n; i++) {
+		const struct tie *tie = &ties.items[i];
+		sw_autofree char *name = member_display_name(tie->name);
+
+		if (tie->hold != HOLD_HARD ||
+		    (tie->kind == TIE_ANONYMOUS && !data->has_anonymous_volumes) ||
+		    has_index(data->unbound_mounts, data->n_unbound_mounts, tie->mount_index) ||
+		    has_index(data->unchanged_mounts, data->n_unchanged_mounts, tie->mount_index))
+			continue;
+		cli_warn("%s.%u keeps its data in the %s \"%s\" on this node", spec.name, t->slot,
+			 tie_noun(tie->name), name);
+		n++;
+	}
+	return n;
+}
+
+/* Returns true if a service keeps data on the node. */
+static bool warn_about_containers(struct client *c)
 {
 	Pb__ContainersRequest request = PB__CONTAINERS_REQUEST__INIT;
 	struct sw_error ignored;
+	size_t n_places = 0;
 
 	for (bool has_more = true; has_more;) {
 		sw_automsg Pb__ContainersReply *page = NULL;
 
 		if (client_call(c, METHOD_Containers, &request.base, &page, &ignored) != 0)
-			return;
+			break;
 		for (size_t i = 0; i < page->n_containers; i++) {
 			const Pb__Container *container = page->containers[i];
 
@@ -246,9 +293,17 @@ static void warn_about_containers(struct client *c)
 			if (container->revision->task->standalone != NULL)
 				cli_warn("leaving removes the container %s",
 					 container->revision->task->standalone->name);
+			else
+				n_places += warn_about_data(container);
 		}
 		has_more = page->more;
 	}
+	if (n_places > 0)
+		cli_warn("the data stays on this disk, and its tasks wait until the host joins "
+			 "again "
+			 "and you run \"swarmctl volume adopt\". To move it away first, run: "
+			 "swarmctl node update --availability drain --with-data NODE");
+	return n_places > 0;
 }
 
 int cmd_leave(struct cli *cli, struct sw_error *err)
@@ -259,8 +314,9 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 	int rc = cli_get_client(cli, &c, err);
 
 	request.force = cli_flag_is_on(cli, "force");
-	if (rc == 0)
-		warn_about_containers(c);
+	if (rc == 0 && warn_about_containers(c) && !request.force && isatty(STDIN_FILENO) &&
+	    isatty(STDOUT_FILENO) && !volume_ask(cli, "Leave all the same?"))
+		rc = sw_fail(err, SW_ECANCELED, "this node is still in the cluster");
 	if (rc == 0 && !request.force)
 		rc = fail_if_last_manager(cli, c, err);
 	if (rc == 0)
@@ -338,6 +394,8 @@ int cmd_explain(struct cli *cli, struct sw_error *err)
 		return rc;
 	for (size_t i = 0; i < r->n_lines; i++)
 		printf("%s\n", r->lines[i]);
+	if (r->n_disputed > 0)
+		rc = volume_compare_copies(cli, r->disputed, r->n_disputed, err);
 	msg_free(&r->base);
-	return 0;
+	return rc;
 }

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "cli/cmd/volume_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
@@ -21,6 +22,7 @@ struct volume {
 	char **tasks;                 /* the tasks that use the volume */
 	const Pb__VolumeSpec *spec;   /* NULL unless the volume was declared with `volume create` */
 	const Pb__VolumeGroup *group; /* NULL unless it has been moved, mirrored or backed up */
+	bool is_directory;            /* of a stack; the nodes don't say which tasks use it */
 };
 
 static void volume_free(void *p)
@@ -43,21 +45,11 @@ static struct volume *find_or_add_volume(struct sw_strmap *volumes, const char *
 	return v;
 }
 
-/*
- * Asks all nodes for their volumes. If `to_remove` is not NULL, the nodes also delete the volumes
- * that it names.
- */
-static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
-				struct sw_error *err)
+static int ask_nodes(struct cli *cli, const Pb__VolumesRequest *request, Pb__UsageReply **ret,
+		     struct sw_error *err)
 {
-	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err);
+	int rc = cli_call_rpc(cli, METHOD_Volumes, &request->base, ret, err);
 
-	request.remove = to_remove;
-	request.n_remove = sw_strv_len(to_remove);
-	if (rc == 0)
-		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
 	/*
 	 * Report the nodes that could not list their volumes. Each error is a phrase such as
 	 * "is down".
@@ -67,6 +59,33 @@ static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageRepl
 			fprintf(stderr, "node %s %s\n", (*ret)->nodes[i]->node,
 				(*ret)->nodes[i]->error);
 	return rc;
+}
+
+/*
+ * Asks all nodes for their volumes. If `to_remove` is not NULL, the nodes also delete the volumes
+ * that it names.
+ */
+static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
+				struct sw_error *err)
+{
+	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
+
+	request.remove = to_remove;
+	request.n_remove = sw_strv_len(to_remove);
+	return ask_nodes(cli, &request, ret, err);
+}
+
+static void collect_directories(struct sw_strmap *volumes, const Pb__UsageReply *r)
+{
+	for (size_t i = 0; i < r->n_nodes; i++)
+		for (size_t k = 0; k < r->nodes[i]->n_directories; k++) {
+			sw_autofree char *name =
+				member_display_name(r->nodes[i]->directories[k]->name);
+			struct volume *v = find_or_add_volume(volumes, name);
+
+			v->nodes = sw_strv_add(v->nodes, r->nodes[i]->node);
+			v->is_directory = true;
+		}
 }
 
 static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r)
@@ -94,10 +113,10 @@ static json_t *join_with_commas(char *const *words)
 static json_t *volume_row(const char *name, const struct volume *v)
 {
 	const char *driver = v->spec != NULL && *v->spec->driver != 0 ? v->spec->driver : "local";
-	json_t *row =
-		json_pack("{sssssssssoso}", "ID", name, "Driver", driver, "Name", name, "Dangling",
-			  v->nodes != NULL && v->tasks == NULL ? "true" : "false", "Nodes",
-			  join_with_commas(v->nodes), "UsedBy", join_with_commas(v->tasks));
+	json_t *row = json_pack(
+		"{sssssssssoso}", "ID", name, "Driver", driver, "Name", name, "Dangling",
+		v->nodes != NULL && v->tasks == NULL && !v->is_directory ? "true" : "false",
+		"Nodes", join_with_commas(v->nodes), "UsedBy", join_with_commas(v->tasks));
 
 	json_object_set_new(row, "LabelMap",
 			    v->spec != NULL ? cli_labels_to_json(v->spec->labels, v->spec->n_labels)
@@ -143,7 +162,8 @@ static void add_group_columns(json_t *row, const Pb__VolumeGroup *g, const Pb__U
 
 /*
  * Adds the members that no node has listed: directories, and volumes whose node is down. Returns
- * whether any has a standby or backups. With --quiet, only what `volume rm` takes is listed.
+ * whether any has a standby or backups. With --quiet, whose output scripts pass to `volume rm`, no
+ * directory is listed.
  */
 static bool collect_groups(const struct cli *cli, struct sw_strmap *volumes,
 			   const struct object_list *groups, const Pb__UsageReply *r)
@@ -161,6 +181,7 @@ static bool collect_groups(const struct cli *cli, struct sw_strmap *volumes,
 				continue;
 			v = find_or_add_volume(volumes, name);
 			v->group = g;
+			v->is_directory = *g->members[k]->name == '/';
 			if (v->nodes == NULL)
 				v->nodes = sw_strv_add(NULL, node_name(r, g->primary_id));
 			any |= g->backup != NULL || group_policy(g)->standby_every_ms != 0;
@@ -191,6 +212,8 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
 	if (rc == 0) {
 		collect_volumes(&volumes, r);
+		if (!cli_flag_is_on(cli, "quiet"))
+			collect_directories(&volumes, r);
 		shows_copies = collect_groups(cli, &volumes, &groups, r);
 	}
 	for (size_t i = 0; rc == 0 && i < volumes.n_entries; i++) {
@@ -230,6 +253,14 @@ static json_t *describe_volume_on_node(const Pb__NodeUsage *node_usage,
 		json_array_append_new(users, json_string(volume_usage->users[i]));
 	object = json_pack("{ss, ss, so}", "Node", node_usage->node, "Mountpoint",
 			   volume_usage->mountpoint, "UsedBy", users);
+	if (volume_usage->written_ms != 0) {
+		json_object_set_new(object,
+				    volume_usage->is_partly_measured ? "SizeAtLeast" : "Size",
+				    json_integer((json_int_t)volume_usage->n_bytes));
+		json_object_set_new(
+			object, "LastWrittenAt",
+			json_string(sw_time_rfc3339(volume_usage->written_ms, timestamp)));
+	}
 	for (size_t i = 0; i < volume_copies->n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)volume_copies->items[i];
 
@@ -249,19 +280,20 @@ static json_t *describe_volume_on_node(const Pb__NodeUsage *node_usage,
 static json_t *describe_volume(const char *name, const struct object_list *declared_volumes,
 			       const Pb__UsageReply *r, const struct object_list *volume_copies)
 {
+	sw_autofree char *path = member_parse_name(name);
 	const Pb__VolumeSpec *spec = NULL;
 	json_t *nodes = json_array(), *object;
 
 	for (size_t i = 0; i < declared_volumes->n_items; i++)
 		if (sw_streq(((const Pb__Volume *)declared_volumes->items[i])->spec->name, name))
 			spec = ((const Pb__Volume *)declared_volumes->items[i])->spec;
-	for (size_t i = 0; i < r->n_nodes; i++)
-		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++)
-			if (sw_streq(r->nodes[i]->volumes[k]->name, name))
-				json_array_append_new(
-					nodes, describe_volume_on_node(r->nodes[i],
-								       r->nodes[i]->volumes[k],
-								       volume_copies));
+	for (size_t i = 0; i < r->n_nodes; i++) {
+		const Pb__VolumeUsage *u = volume_find_usage(r->nodes[i], path);
+
+		if (u != NULL)
+			json_array_append_new(
+				nodes, describe_volume_on_node(r->nodes[i], u, volume_copies));
+	}
 	if (spec == NULL && json_array_size(nodes) == 0) {
 		json_decref(nodes);
 		return NULL;
@@ -282,13 +314,16 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list declared_volumes = {0}, volume_copies = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
+	sw_automsg Pb__VolumesRequest *request = msg_new(&pb__volumes_request__descriptor);
 	sw_autojson json_t *results = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
 
 	if (rc == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
+	for (size_t i = 0; i < cli->n_args; i++)
+		msg_add(&request->measure, &request->n_measure, member_parse_name(cli->args[i]));
 	if (rc == 0)
-		rc = send_volumes_request(cli, NULL, &r, err);
+		rc = ask_nodes(cli, request, &r, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
 		json_t *object =
 			describe_volume(cli->args[i], &declared_volumes, r, &volume_copies);
@@ -335,22 +370,21 @@ int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 enum { RELEASE_TIMEOUT_MS = 10000 }; /* how long to wait for tasks to release their volumes */
 enum { REMOVALS_PER_CALL = 1000 };   /* a node ignores the names beyond these */
 
-/* Fails if a task is using the volume. Sets *ret_found to true if any node has the volume. */
+/*
+ * Fails if a task is using the volume. Sets *ret_found to true if any node has the volume. For kept
+ * data the nodes decide, since only they know whether its users have stopped for good.
+ */
 static int fail_if_in_use(const Pb__UsageReply *r, const char *name, bool *ret_found,
 			  struct sw_error *err)
 {
-	for (size_t i = 0; i < r->n_nodes; i++)
-		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
-			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
+	for (size_t i = 0; i < r->n_nodes; i++) {
+		const Pb__VolumeUsage *u = volume_find_usage(r->nodes[i], name);
 
-			if (!sw_streq(u->name, name))
-				continue;
-			*ret_found = true;
-			if (u->n_users > 0)
-				return sw_fail(err, SW_EPRECOND,
-					       "volume %s is used by task %s on node %s", name,
-					       u->users[0], r->nodes[i]->node);
-		}
+		*ret_found |= u != NULL;
+		if (u != NULL && u->n_users > 0 && member_kept_suffix(name) == NULL)
+			return sw_fail(err, SW_EPRECOND, "volume %s is used by task %s on node %s",
+				       name, u->users[0], r->nodes[i]->node);
+	}
 	return 0;
 }
 
@@ -370,17 +404,22 @@ struct removal {
 	struct sw_strmap errors; /* name -> text; "" if the volume was removed */
 };
 
+static void record_error(struct sw_strmap *errors, const char *node, const Pb__VolumeUsage *u)
+{
+	if (*u->error != 0)
+		free(sw_strmap_set(errors, u->name, sw_asprintf("node %s: %s", node, u->error)));
+}
+
 static void record_errors(struct sw_strmap *errors, const Pb__UsageReply *r)
 {
-	for (size_t i = 0; i < r->n_nodes; i++)
-		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
-			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
+	for (size_t i = 0; i < r->n_nodes; i++) {
+		const Pb__NodeUsage *n = r->nodes[i];
 
-			if (*u->error != 0)
-				free(sw_strmap_set(
-					errors, u->name,
-					sw_asprintf("node %s: %s", r->nodes[i]->node, u->error)));
-		}
+		for (size_t k = 0; k < n->n_volumes; k++)
+			record_error(errors, n->node, n->volumes[k]);
+		for (size_t k = 0; k < n->n_directories; k++)
+			record_error(errors, n->node, n->directories[k]);
+	}
 }
 
 /* Each reply lists all volumes, so the nodes are asked for as many removals as a call allows. */
@@ -405,7 +444,8 @@ static int remove_from_nodes(struct cli *cli, struct removal *removal, struct sw
 static int report_removal(struct cli *cli, size_t arg_index, void *arg, struct sw_error *err)
 {
 	const struct removal *removal = arg;
-	const char *error = sw_strmap_get(&removal->errors, cli->args[arg_index]);
+	sw_autofree char *name = member_parse_name(cli->args[arg_index]);
+	const char *error = sw_strmap_get(&removal->errors, name);
 
 	if (error != NULL && *error != 0)
 		return sw_fail(err, SW_EPRECOND, "%s", error);
@@ -417,7 +457,7 @@ static int report_removal(struct cli *cli, size_t arg_index, void *arg, struct s
 static int release_volume(struct cli *cli, size_t arg_index, void *arg, struct sw_error *err)
 {
 	struct removal *removal = arg;
-	char *name = cli->args[arg_index];
+	sw_autofree char *name = member_parse_name(cli->args[arg_index]);
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
@@ -433,6 +473,8 @@ static int release_volume(struct cli *cli, size_t arg_index, void *arg, struct s
 		rc = 0; /* never declared, but a node has it on disk */
 	if (rc == SW_ENOTFOUND && cli_flag_is_on(cli, "force"))
 		return 0;
+	if (rc == SW_ENOTFOUND && *name == '/')
+		return sw_fail(err, rc, "no such volume: %s", cli->args[arg_index]);
 	if (rc == 0)
 		free(sw_strmap_set(&removal->errors, name, sw_strdup("")));
 	return rc;
@@ -456,6 +498,45 @@ static int remove_volumes(struct cli *cli, const Pb__UsageReply *listing, struct
 	return node_rc;
 }
 
+static int remove_from_one_node(struct cli *cli, size_t arg_index, void *node, struct sw_error *err)
+{
+	sw_autofree char *name = member_parse_name(cli->args[arg_index]);
+	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
+	sw_automsg Pb__UsageReply *r = NULL;
+	const Pb__VolumeUsage *u;
+	int rc;
+
+	request.node_id = ((const Pb__Node *)node)->id;
+	request.remove_on_node = &name;
+	request.n_remove_on_node = 1;
+	if ((rc = cli_call_rpc(cli, METHOD_Volumes, &request.base, &r, err)) != 0)
+		return rc;
+	if (r->n_nodes == 1 && *r->nodes[0]->error != 0)
+		return sw_fail(err, SW_EUNAVAIL, "node %s %s", r->nodes[0]->node,
+			       r->nodes[0]->error);
+	u = r->n_nodes > 0 ? volume_find_usage(r->nodes[0], name) : NULL;
+	if (r->n_nodes != 1 || (u != NULL && !u->removed && *u->error == 0))
+		return sw_fail(err, SW_EUNSUPP,
+			       "--node needs release 0.3 on the managers and that node");
+	if (u == NULL && cli_flag_is_on(cli, "force"))
+		return 0;
+	if (u == NULL)
+		return sw_fail(err, SW_ENOTFOUND, "%s has no volume %s", r->nodes[0]->node,
+			       cli->args[arg_index]);
+	if (!u->removed)
+		return sw_fail(err, SW_EPRECOND, "node %s: %s", r->nodes[0]->node, u->error);
+	printf("%s\n", cli->args[arg_index]);
+	return 0;
+}
+
+static int remove_from_named_node(struct cli *cli, const char *ref, struct sw_error *err)
+{
+	sw_automsg Pb__Node *n = NULL;
+	struct client *c;
+
+	return cli_get_client(cli, &c, err) ?: client_get(c, PB__KIND__KIND_NODE, ref, &n, err) ?: cli_for_each_arg(cli, remove_from_one_node, n, err);
+}
+
 /*
  * Checks the volumes on the command line. A volume is "being released" if all the tasks that use it
  * are stopping.
@@ -467,7 +548,8 @@ static bool is_any_volume_being_released(const struct cli *cli, const Pb__UsageR
 			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
 
 			for (size_t j = 0; u->being_released && j < cli->n_args; j++)
-				if (sw_streq(u->name, cli->args[j]))
+				if (sw_streq(u->name, cli->args[j]) &&
+				    member_kept_suffix(u->name) == NULL)
 					return true;
 		}
 	return false;
@@ -485,6 +567,8 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__UsageReply *volume_listing = NULL;
 	int rc;
 
+	if (cli_option_value(cli, "node") != NULL)
+		return remove_from_named_node(cli, cli_option_value(cli, "node"), err);
 	while ((rc = send_volumes_request(cli, NULL, &volume_listing, err)) == 0 &&
 	       is_any_volume_being_released(cli, volume_listing) && sw_mono_ms() < deadline_ms) {
 		msg_free(&take_ptr(&volume_listing)->base);

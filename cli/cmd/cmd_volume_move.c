@@ -1,4 +1,4 @@
-/* `volume move`, `volume promote`, and the moves of `node update --with-data`. */
+/* `volume move`, `volume promote`, `volume adopt`, and the moves of `node update --with-data`. */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -12,8 +12,8 @@
 
 enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, PROGRESS_LINE_MS = 10000, MOVES_MAX = 10000 };
 
-int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
-		struct sw_error *err)
+static int poll_operation(struct cli *cli, uint64_t group_id, uint64_t operation_id,
+			  Pb__VolumeStatusReply **status, struct sw_error *err)
 {
 	Pb__VolumeStatusRequest request = PB__VOLUME_STATUS_REQUEST__INIT;
 	struct sw_backoff backoff = {.first_ms = POLL_MS, .max_ms = 1000};
@@ -21,6 +21,7 @@ int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **stat
 	int rc;
 
 	request.group_id = group_id;
+	request.operation_id = operation_id;
 	msg_free((ProtobufCMessage *)take_ptr(status));
 	do {
 		client_backoff_sleep(&backoff);
@@ -28,6 +29,12 @@ int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **stat
 	} while (rc != 0 && sw_code_is_retryable(rc) && sw_mono_ms() < deadline_ms);
 	return rc != 0 ? sw_wrap(err, "can't follow the work, which may go on (swarmctl volume ls)")
 		       : 0;
+}
+
+int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
+		struct sw_error *err)
+{
+	return poll_operation(cli, group_id, 0, status, err);
 }
 
 /* ---- following an operation ---- */
@@ -111,10 +118,12 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	while (rc == 0 && !cli_flag_is_on(cli, "detach") &&
-	       (rc = volume_poll(cli, started->group_id, &s, err)) == 0) {
+	       (rc = poll_operation(cli, started->group_id, started->operation_id, &s, err)) == 0) {
 		const Pb__VolumeGroup *g = s->group;
 		sw_autofree char *name = g != NULL ? group_display_name(g) : NULL;
 
+		if (*s->last_event != 0)
+			return sw_fail(err, SW_EPRECOND, "nothing was changed: %s", s->last_event);
 		if (g == NULL || g->n_members == 0 ||
 		    group_operation(g)->id != started->operation_id)
 			return sw_fail(err, SW_EPRECOND,
@@ -219,29 +228,62 @@ int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err
 	return sw_wrap(err, "%s has not been drained", node);
 }
 
-/* ---- promote ---- */
+/* ---- promote and adopt ---- */
+
+bool volume_ask(struct cli *cli, const char *question)
+{
+	char answer[16] = "y";
+
+	printf("%s [y/N] %s", question, cli_flag_is_on(cli, "yes") ? "y\n" : "");
+	fflush(stdout);
+	if (!cli_flag_is_on(cli, "yes") && fgets(answer, sizeof answer, stdin) == NULL)
+		return false;
+	return *answer == 'y' || *answer == 'Y';
+}
+
+/* The managers ask again if the node that they would choose has changed meanwhile. */
+static int confirm_and_follow(struct cli *cli, enum cli_method method, ProtobufCMessage *request,
+			      uint64_t *confirmed_node_id, const char *participle,
+			      struct sw_error *err)
+{
+	int rc = volume_check_timeout(cli, err);
+
+	while (rc == 0) {
+		sw_automsg Pb__VolumeReply *reply = NULL;
+
+		if ((rc = cli_call_rpc(cli, method, request, &reply, err)) != 0)
+			break;
+		if (*reply->question == 0 && reply->operation_id == 0) {
+			printf("%s\n", cli->args[0]);
+			break;
+		}
+		if (*reply->question == 0)
+			return volume_follow_operation(cli, reply, err);
+		if (!volume_ask(cli, reply->question))
+			rc = sw_fail(err, SW_ECANCELED, "nothing was %s (--yes skips the question)",
+				     participle);
+		*confirmed_node_id = reply->node_id;
+	}
+	return rc;
+}
 
 int cmd_volume_promote(struct cli *cli, struct sw_error *err)
 {
 	Pb__VolumePromoteRequest request = PB__VOLUME_PROMOTE_REQUEST__INIT;
-	int rc = volume_check_timeout(cli, err);
 
 	request.volume = cli->args[0];
 	request.force = cli_flag_is_on(cli, "force");
-	while (rc == 0) {
-		sw_automsg Pb__VolumeReply *reply = NULL;
-		char answer[16] = "y";
+	return confirm_and_follow(cli, METHOD_VolumePromote, &request.base,
+				  &request.confirmed_node_id, "promoted", err);
+}
 
-		if ((rc = cli_call_rpc(cli, METHOD_VolumePromote, &request.base, &reply, err)) != 0)
-			break;
-		if (*reply->question == 0)
-			return volume_follow_operation(cli, reply, err);
-		printf("%s [y/N] %s", reply->question, cli_flag_is_on(cli, "yes") ? "y\n" : "");
-		fflush(stdout);
-		if ((!cli_flag_is_on(cli, "yes") && fgets(answer, sizeof answer, stdin) == NULL) ||
-		    (*answer != 'y' && *answer != 'Y'))
-			rc = sw_fail(err, SW_ECANCELED, "nothing was promoted");
-		request.confirmed_node_id = reply->node_id;
-	}
-	return rc;
+int cmd_volume_adopt(struct cli *cli, struct sw_error *err)
+{
+	Pb__VolumeAdoptRequest request = PB__VOLUME_ADOPT_REQUEST__INIT;
+
+	request.volume = cli->args[0];
+	request.node = cli->n_args > 1 ? cli->args[1] : "";
+	request.kept = (char *)(cli_option_value(cli, "from") ?: "");
+	return confirm_and_follow(cli, METHOD_VolumeAdopt, &request.base,
+				  &request.confirmed_node_id, "adopted", err);
 }

@@ -7,6 +7,7 @@
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
+#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 /* As in Docker, this marks a volume that was created without a name. */
@@ -133,6 +134,19 @@ void volumes_create(struct request *r)
 	reply_json(r, 201, find_volume(r, req->spec->name));
 }
 
+static bool has_mirrors(struct request *r, uint64_t group_id)
+{
+	struct object_list groups = await_list(r, PB__KIND__KIND_VOLUME_GROUP, 0 /* service_id */);
+
+	for (size_t i = 0; i < groups.n_items; i++) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)groups.items[i];
+
+		if (g->id == group_id)
+			return g->n_mirrors > 0;
+	}
+	return false;
+}
+
 /*
  * Removes the managers' record of the volume, but fails if the volume has copies on other nodes.
  * Without the record, the managers would lose track of those copies, and would no longer schedule
@@ -145,7 +159,8 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 	for (size_t i = 0; i < copies.n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
 
-		if (sw_streq(c->name, name) && c->node_id != this_node_id)
+		if (sw_streq(c->name, name) && (c->node_id != this_node_id ||
+						(c->group_id != 0 && has_mirrors(r, c->group_id))))
 			sw_fail(&r->err, SW_EPRECOND,
 				"volume \"%s\" has data on other nodes: "
 				"use \"swarmctl volume rm\" to delete it from every node",
@@ -184,7 +199,8 @@ void volumes_remove(struct request *r)
 
 /*
  * Removes unused volumes. Named volumes are removed only if the filter all=true is given and this
- * node is a manager. A worker can't tell whether a service still needs a named volume.
+ * node is a manager. A worker can't tell whether a service still needs a named volume. Kept data
+ * is unused by its nature, and may be the only copy of some writes, so it is never pruned.
  */
 void volumes_prune(struct request *r)
 {
@@ -195,7 +211,8 @@ void volumes_prune(struct request *r)
 	const char *name;
 
 	json_object_foreach (volumes_by_name, name, j) {
-		if (is_in_use(j) || !passes_field_filters(r, j) ||
+		if (is_in_use(j) || member_kept_suffix(name) != NULL ||
+		    !passes_field_filters(r, j) ||
 		    (!include_named && !volume_name_is_anonymous(name) &&
 		     (!is_manager ||
 		      json_object_get(json_at_path(j, "Labels"), ANONYMOUS_LABEL) == NULL)))

@@ -8,6 +8,8 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/str.h"
+#include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
 #include "proto/device_request.h"
@@ -25,7 +27,7 @@ static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 
 static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 {
-	char line[512];
+	char line[1200];
 	va_list ap;
 
 	va_start(ap, fmt);
@@ -270,6 +272,30 @@ static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__
 		(t->revision_id == s->revision_id && t->created_ms > running_task->created_ms));
 }
 
+/* Only the nodes know the copies' sizes and ages, so swarmctl asks them for those. */
+static void list_disputed_data(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
+{
+	const struct sched *sched = leader_get_scheduler(c->env.leader);
+	struct store_tx *tx = store_tx_new(c->env.store, 0);
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+
+	for (size_t i = 0; s->spec->replicas == 1 && i < ties.n; i++) {
+		const char *name = ties.items[i].name;
+		const Pb__VolumeGroup *g = copies_find_group(tx, name);
+		bool is_disputed = g != NULL && (g->newer != NULL || *g->problem != 0);
+		bool is_held = false;
+
+		for (const Pb__Node *n = NULL; (n = holders_next(sched, name, n)) != NULL;) {
+			is_held |= holders_has_claim(tx, n, name);
+			is_disputed |= holders_has_claim(tx, n, name) &&
+				       copies_find(tx, name, n->id) == NULL;
+		}
+		if (is_held && is_disputed && holders_are_heeded(c->env.store))
+			msg_add_str(&reply->disputed, &reply->n_disputed, name);
+	}
+	store_tx_free(tx);
+}
+
 static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
 {
 	struct store_iter it = {0};
@@ -298,6 +324,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 		add_line(reply, "  %s", s->update->message);
 	explain_job(reply, s);
 	volumes_explain(c->env.store, s, sw_wall_ms(), &reply->lines, &reply->n_lines);
+	list_disputed_data(c, reply, s);
 	ctl_explain_http(c, s->id, reply);
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)

@@ -201,6 +201,9 @@ int ctl_check_volume_policies(const struct control *c, const Pb__StackSpec *spec
 /** Returns SW_EPRECOND if a service mounts the volume with this name. */
 int ctl_check_volume_unused(const struct control *c, const char *volume,
 			    struct sw_error *err) SW_MUST_CHECK;
+/** Checks that the node's data under the name is not the copy that tasks go to. */
+int ctl_check_copy_unused(const struct control *c, const char *name, uint64_t node_id,
+			  struct sw_error *err) SW_MUST_CHECK;
 
 /* read.c, recover.c and backup.c */
 void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -431,6 +434,7 @@ ctl_build_tx_fn ctl_tx_for_volume_remove;
 ctl_build_tx_fn ctl_tx_for_volume_forget;
 ctl_build_tx_fn ctl_tx_for_volume_move;
 ctl_build_tx_fn ctl_tx_for_volume_promote;
+ctl_build_tx_fn ctl_tx_for_volume_adopt;
 ctl_build_tx_fn ctl_tx_for_volume_backup;
 ctl_build_tx_fn ctl_tx_for_volume_restore;
 ctl_build_tx_fn ctl_tx_for_backup_target_set;

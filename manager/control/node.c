@@ -8,6 +8,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/sched/holders.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
@@ -90,6 +91,16 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 	store_tx_create(tx, PB__KIND__KIND_REVOCATION, revocation);
 }
 
+static bool is_held_elsewhere(const struct control *c, const struct store_tx *tx, const char *name,
+			      uint64_t node_id)
+{
+	for (const Pb__Node *n = NULL;
+	     (n = holders_next(leader_get_scheduler(c->env.leader), name, n)) != NULL;)
+		if (n->id != node_id && holders_has_claim(tx, n, name))
+			return holders_are_heeded(c->env.store);
+	return false;
+}
+
 /*
  * A VolumeCopy record says that a node has data for a volume. This function deletes the records of
  * a node that is being removed, so that tasks stop waiting for the node's data. Unless `force` is
@@ -100,6 +111,7 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 {
 	sw_auto(sw_buf) struct sw_buf volumes_in_use = SW_BUF_INIT(400);
 	struct store_iter it = {0};
+	bool some_wait = false, some_start_empty = false;
 	int rc = 0;
 
 	for (const struct store_object *object;
@@ -119,17 +131,27 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 				    volumes_in_use.len > 0 ? ", " : "", copy->name,
 				    copy->last_user);
 		/* Tasks go on waiting for data that a promotion or a restore can bring back. */
-		if (g == NULL ||
-		    (!group_has_complete_mirror(g) && group_backup(g)->instant_ms == 0))
-			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
+		if (g != NULL &&
+		    (group_has_complete_mirror(g) || group_backup(g)->instant_ms != 0)) {
+			some_wait |= used;
+			continue;
+		}
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
+		if (is_held_elsewhere(c, tx, copy->name, node->id))
+			some_wait |= used;
+		else
+			some_start_empty |= used;
 	}
 	if (volumes_in_use.len > 0 && !force)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"node %s has volumes that are in use: %s. If you remove the node with "
-			"--force, the services will start elsewhere with empty volumes",
+			"--force, the services will %s%s%s",
 			store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)node),
-			sw_buf_str(&volumes_in_use));
+			sw_buf_str(&volumes_in_use),
+			some_start_empty ? "start elsewhere with empty volumes" : "",
+			some_start_empty && some_wait ? ", or " : "",
+			some_wait ? "wait until you adopt, promote or restore another copy" : "");
 	return rc;
 }
 

@@ -81,6 +81,9 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 	if (method == &usage_method) {
 		query->fanout.node_ids = ((const Pb__UsageRequest *)request)->nodes;
 		query->fanout.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
+	} else if (((const Pb__VolumesRequest *)request)->node_id != 0) {
+		query->fanout.node_ids = &((const Pb__VolumesRequest *)request)->node_id;
+		query->fanout.n_node_ids = 1;
 	}
 	ctl_ask_nodes(c, s, &query->fanout);
 }
@@ -95,13 +98,21 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const Pb__VolumesRequest *request = (const Pb__VolumesRequest *)m;
 	struct control *c = arg;
 	struct sw_error err;
+	int rc = 0;
 
+	if (request->n_remove_on_node > 0 && store_node(c->env.store, request->node_id) == NULL)
+		rc = sw_fail(&err, SW_ENOTFOUND, "no such node");
 	/* `request->remove` lists the volumes to be removed. */
-	for (size_t i = 0; i < request->n_remove; i++)
-		if (ctl_check_volume_unused(c, request->remove[i], &err) != 0) {
-			rpc_stream_finish(s, &err);
-			return;
-		}
+	for (size_t i = 0; rc == 0 && i < request->n_remove; i++)
+		rc = ctl_check_volume_unused(c, request->remove[i], &err);
+	for (size_t i = 0; rc == 0 && i < request->n_remove_on_node; i++)
+		rc = ctl_check_copy_unused(c, request->remove_on_node[i], request->node_id, &err);
+	if (rc != 0) {
+		rpc_stream_finish(s, &err);
+		return;
+	}
 	query_nodes(c, s, &volumes_method, m,
-		    request->n_remove > 0 ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
+		    request->n_remove + request->n_remove_on_node + request->n_measure > 0
+			    ? REMOVE_TIMEOUT_MS
+			    : QUERY_TIMEOUT_MS);
 }

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/volumes/requests.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
@@ -99,8 +100,9 @@ static bool mounts_volume(const Pb__Revision *r, const char *name)
 	const Pb__ContainerSpec *c = r->task != NULL ? r->task->container : NULL;
 
 	for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
-		if (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_VOLUME &&
-		    sw_streq(c->mounts[i]->source, name))
+		if ((c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_VOLUME ||
+		     c->mounts[i]->project != NULL) &&
+		    member_contains(name, c->mounts[i]->source))
 			return true;
 	return false;
 }
@@ -183,11 +185,17 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	const struct store_object *object = NULL;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
-	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : ref;
+	sw_autofree char *parsed = member_parse_name(ref);
+	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : parsed;
 	const Pb__Service *keeper = keeper_of(c, name);
 	sw_autofree char *tie_name =
 		keeper != NULL ? tie_name_for_anonymous_volumes(keeper->id) : NULL;
 
+	if (*name == '/' && !member_name_is_valid(name))
+		return sw_fail(err, SW_EINVAL,
+			       "%.200s is a path on a host, which Swarm never deletes: to drop its "
+			       "record, use \"swarmctl volume forget\"",
+			       ref);
 	if (rc == 0 || rc == SW_ENOTFOUND) {
 		int in_use_rc =
 			ctl_check_volume_unused(c, name, err) ?: volumes_discard(tx, name, err);
@@ -208,18 +216,93 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 	return 0;
 }
 
+/* Whether a task waits for the copy, but its constraints keep it away from the copy's node. */
+static bool is_out_of_bounds(const struct control *c, const Pb__VolumeCopy *copy)
+{
+	const Pb__Node *n = store_node(c->env.store, copy->node_id);
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t;
+	     n != NULL && (t = store_next_node_task(c->env.store, 0, &it)) != NULL;) {
+		const Pb__Service *s = store_service(c->env.store, t->service_id);
+
+		if (task_counts_as_replica(t) &&
+		    tie_hold_on_slot(s, t->slot, copy->name) != HOLD_NONE &&
+		    !sched_task_may_stay_on_node(s->spec->task, n))
+			return true;
+	}
+	return false;
+}
+
+/* A copy that another service still runs on keeps its record, though it stops nobody any more. */
+static bool has_running_user(const struct control *c, const Pb__VolumeCopy *copy)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t;
+	     (t = store_next_node_task(c->env.store, copy->node_id, &it)) != NULL;)
+		if (task_counts_as_replica(t) && copy_has_user(copy, t->service_id, t->slot) &&
+		    tie_hold_on_slot(store_service(c->env.store, t->service_id), t->slot,
+				     copy->name) != HOLD_NONE)
+			return true;
+	return false;
+}
+
+static bool is_obstacle(const struct control *c, const Pb__VolumeCopy *copy)
+{
+	if (is_on_unavailable_node(c, copy) || is_left_behind(c, copy))
+		return true;
+	return holders_are_heeded(c->env.store) && !has_running_user(c, copy) &&
+	       (is_out_of_bounds(c, copy) ||
+		held_data_is_missing(store_node(c->env.store, copy->node_id), copy->name));
+}
+
+/* Marks the nodes' own claims too, or the tasks would go on waiting for them. */
+static size_t forget_claims(const struct control *c, struct store_tx *tx, const char *name)
+{
+	struct store_iter it = {0};
+	size_t n_forgotten = 0;
+
+	for (const struct store_object *o;
+	     (o = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__HeldData *item = held_data_find((const Pb__Node *)o, name);
+		const Pb__VolumeCopy *copy = copies_find(tx, name, o->id);
+
+		if (item != NULL && !item->is_gone && (copy == NULL || is_out_of_bounds(c, copy)))
+			n_forgotten += holders_set_forgotten(tx, o->id, name, true);
+	}
+	return n_forgotten;
+}
+
 int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	const char *ref = ((const Pb__Ref *)m)->ref;
-	sw_autofree char *name = member_parse_name(ref);
+	sw_autofree char *name = member_parse_name(((const Pb__Ref *)m)->ref);
+	sw_autofree char *shown = member_display_name(name);
+	size_t n_records = remove_copy_records(c, tx, name, is_obstacle);
 
 	(void)reply;
-	if (remove_copy_records(c, tx, name, is_on_unavailable_node) +
-		    remove_copy_records(c, tx, name, is_left_behind) ==
-	    0)
+	if (n_records + forget_claims(c, tx, name) == 0)
 		return sw_fail(err, SW_ENOTFOUND,
 			       "%s \"%s\" has no data on any node that is down, drained or paused",
-			       tie_noun(name), name);
+			       tie_noun(name), shown);
+	return 0;
+}
+
+int ctl_check_copy_unused(const struct control *c, const char *name, uint64_t node_id,
+			  struct sw_error *err)
+{
+	struct store_tx *tx = store_tx_new(c->env.store, 0);
+	const Pb__VolumeCopy *copy = copies_find(tx, name, node_id);
+	bool is_used = copy != NULL && !copy->unchanged &&
+		       (copy->group_id != 0 || copy_firmest_hold(tx, copy) != HOLD_NONE);
+	sw_autofree char *shown = member_display_name(name);
+
+	store_tx_free(tx);
+	if (is_used)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"that node has the copy of %s that tasks use: remove it without --node",
+			shown);
 	return 0;
 }

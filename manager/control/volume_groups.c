@@ -5,6 +5,7 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/msg_escape.h"
+#include "proto/volume_group.h"
 
 enum { REPORT_MAX_BYTES = 64 << 10 };
 
@@ -20,6 +21,13 @@ int ctl_tx_for_volume_promote(struct control *c, struct store_tx *tx, const Prot
 {
 	return volumes_promote(tx, leader_get_scheduler(c->env.leader),
 			       (const Pb__VolumePromoteRequest *)m, (Pb__VolumeReply *)reply, err);
+}
+
+int ctl_tx_for_volume_adopt(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
+{
+	return volumes_adopt(tx, leader_get_scheduler(c->env.leader),
+			     (const Pb__VolumeAdoptRequest *)m, (Pb__VolumeReply *)reply, err);
 }
 
 int ctl_tx_for_volume_backup(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -66,11 +74,41 @@ void ctl_volume_progress_fini(struct control *c)
 	ordered_map_fini(&c->volume_progress);
 }
 
+static const Pb__VolumeGroup *find_followed_group(const struct store *s,
+						  const Pb__VolumeStatusRequest *r)
+{
+	const Pb__VolumeGroup *g = store_volume_group(s, r->group_id);
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     g == NULL && r->operation_id != 0 &&
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;)
+		if (group_operation((const Pb__VolumeGroup *)o)->id == r->operation_id)
+			g = (const Pb__VolumeGroup *)o;
+	return g;
+}
+
+/* A group that was made for a restore goes when the restore fails, and takes the error with it. */
+static const char *find_last_failure(const struct store *s, uint64_t group_id)
+{
+	const char *message = "";
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_EVENT, &it)) != NULL;) {
+		const Pb__Event *e = (const Pb__Event *)o;
+
+		if (e->object_id == group_id && sw_ends_with(e->action, "_failed"))
+			message = e->message;
+	}
+	return message;
+}
+
 void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct control *c = arg;
-	const Pb__VolumeGroup *g =
-		store_volume_group(c->env.store, ((const Pb__VolumeStatusRequest *)m)->group_id);
+	const Pb__VolumeStatusRequest *r = (const Pb__VolumeStatusRequest *)m;
+	const Pb__VolumeGroup *g = find_followed_group(c->env.store, r);
 	sw_automsg Pb__VolumeStatusReply *reply = msg_new(&pb__volume_status_reply__descriptor);
 
 	if (g != NULL) {
@@ -80,6 +118,8 @@ void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		volumes_describe(c->env.store, g, reply);
 		reply->n_bytes = p != NULL && p->transition == g->transition ? p->n_bytes : 0;
 	}
+	if (g == NULL || g->n_members == 0)
+		msg_set_str(&reply->last_event, find_last_failure(c->env.store, r->group_id));
 	rpc_stream_reply(s, &reply->base);
 }
 

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/generic_resources.h"
+#include "proto/held_data.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
 
@@ -51,6 +52,8 @@ static size_t count_empty_entries(const Pb__NodeDescription *d)
 		n_empty += *d->privileges[i] == 0;
 	for (size_t i = 0; i < d->n_kept_ports; i++)
 		n_empty += d->kept_ports[i]->service_id == 0;
+	for (size_t i = 0; d->data != NULL && i < d->data->n_items; i++)
+		n_empty += d->data->items[i]->key == 0;
 	return n_empty;
 }
 
@@ -65,6 +68,10 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 			       reported->resources->n_generic, GENERIC_RESOURCES_MAX);
 	if (reported->resources != NULL && reported->resources->block_io != NULL)
 		return sw_fail(err, SW_EINVAL, "a host's resources can't include I/O limits");
+	if (reported->data != NULL &&
+	    (reported->data->n_items > HELD_DATA_MAX || reported->data->is_outdated))
+		return sw_fail(err, SW_EINVAL,
+			       "this host's list of volumes is too long or outdated");
 	/*
 	 * The size check below would let thousands of empty list entries through, because they take
 	 * almost no space when serialized. Decoding the description later would then exceed

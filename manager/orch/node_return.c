@@ -32,7 +32,7 @@ static bool may_have_started(const Pb__Task *t)
 	       (t->state != PB__TASK_STATE__TASK_REJECTED || t->running_ms != 0);
 }
 
-/* After a promotion, the returning node's copy of a volume is no longer the one to write to. */
+/* After a promotion or a restore, even in place, the task's copy is not the one to write to. */
 static bool has_lost_its_data(const struct service_view *v, const Pb__Task *t)
 {
 	sw_auto(ties) struct ties ties = ties_of_slot(v->service, t->slot);
@@ -46,7 +46,8 @@ static bool has_lost_its_data(const struct service_view *v, const Pb__Task *t)
 			const Pb__VolumeGroup *g =
 				store_tx_get(v->tx, PB__KIND__KIND_VOLUME_GROUP, c->group_id);
 
-			if (g != NULL && group_home_id(g) != t->node_id)
+			if (g != NULL && (group_home_id(g) != t->node_id ||
+					  group_operation(g)->stopped_ms >= t->created_ms))
 				return true;
 		}
 	}

@@ -8,12 +8,14 @@
 #include "base/str.h"
 #include "manager/overview/internal.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/volumes/status.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/service_state.h"
+#include "proto/volume_group.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -349,8 +351,20 @@ static void add_notices_for_data_left_behind(struct reply_builder *b)
 		problem_add_detail(problem,
 				   "The command below dismisses this, and deletes no files.");
 		free(problem->command);
-		problem->command = tie_forget_command(c->name);
+		problem->command = tie_command("forget", c->name);
 	}
+}
+
+static void add_notice_for_rival(void *builder, const Pb__Service *s, const Pb__VolumeCopy *used,
+				 const Pb__Node *rival)
+{
+	Pb__Problem *problem = insert_service_problem(builder, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
+						      rival->state_ms, "has other data", "explain");
+	sw_autofree char *name = member_display_name(used->name);
+
+	problem_add_detail(problem, "%s also has a %s \"%s\", which the service does not use.",
+			   rival->description->hostname, tie_noun(used->name), name);
+	problem_add_detail(problem, "The command below compares the copies.");
 }
 
 static void add_volume_problem(void *builder, const struct volume_alert *alert)
@@ -593,6 +607,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	for (size_t i = 0; i < b->overview->services.n_items; i++)
 		add_service_problems(b, &b->verdicts[i]);
 	add_notices_for_data_left_behind(b);
+	holders_list_rivals(b->overview->store, add_notice_for_rival, b);
 	volumes_list_alerts(b->overview->store, b->context->now_ms, add_volume_problem, b);
 	add_notice_for_kept_ports(b);
 	if (r->n_problems > PROBLEMS_MAX)

@@ -2,10 +2,12 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/sched/holders.h"
 #include "manager/store/events.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
+#include "proto/volume_group.h"
 
 /* The ID is never 0. */
 static uint64_t volume_copy_id(const char *name, uint64_t node_id)
@@ -73,7 +75,8 @@ const Pb__Service *copy_left_behind_by(const struct store *s, const Pb__VolumeCo
 	uint64_t slot;
 
 	if (c->n_users > 0 || c->unchanged || dot == NULL ||
-	    !sw_parse_u64(dot + 1, UINT32_MAX, &slot))
+	    !sw_parse_u64(dot + 1, UINT32_MAX, &slot) ||
+	    held_data_is_missing(store_node(s, c->node_id), c->name))
 		return NULL;
 	name = sw_strndup(c->last_user, (size_t)(dot - c->last_user));
 	service = (const Pb__Service *)store_find_by_name(s, PB__KIND__KIND_SERVICE, name);
@@ -161,6 +164,8 @@ static void add_user(const struct sighting *s, const char *name, uint64_t copy_i
 		store_tx_create(s->tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
 	c->last_used_ms = store_tx_now(s->tx);
+	if (!is_unchanged)
+		holders_set_forgotten(s->tx, c->node_id, name, false);
 	msg_set_str(&c->last_user, slot_name);
 	if (copy_has_user(c, s->service->id, s->task->slot))
 		return;
@@ -332,9 +337,9 @@ void copies_forget_deleted_services(struct store_tx *tx)
 	}
 }
 
-bool copies_has_record(const struct store_tx *tx, const char *name, uint64_t node_id)
+const Pb__VolumeCopy *copies_find(const struct store_tx *tx, const char *name, uint64_t node_id)
 {
-	return store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, volume_copy_id(name, node_id)) != NULL;
+	return store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, volume_copy_id(name, node_id));
 }
 
 Pb__VolumeCopy *copies_record_unused(struct store_tx *tx, const char *name, uint64_t node_id)
@@ -397,6 +402,20 @@ void copies_move_group(struct store_tx *tx, uint64_t from_id, uint64_t to_id, ui
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, it.key.first);
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
 		store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
+	}
+}
+
+void copies_split_group(struct store_tx *tx, uint64_t from_id, const Pb__VolumeGroup *to)
+{
+	sw_auto(ordered_map) struct ordered_map ids = list_copies_of_group(tx, from_id);
+
+	for (struct ordered_map_iter it = ordered_map_begin(&ids); ordered_map_next(&it) != NULL;) {
+		const Pb__VolumeCopy *c =
+			store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, it.key.first);
+
+		if (group_find_member(to, c->name) != NULL)
+			((Pb__VolumeCopy *)store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, c->id))
+				->group_id = to->id;
 	}
 }
 

@@ -40,8 +40,8 @@ void copies_record_found(struct store_tx *tx, const Pb__Service *service, const 
 /** Removes the records of anonymous volumes for the services that the transaction deletes. */
 void copies_forget_deleted_services(struct store_tx *tx);
 
-/** Whether the node has a copy named `name`. */
-bool copies_has_record(const struct store_tx *tx, const char *name, uint64_t node_id);
+/** Returns the record of the node's copy named `name`, or NULL. */
+const Pb__VolumeCopy *copies_find(const struct store_tx *tx, const char *name, uint64_t node_id);
 /** Records a copy that no task has used, and returns it for editing. */
 Pb__VolumeCopy *copies_record_unused(struct store_tx *tx, const char *name, uint64_t node_id);
 
@@ -49,4 +49,6 @@ Pb__VolumeCopy *copies_record_unused(struct store_tx *tx, const char *name, uint
 const Pb__VolumeGroup *copies_find_group(const struct store_tx *tx, const char *name);
 /** Gives the copies of one group to another, or to the same one, and puts them on the node. */
 void copies_move_group(struct store_tx *tx, uint64_t from_id, uint64_t to_id, uint64_t node_id);
+/** Gives to the group `to` those copies of another group that are among its members. */
+void copies_split_group(struct store_tx *tx, uint64_t from_id, const Pb__VolumeGroup *to);
 void copies_forget_group(struct store_tx *tx, uint64_t group_id);

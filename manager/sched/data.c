@@ -7,7 +7,8 @@
  * exceptions. Data with a soft hold counts only on a node that can take the task. And if the
  * service's placement constraints exclude the home, the task is placed elsewhere.
  *
- * A VolumeGroup overrides all of this: a task that uses one of its members runs where it says.
+ * A VolumeGroup overrides all of this: a task that uses one of its members runs where it says. The
+ * nodes' disks have the last word (holders.c).
  */
 #include "base/buf.h"
 #include "base/date.h"
@@ -15,6 +16,7 @@
 #include "base/str.h"
 #include "manager/sched/companions.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
@@ -332,46 +334,77 @@ static struct home_node describe_best(const struct home_search *search)
 	return home;
 }
 
-/* Returns the commands that get a task out of waiting for its data, or NULL if there are none. */
-static char *suggest_ways_out(const struct home_node *h)
+static void suggest_promotion(const Pb__VolumeGroup *g, const char *name, struct sw_buf *b)
 {
-	sw_autofree char *forget = h->is_recorded ? tie_forget_command(h->volume) : NULL;
-	sw_autofree char *name = forget != NULL ? member_display_name(h->volume) : NULL;
-	struct sw_buf b = SW_BUF_INIT(4096);
+	const Pb__GroupMirror *standby = group_find_standby(g);
+	sw_autofree char *promote = tie_command("promote", name),
+			 *restore = tie_command("restore", name);
 
-	if (forget == NULL)
-		return NULL;
-	if (h->group != NULL && group_has_complete_mirror(h->group))
-		sw_buf_addf(&b, "To go on from its standby, run: swarmctl volume promote %s. ",
-			    name);
-	if (h->group != NULL && group_backup(h->group)->instant_ms != 0)
-		sw_buf_addf(&b, "To go on from a backup, run: swarmctl volume restore %s. ", name);
+	if (group_has_complete_mirror(g))
+		sw_buf_addf(b, "To go on from %s, run: %s. ",
+			    standby != NULL && standby->instant_ms != 0
+				    ? "its standby"
+				    : "an older copy on another node",
+			    promote);
+	if (group_backup(g)->instant_ms != 0)
+		sw_buf_addf(b, "To go on from a backup, run: %s. ", restore);
+}
+
+/* Returns the commands that help a task whose data is out of reach. The caller frees the result. */
+static char *suggest_ways_out(const struct sched *s, const struct home_node *h)
+{
+	sw_autofree char *forget = tie_command("forget", h->volume);
+	struct sw_buf b = SW_BUF_INIT(16384);
+
+	holders_suggest_adoption(s, h->volume, h->node_id, &b);
+	if (h->group != NULL)
+		suggest_promotion(h->group, h->volume, &b);
 	sw_buf_addf(&b, "To start with an empty %s elsewhere, run: %s",
 		    *h->volume == '/' ? "directory" : "volume", forget);
 	return sw_buf_take(&b);
 }
 
+/* A node that tasks have written on is adopted. One that has only a mirror is promoted. */
+static char *describe_newer_data(const struct sched *s, const struct home_node *h)
+{
+	const struct node_info *n = node_info_get(s, h->group->newer->node_id);
+	const char *hostname = n != NULL ? node_info_hostname(n) : "a removed node";
+	bool is_live =
+		n != NULL && holders_are_heeded(s->store) &&
+		held_data_epoch(held_data_find(n->node, h->volume)) >= h->group->newer->epoch;
+	sw_autofree char *command = tie_command(is_live ? "adopt" : "promote", h->volume);
+
+	if (is_live)
+		return sw_asprintf("%s has newer data on %s. To go on with it, run: %s %s",
+				   h->subject, hostname, command, hostname);
+	return sw_asprintf("%s has newer data on another node, and %s has a mirror of it. If that "
+			   "node is lost, run: %s",
+			   h->subject, hostname, command);
+}
+
 static char *find_obstacle(const struct home_search *search, const struct home_node *h)
 {
 	const struct node_info *n = node_info_get(search->sched, h->node_id);
-	sw_autofree char *ways_out = suggest_ways_out(h), *name = member_display_name(h->volume);
+	sw_autofree char *advice = NULL;
 
-	if (n == NULL)
-		return sw_asprintf("%s was on a node that has been removed. %s", h->subject,
-				   ways_out);
 	if (h->group->newer != NULL)
-		return sw_asprintf(
-			"%s has newer data on another node: run \"swarmctl volume promote %s\"",
-			h->subject, name);
+		return describe_newer_data(search->sched, h);
+	if (n == NULL) {
+		advice = suggest_ways_out(search->sched, h);
+		return sw_asprintf("%s was on a node that has been removed. %s", h->subject,
+				   advice);
+	}
 	if (*h->group->problem != 0 && group_is_established(h->group) &&
-	    h->node_id == h->group->primary_id)
+	    h->node_id == h->group->primary_id) {
+		advice = suggest_ways_out(search->sched, h);
 		return sw_asprintf("%s is missing on %s. %s", h->subject, node_info_hostname(n),
-				   ways_out);
-	if (is_excluded_by_constraints(search->sched, search->group, n))
-		return sw_asprintf("%s is on %s, which its constraints exclude. To bring it along, "
-				   "run: swarmctl volume move %s",
-				   h->subject, node_info_hostname(n), name);
-	return NULL;
+				   advice);
+	}
+	if (!is_excluded_by_constraints(search->sched, search->group, n))
+		return NULL;
+	advice = tie_command("move", h->volume);
+	return sw_asprintf("%s is on %s, which its constraints exclude. To bring it along, run: %s",
+			   h->subject, node_info_hostname(n), advice);
 }
 
 /* Returns false if none of the task's own data belongs to a VolumeGroup. */
@@ -415,8 +448,10 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 		return (struct home_node){0};
 	c = companions_find(tx, g->service, g->revision->task, t);
 	has_groups = store_count(s->store, PB__KIND__KIND_VOLUME_GROUP) > 0;
-	if (has_groups && find_home_of_group(&search, &home))
+	if (has_groups && find_home_of_group(&search, &home)) {
+		holders_check_home(s, tx, g, t, &c.members[0].ties, /* is_firm */ true, &home);
 		return home;
+	}
 	for (size_t i = 0; i < c.n && (has_groups || search.best.affinity < AFFINITY_UNUSED_COPY);
 	     i++)
 		for (size_t k = 0; k < c.members[i].ties.n; k++)
@@ -424,7 +459,11 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 	for (size_t i = 0; c.n > 1 && i < c.n && search.best.affinity <= AFFINITY_COMPANION_TASK;
 	     i++)
 		consider_tasks(&search, &c.members[i], placed, n_placed);
-	return search.best.tie != NULL ? describe_best(&search) : (struct home_node){0};
+	if (search.best.tie != NULL)
+		home = describe_best(&search);
+	holders_check_home(s, tx, g, t, &c.members[0].ties,
+			   /* is_firm */ search.best.affinity > AFFINITY_UNUSED_SOFT_COPY, &home);
+	return home;
 }
 
 void home_node_fini(struct home_node *h)
@@ -484,8 +523,26 @@ char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, failed_filter_index);
-	sw_autofree char *ways_out = suggest_ways_out(h);
+	bool is_up = n->node->state == PB__NODE_STATE__NODE_READY;
+	sw_autofree char *advice = NULL;
 
+	/* Giving up the data is no advice for a node that lacks room: the data is not the obstacle. */
+	if (h->is_recorded && !is_up) {
+		advice = suggest_ways_out(s, h);
+	} else if (h->is_recorded) {
+		sw_autofree char *move = tie_command("move", h->volume),
+				 *forget = tie_command("forget", h->volume);
+		struct sw_buf b = SW_BUF_INIT(16384);
+
+		if (member_name_is_valid(h->volume) &&
+		    !sw_streq(tie_noun(h->volume), "anonymous volume"))
+			sw_buf_addf(&b, "To take the data to another node, run: %s", move);
+		if (n->node->spec->availability != PB__AVAILABILITY__ACTIVE)
+			sw_buf_addf(&b, "%sTo start with an empty %s elsewhere, run: %s",
+				    b.len > 0 ? ". " : "",
+				    *h->volume == '/' ? "directory" : "volume", forget);
+		advice = b.len > 0 ? sw_buf_take(&b) : NULL;
+	}
 	return sw_asprintf("%s is on %s, which %s%s%s", h->subject, node_info_hostname(n), problem,
-			   ways_out != NULL ? ". " : "", ways_out ?: "");
+			   advice != NULL ? ". " : "", advice ?: "");
 }

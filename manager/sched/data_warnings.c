@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/sched/companions.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/msg.h"
 
@@ -58,6 +59,20 @@ static bool check_slot_reaches_data(struct review *r, const struct task_group *g
 
 		if (n == NULL)
 			continue;
+		/* See holders_check_home. */
+		bool will_wait = holders_are_heeded(r->sched->store) &&
+				 g->service->spec->replicas == 1 &&
+				 held_data_find(n->node, ties.items[i].name) != NULL;
+
+		if (is_excluded_by_constraints(r->sched, g, n) && will_wait) {
+			sw_autofree char *move = tie_command("move", ties.items[i].name);
+
+			warn(r, g->service,
+			     sw_asprintf("the placement constraints exclude %s, which holds %s, so "
+					 "the service will wait until you run: %s",
+					 node_info_hostname(n), tie, move));
+			return true;
+		}
 		if (is_excluded_by_constraints(r->sched, g, n)) {
 			warn(r, g->service,
 			     sw_asprintf("the placement constraints exclude %s, which holds %s, so "
@@ -70,9 +85,11 @@ static bool check_slot_reaches_data(struct review *r, const struct task_group *g
 		if (first_node != NULL && first_node != n) {
 			warn(r, g->service,
 			     sw_asprintf("its %s is on %s, but its %s is on %s, so the service "
-					 "will start without one of them",
+					 "will %s",
 					 first, node_info_hostname(first_node), tie,
-					 node_info_hostname(n)));
+					 node_info_hostname(n),
+					 will_wait ? "wait until you move one of them"
+						   : "start without one of them"));
 			return true;
 		}
 		if (first_node == NULL) {

@@ -192,7 +192,10 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 									       n->reserved_memory)
 							      : 0;
 		}
-		if (f == NULL && home.volume != NULL && home.node_id != n->id) {
+		if (f == NULL && home.obstacle != NULL &&
+		    (home.node_id == 0 || home.node_id == n->id)) {
+			result.reason = "would fit, but the task waits for its data";
+		} else if (f == NULL && home.volume != NULL && home.node_id != n->id) {
 			result.reason = "does not have the task's data";
 			sw_buf_addf(&detail, "%s %s", tie_noun(home.volume), home.volume);
 		} else if (f == NULL && home.node_id != 0 && home.node_id != n->id) {

@@ -10,6 +10,7 @@
 #include "base/ordered_map.h"
 #include "manager/sched/constraint.h"
 #include "manager/sched/sched.h"
+#include "proto/local_data.h"
 
 enum {
 	/*
@@ -47,6 +48,8 @@ struct sched {
 	struct ordered_map failures; /* (revision, node) -> struct recent_failures */
 	/* (service, task) -> committed Pb__Task waiting to be placed */
 	struct ordered_map waiting_tasks;
+	/* (held_data_key, node) -> node_info; key 0 stands for an inventory that is outdated */
+	struct ordered_map holders;
 	/* set when a waiting task may now fit, for example because resources were freed */
 	bool must_retry_waiting_tasks;
 	uint64_t next_turn;       /* the service ID at which the next pass begins */
@@ -173,6 +176,22 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 				      const struct task_group *g, const Pb__Task *t,
 				      Pb__Task *const *placed, size_t n_placed);
 void home_node_fini(struct home_node *h);
+
+/* holders.c */
+/** Call this when a node changes. Either version may be NULL. */
+void holders_on_node_changed(struct sched *s, struct node_info *n, const Pb__Node *before,
+			     const Pb__Node *after);
+/**
+ * Holds what the records say against what the nodes have. If the task would start without its
+ * data, this gives it another home, or an obstacle. `is_firm` is false if it has no reason to stay.
+ */
+void holders_check_home(const struct sched *s, const struct store_tx *tx,
+			const struct task_group *g, const Pb__Task *t, const struct ties *ties,
+			bool is_firm, struct home_node *home);
+/** Appends the advice to adopt a copy, if a ready node has one that the records don't lead to. */
+void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t home_id,
+			      struct sw_buf *b);
+
 /**
  * Binds a sidecar's task to tasks of its anchors, and returns their node (sidecars.c). If the task
  * must wait, returns 0 and sets *ret_reason, which the caller frees.

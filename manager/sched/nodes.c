@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/http_route.h"
+#include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
@@ -55,6 +56,7 @@ static void sched_clear(struct sched *s)
 	ordered_map_fini(&s->service_task_counts);
 	ordered_map_fini(&s->family_task_counts);
 	ordered_map_fini(&s->waiting_tasks);
+	ordered_map_fini(&s->holders);
 }
 
 void sched_free(struct sched *s)
@@ -327,6 +329,7 @@ static void add_node(struct sched *s, const Pb__Node *node)
 	n->node = node;
 	ordered_map_set(&s->nodes, ordered_map_id_key(node->id), n);
 	ordered_map_set(&s->nodes_by_load, ordered_map_pair_key(0, node->id), n);
+	holders_on_node_changed(s, n, NULL, node);
 	mark_load_stale(s, n);
 }
 
@@ -335,6 +338,8 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 	struct node_info *n = node_info_get(s, before != NULL ? before->id : after->id);
 
 	s->must_retry_waiting_tasks = true;
+	if (n != NULL)
+		holders_on_node_changed(s, n, before, after);
 	if (after == NULL) {
 		if (n == NULL)
 			return;
@@ -370,7 +375,9 @@ static void forget_failures(struct sched *s, uint64_t revision_id)
 static bool group_affects_placement(const Pb__VolumeGroup *old, const Pb__VolumeGroup *g)
 {
 	return old->transition != g->transition || !sw_streq(old->problem, g->problem) ||
-	       group_has_complete_mirror(old) != group_has_complete_mirror(g);
+	       group_has_complete_mirror(old) != group_has_complete_mirror(g) ||
+	       group_is_established(old) != group_is_established(g) ||
+	       (g->newer != NULL && !msg_equal(&old->newer->base, &g->newer->base));
 }
 
 void sched_on_change(struct sched *s, const struct store_change *c)

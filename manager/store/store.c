@@ -519,6 +519,12 @@ const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *
 	return c;
 }
 
+const Pb__VolumeCopy *store_next_volume_copy_by_key(const struct store *s, uint64_t key,
+						    struct store_iter *it)
+{
+	return (const Pb__VolumeCopy *)next_by_key(s, PB__KIND__KIND_VOLUME_COPY, 0, key, it);
+}
+
 const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
 					struct store_iter *it)
 {

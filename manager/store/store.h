@@ -175,6 +175,9 @@ const struct store_object *store_next_after(const struct store *s, Pb__Kind kind
 /** Iterates over the copies of the local volume `name`, one for each node that has it. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it);
+/** Likewise, for the name that has this held_data_key. */
+const Pb__VolumeCopy *store_next_volume_copy_by_key(const struct store *s, uint64_t key,
+						    struct store_iter *it);
 /**
  * These functions iterate over the tasks of a service or a node, in ID order. Node ID 0 selects the
  * unplaced tasks.

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/volumes/reconcile.h"
 
 struct groups {
@@ -73,6 +74,24 @@ static void mark_groups_of_service(struct groups *groups, const Pb__Service *s)
 	}
 }
 
+/* Only data with a stamp can be newer than a group's. */
+static void mark_groups_of_held_data(struct groups *groups, const Pb__Node *old, const Pb__Node *n)
+{
+	const Pb__DataInventory *inventory = held_data_of(n);
+
+	if (msg_equal(&held_data_of(old)->base, &inventory->base))
+		return;
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		struct store_iter it = {0};
+
+		for (const Pb__VolumeCopy *c;
+		     inventory->items[i]->lineage != 0 &&
+		     (c = store_next_volume_copy_by_key(groups->store, inventory->items[i]->key,
+							&it)) != NULL;)
+			mark(&groups->dirty_groups, c->group_id);
+	}
+}
+
 static bool node_has_changed(const Pb__Node *old, const Pb__Node *n)
 {
 	return old == NULL || n == NULL || old->state != n->state ||
@@ -93,11 +112,16 @@ void groups_on_change(struct groups *groups, const struct store_change *c)
 			mark(&groups->dirty_groups, ((const Pb__VolumeCopy *)c->old)->group_id);
 	} else if (c->kind == PB__KIND__KIND_STACK) {
 		groups->must_check_all_copies |= has_policies(c->old) || has_policies(c->new);
-	} else if (c->kind == PB__KIND__KIND_SERVICE && c->new != NULL &&has_groups) {
-		mark_groups_of_service(groups, (const Pb__Service *)c->new);
+	} else if (c->kind == PB__KIND__KIND_SERVICE && has_groups) {
+		if (c->old != NULL) /* it may have been all that held a group together */
+			mark_groups_of_service(groups, (const Pb__Service *)c->old);
+		if (c->new != NULL)
+			mark_groups_of_service(groups, (const Pb__Service *)c->new);
 	} else if (c->kind == PB__KIND__KIND_NODE && has_groups) {
 		groups->must_check_all_groups |=
 			node_has_changed((const Pb__Node *)c->old, (const Pb__Node *)c->new);
+		mark_groups_of_held_data(groups, (const Pb__Node *)c->old,
+					 (const Pb__Node *)c->new);
 	}
 }
 
@@ -157,6 +181,32 @@ static bool wind_up(struct group_view *v)
 	return g->n_discarded == 0 || g->n_mirrors == 0;
 }
 
+/*
+ * Managers that have gone back to older state give no duty to the node that has the data by now, so
+ * only its inventory tells. What tasks have written to beats a mirror of the same epoch.
+ */
+static void look_for_newer_data(const struct groups *groups, const struct store_tx *tx,
+				Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; holders_are_heeded(groups->store) && i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+
+		for (const Pb__Node *n = NULL;
+		     (n = holders_next(groups->sched, m->name, n)) != NULL;) {
+			const Pb__HeldData *item = held_data_find(n, m->name);
+			uint64_t epoch = held_data_epoch(item);
+
+			if (item->lineage != m->lineage || epoch <= m->epoch ||
+			    (g->newer != NULL && epoch < g->newer->epoch) ||
+			    !holders_has_claim(tx, n, m->name))
+				continue;
+			g->newer = g->newer ?: msg_new(&pb__newer_epoch__descriptor);
+			g->newer->node_id = n->id;
+			g->newer->epoch = epoch;
+		}
+	}
+}
+
 static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t id)
 {
 	sw_automsg Pb__VolumeGroup *g = row_load(tx, id);
@@ -184,6 +234,8 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 			row_remove_at(g->mirrors, &g->n_mirrors, i);
 	if (g->newer != NULL && store_node(groups->store, g->newer->node_id) == NULL)
 		msg_free(&take_ptr(&g->newer)->base);
+	look_for_newer_data(groups, tx, g);
+	members_split_if_apart(tx, g);
 	members_gather_group(tx, g, &v.gathering);
 	if (g->n_members > 0)
 		upkeep_reconcile(&v);

@@ -1,9 +1,11 @@
 #include "manager/volumes/members.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/companions.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "proto/project_mount.h"
 #include "proto/task_state.h"
 
@@ -19,7 +21,8 @@ static const Pb__Mount *mount_of_user(const struct store_tx *tx, const Pb__Volum
 	sw_auto(ties) struct ties ties = {0};
 	const struct tie *tie;
 
-	if (s == NULL || s->removing)
+	/* What a one-off container happens to mount does not belong together for that. */
+	if (s == NULL || s->removing || s->one_off)
 		return NULL;
 	ties = ties_of_slot(s, c->users[i]->slot);
 	tie = ties_find(&ties, c->name);
@@ -112,24 +115,12 @@ static void add_policy(Pb__VolumePolicy *sum, const Pb__VolumePolicy *p)
 	sum->max_pause_ms = shorter_period(sum->max_pause_ms, p->max_pause_ms);
 }
 
-static const Pb__VolumeCopy *copy_on_node(const struct store_tx *tx, const char *name,
-					  uint64_t node_id)
-{
-	struct copy_iter it = {0};
-	const Pb__VolumeCopy *c;
-
-	while ((c = copies_next(tx, name, &it)) != NULL && c->node_id != node_id)
-		;
-	return c;
-}
-
 static void gather_ties(const struct store_tx *tx, const struct ties *ties, struct gathering *x)
 {
 	for (size_t i = 0; i < ties->n; i++) {
-		const Pb__VolumeCopy *c =
-			ties->items[i].hold != HOLD_NONE
-				? copy_on_node(tx, ties->items[i].name, x->node_id)
-				: NULL;
+		const Pb__VolumeCopy *c = ties->items[i].hold != HOLD_NONE
+						  ? copies_find(tx, ties->items[i].name, x->node_id)
+						  : NULL;
 
 		if (c == NULL || c->unchanged)
 			continue;
@@ -167,6 +158,8 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 			c = companions_find(tx, s, s->spec->task,
 					    &(Pb__Task){.slot = x->copies[i]->users[k]->slot});
 			for (size_t j = 0; j < c.n; j++) {
+				if (c.members[j].service->one_off)
+					continue;
 				if (j > 0 && runs_elsewhere(tx, c.members[j].service, x->node_id))
 					continue;
 				append(&x->services, &x->n_services, c.members[j].service);
@@ -235,7 +228,7 @@ void members_gather_group(const struct store_tx *tx, const Pb__VolumeGroup *g,
 {
 	*ret = (struct gathering){.node_id = g->primary_id};
 	for (size_t i = 0; i < g->n_members; i++) {
-		const Pb__VolumeCopy *c = copy_on_node(tx, g->members[i]->name, g->primary_id);
+		const Pb__VolumeCopy *c = copies_find(tx, g->members[i]->name, g->primary_id);
 
 		if (c != NULL)
 			append(&ret->copies, &ret->n_copies, c);
@@ -265,8 +258,8 @@ static Pb__VolumeGroup *new_group(const struct store_tx *tx, const char *name, u
 	return g;
 }
 
-/* No mirror has the new member yet, so none holds an instant of the whole group. */
-static void add_member(Pb__VolumeGroup *g, Pb__GroupMember *owned_member)
+/* No mirror has the new member yet. Each stays good for the others until its next update. */
+static void add_member(const struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember *owned_member)
 {
 	for (size_t i = g->n_members; i-- > 0;)
 		if (member_contains(owned_member->name, g->members[i]->name))
@@ -277,8 +270,14 @@ static void add_member(Pb__VolumeGroup *g, Pb__GroupMember *owned_member)
 			g->discarded[i] = g->discarded[--g->n_discarded];
 		}
 	msg_add(&g->members, &g->n_members, owned_member);
-	for (size_t i = 0; i < g->n_mirrors; i++)
-		g->mirrors[i]->instant_ms = 0;
+	for (size_t i = 0; i < g->n_mirrors; i++) {
+		Pb__GroupMirror *m = g->mirrors[i];
+
+		if (!holders_are_heeded(store_tx_get_store(tx)) || m->n_lacks >= MEMBERS_MAX)
+			m->instant_ms = 0;
+		else if (m->instant_ms != 0 && !group_mirror_lacks(m, owned_member->name))
+			msg_add_str(&m->lacks, &m->n_lacks, owned_member->name);
+	}
 	if (g->state != PB__GROUP_STATE__GROUP_STEADY && *g->operation->error == 0)
 		msg_set_str(&g->operation->error, "its tasks have begun to use another volume");
 }
@@ -290,6 +289,22 @@ static Pb__GroupMember *new_member(const struct store_tx *tx, const char *name)
 	msg_set_str(&m->name, name);
 	m->lineage = row_new_token(tx, ~sw_hash_str(name));
 	return m;
+}
+
+/*
+ * Data that has been in a group which the managers have forgotten keeps its lineage, so that newer
+ * copies of it are still recognized. Other data joins in the group's epoch.
+ */
+static void take_over_stamp(const struct store_tx *tx, const Pb__VolumeGroup *g, Pb__GroupMember *m)
+{
+	const Pb__HeldData *item =
+		held_data_find(store_tx_get(tx, PB__KIND__KIND_NODE, g->primary_id), m->name);
+
+	m->epoch = g->n_members > 0 && g->members[0]->epoch > 0 ? g->members[0]->epoch : 1;
+	if (held_data_epoch(item) != 0) {
+		m->lineage = item->lineage;
+		m->epoch = item->epoch;
+	}
 }
 
 static bool can_merge(const Pb__VolumeGroup *g)
@@ -305,11 +320,17 @@ static bool can_merge(const Pb__VolumeGroup *g)
 static void merge(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeGroup *other)
 {
 	for (size_t i = 0; i < other->n_members; i++)
-		add_member(g, msg_clone_of(Pb__GroupMember, other->members[i]));
+		add_member(tx, g, msg_clone_of(Pb__GroupMember, other->members[i]));
 	for (size_t i = 0; i < other->n_mirrors; i++)
 		if (group_find_mirror(g, other->mirrors[i]->node_id) == NULL)
 			row_need_mirror(g, other->mirrors[i]->node_id)->keep_after_ms =
 				other->mirrors[i]->keep_after_ms;
+	if (other->operation != NULL &&
+	    other->state_ms > g->state_ms) { /* a client may follow it */
+		msg_free((ProtobufCMessage *)g->operation);
+		g->operation = msg_clone_of(Pb__GroupOperation, other->operation);
+		g->state_ms = other->state_ms;
+	}
 	copies_move_group(tx, other->id, g->id, g->primary_id);
 	store_tx_remove(tx, PB__KIND__KIND_VOLUME_GROUP, other->id);
 }
@@ -340,10 +361,10 @@ uint64_t members_unite(struct store_tx *tx, const struct gathering *x)
 			const Pb__Mount *mount = first_mount(tx, c);
 			Pb__GroupMember *m = new_member(tx, c->name);
 
-			m->epoch = 1;
+			take_over_stamp(tx, g, m);
 			if (mount != NULL && mount->project != NULL)
 				msg_set_str(&m->host_path, mount->project->host_path);
-			add_member(g, m);
+			add_member(tx, g, m);
 		}
 		((Pb__VolumeCopy *)store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, ids[i]))
 			->group_id = g->id;
@@ -352,11 +373,81 @@ uint64_t members_unite(struct store_tx *tx, const struct gathering *x)
 	return g->id;
 }
 
+void members_split(struct store_tx *tx, Pb__VolumeGroup *g, const bool *stays)
+{
+	sw_automsg Pb__VolumeGroup *part = msg_clone_with_unknown_fields(&g->base);
+
+	SW_ASSERT(g->state == PB__GROUP_STATE__GROUP_STEADY);
+	for (size_t i = g->n_members; i-- > 0;) {
+		Pb__VolumeGroup *without = stays[i] ? part : g;
+
+		row_remove_at(without->members, &without->n_members, i);
+	}
+	SW_ASSERT(g->n_members > 0);
+	if (part->n_members == 0)
+		return;
+	part->id = row_new_token(tx, g->id ^ sw_hash_str(part->members[0]->name));
+	msg_free((ProtobufCMessage *)take_ptr(&part->operation));
+	msg_free((ProtobufCMessage *)take_ptr(&part->newer));
+	while (part->n_discarded > 0)
+		free(part->discarded[--part->n_discarded]);
+	if (part->backup != NULL)
+		part->backup->is_running = false;
+	copies_split_group(tx, g->id, part);
+	row_save(tx, part);
+}
+
+/* Marks the members that are used together with member `first`. Returns false if none is in use. */
+static bool mark_used_with(const struct store_tx *tx, const Pb__VolumeGroup *g, size_t first,
+			   bool *marks)
+{
+	sw_auto(gathering) struct gathering x = {.node_id = g->primary_id};
+	const Pb__VolumeCopy *c = copies_find(tx, g->members[first]->name, g->primary_id);
+
+	if (c != NULL)
+		append(&x.copies, &x.n_copies, c);
+	gather_from_copies(tx, &x);
+	for (size_t i = 0; i < g->n_members; i++)
+		for (size_t k = 0; k < x.n_copies; k++)
+			marks[i] |= member_contains(g->members[i]->name, x.copies[k]->name);
+	return x.is_mounted;
+}
+
+/*
+ * A copy knows its users only once their tasks have started, so one member may lead to another but
+ * not back. Both directions count, or the halves would be merged again at once.
+ */
+void members_split_if_apart(struct store_tx *tx, Pb__VolumeGroup *g)
+{
+	size_t n = g->n_members, first = n;
+	sw_autofree bool *links = sw_new_n(bool, n *n), *stays = sw_new_n(bool, n);
+
+	if (n < 2 || !can_merge(g) || !group_is_established(g))
+		return;
+	for (size_t i = n; i-- > 0;)
+		if (mark_used_with(tx, g, i, links + i * n))
+			first = i;
+	if (first == n) /* as between `down` and `up` */
+		return;
+	stays[first] = true;
+	for (bool has_grown = true; has_grown;) {
+		has_grown = false;
+		for (size_t i = 0; i < n * n; i++)
+			if (links[i] && stays[i / n] != stays[i % n])
+				has_grown = stays[i / n] = stays[i % n] = true;
+	}
+	members_split(tx, g, stays);
+	if (g->n_members < n)
+		row_add_event(tx, g, "split",
+			      "it is no longer used together with %zu other volume%s",
+			      n - g->n_members, n - g->n_members == 1 ? "" : "s");
+}
+
 uint64_t members_create_empty(struct store_tx *tx, const char *name, uint64_t node_id)
 {
 	sw_automsg Pb__VolumeGroup *g = new_group(tx, name, node_id);
 
-	add_member(g, new_member(tx, name));
+	add_member(tx, g, new_member(tx, name));
 	g->members[0]->origin = PB__ORIGIN__ORIGIN_NONE;
 	copies_record_unused(tx, name, node_id)->group_id = g->id;
 	row_save(tx, g);
@@ -368,7 +459,7 @@ bool members_drop_unrecorded(const struct store_tx *tx, Pb__VolumeGroup *g)
 	size_t n_before = g->n_members;
 
 	for (size_t i = g->n_members; i-- > 0;) {
-		const Pb__VolumeCopy *c = copy_on_node(tx, g->members[i]->name, g->primary_id);
+		const Pb__VolumeCopy *c = copies_find(tx, g->members[i]->name, g->primary_id);
 
 		if (c == NULL || c->group_id != g->id)
 			row_remove_at(g->members, &g->n_members, i);
@@ -428,7 +519,7 @@ uint64_t members_choose_node(const struct store_tx *tx, const struct sched *sche
 				 sw_hash((uint64_t[]){g->id, o->id}, 2 * sizeof(uint64_t)) >> 1;
 
 		for (size_t i = 0; i < g->n_members; i++)
-			if (copy_on_node(tx, g->members[i]->name, o->id) != NULL)
+			if (copies_find(tx, g->members[i]->name, o->id) != NULL)
 				score = 1;
 		if (o->id != g->primary_id && score > best_score &&
 		    members_check_node(tx, sched, g, x, (const Pb__Node *)o, NULL) == 0) {
@@ -479,7 +570,7 @@ bool members_task_has_unrecorded_data(const struct store_tx *tx, const Pb__Task 
 	ties = ties_of_task(store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id), r->task, t);
 	for (size_t i = 0; i < ties.n; i++)
 		if (ties.items[i].hold == HOLD_HARD && ties.items[i].kind != TIE_ANONYMOUS &&
-		    copy_on_node(tx, ties.items[i].name, t->node_id) == NULL)
+		    copies_find(tx, ties.items[i].name, t->node_id) == NULL)
 			return true;
 	return false;
 }

@@ -26,6 +26,13 @@ void gathering_fini(struct gathering *x);
 
 /** Creates, extends or merges groups, so that one holds all of `x`, and returns its ID. */
 uint64_t members_unite(struct store_tx *tx, const struct gathering *x);
+/**
+ * Gives the members of a steady group for which `stays` is false to a new group, with the same
+ * mirrors and policy. At least one must stay. The caller saves `g`.
+ */
+void members_split(struct store_tx *tx, Pb__VolumeGroup *g, const bool *stays);
+/** Splits off the members that no service uses together with the others any more. */
+void members_split_if_apart(struct store_tx *tx, Pb__VolumeGroup *g);
 /** Creates a group for a volume that a restore is going to bring to the node. */
 uint64_t members_create_empty(struct store_tx *tx, const char *name, uint64_t node_id);
 /** Whether a stack has a policy for the copy. */

@@ -3,13 +3,14 @@
  *
  *	move:       COPYING -> CLOSING ----> steady on the target, in the next epoch
  *	restore:    UNPACKING -> COPYING --> likewise
- *	promotion:  PROMOTING -------------> likewise
+ *	promotion:  PROMOTING -------------> likewise; so is an adoption
  *
  * Any failure before that last step leads back to steady on the old primary.
  */
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/volumes/reconcile.h"
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };
@@ -46,70 +47,142 @@ static void protect_other_branches(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
 	const Pb__GroupMirror *promoted = group_find_mirror(g, g->operation->target_id);
-	int64_t fork_ms = group_is_restoring(g) || promoted == NULL || g->newer != NULL
+	bool brings_other_data = group_is_restoring(g) || g->operation->is_adoption;
+	int64_t fork_ms = brings_other_data || promoted == NULL || g->newer != NULL
 				  ? 1
 				  : promoted->instant_ms + (promoted->instant_ms == 0);
 
-	if (group_is_restoring(g) && row_primary_can_serve(v->store, g) && group_is_established(g))
+	if (brings_other_data && row_primary_can_serve(v->store, g) && group_is_established(g))
 		return;
 	for (size_t i = 0; i < g->n_mirrors; i++) {
 		Pb__GroupMirror *m = g->mirrors[i];
 
-		if ((m->node_id != g->operation->target_id || group_is_restoring(g)) &&
+		if ((m->node_id != g->operation->target_id || brings_other_data) &&
 		    (m->keep_after_ms == 0 || m->keep_after_ms > fork_ms))
 			m->keep_after_ms = fork_ms;
 	}
 }
 
-static void begin_epoch(Pb__VolumeGroup *g, Pb__Origin origin)
+/* Kept data is put back for each member that has some under the operation's suffix. */
+static void choose_adopted_data(struct group_view *v, Pb__GroupMember *m)
 {
+	const Pb__GroupOperation *op = v->g->operation;
+	const Pb__Node *target = store_node(v->store, op->target_id);
+	const Pb__HeldData *item = held_data_find(target, m->name);
+	sw_autofree char *kept = sw_asprintf("%s%s", m->name, op->kept_suffix);
+
+	m->origin = PB__ORIGIN__ORIGIN_FOUND;
+	if (*op->kept_suffix != 0 && held_data_has_files(held_data_find(target, kept))) {
+		const Pb__VolumeCopy *record = copies_find(v->tx, kept, op->target_id);
+
+		m->origin = PB__ORIGIN__ORIGIN_KEPT;
+		msg_set_str(&m->kept_name, kept);
+		if (record != NULL)
+			store_tx_remove(v->tx, PB__KIND__KIND_VOLUME_COPY, record->id);
+	} else if (held_data_epoch(item) != 0) {
+		m->lineage = item->lineage;
+	}
+}
+
+/*
+ * Other copies of the same lineage must give way, and must not look newer afterward. Unrelated data
+ * under the name stays where it is: the operator has seen it, and chosen.
+ */
+static void displace_other_copies(struct group_view *v, Pb__GroupMember *m)
+{
+	for (const Pb__Node *n = NULL; (n = holders_next(v->sched, m->name, n)) != NULL;) {
+		const Pb__HeldData *item = held_data_find(n, m->name);
+		bool is_related = item->lineage == m->lineage;
+
+		if (is_related && held_data_epoch(item) > m->epoch)
+			m->epoch = held_data_epoch(item);
+		if (n->id == v->g->operation->target_id || n->id == v->g->primary_id)
+			continue;
+		if (is_related)
+			row_need_mirror(v->g, n->id)->was_primary = true;
+		else
+			holders_set_forgotten(v->tx, n->id, m->name, true);
+	}
+}
+
+static void choose_origins(struct group_view *v)
+{
+	Pb__VolumeGroup *g = v->g;
+	const Pb__GroupMirror *mirror = group_find_mirror(g, g->operation->target_id);
+
 	for (size_t i = 0; i < g->n_members; i++) {
 		Pb__GroupMember *m = g->members[i];
 
-		m->epoch = (g->newer != NULL && g->newer->epoch > m->epoch ? g->newer->epoch
-									   : m->epoch) +
-			   1;
-		m->origin = origin;
-		m->is_established = false;
-		msg_set_str(&m->restored_from, "");
+		msg_set_str(&m->kept_name, "");
+		if (g->operation->is_adoption) {
+			choose_adopted_data(v, m);
+			displace_other_copies(v, m);
+		} else if (group_is_restoring(g)) {
+			m->origin = PB__ORIGIN__ORIGIN_RESTORE;
+		} else if (g->newer != NULL) {
+			m->origin = PB__ORIGIN__ORIGIN_NEWEST;
+		} else if (g->state == PB__GROUP_STATE__GROUP_PROMOTING &&
+			   group_mirror_lacks(mirror, m->name)) {
+			m->origin = PB__ORIGIN__ORIGIN_EMPTY;
+		} else {
+			m->origin = PB__ORIGIN__ORIGIN_MIRROR;
+		}
+	}
+}
+
+/* All members get the same epoch, so that what one command replaces is kept under one suffix. */
+static void begin_epoch(Pb__VolumeGroup *g)
+{
+	uint64_t latest = g->newer != NULL ? g->newer->epoch : 0;
+
+	for (size_t i = 0; i < g->n_members; i++)
+		latest = g->members[i]->epoch > latest ? g->members[i]->epoch : latest;
+	for (size_t i = 0; i < g->n_members; i++) {
+		g->members[i]->epoch = latest + 1;
+		g->members[i]->is_established = false;
+		msg_set_str(&g->members[i]->restored_from, "");
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&g->newer));
 	msg_set_str(&g->problem, "");
+}
+
+static const char *action_of(const Pb__VolumeGroup *g)
+{
+	if (g->state == PB__GROUP_STATE__GROUP_CLOSING)
+		return "move";
+	if (group_is_restoring(g))
+		return "restore";
+	return g->operation->is_adoption ? "adopt" : "promote";
 }
 
 static void switch_primary(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
 	Pb__GroupOperation *op = g->operation;
-	bool is_move = g->state == PB__GROUP_STATE__GROUP_CLOSING,
-	     is_restore = group_is_restoring(g);
+	bool is_move = g->state == PB__GROUP_STATE__GROUP_CLOSING;
+	bool had_data = g->members[0]->origin != PB__ORIGIN__ORIGIN_NONE;
 	Pb__GroupMirror *m = group_find_mirror(g, op->target_id);
 	const Pb__Node *target = store_node(v->store, op->target_id);
 
-	row_add_event(v->tx, g,
-		      is_move      ? "move"
-		      : is_restore ? "restore"
-				   : "promote",
-		      "now on %s", row_node_name(v->store, op->target_id));
+	row_add_event(v->tx, g, action_of(g), "now on %s", row_node_name(v->store, op->target_id));
 	if (!is_move) {
 		op->stopped_ms = v->now_ms;
 		stop_tasks_on(v, g->primary_id);
 		protect_other_branches(v);
 	}
+	choose_origins(v);
 	if (m != NULL) {
 		m->is_standby = m->was_primary = false;
 		m->instant_ms = m->expires_ms = m->handed_over_ms = 0;
 	}
-	if (op->target_id != g->primary_id && g->members[0]->origin != PB__ORIGIN__ORIGIN_NONE) {
+	if (op->target_id != g->primary_id && had_data) {
 		m = row_need_mirror(g, g->primary_id);
 		m->was_primary = true;
 		m->handed_over_ms = is_move ? op->stopped_ms : 0;
 		m->expires_ms = is_move ? v->now_ms + MIRROR_LIFETIME_MS : 0;
 		m->instant_ms = 0;
 	}
-	begin_epoch(g, is_restore         ? PB__ORIGIN__ORIGIN_RESTORE
-		       : g->newer != NULL ? PB__ORIGIN__ORIGIN_NEWEST
-					  : PB__ORIGIN__ORIGIN_MIRROR);
+	begin_epoch(g);
 	if (target != NULL && target->description != NULL && target->description->platform != NULL)
 		msg_set_str(&g->arch, target->description->platform->arch);
 	g->primary_id = op->target_id;

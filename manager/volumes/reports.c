@@ -6,7 +6,6 @@
 #include "manager/volumes/row.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
-#define EPOCH_MAX (1ULL << 48)
 
 static void set_text(char **field, const char *text)
 {
@@ -20,12 +19,10 @@ static void record_kept(struct store_tx *tx, const Pb__VolumeGroup *g, const Pb_
 {
 	for (size_t i = 0; i < r->n_kept && i < KEPT_PER_MEMBER_MAX * g->n_members; i++) {
 		sw_autofree char *name = sw_strdup(r->kept[i]), *shown = member_display_name(name);
-		char *suffix = strstr(name, ".kept-");
+		char *suffix = (char *)member_kept_suffix(name);
 
-		for (char *later; suffix != NULL && (later = strstr(suffix + 1, ".kept-")) != NULL;)
-			suffix = later;
 		if (suffix == NULL || !member_name_is_valid(name) || strlen(suffix) > 40 ||
-		    copies_has_record(tx, name, r->node_id))
+		    copies_find(tx, name, r->node_id) != NULL)
 			continue;
 		*suffix = 0;
 		if (group_find_member(g, name) == NULL)
@@ -76,6 +73,8 @@ static void record_mirror(Pb__VolumeGroup *g, Pb__GroupMirror *m, const Pb__Volu
 								  : now_ms;
 	if (!r->is_settled)
 		return;
+	while (m->n_lacks > 0 && (!r->lacks_members || m->instant_ms == 0))
+		free(m->lacks[--m->n_lacks]);
 	m->was_primary = false;
 	m->handed_over_ms = m->keep_after_ms = 0;
 	if (r->_pause_case != 0) {
@@ -112,7 +111,7 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 	record_backup(tx, g, r);
 	if (r->transition == g->transition) {
 		if (r->newer_epoch > (g->newer != NULL ? g->newer->epoch : 0) &&
-		    r->newer_epoch < EPOCH_MAX) {
+		    r->newer_epoch < GROUP_EPOCH_MAX) {
 			g->newer = g->newer ?: msg_new(&pb__newer_epoch__descriptor);
 			g->newer->node_id = r->node_id;
 			g->newer->epoch = r->newer_epoch;

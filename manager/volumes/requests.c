@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/store/access.h"
 #include "manager/volumes/members.h"
 #include "proto/service_state.h"
@@ -24,7 +25,7 @@ static int load_group(struct store_tx *tx, const char *volume, Pb__VolumeGroup *
 	return rc;
 }
 
-static int check_is_steady(const struct store *s, const Pb__VolumeGroup *g, struct sw_error *err)
+int volumes_check_is_steady(const struct store *s, const Pb__VolumeGroup *g, struct sw_error *err)
 {
 	sw_autofree char *name = member_display_name(g->members[0]->name);
 
@@ -36,9 +37,8 @@ static int check_is_steady(const struct store *s, const Pb__VolumeGroup *g, stru
 		       row_node_name(s, g->operation->target_id), name);
 }
 
-/* Checks that no container would keep using the data, or keep a member of another group here. */
-static int check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGroup *g,
-				struct sw_error *err)
+int volumes_check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				 struct sw_error *err)
 {
 	const struct store *store = store_tx_get_store(tx);
 	struct store_iter it = {0};
@@ -68,7 +68,7 @@ static int pick_node(const struct store_tx *tx, const struct sched *sched, const
 		     const char *ref, uint64_t *ret_id, struct sw_error *err)
 {
 	sw_auto(gathering) struct gathering x = {0};
-	const struct store_object *n = NULL;
+	const Pb__Node *n = NULL;
 	int rc;
 
 	members_gather_group(tx, g, &x);
@@ -79,15 +79,14 @@ static int pick_node(const struct store_tx *tx, const struct sched *sched, const
 			       : sw_fail(err, SW_EPRECOND,
 					 "no other node can take its tasks: name one to see why");
 	}
-	if ((rc = store_find_by_id_or_name(store_tx_get_store(tx), PB__KIND__KIND_NODE, ref, &n,
-					   err)) != 0)
+	if ((rc = row_find_node(store_tx_get_store(tx), ref, &n, err)) != 0)
 		return rc;
 	*ret_id = n->id;
-	return members_check_node(tx, sched, g, &x, (const Pb__Node *)n, err);
+	return members_check_node(tx, sched, g, &x, n, err);
 }
 
-static void begin_operation(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupState state,
-			    uint64_t target_id, Pb__VolumeReply *reply)
+void volumes_begin_operation(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupState state,
+			     uint64_t target_id, Pb__VolumeReply *reply)
 {
 	uint64_t id = row_new_token(tx, g->id ^ group_operation(g)->id);
 
@@ -130,14 +129,14 @@ static int check_all_data_moves(const struct store_tx *tx, const Pb__VolumeGroup
 static int begin_move(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t target_id,
 		      Pb__VolumeReply *reply, struct sw_error *err)
 {
-	int rc = check_tasks_can_stop(tx, g, err);
+	int rc = volumes_check_tasks_can_stop(tx, g, err);
 
 	if (rc != 0)
 		return rc;
 	/* Any other mirror is written to directly from now on. */
 	if (!group_mirror_is_protected(g, target_id))
 		row_need_mirror(g, target_id)->instant_ms = 0;
-	begin_operation(tx, g, PB__GROUP_STATE__GROUP_COPYING, target_id, reply);
+	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_COPYING, target_id, reply);
 	row_save(tx, g);
 	return 0;
 }
@@ -156,10 +155,9 @@ static int check_primary_can_serve(const struct store *s, const Pb__VolumeGroup 
 
 static bool names_node(const struct store *s, const char *ref, uint64_t node_id)
 {
-	const struct store_object *n = NULL;
+	const Pb__Node *n = NULL;
 
-	return *ref == 0 || (store_find_by_id_or_name(s, PB__KIND__KIND_NODE, ref, &n, NULL) == 0 &&
-			     n->id == node_id);
+	return *ref == 0 || (row_find_node(s, ref, &n, NULL) == 0 && n->id == node_id);
 }
 
 int volumes_move(struct store_tx *tx, const struct sched *sched, const Pb__VolumeMoveRequest *r,
@@ -186,7 +184,7 @@ int volumes_move(struct store_tx *tx, const struct sched *sched, const Pb__Volum
 		reply->operation_id = g->operation->id;
 		return 0;
 	}
-	if ((rc = check_is_steady(s, g, err)) != 0 ||
+	if ((rc = volumes_check_is_steady(s, g, err)) != 0 ||
 	    (*r->node != 0 && names_node(s, r->node, g->primary_id)))
 		return rc;
 	rc = check_primary_can_serve(s, g, err)
@@ -219,27 +217,52 @@ static const Pb__GroupMirror *find_best_mirror(const struct store_tx *tx, const 
 	return best;
 }
 
-static char *ask_about_promotion(const struct store *s, const Pb__VolumeGroup *g,
-				 const Pb__GroupMirror *m, int64_t now_ms)
+static char *ask_about_newer_data(const struct store *s, const Pb__VolumeGroup *g)
 {
-	const char *primary = row_node_name(s, g->primary_id);
+	const Pb__Node *n = store_node(s, g->newer->node_id);
+	const char *name = row_node_name(s, g->newer->node_id);
+	bool is_mirror = held_data_of(n)->is_complete &&
+			 held_data_epoch(held_data_find(n, g->members[0]->name)) < g->newer->epoch;
+
+	return sw_asprintf(
+		"%s has newer data than the managers remember. %sWhat %s has is kept as "
+		"another volume.\nPromote %s?",
+		name,
+		is_mirror ? "But it is only a mirror: the node that had the latest writes is "
+			    "out of reach. "
+			  : "",
+		row_node_name(s, g->primary_id), name);
+}
+
+static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				 const Pb__GroupMirror *m)
+{
+	const struct store *s = store_tx_get_store(tx);
+	const char *primary = row_node_name(s, g->primary_id), *name = row_node_name(s, m->node_id);
+	sw_auto(gathering) struct gathering x = {0};
+	struct sw_buf b = SW_BUF_INIT(65536);
 	char instant[32];
 
-	if (m == NULL)
-		return sw_asprintf(
-			"%s has newer data than the managers remember. What %s has is kept "
-			"as another volume.\nPromote %s?",
-			row_node_name(s, g->newer->node_id), primary,
-			row_node_name(s, g->newer->node_id));
 	sw_time_rfc3339(m->instant_ms, instant);
-	return sw_asprintf(
-		"%s %s. The copy on %s lacks all writes after %.10s %.8s UTC, %s ago.\n"
-		"If %s still has the data, it is kept there as another volume. Promote %s?",
-		primary,
-		*g->problem != 0 ? "has lost the data"
-				 : "is out of reach, and may still be running its tasks",
-		row_node_name(s, m->node_id), instant, instant + 11,
-		age_text(now_ms - m->instant_ms).text, primary, row_node_name(s, m->node_id));
+	sw_buf_addf(&b, "%s %s. The copy on %s lacks all writes after %.10s %.8s UTC, %s ago.\n",
+		    primary,
+		    *g->problem != 0 ? "has lost the data"
+				     : "is out of reach, and may still be running its tasks",
+		    name, instant, instant + 11, age_text(store_tx_now(tx) - m->instant_ms).text);
+	for (size_t i = 0; i < g->n_members; i++) {
+		sw_autofree char *member = member_display_name(g->members[i]->name);
+
+		if (group_mirror_lacks(m, g->members[i]->name))
+			sw_buf_addf(&b, "%s was added after that, and may start empty.\n", member);
+	}
+	members_gather_group(tx, g, &x);
+	if (x.other_data != NULL)
+		sw_buf_addf(&b, "%s will start without its %s %s, which has no standby.\n",
+			    x.other_data->last_user, tie_noun(x.other_data->name),
+			    x.other_data->name);
+	sw_buf_addf(&b, "If %s still has the data, it is kept there as another volume. Promote %s?",
+		    primary, name);
+	return sw_buf_take(&b);
 }
 
 int volumes_promote(struct store_tx *tx, const struct sched *sched,
@@ -250,7 +273,7 @@ int volumes_promote(struct store_tx *tx, const struct sched *sched,
 	const Pb__GroupMirror *m = NULL;
 	int rc = load_group(tx, r->volume, &g, err);
 
-	if (g == NULL || (rc = check_is_steady(s, g, err)) != 0)
+	if (g == NULL || (rc = volumes_check_is_steady(s, g, err)) != 0)
 		return rc;
 	reply->group_id = g->id;
 	if (g->newer == NULL && (m = find_best_mirror(tx, g, err)) == NULL)
@@ -266,10 +289,11 @@ int volumes_promote(struct store_tx *tx, const struct sched *sched,
 	}
 	reply->node_id = m != NULL ? m->node_id : g->newer->node_id;
 	if (r->confirmed_node_id != reply->node_id) {
-		reply->question = ask_about_promotion(s, g, m, store_tx_now(tx));
+		reply->question =
+			m != NULL ? ask_about_promotion(tx, g, m) : ask_about_newer_data(s, g);
 		return 0;
 	}
-	begin_operation(tx, g, PB__GROUP_STATE__GROUP_PROMOTING, reply->node_id, reply);
+	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_PROMOTING, reply->node_id, reply);
 	row_save(tx, g);
 	return 0;
 }
@@ -378,7 +402,7 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 	int rc = volumes_find_target(tx, r->volume, r->target, &target, err)
 			 ?: load_group(tx, r->volume, &g, err);
 
-	if (g == NULL || (rc = check_is_steady(store_tx_get_store(tx), g, err)) != 0)
+	if (g == NULL || (rc = volumes_check_is_steady(store_tx_get_store(tx), g, err)) != 0)
 		return rc;
 	if (group_backup(g)->is_running)
 		return sw_fail(err, SW_EPRECOND, "%s is being backed up: try again afterward",
@@ -391,6 +415,22 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 }
 
 /* ---- restores ---- */
+
+/* A volume that was removed by mistake belongs where the rest of its group still is. */
+static uint64_t find_former_home(const struct store *s, const char *name, uint64_t default_id)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		for (size_t i = 0; g->n_members > 0 && i < g->n_discarded; i++)
+			if (sw_streq(g->discarded[i], name))
+				return g->primary_id;
+	}
+	return default_id;
+}
 
 static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
 				 uint64_t runner_id, Pb__VolumeGroup **ret, struct sw_error *err)
@@ -407,7 +447,9 @@ static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreReq
 	if (!member_name_is_valid(name) || !member_name_is_valid(old_name))
 		return sw_fail(err, SW_EINVAL,
 			       "\"%.100s\": expected a volume's name, or STACK:./PATH", volume);
-	*ret = row_load(tx, members_create_empty(tx, name, runner_id));
+	*ret = row_load(
+		tx, members_create_empty(
+			    tx, name, find_former_home(store_tx_get_store(tx), name, runner_id)));
 	msg_set_str(&(*ret)->members[0]->restored_from, old_name);
 	msg_set_str(&(*ret)->arch, "");
 	return 0;
@@ -428,13 +470,14 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 	rc = volumes_find_target(tx, r->volume, r->target, &target, err)
 		     ?: volumes_find_runner(s, target->spec, &runner, err)
 		     ?: load_group_to_restore(tx, r, runner->id, &g, err);
-	if (g == NULL || (rc = check_is_steady(s, g, err) ?: check_tasks_can_stop(tx, g, err)) != 0)
+	if (g == NULL || (rc = volumes_check_is_steady(s, g, err)
+				       ?: volumes_check_tasks_can_stop(tx, g, err)) != 0)
 		return rc;
 	if ((*r->node != 0 ||
 	     pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, &target_id, NULL) != 0) &&
 	    pick_node(tx, NULL, g, r->node, &target_id, err) != 0)
 		return sw_wrap(err, "can't restore %s", r->volume);
-	begin_operation(tx, g, PB__GROUP_STATE__GROUP_UNPACKING, target_id, reply);
+	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_UNPACKING, target_id, reply);
 	g->operation->unpacker_id = runner->id;
 	msg_set_str(&g->operation->backup_target, target->spec->name);
 	msg_set_str(&g->operation->snapshot, r->snapshot);
@@ -447,12 +490,20 @@ int volumes_discard(struct store_tx *tx, const char *name, struct sw_error *err)
 {
 	const Pb__VolumeGroup *stored = copies_find_group(tx, name);
 	sw_automsg Pb__VolumeGroup *g = stored != NULL ? row_load(tx, stored->id) : NULL;
-	int rc = g != NULL ? check_is_steady(store_tx_get_store(tx), g, err) : 0;
+	sw_auto(gathering) struct gathering x = {0};
+	int rc = g != NULL ? volumes_check_is_steady(store_tx_get_store(tx), g, err) : 0;
 
 	if (g == NULL || rc != 0)
 		return rc;
 	if (g->n_discarded < DISCARDED_MAX)
 		msg_add_str(&g->discarded, &g->n_discarded, name);
+	/* The policy outlasts `down` for the next `up`, but not the removal of the data. */
+	members_gather_group(tx, g, &x);
+	if (!x.is_mounted) {
+		msg_free((ProtobufCMessage *)take_ptr(&g->policy));
+		if (g->backup != NULL)
+			g->backup->next_ms = g->backup->due_ms = 0;
+	}
 	row_save(tx, g);
 	return 0;
 }

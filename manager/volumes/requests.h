@@ -12,12 +12,20 @@ int volumes_move(struct store_tx *tx, const struct sched *sched, const Pb__Volum
 int volumes_promote(struct store_tx *tx, const struct sched *sched,
 		    const Pb__VolumePromoteRequest *r, Pb__VolumeReply *reply,
 		    struct sw_error *err) SW_MUST_CHECK;
+/** Has the tasks use the data that a node holds, or data that it has kept (adopt.c). */
+int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__VolumeAdoptRequest *r,
+		  Pb__VolumeReply *reply, struct sw_error *err) SW_MUST_CHECK;
 int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__VolumeReply *reply,
 		    struct sw_error *err) SW_MUST_CHECK;
 int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__VolumeReply *reply,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Has the mirrors of a volume deleted. Call it before removing the volume's VolumeCopy. */
 int volumes_discard(struct store_tx *tx, const char *name, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Call this when the managers go back to older state. No task gets data until the nodes have said
+ * what they hold by now, and no operation goes on from where the records have it (distrust.c).
+ */
+void volumes_distrust_records(struct store_tx *tx);
 /** The report comes from a node, so it is not trusted. Its strings must have been escaped. */
 void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r);
 
@@ -32,3 +40,12 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 			  bool is_scheduled);
 /** Ends the run. `error` is empty if it has succeeded. */
 void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *error);
+
+/* Steps that the requests above share. */
+int volumes_check_is_steady(const struct store *s, const Pb__VolumeGroup *g,
+			    struct sw_error *err) SW_MUST_CHECK;
+/** Checks that no container would keep using the data, or keep a member of another group here. */
+int volumes_check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				 struct sw_error *err) SW_MUST_CHECK;
+void volumes_begin_operation(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupState state,
+			     uint64_t target_id, Pb__VolumeReply *reply);

@@ -120,6 +120,24 @@ void row_add_event(struct store_tx *tx, const Pb__VolumeGroup *g, const char *ac
 	events_add(tx, &rand, &(struct event){"volume", action, g->id, name, message});
 }
 
+int row_find_node(const struct store *s, const char *ref, const Pb__Node **ret,
+		  struct sw_error *err)
+{
+	const struct store_object *found = NULL;
+	int rc = store_find_by_id_or_name(s, PB__KIND__KIND_NODE, ref, &found, err);
+	struct store_iter it = {0};
+	size_t n_ready = 0;
+
+	for (const struct store_object *o;
+	     rc == SW_EINVAL && (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (row_node_is_ready(s, o->id) && sw_streq(row_node_name(s, o->id), ref)) {
+			found = o;
+			n_ready++;
+		}
+	*ret = (const Pb__Node *)found;
+	return n_ready == 1 ? 0 : rc;
+}
+
 const char *row_node_name(const struct store *s, uint64_t node_id)
 {
 	const struct store_object *n = store_get(s, PB__KIND__KIND_NODE, node_id);

@@ -22,6 +22,9 @@ void row_remove_at(void *items, size_t *n, size_t i);
 void row_add_event(struct store_tx *tx, const Pb__VolumeGroup *g, const char *action,
 		   const char *format, ...) __attribute__((format(printf, 4, 5)));
 
+/** Finds a node that is to get data. A host that has joined again wins over its former self. */
+int row_find_node(const struct store *s, const char *ref, const Pb__Node **ret,
+		  struct sw_error *err) SW_MUST_CHECK;
 const char *row_node_name(const struct store *s, uint64_t node_id);
 bool row_node_is_ready(const struct store *s, uint64_t node_id);
 /** Whether the primary is up, and has the data as far as anyone knows. */

@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/volumes/members.h"
+#include "proto/held_data.h"
 #include "proto/task_state.h"
 
 enum { BACKUP_MARGIN_MS = 3600 * 1000, STANDBY_MARGIN_MS = 30 * 1000, STANDBY_PERIODS = 3 };
@@ -93,7 +94,11 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 		      sw_asprintf("has newer data on %s",
 				  row_node_name(a->store, g->newer->node_id)),
 		      "the managers' state is older than that data, so no new task gets the volume",
-		      "promote", g->updated_ms);
+		      held_data_epoch(
+			      held_data_find(store_node(a->store, g->newer->node_id), name)) != 0
+			      ? "inspect"
+			      : "promote",
+		      g->updated_ms);
 	else if (*g->problem != 0)
 		alert(a, name,
 		      sw_asprintf("is not usable on %s", row_node_name(a->store, g->primary_id)),

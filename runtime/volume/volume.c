@@ -307,6 +307,15 @@ void vol_mark_used(struct vol_store *s, const char *name, const char *container_
 	pthread_mutex_unlock(&s->lock);
 }
 
+void vol_mark_unused(struct vol_store *s, const char *name, const char *container_id)
+{
+	sw_autofree char *key = sw_asprintf("%s\t%s", container_id, name);
+
+	pthread_mutex_lock(&s->lock);
+	sw_strmap_remove(&s->usage_records, key);
+	pthread_mutex_unlock(&s->lock);
+}
+
 void vol_release(struct vol_store *s, const char *container_id)
 {
 	size_t id_len = strlen(container_id);

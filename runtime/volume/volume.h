@@ -32,6 +32,8 @@ int vol_acquire(struct vol_store *s, const char *name, char *const *options,
  * calls this for the containers that already exist. Never blocks.
  */
 void vol_mark_used(struct vol_store *s, const char *name, const char *container_id);
+/** The reverse, for a volume that has no options. Never blocks. */
+void vol_mark_unused(struct vol_store *s, const char *name, const char *container_id);
 /**
  * Releases all of the container's volumes, and unmounts those that are no longer in use. May wait
  * for a file server.

@@ -1,7 +1,8 @@
 /*
  * Simulates a database with two volumes that is moved, mirrored, backed up, promoted and restored.
  * The store, the leader, the assigner and the nodes' plans are real. Agents and leaders restart, nodes
- * are cut off or lose their disks, and a pass may lose against a request.
+ * are cut off or lose their disks, and a pass may lose against a request. Kept data is put back, a
+ * one-off task mounts a stranger's volume too, and at the end the managers go back to older state.
  *
  * Each write makes a new version, whose parent is the one that it changed. A copy is one version.
  */
@@ -11,9 +12,11 @@
 #include "base/str.h"
 #include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
+#include "manager/sched/copies.h"
 #include "manager/volumes/requests.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
+#include "proto/held_data.h"
 #include "proto/msg.h"
 #include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
@@ -24,6 +27,7 @@
 
 enum { N_NODES = 4, N_MEMBERS = 2, N_TICKS = 2000, N_CALM_TICKS = 300, TICK_MS = 200 };
 enum { VERSIONS_MAX = 40000, EPOCHS_MAX = 400, KEPT_MAX = 4000, TASKS_MAX = 64, MANAGER_ID = 1 };
+enum { NAMED_KEPT_MAX = 6, SNAPSHOT_MAX_BYTES = 8 << 20 };
 #define REQUIRE(condition) require(condition, #condition, __LINE__)
 
 struct side {
@@ -37,6 +41,10 @@ struct copy {
 	unsigned version; /* 0 = empty */
 	uint64_t stamp_lineage, stamp_epoch;
 	struct side mirror, restored;
+	struct kept {
+		char name[32];
+		unsigned version;
+	} kept[NAMED_KEPT_MAX]; /* the first few; `name` is empty in a free entry */
 };
 
 struct task {
@@ -59,6 +67,7 @@ struct node {
 	Pb__VolumeReport report;
 	Pb__GroupBackup backup;
 	bool has_target;
+	uint64_t described; /* a hash of the inventory that the leader has been sent, or 0 */
 	struct side incoming[N_MEMBERS]; /* an update that has been read, but not applied */
 };
 
@@ -77,7 +86,10 @@ static struct world {
 		unsigned last_version;
 		bool began_with_move;
 	} epochs[EPOCHS_MAX];
-	unsigned n_moves, n_breaks;
+	unsigned n_moves, n_breaks, n_put_back, n_adopted;
+	uint8_t *snapshot; /* the managers' backup */
+	size_t snapshot_len;
+	unsigned must_include; /* once the managers are restored: the last write before that */
 } w;
 
 static void require(bool holds, const char *rule, int line)
@@ -124,10 +136,14 @@ static void note_epoch(void *arg, const struct store_change *c, uint64_t index)
 	uint64_t epoch;
 
 	(void)arg, (void)index;
+	/* Invariant 8: what a one-off task mounts is never changed along with the database. */
+	REQUIRE(c->kind != PB__KIND__KIND_VOLUME_GROUP || g == NULL ||
+		group_find_member(g, "stranger") == NULL);
 	if (c->kind != PB__KIND__KIND_VOLUME_GROUP || old == NULL || g == NULL ||
 	    (epoch = g->members[0]->epoch) == old->members[0]->epoch)
 		return;
-	REQUIRE(epoch < EPOCHS_MAX && epoch == old->members[0]->epoch + 1);
+	REQUIRE(epoch < EPOCHS_MAX && epoch > old->members[0]->epoch);
+	REQUIRE(epoch == old->members[0]->epoch + 1 || w.must_include != 0);
 	w.epochs[epoch].began_with_move = old->state == PB__GROUP_STATE__GROUP_CLOSING;
 	++*(w.epochs[epoch].began_with_move ? &w.n_moves : &w.n_breaks);
 }
@@ -169,6 +185,67 @@ static void make_request(int kind)
 		store_tx_free(tx);
 }
 
+static Pb__NodeDescription *describe(const struct node *n)
+{
+	sw_autofree char *text =
+		sw_asprintf("hostname: \"n%u\" address: \"192.0.2.%u\" format_version: %u "
+			    "resources { nano_cpus: "
+			    "1000000000 memory: 1000000000 } data { is_complete: true }",
+			    (unsigned)n->id, (unsigned)n->id, newest_supported_format);
+	Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, text);
+
+	for (size_t i = 0; i < N_MEMBERS; i++) {
+		const struct copy *c = &n->copies[i];
+		Pb__HeldData item = PB__HELD_DATA__INIT;
+
+		for (const struct kept *k = c->kept; k < c->kept + NAMED_KEPT_MAX; k++) {
+			item.key = held_data_key(k->name);
+			if (*k->name != 0)
+				msg_add(&d->data->items, &d->data->n_items, msg_clone(&item.base));
+		}
+		item.key = held_data_key(i == 0 ? "a" : "b");
+		item.is_empty = c->version == 0;
+		item.lineage = c->stamp_lineage;
+		item.epoch = c->stamp_epoch;
+		if (c->has_data)
+			msg_add(&d->data->items, &d->data->n_items, msg_clone(&item.base));
+	}
+	return d;
+}
+
+/* Returns false if the managers refuse. */
+static bool adopt(const char *node, const char *kept)
+{
+	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+	Pb__VolumeAdoptRequest r = PB__VOLUME_ADOPT_REQUEST__INIT;
+	struct sw_error err;
+
+	r.volume = "a";
+	r.node = (char *)node;
+	r.kept = (char *)kept;
+	if (volumes_adopt(tx, leader_get_scheduler(w.leader), &r, reply, &err) == 0) {
+		REQUIRE(*reply->question != 0 && store_tx_is_empty(tx)); /* it asks first */
+		r.confirmed_node_id = reply->node_id;
+		if (volumes_adopt(tx, leader_get_scheduler(w.leader), &r, reply, &err) == 0)
+			return commit(tx) == 0;
+	}
+	store_tx_free(tx);
+	return false;
+}
+
+/* The operator puts back a pair of kept copies that belong together, and that `volume ls` shows. */
+static void put_back(const struct node *n)
+{
+	int k = below(NAMED_KEPT_MAX);
+	const struct kept *a = &n->copies[0].kept[k], *b = &n->copies[1].kept[k];
+	sw_automsg Pb__NodeDescription *d = describe(n);
+
+	if (*a->name != 0 && sw_streq(a->name + 1, b->name + 1) && a->version == b->version &&
+	    msg_equal(&d->base, &store_node(w.store, n->id)->description->base))
+		w.n_put_back += adopt(d->hostname, a->name);
+}
+
 static void run_passes(bool has_faults)
 {
 	for (int i = 0; i < 3; i++) {
@@ -208,6 +285,24 @@ static void keep(size_t m, unsigned version)
 	w.kept[m][w.n_kept[m]++] = version;
 }
 
+static struct kept *find_kept(struct copy *c, const char *name)
+{
+	for (struct kept *k = c->kept; k < c->kept + NAMED_KEPT_MAX; k++)
+		if (sw_streq(k->name, name))
+			return k;
+	return NULL;
+}
+
+static void name_kept(struct copy *c, size_t m)
+{
+	struct kept *k = find_kept(c, "");
+	struct kept named = {.version = c->version};
+
+	snprintf(named.name, sizeof named.name, "%c.kept-%" PRIu64, "ab"[m], c -> stamp_epoch);
+	if (k != NULL && c->version != 0 && find_kept(c, named.name) == NULL)
+		*k = named;
+}
+
 static void take_step(struct node *n, size_t i, enum plan_step step)
 {
 	struct copy *c = &n->copies[i];
@@ -218,12 +313,24 @@ static void take_step(struct node *n, size_t i, enum plan_step step)
 	if (step == PLAN_STAMP) {
 		c->stamp_lineage = n->group->members[i]->lineage;
 		c->stamp_epoch = n->group->members[i]->epoch;
+		if (c->has_data)
+			w.epochs[c->stamp_epoch].last_version = c->version;
+	} else if (step == PLAN_ADOPT_KEPT) {
+		struct kept *k = find_kept(c, n->group->members[i]->kept_name);
+
+		REQUIRE(!c->has_data && k != NULL);
+		c->has_data = true;
+		w.epochs[c->stamp_epoch].last_version = c->version = k->version;
+		*k = (struct kept){0};
 	} else if (step == PLAN_CLEAR || step == PLAN_KEEP) {
 		REQUIRE(step == PLAN_KEEP || c->version == 0);
 		keep(i, c->version);
 		for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++)
 			t->writes_to_kept_data |= t->state == PB__TASK_STATE__TASK_RUNNING;
-		*c = (struct copy){.mirror = c->mirror, .restored = c->restored};
+		name_kept(c, i);
+		c->has_data = false;
+		c->version = 0;
+		c->stamp_lineage = c->stamp_epoch = 0;
 	} else if (step == PLAN_RETIRE) {
 		c->mirror = (struct side){{true, c->stamp_lineage, c->stamp_epoch,
 					   group_find_mirror(n->group, n->id)->handed_over_ms},
@@ -285,17 +392,25 @@ static void settle(struct node *n)
 	msg_free((ProtobufCMessage *)n->saved);
 	n->saved = msg_clone_of(Pb__VolumeGroup, n->group);
 	for (size_t i = 0; i < N_MEMBERS; i++) {
-		const struct copy *c = &n->copies[i];
-		const struct copy_facts facts = {c->has_data,      c->version != 0,
-						 c->stamp_lineage, c->stamp_epoch,
-						 c->mirror.state,  c->restored.state};
+		struct copy *c = &n->copies[i];
+		const char *kept_name = n->group->members[i]->kept_name;
+		const struct copy_facts facts = {c->has_data,
+						 c->version != 0,
+						 c->stamp_lineage,
+						 c->stamp_epoch,
+						 c->mirror.state,
+						 c->restored.state,
+						 *kept_name != 0 &&
+							 find_kept(c, kept_name) != NULL};
 		enum plan_step step = plan_next_step(n->group, n->group->members[i], n->id, &facts);
 
-		REQUIRE(step != PLAN_NEWER);
+		REQUIRE(step != PLAN_CREATE && (step != PLAN_NEWER || w.must_include != 0));
 		if (step == PLAN_DONE)
 			continue;
 		n->report.is_settled = false;
-		if (step == PLAN_MISSING)
+		if (step == PLAN_NEWER)
+			n->report.newer_epoch = plan_newest_epoch(n->group->members[i], &facts);
+		if (step == PLAN_MISSING || step == PLAN_NEWER)
 			n->report.problem = "missing";
 		else
 			take_step(n, i, step);
@@ -399,11 +514,18 @@ static void report(struct node *n)
 	n->report.node_id = n->id;
 	n->report.group_id = n->group->id;
 	n->report.transition = n->group->transition;
-	n->report.instant_ms = a->state.instant_ms == b->state.instant_ms ? a->state.instant_ms : 0;
+	plan_describe_instant(n->group, n->id,
+			      (const int64_t[]){a->state.instant_ms, b->state.instant_ms},
+			      &n->report);
 	n->report.backup = &n->backup;
 	REQUIRE(n->report.instant_ms == 0 || a->version == b->version); /* invariant 3 */
 	volumes_apply_report(tx, &n->report);
 	REQUIRE(commit(tx) == 0);
+	/* Invariant 9: a mirror that the managers offer for a promotion can be promoted. */
+	if (stored_group() != NULL && stored_group()->transition == n->group->transition &&
+	    n->report.is_settled && group_find_mirror(stored_group(), n->id) != NULL &&
+	    group_find_mirror(stored_group(), n->id)->instant_ms != 0)
+		REQUIRE(a->state.instant_ms != 0 && a->version == b->version);
 }
 
 /* ---- a node's tasks ---- */
@@ -443,6 +565,17 @@ static void write_once(struct node *n, const struct task *t)
 	epoch->writer_id = n->id;
 }
 
+/* Invariant 7: the disks outrank the records. */
+static void check_start(const struct node *n)
+{
+	for (const struct node *other = w.nodes; other < w.nodes + N_NODES; other++) {
+		bool is_ready = store_node(w.store, other->id)->state == PB__NODE_STATE__NODE_READY;
+
+		REQUIRE(n->copies[0].has_data || !is_ready || other->copies[0].version == 0);
+	}
+	REQUIRE(w.must_include == 0 || includes(n->copies[0].version, w.must_include));
+}
+
 static void run_tasks(struct node *n)
 {
 	for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++) {
@@ -454,6 +587,7 @@ static void run_tasks(struct node *n)
 			t->state = PB__TASK_STATE__TASK_SHUTDOWN;
 		} else if (has_agent(n) && !t->must_stop &&
 			   t->state == PB__TASK_STATE__TASK_READY && may_start(n)) {
+			check_start(n);
 			n->copies[0].has_data = n->copies[1].has_data = true;
 			t->state = PB__TASK_STATE__TASK_RUNNING;
 		}
@@ -485,6 +619,9 @@ static void apply_task(struct node *n, const Pb__Task *assigned)
 		REQUIRE(n->n_tasks < TASKS_MAX);
 		t = &n->tasks[n->n_tasks++];
 		*t = (struct task){assigned->id, false, PB__TASK_STATE__TASK_ACCEPTED};
+		if (assigned->state >=
+		    PB__TASK_STATE__TASK_STARTING) /* see task_end_if_forgotten */
+			t->state = PB__TASK_STATE__TASK_SHUTDOWN;
 	}
 	t->must_stop |= assigned->desired > PB__TASK_STATE__TASK_RUNNING;
 	if (t->state == PB__TASK_STATE__TASK_ACCEPTED &&
@@ -519,6 +656,19 @@ static void receive_assignments(struct node *n)
 		}
 }
 
+/* A change reaches the managers a little later, but always with the first message of a session. */
+static void send_description(struct node *n)
+{
+	sw_automsg Pb__NodeDescription *d = describe(n);
+	sw_autofree uint8_t *packed = NULL;
+	size_t len = msg_pack(&d->base, &packed);
+
+	if (n->described != 0 && (n->described == sw_hash(packed, len) || below(2) == 0))
+		return;
+	n->described = sw_hash(packed, len);
+	leader_record_description(w.leader, n->id, d);
+}
+
 static void run_node(struct node *n)
 {
 	if (n->down_ticks == 0)
@@ -526,7 +676,10 @@ static void run_node(struct node *n)
 	if (is_connected(n) != assigner_is_attached(w.assigner, n->id))
 		is_connected(n) ? assigner_attach(w.assigner, n->id, 0)
 				: assigner_detach(w.assigner, n->id);
+	if (!is_connected(n))
+		n->described = 0;
 	if (is_connected(n)) {
+		send_description(n);
 		leader_record_heartbeat(w.leader, n->id, w.mono_ms);
 		leader_record_network_applied_index(w.leader, n->id, w.index);
 		if (below(3) != 0)
@@ -588,8 +741,12 @@ static void inject_fault(void)
 	} else if (kind < 25) {
 		leader_end_term(w.leader);
 		leader_begin_term(w.leader, w.mono_ms);
+		for (n = w.nodes; n < w.nodes + N_NODES; n++)
+			n->described = 0;
 	} else if (kind < 26) {
 		w.now_ms += 25 * 3600 * 1000;
+	} else if (kind < 32) {
+		put_back(n);
 	}
 }
 
@@ -602,6 +759,10 @@ static void create(struct store_tx *tx, Pb__Kind kind, uint64_t id, const char *
 	object->id = id;
 	store_tx_create(tx, kind, object);
 }
+
+#define ONE_OFF_TASK                                                                          \
+	"task { container { image: \"du\" mounts { type: MOUNT_VOLUME source: \"a\" target: " \
+	"\"/a\" } mounts { type: MOUNT_VOLUME source: \"stranger\" target: \"/b\" } } }"
 
 static void create_cluster(void)
 {
@@ -638,6 +799,23 @@ static void create_cluster(void)
 	REQUIRE(commit(tx) == 0);
 }
 
+/* The record of a finished `run` that mounted the database's volume and another application's. */
+static void add_one_off(void)
+{
+	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
+	const Pb__VolumeCopy *a = store_next_volume_copy(w.store, "a", &(struct store_iter){0});
+	Pb__VolumeCopy *copies[] = {store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, a->id),
+				    copies_record_unused(tx, "stranger", a->node_id)};
+
+	create(tx, PB__KIND__KIND_REVISION, 2, "service_id: 2 " ONE_OFF_TASK);
+	create(tx, PB__KIND__KIND_SERVICE, 2,
+	       "one_off: true revision_id: 2 spec { name: \"du\" replicas: 0 " ONE_OFF_TASK " }");
+	for (size_t i = 0; i < SW_COUNT(copies); i++)
+		msg_add(&copies[i]->users, &copies[i]->n_users,
+			msg_text_read(&pb__volume_user__descriptor, "service_id: 2 slot: 1"));
+	REQUIRE(commit(tx) == 0);
+}
+
 static void tick(bool has_faults)
 {
 	w.now_ms += TICK_MS;
@@ -650,7 +828,7 @@ static void tick(bool has_faults)
 }
 
 /* Invariant 6. The operator promotes or restores if the data is missing, unless all copies are. */
-static void recover(void)
+static bool recover(void)
 {
 	const Pb__VolumeGroup *g = stored_group();
 
@@ -661,31 +839,110 @@ static void recover(void)
 	}
 	REQUIRE(g->state == PB__GROUP_STATE__GROUP_STEADY);
 	if (*g->problem != 0 && w.backup == 0 && !group_has_complete_mirror(g))
-		return;
+		return false;
 	REQUIRE(has_writer(&w.nodes[g->primary_id - 1]) && group_is_established(g));
 	REQUIRE(group_find_standby(g) != NULL &&
 		w.now_ms - group_find_standby(g)->instant_ms < 60000);
 	REQUIRE(!group_backup(g)->is_running);
+	return true;
+}
+
+static void start_manager(void)
+{
+	static struct store_watcher watcher;
+
+	watcher = (struct store_watcher){.on_change = note_epoch};
+	w.leader = leader_new(w.store, sw_rand_below(&w.rand, UINT32_MAX));
+	w.assigner = assigner_new(w.store);
+	store_watch(w.store, &watcher);
+}
+
+static void back_up_managers(void)
+{
+	struct store_snapshot *snapshot = store_snapshot_begin(w.store);
+
+	w.snapshot = sw_alloc(SNAPSHOT_MAX_BYTES);
+	for (size_t n = 1; n > 0; w.snapshot_len += n)
+		n = store_snapshot_read(snapshot, w.snapshot + w.snapshot_len,
+					SNAPSHOT_MAX_BYTES - w.snapshot_len);
+	store_snapshot_end(snapshot);
+}
+
+/* The operator does what a waiting task advises. */
+static void follow_advice(void)
+{
+	static const char advice[] = "run: swarmctl volume adopt ";
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_node_task(w.store, 0, &it)) != NULL;) {
+		const char *command = strstr(t->message, advice);
+		sw_autofree char *node =
+			command != NULL ? sw_strndup(command + sizeof advice + 1, 2) : NULL;
+
+		if (node != NULL && t->desired <= PB__TASK_STATE__TASK_RUNNING) {
+			w.n_adopted += adopt(node, "");
+			return;
+		}
+	}
+}
+
+/* The nodes find the restored manager one by one. The database must go on from its last write. */
+static void restore_managers(void)
+{
+	struct store_tx *tx;
+	unsigned n_versions = w.n_versions;
+
+	w.must_include = w.nodes[stored_group()->primary_id - 1].copies[0].version;
+	leader_free(w.leader);
+	assigner_free(w.assigner);
+	store_free(w.store);
+	w.store = store_new();
+	REQUIRE(store_restore(w.store, w.snapshot, w.snapshot_len, NULL) == 0);
+	tx = store_tx_new(w.store, w.now_ms);
+	volumes_distrust_records(tx);
+	REQUIRE(commit(tx) == 0);
+	start_manager();
+	leader_begin_term(w.leader, w.mono_ms);
+	leader_allow_time_to_reconnect(w.leader);
+	for (struct node *n = w.nodes; n < w.nodes + N_NODES; n++)
+		n->cut_ticks = 1 + below(100);
+	for (int i = 0; i < 2 * N_CALM_TICKS; i++) {
+		if (i > 120 && i % 20 == 0)
+			follow_advice();
+		if (i == 2 * N_CALM_TICKS - 50)
+			n_versions = w.n_versions;
+		tick(false);
+	}
+	REQUIRE(w.n_versions > n_versions && includes(w.n_versions, w.must_include));
+	REQUIRE(recover());
 }
 
 static bool run(void *arg, uint64_t seed)
 {
-	static struct store_watcher watcher = {.on_change = note_epoch};
+	int backup_tick;
 
 	(void)arg;
 	w = (struct world){
 		.seed = seed, .now_ms = 1800000000000, .mono_ms = 1000, .store = store_new()};
 	sw_rand_init(&w.rand, seed);
-	w.leader = leader_new(w.store, seed);
-	w.assigner = assigner_new(w.store);
-	store_watch(w.store, &watcher);
+	backup_tick =
+		3 + below(below(3) == 0 ? 8 : N_TICKS - 3); /* perhaps before the first write */
+	start_manager();
 	create_cluster();
 	leader_begin_term(w.leader, w.mono_ms);
-	for (int i = 0; i < N_TICKS; i++)
+	for (int i = 0; i < N_TICKS; i++) {
+		if (i == backup_tick)
+			back_up_managers();
+		if (i == N_TICKS / 4)
+			add_one_off();
 		tick(true);
-	recover();
-	printf("seed %" PRIu64 ": %u writes, %u moves, %u promotions and restores\n", seed,
-	       w.n_versions, w.n_moves, w.n_breaks);
+	}
+	if (recover())
+		restore_managers();
+	free(w.snapshot);
+	printf("seed %" PRIu64 ": %u writes, %u moves, %u promotions and restores, %u put back, %u "
+	       "adopted\n",
+	       seed, w.n_versions, w.n_moves, w.n_breaks, w.n_put_back, w.n_adopted);
 	return true;
 }
 

@@ -101,6 +101,11 @@ FAKE_THAT_RECORDS(duties_start, struct duties *d)
 FAKE_THAT_RECORDS(duties_forget_cluster, struct duties *d)
 FAKE_THAT_RECORDS(duties_on_assignments, struct duties *d, const Pb__Assignments *m)
 FAKE_THAT_RETURNS(NULL, char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec))
+FAKE_THAT_RETURNS(, void duties_describe(const struct duties *d, Pb__NodeDescription *description))
+FAKE_THAT_RECORDS(duties_on_task_status, struct duties *d, const Pb__TaskStatus *status)
+FAKE_THAT_RECORDS(duties_survey_soon, struct duties *d)
+FAKE_THAT_RECORDS(duties_serve_volumes, const struct duties *d, const Pb__VolumesRequest *request,
+		  char *const *in_use, Pb__NodeUsage *reply)
 FAKE_THAT_RECORDS(image_gc_run_now, struct image_gc *gc)
 FAKE_THAT_RECORDS(event_history_add, struct event_history *h, uint64_t task_id,
 		  enum task_event event)

@@ -88,6 +88,18 @@ void tasks_for_each_container(const struct tasks *tasks,
 	}
 }
 
+bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
+{
+	(void)tasks, (void)after_id, (void)ret;
+	return false;
+}
+
+void vol_mark_unused(struct vol_store *s, const char *name, const char *container_id)
+{
+	(void)s;
+	fail_msg("%s was taken from %s, whose task has not ended", name, container_id);
+}
+
 char *task_display_name(const Pb__TaskAssignment *a)
 {
 	return sw_asprintf("web.%u", a->task->slot);

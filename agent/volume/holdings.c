@@ -1,0 +1,260 @@
+#include "agent/volume/holdings.h"
+
+#include "base/blocking.h"
+#include "base/clock.h"
+#include "base/fs.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "base/strmap.h"
+#include "proto/held_data.h"
+#include "proto/msg.h"
+#include "proto/volume_name.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+
+enum { MEASURE_MS = 1000 }; /* for all volumes together, and as long for all directories */
+
+/* ---- marks ---- */
+
+/* A mark is a file, which is empty unless a container has written to the directory. */
+static bool is_marked_written(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && st.st_size > 0;
+}
+
+bool holdings_mark(const struct copies *c, const char *name, enum holding_mark mark)
+{
+	sw_autofree char *dir = sw_asprintf("%s/" AREA_MARKS, c->projects_dir);
+	sw_autofree char *path = copies_side_dir(c, AREA_MARKS, name);
+	bool is_written = mark == MARK_WRITTEN;
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	if (*name != '/' ||
+	    (sw_path_exists(path) && (mark == MARK_KNOWN || is_marked_written(path) == is_written)))
+		return true;
+	return sw_mkdir_p_durable(dir, 0700, NULL) == 0 &&
+	       sw_write_file(path, "written\n", is_written ? strlen("written\n") : 0, 0600, NULL) ==
+		       0;
+}
+
+/* ---- listing ---- */
+
+/* Takes ownership of the descriptor, which may be -1. */
+static DIR *open_listing(int owned_fd)
+{
+	DIR *dir = owned_fd >= 0 ? fdopendir(owned_fd) : NULL;
+
+	if (dir == NULL && owned_fd >= 0)
+		close(owned_fd);
+	return dir;
+}
+
+/* Kept data lies beside the original. */
+static void add_kept(const struct copies *c, const char *name, struct sw_strmap *names)
+{
+	DIR *dir = open_listing(copies_open_in_place(c, name, /* parent */ true));
+
+	if (dir == NULL)
+		return;
+	for (const struct dirent *d; (d = readdir(dir)) != NULL;) {
+		const char *suffix = sw_skip_prefix(d->d_name, strrchr(name, '/') + 1);
+		sw_autofree char *kept = NULL;
+
+		if (suffix == NULL || suffix != member_kept_suffix(d->d_name))
+			continue;
+		kept = sw_asprintf("%s%s", name, suffix);
+		sw_strmap_set(names, kept, names);
+	}
+	closedir(dir);
+}
+
+static void add_directories_of_area(const struct copies *c, const char *area,
+				    struct sw_strmap *names)
+{
+	sw_autofree char *path = sw_asprintf("%s/%s", c->projects_dir, area);
+	DIR *dir = opendir(path);
+
+	if (dir == NULL)
+		return;
+	for (const struct dirent *d; (d = readdir(dir)) != NULL;) {
+		sw_autofree char *name = copies_member_of_key(d->d_name);
+
+		if (*name == '/' && member_name_is_valid(name) &&
+		    sw_strmap_set(names, name, names) == NULL)
+			add_kept(c, name, names);
+	}
+	closedir(dir);
+}
+
+/* A directory that a move has brought has a stamp, even if no task has mounted it yet. */
+static void add_directories(const struct copies *c, struct sw_strmap *names)
+{
+	add_directories_of_area(c, AREA_MARKS, names);
+	add_directories_of_area(c, AREA_STAMPS, names);
+}
+
+/* A volume with options is no data of this node's disk, and looking into it could hang. */
+static bool has_options(const struct copies *c, const char *name)
+{
+	sw_autofree char *path = *name != '/' ? vol_path(c->volumes, name, "options") : NULL;
+
+	return path != NULL && sw_path_exists(path);
+}
+
+static Pb__HeldData look(const struct copies *c, const char *name)
+{
+	sw_autofree char *mark = copies_side_dir(c, AREA_MARKS, name);
+	Pb__HeldData item = PB__HELD_DATA__INIT;
+	struct copy_facts f;
+
+	item.key = held_data_key(name);
+	if (copies_look(c, name, &f, NULL) != 0 || !f.has_data) {
+		item.is_gone = true;
+		return item;
+	}
+	item.lineage = f.stamp_lineage;
+	item.epoch = f.stamp_epoch;
+	item.is_empty =
+		!f.has_files || (*name == '/' && f.stamp_lineage == 0 &&
+				 member_kept_suffix(name) == NULL && !is_marked_written(mark));
+	return item;
+}
+
+bool holdings_has_data(const struct copies *c, const char *name)
+{
+	const Pb__HeldData item = look(c, name);
+
+	return held_data_has_files(&item);
+}
+
+Pb__DataInventory *holdings_survey(const struct copies *c)
+{
+	Pb__DataInventory *inventory = msg_new(&pb__data_inventory__descriptor);
+	sw_autostrv char **volumes = NULL;
+	struct sw_strmap names = {0};
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	inventory->is_complete = vol_list(c->volumes, &volumes, NULL) == 0;
+	for (char **name = volumes; name != NULL && *name != NULL; name++)
+		if (!volume_name_is_anonymous(*name))
+			sw_strmap_set(&names, *name, &names);
+	add_directories(c, &names);
+	inventory->is_complete &= names.n_entries <= HELD_DATA_MAX;
+	for (size_t i = 0; i < names.n_entries && inventory->n_items < HELD_DATA_MAX; i++) {
+		Pb__HeldData item = look(c, names.entries[i].key);
+
+		item.is_empty |= has_options(c, names.entries[i].key);
+		if (inventory->is_complete || held_data_has_files(&item))
+			msg_add(&inventory->items, &inventory->n_items, msg_clone(&item.base));
+	}
+	sw_strmap_fini(&names, NULL);
+	return inventory;
+}
+
+/* ---- the Volumes call ---- */
+
+static Pb__VolumeUsage *add_entry(const struct copies *c, const char *name, Pb__NodeUsage *reply)
+{
+	Pb__VolumeUsage *u = msg_new(&pb__volume_usage__descriptor);
+
+	msg_set_str(&u->name, name);
+	u->mountpoint = copies_live_path(c, name);
+	msg_add(&reply->directories, &reply->n_directories, u);
+	return u;
+}
+
+/* A container that mounts a parent merely sees kept data, and does not depend on it. */
+static bool is_in_use(const char *name, char *const *in_use)
+{
+	for (char *const *path = in_use; path != NULL && *path != NULL; path++)
+		if (member_contains(name, *path) ||
+		    (member_contains(*path, name) && member_kept_suffix(name) == NULL))
+			return true;
+	return false;
+}
+
+/* The mark of a directory that is gone stays for as long as it leads to kept data. */
+static void unmark(const struct copies *c, const char *name)
+{
+	sw_autofree char *mark = copies_side_dir(c, AREA_MARKS, name);
+	struct sw_strmap kept = {0};
+
+	add_kept(c, name, &kept);
+	if (kept.n_entries > 0)
+		holdings_mark(c, name, MARK_SEEDED);
+	else
+		(void)unlink(mark);
+	sw_strmap_fini(&kept, NULL);
+}
+
+static void remove_directory(const struct copies *c, const char *name, char *const *in_use,
+			     Pb__NodeUsage *reply)
+{
+	struct sw_error err = {0};
+	Pb__VolumeUsage *u;
+	int rc;
+
+	if (*name != '/' || !member_name_is_valid(name))
+		return;
+	if (is_in_use(name, in_use))
+		rc = sw_fail(&err, SW_EPRECOND, "a container uses the directory");
+	else
+		rc = copies_remove_directory(c, name, &err);
+	if (rc == SW_ENOTFOUND)
+		return;
+	if (rc == 0)
+		unmark(c, name);
+	u = add_entry(c, name, reply);
+	u->removed = rc == 0;
+	msg_set_str(&u->error, rc != 0 ? err.msg : "");
+}
+
+static void measure(const struct copies *c, uint64_t deadline_ms, Pb__VolumeUsage *u)
+{
+	sw_autoclose int fd = -1;
+	struct sw_tree_usage usage = {0};
+	struct stat st;
+
+	if (has_options(c, u->name) ||
+	    (fd = copies_open_in_place(c, u->name, /* parent */ false)) < 0 || fstat(fd, &st) != 0)
+		return;
+	if (S_ISDIR(st.st_mode))
+		sw_measure_tree(openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), deadline_ms,
+				&usage);
+	else
+		usage = (struct sw_tree_usage){(uint64_t)st.st_size, (int64_t)st.st_mtime * 1000};
+	u->n_bytes = usage.n_bytes;
+	u->written_ms = usage.written_ms;
+	u->is_partly_measured = usage.is_partial;
+}
+
+static void measure_requested(const struct copies *c, const Pb__VolumesRequest *request,
+			      Pb__VolumeUsage *const *entries, size_t n)
+{
+	for (size_t i = 0; i < request->n_measure; i++)
+		for (size_t k = 0; k < n; k++)
+			if (sw_streq(entries[k]->name, request->measure[i]))
+				measure(c, sw_mono_ms() + MEASURE_MS / request->n_measure,
+					entries[k]);
+}
+
+void holdings_serve(const struct copies *c, const Pb__VolumesRequest *request, char *const *in_use,
+		    Pb__NodeUsage *reply)
+{
+	struct sw_strmap names = {0};
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	for (size_t i = 0; i < request->n_remove; i++)
+		remove_directory(c, request->remove[i], in_use, reply);
+	add_directories(c, &names);
+	for (size_t i = 0; i < names.n_entries; i++)
+		if (holdings_has_data(c, names.entries[i].key))
+			add_entry(c, names.entries[i].key, reply);
+	sw_strmap_fini(&names, NULL);
+	measure_requested(c, request, reply->volumes, reply->n_volumes);
+	measure_requested(c, request, reply->directories, reply->n_directories);
+}

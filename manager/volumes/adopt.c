@@ -1,0 +1,370 @@
+/*
+ * `volume adopt`: makes the records follow a node's disk. What the tasks use together with the
+ * volume, and the node has too, becomes one group, and the leader's next pass switches that group to
+ * the node as it would for a promotion. So whatever is replaced is kept, and this can be undone.
+ */
+#include "base/buf.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/sched/companions.h"
+#include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
+#include "manager/volumes/members.h"
+#include "manager/volumes/requests.h"
+
+enum { SLOTS_MAX = 100 }; /* of a service, that are searched for a name */
+
+struct adoption {
+	struct store_tx *tx;
+	const struct sched *sched;
+	const char *name, *kept_suffix;
+	const Pb__Node *target;
+	char **names;       /* `name`, and what is used together with it and can be in a group */
+	char **other_names; /* likewise, but single files, host paths and anonymous volumes */
+};
+
+static void adoption_fini(struct adoption *a)
+{
+	sw_strv_free(a->names);
+	sw_strv_free(a->other_names);
+}
+
+/* ---- what is adopted ---- */
+
+static void add_name(char ***names, const char *name)
+{
+	if (!sw_strv_has(*names, name))
+		*names = sw_strv_add(*names, name);
+}
+
+static void add_ties(struct adoption *a, const struct companion *c)
+{
+	for (const struct tie *tie = c->ties.items; tie < c->ties.items + c->ties.n; tie++) {
+		const Pb__Mount *m;
+
+		if (tie->hold == HOLD_NONE)
+			continue;
+		m = tie->mount_index != SIZE_MAX
+			    ? c->service->spec->task->container->mounts[tie->mount_index]
+			    : NULL;
+		if (m != NULL && tie->hold == HOLD_HARD && member_name_is_valid(tie->name) &&
+		    (m->project == NULL || !m->project->is_file))
+			add_name(&a->names, tie->name);
+		else
+			add_name(&a->other_names, tie->name);
+	}
+}
+
+/* The records may know nothing, so the services' specs say what belongs together. */
+static void add_ties_of_users(struct adoption *a, const Pb__Service *s)
+{
+	for (uint32_t slot = 1; slot <= SLOTS_MAX && (slot == 1 || slot <= s->spec->replicas);
+	     slot++) {
+		sw_auto(companions) struct companions c = {0};
+
+		if (s->one_off || tie_hold_on_slot(s, slot, a->name) == HOLD_NONE)
+			continue;
+		c = companions_find(a->tx, s, s->spec->task, &(Pb__Task){.slot = slot});
+		for (size_t i = 0; i < c.n; i++)
+			if (!c.members[i].service->one_off)
+				add_ties(a, &c.members[i]);
+		return;
+	}
+}
+
+static void find_names(struct adoption *a)
+{
+	const Pb__VolumeGroup *g = copies_find_group(a->tx, a->name);
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(store_tx_get_store(a->tx), PB__KIND__KIND_SERVICE, &it)) != NULL;)
+		add_ties_of_users(a, (const Pb__Service *)o);
+	for (size_t i = 0; g != NULL && i < g->n_members; i++)
+		add_name(&a->names, g->members[i]->name);
+	if (!sw_strv_has(a->other_names, a->name))
+		add_name(member_name_is_valid(a->name) ? &a->names : &a->other_names, a->name);
+}
+
+static char *kept_name_of(const struct adoption *a, const char *name)
+{
+	return sw_asprintf("%s%s", name, a->kept_suffix);
+}
+
+static bool has_kept(const struct adoption *a, const char *name)
+{
+	sw_autofree char *kept = kept_name_of(a, name);
+
+	return *a->kept_suffix != 0 && held_data_has_files(held_data_find(a->target, kept));
+}
+
+/* Returns the record that tasks go by, or NULL. */
+static const Pb__VolumeCopy *find_record(const struct store_tx *tx, const char *name)
+{
+	const Pb__VolumeCopy *best = NULL;
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;) {
+		if (c->group_id != 0)
+			return c;
+		if (!c->unchanged && (best == NULL || c->last_used_ms > best->last_used_ms))
+			best = c;
+	}
+	return best;
+}
+
+/* An empty copy on the target must not take the place of files on another node. */
+static bool goes_along(const struct adoption *a, const char *name)
+{
+	const Pb__HeldData *item = held_data_find(a->target, name);
+	const Pb__VolumeCopy *c = find_record(a->tx, name);
+	const Pb__Node *home =
+		c != NULL ? store_tx_get(a->tx, PB__KIND__KIND_NODE, c->node_id) : NULL;
+
+	if (has_kept(a, name) || held_data_has_files(item) || home == a->target)
+		return true;
+	return item != NULL && !item->is_gone && c != NULL &&
+	       !held_data_has_files(held_data_find(home, name));
+}
+
+static bool is_same_host(const struct store *s, uint64_t old_id, const Pb__Node *n)
+{
+	return old_id != n->id && !row_node_is_ready(s, old_id) &&
+	       sw_streq(row_node_name(s, old_id), n->description->hostname);
+}
+
+/* ---- the node ---- */
+
+static int find_only_holder(struct adoption *a, const char *name, struct sw_error *err)
+{
+	const Pb__VolumeCopy *used = find_record(a->tx, a->name);
+	sw_autofree char *shown = member_display_name(name);
+	const Pb__Node *fallback = NULL;
+
+	for (const Pb__Node *n = NULL; (n = holders_next(a->sched, name, n)) != NULL;) {
+		if (n->state != PB__NODE_STATE__NODE_READY)
+			continue;
+		if (fallback != NULL)
+			return sw_fail(
+				err, SW_EINVAL,
+				"%s and %s both have data as %s: name the node (\"swarmctl volume "
+				"inspect\" compares them%s%s)",
+				fallback->description->hostname, n->description->hostname, shown,
+				used != NULL ? "; the records lead to " : "",
+				used != NULL
+					? row_node_name(store_tx_get_store(a->tx), used->node_id)
+					: "");
+		fallback = n;
+	}
+	a->target = fallback;
+	if (fallback == NULL)
+		return sw_fail(err, SW_ENOTFOUND,
+			       "no node that is up has data as %s (swarmctl volume ls)", shown);
+	return 0;
+}
+
+static int find_target(struct adoption *a, const char *ref, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(a->tx);
+	const Pb__VolumeCopy *c = find_record(a->tx, a->name);
+	sw_autofree char *wanted = kept_name_of(a, a->name), *shown = member_display_name(wanted);
+	int rc = *ref != 0 ? row_find_node(s, ref, &a->target, err)
+			   : find_only_holder(a, wanted, err);
+
+	if (rc != 0)
+		return rc;
+	if (!row_node_is_ready(s, a->target->id) || a->target->description == NULL ||
+	    held_data_of(a->target)->is_outdated)
+		return sw_fail(err, SW_EPRECOND, "%s is down", ref);
+	if (held_data_has_files(held_data_find(a->target, wanted)) ||
+	    (*a->kept_suffix == 0 && c != NULL && is_same_host(s, c->node_id, a->target) &&
+	     !held_data_is_missing(a->target, wanted)))
+		return 0;
+	return sw_fail(err, SW_ENOTFOUND, "%s has no data as %s (swarmctl volume ls)", ref, shown);
+}
+
+/* ---- checks ---- */
+
+/* A group governs every task that uses a member's name, so each name must have one copy in use. */
+static int check_name(const struct adoption *a, const char *name, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(a->tx);
+	const Pb__VolumeGroup *g = copies_find_group(a->tx, name);
+	sw_autofree char *shown = member_display_name(name), *kept = kept_name_of(a, name);
+	const Pb__VolumeCopy *kept_record = copies_find(a->tx, kept, a->target->id);
+	struct copy_iter it = {0};
+	size_t n_used = 0;
+
+	for (const Pb__VolumeCopy *c; g == NULL && (c = copies_next(a->tx, name, &it)) != NULL;)
+		n_used += !c->unchanged && copy_firmest_hold(a->tx, c) == HOLD_HARD;
+	if (n_used > 1)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"tasks use different data as %s on several nodes: give each a volume of "
+			"its own",
+			shown);
+	if (has_kept(a, name) && kept_record != NULL &&
+	    (kept_record->group_id != 0 || copy_firmest_hold(a->tx, kept_record) != HOLD_NONE))
+		return sw_fail(err, SW_EPRECOND, "%s%s is in use by %s: remove that first", shown,
+			       a->kept_suffix, kept_record->last_user);
+	return g != NULL ? volumes_check_is_steady(s, g, err)
+				   ?: volumes_check_tasks_can_stop(a->tx, g, err)
+			 : 0;
+}
+
+static char *describe(const struct adoption *a)
+{
+	const struct store *s = store_tx_get_store(a->tx);
+	const char *target = a->target->description->hostname;
+	struct sw_buf b = SW_BUF_INIT(65536);
+
+	for (char **name = a->names; name != NULL && *name != NULL; name++) {
+		sw_autofree char *shown = member_display_name(*name);
+		const Pb__VolumeCopy *c = find_record(a->tx, *name);
+		const Pb__Node *home = c != NULL ? store_node(s, c->node_id) : NULL;
+
+		if (!goes_along(a, *name)) {
+			if (home != NULL)
+				sw_buf_addf(&b, "%s has no %s, which stays on %s.\n", target, shown,
+					    row_node_name(s, home->id));
+			continue;
+		}
+		if (has_kept(a, *name))
+			sw_buf_addf(&b, "%s%s on %s becomes %s.", shown, a->kept_suffix, target,
+				    shown);
+		else
+			sw_buf_addf(&b, "The tasks will use %s as %s has it.", shown, target);
+		if (home != NULL && (home != a->target || has_kept(a, *name)) &&
+		    held_data_has_files(held_data_find(home, *name)) &&
+		    !is_same_host(s, home->id, a->target))
+			sw_buf_addf(&b, " What they have on %s is kept under another name.",
+				    row_node_name(s, home->id));
+		sw_buf_add_char(&b, '\n');
+	}
+	sw_buf_addf(&b, "Run the tasks on %s?", target);
+	return sw_buf_take(&b);
+}
+
+/* ---- the records ---- */
+
+/* Leaves one record of the name, on the node, with the users of the one that tasks went by. */
+static const Pb__VolumeCopy *put_record(struct store_tx *tx, const char *name, uint64_t node_id)
+{
+	const Pb__VolumeCopy *old = find_record(tx, name);
+	sw_automsg Pb__VolumeCopy *saved = old != NULL ? msg_clone_of(Pb__VolumeCopy, old) : NULL;
+	Pb__VolumeCopy *c;
+
+	while ((old = copies_next(tx, name, &(struct copy_iter){0})) != NULL)
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, old->id);
+	c = copies_record_unused(tx, name, node_id);
+	if (saved != NULL) {
+		c->last_used_ms = saved->last_used_ms;
+		msg_set_str(&c->last_user, saved->last_user);
+		for (size_t i = 0; i < saved->n_users; i++)
+			msg_add(&c->users, &c->n_users, msg_clone(&saved->users[i]->base));
+	}
+	return c;
+}
+
+/* No node can put such data aside, so only the records change. Returns true if any has. */
+static bool move_other_records(const struct adoption *a)
+{
+	bool has_moved = false;
+
+	for (char **name = a->other_names; name != NULL && *name != NULL; name++) {
+		const Pb__VolumeCopy *c = find_record(a->tx, *name);
+
+		if ((c == NULL ||
+		     !is_same_host(store_tx_get_store(a->tx), c->node_id, a->target)) &&
+		    !held_data_has_files(held_data_find(a->target, *name)))
+			continue;
+		put_record(a->tx, *name, a->target->id);
+		has_moved = true;
+	}
+	return has_moved;
+}
+
+/* Returns a group of exactly the names that go along. Its primary is where the records led. */
+static Pb__VolumeGroup *form_group(const struct adoption *a, char *const *names)
+{
+	const Pb__VolumeCopy *first = find_record(a->tx, *names);
+	sw_automsg Pb__VolumeGroup *old = first != NULL ? row_load(a->tx, first->group_id) : NULL;
+	sw_auto(gathering) struct gathering x = {.node_id = a->target->id};
+
+	if (first != NULL &&
+	    (old != NULL || store_tx_get(a->tx, PB__KIND__KIND_NODE, first->node_id)))
+		x.node_id = first->node_id;
+	if (old != NULL) {
+		sw_autofree bool *stays = sw_new_n(bool, old->n_members);
+
+		for (size_t i = 0; i < old->n_members; i++)
+			stays[i] = sw_strv_has(names, old->members[i]->name) ||
+				   member_contains(old->members[i]->name, *names);
+		members_split(a->tx, old, stays);
+		row_save(a->tx, old);
+	}
+	for (char *const *name = names; *name != NULL; name++) {
+		const Pb__VolumeCopy *c = find_record(a->tx, *name);
+
+		if (c == NULL || old == NULL || c->group_id != old->id)
+			c = put_record(a->tx, *name, x.node_id);
+		msg_add(&x.copies, &x.n_copies, (void *)c);
+	}
+	return row_load(a->tx, members_unite(a->tx, &x));
+}
+
+static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *reply,
+		 struct sw_error *err)
+{
+	sw_automsg Pb__VolumeGroup *g = form_group(a, names);
+	int rc = volumes_check_tasks_can_stop(a->tx, g, err);
+
+	if (rc != 0)
+		return rc;
+	for (char *const *name = names; *name != NULL; name++)
+		holders_set_forgotten(a->tx, a->target->id, *name, false);
+	volumes_begin_operation(a->tx, g, PB__GROUP_STATE__GROUP_PROMOTING, a->target->id, reply);
+	g->operation->is_adoption = true;
+	msg_set_str(&g->operation->kept_suffix, a->kept_suffix);
+	row_save(a->tx, g);
+	reply->group_id = g->id;
+	return 0;
+}
+
+int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__VolumeAdoptRequest *r,
+		  Pb__VolumeReply *reply, struct sw_error *err)
+{
+	sw_autofree char *name = member_parse_name(r->volume), *kept = member_parse_name(r->kept);
+	sw_auto(adoption) struct adoption a = {tx, sched, name, sw_skip_prefix(kept, name) ?: ""};
+	sw_autostrv char **names = NULL;
+	int rc;
+
+	if (!holders_are_heeded(store_tx_get_store(tx)))
+		return sw_fail(err, SW_EPRECOND,
+			       "adopting data needs format version 0.3 (swarmctl cluster inspect)");
+	if (*kept != 0 && a.kept_suffix != member_kept_suffix(kept))
+		return sw_fail(err, SW_EINVAL, "--from %.200s: expected %.200s.kept-NUMBER",
+			       r->kept, r->volume);
+	if ((rc = find_target(&a, r->node, err)) != 0)
+		return rc;
+	find_names(&a);
+	if (sw_strv_has(a.names, name))
+		names = sw_strv_add(names, name);
+	else if (*kept != 0)
+		return sw_fail(err, SW_EPRECOND, "only a volume or a directory can be put back");
+	for (char **other = a.names; other != NULL && *other != NULL; other++)
+		if (goes_along(&a, *other))
+			add_name(&names, *other);
+	for (char **each = names; rc == 0 && each != NULL && *each != NULL; each++)
+		rc = check_name(&a, *each, err);
+	if (rc != 0)
+		return sw_wrap(err, "can't adopt %s", r->volume);
+	reply->node_id = a.target->id;
+	if (r->confirmed_node_id != a.target->id) {
+		reply->question = describe(&a);
+		return 0;
+	}
+	if (!move_other_records(&a) && names == NULL)
+		return sw_fail(err, SW_ENOTFOUND, "no task keeps data in %s", r->volume);
+	return names != NULL ? begin(&a, names, reply, err) : 0;
+}
