@@ -10,11 +10,12 @@
 #include "manager/consensus/consensus.h"
 
 #include "base/buf.h"
+#include "base/clock.h"
 #include "base/fs.h"
 #include "manager/consensus/codec.h"
 #include "manager/consensus/disk_db.h"
 
-/* How far the new group's index and term are ahead of the old group's. */
+/* How far the new group's index and term are ahead of the old group's; see first_index. */
 #define INDEX_JUMP ((uint64_t)1 << 32)
 #define TERM_JUMP  ((uint64_t)1000)
 
@@ -81,6 +82,18 @@ struct new_group_params {
 	void (*on_new_group)(void *arg, uint64_t index);
 };
 
+/*
+ * The nodes may have followed a group that an earlier restore made from the same state, or from a
+ * later one. No state tells how far that group got, so the index is the time in microseconds, which
+ * grows faster than any log. The jump is for a clock that is behind.
+ */
+static uint64_t first_index(uint64_t old_index, int64_t now_ms)
+{
+	uint64_t now_us = now_ms > 0 ? (uint64_t)now_ms * 1000 : 0;
+
+	return now_us > old_index && now_us > 2 * INDEX_JUMP ? now_us : old_index + INDEX_JUMP;
+}
+
 static int create_group(struct disk_db *db, const struct new_group_params *params,
 			struct sw_error *err)
 {
@@ -88,7 +101,7 @@ static int create_group(struct disk_db *db, const struct new_group_params *param
 	struct consensus_snapshot_meta meta = {0};
 	int rc;
 
-	meta.index = meta.conf_index = params->old_index + INDEX_JUMP;
+	meta.index = meta.conf_index = first_index(params->old_index, sw_wall_ms());
 	meta.term = params->old_term + TERM_JUMP;
 	meta.conf = consensus_core_initial_conf(params->raft_id, params->address, &meta.conf_len);
 	if (meta.conf == NULL)

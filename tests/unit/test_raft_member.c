@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "manager/consensus/codec.h"
 #include "tests/lib/raft_dir.h"
 
@@ -77,9 +78,12 @@ static void fsm_on_fatal(void *arg, const struct sw_error *reason)
 	fixture.err = *reason;
 }
 
+static uint64_t new_group_index;
+
 /* Appends "!" to the state, to show that a new Raft group (a new set of members) was created. */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
+	new_group_index = index;
 	fsm_apply(arg, index, (const uint8_t *)"!", 1);
 }
 
@@ -123,11 +127,12 @@ static void start_leader(void)
 
 /*
  * Expects the directory to hold a new Raft group whose snapshot contains `fsm_state`. The new
- * group's index is 2^32 higher than the old group's, and its term is 1000 higher (see recovery.c).
+ * group's term is 1000 higher than the old group's (see recovery.c).
  */
 static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *fsm_state)
 {
-	reopen_and_expect_log(old_index + (1ULL << 32) + 1, "");
+	assert_true(new_group_index >= old_index + (1ULL << 32));
+	reopen_and_expect_log(new_group_index + 1, "");
 	assert_int_equal(fixture.loaded.term, old_term + 1000);
 	assert_int_equal(fixture.loaded.snapshot.term, fixture.loaded.term);
 	assert_int_equal(fixture.loaded.snapshot.conf_index, fixture.loaded.snapshot.index);
@@ -160,6 +165,37 @@ static void a_group_can_be_created_only_in_a_new_directory(void **state)
 							recovery_on_new_group, NULL),
 			 SW_EEXIST);
 	expect_new_group(50, 7, "!");
+}
+
+/* The nodes have seen the entries of the group that the first restore made. */
+static void each_restore_of_one_backup_begins_at_a_higher_index(void **state)
+{
+	uint64_t backup_index = 50, reached = 0;
+
+	(void)state;
+	for (unsigned i = 0; i < 4; i++) {
+		sw_autofree char *dir = sw_asprintf("raft%u", i);
+
+		assert_int_equal(consensus_bootstrap_from_state(dir, 1, "m1", backup_index, 7,
+								&options.fsm, recovery_on_new_group,
+								NULL),
+				 0);
+		assert_true(new_group_index > reached);
+		reached = new_group_index + 100;
+		if (i == 1) /* a backup of the restored cluster */
+			backup_index = reached;
+		usleep(2000); /* the index depends on the time */
+	}
+}
+
+/* The backup is from a cluster that a host with a clock far ahead has restored. */
+static void a_new_group_is_ahead_of_the_old_one_whatever_the_clock_says(void **state)
+{
+	(void)state;
+	assert_int_equal(consensus_bootstrap_from_state("raft", 1, "m1", 1ULL << 55, 7,
+							&options.fsm, recovery_on_new_group, NULL),
+			 0);
+	expect_new_group(1ULL << 55, 7, "!");
 }
 
 static void creating_a_group_calls_snapshot_end_once(void **state)
@@ -408,6 +444,11 @@ int main(void)
 			setup_member, teardown),
 		cmocka_unit_test_setup_teardown(a_group_can_be_created_only_in_a_new_directory,
 						setup_member, teardown),
+		cmocka_unit_test_setup_teardown(each_restore_of_one_backup_begins_at_a_higher_index,
+						setup_member, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_new_group_is_ahead_of_the_old_one_whatever_the_clock_says, setup_member,
+			teardown),
 		cmocka_unit_test_setup_teardown(creating_a_group_calls_snapshot_end_once,
 						setup_member, teardown),
 		cmocka_unit_test_setup_teardown(
