@@ -22,6 +22,7 @@ count_starts() { grep -c start "$acks/log"; }
 
 start_lab 3 1
 ask node update --availability drain n1 >/dev/null
+laptop node ls >/dev/null # the backup must know this operator
 check "the managers are backed up before the first deploy" back_up empty
 write_project
 check "the project is deployed" laptop up -d
