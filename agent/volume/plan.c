@@ -99,6 +99,10 @@ enum plan_step plan_next_step(const Pb__VolumeGroup *g, const Pb__GroupMember *m
 
 	if (plan_newest_epoch(m, f) > m->epoch)
 		return PLAN_NEWER;
+	/* The node is not the primary yet, but what it has is the very data that is being adopted. */
+	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING && g->operation->is_adoption &&
+	    group_target_id(g) == node_id)
+		return PLAN_DONE;
 	step = g->primary_id == node_id ? plan_for_primary(m, f)
 					: plan_for_former_primary(m, entry, f);
 	/* While the data is missing, whatever else the node has may be all that is left. */
