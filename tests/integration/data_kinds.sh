@@ -51,7 +51,7 @@ check "it still reaches its server over the bridge" within 10 ctl n1 exec s_clie
 echo "== the node is drained"
 check "the drain says what will be left behind" \
 	output_matches 'directory "/srv/bound" on this node, and will move without it' set_availability n2 drain
-check "a created directory holds its task" within 30 output_matches "volume forget '/.*/s/files/my data'" ctl n1 explain s_created
+check "a created directory holds its task" within 30 output_matches "volume forget 's:./my data'" ctl n1 explain s_created
 check "an anonymous volume holds its task" within 30 output_matches "its anonymous volume .* is on n2" ctl n1 explain s_anonymous
 check "the task with an existing directory moves" has_rows existing 1
 check "the task with a deploy section moves" has_rows movable 1
