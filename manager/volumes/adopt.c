@@ -3,6 +3,7 @@
  * volume, and the node has too, becomes one group, and the leader's next pass switches that group to
  * the node as it would for a promotion. So whatever is replaced is kept, and this can be undone.
  */
+#include "base/assert.h"
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -173,6 +174,7 @@ static int find_target(struct adoption *a, const char *ref, struct sw_error *err
 
 	if (rc != 0)
 		return rc;
+	SW_ASSERT(a->target != NULL);
 	if (!row_node_is_ready(s, a->target->id) || a->target->description == NULL ||
 	    held_data_of(a->target)->is_outdated)
 		return sw_fail(err, SW_EPRECOND, "%s is down", ref);

@@ -28,7 +28,7 @@
 enum { N_NODES = 4, N_MEMBERS = 2, N_TICKS = 2000, N_CALM_TICKS = 300, TICK_MS = 200 };
 enum { VERSIONS_MAX = 40000, EPOCHS_MAX = 400, KEPT_MAX = 4000, TASKS_MAX = 64, MANAGER_ID = 1 };
 enum { NAMED_KEPT_MAX = 6, SNAPSHOT_MAX_BYTES = 8 << 20 };
-#define REQUIRE(condition) require(condition, #condition, __LINE__)
+#define REQUIRE(condition) ((condition) ? (void)0 : fail(#condition, __LINE__))
 
 struct side {
 	struct side_copy state;
@@ -92,10 +92,8 @@ static struct world {
 	unsigned must_include; /* once the managers are restored: the last write before that */
 } w;
 
-static void require(bool holds, const char *rule, int line)
+static _Noreturn void fail(const char *rule, int line)
 {
-	if (holds)
-		return;
 	printf("seed %" PRIu64 ": FAILED at line %d: %s\n", w.seed, line, rule);
 	exit(1);
 }
