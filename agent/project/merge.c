@@ -45,6 +45,29 @@ static void list_changes(struct merge *m)
 	listing_sort(m->changes);
 }
 
+/*
+ * Once containers have written to a place, it is data, and a checkout that lacks a file is no
+ * reason to delete it. Such files stay on record. Returns whether any change was dropped.
+ */
+static bool withhold_removals(struct merge *m)
+{
+	Pb__ProjectListing *l = m->changes;
+	size_t n_kept = 0;
+	bool has_removals = false;
+
+	for (size_t i = 0; i < l->n_entries; i++)
+		has_removals |= l->entries[i]->mode == 0;
+	if (!has_removals || !workdir_is_written(m->workdir, m->place))
+		return false;
+	for (size_t i = 0; i < l->n_entries; i++)
+		if (l->entries[i]->mode != 0)
+			l->entries[n_kept++] = l->entries[i];
+		else
+			msg_free(&l->entries[i]->base);
+	l->n_entries = n_kept;
+	return true;
+}
+
 /* Whether the directory holds nothing but what the changes remove. */
 static bool will_be_empty(const struct merge *m, const char *dir)
 {
@@ -109,6 +132,7 @@ int merge_plan(struct merge *m, struct sw_error *err)
 		workdir_note_changes(w, removal.changes);
 	}
 	list_changes(m);
+	withhold_removals(m);
 	find_conflict(m);
 	for (size_t i = 0; m->conflict == NULL && i < m->changes->n_entries; i++)
 		n_bytes += entry_disk_size(m->changes->entries[i]);
@@ -300,6 +324,8 @@ int merge_apply(struct merge *m, struct sw_error *err)
 	if (m->conflict != NULL || m->changes->n_entries == 0)
 		return 0;
 	rc = stage(m, scratch, err);
+	if (rc == 0 && withhold_removals(m)) /* a first write came meanwhile */
+		rc = stage(m, scratch, err);
 	if (rc == 0)
 		find_conflict(m);
 	if (rc == 0 && m->conflict == NULL)

@@ -1,7 +1,7 @@
 /**
  * Brings a place in a stack's directory up to date with a tree. It changes only the entries in
  * which the tree differs from what the node put there before, and only if containers have changed
- * none of those.
+ * none of those. It removes nothing from a place that containers have written to.
  */
 #pragma once
 

@@ -107,6 +107,13 @@ bool workdir_differs(const struct workdir *w, const char *place, const Pb__Proje
 	return false;
 }
 
+bool workdir_is_written(const struct workdir *w, const char *place)
+{
+	sw_auto(scan) struct scan s = {0};
+
+	return workdir_scan(w, place, &s) != 0 || workdir_differs(w, place, s.listing);
+}
+
 /* ---- the record ---- */
 
 void workdir_note_changes(struct workdir *w, const Pb__ProjectListing *changes)

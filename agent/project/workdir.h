@@ -39,3 +39,5 @@ int workdir_scan(const struct workdir *w, const char *path, struct scan *ret) SW
  * mount points, don't count. `found` is a scan of the place.
  */
 bool workdir_differs(const struct workdir *w, const char *place, const Pb__ProjectListing *found);
+/** Whether containers have written to the place. One that can't be read counts as written. */
+bool workdir_is_written(const struct workdir *w, const char *place);

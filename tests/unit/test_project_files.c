@@ -168,11 +168,12 @@ static void what_a_container_wrote_is_never_lost(void **state)
 		{"chmod 600 $M/a", "echo 2 >p/a", false,
 		 "grep -q 2 $M/a && [ $(stat -c %a $M/a) = 600 ]"},
 		{"echo c >$M/a", "echo 2 >p/d/b", true, "grep -q c $M/a && grep -q 2 $M/d/b"},
-		{"echo c >$M/d/new", "rm -r p/d", true, "grep -q c $M/d/new && [ ! -e $M/d/b ]"},
+		{"echo c >$M/d/new", "rm -r p/d", true, "grep -q c $M/d/new && grep -q 1 $M/d/b"},
 		{"rm $M/a", ":", true, "[ ! -e $M/a ]"},
 		{"echo 2 >$M/a", "echo 2 >p/a", true, SAME},
 		{"echo c >$M/a", "echo 2 >p/a", true, NULL},
-		{"echo c >$M/a", "rm p/a", true, NULL},
+		{"echo c >$M/a", "rm p/a", true, "grep -q c $M/a && grep -q 2 $M/other"},
+		{"echo c >$M/a", "rm -r p/d && echo 2 >p/d", true, NULL},
 		{"rm $M/a", "echo 2 >p/a", true, NULL},
 		{"touch $M/new", "echo 2 >p/new", true, NULL},
 		{"echo c >$M/d/new", "rm -r p/d && echo 2 >p/d", true, NULL},
@@ -191,6 +192,21 @@ static void what_a_container_wrote_is_never_lost(void **state)
 		sh(rows[i].result ?: "diff -r --no-dereference before $M && [ ! -e host/new ]");
 		tear_down(state);
 		set_up(state);
+	}
+}
+
+static void a_fresh_checkout_removes_nothing_once_a_container_has_written(void **state)
+{
+	(void)state;
+	deploy("mkdir p && touch p/.gitkeep && echo 1 | tee p/one p/two >p/draft");
+	deploy("rm p/draft");
+	sh(SAME " && echo 3 >$M/three && rm $M/two");
+	for (int round = 0; round < 2; round++) {
+		deploy("mv p full && mkdir p && touch p/.gitkeep");
+		sh("[ \"$(ls $M | xargs)\" = 'one three' ]");
+		deploy("rm -r p && mv full p");
+		sh("[ \"$(ls $M | xargs)\" = 'one three' ]");
+		assert_null(f.place.notice);
 	}
 }
 
@@ -314,6 +330,7 @@ int main(void)
 		TEST(content_modes_and_links_arrive_and_only_changes_are_sent),
 		TEST(a_file_that_changes_while_it_is_sent_is_refused),
 		TEST(what_a_container_wrote_is_never_lost),
+		TEST(a_fresh_checkout_removes_nothing_once_a_container_has_written),
 		TEST(random_edits_and_interrupted_updates_end_in_the_projects_content),
 		TEST(a_mounted_file_is_replaced_only_in_its_turn_and_keeps_late_writes),
 		TEST(the_nodes_own_path_counts_only_if_it_has_files_and_came_first),
