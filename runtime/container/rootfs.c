@@ -13,6 +13,7 @@
 #include "base/overlayfs.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 #include "runtime/container/apparmor.h"
@@ -493,6 +494,44 @@ static const char *choose_apparmor_profile(const struct rt_bundle_args *args)
 	return rt_apparmor_profile();
 }
 
+/* Containers may have put links into a stack's directory, so none is followed there. */
+static int open_project_directory(const char *path)
+{
+	static const char projects[] = "/projects/";
+	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
+				     .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+	const char *found = strstr(path, projects);
+	size_t n = found != NULL ? (size_t)(found - path) + strlen(projects) : 0;
+	sw_autofree char *top = sw_strndup(path, n);
+	sw_autoclose int top_fd = open(top, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+	return top_fd >= 0 ? sw_openat2(top_fd, path + n, &how) : -1;
+}
+
+/*
+ * A directory that the project lacks is made for root, before the image says who its user is. The
+ * first other user that mounts it for writing gets it, if it is still empty.
+ */
+static int give_project_data_to_user(const Pb__ContainerSpec *c, const struct rt_user *user,
+				     struct sw_error *err)
+{
+	for (size_t i = 0; user->uid != 0 && i < c->n_mounts; i++) {
+		const Pb__Mount *m = c->mounts[i];
+		const char *path = mount_host_path(m);
+		sw_autoclose int fd = -1;
+		struct stat st;
+
+		if (m->project == NULL || *m->project->tree != 0 || m->read_only || path == NULL)
+			continue;
+		fd = open_project_directory(path);
+		if (fd >= 0 && fstat(fd, &st) == 0 && st.st_uid == 0 && st.st_gid == 0 &&
+		    st.st_mode == (S_IFDIR | 0755) && vol_dir_is_empty(path) &&
+		    fchown(fd, user->uid, user->gid) != 0)
+			return sw_fail_sys(err, errno, "can't change the owner of %s", path);
+	}
+	return 0;
+}
+
 static int write_runtime_config(const struct rt_bundle_args *args, const char *etc_dir,
 				const char *hostname, const struct binds *binds,
 				struct sw_error *err)
@@ -524,7 +563,8 @@ static int write_runtime_config(const struct rt_bundle_args *args, const char *e
 					.device_edits = args->device_edits,
 					.hook_log = args->hook_log,
 					.seccomp_cache = args->seccomp_cache};
-	int rc = resolve_user(args, &user, err);
+	int rc = resolve_user(args, &user, err)
+			 ?: give_project_data_to_user(args->spec->task->container, &user, err);
 
 	if (rc == 0) {
 		take_home_from_mounted_passwd(binds, &user);
