@@ -1,5 +1,7 @@
 #include "agent/project/merge.h"
 
+#include "agent/project/marks.h"
+#include "agent/project/recall.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -18,6 +20,11 @@ enum { SINGLE_SYNCS_MAX = 64 };
 static bool is_dir(const Pb__ProjectEntry *e)
 {
 	return e != NULL && S_ISDIR(e->mode);
+}
+
+static bool has_same_owner(const Pb__ProjectEntry *a, const Pb__ProjectEntry *b)
+{
+	return a->uid == b->uid && a->gid == b->gid;
 }
 
 static void list_changes(struct merge *m)
@@ -39,6 +46,7 @@ static void list_changes(struct merge *m)
 		const Pb__ProjectEntry *before = listing_find(old, path);
 
 		if (before == NULL || before->mode != new->entries[i]->mode ||
+		    !has_same_owner(before, new->entries[i]) ||
 		    !entry_same_content(before, new->entries[i]))
 			listing_add(m->changes, new->entries[i], path);
 	}
@@ -57,7 +65,7 @@ static bool withhold_removals(struct merge *m)
 
 	for (size_t i = 0; i < l->n_entries; i++)
 		has_removals |= l->entries[i]->mode == 0;
-	if (!has_removals || !workdir_is_written(m->workdir, m->place))
+	if (!has_removals || !workdir_is_written(m->workdir, m->place, NULL))
 		return false;
 	for (size_t i = 0; i < l->n_entries; i++)
 		if (l->entries[i]->mode != 0)
@@ -84,12 +92,21 @@ static bool will_be_empty(const struct merge *m, const char *dir)
 	return true;
 }
 
+/* Such a change loses nothing, whatever a container has done to the entry. */
+static bool is_about_attributes(const Pb__ProjectEntry *old, const Pb__ProjectEntry *new)
+{
+	return old != NULL && entry_same_content(old, new);
+}
+
 static bool will_have_parent(const struct merge *m, const char *path)
 {
 	sw_autofree char *parent = entry_path_parent(path);
 	sw_autoclose int fd = workdir_open_parent(m->workdir, path);
+	const Pb__ProjectEntry *change = listing_find(m->changes, parent);
 
-	return fd >= 0 || sw_streq(path, m->place) || listing_find(m->changes, parent) != NULL;
+	return fd >= 0 || sw_streq(path, m->place) ||
+	       (change != NULL &&
+		!is_about_attributes(listing_find(m->workdir->placed, parent), change));
 }
 
 static bool is_conflict(const struct merge *m, const Pb__ProjectEntry *change)
@@ -98,7 +115,7 @@ static bool is_conflict(const struct merge *m, const Pb__ProjectEntry *change)
 	const Pb__ProjectEntry *new = change->mode != 0 ? change : NULL;
 	sw_automsg Pb__ProjectEntry *found = workdir_look(m->workdir, change->path);
 
-	if (entry_same_content(found, new))
+	if (entry_same_content(found, new) || is_about_attributes(old, new))
 		return false;
 	if (is_dir(found) && new != NULL)
 		return !will_be_empty(m, change->path);
@@ -108,32 +125,32 @@ static bool is_conflict(const struct merge *m, const Pb__ProjectEntry *change)
 
 static void find_conflict(struct merge *m)
 {
-	for (size_t i = 0; m->conflict == NULL && i < m->changes->n_entries; i++)
-		if (is_conflict(m, m->changes->entries[i]))
-			m->conflict = entry_path_below(m->changes->entries[i]->path, m->place);
+	for (size_t i = 0; m->conflict == NULL && i < m->changes->n_entries; i++) {
+		const Pb__ProjectEntry *change = m->changes->entries[i];
+
+		if (!is_conflict(m, change))
+			continue;
+		m->conflict = entry_path_below(change->path, m->place);
+		m->would_remove = change->mode != 0 && !is_dir(change) &&
+				  is_dir(listing_find(m->workdir->placed, change->path));
+	}
 }
 
 int merge_plan(struct merge *m, struct sw_error *err)
 {
-	const Pb__ProjectListing nothing = PB__PROJECT_LISTING__INIT;
 	struct workdir *w = m->workdir;
-	sw_autoclose int fd = workdir_open_path(w, m->place, O_PATH);
-	bool is_gone = fd < 0 && errno == ENOENT;
 	uint64_t n_bytes = 0;
 	int rc = workdir_load(w, err);
 
+	if (rc == 0 && recall_place(w, m->place, m->tree->listing, m->tree_id))
+		rc = workdir_save(w, NULL, err);
 	if (rc != 0)
 		return rc;
-	if (is_gone) { /* somebody has deleted it, to start over */
-		sw_auto(merge) struct merge removal = {
-			w, m->place, &(struct tree){.listing = (Pb__ProjectListing *)&nothing}};
-
-		list_changes(&removal);
-		workdir_note_changes(w, removal.changes);
-	}
 	list_changes(m);
 	withhold_removals(m);
 	find_conflict(m);
+	if (m->changes->n_entries == 0)
+		marks_set_tree(w, m->place, m->tree_id);
 	for (size_t i = 0; m->conflict == NULL && i < m->changes->n_entries; i++)
 		n_bytes += entry_disk_size(m->changes->entries[i]);
 	return n_bytes > 0 ? check_disk_has_room(w->path, n_bytes, err) : 0;
@@ -223,7 +240,8 @@ static bool remove_entry(const struct merge *m, const Pb__ProjectEntry *change)
 	sw_autoclose int parent_fd = workdir_open_parent(m->workdir, change->path);
 	sw_automsg Pb__ProjectEntry *found = workdir_look(m->workdir, change->path);
 
-	if (found == NULL || (change->mode != 0 && is_dir(found) == is_dir(change)))
+	if (found == NULL || is_about_attributes(old, change) ||
+	    (change->mode != 0 && is_dir(found) == is_dir(change)))
 		return true;
 	if (is_dir(found)) /* it stays if a container has put something in it */
 		return unlinkat(parent_fd, basename(change->path), AT_REMOVEDIR) == 0 ||
@@ -232,15 +250,38 @@ static bool remove_entry(const struct merge *m, const Pb__ProjectEntry *change)
 	       unlinkat(parent_fd, basename(change->path), 0) == 0;
 }
 
-/* Keeps the inode, which a container may have mounted. */
-static bool set_attributes(const struct merge *m, const Pb__ProjectEntry *e, bool with_owner)
+/*
+ * Returns the entry with the owner and permissions that it is to have on disk. Those that a
+ * container has set stay, unless the project changes the permissions.
+ */
+static Pb__ProjectEntry choose_attributes(const Pb__ProjectEntry *old, const Pb__ProjectEntry *new,
+					  const Pb__ProjectEntry *found)
 {
-	sw_autoclose int fd =
-		is_dir(e) ? workdir_open_path(m->workdir, e->path, O_RDONLY | O_DIRECTORY)
-			  : sw_open_regular_file(m->workdir->fd, e->path, SW_FOLLOW_NO_SYMLINKS);
+	/* The node may have made the directory, for a mount inside it or for a reset. */
+	bool is_bare = old == NULL && found->uid == 0 && found->mode == (S_IFDIR | 0755);
+	Pb__ProjectEntry e = *new;
 
-	return fd >= 0 && (!with_owner || fchown(fd, e->uid, e->gid) == 0) &&
-	       fchmod(fd, e->mode & ALLPERMS) == 0;
+	if (is_bare || (found->mode & S_IFMT) != (new->mode &S_IFMT))
+		return e;
+	if (old == NULL || old->mode == new->mode)
+		e.mode = found->mode;
+	if (old == NULL || !has_same_owner(found, old)) {
+		e.uid = found->uid;
+		e.gid = found->gid;
+	}
+	return e;
+}
+
+/* Keeps the inode, which a container may have mounted. */
+static bool set_attributes(const struct merge *m, int parent_fd, const Pb__ProjectEntry *e)
+{
+	sw_autoclose int fd = -1;
+
+	if (S_ISLNK(e->mode))
+		return fchownat(parent_fd, basename(e->path), e->uid, e->gid,
+				AT_SYMLINK_NOFOLLOW) == 0;
+	fd = workdir_open_entry(m->workdir, e->path);
+	return fd >= 0 && fchown(fd, e->uid, e->gid) == 0 && fchmod(fd, e->mode & ALLPERMS) == 0;
 }
 
 static bool put_entry(struct merge *m, const Pb__ProjectEntry *new, const char *staged)
@@ -248,28 +289,26 @@ static bool put_entry(struct merge *m, const Pb__ProjectEntry *new, const char *
 	const Pb__ProjectEntry *old = listing_find(m->workdir->placed, new->path);
 	sw_autoclose int parent_fd = workdir_open_parent(m->workdir, new->path);
 	sw_automsg Pb__ProjectEntry *found = workdir_look(m->workdir, new->path);
+	Pb__ProjectEntry wanted;
 
+	if (is_about_attributes(old, new) &&
+	    (found == NULL || (found->mode & S_IFMT) != (new->mode &S_IFMT)))
+		return true;
 	if (found == NULL)
 		return renameat2(AT_FDCWD, staged, parent_fd, basename(new->path),
 				 RENAME_NOREPLACE) == 0 ||
 		       (errno == EINVAL &&
 			renameat(AT_FDCWD, staged, parent_fd, basename(new->path)) == 0);
-	if (entry_same_content(found, new)) {
-		/* The node may have made the directory, for a mount inside it. */
-		bool is_bare = old == NULL && found->uid == 0 && found->mode == (S_IFDIR | 0755);
-
-		return S_ISLNK(new->mode) ||
-		       !(is_bare || (old != NULL && old->mode != new->mode)) ||
-		       set_attributes(m, new, is_bare);
-	}
+	wanted = choose_attributes(old, new, found);
+	if (entry_same_content(found, new) || is_about_attributes(old, new))
+		return (wanted.mode == found->mode && has_same_owner(&wanted, found)) ||
+		       set_attributes(m, parent_fd, &wanted);
 	if (old == NULL || !entry_same_content(found, old)) {
 		m->conflict = entry_path_below(new->path, m->place);
 		return true;
 	}
-	/* An owner or permissions that a container has set stay. */
-	if (S_ISREG(new->mode) &&
-	    (chown(staged, found->uid, found->gid) != 0 ||
-	     chmod(staged, (old->mode == new->mode ? found->mode : new->mode) & ALLPERMS) != 0))
+	if (S_ISREG(new->mode) && (chown(staged, wanted.uid, wanted.gid) != 0 ||
+				   chmod(staged, wanted.mode & ALLPERMS) != 0))
 		return false;
 	return (!sw_streq(new->path, m->place) || keep_replaced_file(m, parent_fd, old)) &&
 	       renameat(AT_FDCWD, staged, parent_fd, basename(new->path)) == 0;
@@ -295,6 +334,7 @@ static int commit(struct merge *m, const char *scratch, struct sw_error *err)
 	sw_autofree char *parent = entry_path_parent(m->place);
 	int rc = workdir_make_dirs(w, parent, err) ?: workdir_save(w, m->changes, err);
 
+	marks_set_tree(w, m->place, "");
 	for (size_t i = m->changes->n_entries; rc == 0 && i-- > 0;)
 		if (!remove_entry(m, changes[i]))
 			rc = sw_fail_sys(err, errno, "can't remove %s/%s", w->path,
@@ -313,7 +353,17 @@ static int commit(struct merge *m, const char *scratch, struct sw_error *err)
 		return rc;
 	}
 	workdir_note_changes(w, m->changes);
+	marks_note_changes(w, m->changes);
+	marks_set_tree(w, m->place, m->tree_id);
 	return workdir_save(w, NULL, err);
+}
+
+int merge_remove(struct workdir *w, const char *place, Pb__ProjectListing *removals,
+		 struct sw_error *err)
+{
+	struct merge m = {w, place, .tree_id = "", .changes = removals};
+
+	return removals->n_entries > 0 ? commit(&m, /* scratch */ "", err) : 0;
 }
 
 int merge_apply(struct merge *m, struct sw_error *err)

@@ -1,7 +1,10 @@
 #include "agent/project/places.h"
 
+#include "agent/project/actions.h"
 #include "agent/project/lock.h"
 #include "agent/project/merge.h"
+#include "agent/project/recall.h"
+#include "agent/project/reset.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -151,7 +154,9 @@ static bool is_unchanged(struct places *p, struct workdir *w, const Pb__Mount *m
 		return false;
 	if (stamp != NULL && memcmp(stamp, s.stamp, sizeof s.stamp) == 0)
 		return true;
-	if (workdir_load(w, NULL) != 0 || workdir_differs(w, project_mount_place(m), s.listing))
+	/* Deleting a file that a deploy has added would bring the old stamp back. */
+	free(sw_strmap_remove(&p->verdicts, m->source));
+	if (workdir_load(w, NULL) != 0 || workdir_is_written(w, project_mount_place(m), s.listing))
 		return false;
 	if (p->verdicts.n_entries >= VERDICTS_MAX) {
 		sw_strmap_fini(&p->verdicts, free);
@@ -175,7 +180,8 @@ static int merge_tree(struct places *p, const struct place_request *r, struct wo
 {
 	sw_autofree char *name = project_mount_name(r->mount), *late_write = NULL;
 	sw_auto(tree) struct tree tree = {0};
-	sw_auto(merge) struct merge m = {w, project_mount_place(r->mount), &tree};
+	sw_auto(merge) struct merge m = {w, project_mount_place(r->mount), &tree,
+					 r->mount->project->tree};
 	int rc = open_tree(p, r, &tree, err) ?: merge_plan(&m, err);
 
 	if (rc == 0 && (m.is_first || r->step == PROJECT_APPLY))
@@ -183,10 +189,14 @@ static int merge_tree(struct places *p, const struct place_request *r, struct wo
 	else if (rc == 0)
 		ret->awaits_apply = m.conflict == NULL && m.changes->n_entries > 0;
 	late_write = merge_find_late_write(w, m.place, /* prune */ !r->is_in_use);
-	if (m.conflict != NULL)
-		ret->notice =
-			sw_asprintf("%s was left as it is, because a container has changed %s too",
-				    name, *m.conflict != 0 ? m.conflict : "it");
+	if (m.would_remove)
+		ret->notice = sw_asprintf("%s was left as it is, because the directory %s still "
+					  "has files. To start over, deploy with \"--reset %s\"",
+					  name, *m.conflict != 0 ? m.conflict : name, name);
+	else if (m.conflict != NULL)
+		ret->notice = sw_asprintf("%s was left as it is, because a container has changed "
+					  "%s too. To start over, deploy with \"--reset %s\"",
+					  name, *m.conflict != 0 ? m.conflict : "it", name);
 	else if (late_write != NULL)
 		ret->notice = sw_asprintf("a container wrote to an earlier %s, which is kept as %s",
 					  name, late_write);
@@ -198,18 +208,59 @@ static int prepare_shared(struct places *p, const struct place_request *r,
 {
 	const Pb__Mount *m = r->mount;
 	bool has_tree = *m->project->tree != 0;
+	const char *place = project_mount_place(m);
 	sw_auto(workdir) struct workdir w = {0};
+	sw_autofree char *due_for_reset = NULL;
 	int rc = open_workdir(p, m, &w, err);
 
 	if (rc != 0)
 		return rc;
-	ret->path = entry_path_join(w.path, project_mount_place(m));
+	ret->path = entry_path_join(w.path, place);
+	if (m->project->reset_id != 0 && r->step != PROJECT_LOOK)
+		due_for_reset = reset_find_due(&w, place, m->project->reset_id);
+	if (due_for_reset != NULL && r->step == PROJECT_PREPARE) {
+		ret->awaits_apply = true;
+		return 0;
+	}
+	if (due_for_reset != NULL && (rc = reset_perform(&w, due_for_reset, err)) != 0)
+		return rc;
 	if (has_tree && (r->step != PROJECT_LOOK || !sw_path_exists(ret->path)))
 		rc = merge_tree(p, r, &w, ret, err);
+	else if (has_tree && workdir_load(&w, NULL) == 0) /* it may be moved before any deploy */
+		recall_mark_place(&w, place);
 	if (rc == 0)
-		rc = workdir_make_dirs(&w, project_mount_place(m), err);
+		rc = workdir_make_dirs(&w, place, err);
 	ret->is_unchanged = rc == 0 && has_tree && !m->read_only && is_unchanged(p, &w, m);
 	return rc;
+}
+
+int places_act(struct places *p, const Pb__ProjectSourceRequest *r, const char *tree_id,
+	       Pb__ProjectSourceReply *ret, struct sw_error *err)
+{
+	const Pb__Mount m = {
+		.source = r->source,
+		.project = &(Pb__ProjectMount){.tree = "", .host_path = "", .shared = true}};
+	sw_auto(workdir) struct workdir w = {0};
+	sw_auto(tree) struct tree tree = {0};
+	sw_autofree char *path = NULL;
+	sw_autofree uint8_t *hashes = NULL;
+	ProtobufCBinaryData paths = r->paths;
+	int rc;
+
+	if (!project_mount_is_valid(&m))
+		return sw_fail(err, SW_EINVAL, "%s is not a project's path", r->source);
+	path = entry_path_join(p->dir, r->source + sizeof PROJECTS_DIR);
+	if (!sw_path_exists(path))
+		return 0;
+	if (r->key.len == PROJECT_KEY_SIZE) {
+		if ((rc = tree_open(&tree, p->blobs, tree_id, r->key.data, err)) != 0)
+			return rc;
+		paths = listing_hash_paths(tree.listing);
+		hashes = paths.data;
+	}
+	HOLD_LOCK(&p->mutex);
+
+	return open_workdir(p, &m, &w, err) ?: actions_run(&w, r, &paths, ret, err);
 }
 
 int places_prepare(struct places *p, const struct place_request *r, struct project_place *ret,

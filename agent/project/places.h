@@ -7,6 +7,7 @@
 
 #include "agent/project/blobs.h"
 #include "agent/task/project_use.h"
+#include "proto/project.pb-c.h"
 
 struct places;
 
@@ -25,6 +26,9 @@ int places_prepare(struct places *p, const struct place_request *r, struct proje
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Whether a shared mount's place holds only what the node put there. */
 bool places_is_unchanged(struct places *p, const Pb__Mount *m);
+/** The tree is read if the request has its key. A stack that has nothing on this node is no error. */
+int places_act(struct places *p, const Pb__ProjectSourceRequest *r, const char *tree_id,
+	       Pb__ProjectSourceReply *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Deletes the versions that are not among `trees`, and were last prepared before `wall_ms`. */
 void places_remove_versions(struct places *p, char *const *trees, int64_t wall_ms);
 /** Whether anything but empty directories is at the path. */

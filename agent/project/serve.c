@@ -1,4 +1,4 @@
-/* Takes blobs from operators, and gives them to any node that knows their IDs. */
+/* Takes blobs from operators, gives them to any node that knows their IDs, and passes on operators' other requests. */
 #include "agent/project/internal.h"
 
 #include "base/mem.h"
@@ -85,6 +85,12 @@ static void put_in_thread(void *arg)
 	if (*request->probe_path != 0) {
 		reply->path_id = scan_identify(request->probe_path);
 		reply->path_has_files = path_has_files(request->probe_path);
+		return;
+	}
+	if (request->source != NULL) {
+		reply->source = msg_new(&pb__project_source_reply__descriptor);
+		c->rc = places_act(c->projects->places, request->source, request->tree,
+				   reply->source, &c->err);
 		return;
 	}
 	c->rc = blobs_put(c->projects->blobs, request->blobs, request->n_blobs, &c->err);

@@ -1,5 +1,6 @@
 #include "agent/project/workdir.h"
 
+#include "agent/project/marks.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -42,6 +43,15 @@ int workdir_open_parent(const struct workdir *w, const char *path)
 	sw_autofree char *parent = entry_path_parent(path);
 
 	return workdir_open_path(w, parent, O_RDONLY | O_DIRECTORY);
+}
+
+int workdir_open_entry(const struct workdir *w, const char *path)
+{
+	int fd = workdir_open_path(w, path, O_RDONLY | O_DIRECTORY);
+
+	if (fd < 0 && errno == ENOTDIR)
+		return sw_open_regular_file(w->fd, path, SW_FOLLOW_NO_SYMLINKS);
+	return fd;
 }
 
 int workdir_make_dirs(const struct workdir *w, const char *path, struct sw_error *err)
@@ -90,7 +100,7 @@ static bool has_content(const struct workdir *w, const char *path, const Pb__Pro
 	return entry_same_content(found, expected);
 }
 
-bool workdir_differs(const struct workdir *w, const char *place, const Pb__ProjectListing *found)
+static bool differs(const struct workdir *w, const char *place, const Pb__ProjectListing *found)
 {
 	for (size_t i = 0; i < found->n_entries; i++) {
 		sw_autofree char *path = entry_path_join(place, found->entries[i]->path);
@@ -107,11 +117,16 @@ bool workdir_differs(const struct workdir *w, const char *place, const Pb__Proje
 	return false;
 }
 
-bool workdir_is_written(const struct workdir *w, const char *place)
+bool workdir_is_written(const struct workdir *w, const char *place, const Pb__ProjectListing *found)
 {
 	sw_auto(scan) struct scan s = {0};
 
-	return workdir_scan(w, place, &s) != 0 || workdir_differs(w, place, s.listing);
+	if (marks_say_written(w, place) || (found == NULL && workdir_scan(w, place, &s) != 0))
+		return true;
+	if (!differs(w, place, found ?: s.listing))
+		return false;
+	marks_set_written(w, place); /* the container may take its write back */
+	return true;
 }
 
 /* ---- the record ---- */
@@ -141,11 +156,23 @@ static void note_interrupted_changes(struct workdir *w, const Pb__ProjectListing
 	for (size_t i = 0; i < pending->n_entries; i++) {
 		const Pb__ProjectEntry *e = pending->entries[i];
 		sw_automsg Pb__ProjectEntry *found = workdir_look(w, e->path);
+		const Pb__ProjectEntry *old = listing_find(w->placed, e->path);
 
-		if (found == NULL || entry_same_content(found, e))
-			listing_add(made, found ?: &removal, e->path);
+		/* A change of attributes alone is simply made again. */
+		if ((found != NULL && !entry_same_content(found, e)) ||
+		    (old != NULL && entry_same_content(old, e)))
+			continue;
+		/* The owner and mode on disk may be a container's. The next update sets them again. */
+		if (found != NULL && old != NULL && (old->mode & S_IFMT) == (e->mode & S_IFMT) &&
+		    (found->mode != e->mode || found->uid != e->uid || found->gid != e->gid)) {
+			found->mode = old->mode;
+			found->uid = old->uid;
+			found->gid = old->gid;
+		}
+		listing_add(made, found ?: &removal, e->path);
 	}
 	workdir_note_changes(w, made);
+	marks_note_changes(w, made);
 }
 
 int workdir_load(struct workdir *w, struct sw_error *err)

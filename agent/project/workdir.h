@@ -28,6 +28,8 @@ void workdir_note_changes(struct workdir *w, const Pb__ProjectListing *changes);
 /** These return a descriptor, or -1 with errno set. */
 int workdir_open_path(const struct workdir *w, const char *path, int flags);
 int workdir_open_parent(const struct workdir *w, const char *path);
+/** Opens a directory or a regular file for reading, and nothing else. */
+int workdir_open_entry(const struct workdir *w, const char *path);
 /** Like mkdir -p. Something other than a link that is at `path` already is left alone. */
 int workdir_make_dirs(const struct workdir *w, const char *path,
 		      struct sw_error *err) SW_MUST_CHECK;
@@ -35,9 +37,9 @@ int workdir_make_dirs(const struct workdir *w, const char *path,
 Pb__ProjectEntry *workdir_look(const struct workdir *w, const char *path);
 int workdir_scan(const struct workdir *w, const char *path, struct scan *ret) SW_MUST_CHECK;
 /**
- * Whether the place differs from the record. Owners, permissions and new empty directories, such as
- * mount points, don't count. `found` is a scan of the place.
+ * Whether containers have ever been seen to write to the place. Owners, permissions and new empty
+ * directories, such as mount points, don't count; a place that can't be read does. `found` is a
+ * scan of the place, or NULL.
  */
-bool workdir_differs(const struct workdir *w, const char *place, const Pb__ProjectListing *found);
-/** Whether containers have written to the place. One that can't be read counts as written. */
-bool workdir_is_written(const struct workdir *w, const char *place);
+bool workdir_is_written(const struct workdir *w, const char *place,
+			const Pb__ProjectListing *found);

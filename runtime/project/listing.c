@@ -112,3 +112,21 @@ const char *entry_path_below(const char *path, const char *dir)
 		return rest;
 	return *rest == '/' ? rest + 1 : NULL;
 }
+
+void entry_path_hash(const char *path, uint8_t ret[ENTRY_PATH_HASH_SIZE])
+{
+	uint8_t digest[SW_SHA256_SIZE];
+
+	sw_sha256_of(path, strlen(path), digest);
+	memcpy(ret, digest, ENTRY_PATH_HASH_SIZE);
+}
+
+ProtobufCBinaryData listing_hash_paths(const Pb__ProjectListing *l)
+{
+	ProtobufCBinaryData hashes = {l->n_entries * ENTRY_PATH_HASH_SIZE};
+
+	hashes.data = sw_alloc(hashes.len + 1);
+	for (size_t i = 0; i < l->n_entries; i++)
+		entry_path_hash(l->entries[i]->path, hashes.data + i * ENTRY_PATH_HASH_SIZE);
+	return hashes;
+}

@@ -7,7 +7,7 @@
 
 /* The limits for all that one stack sends. An index of this size still fits in one message. */
 enum { PROJECT_ENTRIES_MAX = 100000, PROJECT_BYTES_MAX = 1 << 30 };
-enum { LISTING_BYTES_MAX = 64 << 20 };
+enum { LISTING_BYTES_MAX = 64 << 20, ENTRY_PATH_HASH_SIZE = 8 };
 
 Pb__ProjectListing *listing_new(void);
 /** Appends a copy of the entry, with another path. */
@@ -20,6 +20,8 @@ Pb__ProjectEntry *listing_find(const Pb__ProjectListing *l, const char *path);
  * but the root is in a directory that it lists.
  */
 bool listing_is_valid(const Pb__ProjectListing *l);
+/** Returns the entry_path_hash of each entry, one after another. The caller frees the data. */
+ProtobufCBinaryData listing_hash_paths(const Pb__ProjectListing *l);
 /** Compares type, content and link target, but not permissions or owners. NULL equals NULL. */
 bool entry_same_content(const Pb__ProjectEntry *a, const Pb__ProjectEntry *b);
 
@@ -29,3 +31,4 @@ char *entry_path_join(const char *dir, const char *path);
 char *entry_path_parent(const char *path);
 /** Returns the part of `path` below `dir`, or NULL if it is outside. */
 const char *entry_path_below(const char *path, const char *dir);
+void entry_path_hash(const char *path, uint8_t ret[ENTRY_PATH_HASH_SIZE]);

@@ -210,6 +210,160 @@ static void a_fresh_checkout_removes_nothing_once_a_container_has_written(void *
 	}
 }
 
+static void need_root(void)
+{
+	if (geteuid() != 0) /* nobody else can write marks or change owners */
+		skip();
+}
+
+/* Takes the directory to a node that has never seen it, and starts a task there. */
+static void move_to_new_node(void)
+{
+	sh("cp -a $M moved && rm -r node/s && mkdir -p node/s/files && mv moved $M");
+	deploy(":");
+	assert_null(f.place.notice);
+}
+
+static void owners_follow_the_project_unless_a_container_has_set_them(void **state)
+{
+	(void)state;
+	need_root();
+	deploy("mkdir -p p/d && echo 1 | tee p/a p/b p/c >p/gone && ln -s a p/link");
+	deploy("chown -hR 472:473 p && chmod 750 p");
+	sh(SAME " && [ $(stat -c %g $M/a) = 473 ]");
+	sh("chown 70 $M/a && echo mine >$M/b && rm $M/gone && rmdir $M/d");
+	deploy("echo 2 >p/c && chown -hR 5 p");
+	assert_null(f.place.notice);
+	sh("cd $M && [ \"$(stat -c %n:%u * | xargs)\" = 'a:70 b:5 c:5 link:5' ] && grep -q mine b");
+}
+
+static void deleted_and_renamed_directories_stay_so_after_a_move(void **state)
+{
+	(void)state;
+	need_root();
+	deploy("mkdir -p p/install p/old && echo 1 | tee p/page p/old/a >p/install/index");
+	sh("rm -r $M/install && mv $M/old $M/new");
+	move_to_new_node();
+	deploy("echo 2 >p/page");
+	assert_null(f.place.notice);
+	sh("[ \"$(ls $M | xargs)\" = 'new page' ] && grep -q 2 $M/page");
+}
+
+static void a_directory_with_more_files_than_a_mark_holds_travels_too(void **state)
+{
+	(void)state;
+	need_root();
+	deploy("mkdir p && for i in $(seq 100 399); do echo 1 >p/$i; done");
+	sh("rm $M/399 && echo mine >$M/398");
+	move_to_new_node();
+	sh("[ ! -e $M/399 ] && cp -a $M backup");
+	deploy("echo 2 | tee p/397 >p/400");
+	assert_null(f.place.notice);
+	sh("[ ! -e $M/399 ] && grep -q 2 $M/397 && rm -r $M && mv backup $M && cp p/399 $M");
+	deploy("cp $M/398 p");
+	assert_null(f.place.notice);
+	sh(SAME);
+}
+
+static void what_release_0_2_placed_can_be_updated_and_moved(void **state)
+{
+	/* That release's ProjectPlaced for files/p with the files a and b, each with the text "1\n". */
+	static const char placed[] =
+		"0a790a0d0a0766696c65732f7010ed83010a330a0966696c65732f702f6110a48302280232204355"
+		"a46b19d348dc2f57c046f8ef63d4538ebb936000f3c9ee954a27460dd8650a330a0966696c65732f"
+		"702f6210a48302280232204355a46b19d348dc2f57c046f8ef63d4538ebb936000f3c9ee954a2746"
+		"0dd865";
+	uint8_t bytes[sizeof placed / 2];
+
+	(void)state;
+	need_root();
+	sh("umask 022 && mkdir -p p node/s/files && echo 1 | tee p/a >p/b && cp -a p node/s/files");
+	assert_true(sw_unhex(placed, sizeof bytes, bytes));
+	assert_int_equal(sw_write_file("node/s/placed", bytes, sizeof bytes, 0600, &f.err), 0);
+	send_project();
+	assert_int_equal(run_step(PROJECT_LOOK), 0); /* the new agent takes the task over */
+	assert_true(f.place.is_unchanged);
+	sh("rm $M/b");
+	move_to_new_node();
+	deploy("echo 2 >p/a");
+	assert_null(f.place.notice);
+	sh("grep -q 2 $M/a && [ ! -e $M/b ]");
+}
+
+static void a_source_inside_another_shares_its_record(void **state)
+{
+	char outer[sizeof f.tree], inner[sizeof f.tree];
+
+	(void)state;
+	need_root();
+	for (int round = 0; round < 4; round++) {
+		sh("mkdir -p p/d && date +%N | tee p/a >p/d/b");
+		send_project();
+		memcpy(outer, f.tree, sizeof outer);
+		sh("mv p whole && cp -a whole/d p");
+		send_project();
+		memcpy(inner, f.tree, sizeof inner);
+		sh("rm -r p && mv whole p");
+		for (int i = 0; i < 3; i++) {
+			bool is_inner = (round + i) % 2 == 0;
+
+			memcpy(f.tree, is_inner ? inner : outer, sizeof f.tree);
+			f.mount.source =
+				is_inner ? PROJECTS_DIR "/s/files/p/d" : PROJECTS_DIR "/s/files/p";
+			assert_int_equal(run_step(PROJECT_APPLY), 0);
+			assert_null(f.place.notice);
+			assert_true(f.place.is_unchanged);
+		}
+		sh("diff -r p node/s/files/p && rm node/s/placed");
+	}
+}
+
+static void announce_reset(uint64_t id, const char *expected_kept)
+{
+	Pb__ProjectSourceRequest request = PB__PROJECT_SOURCE_REQUEST__INIT;
+	sw_automsg Pb__ProjectSourceReply *reply = msg_new(&pb__project_source_reply__descriptor);
+
+	request.source = f.mount.source;
+	request.action = PB__PROJECT_SOURCE_ACTION__SOURCE_RESET;
+	request.reset_id = id;
+	assert_int_equal(places_act(f.places, &request, "", reply, &f.err), 0);
+	assert_string_equal(reply->kept, expected_kept);
+	request.source = PROJECTS_DIR "/s/files/../../t";
+	assert_int_equal(places_act(f.places, &request, "", reply, &f.err), SW_EINVAL);
+	assert_non_null(strstr(f.err.msg, "is not a project's path"));
+}
+
+static void a_reset_waits_for_its_task_and_spares_data_that_is_put_back(void **state)
+{
+	(void)state;
+	need_root();
+	deploy("mkdir p && echo 1 >p/a");
+	sh("echo mine >$M/a");
+	announce_reset(7, PROJECTS_DIR "/s/files/p.kept-1");
+	deploy("cp -a $M backup"); /* a task of the old deploy */
+	f.project.reset_id = 7;
+	assert_int_equal(run_step(PROJECT_PREPARE), 0);
+	assert_true(f.place.awaits_apply);
+	deploy("grep -q mine $M/a");
+	sh(SAME " && grep -q mine $M.kept-1/a");
+	deploy("rm -r $M && mv $M.kept-1 $M");
+	deploy("grep -q mine $M/a && rm -r $M && mv backup $M");
+	sh("grep -q mine $M/a && [ ! -e $M.kept-1 ]");
+}
+
+static void a_file_can_be_reset_too(void **state)
+{
+	(void)state;
+	need_root();
+	f.project.is_file = true;
+	deploy("echo 1 >p");
+	deploy("echo mine >$M && echo 2 >p && touch $M.kept-1");
+	assert_non_null(strstr(f.place.notice ?: "", "deploy with \"--reset ./p\""));
+	announce_reset(f.project.reset_id = 7, PROJECTS_DIR "/s/files/p.kept-2");
+	deploy(":");
+	sh("cmp p $M && grep -q mine $M.kept-2");
+}
+
 static void random_edits_and_interrupted_updates_end_in_the_projects_content(void **state)
 {
 	static const char *const edits[] = {"echo $n >p/$a", "mkdir p/$a && echo $n >p/$a/$b",
@@ -331,6 +485,13 @@ int main(void)
 		TEST(a_file_that_changes_while_it_is_sent_is_refused),
 		TEST(what_a_container_wrote_is_never_lost),
 		TEST(a_fresh_checkout_removes_nothing_once_a_container_has_written),
+		TEST(owners_follow_the_project_unless_a_container_has_set_them),
+		TEST(deleted_and_renamed_directories_stay_so_after_a_move),
+		TEST(a_directory_with_more_files_than_a_mark_holds_travels_too),
+		TEST(what_release_0_2_placed_can_be_updated_and_moved),
+		TEST(a_source_inside_another_shares_its_record),
+		TEST(a_reset_waits_for_its_task_and_spares_data_that_is_put_back),
+		TEST(a_file_can_be_reset_too),
 		TEST(random_edits_and_interrupted_updates_end_in_the_projects_content),
 		TEST(a_mounted_file_is_replaced_only_in_its_turn_and_keeps_late_writes),
 		TEST(the_nodes_own_path_counts_only_if_it_has_files_and_came_first),

@@ -1,0 +1,127 @@
+#include "agent/project/actions.h"
+
+#include "agent/project/merge.h"
+#include "agent/project/places.h"
+#include "agent/project/recall.h"
+#include "agent/project/reset.h"
+#include "base/fs.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/msg.h"
+#include "proto/project_mount.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+
+enum { NAMED_LEFTOVERS_MAX = 10 };
+
+static int compare_hashes(const void *a, const void *b)
+{
+	return memcmp(a, b, ENTRY_PATH_HASH_SIZE);
+}
+
+/* Returns the removals that would leave nothing on record but `paths`. */
+static Pb__ProjectListing *list_leftovers(const struct workdir *w, const char *place,
+					  ProtobufCBinaryData *paths)
+{
+	Pb__ProjectListing *removals = listing_new();
+	size_t n_paths = paths->len / ENTRY_PATH_HASH_SIZE;
+
+	if (n_paths == 0) /* even an empty directory has its root, so the caller has not asked */
+		return removals;
+	qsort(paths->data, n_paths, ENTRY_PATH_HASH_SIZE, compare_hashes);
+	for (size_t i = 0; i < w->placed->n_entries; i++) {
+		const char *path = entry_path_below(w->placed->entries[i]->path, place);
+		uint8_t hash[ENTRY_PATH_HASH_SIZE];
+
+		if (path == NULL)
+			continue;
+		entry_path_hash(path, hash);
+		if (bsearch(hash, paths->data, n_paths, sizeof hash, compare_hashes) == NULL)
+			listing_add(removals, &(Pb__ProjectEntry)PB__PROJECT_ENTRY__INIT,
+				    w->placed->entries[i]->path);
+	}
+	return removals;
+}
+
+static bool is_file_on_disk(const struct workdir *w, const char *path)
+{
+	sw_autoclose int fd = workdir_open_parent(w, path);
+	struct stat st;
+
+	return fstatat(fd, basename(path), &st, AT_SYMLINK_NOFOLLOW) == 0 && !S_ISDIR(st.st_mode);
+}
+
+static void describe_leftovers(const struct workdir *w, const char *place,
+			       const Pb__ProjectListing *removals, Pb__ProjectSourceReply *ret)
+{
+	for (size_t i = 0; i < removals->n_entries; i++) {
+		const char *path = removals->entries[i]->path;
+
+		if (is_file_on_disk(w, path) && ret->n_leftover_files++ < NAMED_LEFTOVERS_MAX)
+			msg_add_str(&ret->leftovers, &ret->n_leftovers,
+				    entry_path_below(path, place));
+	}
+	ret->is_written = ret->n_leftover_files > 0 && workdir_is_written(w, place, NULL);
+}
+
+static int prune(struct workdir *w, const char *place, Pb__ProjectListing *removals,
+		 Pb__ProjectSourceReply *ret, struct sw_error *err)
+{
+	int rc = merge_remove(w, place, removals, err);
+
+	for (size_t i = 0; i < removals->n_entries; i++)
+		ret->n_changed_leftovers += is_file_on_disk(w, removals->entries[i]->path);
+	return rc;
+}
+
+static int own(const struct workdir *w, const char *place, const Pb__ProjectEntry *folder,
+	       Pb__ProjectSourceReply *ret, struct sw_error *err)
+{
+	sw_autoclose int fd = workdir_open_path(w, place, O_RDONLY | O_DIRECTORY);
+	struct stat st;
+
+	if (folder == NULL || ret->has_files || fd < 0 || fstat(fd, &st) != 0)
+		return 0;
+	ret->has_new_owner = st.st_uid != folder->uid || st.st_gid != folder->gid ||
+			     (st.st_mode & ALLPERMS) != (folder->mode & ALLPERMS);
+	if (ret->has_new_owner && (fchown(fd, folder->uid, folder->gid) != 0 ||
+				   fchmod(fd, folder->mode & ALLPERMS) != 0 || fsync(fd) != 0))
+		return sw_fail_sys(err, errno, "can't change the owner of %s/%s", w->path, place);
+	return 0;
+}
+
+int actions_run(struct workdir *w, const Pb__ProjectSourceRequest *r, ProtobufCBinaryData *paths,
+		Pb__ProjectSourceReply *ret, struct sw_error *err)
+{
+	const char *place = project_mount_place(&(Pb__Mount){.source = r->source});
+	sw_autofree char *path = entry_path_join(w->path, place);
+	sw_automsg Pb__ProjectListing *removals = NULL;
+	int rc = workdir_load(w, err);
+
+	if (rc != 0)
+		return rc;
+	recall_place(w, place, &(Pb__ProjectListing)PB__PROJECT_LISTING__INIT, "");
+	ret->has_files = path_has_files(path);
+	ret->is_seeded = listing_find(w->placed, place) != NULL;
+	removals = list_leftovers(w, place, paths);
+	describe_leftovers(w, place, removals, ret);
+	if (ret->has_files && r->reset_id != 0) {
+		sw_autofree char *kept = reset_choose_kept_place(w, place);
+
+		ret->kept = sw_asprintf("%s%s", r->source, kept + strlen(place));
+	}
+	switch (r->action) {
+	case PB__PROJECT_SOURCE_ACTION__SOURCE_LOOK:
+		return 0;
+	case PB__PROJECT_SOURCE_ACTION__SOURCE_PRUNE:
+		return prune(w, place, removals, ret, err);
+	case PB__PROJECT_SOURCE_ACTION__SOURCE_RESET:
+		return reset_announce(w, place, r->reset_id, err);
+	case PB__PROJECT_SOURCE_ACTION__SOURCE_OWN:
+		return own(w, place, r->folder, ret, err);
+	default:
+		return sw_fail(err, SW_EUNSUPP, "its release is too old for this: upgrade it");
+	}
+}
