@@ -87,14 +87,19 @@ static void diff_specs(const Pb__ServiceSpec *old_spec, const Pb__ServiceSpec *n
 			Pb__Mount *before = old->mounts[i];
 			const Pb__Mount *after = new->mounts[k];
 			sw_autofree char *name = NULL;
+			bool is_reset;
 
 			if (after->project == NULL || !sw_streq(before->source, after->source) ||
-			    sw_streq(before->project->tree, after->project->tree) ||
 			    !project_mount_is_valid(after))
+				continue;
+			is_reset = after->project->reset_id != before->project->reset_id &&
+				   after->project->reset_id != 0;
+			if (!is_reset && sw_streq(before->project->tree, after->project->tree))
 				continue;
 			name = project_mount_name(after);
 			msg_add(&item->changes, &item->n_changes,
-				sw_asprintf("%s: new content", name));
+				sw_asprintf("%s: %s", name,
+					    is_reset ? "mounted anew" : "new content"));
 			msg_free(&before->project->base);
 			before->project = msg_clone_of(Pb__ProjectMount, after->project);
 		}

@@ -89,6 +89,7 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	size_t n = rank_nodes(store, ranked);
 	struct store_iter it = {0};
 
+	reply->format_version = format_version_of_cluster(cluster);
 	if (project != NULL) {
 		reply->project = msg_clone_of(Pb__Project, project);
 	} else if (cluster != NULL && format_version_of_cluster(cluster) >= FORMAT_VERSION(0, 2)) {

@@ -2,10 +2,12 @@
 
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"
+#include "proto/project_mount.h"
 
-enum { SOURCES_MAX = 4096 };
+enum { SOURCES_MAX = 4096, IDENTITY_MAX_BYTES = 256 << 10 };
 
 static void put_source(Pb__Project *project, const Pb__ProjectSource *source)
 {
@@ -43,6 +45,11 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 {
 	const Pb__Project *old = (const Pb__Project *)store_find_by_name(
 		c->env.store, PB__KIND__KIND_PROJECT, spec->name);
+	bool has_new_identity =
+		sent->identity != NULL &&
+		format_version_of_cluster(store_cluster(c->env.store)) >= FORMAT_VERSION(0, 3) &&
+		(old == NULL || old->identity == NULL ||
+		 !msg_equal(&old->identity->base, &sent->identity->base));
 	Pb__Project *project;
 
 	if (sent->key.len != PROJECT_KEY_SIZE ||
@@ -53,7 +60,11 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 	if (sent->n_sources + (old != NULL ? old->n_sources : 0) > SOURCES_MAX)
 		return sw_fail(err, SW_ETOOBIG, "stack %s has more than %d writable relative paths",
 			       spec->name, SOURCES_MAX);
-	if (old != NULL && sent->n_sources == 0)
+	if (has_new_identity &&
+	    pb__project_identity__get_packed_size(sent->identity) > IDENTITY_MAX_BYTES)
+		return sw_fail(err, SW_ETOOBIG, "the description of project %s is too large",
+			       spec->name);
+	if (old != NULL && sent->n_sources == 0 && !has_new_identity)
 		return 0;
 	if (old != NULL) {
 		project = store_tx_edit(tx, PB__KIND__KIND_PROJECT, old->id);
@@ -65,11 +76,40 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 		msg_set_str(&project->name, spec->name);
 		store_tx_create(tx, PB__KIND__KIND_PROJECT, project);
 	}
+	if (has_new_identity) {
+		msg_free((ProtobufCMessage *)project->identity);
+		project->identity = msg_clone_of(Pb__ProjectIdentity, sent->identity);
+	}
 	for (size_t i = 0; i < sent->n_sources; i++) {
 		put_source(project, sent->sources[i]);
 		record_found_data(tx, sent->sources[i]);
 	}
 	return 0;
+}
+
+static bool has_source(const Pb__StackApplyReply *reply, const char *source)
+{
+	for (size_t i = 0; i < reply->n_sent_mounts; i++)
+		if (sw_streq(reply->sent_mounts[i]->source, source))
+			return true;
+	return false;
+}
+
+void ctl_list_sent_mounts(const Pb__StackSpec *spec, Pb__StackApplyReply *reply)
+{
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ContainerSpec *c = spec->services[i]->task->container;
+
+		for (size_t k = 0; k < c->n_mounts; k++) {
+			const Pb__Mount *m = c->mounts[k];
+
+			if (m->project != NULL && m->project->shared && *m->project->tree != 0 &&
+			    !m->project->is_file && project_mount_is_valid(m) &&
+			    !has_source(reply, m->source))
+				msg_add(&reply->sent_mounts, &reply->n_sent_mounts,
+					msg_clone(&m->base));
+		}
+	}
 }
 
 /* Such a client repeats the stored source, or else resolves the stack file's path itself. */

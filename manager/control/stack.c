@@ -474,6 +474,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	d.renew_anonymous_volumes = r->renew_anonymous_volumes;
 	rc = apply_objects(&d, err);
 	free(d.replacements);
+	/* A deploy from another checkout is recorded, but is no change to the stack. */
+	reply->changed = old == NULL || !store_tx_is_empty(tx);
 	if (rc == 0 && r->project != NULL)
 		rc = ctl_put_project(c, tx, spec, r->project, err);
 	if (rc == 0)
@@ -483,7 +485,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	redeploy_order_updates(c, tx, spec, is_rollback, reply);
 	warn_about_services(&d);
 	reply->stack_id = d.stack_id;
-	reply->changed = old == NULL || !store_tx_is_empty(tx);
+	if (is_rollback)
+		ctl_list_sent_mounts(spec, reply);
 	if (old != NULL && changes_volume_policies(tx, spec, old)) {
 		add_reply_line(&reply->updated, &reply->n_updated, "the backups and standbys of",
 			       spec->name);
