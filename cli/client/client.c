@@ -680,6 +680,7 @@ const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 		[PB__KIND__KIND_TASK] = &pb__task__descriptor,
 		[PB__KIND__KIND_IMAGE] = &pb__image__descriptor,
 		[PB__KIND__KIND_VOLUME_COPY] = &pb__volume_copy__descriptor,
+		[PB__KIND__KIND_PROJECT] = &pb__project__descriptor,
 		[PB__KIND__KIND_VOLUME_GROUP] = &pb__volume_group__descriptor,
 		[PB__KIND__KIND_BACKUP_TARGET] = &pb__backup_target__descriptor,
 		[PB__KIND__KIND_NETWORK] = &pb__network__descriptor,

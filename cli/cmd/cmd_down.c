@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/deploy.h"
+#include "cli/project/project.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
@@ -110,7 +111,7 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 				       "use \"swarmctl down -p NAME\"");
 		name = project.name;
 	}
-	rc = remove_stack(cli, name, &services, err);
+	rc = project_check_claim(cli, &project, err) ?: remove_stack(cli, name, &services, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
 	return remove_volumes(cli, name, &project, &services, err);

@@ -11,6 +11,7 @@
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
 #include "cli/output/human.h"
+#include "cli/project/project.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -53,6 +54,9 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	else
 		deploy_print_changes(cli, r, "the rollback target");
 	stack_id = r->stack_id;
+	rc = project_describe_rollback(cli, r, plan_only, err);
+	if (rc != 0)
+		cli_warn("can't tell which of the project's files stay on the nodes: %s", err->msg);
 	msg_free(&r->base);
 	/* A stack rollback redeploys an old spec, so each service gets an ordinary update. */
 	return plan_only || cli_flag_is_on(cli, "detach")

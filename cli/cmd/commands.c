@@ -380,9 +380,20 @@ static const struct cli_option exec_options[] = {
 		"profile", 0, "NAME", "Enable a profile (can be repeated)"                      \
 	}
 
+/* Options for the relative paths that containers write to. */
+#define WRITABLE_SOURCE_OPTIONS                                                                    \
+	{"prune-files", 0, NULL,                                                                   \
+	 "Remove files that the project no longer has, even where containers have written"},       \
+	{                                                                                          \
+		"reset", 0, "PATH",                                                                \
+			"Start a relative path over from the project, and keep what it held (can " \
+			"be repeated)"                                                             \
+	}
+
 static const struct cli_option deploy_options[] = {
 	STACK_FILE_OPTIONS,
 	{"prune", 0, NULL, "Remove services and other objects that the file no longer defines"},
+	WRITABLE_SOURCE_OPTIONS,
 	{"build", 0, NULL, "Build images before deploying"},
 	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
 	{"resolve-image", 0, "WHEN",
@@ -415,6 +426,7 @@ static const struct cli_option up_options[] = {
 	{"no-build", 0, NULL, "Do not build images, even if they are missing"},
 	{"pull", 0, "WHEN", "Look for newer images: always (default) or missing"},
 	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
+	WRITABLE_SOURCE_OPTIONS,
 	{"no-deps", 0, NULL, "Leave the dependencies of the named services as they are"},
 	{"force-recreate", 0, NULL, "Replace the tasks even if nothing has changed"},
 	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
@@ -441,6 +453,7 @@ static const struct cli_option plan_options[] = {
 	{"resolve-image", 0, "WHEN",
 	 "Query the registry to resolve image digests: always (default), changed or never"},
 	{"prune", 0, NULL, "Also show what \"deploy --prune\" would remove"},
+	WRITABLE_SOURCE_OPTIONS,
 	{"renew-anon-volumes", 'V', NULL,
 	 "Also show the tasks that would get new anonymous volumes"},
 	{0},

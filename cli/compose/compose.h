@@ -104,6 +104,9 @@ struct compose_result {
 	struct compose_object_position *object_positions; /* one for each object in the spec */
 	size_t n_object_positions;
 	char *project_dir;
+	bool is_named_after_directory;
+	/* Under Compose's rules: has `services`, with the inactive and unselected ones. */
+	Pb__ProjectIdentity *outline;
 	char **project_paths; /* the bind sources that are relative to the project, made absolute */
 };
 
@@ -113,6 +116,8 @@ struct compose_result {
  */
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
+/** Returns a service for an outline, without aspects. `image` may be NULL. The caller frees it. */
+Pb__ProjectService *compose_outline_service(const char *stack, const char *key, const char *image);
 /**
  * Finds the object that a manager's error message is about. The message must begin with the
  * object's kind and name. Returns the position of the object's definition, or NULL if the stack has

@@ -249,7 +249,6 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 		ret->spec = convert_stack(l, l->stack_name, root);
 		loader_collect_object_positions(l, l->stack_name, root, ret);
 		ret->project_paths = take_ptr(&l->project_paths);
-		ret->project_dir = sw_strdup(l->project_dir);
 	} else if (!l->options->skip_stack_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
 			    "the stack has no name; "
@@ -370,6 +369,7 @@ void compose_result_fini(struct compose_result *r)
 	free(r->object_positions);
 	sw_strv_free(r->project_paths);
 	free(r->project_dir);
+	msg_free((ProtobufCMessage *)r->outline);
 	if (r->spec)
 		msg_free(&r->spec->base);
 	free(r->name);

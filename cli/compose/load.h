@@ -32,7 +32,8 @@ struct compose_loader {
 	const struct compose_options *options;
 	struct yaml_pool *pool;
 	struct diag *diag;
-	const char *stack_name;              /* name of the stack; NULL while it is not known */
+	const char *stack_name; /* name of the stack; NULL while it is not known */
+	bool is_named_after_directory;
 	struct sw_strmap *streams;           /* what was read from pipes, by path: struct sw_buf */
 	struct yaml_node *inactive_services; /* those that apply_profiles removed */
 	char **selected_services;            /* the keys that options->services leads to */

@@ -1,6 +1,7 @@
 /* The project as a whole: its name, and the services that a command is about. */
 #include "base/mem.h"
 #include "base/path.h"
+#include "base/portable.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
@@ -50,6 +51,7 @@ void loader_choose_stack_name(struct compose_loader *l, const struct scope *scop
 	    interpolate(raw_name, &scope->env, &expanded, &ignored_err) == 0)
 		chosen = expanded;
 	if (l->options->compose_rules) {
+		l->is_named_after_directory = sw_is_empty(chosen);
 		directory = directory_name(scope);
 		normalized = normalize_name(sw_is_empty(chosen) ? directory : chosen);
 		chosen = normalized;
@@ -159,6 +161,52 @@ static void drop_unselected_paths(struct compose_result *ret)
 			ret->project_paths = sw_strv_add(ret->project_paths, *path);
 }
 
+Pb__ProjectService *compose_outline_service(const char *stack, const char *key, const char *image)
+{
+	Pb__ProjectService *s = msg_new(&pb__project_service__descriptor);
+	const char *name = sw_basename(image ?: "");
+	sw_autofree char *untagged = sw_strndup(name, strcspn(name, ":@")),
+			 *built = sw_asprintf("%s-%s", stack, key);
+
+	msg_set_str(&s->name, key);
+	msg_set_str(&s->image, sw_streq(untagged, built) ? "" : untagged);
+	return s;
+}
+
+/* Hashes a text, a mapping's keys, or a list's texts and targets, in any order. */
+static uint32_t hash_aspect(const struct yaml_node *n)
+{
+	uint64_t sum = n != NULL && n->kind == YAML_SCALAR ? sw_hash_str(n->text ?: "") : 0;
+
+	for (size_t i = 0; n != NULL && i < n->n_children; i++) {
+		const struct yaml_node *child = n->kind == YAML_MAP ? n->pairs[i].key : n->items[i];
+
+		sum += sw_hash_str(
+			(child->kind == YAML_MAP ? yaml_get_text(child, "target") : child->text)
+				?: "");
+	}
+	return (uint32_t)sum;
+}
+
+static void outline_services(const struct compose_loader *l, const struct yaml_node *services,
+			     Pb__ProjectIdentity *outline)
+{
+	/* The hashes are stored, in this order. */
+	static const char *const aspects[] = {"command", "environment", "volumes", "ports"};
+
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
+		const struct yaml_pair *p = &services->pairs[i];
+		Pb__ProjectService *s = compose_outline_service(l->stack_name, p->key->text,
+								yaml_get_text(p->value, "image"));
+
+		s->aspects = sw_new_n(uint32_t, SW_COUNT(aspects));
+		for (; s->n_aspects < SW_COUNT(aspects); s->n_aspects++)
+			s->aspects[s->n_aspects] =
+				hash_aspect(yaml_get(p->value, aspects[s->n_aspects]));
+		msg_add(&outline->services, &outline->n_services, s);
+	}
+}
+
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret)
 {
@@ -166,6 +214,13 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 	const struct yaml_node *volumes = yaml_get(root, "volumes");
 
 	ret->name = sw_strdup(l->stack_name);
+	ret->project_dir = sw_strdup(l->project_dir);
+	ret->is_named_after_directory = l->is_named_after_directory;
+	if (l->options->compose_rules) {
+		ret->outline = msg_new(&pb__project_identity__descriptor);
+		outline_services(l, yaml_get(root, "services"), ret->outline);
+		outline_services(l, l->inactive_services, ret->outline);
+	}
 	for (size_t i = 0; volumes && i < volumes->n_children; i++) {
 		const struct yaml_pair *v = &volumes->pairs[i];
 		sw_autofree char *name = object_full_name(&c, v->value, v->key->text);

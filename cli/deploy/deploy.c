@@ -129,13 +129,33 @@ static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, st
 	return registry_send_credentials_for_images(cli, images, sw_strv_len(images), err);
 }
 
+/* What these options do on the nodes comes first, so the managers must not refuse the deploy then. */
+static int check_before_changing_files(struct cli *cli, struct client *c,
+				       Pb__StackApplyRequest request,
+				       const struct compose_result *stack_file,
+				       struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyReply *reply = NULL;
+
+	if (request.dry_run ||
+	    (!cli_flag_is_on(cli, "prune-files") && cli_option_value(cli, "reset") == NULL))
+		return 0;
+	request.dry_run = true;
+	return apply_stack(c, &request, stack_file, &reply, err);
+}
+
+static void free_project(struct sending **project)
+{
+	project_free(*project);
+}
+
 int deploy_stack(struct cli *cli, const struct deploy_options *options, struct compose_result *ret,
 		 uint64_t *ret_stack_id, struct sw_error *err)
 {
 	struct compose_options load = options->load;
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	sw_automsg Pb__StackApplyReply *reply = NULL;
-	sw_automsg Pb__Project *project = NULL;
+	__attribute__((cleanup(free_project))) struct sending *project = NULL;
 	struct rpc_channel *unused_channel;
 	uv_loop_t *unused_loop;
 	struct client *c;
@@ -167,11 +187,11 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	if (rc != 0)
 		return rc;
 	request.spec = ret->spec;
-	request.project = project;
+	request.project = project_get_record(project);
 	request.prune = options->prune;
 	request.dry_run = options->dry_run;
 	request.renew_anonymous_volumes = cli_flag_is_on(cli, "renew-anon-volumes");
-	rc = apply_stack(c, &request, ret, &reply, err);
+	rc = check_before_changing_files(cli, c, request, ret, err) ?: project_prepare_nodes(project, err) ?: apply_stack(c, &request, ret, &reply, err);
 	if (rc != 0)
 		return rc;
 	if (options->dry_run)

@@ -25,12 +25,15 @@ static char *cache_path(const struct source *source)
 				 : sw_asprintf("%s/.cache/swarm/projects/%s", home, name.text);
 }
 
-static char *cache_key(const struct pack *p, char ret[SW_SHA256_HEX_SIZE])
+static char *cache_key(const struct source *source, char ret[SW_SHA256_HEX_SIZE])
 {
-	uint8_t input[sizeof p->key + sizeof p->scan.stamp];
+	const struct pack *p = &source->pack;
+	uint8_t input[sizeof p->key + sizeof p->scan.stamp + sizeof source->sent_owner];
 
 	memcpy(input, p->key, sizeof p->key);
 	memcpy(input + sizeof p->key, p->scan.stamp, sizeof p->scan.stamp);
+	memcpy(input + sizeof p->key + sizeof p->scan.stamp, source->sent_owner,
+	       sizeof source->sent_owner);
 	return sw_sha256_hex(input, sizeof input, ret);
 }
 
@@ -42,7 +45,7 @@ static bool read_cache(struct source *source)
 
 	if (path == NULL || sw_read_file(path, 256, &text, NULL, NULL) != 0)
 		return false;
-	tree = sw_skip_prefix(text, cache_key(&source->pack, key));
+	tree = sw_skip_prefix(text, cache_key(source, key));
 	if (tree == NULL || !project_tree_is_valid(tree))
 		return false;
 	memcpy(source->pack.tree, tree, sizeof source->pack.tree);
@@ -56,8 +59,7 @@ static void write_cache(const struct source *source)
 	char key[SW_SHA256_HEX_SIZE];
 	sw_autofree char *path = cache_path(source),
 			 *dir = path != NULL ? entry_path_parent(path) : NULL;
-	sw_autofree char *text =
-		sw_asprintf("%s%s", cache_key(&source->pack, key), source->pack.tree);
+	sw_autofree char *text = sw_asprintf("%s%s", cache_key(source, key), source->pack.tree);
 
 	if (path != NULL && !scan->is_fresh &&
 	    (scan->listing->n_entries >= WORTHWHILE_ENTRIES || scan->n_bytes >= WORTHWHILE_BYTES) &&
@@ -151,6 +153,51 @@ static void exclude(struct source *source, const char *place)
 		source->excluded = sw_strv_add(source->excluded, inner);
 }
 
+static bool has_service_with_user(const Pb__StackSpec *spec, uint32_t uid)
+{
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const char *user = spec->services[i]->task->container->user;
+		sw_autofree char *name = sw_strndup(user, strcspn(user, ":"));
+		uint64_t number;
+
+		if (sw_parse_u64(name, UINT32_MAX, &number) && number == uid)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A colleague's files have another owner without anybody having meant it, and containers could no
+ * longer write to them. A service that runs as that owner shows that it is meant.
+ */
+static void keep_first_owner(const struct sending *s, struct source *source)
+{
+	const Pb__ProjectIdentity *here = s->here, *first = s->identity;
+	const Pb__ProjectListing *l = source->pack.scan.listing;
+
+	if (first == NULL || !source_is_shared(s, source) ||
+	    (here->uid != first->uid && has_service_with_user(s->stack->spec, here->uid)))
+		return;
+	source->sent_owner[0] = (int64_t)first->uid + 1;
+	source->sent_owner[1] = (int64_t)first->gid + 1;
+	for (size_t i = 0; i < l->n_entries; i++) {
+		Pb__ProjectEntry *e = l->entries[i];
+
+		if (e->uid != here->uid)
+			continue;
+		e->uid = first->uid;
+		e->gid = e->gid == here->gid ? first->gid : e->gid;
+	}
+}
+
+static bool is_reset(const struct sending *s, const char *place)
+{
+	for (size_t i = 0; i < s->n_sources; i++)
+		if (s->sources[i].is_reset && sw_streq(s->sources[i].place, place))
+			return true;
+	return false;
+}
+
 /* Data is not sent as a part of the directory around it either. */
 static int scan_source(const struct sending *s, struct source *source, struct sw_error *err)
 {
@@ -164,7 +211,8 @@ static int scan_source(const struct sending *s, struct source *source, struct sw
 		sw_autofree char *place =
 			project_source_path(s->stack->spec->name, project->sources[i]->name);
 
-		if (project->sources[i]->kind != PB__PROJECT_SOURCE_KIND__SOURCE_SENT)
+		if (project->sources[i]->kind != PB__PROJECT_SOURCE_KIND__SOURCE_SENT &&
+		    !is_reset(s, place))
 			exclude(source, place);
 	}
 	source->pack = (struct pack){.path = source->real_path,
@@ -174,6 +222,7 @@ static int scan_source(const struct sending *s, struct source *source, struct sw
 	if (rc == 0 && source->pack.scan.first_special != NULL)
 		cli_warn("%s/%s is not sent, and neither is any other socket, pipe or device",
 			 source->shown_name, source->pack.scan.first_special);
+	keep_first_owner(s, source);
 	return check_limits(s, err) ?: rc;
 }
 

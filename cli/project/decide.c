@@ -32,23 +32,20 @@ static int follow_record(struct source *source, const Pb__ProjectSource *record)
 {
 	if (source->type != SOURCE_MISSING && record->kind == DATA)
 		cli_warn("%s is the stack's data, which lives in the cluster: the copy here is not "
-			 "sent",
-			 source->shown_name);
+			 "sent. To start over from it, deploy with \"--reset %s\"",
+			 source->shown_name, source->shown_name);
 	else if (source->type != SOURCE_MISSING && !sw_path_equal(record->host_path, source->path))
-		cli_warn("%s stays %s on its node: the copy here is not sent", source->shown_name,
-			 record->host_path);
+		cli_warn("%s stays %s on its node: the copy here is not sent. To start over from "
+			 "it, deploy with \"--reset %s\"",
+			 source->shown_name, record->host_path, source->shown_name);
 	return settle(source, record->kind, record->host_path);
 }
 
 /* Whether a task has kept data at the path. A node that does not answer is taken to have some. */
 static int find_data_on_node(struct sending *s, const char *path, bool *ret, struct sw_error *err)
 {
-	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
-	int rc;
+	int rc = sending_fetch_copies(s, err);
 
-	request.kind = PB__KIND__KIND_VOLUME_COPY;
-	rc = s->has_copies ? 0 : client_list(s->client, &request, &s->copies, err);
-	s->has_copies = true;
 	for (size_t i = 0; !*ret && i < s->copies.n_items; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
 		sw_automsg Pb__ProjectPutReply *found = NULL;
@@ -59,6 +56,50 @@ static int find_data_on_node(struct sending *s, const char *path, bool *ret, str
 		*ret = found == NULL || found->path_has_files;
 	}
 	return rc;
+}
+
+/*
+ * Finds the stack's directory for the source, if the record of the sources doesn't account for it:
+ * the data was restored to a new cluster, or beside a host path. Sets *ret to NULL if there is none.
+ */
+static int find_restored(struct sending *s, const struct source *source,
+			 const Pb__ProjectSource *record, const Pb__VolumeCopy **ret,
+			 struct sw_error *err)
+{
+	int rc;
+
+	if (!source->is_written || (record != NULL && record->kind != HOST))
+		return 0;
+	rc = sending_fetch_copies(s, err);
+	for (size_t i = 0; rc == 0 && i < s->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
+
+		if (sw_streq(copy->name, source->place) && !copy->unchanged &&
+		    (record == NULL || *copy->last_user == 0))
+			*ret = copy;
+	}
+	return rc;
+}
+
+/* The data itself says whether a project sent it. If none did, local files must not be mixed in. */
+static int decide_restored(struct sending *s, struct source *source,
+			   const Pb__ProjectSource *record, uint64_t node_id, struct sw_error *err)
+{
+	sw_automsg Pb__ProjectSourceReply *found = NULL;
+	int rc = 0;
+
+	source->needs_record = source->is_recorded = true;
+	if (record != NULL)
+		cli_warn("%s now means the data that was restored; %s stays on its node, unused",
+			 source->shown_name, record->host_path);
+	if (source->type == SOURCE_DIRECTORY)
+		rc = copies_look(s, source, node_id, &found, err);
+	if (rc != 0 && rc != SW_EUNSUPP)
+		return sw_wrap(err, "can't ask the node that has the data of %s",
+			       source->shown_name);
+	if (found != NULL && found->is_seeded)
+		return settle(source, SENT, "");
+	return follow_record(source, &(Pb__ProjectSource){.kind = DATA, .host_path = ""});
 }
 
 static int decide_missing(const struct sending *s, struct source *source, const char *host_path)
@@ -101,6 +142,24 @@ static int decide_unsendable(const struct sending *s, struct source *source, str
 		source->path);
 }
 
+/* The source is new again. It gets no host path, since a node would mount what it has there. */
+static int decide_reset(const struct sending *s, struct source *source, struct sw_error *err)
+{
+	const Pb__ProjectSource *record = source_find_record(s, source->name);
+	const struct source *outer = find_outer(s, source);
+
+	source->needs_record = source->is_recorded = true;
+	if (outer != NULL && outer->kind == HOST)
+		return sw_fail(err, SW_EPRECOND, "can't reset %s: it is a part of %s on its node",
+			       source->shown_name, outer->host_path);
+	if (source->type >= SOURCE_SPECIAL || source->access_errno != 0)
+		return decide_unsendable(s, source, err);
+	if (record != NULL && record->kind == HOST)
+		cli_warn("%s starts over; %s stays on its node, unused", source->shown_name,
+			 record->host_path);
+	return settle(source, source->type == SOURCE_MISSING ? DATA : SENT, "");
+}
+
 static int decide(struct sending *s, struct source *source, struct sw_error *err)
 {
 	const Pb__ProjectSource *record = source_find_record(s, source->name);
@@ -108,8 +167,15 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 	const char *host_path = record != NULL ? record->host_path : source->former_path ?: source->path;
 	bool is_on_node = source->former_path != NULL &&
 			  (source->type == SOURCE_MISSING || s->local_node_id != 0);
+	const Pb__VolumeCopy *restored = NULL;
 	int rc;
 
+	if (source->is_reset)
+		return decide_reset(s, source, err);
+	if ((rc = find_restored(s, source, record, &restored, err)) != 0)
+		return rc;
+	if (restored != NULL && source->type != SOURCE_FILE)
+		return decide_restored(s, source, record, restored->node_id, err);
 	source->is_recorded = record != NULL;
 	/* A file that was forgotten at the first deploy is no data directory. */
 	if (record != NULL && record->kind != SENT &&
@@ -118,8 +184,10 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 	source->needs_record = source->is_written && (record == NULL || record->kind != SENT);
 	if (record == NULL && outer != NULL && outer->kind != SENT && source->type != SOURCE_FILE) {
 		source->kind = outer->kind;
-		source->host_path = entry_path_join(outer->host_path,
-						    entry_path_below(source->place, outer->place));
+		source->host_path = entry_path_join(
+			outer->host_path, *outer->host_path != 0
+						  ? entry_path_below(source->place, outer->place)
+						  : "");
 		return 0;
 	}
 	if (record == NULL && source->is_written) {

@@ -22,6 +22,10 @@ struct source {
 	const Pb__Mount *deployed; /* a deployed mount of the place, or NULL */
 	const char *former_path; /* what a deployed service mounts instead of the place, or NULL */
 
+	/* Set by sources_choose_resets: */
+	bool is_reset;
+	uint64_t reset_id; /* also set for a source inside one that is reset */
+
 	/* Set by sources_decide: */
 	Pb__ProjectSourceKind kind;
 	char *host_path;
@@ -29,6 +33,8 @@ struct source {
 	bool is_recorded, needs_record;
 
 	char **excluded;
+	int64_t sent_owner
+		[2]; /* the IDs that stand in for the checkout's owner, each plus 1; or 0 */
 	struct pack pack;
 };
 
@@ -38,18 +44,33 @@ static inline bool source_has_content(const struct source *source)
 }
 
 struct sending {
+	struct cli *cli;
 	struct client *client;
 	const struct compose_result *stack;
+	bool dry_run;
 	Pb__ProjectGetReply *cluster;
+	uint64_t stack_id;           /* 0 if the stack does not exist */
 	struct object_list services; /* the stack's, as deployed */
 	struct object_list copies;   /* the records of where data is */
-	bool has_copies;
-	uint64_t local_node_id; /* the node that has the project's directory, or 0 */
-	struct source *sources; /* a directory comes before what is in it */
+	bool has_services, has_copies;
+	Pb__ProjectIdentity *here;     /* of this directory; NULL without Compose's rules */
+	Pb__ProjectIdentity *identity; /* to be recorded, or NULL */
+	Pb__Project *record;           /* for the StackApplyRequest, or NULL */
+	uint64_t local_node_id;        /* the node that has the project's directory, or 0 */
+	struct source *sources;        /* a directory comes before what is in it */
 	size_t n_sources;
 	uint64_t n_bytes_sent;
 	struct sw_error keeper_error; /* why a node could not store a tree */
 };
+
+/* project.c */
+/** These fill in `s`, unless that has been done. */
+int sending_fetch_services(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+int sending_fetch_copies(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+
+/* claim.c */
+/** Fails if the stack's name is a guess, and belongs to another project. Sets `here` and `identity`. */
+int claim_stack(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 
 /* sources.c */
 void sources_find(struct sending *s);
@@ -58,6 +79,9 @@ bool source_is_mounted_by(const struct source *source, const Pb__Mount *m);
 /** Whether containers can write to the source, or to something in or around it. */
 bool source_is_shared(const struct sending *s, const struct source *source);
 const Pb__ProjectSource *source_find_record(const struct sending *s, const char *name);
+
+/* reset.c */
+int sources_choose_resets(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 
 /* decide.c */
 /** Decides for each source whether it is sent, is the stack's data, or is a path on a node. */
@@ -73,3 +97,13 @@ int source_build_pack(struct source *source, struct sw_error *err) SW_MUST_CHECK
 int source_upload(struct sending *s, struct source *source, struct sw_error *err) SW_MUST_CHECK;
 /** Returns NULL if the node does not answer. The caller frees the result. */
 Pb__ProjectPutReply *probe_node_path(const struct sending *s, uint64_t node_id, const char *path);
+
+/* copies.c */
+/** Names the files that stay. Unless it is a dry run, also prunes, announces resets and sets owners. */
+int copies_visit(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+/** Names the files that stay although the mount's tree lacks them. */
+int copies_name_leftovers(struct sending *s, const Pb__Mount *m,
+			  struct sw_error *err) SW_MUST_CHECK;
+/** The caller frees *ret. */
+int copies_look(struct sending *s, const struct source *source, uint64_t node_id,
+		Pb__ProjectSourceReply **ret, struct sw_error *err) SW_MUST_CHECK;

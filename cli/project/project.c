@@ -7,6 +7,7 @@
 #include "cli/output/human.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/project_mount.h"
 
 #include <stdio.h>
 
@@ -16,6 +17,16 @@ static void sending_fini(struct sending *s)
 	object_list_fini(&s->services);
 	object_list_fini(&s->copies);
 	msg_free((ProtobufCMessage *)s->cluster);
+	msg_free((ProtobufCMessage *)s->here);
+	msg_free((ProtobufCMessage *)s->identity);
+	msg_free((ProtobufCMessage *)s->record);
+}
+
+void project_free(struct sending *s)
+{
+	if (s != NULL)
+		sending_fini(s);
+	free(s);
 }
 
 /* A container on a node has the node's boot ID too, but other files. */
@@ -33,29 +44,48 @@ static void find_local_node(struct sending *s)
 	}
 }
 
-static int ask_cluster(struct cli *cli, struct sending *s, struct sw_error *err)
+static int ask_cluster(struct sending *s, struct sw_error *err)
 {
 	Pb__ProjectGetRequest request = PB__PROJECT_GET_REQUEST__INIT;
-	sw_automsg Pb__Stack *stack = NULL;
 	sw_autofree char *boot_id = NULL;
 	int rc;
 
-	request.stack = s->stack->spec->name;
-	if (sw_read_file("/proc/sys/kernel/random/boot_id", 64, &boot_id, NULL, NULL) == 0) {
+	request.stack = s->stack->name;
+	if (s->stack->project_paths != NULL &&
+	    sw_read_file("/proc/sys/kernel/random/boot_id", 64, &boot_id, NULL, NULL) == 0) {
 		*sw_strchr_or_end(boot_id, '\n') = 0;
 		request.boot_id = boot_id;
 	}
-	rc = cli_get_client(cli, &s->client, err)
+	rc = cli_get_client(s->cli, &s->client, err)
 		     ?: client_call(s->client, METHOD_ProjectGet, &request.base, &s->cluster, err);
-	if (rc == SW_EUNSUPP)
-		s->cluster = msg_new(&pb__project_get_reply__descriptor);
-	else if (rc != 0)
+	if (rc != SW_EUNSUPP)
 		return rc;
-	find_local_node(s);
-	rc = client_get(s->client, PB__KIND__KIND_STACK, request.stack, &stack, err);
-	if (rc != 0)
+	s->cluster = msg_new(&pb__project_get_reply__descriptor);
+	return 0;
+}
+
+int sending_fetch_services(struct sending *s, struct sw_error *err)
+{
+	sw_automsg Pb__Stack *stack = NULL;
+	int rc;
+
+	if (s->has_services)
+		return 0;
+	s->has_services = true;
+	rc = client_get(s->client, PB__KIND__KIND_STACK, s->stack->name, &stack, err);
+	if (rc != 0 || !sw_streq(stack->name, s->stack->name)) /* a prefix of an ID matches too */
 		return rc == SW_ENOTFOUND ? 0 : rc;
-	return cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &s->services, err);
+	s->stack_id = stack->id;
+	return cli_fetch_filtered(s->cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &s->services,
+				  err);
+}
+
+int sending_fetch_copies(struct sending *s, struct sw_error *err)
+{
+	if (s->has_copies)
+		return 0;
+	s->has_copies = true;
+	return cli_fetch_all(s->cli, PB__KIND__KIND_VOLUME_COPY, &s->copies, err);
 }
 
 static void warn_about_old_format(const struct sending *s)
@@ -73,7 +103,7 @@ static void rewrite_mount(const struct sending *s, const struct source *source, 
 	const Pb__ProjectMount *deployed =
 		source->deployed != NULL ? source->deployed->project : NULL;
 	/* The same files from a colleague's directory are no change. */
-	bool is_same = deployed != NULL && s->local_node_id == 0 &&
+	bool is_same = deployed != NULL && s->local_node_id == 0 && !source->is_reset &&
 		       sw_streq(deployed->tree, source->pack.tree);
 
 	if (source->kind == PB__PROJECT_SOURCE_KIND__SOURCE_HOST) {
@@ -90,6 +120,9 @@ static void rewrite_mount(const struct sending *s, const struct source *source, 
 	m->create_host_path = true;
 	msg_set_str(&m->project->tree, source->pack.tree);
 	msg_set_str(&m->project->host_path, is_same ? deployed->host_path : source->host_path);
+	/* Dropping the ID of a past reset would replace the tasks for nothing. */
+	m->project->reset_id =
+		source->reset_id == 0 && deployed != NULL ? deployed->reset_id : source->reset_id;
 	m->project->is_file = source->type == SOURCE_FILE;
 	m->project->shared =
 		*m->project->volume != 0 || *source->pack.tree == 0 || source_is_shared(s, source);
@@ -120,6 +153,7 @@ static Pb__Project *make_record(const struct sending *s)
 	Pb__Project key_only = PB__PROJECT__INIT, *project;
 
 	key_only.key = s->cluster->project->key;
+	key_only.identity = s->identity;
 	project = msg_clone(&key_only.base);
 	for (size_t i = 0; i < s->n_sources; i++) {
 		Pb__ProjectSource record = PB__PROJECT_SOURCE__INIT;
@@ -134,36 +168,85 @@ static Pb__Project *make_record(const struct sending *s)
 	return project;
 }
 
-int project_send(struct cli *cli, const struct compose_result *stack, bool dry_run,
-		 Pb__Project **ret, struct sw_error *err)
+static int send_sources(struct sending *s, struct sw_error *err)
 {
-	sw_auto(sending) struct sending s = {.stack = stack};
 	char size[32];
+	int rc = sources_decide(s, err) ?: sources_read(s, err);
+
+	for (size_t i = 0; rc == 0 && !s->dry_run && i < s->n_sources; i++) {
+		s->n_bytes_sent = 0;
+		rc = source_has_content(&s->sources[i]) ? source_upload(s, &s->sources[i], err) : 0;
+		if (rc == 0 && s->n_bytes_sent > 0 && !cli_flag_is_on(s->cli, "quiet"))
+			printf("Sent %s (%s)\n", s->sources[i].shown_name,
+			       human_size(s->n_bytes_sent, size));
+	}
+	for (size_t i = 0; rc == 0 && i < s->stack->spec->n_services; i++)
+		rewrite_mounts(s, s->stack->spec->services[i]->task->container);
+	return rc;
+}
+
+int project_send(struct cli *cli, const struct compose_result *stack, bool dry_run,
+		 struct sending **ret, struct sw_error *err)
+{
+	struct sending *s = *ret = sw_new(struct sending);
 	int rc;
 
-	/* The manager will refuse such a name. */
-	if (stack->project_paths == NULL || strchr("./", *stack->spec->name) != NULL ||
-	    strchr(stack->spec->name, '/') != NULL)
-		return 0;
-	if ((rc = ask_cluster(cli, &s, err)) != 0)
-		return rc;
-	sources_find(&s);
-	if (s.cluster->project == NULL) {
-		warn_about_old_format(&s);
-		return 0;
-	}
-	rc = sources_decide(&s, err) ?: sources_read(&s, err);
-	for (size_t i = 0; rc == 0 && !dry_run && i < s.n_sources; i++) {
-		s.n_bytes_sent = 0;
-		rc = source_has_content(&s.sources[i]) ? source_upload(&s, &s.sources[i], err) : 0;
-		if (rc == 0 && s.n_bytes_sent > 0 && !cli_flag_is_on(cli, "quiet"))
-			printf("Sent %s (%s)\n", s.sources[i].shown_name,
-			       human_size(s.n_bytes_sent, size));
-	}
+	*s = (struct sending){cli, .stack = stack, .dry_run = dry_run};
+	if (strchr("./", *stack->name) != NULL || strchr(stack->name, '/') != NULL)
+		return 0; /* the manager will refuse such a name */
+	if (stack->project_paths == NULL && stack->outline == NULL)
+		return sources_choose_resets(s, err);
+	rc = ask_cluster(s, err) ?: claim_stack(s, err);
+	if (rc == 0 && stack->project_paths != NULL)
+		rc = sending_fetch_services(s, err);
 	if (rc != 0)
 		return rc;
-	for (size_t i = 0; i < stack->spec->n_services; i++)
-		rewrite_mounts(&s, stack->spec->services[i]->task->container);
-	*ret = make_record(&s);
-	return 0;
+	find_local_node(s);
+	sources_find(s);
+	if ((rc = sources_choose_resets(s, err)) != 0)
+		return rc;
+	if (s->cluster->project == NULL) {
+		warn_about_old_format(s);
+		return 0;
+	}
+	rc = send_sources(s, err);
+	if (rc == 0 && (s->n_sources > 0 || s->identity != NULL))
+		s->record = make_record(s);
+	return rc;
+}
+
+Pb__Project *project_get_record(const struct sending *s)
+{
+	return s->record;
+}
+
+int project_prepare_nodes(struct sending *s, struct sw_error *err)
+{
+	return s->record != NULL ? copies_visit(s, err) : 0;
+}
+
+int project_check_claim(struct cli *cli, const struct compose_result *stack, struct sw_error *err)
+{
+	sw_auto(sending) struct sending s = {cli, .stack = stack};
+
+	if (!stack->is_named_after_directory)
+		return 0;
+	return ask_cluster(&s, err) ?: claim_stack(&s, err);
+}
+
+int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply, bool dry_run,
+			      struct sw_error *err)
+{
+	struct compose_result stack = {0};
+	sw_auto(sending) struct sending s = {cli, .stack = &stack, .dry_run = dry_run};
+	sw_autofree char *name = NULL;
+	int rc;
+
+	if (reply->n_sent_mounts == 0)
+		return 0;
+	stack.name = name = project_mount_stack(reply->sent_mounts[0]);
+	rc = ask_cluster(&s, err) ?: sending_fetch_services(&s, err);
+	for (size_t i = 0; rc == 0 && s.cluster->project != NULL && i < reply->n_sent_mounts; i++)
+		rc = copies_name_leftovers(&s, reply->sent_mounts[i], err);
+	return rc;
 }

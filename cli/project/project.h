@@ -5,11 +5,30 @@
 #include "cli/compose/compose.h"
 #include "cli/deploy/outcome.h"
 
+/** What one deploy knows of its project. */
+struct sending;
+
 /**
  * Rewrites the mounts in stack->spec. Unless `dry_run` is set, the files are stored in the cluster
- * when this returns. *ret, which the caller frees, belongs in the StackApplyRequest; it may be NULL.
+ * when this returns. Nothing that containers use has been touched yet. Free *ret with project_free,
+ * even after an error.
  */
 int project_send(struct cli *cli, const struct compose_result *stack, bool dry_run,
-		 Pb__Project **ret, struct sw_error *err) SW_MUST_CHECK;
+		 struct sending **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Belongs in the StackApplyRequest. May be NULL. */
+Pb__Project *project_get_record(const struct sending *s);
+/**
+ * Call this just before the StackApplyRequest. It names the files that will stay on the nodes, and
+ * does there what --prune-files and --reset ask for.
+ */
+int project_prepare_nodes(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+void project_free(struct sending *s);
+
+/** Fails if the stack is named after its directory, and the name belongs to another project. */
+int project_check_claim(struct cli *cli, const struct compose_result *stack,
+			struct sw_error *err) SW_MUST_CHECK;
+/** Names the files that a rollback leaves on the nodes. */
+int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply, bool dry_run,
+			      struct sw_error *err) SW_MUST_CHECK;
 /** Warns about the current tasks that did not get the files as they were sent. */
 void project_print_notices(const struct observed_state *state);

@@ -141,7 +141,7 @@ static int compare_places(const void *a, const void *b)
 void sources_find(struct sending *s)
 {
 	s->n_sources = sw_strv_len(s->stack->project_paths);
-	s->sources = sw_new_n(struct source, s->n_sources);
+	s->sources = sw_new_n(struct source, s->n_sources + 1);
 	for (size_t i = 0; i < s->n_sources; i++) {
 		struct source *source = &s->sources[i];
 

@@ -527,6 +527,7 @@ static const char *const tested_elsewhere[] = {
 	"dial-stdio --check",        /* see ssh.sh */
 	"cluster upgrade --timeout", /* waits for minutes without it */
 	"top --no-stream",           /* needs a terminal */
+	"stack plan --prune-files",  /* its requests vary by host; see project_files.txt */
 	"cp --archive",              /* affects only files; see test_copy */
 };
 

@@ -1,0 +1,195 @@
+/* Checks that a stack which is named after a directory is that directory's project. */
+#include "cli/project/internal.h"
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "base/str.h"
+#include "cli/project/identity.h"
+#include "proto/format_version.h"
+#include "proto/msg.h"
+#include "proto/project_mount.h"
+#include "proto/volume_group.h"
+
+#include <sys/stat.h>
+
+enum { LIST_MAX_BYTES = 200 };
+
+static Pb__ProjectIdentity *describe_here(const struct compose_result *stack)
+{
+	Pb__ProjectIdentity *here = msg_clone_of(Pb__ProjectIdentity, stack->outline);
+	struct stat st = {0};
+
+	(void)stat(stack->project_dir, &st);
+	here->uid = st.st_uid;
+	here->gid = st.st_gid;
+	msg_add(&here->checkouts, &here->n_checkouts,
+		identity_describe_checkout(stack->project_dir));
+	return here;
+}
+
+/*
+ * For a stack whose identity is not on record, the sources tell where it was first deployed from,
+ * and its services what it is. Sets *ret to NULL if they tell nothing, or point here.
+ */
+static int infer_identity(struct sending *s, Pb__ProjectIdentity **ret, struct sw_error *err)
+{
+	const Pb__Project *project = s->cluster->project;
+	sw_autofree char *directory = NULL, *prefix = sw_asprintf("%s_", s->stack->name);
+	int rc;
+
+	for (size_t i = 0; directory == NULL && i < project->n_sources; i++) {
+		sw_autofree char *path = sw_path_clean(project->sources[i]->host_path),
+				 *suffix = sw_asprintf("/%s", project->sources[i]->name);
+
+		if (sw_ends_with(path, suffix))
+			directory = sw_strndup(path, strlen(path) - strlen(suffix));
+	}
+	if (directory == NULL || sw_path_equal(directory, s->stack->project_dir))
+		return 0;
+	if ((rc = sending_fetch_services(s, err)) != 0 || s->services.n_items == 0)
+		return rc;
+	*ret = msg_new(&pb__project_identity__descriptor);
+	msg_add(&(*ret)->checkouts, &(*ret)->n_checkouts,
+		msg_new(&pb__project_checkout__descriptor));
+	msg_set_str(&(*ret)->checkouts[0]->directory, directory);
+	for (size_t i = 0; i < s->services.n_items; i++) {
+		const Pb__Service *service = (const Pb__Service *)s->services.items[i];
+		const char *key = sw_skip_prefix(service->spec->name, prefix);
+
+		if (key != NULL && !service->one_off)
+			msg_add(&(*ret)->services, &(*ret)->n_services,
+				compose_outline_service(s->stack->name, key,
+							service->spec->task->container->image));
+	}
+	return 0;
+}
+
+static bool is_data_of(const Pb__VolumeCopy *copy, const Pb__Project *project)
+{
+	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", project->name);
+
+	if (*copy->name == '/')
+		return !copy->unchanged && sw_path_is_within(copy->name, dir);
+	for (size_t i = 0; project->identity != NULL && i < project->identity->n_services; i++) {
+		sw_autofree char *user =
+			sw_asprintf("%s_%s.", project->name, project->identity->services[i]->name);
+
+		if (sw_skip_prefix(copy->last_user, user) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* Returns the names of the project's volumes and directories, or NULL. The caller frees them. */
+static char *list_data(const struct sending *s, const Pb__Project *project)
+{
+	sw_autostrv char **names = NULL;
+	struct sw_buf text = SW_BUF_INIT(LIST_MAX_BYTES);
+
+	for (size_t i = 0; i < s->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
+		sw_autofree char *name = member_display_name(copy->name);
+
+		if (!is_data_of(copy, project) || sw_strv_has(names, name))
+			continue;
+		sw_buf_addf(&text, "%s%s", names != NULL ? ", " : "", name);
+		names = sw_strv_add(names, name);
+	}
+	return names != NULL ? sw_buf_take(&text) : NULL;
+}
+
+static char *describe_checkout(const Pb__ProjectIdentity *known)
+{
+	const Pb__ProjectCheckout *c = known->n_checkouts > 0 ? known->checkouts[0] : NULL;
+
+	if (c == NULL)
+		return sw_strdup("another directory");
+	return sw_asprintf("%s%s%s", c->host, *c->host != 0 ? ":" : "", c->directory);
+}
+
+/* Sets *ret_is_free if nothing is left of the other project, so that its name can be used again. */
+static int refuse_other_project(struct sending *s, const Pb__ProjectIdentity *known,
+				bool *ret_is_free, struct sw_error *err)
+{
+	const char *name = s->stack->name;
+	sw_autofree char *data = NULL, *checkout = describe_checkout(known);
+	int rc = sending_fetch_services(s, err) ?: sending_fetch_copies(s, err);
+
+	if (rc != 0)
+		return rc;
+	data = list_data(s, s->cluster->project);
+	*ret_is_free = s->stack_id == 0 && data == NULL && s->cluster->project->n_sources == 0;
+	if (*ret_is_free)
+		return 0;
+	return sw_fail(
+		err, SW_EPRECOND,
+		"%s %.60s belongs to another project, deployed from %.150s. Give this one its own "
+		"name, with \"-p NAME\" or \"name:\" in its file. If it is the same project, "
+		"say so with \"-p %.60s\"",
+		s->stack_id != 0 ? "stack" : "the data of the removed stack", name, checkout, name);
+}
+
+/* Under Compose, ./data would have moved with a renamed directory. */
+static int warn_about_former_name(struct sending *s, const Pb__ProjectIdentity *here,
+				  struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list projects = {0}, stacks = {0};
+	int rc = cli_fetch_all(s->cli, PB__KIND__KIND_PROJECT, &projects, err)
+			 ?: cli_fetch_all(s->cli, PB__KIND__KIND_STACK, &stacks, err);
+
+	for (size_t i = 0; rc == 0 && i < projects.n_items; i++) {
+		const Pb__Project *other = (const Pb__Project *)projects.items[i];
+		sw_autofree char *data = NULL;
+		bool is_removed = true;
+
+		for (size_t k = 0; k < stacks.n_items; k++)
+			is_removed &=
+				!sw_streq(((const Pb__Stack *)stacks.items[k])->name, other->name);
+		if (!is_removed || other->identity == NULL ||
+		    !identity_has_similar_services(other->identity, here))
+			continue;
+		rc = sending_fetch_copies(s, err);
+		if (rc == 0 && (data = list_data(s, other)) != NULL)
+			cli_warn("%s is a new stack, and starts without the data of the removed "
+				 "stack "
+				 "%s, which had the same services (%s). To use that data, run "
+				 "\"swarmctl down\", and then put \"name: %s\" in the file",
+				 s->stack->name, other->name, data, other->name);
+	}
+	return rc;
+}
+
+int claim_stack(struct sending *s, struct sw_error *err)
+{
+	const Pb__Project *project = s->cluster->project;
+	const Pb__ProjectIdentity *known;
+	sw_automsg Pb__ProjectIdentity *inferred = NULL;
+	enum identity_verdict verdict = IDENTITY_SAME;
+	bool is_guess = s->stack->is_named_after_directory, is_free = false;
+	int rc = 0;
+
+	if (project == NULL || s->stack->outline == NULL)
+		return 0;
+	s->here = describe_here(s->stack);
+	if (is_guess && project->identity == NULL)
+		rc = infer_identity(s, &inferred, err);
+	known = project->identity ?: inferred;
+	if (is_guess && known != NULL)
+		verdict = identity_compare(known, s->here);
+	if (verdict == IDENTITY_OTHER)
+		rc = refuse_other_project(s, known, &is_free, err);
+	if (verdict == IDENTITY_SIMILAR) {
+		sw_autofree char *checkout = describe_checkout(known);
+
+		cli_warn(
+			"this is taken for a copy of the project %s in %s, whose stack and data it "
+			"shares. Another project needs its own name (-p)",
+			s->stack->name, checkout);
+	}
+	if (rc != 0 || s->cluster->format_version < FORMAT_VERSION(0, 3))
+		return rc;
+	s->identity = identity_merge(is_free ? NULL : project->identity, s->here);
+	if (is_guess && project->id == 0 && s->stack->spec != NULL)
+		return warn_about_former_name(s, s->here, err);
+	return 0;
+}

@@ -1,0 +1,301 @@
+/* Asks the nodes about their copies of the sources that containers write to, and acts on those. */
+#include "cli/project/internal.h"
+
+#include "base/buf.h"
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/msg.h"
+#include "proto/project_mount.h"
+#include "proto/volume_group.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+#define LOOK  PB__PROJECT_SOURCE_ACTION__SOURCE_LOOK
+#define PRUNE PB__PROJECT_SOURCE_ACTION__SOURCE_PRUNE
+#define RESET PB__PROJECT_SOURCE_ACTION__SOURCE_RESET
+#define OWN   PB__PROJECT_SOURCE_ACTION__SOURCE_OWN
+
+enum { NAMES_MAX_BYTES = 64 << 10 };
+
+/** One request, to each node that has a copy of the source. */
+struct visit {
+	struct sending *sending;
+	Pb__ProjectSourceRequest request;
+	const char *tree;
+	const char *name;     /* of the source, as it is shown */
+	bool must_succeed;    /* on each node that has data */
+	bool has_new_content; /* compared with what is deployed */
+	void (*report)(struct visit *v, const char *node, const Pb__ProjectSourceReply *reply);
+	uint64_t *visited;
+	size_t n_visited, cap_visited;
+	bool has_counted_removals;
+};
+
+static int ask_node(const struct visit *v, uint64_t node_id, Pb__ProjectSourceReply **ret,
+		    struct sw_error *err)
+{
+	Pb__ProjectPutRequest request = PB__PROJECT_PUT_REQUEST__INIT;
+	sw_automsg Pb__ProjectPutReply *reply = NULL;
+	int rc;
+
+	request.node_id = node_id;
+	request.source = (Pb__ProjectSourceRequest *)&v->request;
+	request.copy = v->tree != NULL;
+	request.tree = (char *)(v->tree ?: "");
+	rc = client_call(v->sending->client, METHOD_ProjectPut, &request.base, &reply, err);
+	if (rc != 0)
+		return rc;
+	*ret = take_ptr(&reply->source);
+	if (*ret != NULL)
+		return 0;
+	sw_fail(err, SW_EUNSUPP, "it runs a release before 0.3");
+	return SW_EUNSUPP;
+}
+
+static char *name_node(const struct sending *s, uint64_t node_id)
+{
+	sw_automsg Pb__Node *n = NULL;
+	struct sw_error ignored;
+
+	if (client_get(s->client, PB__KIND__KIND_NODE, sw_id_format(node_id).text, &n, &ignored) ==
+		    0 &&
+	    n->description != NULL)
+		return sw_strdup(n->description->hostname);
+	return sw_strdup(sw_id_format(node_id).text);
+}
+
+static int visit_node(struct visit *v, uint64_t node_id, bool has_data, struct sw_error *err)
+{
+	sw_automsg Pb__ProjectSourceReply *reply = NULL;
+	sw_autofree char *node = NULL;
+	int rc;
+
+	for (size_t i = 0; i < v->n_visited; i++)
+		if (v->visited[i] == node_id)
+			return 0;
+	sw_grow(v->visited, v->cap_visited, v->n_visited + 1);
+	v->visited[v->n_visited++] = node_id;
+	rc = ask_node(v, node_id, &reply, err);
+	node = name_node(v->sending, node_id);
+	if (rc == 0)
+		v->report(v, node, reply);
+	else if (has_data && v->must_succeed)
+		return sw_wrap(err, "can't change %s: node %s", v->name, node);
+	else if (has_data && v->has_new_content)
+		cli_warn("node %s can't say which files of %s %s: %s", node, v->name,
+			 rc == SW_EUNSUPP ? "it is going to remove" : "stay", err->msg);
+	return 0;
+}
+
+static bool is_global_user(const Pb__Service *service, const char *place)
+{
+	const Pb__ContainerSpec *c = service->spec->task->container;
+
+	if (service->spec->mode != PB__SERVICE_MODE__GLOBAL &&
+	    service->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)
+		return false;
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (sw_streq(c->mounts[i]->source, place))
+			return true;
+	return false;
+}
+
+static int visit_nodes(struct visit *v, struct sw_error *err)
+{
+	struct sending *s = v->sending;
+	const char *place = v->request.source;
+	int rc = sending_fetch_copies(s, err);
+
+	for (size_t i = 0; rc == 0 && i < s->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
+		bool is_in_use = copy->n_users > 0 || copy->group_id != 0;
+
+		if (member_contains(copy->name, place) || member_contains(place, copy->name))
+			rc = visit_node(v, copy->node_id, is_in_use && !copy->unchanged, err);
+	}
+	/* The copies of a global service are not on record. */
+	for (size_t i = 0; rc == 0 && i < s->services.n_items; i++) {
+		const Pb__Service *service = (const Pb__Service *)s->services.items[i];
+		sw_auto(object_list) struct object_list tasks = {0};
+
+		if (is_global_user(service, place))
+			rc = cli_fetch_filtered(s->cli, PB__KIND__KIND_TASK, 0, service->id, 0,
+						&tasks, err);
+		for (size_t k = 0; rc == 0 && k < tasks.n_items; k++) {
+			const Pb__Task *t = (const Pb__Task *)tasks.items[k];
+
+			if (t->node_id != 0)
+				rc = visit_node(v, t->node_id,
+						t->state == PB__TASK_STATE__TASK_RUNNING, err);
+		}
+	}
+	free(v->visited);
+	return rc;
+}
+
+static struct visit visit_new(struct sending *s, const char *place, const char *name)
+{
+	struct visit v = {s, PB__PROJECT_SOURCE_REQUEST__INIT, .name = name};
+
+	v.request.source = (char *)place;
+	return v;
+}
+
+static bool is_quiet(const struct sending *s)
+{
+	return cli_flag_is_on(s->cli, "quiet");
+}
+
+/* ---- files that the project no longer has ---- */
+
+/* Returns a phrase such as "12 files (a, b and 10 more)". A node may send anything as a name. */
+static char *list_leftovers(const Pb__ProjectSourceReply *reply)
+{
+	struct sw_buf b = SW_BUF_INIT(NAMES_MAX_BYTES);
+
+	sw_buf_addf(&b, "%u file%s (", reply->n_leftover_files,
+		    reply->n_leftover_files == 1 ? "" : "s");
+	for (size_t i = 0; i < reply->n_leftovers; i++) {
+		sw_buf_add_str(&b, i > 0 ? ", " : "");
+		for (const char *p = reply->leftovers[i]; *p != 0; p++)
+			sw_buf_add_char(&b, (unsigned char)*p < ' ' || *p == 0x7f ? '?' : *p);
+	}
+	if (reply->n_leftover_files > reply->n_leftovers)
+		sw_buf_addf(&b, " and %zu more", reply->n_leftover_files - reply->n_leftovers);
+	sw_buf_add_str(&b, ")");
+	return sw_buf_take(&b);
+}
+
+static void report_leftovers(struct visit *v, const char *node, const Pb__ProjectSourceReply *reply)
+{
+	const struct sending *s = v->sending;
+	sw_autofree char *files = list_leftovers(reply);
+
+	if (reply->n_leftover_files == 0)
+		return;
+	if (reply->is_written && !v->must_succeed) {
+		cli_warn("containers have written to %s, so %s keeps %s that the project no longer "
+			 "has. To remove such files, deploy with --prune-files",
+			 v->name, node, files);
+	} else if (reply->is_written && !is_quiet(s)) {
+		printf("%s %s from %s on %s\n", s->dry_run ? "Would remove" : "Removing", files,
+		       v->name, node);
+	} else if (s->dry_run && !v->has_counted_removals) {
+		printf("Would remove %s from %s\n", files, v->name);
+		v->has_counted_removals =
+			true; /* the copies that nobody has written to are alike */
+	}
+	if (reply->n_changed_leftovers > 0)
+		cli_warn("%u of the files in %s stay on %s, because a container has changed them",
+			 reply->n_changed_leftovers, v->name, node);
+}
+
+static int visit_for_leftovers(struct sending *s, const struct source *source, struct sw_error *err)
+{
+	struct visit v = visit_new(s, source->place, source->shown_name);
+	ProtobufCBinaryData paths = listing_hash_paths(source->pack.scan.listing);
+	sw_autofree uint8_t *hashes = paths.data;
+
+	v.must_succeed = cli_flag_is_on(s->cli, "prune-files");
+	v.request.action = v.must_succeed && !s->dry_run ? PRUNE : LOOK;
+	v.request.paths = (ProtobufCBinaryData){paths.len, hashes};
+	v.has_new_content = source->deployed == NULL ||
+			    !sw_streq(source->deployed->project->tree, source->pack.tree);
+	v.report = report_leftovers;
+	return visit_nodes(&v, err);
+}
+
+int copies_name_leftovers(struct sending *s, const Pb__Mount *m, struct sw_error *err)
+{
+	sw_autofree char *name = project_mount_name(m);
+	const ProtobufCBinaryData *secret = &s->cluster->project->key;
+	struct visit v = visit_new(s, m->source, name);
+	uint8_t key[PROJECT_KEY_SIZE];
+
+	project_key_derive(secret->data, secret->len, m->source, key);
+	v.request.key = (ProtobufCBinaryData){sizeof key, key};
+	v.tree = m->project->tree;
+	v.report = report_leftovers;
+	return visit_nodes(&v, err);
+}
+
+/* ---- resets and owners ---- */
+
+static void report_reset(struct visit *v, const char *node, const Pb__ProjectSourceReply *reply)
+{
+	sw_autofree char *kept = NULL;
+
+	if (!member_name_is_valid(reply->kept))
+		return;
+	kept = member_display_name(reply->kept);
+	printf("%s %s: what it holds on %s is kept as %s\n",
+	       v->sending->dry_run ? "Would reset" : "Resetting", v->name, node, kept);
+}
+
+static int visit_for_reset(struct sending *s, const struct source *source, struct sw_error *err)
+{
+	struct visit v = visit_new(s, source->place, source->shown_name);
+
+	v.request.action = s->dry_run ? LOOK : RESET;
+	v.request.reset_id = source->reset_id;
+	v.must_succeed = true;
+	v.report = report_reset;
+	return visit_nodes(&v, err);
+}
+
+static void report_owner(struct visit *v, const char *node, const Pb__ProjectSourceReply *reply)
+{
+	const Pb__ProjectEntry *folder = v->request.folder;
+
+	if (reply->has_new_owner && !is_quiet(v->sending))
+		printf("Giving the empty %s on %s the owner %u:%u and the mode %o\n", v->name, node,
+		       folder->uid, folder->gid, folder->mode & ALLPERMS);
+}
+
+static int visit_for_owner(struct sending *s, const struct source *source, struct sw_error *err)
+{
+	struct visit v = visit_new(s, source->place, source->shown_name);
+	Pb__ProjectEntry folder = PB__PROJECT_ENTRY__INIT;
+	struct stat st;
+
+	/* Root's plain mkdir says nothing, and would take the directory from the service's user. */
+	if (stat(source->real_path, &st) != 0 ||
+	    (st.st_uid == 0 && st.st_gid == 0 && st.st_mode == (S_IFDIR | 0755)))
+		return 0;
+	folder.mode = st.st_mode;
+	folder.uid = st.st_uid;
+	folder.gid = st.st_gid;
+	v.request.action = OWN;
+	v.request.folder = &folder;
+	v.report = report_owner;
+	return visit_nodes(&v, err);
+}
+
+int copies_visit(struct sending *s, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < s->n_sources; i++) {
+		const struct source *source = &s->sources[i];
+
+		if (source->is_reset)
+			rc = visit_for_reset(s, source, err);
+		else if (source->type != SOURCE_DIRECTORY || source->reset_id != 0)
+			continue;
+		else if (source_has_content(source) && source_is_shared(s, source))
+			rc = visit_for_leftovers(s, source, err);
+		else if (source->kind == PB__PROJECT_SOURCE_KIND__SOURCE_DATA && !s->dry_run)
+			rc = visit_for_owner(s, source, err);
+	}
+	return rc;
+}
+
+int copies_look(struct sending *s, const struct source *source, uint64_t node_id,
+		Pb__ProjectSourceReply **ret, struct sw_error *err)
+{
+	struct visit v = visit_new(s, source->place, source->shown_name);
+
+	return ask_node(&v, node_id, ret, err);
+}
