@@ -21,7 +21,19 @@ static int compare_hashes(const void *a, const void *b)
 	return memcmp(a, b, ENTRY_PATH_HASH_SIZE);
 }
 
-/* Returns the removals that would leave nothing on record but `paths`. */
+/* Returns 0 if nothing is there. */
+static mode_t type_on_disk(const struct workdir *w, const char *path)
+{
+	sw_autoclose int fd = workdir_open_parent(w, path);
+	struct stat st;
+
+	return fstatat(fd, basename(path), &st, AT_SYMLINK_NOFOLLOW) == 0 ? st.st_mode & S_IFMT : 0;
+}
+
+/*
+ * Returns a removal for each placed entry that is not among `paths`. What a container has deleted
+ * stays on record, so that another checkout does not bring it back.
+ */
 static Pb__ProjectListing *list_leftovers(const struct workdir *w, const char *place,
 					  ProtobufCBinaryData *paths)
 {
@@ -38,7 +50,8 @@ static Pb__ProjectListing *list_leftovers(const struct workdir *w, const char *p
 		if (path == NULL)
 			continue;
 		entry_path_hash(path, hash);
-		if (bsearch(hash, paths->data, n_paths, sizeof hash, compare_hashes) == NULL)
+		if (bsearch(hash, paths->data, n_paths, sizeof hash, compare_hashes) == NULL &&
+		    type_on_disk(w, w->placed->entries[i]->path) != 0)
 			listing_add(removals, &(Pb__ProjectEntry)PB__PROJECT_ENTRY__INIT,
 				    w->placed->entries[i]->path);
 	}
@@ -47,10 +60,9 @@ static Pb__ProjectListing *list_leftovers(const struct workdir *w, const char *p
 
 static bool is_file_on_disk(const struct workdir *w, const char *path)
 {
-	sw_autoclose int fd = workdir_open_parent(w, path);
-	struct stat st;
+	mode_t type = type_on_disk(w, path);
 
-	return fstatat(fd, basename(path), &st, AT_SYMLINK_NOFOLLOW) == 0 && !S_ISDIR(st.st_mode);
+	return type != 0 && !S_ISDIR(type);
 }
 
 static void describe_leftovers(const struct workdir *w, const char *place,

@@ -189,7 +189,7 @@ static int merge_tree(struct places *p, const struct place_request *r, struct wo
 	else if (rc == 0)
 		ret->awaits_apply = m.conflict == NULL && m.changes->n_entries > 0;
 	late_write = merge_find_late_write(w, m.place, /* prune */ !r->is_in_use);
-	if (m.would_remove)
+	if (m.conflict != NULL && m.would_remove)
 		ret->notice = sw_asprintf("%s was left as it is, because the directory %s still "
 					  "has files. To start over, deploy with \"--reset %s\"",
 					  name, *m.conflict != 0 ? m.conflict : name, name);
@@ -243,7 +243,6 @@ int places_act(struct places *p, const Pb__ProjectSourceRequest *r, const char *
 	sw_auto(workdir) struct workdir w = {0};
 	sw_auto(tree) struct tree tree = {0};
 	sw_autofree char *path = NULL;
-	sw_autofree uint8_t *hashes = NULL;
 	ProtobufCBinaryData paths = r->paths;
 	int rc;
 
@@ -256,11 +255,13 @@ int places_act(struct places *p, const Pb__ProjectSourceRequest *r, const char *
 		if ((rc = tree_open(&tree, p->blobs, tree_id, r->key.data, err)) != 0)
 			return rc;
 		paths = listing_hash_paths(tree.listing);
-		hashes = paths.data;
 	}
 	HOLD_LOCK(&p->mutex);
 
-	return open_workdir(p, &m, &w, err) ?: actions_run(&w, r, &paths, ret, err);
+	rc = open_workdir(p, &m, &w, err) ?: actions_run(&w, r, &paths, ret, err);
+	if (paths.data != r->paths.data)
+		free(paths.data);
+	return rc;
 }
 
 int places_prepare(struct places *p, const struct place_request *r, struct project_place *ret,

@@ -104,8 +104,10 @@ static void add_item(struct recall *r, const char *path, const struct mark_item 
 	uint8_t unknown_digest = 0;
 
 	for (size_t i = 0; i < SW_COUNT(known) && (content == NULL || owner == NULL); i++) {
-		if (i == SW_COUNT(known) - 1) /* this reads the file, so it comes last */
-			known[i] = found = workdir_look(r->workdir, path);
+		if (i == SW_COUNT(known) - 1) { /* this reads the file, so it comes last */
+			found = workdir_look(r->workdir, path);
+			known[i] = found;
+		}
 		if (content == NULL && has_content_of(known[i], item))
 			content = known[i];
 		if (owner == NULL && has_owner_of(known[i], item))
