@@ -118,7 +118,13 @@ static int decide_missing(const struct sending *s, struct source *source, const 
 	if (source->is_recorded || find_outer(s, source) != NULL ||
 	    (source->may_create ? s->local_node_id == 0 : source->is_written))
 		return settle(source, DATA, host_path);
-	return settle(source, HOST, host_path);
+	if (!source->has_named_writer)
+		return settle(source, HOST, host_path);
+	/* A path on the host would be created for root, and the service could not write to it. */
+	cli_warn("%s does not exist, so it is created for the service's user, as %s on its node. "
+		 "To use a directory here instead, create it before the first deploy",
+		 source->shown_name, source->place);
+	return settle(source, DATA, host_path);
 }
 
 /* On a node, what can't be sent is mounted where it is. */

@@ -18,6 +18,7 @@ struct source {
 	int access_errno; /* why it could not be examined */
 	bool is_written;
 	bool may_create;
+	bool has_named_writer;     /* a service that writes to it has a `user` other than root */
 	bool has_other_writers;    /* than new services with one replica */
 	const Pb__Mount *deployed; /* a deployed mount of the place, or NULL */
 	const char *former_path; /* what a deployed service mounts instead of the place, or NULL */

@@ -244,7 +244,8 @@ int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply,
 
 	if (reply->n_sent_mounts == 0)
 		return 0;
-	stack.name = name = project_mount_stack(reply->sent_mounts[0]);
+	name = project_mount_stack(reply->sent_mounts[0]);
+	stack.name = name;
 	rc = ask_cluster(&s, err) ?: sending_fetch_services(&s, err);
 	for (size_t i = 0; rc == 0 && s.cluster->project != NULL && i < reply->n_sent_mounts; i++)
 		rc = copies_name_leftovers(&s, reply->sent_mounts[i], err);

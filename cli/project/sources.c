@@ -93,6 +93,13 @@ static void find_former_path(struct source *source, const Pb__Mount *m,
 	}
 }
 
+static bool is_root(const char *user)
+{
+	sw_autofree char *name = sw_strndup(user, strcspn(user, ":"));
+
+	return *name == 0 || sw_streq(name, "0") || sw_streq(name, "root");
+}
+
 static void note_mounts(const struct sending *s, struct source *source,
 			const Pb__ServiceSpec *service)
 {
@@ -107,6 +114,7 @@ static void note_mounts(const struct sending *s, struct source *source,
 			continue;
 		deployed = find_deployed(s, service->name);
 		source->is_written = true;
+		source->has_named_writer |= !is_root(service->task->container->user);
 		source->has_other_writers |= deployed != NULL || service->replicas != 1 ||
 					     service->mode == PB__SERVICE_MODE__GLOBAL ||
 					     service->mode == PB__SERVICE_MODE__GLOBAL_JOB;

@@ -95,4 +95,8 @@ check "the project deploys on the node" ctl n1 up -d -f /srv/shop/compose.yaml
 check "it has the restored data, and the edit since" output_is "2 mine row" in_app 'cat /work/* /data/* | xargs'
 check "data can be sent after all" ctl n1 up -d -f /srv/shop/compose.yaml --reset data
 check "it has arrived" output_is /data/seed in_app 'ls /data/* | xargs'
+on_node n1 sh -c 'mkdir /srv/fresh && cp /srv/shop/compose.yaml /srv/fresh'
+check "missing directories deploy on the node" output_matches "created for the service's user" \
+	ctl n1 up -d -f /srv/fresh/compose.yaml
+check "the service can write to them" ctl n1 exec fresh_app touch /data/x /work/x
 finish_test
