@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/held_data.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -100,6 +101,19 @@ static int decide_restored(struct sending *s, struct source *source,
 	if (found != NULL && found->is_seeded)
 		return settle(source, SENT, "");
 	return follow_record(source, &(Pb__ProjectSource){.kind = DATA, .host_path = ""});
+}
+
+/* Whether a node has the stack's directory for the source, though the managers have forgotten it. */
+static int find_unrecorded_data(const struct sending *s, const struct source *source, bool *ret,
+				struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list nodes = {0};
+	int rc = cli_fetch_all(s->cli, PB__KIND__KIND_NODE, &nodes, err);
+
+	for (size_t i = 0; rc == 0 && i < nodes.n_items; i++)
+		*ret |= held_data_has_files(
+			held_data_find((const Pb__Node *)nodes.items[i], source->place));
+	return rc;
 }
 
 static int decide_missing(const struct sending *s, struct source *source, const char *host_path)
@@ -206,6 +220,11 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 	}
 	if (source->type >= SOURCE_SPECIAL || source->access_errno != 0)
 		return decide_unsendable(s, source, err);
+	/* On a node, a missing source would become a new, empty path of the host. */
+	if (source->type == SOURCE_MISSING && record == NULL && source->is_written &&
+	    s->local_node_id != 0 &&
+	    (rc = find_unrecorded_data(s, source, &source->is_recorded, err)) != 0)
+		return rc;
 	if (source->type == SOURCE_MISSING)
 		return decide_missing(s, source, host_path);
 	if (record == NULL && outer == NULL && source->type == SOURCE_DIRECTORY &&

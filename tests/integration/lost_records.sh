@@ -46,7 +46,7 @@ echo "== the managers forget the stack"
 check "the managers are restored" restore empty
 check "the workers are back" within 30 eval 'node_is n2 ready && node_is n3 ready'
 ask node update --availability drain "$(ctl n1 info --format '{{.Swarm.NodeID}}')" >/dev/null
-check "a deploy does not converge" output_matches "volume adopt shop_data $target" not laptop up -d --timeout 3s
+check "a deploy on a node does not converge" output_matches "volume adopt shop_data $target" not ctl n1 up -d --timeout 3s
 check "a directory is adopted by its name, with the volume" ask volume adopt --yes shop:./more
 check "the task writes there" within 10 is_writing_on "$target"
 check "no write was lost" no_write_was_lost
