@@ -471,7 +471,9 @@ static const struct cli_option volume_restore_options[] = {
 	BACKUP_TARGET("from"),
 	{"node", 0, "NODE", "The node to restore to (default: the volume's, if it is available)"},
 	QUIET_NO_PROGRESS,
+	{"origin", 0, "NAME", "Choose among the backups that this cluster wrote"},
 	{"snapshot", 0, "ID", "Use this backup"},
+	{"yes", 'y', NULL, "Do not ask before other volumes are replaced or emptied"},
 	TASKS_TIMEOUT,
 	{0},
 };
