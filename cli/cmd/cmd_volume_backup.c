@@ -185,12 +185,12 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-static char *join_members(const Pb__BackupSnapshot *s)
+static char *join_members(char *const *members, size_t n)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);
 
-	for (size_t i = 0; i < s->n_members; i++) {
-		sw_autofree char *name = member_display_name(s->members[i]);
+	for (size_t i = 0; i < n; i++) {
+		sw_autofree char *name = member_display_name(members[i]);
 
 		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", name);
 	}
@@ -205,7 +205,8 @@ int cmd_volume_backups(struct cli *cli, struct sw_error *err)
 
 	for (size_t i = 0; rc == 0 && i < r->n_snapshots; i++) {
 		const Pb__BackupSnapshot *s = r->snapshots[i];
-		sw_autofree char *volumes = join_members(s), *id = sw_strndup(s->id, 8);
+		sw_autofree char *volumes = join_members(s->members, s->n_members),
+				 *id = sw_strndup(s->id, 8);
 		char time[32];
 
 		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss}", "ID", id, "Time",
@@ -244,29 +245,58 @@ static int pick_snapshot(const struct cli *cli, const Pb__VolumeBackupsReply *r,
 		       r->target, r->n_snapshots > 0 ? "such " : "", cli->args[0], cli->args[0]);
 }
 
-static void warn_about_missing_members(const Pb__VolumeBackupsReply *r, const Pb__BackupSnapshot *s)
+static bool is_among(const char *name, char *const *names, size_t n)
 {
-	for (size_t i = 0; i < r->n_members; i++) {
-		sw_autofree char *name = member_display_name(r->members[i]);
-		bool is_included = false;
+	for (size_t i = 0; i < n; i++)
+		if (sw_streq(names[i], name))
+			return true;
+	return false;
+}
 
-		for (size_t k = 0; k < s->n_members; k++)
-			is_included |= sw_streq(s->members[k], r->members[i]);
-		if (!is_included)
-			cli_warn("the backup is older than %s, which will be empty; its present "
-				 "data is kept",
-				 name);
-	}
-	for (size_t k = 0; k < s->n_members; k++) {
-		sw_autofree char *name = member_display_name(s->members[k]);
-		bool is_restored = sw_streq(s->members[k], r->member);
+/* Says what the restore does beyond what was asked for. Returns true if that needs consent. */
+static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const Pb__BackupSnapshot *s)
+{
+	sw_autofree char *group = join_members(r->members, r->n_members);
+	bool needs_consent = r->n_others > 0;
 
-		for (size_t i = 0; i < r->n_members; i++)
-			is_restored |= sw_streq(s->members[k], r->members[i]);
-		if (!is_restored)
+	for (size_t i = 0; i < s->n_members; i++) {
+		sw_autofree char *name = member_display_name(s->members[i]);
+
+		if (!sw_streq(s->members[i], r->member) &&
+		    !is_among(s->members[i], r->members, r->n_members))
 			cli_warn("the backup also holds %s, which needs a restore of its own",
 				 name);
 	}
+	for (size_t i = 0; i < r->n_others; i++)
+		cli_warn("the restore replaces %s, and so affects %s", group, r->others[i]);
+	for (size_t i = 0; i < r->n_members; i++) {
+		sw_autofree char *name = member_display_name(r->members[i]);
+
+		if (is_among(r->members[i], s->members, s->n_members))
+			continue;
+		cli_warn("the backup lacks %s, which will be empty; its present data is kept",
+			 name);
+		needs_consent = true;
+	}
+	return needs_consent;
+}
+
+static int ask_for_consent(const struct cli *cli, struct sw_error *err)
+{
+	char answer[16] = "";
+
+	if (cli_flag_is_on(cli, "yes"))
+		return 0;
+	if (!isatty(STDIN_FILENO))
+		return sw_fail(err, SW_EPRECOND,
+			       "nothing was restored, because more than %s would change and there "
+			       "is no terminal to ask on: pass --yes, or restore it alone with "
+			       "--as NAME",
+			       cli->args[0]);
+	fputs("Restore all the same? [y/N] ", stderr);
+	if (fgets(answer, sizeof answer, stdin) == NULL || (*answer != 'y' && *answer != 'Y'))
+		return sw_fail(err, SW_ECANCELED, "nothing was restored");
+	return 0;
 }
 
 int cmd_volume_restore(struct cli *cli, struct sw_error *err)
@@ -286,10 +316,15 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 	request.snapshot = snapshot->id;
 	request.new_name = (char *)(cli_option_value(cli, "as") ?: "");
 	request.node = (char *)(cli_option_value(cli, "node") ?: "");
+	if (*request.new_name == 0) {
+		request.agreed_members =
+			backups->n_members > 0 ? backups->members : &backups->member;
+		request.n_agreed_members = backups->n_members ?: 1;
+		if (warn_about_scope(backups, snapshot) && (rc = ask_for_consent(cli, err)) != 0)
+			return rc;
+	}
 	if ((rc = cli_call_rpc(cli, METHOD_VolumeRestore, &request.base, &started, err)) != 0)
 		return rc;
-	if (*request.new_name == 0)
-		warn_about_missing_members(backups, snapshot);
 	printf("Restoring snapshot %.8s, of %s.%s\n", snapshot->id,
 	       volume_format_time(snapshot->time_ms, time),
 	       backups->n_members > 0 && *request.new_name == 0

@@ -3,8 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
-#include "manager/sched/copies.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -190,7 +190,6 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct control *c = arg;
 	struct store_tx *tx = store_tx_new(c->env.store, 0);
 	sw_autofree char *member = member_parse_name(r->volume);
-	const Pb__VolumeGroup *g = copies_find_group(tx, member);
 	Pb__ResticRequest request = PB__RESTIC_REQUEST__INIT;
 	const Pb__BackupTarget *target = NULL;
 	const Pb__Node *runner = NULL;
@@ -210,8 +209,7 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	reply = msg_new(&pb__volume_backups_reply__descriptor);
 	msg_set_str(&reply->target, target->spec->name);
 	msg_set_str(&reply->member, member);
-	for (size_t i = 0; g != NULL && i < g->n_members; i++)
-		msg_add_str(&reply->members, &reply->n_members, g->members[i]->name);
+	restore_scope_describe(c->env.store, member, reply);
 	request.target = target->spec;
 	request.member = member;
 	run_restic(c, s, runner, &request, &reply->base);

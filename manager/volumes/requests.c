@@ -392,6 +392,24 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 
 /* ---- restores ---- */
 
+/* The group may have grown since the operator was told what the restore replaces. */
+static int check_members_are_agreed(const Pb__VolumeRestoreRequest *r, const Pb__VolumeGroup *g,
+				    struct sw_error *err)
+{
+	for (size_t i = 0; r->n_agreed_members > 0 && g->n_members > 1 && i < g->n_members; i++) {
+		sw_autofree char *name = member_display_name(g->members[i]->name);
+		bool is_agreed = false;
+
+		for (size_t k = 0; k < r->n_agreed_members; k++)
+			is_agreed |= sw_streq(r->agreed_members[k], g->members[i]->name);
+		if (!is_agreed)
+			return sw_fail(err, SW_EPRECOND,
+				       "the restore would now replace %.200s too: run it again",
+				       name);
+	}
+	return 0;
+}
+
 static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
 				 uint64_t runner_id, Pb__VolumeGroup **ret, struct sw_error *err)
 {
@@ -429,6 +447,8 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 		     ?: volumes_find_runner(s, target->spec, &runner, err)
 		     ?: load_group_to_restore(tx, r, runner->id, &g, err);
 	if (g == NULL || (rc = check_is_steady(s, g, err) ?: check_tasks_can_stop(tx, g, err)) != 0)
+		return rc;
+	if ((rc = check_members_are_agreed(r, g, err)) != 0)
 		return rc;
 	if ((*r->node != 0 ||
 	     pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, &target_id, NULL) != 0) &&

@@ -169,6 +169,8 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	if (terminal_fd >= 0) {
 		close(stream_fds[terminal_fd]);
 		stream_fds[terminal_fd] = attach_terminal(terminal_fd);
+		if (terminal_fd == STDIN_FILENO)
+			(void)sw_write_all(stream_fds[0], input, strlen(input));
 	}
 	if (disk_full) {
 		sw_autoclose int dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);

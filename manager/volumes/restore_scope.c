@@ -1,0 +1,73 @@
+#include "manager/volumes/restore_scope.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/sched/copies.h"
+#include "manager/volumes/members.h"
+#include "proto/project_mount.h"
+
+/* Adds the stack to a string vector, unless it is there. Services in no stack count as one owner. */
+static void add_owner(char ***owners, const char *stack)
+{
+	sw_autofree char *owner = stack != NULL ? sw_asprintf("the stack %s", stack)
+						: sw_strdup("services outside any stack");
+
+	if (!sw_strv_has(*owners, owner))
+		*owners = sw_strv_add(*owners, owner);
+}
+
+static const char *stack_name(const struct store *s, uint64_t stack_id)
+{
+	const struct store_object *stack = store_get(s, PB__KIND__KIND_STACK, stack_id);
+
+	return stack != NULL ? ((const Pb__Stack *)stack)->name : NULL;
+}
+
+/* The stack that declared the member comes first, and then those whose services use it. */
+static void add_owners_of(const struct store_tx *tx, const char *member, char ***owners)
+{
+	const struct store *s = store_tx_get_store(tx);
+	const char *path = sw_skip_prefix(member, PROJECTS_DIR "/");
+	const Pb__Volume *v =
+		(const Pb__Volume *)store_find_by_name(s, PB__KIND__KIND_VOLUME, member);
+	struct copy_iter it = {0};
+
+	if (path != NULL) {
+		sw_autofree char *stack = sw_strndup(path, strcspn(path, "/"));
+
+		add_owner(owners, stack);
+	} else if (v != NULL && stack_name(s, v->stack_id) != NULL) {
+		add_owner(owners, stack_name(s, v->stack_id));
+	}
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, member, &it)) != NULL;)
+		for (size_t i = 0; i < c->n_users; i++) {
+			const Pb__Service *user = store_service(s, c->users[i]->service_id);
+
+			if (user != NULL && !user->removing && !user->one_off)
+				add_owner(owners, stack_name(s, user->stack_id));
+		}
+}
+
+void restore_scope_describe(const struct store *s, const char *member,
+			    Pb__VolumeBackupsReply *reply)
+{
+	struct store_tx *draft = store_tx_new(s, 0);
+	sw_auto(gathering) struct gathering x = {0};
+	sw_autostrv char **owners = NULL;
+	const Pb__VolumeGroup *g = NULL;
+	size_t n_own;
+
+	if (members_gather(draft, member, &x, NULL) == 0)
+		g = store_tx_get(draft, PB__KIND__KIND_VOLUME_GROUP, members_unite(draft, &x));
+	else
+		g = copies_find_group(draft, member);
+	add_owners_of(draft, member, &owners);
+	n_own = owners != NULL;
+	for (size_t i = 0; g != NULL && i < g->n_members; i++) {
+		msg_add_str(&reply->members, &reply->n_members, g->members[i]->name);
+		add_owners_of(draft, g->members[i]->name, &owners);
+	}
+	for (size_t i = n_own; g != NULL && i < sw_strv_len(owners); i++)
+		msg_add_str(&reply->others, &reply->n_others, owners[i]);
+	store_tx_free(draft);
+}
