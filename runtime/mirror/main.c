@@ -73,6 +73,7 @@ int main(int argc, char **argv)
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	(void)signal(SIGPIPE, SIG_IGN);
+	tar_drop_oom_protection();
 	if (argc > 2 && sw_streq(argv[1], "exec"))
 		_exit(exec_program(argv + 2));
 	if (argc != 4 || !sw_parse_u64(argv[1], MIRROR_N_COMMANDS - 1, &command) ||

@@ -211,6 +211,13 @@ static int clone_mount_nodev(int root_fd, bool read_only, struct sw_error *err)
 	return fd;
 }
 
+void tar_drop_oom_protection(void)
+{
+	sw_autoclose int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+
+	(void)!write(fd, "500", 3);
+}
+
 int tar_confine(enum tar_job job, struct sw_error *err)
 {
 	/* This descriptor is never closed, because closing it would remove the cloned mount. */

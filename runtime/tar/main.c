@@ -26,6 +26,7 @@ int main(int argc, char **argv)
 	/* Die if the parent exits, since no one would be left to read the result. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGPIPE, SIG_IGN);
+	tar_drop_oom_protection();
 	/*
 	 * File names must pass through unchanged. When writing, libarchive alters non-ASCII names
 	 * unless the locale is UTF-8. When reading, it composes accents if the locale is UTF-8, but

@@ -64,6 +64,11 @@ enum tar_job {
 	TAR_JOB_WRITE_MIRROR,
 };
 
+/**
+ * Gives up the protection from the OOM killer that the agent passes on. How much memory this process
+ * needs depends on users' data, so it should be killed before any task.
+ */
+void tar_drop_oom_protection(void);
 /** Chroots to TAR_ROOT_FD, then permanently drops all privileges that the job does not need. */
 int tar_confine(enum tar_job job, struct sw_error *err) SW_MUST_CHECK;
 
