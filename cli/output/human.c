@@ -136,6 +136,8 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
 
 	if (rest != NULL && *rest == 'T')
 		rest = strptime(rest, "T%H:%M", &tm);
+	else if (rest != NULL && *rest == ' ' && count_digits(rest + 1) > 0)
+		rest = strptime(rest, " %H:%M", &tm);
 	if (rest != NULL && *rest == ':')
 		rest = strptime(rest, ":%S", &tm);
 	if (rest == NULL)
@@ -146,7 +148,7 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
 		*ret_seconds = mktime(&tm);
 		return true;
 	}
-	rest = strptime(rest, "%z", &tm);
+	rest = strptime(sw_streq(rest, " UTC") ? "Z" : rest, "%z", &tm);
 	*ret_seconds = -tm.tm_gmtoff; /* timegm resets tm_gmtoff, so read it beforehand */
 	*ret_seconds += timegm(&tm);
 	return rest != NULL && *rest == 0;

@@ -60,9 +60,12 @@ static void sizes_use_decimal_units_and_memory_uses_binary_units(void **state)
 
 static void timestamps_may_omit_the_seconds_or_the_time_of_day(void **state)
 {
-	static const char *const valid[] = {"1970-01-02Z", "1970-01-02T00:00Z",
+	static const char *const valid[] = {"1970-01-02Z",
+					    "1970-01-02T00:00Z",
 					    "1970-01-02T01:00:00+01:00",
-					    "1970-01-02T00:00:00.000Z"};
+					    "1970-01-02T00:00:00.000Z",
+					    "1970-01-02 00:00:00 UTC",
+					    "1970-01-02 UTC"};
 	static const char *const invalid[] = {"1970-01-02T", "1970-01-02T00:00:00x",
 					      "1970-01-02T00:00:00Zx"};
 	struct sw_error err;
