@@ -5,11 +5,13 @@
  */
 #include "agent/volume/internal.h"
 #include "agent/volume/restic.h"
+#include "agent/volume/room.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/json.h"
 #include "base/str.h"
+#include "proto/backup_rules.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +21,7 @@
 
 #define ARGS(...) ((char *const[]){__VA_ARGS__, NULL})
 
-enum { CALLS_MAX = 4, LISTED_MAX = 5000, MAINTENANCE_PERIOD_S = 7 * 24 * 3600 };
+enum { CALLS_MAX = 4, LISTED_MAX = 5000, SECOND_OPINION_MS = 5000 };
 
 __attribute__((format(printf, 2, 3))) static void add_arg(char ***args, const char *format, ...)
 {
@@ -73,48 +75,73 @@ static int save_snapshot(const struct job *job, const struct restic *r, struct s
 	return 0;
 }
 
-/* A snapshot that was asked for by hand is never removed. */
 static int forget_old_snapshots(const struct job *job, const struct restic *r, struct sw_error *err)
 {
-	static const char *const periods[] = {"last",   "hourly",  "daily",
-					      "weekly", "monthly", "yearly"};
-	static const uint32_t defaults[] = {0, 0, 7, 4, 6, 0}, zeros[SW_COUNT(periods)] = {0};
 	const Pb__VolumeGroup *g = job->duty->group;
-	const Pb__BackupPolicy *p = g->policy->backup;
-	const uint32_t given[] = {p->keep_last,   p->keep_hourly,  p->keep_daily,
-				  p->keep_weekly, p->keep_monthly, p->keep_yearly};
-	const uint32_t *counts = memcmp(given, zeros, sizeof given) != 0 ? given : defaults;
-	sw_autostrv char **args = sw_strv_split("forget --quiet --group-by=host,paths", ' ');
+	sw_autostrv char **keys = NULL, **args = NULL;
 
-	add_arg(&args, "--host=%s", job->duty->backup_host);
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *key = copies_key(g->members[i]->name);
 
-		add_arg(&args, "--tag=scheduled,volume=%s", key);
+		keys = sw_strv_add(keys, key);
 	}
-	for (size_t i = 0; i < SW_COUNT(periods); i++)
-		if (counts[i] != 0)
-			add_arg(&args, "--keep-%s=%u", periods[i], counts[i]);
+	args = backup_forget_args(g->policy->backup, job->duty->backup_host, keys);
 	return restic_run(r, args, WORK_TIMEOUT_MS, NULL, err);
 }
 
-/* Once a week, frees what no snapshot needs, and reads back a tenth of the rest. */
-static int maintain_if_due(const struct restic *r, struct sw_error *err)
+static int write_marker(const char *path, uint64_t n_checks, struct sw_error *err)
+{
+	sw_autofree char *text = sw_asprintf("%" PRIu64, n_checks);
+
+	return sw_write_file_nosync(path, text, strlen(text), 0600, err);
+}
+
+/*
+ * Reads back as much of the repository as is due, and then frees what no snapshot needs. A marker
+ * file has the time of the last check, and counts the checks, so that each reads the next part.
+ */
+static int maintain(const struct job *job, const struct restic *r, struct sw_error *err)
 {
 	sw_autofree char *marker =
 		sw_asprintf("%s/checked-%s", r->work_dir,
 			    sw_id_format(sw_hash_str(r->target->repository)).text);
+	sw_autofree char *text = NULL, *option = NULL;
+	bool is_scheduled = job->duty->group->backup->is_scheduled;
+	Pb__GroupBackup *outcome = job->report->backup;
+	enum check_extent extent;
+	uint64_t n_checks = 0;
 	struct stat st;
-	bool is_first = stat(marker, &st) != 0;
-	int rc = 0;
+	int rc;
 
-	if (!is_first && sw_wall_ms() / 1000 - st.st_mtime < MAINTENANCE_PERIOD_S)
+	if (stat(marker, &st) != 0) {
+		st.st_mtime = sw_wall_ms() / 1000;
+		(void)!write_marker(marker, 0, NULL);
+	}
+	extent = backup_check_due(is_scheduled, job->duty->target_is_damaged,
+				  sw_wall_ms() / 1000 - st.st_mtime);
+	if (extent == CHECK_NOTHING)
 		return 0;
-	if (!is_first)
-		rc = restic_run(r, ARGS("check", "--quiet", "--read-data-subset=10%"),
-				WORK_TIMEOUT_MS, NULL, err)
-			     ?: restic_run(r, ARGS("prune", "--quiet"), WORK_TIMEOUT_MS, NULL, err);
-	return rc ?: sw_write_file_nosync(marker, "", 0, 0600, err);
+	if (sw_read_file(marker, 32, &text, NULL, NULL) == 0)
+		(void)sw_parse_u64(text, UINT32_MAX, &n_checks);
+	option = extent == CHECK_EVERYTHING ? sw_strdup("--read-data")
+					    : sw_asprintf("--read-data-subset=%d/%d",
+							  (int)(n_checks % BACKUP_CHECK_PARTS) + 1,
+							  BACKUP_CHECK_PARTS);
+	rc = restic_run(r, ARGS("check", "--quiet", option), WORK_TIMEOUT_MS, NULL, err);
+	if (rc == SW_ECORRUPT) {
+		outcome->check = PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE;
+		/* Until the managers know, the same check stays due: the report may get lost. */
+		if (job->duty->target_is_damaged)
+			(void)!write_marker(marker, n_checks, NULL);
+	}
+	if (rc != 0)
+		return rc;
+	outcome->check = extent == CHECK_EVERYTHING ? PB__REPOSITORY_CHECK__CHECK_ALL_PASSED
+						    : PB__REPOSITORY_CHECK__CHECK_PART_PASSED;
+	if (!is_scheduled)
+		return 0;
+	rc = restic_run(r, ARGS("prune", "--quiet"), WORK_TIMEOUT_MS, NULL, err);
+	return rc ?: write_marker(marker, n_checks + 1, err);
 }
 
 int backup_run(struct job *job, struct worker *w, struct sw_error *err)
@@ -134,9 +161,12 @@ int backup_run(struct job *job, struct worker *w, struct sw_error *err)
 	settle_describe_mirror(job);
 	if ((rc = rc ?: save_snapshot(job, &r, err)) != 0)
 		return rc;
+	/* In a damaged repository, an old snapshot may be the last one that can be restored. */
 	if (g->backup->is_scheduled && group_policy(g)->backup != NULL &&
-	    (forget_old_snapshots(job, &r, &warning) ?: maintain_if_due(&r, &warning)) != 0 &&
-	    warning.code != SW_ECANCELED)
+	    !job->duty->target_is_damaged)
+		rc = forget_old_snapshots(job, &r, &warning);
+	rc = maintain(job, &r, &warning) ?: rc;
+	if (rc != 0 && rc != SW_ECANCELED)
 		msg_set_str(&job->report->backup->warning, warning.msg);
 	return 0;
 }
@@ -177,6 +207,73 @@ static const char *find_path(const json_t *snapshot, const Pb__GroupMember *m)
 	return NULL;
 }
 
+/* `mode` is one of restic's ways to count. */
+static int count_bytes(const struct restic *r, const char *snapshot, const char *mode,
+		       uint64_t *ret, struct sw_error *err)
+{
+	sw_autofree char *output = NULL;
+	sw_autojson json_t *json = NULL;
+	int rc = restic_run(
+		r, ARGS("stats", "--quiet", "--json", "--no-lock", (char *)mode, (char *)snapshot),
+		WORK_TIMEOUT_MS, &output, err);
+
+	if (rc != 0)
+		return rc;
+	json = json_loads(output, 0, NULL);
+	*ret = (uint64_t)json_integer_value(json_object_get(json, "total_uncompressed_size")
+						    ?: json_object_get(json, "total_size"));
+	return 0;
+}
+
+/*
+ * Refuses a snapshot that is sure not to fit. restic can't say how much of a sparse file is data, so
+ * this may let too much pass, and the disk is watched as well.
+ */
+static int check_room_to_unpack(const struct job *job, const struct restic *r, const char *dir,
+				bool keeps_holes, struct sw_error *err)
+{
+	const Pb__GroupOperation *op = job->duty->group->operation;
+	uint64_t n_distinct = 0, n_needed, n_free = room_in(dir);
+	int rc = count_bytes(r, op->snapshot, "--mode=raw-data", &n_distinct, err);
+
+	n_needed = n_distinct;
+	if (rc == 0 && !keeps_holes)
+		rc = count_bytes(r, op->snapshot, "--mode=restore-size", &n_needed, err);
+	if (op->target_id == job->node_id) /* it is then copied on this disk */
+		n_needed += n_distinct;
+	if (rc != 0 || n_needed <= n_free)
+		return rc;
+	return sw_fail(err, SW_EFULL,
+		       "the manager that reads the backup needs room for at least %.1f MB, and can "
+		       "spare %.1f MB%s",
+		       (double)n_needed / 1e6, (double)n_free / 1e6,
+		       keeps_holes ? ""
+				   : "; restic 0.15 or later needs none for a sparse file's holes");
+}
+
+/* `args` lack only the snapshot. The snapshot's size says nothing about a part of it. */
+static int restore_into(const struct job *job, const struct restic *r, const char *dir,
+			char ***args, bool is_whole, struct sw_error *err)
+{
+	sw_autofree char *help = NULL;
+	struct restic watched = *r;
+	bool keeps_holes;
+	int rc = restic_run(r, ARGS("restore", "--help"), RESTIC_CONTACT_MS, &help, err);
+
+	if (rc != 0)
+		return rc;
+	keeps_holes = strstr(help, "--sparse") != NULL;
+	if (is_whole && (rc = check_room_to_unpack(job, r, dir, keeps_holes, err)) != 0)
+		return rc;
+	if (keeps_holes)
+		add_arg(args, "--sparse");
+	add_arg(args, "%s", job->duty->group->operation->snapshot);
+	watched.output_dir = dir;
+	if ((rc = restic_run(&watched, *args, WORK_TIMEOUT_MS, NULL, err)) != 0)
+		(void)!sw_remove_tree(dir, NULL); /* the managers need room to record the failure */
+	return rc;
+}
+
 int backup_unpack(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
@@ -189,6 +286,7 @@ int backup_unpack(struct job *job, struct worker *w, struct sw_error *err)
 	sw_autostrv char **args = sw_strv_split("restore --quiet --no-lock", ' ');
 	sw_autojson json_t *list = NULL;
 	size_t n_found = 0;
+	bool is_whole;
 	int rc;
 
 	if (sw_path_exists(done))
@@ -207,8 +305,9 @@ int backup_unpack(struct job *job, struct worker *w, struct sw_error *err)
 		}
 	if (n_found == 0)
 		return sw_fail(err, SW_ENOTFOUND, "the target has no such snapshot of the volume");
-	add_arg(&args, "%s", g->operation->snapshot);
-	rc = sw_remove_tree(dir, err) ?: sw_mkdir_p(dir, 0700, err) ?: restic_run(&r, args, WORK_TIMEOUT_MS, NULL, err);
+	is_whole = n_found == json_array_size(json_object_get(json_array_get(list, 0), "paths"));
+	rc = sw_remove_tree(dir, err) ?: sw_mkdir_p(dir, 0700, err);
+	rc = rc ?: restore_into(job, &r, dir, &args, is_whole, err);
 	/* A member that has joined the group since the snapshot was taken begins empty. */
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
 		const char *path = find_path(json_array_get(list, 0), g->members[i]);
@@ -278,23 +377,35 @@ static int list_for_member(struct restic_call *call, const struct restic *r, str
 	return rc;
 }
 
-/* restic refuses to create a repository where there is one, whatever kept it from opening that. */
+/*
+ * Creating comes first, because restic 0.18 tries to open a missing repository for 15 minutes. restic
+ * refuses to create one where there is one, whatever would keep it from opening that.
+ */
+static int create_or_open(const struct restic *r, struct sw_error *err)
+{
+	struct sw_error opening;
+	bool exists;
+	int rc = restic_run(r, ARGS("init", "--quiet"), RESTIC_CONTACT_MS / 2, NULL, err), open_rc;
+
+	if (rc == 0)
+		return 0;
+	exists = strstr(err->msg, "already") != NULL;
+	open_rc = restic_run(r, ARGS("cat", "--no-lock", "config"),
+			     exists ? RESTIC_CONTACT_MS / 2 : SECOND_OPINION_MS, NULL, &opening);
+	if (open_rc == 0 || (!exists && open_rc != SW_EDENIED))
+		return open_rc == 0 ? 0 : rc;
+	*err = opening;
+	return open_rc;
+}
+
 static int set_up_and_test(const struct restic *r, struct sw_error *err)
 {
 	struct sw_id_text probe = sw_id_format(sw_rand_new_seed());
 	sw_autofree char *output = NULL, *tag = sw_asprintf("--tag=test=%s", probe.text);
 	struct restic with_input = *r;
-	struct sw_error creating;
 	const char *id;
-	int rc =
-		restic_run(r, ARGS("cat", "--no-lock", "config"), RESTIC_CONTACT_MS / 2, NULL, err);
+	int rc = create_or_open(r, err);
 
-	if (rc != 0 && strstr(err->msg, "wrong password") == NULL &&
-	    strstr(err->msg, "no answer") == NULL &&
-	    (rc = restic_run(r, ARGS("init", "--quiet"), RESTIC_CONTACT_MS / 2, NULL, &creating)) !=
-		    0 &&
-	    strstr(creating.msg, "already") == NULL)
-		*err = creating;
 	with_input.input = probe.text;
 	rc = rc
 		     ?: restic_run(&with_input,
@@ -311,7 +422,7 @@ static int set_up_and_test(const struct restic *r, struct sw_error *err)
 	rc = restic_run(r, ARGS("dump", "--no-lock", short_id, "/probe"), RESTIC_CONTACT_MS,
 			&read_back, err);
 	(void)!restic_run(r, ARGS("forget", "--quiet", short_id), RESTIC_CONTACT_MS, NULL,
-			  &creating);
+			  &(struct sw_error){0});
 	return rc
 		       ?: sw_streq(read_back, probe.text)
 			  ? 0

@@ -1,6 +1,8 @@
 #include "agent/volume/restic.h"
 
+#include "agent/volume/room.h"
 #include "base/buf.h"
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/process.h"
@@ -15,7 +17,7 @@
 #include <sys/mman.h>
 #include <sys/syscall.h>
 
-enum { OUTPUT_MAX_BYTES = 32 << 20, COMPLAINT_MAX_BYTES = 4096 };
+enum { OUTPUT_MAX_BYTES = 32 << 20, COMPLAINT_MAX_BYTES = 4096, ROOM_CHECK_MS = 50 };
 enum { INPUT_FD, OUTPUT_FD, ERRORS_FD, ENV_FD, N_FDS };
 
 static int write_environment(const struct restic *r, int fd)
@@ -64,20 +66,51 @@ static int add_ssh_command(const struct restic *r, const char *dir, char ***argv
 					       strlen(r->target->known_hosts), 0600, err);
 }
 
-/* Puts restic's first lines of complaint on one line. */
-static int fail_with_complaint(int fd, const char *command, const char *outcome,
-			       struct sw_error *err)
+/* Since 0.17 the exit status tells these failures apart. Before that, only the wording does. */
+static int classify_failure(int status, const char *complaint)
+{
+	enum { EXIT_LOCKED = 11, EXIT_WRONG_PASSWORD = 12 };
+
+	if (status == EXIT_LOCKED || strstr(complaint, "unable to create lock") != NULL)
+		return SW_ECONFLICT;
+	if (status == EXIT_WRONG_PASSWORD || strstr(complaint, "wrong password") != NULL)
+		return SW_EDENIED;
+	return status > 128 ? SW_EPRECOND : SW_ECORRUPT; /* a signal says nothing about the data */
+}
+
+/* Puts restic's first lines of complaint on one line. `status` is -1 after a timeout. */
+static int fail_with_complaint(int fd, const char *command, int status, struct sw_error *err)
 {
 	char text[COMPLAINT_MAX_BYTES], *rest = NULL;
 	ssize_t n = pread(fd, text, sizeof text - 1, 0);
 	sw_auto(sw_buf) struct sw_buf line = SW_BUF_INIT(sizeof text * 2);
+	int code;
 
 	text[n > 0 ? n : 0] = 0;
+	code = status < 0 ? SW_ETIMEOUT : classify_failure(status, text);
 	for (char *p = strtok_r(text, "\r\n", &rest); p != NULL && line.len < 300;
 	     p = strtok_r(NULL, "\r\n", &rest))
 		sw_buf_addf(&line, "%s%s", line.len == 0 ? ": " : "; ",
 			    sw_skip_prefix(p, "Fatal: ") ?: p);
-	return sw_fail(err, SW_EPRECOND, "restic %s %s%s", command, outcome, sw_buf_str(&line));
+	return sw_fail(err, code, "restic %s %s%s", command,
+		       status < 0 ? "got no answer in time" : "failed", sw_buf_str(&line));
+}
+
+static int wait_for_exit(const struct restic *r, int pidfd, uint64_t timeout_ms,
+			 struct sw_error *err)
+{
+	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
+	int rc;
+
+	if (r->output_dir == NULL)
+		return worker_wait(r->worker, pidfd, POLLIN, timeout_ms, err);
+	while ((rc = worker_wait(r->worker, pidfd, POLLIN, ROOM_CHECK_MS, err)) == SW_ETIMEOUT &&
+	       sw_mono_ms() < deadline_ms)
+		if (room_in(r->output_dir) == 0)
+			return sw_fail(err, SW_EFULL,
+				       "the disk of the manager that reads the backup is too full "
+				       "for it");
+	return rc;
 }
 
 static int spawn_and_wait(const struct restic *r, char *const *argv, const int *fds,
@@ -91,13 +124,15 @@ static int spawn_and_wait(const struct restic *r, char *const *argv, const int *
 		return rc;
 	pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	rc = pidfd < 0 ? sw_fail_sys(err, errno, "can't wait for restic")
-		       : worker_wait(r->worker, pidfd, POLLIN, timeout_ms, err);
+		       : wait_for_exit(r, pidfd, timeout_ms, err);
 	kill(-pid, SIGKILL);
 	status = sw_child_wait(pid);
 	if (rc == SW_ETIMEOUT)
-		return fail_with_complaint(fds[ERRORS_FD], command, "got no answer in time", err);
+		return fail_with_complaint(fds[ERRORS_FD], command, -1, err);
 	/* Status 3, a snapshot that lacks some files, is a failure too. */
-	return rc ?: status != 0 ? fail_with_complaint(fds[ERRORS_FD], command, "failed", err) : 0;
+	if (rc == 0 && status != 0)
+		return fail_with_complaint(fds[ERRORS_FD], command, status, err);
+	return rc;
 }
 
 int restic_run(const struct restic *r, char *const *args, uint64_t timeout_ms, char **ret_output,

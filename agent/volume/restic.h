@@ -6,14 +6,19 @@
 struct restic {
 	struct worker *worker;
 	const Pb__BackupTargetSpec *target;
-	const char *run_dir;  /* for the files that ssh needs */
-	const char *work_dir; /* for restic's cache */
-	const char *input;    /* its standard input, or NULL */
+	const char *run_dir;    /* for the files that ssh needs */
+	const char *work_dir;   /* for restic's cache */
+	const char *input;      /* its standard input, or NULL */
+	const char *output_dir; /* if set, restic is stopped before it fills that disk */
 };
 
 /** The first command of a run gets this long, so that a target that is away is soon reported. */
 enum { RESTIC_CONTACT_MS = 60000 };
 
-/** `args` is a string vector. Unless `ret_output` is NULL, the caller frees *ret_output. */
+/**
+ * `args` is a string vector. Unless `ret_output` is NULL, the caller frees *ret_output. Returns
+ * SW_ECONFLICT if the repository is locked, SW_EDENIED for a wrong password, SW_ETIMEOUT, SW_EFULL if
+ * `output_dir` runs short of room, and SW_ECORRUPT for any other failure that restic reports.
+ */
 int restic_run(const struct restic *r, char *const *args, uint64_t timeout_ms, char **ret_output,
 	       struct sw_error *err) SW_MUST_CHECK;
