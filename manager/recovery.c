@@ -19,6 +19,8 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/store/events.h"
+#include "manager/volumes/origin.h"
+#include "proto/backup_rules.h"
 #include "proto/cluster.h"
 #include "proto/msg.h"
 
@@ -36,6 +38,7 @@ struct recovery {
 	 * other managers are lost.
 	 */
 	const char *lost_ids;
+	bool is_from_backup;
 };
 
 static void recovery_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
@@ -82,6 +85,15 @@ static void add_own_node(const struct manager *m, struct store_tx *tx)
 	ca_add_first_manager(tx, &params);
 }
 
+/* The original may still be running, as during a rehearsal, and its volume backups are not ours. */
+static void rename_backup_origin(const struct recovery *r, struct store_tx *tx)
+{
+	sw_autofree char *old = origin_of_cluster(r->store);
+	sw_autofree char *origin = backup_origin_after_restore(old, r->manager->node_id);
+
+	origin_store(tx, origin);
+}
+
 /*
  * Adjusts the recovered state: the other managers become workers. If a former manager reconnects,
  * it is denied manager access and learns its new role.
@@ -123,6 +135,8 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 	}
 	if (store_node(r->store, r->manager->node_id) == NULL)
 		add_own_node(r->manager, tx);
+	if (r->is_from_backup && store_cluster(r->store) != NULL)
+		rename_backup_origin(r, tx);
 	events_add(tx, &r->manager->rand,
 		   &(struct event){"cluster", "recover", 0, "",
 				   "the cluster was recovered without its other managers"});
@@ -220,7 +234,7 @@ static char *backup_path(const struct manager *m)
 
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
-	struct recovery r = {.manager = m, .store = store_new()};
+	struct recovery r = {.manager = m, .store = store_new(), .is_from_backup = true};
 	const struct consensus_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = backup_path(m);
 	char *state = NULL;

@@ -1,14 +1,21 @@
 /* Backup targets, and the calls that have a manager's agent run restic. */
-#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
 enum { RESTIC_TIMEOUT_MS = 100 * 1000 };
+
+static void keep_origin(struct store_tx *tx)
+{
+	sw_autofree char *origin = origin_of_cluster(store_tx_get_store(tx));
+
+	origin_store(tx, origin);
+}
 
 int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				 ProtobufCMessage *reply, struct sw_error *err)
@@ -29,6 +36,8 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 		store_tx_create(tx, PB__KIND__KIND_BACKUP_TARGET, target);
 	} else if (r->replace) {
 		target = store_tx_edit(tx, PB__KIND__KIND_BACKUP_TARGET, id);
+		if (!sw_streq(target->spec->repository, r->spec->repository))
+			msg_set_str(&target->damage, "");
 		msg_free(&target->spec->base);
 	} else {
 		return sw_fail(err, SW_EEXIST,
@@ -37,6 +46,7 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 	}
 	target->spec = msg_clone_of(Pb__BackupTargetSpec, r->spec);
 	((Pb__IdReply *)reply)->id = target->id;
+	keep_origin(tx);
 	return 0;
 }
 
@@ -67,6 +77,7 @@ int ctl_tx_for_backup_target_remove(struct control *c, struct store_tx *tx,
 	}
 	((Pb__IdReply *)reply)->id = target->id;
 	store_tx_remove(tx, PB__KIND__KIND_BACKUP_TARGET, target->id);
+	keep_origin(tx);
 	return 0;
 }
 
@@ -75,7 +86,7 @@ int ctl_tx_for_backup_target_remove(struct control *c, struct store_tx *tx,
 struct restic_call {
 	struct rpc_stream *stream; /* NULL once the caller has gone */
 	ProtobufCMessage *reply;
-	struct sw_id_text host;
+	bool wants_all_origins;
 	char *node;
 };
 
@@ -85,16 +96,20 @@ static void restic_on_caller_gone(struct rpc_stream *s, const struct sw_error *s
 	((struct restic_call *)arg)->stream = NULL;
 }
 
-/* Another cluster's snapshots are listed only if this one has none, as after a disaster. */
+/*
+ * Release 0.2's swarmctl restores the latest snapshot, whoever wrote it. So it gets another cluster's
+ * only if this one has none, as after a disaster.
+ */
 static void copy_snapshots(const struct restic_call *call, const Pb__ResticReply *from)
 {
 	Pb__VolumeBackupsReply *to = (Pb__VolumeBackupsReply *)call->reply;
 	bool has_own = false;
 
 	for (size_t i = 0; i < from->n_snapshots; i++)
-		has_own |= sw_streq(from->snapshots[i]->host, call->host.text);
+		has_own |= sw_streq(from->snapshots[i]->host, to->origin);
 	for (size_t i = 0; i < from->n_snapshots; i++)
-		if (!has_own || sw_streq(from->snapshots[i]->host, call->host.text))
+		if (call->wants_all_origins || !has_own ||
+		    sw_streq(from->snapshots[i]->host, to->origin))
 			msg_add(&to->snapshots, &to->n_snapshots,
 				msg_clone(&from->snapshots[i]->base));
 }
@@ -119,7 +134,8 @@ static void restic_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 }
 
 static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *runner,
-		       const Pb__ResticRequest *request, ProtobufCMessage *owned_reply)
+		       const Pb__ResticRequest *request, bool wants_all_origins,
+		       ProtobufCMessage *owned_reply)
 {
 	static const struct rpc_method method = {"/swarm.v1.Peer/Restic",
 						 &pb__restic_request__descriptor,
@@ -127,7 +143,7 @@ static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *
 	static const struct rpc_stream_ops ops = {.on_end = restic_on_caller_gone};
 	struct restic_call *call = sw_new(struct restic_call);
 
-	*call = (struct restic_call){s, owned_reply, sw_id_format(store_cluster(c->env.store)->id),
+	*call = (struct restic_call){s, owned_reply, wants_all_origins,
 				     sw_strdup(runner->description->hostname)};
 	rpc_stream_set_ops(s, &ops, call);
 	rpc_call_unary(ctl_get_or_open_channel(c, runner), &method, &request->base,
@@ -181,7 +197,7 @@ void ctl_on_backup_target_test(struct rpc_stream *s, const ProtobufCMessage *m, 
 	reply->node_id = runner->id;
 	msg_set_str(&reply->node, runner->description->hostname);
 	request.target = r->spec;
-	run_restic(arg, s, runner, &request, &reply->base);
+	run_restic(arg, s, runner, &request, /* wants_all_origins */ false, &reply->base);
 }
 
 void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -209,8 +225,10 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	reply = msg_new(&pb__volume_backups_reply__descriptor);
 	msg_set_str(&reply->target, target->spec->name);
 	msg_set_str(&reply->member, member);
+	msg_set_str(&reply->damage, target->damage);
+	reply->origin = origin_of_cluster(c->env.store);
 	restore_scope_describe(c->env.store, member, reply);
 	request.target = target->spec;
 	request.member = member;
-	run_restic(c, s, runner, &request, &reply->base);
+	run_restic(c, s, runner, &request, r->all_origins, &reply->base);
 }

@@ -193,6 +193,13 @@ void ctl_on_backup_target_test(struct rpc_stream *s, const ProtobufCMessage *m, 
 void ctl_put_volume_policies(const struct store_tx *tx, const Pb__StackSpec *spec,
 			     Pb__Stack *stack);
 bool ctl_same_volume_policies(const Pb__Stack *a, const Pb__Stack *b);
+bool ctl_service_mounts(const Pb__ServiceSpec *s, const char *source);
+/**
+ * Refuses two different x-backup keys in one group. Warns of data that a key leaves out, and of backups
+ * and standbys that end. `tx` must have the spec's services.
+ */
+int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
+			       Pb__StackApplyReply *reply, struct sw_error *err) SW_MUST_CHECK;
 /** The stack's services must have been checked. */
 int ctl_check_volume_policies(const struct control *c, const Pb__StackSpec *spec,
 			      struct sw_error *err) SW_MUST_CHECK;

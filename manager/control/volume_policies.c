@@ -106,7 +106,7 @@ int ctl_check_volume_policies(const struct control *c, const Pb__StackSpec *spec
 	return 0;
 }
 
-static bool service_mounts(const Pb__ServiceSpec *s, const char *source)
+bool ctl_service_mounts(const Pb__ServiceSpec *s, const char *source)
 {
 	for (size_t i = 0; i < s->task->container->n_mounts; i++)
 		if (sw_streq(s->task->container->mounts[i]->source, source))
@@ -117,7 +117,7 @@ static bool service_mounts(const Pb__ServiceSpec *s, const char *source)
 static bool spec_mounts(const Pb__StackSpec *spec, const char *source)
 {
 	for (size_t i = 0; i < spec->n_services; i++)
-		if (service_mounts(spec->services[i], source))
+		if (ctl_service_mounts(spec->services[i], source))
 			return true;
 	return false;
 }
@@ -129,7 +129,7 @@ static bool stack_mounts(const struct store_tx *tx, uint64_t stack_id, const cha
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(store_tx_get_store(tx), stack_id, &it)) != NULL;) {
 		s = store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id);
-		if (s != NULL && !s->removing && service_mounts(s->spec, source))
+		if (s != NULL && !s->removing && ctl_service_mounts(s->spec, source))
 			return true;
 	}
 	return false;

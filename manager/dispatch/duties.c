@@ -1,10 +1,10 @@
 /* Sends each VolumeGroup to the nodes that have a part in it. */
-#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/dispatch/assigner_internal.h"
 #include "manager/store/access.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/origin.h"
 #include "proto/container.h"
 #include "proto/registry_login.h"
 
@@ -73,8 +73,10 @@ static void add_target(const struct store *store, uint64_t node_id, Pb__VolumeDu
 		return;
 	target = (const Pb__BackupTarget *)store_find_by_name(store, PB__KIND__KIND_BACKUP_TARGET,
 							      name);
-	if (target != NULL)
-		duty->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
+	if (target == NULL)
+		return;
+	duty->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
+	duty->target_is_damaged = *target->damage != 0;
 }
 
 static void add_image(const struct store *store, const char *name, Pb__VolumeDuty *duty)
@@ -126,7 +128,7 @@ static Pb__VolumeDuty *build_duty(const struct store *store, const Pb__VolumeGro
 	if (source != NULL && source->description != NULL)
 		duty->source_address = sw_asprintf("%s:%u", source->description->address,
 						   source->description->peer_port);
-	msg_set_str(&duty->backup_host, sw_id_format(store_cluster(store)->id).text);
+	duty->backup_host = origin_of_cluster(store);
 	add_target(store, node_id, duty);
 	if (g->state == PB__GROUP_STATE__GROUP_COPYING && node_id == group_target_id(g))
 		add_images(store, duty);

@@ -164,6 +164,9 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 			x->is_mounted = true;
 			if ((policy = policy_of_mount(tx, s, m)) != NULL)
 				add_policy(x->policy, policy);
+			if (policy != NULL && policy->backup != NULL &&
+			    !msg_equal(&policy->backup->base, &x->policy->backup->base))
+				x->ignored = policy;
 			c = companions_find(tx, s, s->spec->task,
 					    &(Pb__Task){.slot = x->copies[i]->users[k]->slot});
 			for (size_t j = 0; j < c.n; j++) {

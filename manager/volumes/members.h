@@ -13,6 +13,7 @@ struct gathering {
 	size_t n_services;
 	const Pb__VolumeCopy *other_data; /* one that no group can hold, or NULL */
 	Pb__VolumePolicy *policy;         /* of all the copies together; may be empty */
+	const Pb__VolumePolicy *ignored;  /* has another x-backup than `policy`, or is NULL */
 	bool is_mounted;                  /* if not, no stack speaks for the policy */
 };
 

@@ -4,6 +4,7 @@
 #include "manager/sched/copies.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/row.h"
+#include "proto/backup_rules.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
 #define EPOCH_MAX (1ULL << 48)
@@ -36,6 +37,23 @@ static void record_kept(struct store_tx *tx, const Pb__VolumeGroup *g, const Pb_
 	}
 }
 
+/* Damage belongs to the target, so that no other group's run, and no other manager's, can hide it. */
+static void record_check(struct store_tx *tx, const char *target_name,
+			 const Pb__GroupBackup *outcome)
+{
+	const Pb__BackupTarget *target = (const Pb__BackupTarget *)store_find_by_name(
+		store_tx_get_store(tx), PB__KIND__KIND_BACKUP_TARGET, target_name);
+	const char *damage = target != NULL ? backup_damage_after(target->damage, outcome) : NULL;
+	Pb__BackupTarget *edited;
+
+	if (target == NULL || sw_streq(damage, target->damage))
+		return;
+	edited = store_tx_edit(tx, PB__KIND__KIND_BACKUP_TARGET, target->id);
+	if (*edited->damage == 0)
+		edited->damage_ms = store_tx_now(tx);
+	set_text(&edited->damage, damage);
+}
+
 static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 {
 	Pb__GroupBackup *b = g->backup;
@@ -50,6 +68,9 @@ static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__Vol
 		set_text(&b->snapshot, r->backup->snapshot);
 		set_text(&b->warning, r->backup->warning);
 	}
+	if (r->backup->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
+		msg_set_str(&b->warning, "");
+	record_check(tx, b->target, r->backup);
 	volumes_end_backup(tx, g, error);
 }
 

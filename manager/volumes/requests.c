@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/store/access.h"
+#include "manager/volumes/left_out.h"
 #include "manager/volumes/members.h"
 #include "proto/service_state.h"
 
@@ -266,7 +267,12 @@ int volumes_promote(struct store_tx *tx, const struct sched *sched,
 	}
 	reply->node_id = m != NULL ? m->node_id : g->newer->node_id;
 	if (r->confirmed_node_id != reply->node_id) {
+		sw_autofree char *left_out = left_out_of_group(tx, g);
+
 		reply->question = ask_about_promotion(s, g, m, store_tx_now(tx));
+		if (left_out != NULL)
+			msg_add(&reply->warnings, &reply->n_warnings,
+				sw_asprintf("the tasks will start without %s", left_out));
 		return 0;
 	}
 	begin_operation(tx, g, PB__GROUP_STATE__GROUP_PROMOTING, reply->node_id, reply);
@@ -375,6 +381,7 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 {
 	sw_automsg Pb__VolumeGroup *g = NULL;
 	const Pb__BackupTarget *target = NULL;
+	sw_autofree char *left_out = NULL;
 	int rc = volumes_find_target(tx, r->volume, r->target, &target, err)
 			 ?: load_group(tx, r->volume, &g, err);
 
@@ -387,6 +394,9 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 	row_save(tx, g);
 	reply->group_id = g->id;
 	reply->operation_id = g->backup->run;
+	if ((left_out = left_out_of_group(tx, g)) != NULL)
+		msg_add(&reply->warnings, &reply->n_warnings,
+			sw_asprintf("the backup leaves out %s: " LEFT_OUT_ADVICE, left_out));
 	return 0;
 }
 

@@ -5,7 +5,7 @@
 #include "base/metrics.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
-#include "manager/volumes/members.h"
+#include "manager/volumes/left_out.h"
 #include "proto/task_state.h"
 
 enum { BACKUP_MARGIN_MS = 3600 * 1000, STANDBY_MARGIN_MS = 30 * 1000, STANDBY_PERIODS = 3 };
@@ -84,6 +84,55 @@ static void check_backup(const struct alerts *a, const Pb__VolumeGroup *g)
 		      "backups", b->instant_ms);
 }
 
+/* A deploy refuses a second x-backup, but an earlier release or another stack may have brought one. */
+static void check_coverage(const struct alerts *a, const Pb__VolumeGroup *g)
+{
+	const Pb__VolumePolicy *p = group_policy(g);
+	sw_auto(gathering) struct gathering x = {0};
+	sw_autofree char *left_out = NULL;
+	struct store_tx *tx;
+
+	if (p->backup == NULL && p->standby_every_ms == 0)
+		return;
+	tx = store_tx_new(a->store, a->now_ms);
+	members_gather_group(tx, g, &x);
+	if (x.ignored != NULL) {
+		sw_autofree char *detail = sw_asprintf(
+			"its group is backed up as one, to %s: keep only one of the group's keys",
+			x.policy->backup->target);
+
+		alert(a, x.ignored->source, sw_strdup("has an x-backup that is not followed"),
+		      detail, "ls", g->policy_ms);
+	}
+	if ((left_out = left_out_of_group(tx, g)) != NULL) {
+		sw_autofree char *detail = sw_asprintf("left out: %s; " LEFT_OUT_ADVICE, left_out);
+
+		alert(a, g->members[0]->name,
+		      sw_asprintf("has a %s that lacks some of its tasks' data",
+				  p->backup != NULL ? "backup" : "standby"),
+		      detail, "ls", g->policy_ms);
+	}
+	store_tx_free(tx);
+}
+
+static void check_target(const struct alerts *a, const Pb__BackupTarget *target)
+{
+	sw_autofree char *name = NULL, *detail = NULL, *command = NULL;
+
+	if (*target->damage == 0)
+		return;
+	name = sw_asprintf("The backup target %s", target->spec->name);
+	detail =
+		sw_asprintf("old and new backups may not restore. Remove the damaged data with "
+			    "\"restic repair packs\" and \"restic repair snapshots --forget\" (the "
+			    "manual's page on backups has the steps). Then back up by hand, which "
+			    "checks the whole repository. The last check said: %s",
+			    target->damage);
+	command = sw_asprintf("swarmctl volume backup --to %s VOLUME", target->spec->name);
+	a->fn(a->arg,
+	      &(struct volume_alert){name, "is damaged", detail, command, target->damage_ms});
+}
+
 static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 {
 	const char *name = g->members[0]->name;
@@ -107,6 +156,7 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 			      g->mirrors[i]->damage, "ls", 0);
 	check_standby(a, g);
 	check_backup(a, g);
+	check_coverage(a, g);
 }
 
 static bool any_stack_has_policies(const struct store *s)
@@ -149,6 +199,10 @@ void volumes_list_alerts(const struct store *s, int64_t now_ms, volume_alert_fn 
 	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;)
 		if (((const Pb__VolumeGroup *)o)->n_members > 0)
 			check_group(&a, (const Pb__VolumeGroup *)o);
+	it = (struct store_iter){0};
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_BACKUP_TARGET, &it)) != NULL;)
+		check_target(&a, (const Pb__BackupTarget *)o);
 	if (any_stack_has_policies(s))
 		check_copies_without_group(&a);
 }
@@ -236,8 +290,11 @@ static void describe_tasks_on(const struct store_tx *tx, const Pb__VolumeGroup *
 
 void volumes_describe(const struct store *s, const Pb__VolumeGroup *g, Pb__VolumeStatusReply *reply)
 {
+	const Pb__BackupTarget *target = (const Pb__BackupTarget *)store_find_by_name(
+		s, PB__KIND__KIND_BACKUP_TARGET, group_backup(g)->target);
 	struct store_tx *tx = store_tx_new(s, 0);
 
+	msg_set_str(&reply->damage, target != NULL ? target->damage : "");
 	reply->group = msg_clone_of(Pb__VolumeGroup, g);
 	msg_set_str(&reply->primary, row_node_name(s, g->primary_id));
 	msg_set_str(&reply->target, row_node_name(s, group_operation(g)->target_id));

@@ -1,0 +1,171 @@
+/*
+ * Works out what a deploy does to backups and standbys. A key covers a whole group, so this looks at
+ * the services that go together, before and after the deploy.
+ */
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/control/internal.h"
+#include "manager/sched/companions.h"
+#include "manager/volumes/left_out.h"
+
+/* The services as `tx` has them, and the policies of the stack that is being deployed. */
+struct view {
+	const struct store_tx *tx;
+	const Pb__Stack *stack;
+};
+
+/* The keys that apply to one service's data. */
+struct cover {
+	struct companions services;
+	const Pb__VolumePolicy *backup, *standby;
+	const Pb__VolumePolicy *rival; /* has another x-backup than `backup` */
+};
+
+static void cover_fini(struct cover *c)
+{
+	companions_fini(&c->services);
+}
+
+static void add_policy(struct cover *c, const Pb__VolumePolicy *p)
+{
+	if (p->standby_every_ms != 0 && c->standby == NULL)
+		c->standby = p;
+	if (p->backup != NULL && c->backup == NULL)
+		c->backup = p;
+	else if (p->backup != NULL && !msg_equal(&p->backup->base, &c->backup->backup->base))
+		c->rival = p;
+}
+
+static void add_policies_of(struct cover *c, const struct view *v, const Pb__Service *s)
+{
+	const Pb__Stack *stack = v->stack;
+
+	if (s->stack_id != stack->id)
+		stack = store_tx_get(v->tx, PB__KIND__KIND_STACK, s->stack_id);
+	for (size_t i = 0; stack != NULL && i < stack->n_volume_policies; i++)
+		if (ctl_service_mounts(s->spec, stack->volume_policies[i]->source))
+			add_policy(c, stack->volume_policies[i]);
+}
+
+static struct cover find_cover(const struct view *v, const Pb__Service *s)
+{
+	struct cover c = {companions_find(v->tx, s, s->spec->task, &(Pb__Task){.slot = 1})};
+
+	for (size_t i = 0; i < c.services.n; i++)
+		if (!c.services.members[i].service->one_off)
+			add_policies_of(&c, v, c.services.members[i].service);
+	return c;
+}
+
+static const char *describe_keys(bool has_backup, bool has_standby)
+{
+	if (has_backup && has_standby)
+		return "backups and standby";
+	return has_backup ? "backups" : "standby";
+}
+
+/* Services that go together come to the same conclusions, which are reported once. */
+static void add_warning(Pb__StackApplyReply *reply, char *owned_text)
+{
+	sw_autofree char *text = owned_text;
+
+	for (size_t i = 0; i < reply->n_warnings; i++)
+		if (sw_streq(reply->warnings[i], text))
+			return;
+	msg_add_str(&reply->warnings, &reply->n_warnings, text);
+}
+
+static void warn_about_left_out(const struct view *v, const Pb__Service *s, const struct cover *c,
+				Pb__StackApplyReply *reply)
+{
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(LEFT_OUT_MAX_BYTES);
+	const Pb__VolumePolicy *p = c->backup ?: c->standby;
+	sw_autofree char *name = p != NULL ? member_display_name(p->source) : NULL;
+
+	if (p != NULL)
+		left_out_add_service(v->tx, s, /* is_forecast */ true, &list);
+	if (list.len > 0)
+		add_warning(reply, sw_asprintf("the %s of %s will leave out %s: " LEFT_OUT_ADVICE,
+					       describe_keys(c->backup != NULL, c->standby != NULL),
+					       name, sw_buf_str(&list)));
+}
+
+/* A volume that no service mounts any more keeps its last policy, so only those in use count. */
+static void warn_about_endings(const struct view *before, const Pb__Service *s,
+			       const struct cover *c, Pb__StackApplyReply *reply)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+
+	for (const struct tie *tie = ties.items; tie < ties.items + ties.n; tie++) {
+		const char *source;
+		struct store_iter it = {0};
+		const Pb__Service *user;
+
+		if (tie->mount_index == SIZE_MAX || tie->hold == HOLD_NONE ||
+		    !member_name_is_valid(tie->name))
+			continue;
+		source = s->spec->task->container->mounts[tie->mount_index]->source;
+		do
+			user = store_next_stack_service(store_tx_get_store(before->tx),
+							before->stack->id, &it);
+		while (user != NULL && (user->one_off || !ctl_service_mounts(user->spec, source)));
+		if (user == NULL)
+			continue;
+		sw_auto(cover) struct cover old = find_cover(before, user);
+		sw_autofree char *name = member_display_name(source);
+		bool ends_backups = old.backup != NULL && c->backup == NULL,
+		     ends_standby = old.standby != NULL && c->standby == NULL;
+
+		if (ends_backups || ends_standby)
+			add_warning(reply,
+				    sw_asprintf("this ends the %s of %s",
+						describe_keys(ends_backups, ends_standby), name));
+	}
+}
+
+static int review_service(const struct view *before, const struct view *after, const Pb__Service *s,
+			  Pb__StackApplyReply *reply, struct sw_error *err)
+{
+	sw_auto(cover) struct cover c = find_cover(after, s);
+
+	if (c.rival != NULL) {
+		sw_autofree char *first = member_display_name(c.backup->source),
+				 *second = member_display_name(c.rival->source);
+
+		return sw_fail(err, SW_EINVAL,
+			       "%.150s and %.150s are used together, so they are backed up as one, "
+			       "but their x-backup keys differ: keep one, which covers both",
+			       first, second);
+	}
+	warn_about_left_out(after, s, &c, reply);
+	if (before->stack != NULL && before->stack->n_volume_policies > 0)
+		warn_about_endings(before, s, &c, reply);
+	return 0;
+}
+
+int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
+			       Pb__StackApplyReply *reply, struct sw_error *err)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__Stack *old = (const Pb__Stack *)store_get(store, PB__KIND__KIND_STACK, stack_id);
+	sw_automsg Pb__Stack *stack = NULL;
+	struct store_tx *unchanged;
+	int rc = 0;
+
+	if (spec->n_volume_policies == 0 && (old == NULL || old->n_volume_policies == 0))
+		return 0;
+	stack = old != NULL ? msg_clone_of(Pb__Stack, old) : msg_new(&pb__stack__descriptor);
+	stack->id = stack_id;
+	ctl_put_volume_policies(tx, spec, stack);
+	unchanged = store_tx_new(store, store_tx_now(tx));
+	for (size_t i = 0; rc == 0 && i < spec->n_services; i++) {
+		uint64_t id;
+
+		if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, spec->services[i]->name, &id) == 0)
+			rc = review_service(
+				&(struct view){unchanged, old}, &(struct view){tx, stack},
+				store_tx_get(tx, PB__KIND__KIND_SERVICE, id), reply, err);
+	}
+	store_tx_free(unchanged);
+	return rc;
+}

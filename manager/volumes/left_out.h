@@ -1,0 +1,20 @@
+/** Names the data that a group's tasks write, and that its backups and standby do not hold. */
+#pragma once
+
+#include "base/buf.h"
+#include "manager/volumes/members.h"
+
+/** What to do about it; a sentence without its capital and period. */
+#define LEFT_OUT_ADVICE \
+	"keep such data in a named volume or a directory, or mark its mount read-only or x-cache"
+
+enum { LEFT_OUT_MAX_BYTES = 600 };
+
+/**
+ * Appends what the service leaves out to a list with commas, such as "/srv/db of shop_db". Only a node
+ * can tell what is really written to. With `is_forecast`, data that no task has used yet counts too.
+ */
+void left_out_add_service(const struct store_tx *tx, const Pb__Service *s, bool is_forecast,
+			  struct sw_buf *list);
+/** Returns that list for all of a group's services, or NULL if it is empty. The caller frees it. */
+char *left_out_of_group(const struct store_tx *tx, const Pb__VolumeGroup *g);

@@ -1,0 +1,347 @@
+// links: control
+// with: lib/msg_text.c
+/* Tests what the managers say about backups: what they leave out, when they end, and whose they are. */
+#include "base/str.h"
+#include "manager/sched/copies.h"
+#include "manager/volumes/origin.h"
+#include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
+#include "manager/volumes/status.h"
+#include "proto/format_version.h"
+#include "tests/lib/msg_text.h"
+#include "tests/unit/control_fixture.h"
+
+#define VOLUME(name) "mounts { type: MOUNT_VOLUME source: \"" name "\" target: \"/" name "\" } "
+#define ANONYMOUS    "mounts { type: MOUNT_VOLUME target: \"/lib/pg/data\" } "
+#define HOST(settings) \
+	"mounts { type: MOUNT_BIND source: \"/srv/db\" target: \"/db\" " settings " } "
+#define SERVICE(name, mounts)                                                                \
+	"services { name: \"" name "\" replicas: 1 task { container { image: \"db\" " mounts \
+	"} } } "
+#define BACKUP(source, cron)                                                                      \
+	"volume_policies { source: \"" source "\" backup { target: \"far\" cron: \"" cron "\" } " \
+											  "} "
+#define STANDBY(source) "volume_policies { source: \"" source "\" standby_every_ms: 60000 } "
+
+static struct world *w;
+static struct sw_buf said = SW_BUF_INIT(8192);
+
+static void set_target(const char *text)
+{
+	sw_automsg Pb__BackupTargetSetRequest *r =
+		msg_text_read(&pb__backup_target_set_request__descriptor, text);
+	Pb__IdReply reply = PB__ID_REPLY__INIT;
+
+	assert_int_equal(handle_request(w, ctl_tx_for_backup_target_set, r, &reply), 0);
+}
+
+static int set_up(void **state)
+{
+	struct store_tx *tx;
+
+	(void)state;
+	w = world_new();
+	tx = store_tx_new(w->store, w->now_ms);
+	store_tx_create(
+		tx, PB__KIND__KIND_NODE,
+		msg_text_read(
+			&pb__node__descriptor,
+			"id: 1 state: NODE_READY role: MANAGER raft_id: 1 spec { role: MANAGER } "
+			"description { hostname: \"n1\" }"));
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
+		FORMAT_VERSION(0, 2);
+	commit(w, tx);
+	store_tx_free(tx);
+	leader_begin_term(w->control.env.leader, w->now_ms);
+	set_target("spec { name: \"far\" repository: \"/b\" password: \"p\" node_id: 1 }");
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	world_free(w);
+	sw_buf_fini(&said);
+	said = (struct sw_buf)SW_BUF_INIT(8192);
+	return 0;
+}
+
+/* Puts the review's warnings in `said`. */
+static int apply_and_review(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyReply *review = new_stack_apply_reply();
+	int rc = ctl_tx_for_stack_apply(c, tx, m, reply, err);
+
+	if (rc == 0)
+		rc = ctl_review_volume_policies(tx, ((const Pb__StackApplyRequest *)m)->spec,
+						((Pb__StackApplyReply *)reply)->stack_id, review,
+						err);
+	sw_buf_reset(&said);
+	for (size_t i = 0; i < review->n_warnings; i++)
+		sw_buf_addf(&said, "%s\n", review->warnings[i]);
+	return rc;
+}
+
+static int deploy_by(build_tx_fn build, const char *stack, const char *text)
+{
+	sw_autofree char *whole = sw_asprintf("prune: true spec { name: \"%s\" %s }", stack, text);
+	sw_automsg Pb__StackApplyRequest *r =
+		msg_text_read(&pb__stack_apply_request__descriptor, whole);
+	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+
+	return handle_request(w, build, r, reply);
+}
+
+static const char *deploy(const char *text)
+{
+	if (deploy_by(apply_and_review, "shop", text) != 0)
+		fail_msg("%s", w->err.msg);
+	return sw_buf_str(&said);
+}
+
+static void start_tasks(bool has_anonymous_volumes)
+{
+	Pb__TaskData data = PB__TASK_DATA__INIT;
+	struct store_iter it = {0};
+	struct store_tx *tx;
+
+	run_until_idle(w);
+	data.has_anonymous_volumes = has_anonymous_volumes;
+	tx = store_tx_new(w->store, w->now_ms);
+	for (const struct store_object *o;
+	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, o->id);
+
+		assert_int_equal(t->node_id, 1);
+		copies_record_status(
+			tx, t,
+			&(Pb__TaskStatus){.state = PB__TASK_STATE__TASK_RUNNING, .data = &data});
+		t->state = PB__TASK_STATE__TASK_RUNNING;
+	}
+	commit(w, tx);
+	store_tx_free(tx);
+	run_until_idle(w);
+}
+
+static void add_alert(void *arg, const struct volume_alert *alert)
+{
+	(void)arg;
+	sw_buf_addf(&said, "%s %s: %s\n", alert->name, alert->phrase, alert->detail);
+}
+
+static const char *alerts(void)
+{
+	sw_buf_reset(&said);
+	volumes_list_alerts(w->store, w->now_ms, add_alert, NULL);
+	return sw_buf_str(&said);
+}
+
+static void assert_contains(const char *text, const char *part)
+{
+	if (strstr(text, part) == NULL)
+		fail_msg("expected \"%s\" in \"%s\"", part, text);
+}
+
+/* Starts a backup of "a", and has its run end with that outcome. The warnings go to `said`. */
+static void back_up(const char *outcome)
+{
+	sw_automsg Pb__VolumeBackupRequest *r =
+		msg_text_read(&pb__volume_backup_request__descriptor, "volume: \"a\"");
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+	sw_automsg Pb__VolumeReport *report = msg_new(&pb__volume_report__descriptor);
+	struct store_tx *tx;
+
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_backup, r, reply), 0);
+	sw_buf_reset(&said);
+	for (size_t i = 0; i < reply->n_warnings; i++)
+		sw_buf_addf(&said, "%s\n", reply->warnings[i]);
+	report->node_id = 1;
+	report->group_id = reply->group_id;
+	report->backup = msg_text_read(&pb__group_backup__descriptor, outcome);
+	report->backup->run = reply->operation_id;
+	tx = store_tx_new(w->store, w->now_ms);
+	volumes_apply_report(tx, report);
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+/* ---- tests ---- */
+
+static void data_that_is_left_out_is_named_everywhere(void **state)
+{
+	(void)state;
+	assert_contains(deploy(SERVICE("shop_db", VOLUME("a") HOST("create_host_path: true")
+							  ANONYMOUS) BACKUP("a", "@daily")),
+			"the backups of a will leave out /srv/db of shop_db, the anonymous volume "
+			"at /lib/pg/data of shop_db: keep");
+	start_tasks(/* has_anonymous_volumes */ true);
+	assert_contains(alerts(),
+			"a has a backup that lacks some of its tasks' data: left out: /srv/db of "
+			"shop_db, the anonymous volume at /lib/pg/data of shop_db;");
+	back_up("");
+	assert_contains(sw_buf_str(&said), "the backup leaves out /srv/db of shop_db, the anon");
+}
+
+static void an_images_volume_is_named_once_a_task_has_it(void **state)
+{
+	const char *stack = SERVICE("shop_db", VOLUME("a")) STANDBY("a");
+
+	(void)state;
+	assert_string_equal(deploy(stack), "");
+	start_tasks(/* has_anonymous_volumes */ true);
+	assert_contains(alerts(), "a has a standby that lacks some of its tasks' data: left out: "
+				  "the anonymous volume for a VOLUME in the image of shop_db;");
+	assert_contains(deploy(stack),
+			"the standby of a will leave out the anonymous volume for a VOLUME");
+	assert_string_equal(deploy(SERVICE("shop_db", VOLUME("a") VOLUME("b")) STANDBY("a")), "");
+}
+
+static void what_is_not_worth_keeping_raises_no_alarm(void **state)
+{
+	(void)state;
+	assert_string_equal(
+		deploy(SERVICE("shop_db", VOLUME("a") VOLUME("b") HOST("read_only: true"))
+			       SERVICE("shop_web", VOLUME("a") HOST("cache: true"))
+				       SERVICE("shop_other", ANONYMOUS) BACKUP("a", "@daily")),
+		"");
+	start_tasks(/* has_anonymous_volumes */ false);
+	assert_string_equal(alerts(), "");
+}
+
+static void a_second_x_backup_is_never_ignored(void **state)
+{
+	(void)state;
+	assert_int_equal(deploy_by(apply_and_review, "shop",
+				   SERVICE("shop_db", VOLUME("a") VOLUME("shared"))
+					   SERVICE("shop_web", VOLUME("shared") VOLUME("b"))
+						   BACKUP("a", "@daily") BACKUP("b", "@hourly")),
+			 SW_EINVAL);
+	assert_string_equal(w->err.msg,
+			    "a and b are used together, so they are backed up as one, but their "
+			    "x-backup keys differ: keep one, which covers both");
+	assert_string_equal(deploy(SERVICE("shop_db", VOLUME("a") VOLUME("b"))
+					   SERVICE("shop_web", VOLUME("c")) BACKUP("a", "@daily")
+						   BACKUP("b", "@daily") BACKUP("c", "@hourly")),
+			    "");
+	/* This deploy can't see the other stack's key, since neither has used the volume yet. */
+	assert_int_equal(deploy_by(apply_and_review, "blog",
+				   SERVICE("blog_db", VOLUME("c")) BACKUP("c", "@weekly")),
+			 0);
+	start_tasks(/* has_anonymous_volumes */ false);
+	assert_string_equal(alerts(), "c has an x-backup that is not followed: its group is backed "
+				      "up as one, to far: keep only one of the group's keys\n");
+}
+
+static void a_deploy_says_which_backups_and_standbys_it_ends(void **state)
+{
+	(void)state;
+	deploy(SERVICE("shop_db", VOLUME("a") VOLUME("b")) BACKUP("a", "@daily") STANDBY("b"));
+	assert_string_equal(deploy(SERVICE("shop_db", VOLUME("a") VOLUME("b")) BACKUP("b", "@daily")
+					   STANDBY("a")),
+			    "");
+	assert_string_equal(deploy(SERVICE("shop_db", VOLUME("a")) STANDBY("a")),
+			    "this ends the backups of a\n");
+	assert_string_equal(deploy(SERVICE("shop_db", VOLUME("a"))),
+			    "this ends the standby of a\n");
+}
+
+static void damage_outlasts_runs_that_do_not_check_everything(void **state)
+{
+	const char *alert = "The backup target far is damaged: old and new backups may not "
+			    "restore. Remove the damaged data with \"restic repair packs\"";
+
+	(void)state;
+	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
+	start_tasks(/* has_anonymous_volumes */ false);
+	back_up("check: CHECK_FOUND_DAMAGE warning: \"a pack is bad\"");
+	assert_contains(alerts(), "The last check said: a pack is bad");
+	back_up("check: CHECK_PART_PASSED");
+	back_up("");
+	assert_contains(alerts(), alert);
+	back_up("check: CHECK_ALL_PASSED");
+	assert_string_equal(alerts(), "");
+	back_up("check: CHECK_FOUND_DAMAGE");
+	set_target("replace: true spec { name: \"far\" repository: \"/b\" password: \"q\" }");
+	assert_contains(alerts(), alert);
+	set_target("replace: true spec { name: \"far\" repository: \"/new\" password: \"q\" }");
+	assert_string_equal(alerts(), "");
+}
+
+static void a_restore_knows_its_scope_before_there_is_a_group(void **state)
+{
+	sw_automsg Pb__VolumeBackupsReply *reply = msg_new(&pb__volume_backups_reply__descriptor);
+	sw_automsg Pb__VolumeRestoreRequest *r = msg_text_read(
+		&pb__volume_restore_request__descriptor, "volume: \"a\" agreed_members: \"a\"");
+	sw_automsg Pb__VolumeReply *started = msg_new(&pb__volume_reply__descriptor);
+
+	(void)state;
+	deploy("volumes { name: \"a\" } " SERVICE("shop_db", VOLUME("a")));
+	assert_int_equal(
+		deploy_by(apply_and_review, "blog", SERVICE("blog_db", VOLUME("a") VOLUME("b"))),
+		0);
+	start_tasks(/* has_anonymous_volumes */ false);
+	restore_scope_describe(w->store, "a", reply);
+	sw_buf_reset(&said);
+	msg_text_append(&reply->base, &said);
+	assert_string_equal(sw_buf_str(&said),
+			    "members: \"a\" members: \"b\" others: \"the stack blog\"");
+	r->snapshot = sw_asprintf("%064d", 1);
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, started), SW_EPRECOND);
+	assert_string_equal(w->err.msg, "the restore would now replace b too: run it again");
+}
+
+static void expect_origin(const char *expected)
+{
+	sw_autofree char *origin = origin_of_cluster(w->store);
+
+	assert_string_equal(origin, expected);
+}
+
+static void remove_target(const char *name)
+{
+	Pb__Ref ref = PB__REF__INIT;
+	Pb__IdReply reply = PB__ID_REPLY__INIT;
+
+	ref.ref = (char *)name;
+	assert_int_equal(handle_request(w, ctl_tx_for_backup_target_remove, &ref, &reply), 0);
+}
+
+static void a_new_origin_lasts_even_if_it_began_in_an_old_format(void **state)
+{
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	(void)state;
+	expect_origin("0000000000001");
+	origin_store(tx, "0000000000001-abcde");
+	commit(w, tx);
+	store_tx_free(tx);
+	set_target("spec { name: \"near\" repository: \"/b\" password: \"p\" }");
+	remove_target("far");
+	expect_origin("0000000000001-abcde");
+	tx = store_tx_new(w->store, w->now_ms);
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
+		FORMAT_VERSION(0, 3);
+	commit(w, tx);
+	store_tx_free(tx);
+	remove_target("near");
+	expect_origin("0000000000001-abcde");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(data_that_is_left_out_is_named_everywhere),
+		TEST(an_images_volume_is_named_once_a_task_has_it),
+		TEST(what_is_not_worth_keeping_raises_no_alarm),
+		TEST(a_second_x_backup_is_never_ignored),
+		TEST(a_deploy_says_which_backups_and_standbys_it_ends),
+		TEST(damage_outlasts_runs_that_do_not_check_everything),
+		TEST(a_restore_knows_its_scope_before_there_is_a_group),
+		TEST(a_new_origin_lasts_even_if_it_began_in_an_old_format),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
