@@ -7,12 +7,14 @@
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
+#include "proto/backup_rules.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
-enum { FILE_MAX_BYTES = 32768, DAY_MS = 24 * 3600 * 1000 };
+enum { FILE_MAX_BYTES = 32768 };
 
 char *volume_format_time(int64_t time_ms, char out[32])
 {
@@ -153,6 +155,7 @@ static int call_with_target(struct cli *cli, enum cli_method method, const char 
 
 	request.volume = cli->args[0];
 	request.target = (char *)(cli_option_value(cli, option) ?: "");
+	request.all_origins = method == METHOD_VolumeBackups;
 	return cli_call_rpc(cli, method, &request.base, ret, err);
 }
 
@@ -163,6 +166,8 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 	int rc = call_with_target(cli, METHOD_VolumeBackup, "to", &started, err);
 	char time[32];
 
+	for (size_t i = 0; rc == 0 && i < started->n_warnings; i++)
+		cli_warn("%s", started->warnings[i]);
 	while (rc == 0 && !cli_flag_is_on(cli, "detach") &&
 	       (rc = volume_poll(cli, started->group_id, &s, err)) == 0) {
 		const Pb__GroupBackup *b = s->group != NULL ? group_backup(s->group) : NULL;
@@ -178,6 +183,12 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 		if (*b->error != 0)
 			return sw_fail(err, SW_EPRECOND, "%s was not backed up to %s: %s", name,
 				       b->target, b->error);
+		if (*s->damage != 0)
+			return sw_fail(
+				err, SW_ECORRUPT,
+				"snapshot %s was written, but may not restore, because %s is "
+				"damaged (swarmctl status): %s",
+				b->snapshot, b->target, s->damage);
 		printf("Snapshot %s in %s holds %s as of %s.\n", b->snapshot, b->target, name,
 		       volume_format_time(b->instant_ms, time));
 		break;
@@ -197,52 +208,82 @@ static char *join_members(char *const *members, size_t n)
 	return b.len > 0 ? sw_buf_take(&b) : sw_strdup("");
 }
 
+static int fetch_backups(struct cli *cli, Pb__VolumeBackupsReply **ret, struct sw_error *err)
+{
+	int rc = call_with_target(cli, METHOD_VolumeBackups, "from", ret, err);
+
+	if (rc == 0 && *(*ret)->damage != 0)
+		cli_warn("%s is damaged, so some backups may not restore (swarmctl status)",
+			 (*ret)->target);
+	return rc;
+}
+
+static char *describe_origin(const Pb__VolumeBackupsReply *r, const Pb__BackupSnapshot *s)
+{
+	return sw_asprintf("%s%s", s->host,
+			   *s->host != 0 && sw_streq(s->host, r->origin) ? " (this cluster)" : "");
+}
+
 int cmd_volume_backups(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__VolumeBackupsReply *r = NULL;
 	sw_autojson json_t *rows = json_array();
-	int rc = call_with_target(cli, METHOD_VolumeBackups, "from", &r, err);
+	int rc = fetch_backups(cli, &r, err);
 
 	for (size_t i = 0; rc == 0 && i < r->n_snapshots; i++) {
 		const Pb__BackupSnapshot *s = r->snapshots[i];
 		sw_autofree char *volumes = join_members(s->members, s->n_members),
-				 *id = sw_strndup(s->id, 8);
+				 *id = sw_strndup(s->id, 8), *origin = describe_origin(r, s);
 		char time[32];
 
-		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss}", "ID", id, "Time",
+		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss, ss}", "ID", id, "Time",
 						      volume_format_time(s->time_ms, time),
 						      "Target", r->target, "Kind",
 						      s->is_scheduled ? "scheduled" : "manual",
-						      "Volumes", volumes));
+						      "Origin", origin, "Volumes", volumes));
 	}
 	return rc
-		       ?: cli_print_rows(
-				  cli, rows,
-				  "table {{.ID}}\t{{.Time}}\t{{.Target}}\t{{.Kind}}\t{{.Volumes}}",
-				  NULL, err);
+		       ?: cli_print_rows(cli, rows,
+					 "table "
+					 "{{.ID}}\t{{.Time}}\t{{.Target}}\t{{.Kind}}\t{{.Origin}}"
+					 "\t{{.Volumes}}",
+					 NULL, err);
 }
 
 /* ---- restore ---- */
 
-/* Picks the latest snapshot that the options allow. A date alone includes all of that day. */
+/* A date without a time of day includes all of that day. */
+static int parse_limit(const char *at, int64_t *ret_ms, struct sw_error *err)
+{
+	const int date_len = (int)strlen("2026-12-28");
+	bool is_date = (int)strlen(at) >= date_len && at[4] == '-' && at[date_len] != 'T' &&
+		       !(at[date_len] == ' ' && isdigit((unsigned char)at[date_len + 1]));
+	sw_autofree char *day_end =
+		is_date ? sw_asprintf("%.*sT23:59:59%s", date_len, at, at + date_len) : NULL;
+
+	if (human_parse_time(at, sw_wall_ms(), ret_ms, err) != 0 ||
+	    (is_date && human_parse_time(day_end, 0, ret_ms, err) != 0))
+		return sw_wrap(err, "--at");
+	*ret_ms += 999;
+	return 0;
+}
+
+/* The list is in UTC, and --at may be in the local zone, so the limit is spelled out. */
 static int pick_snapshot(const struct cli *cli, const Pb__VolumeBackupsReply *r,
 			 const Pb__BackupSnapshot **ret, struct sw_error *err)
 {
-	const char *at = cli_option_value(cli, "at"), *id = cli_option_value(cli, "snapshot");
-	int64_t limit_ms = INT64_MAX;
+	const char *at = cli_option_value(cli, "at");
+	struct backup_wish wish = {cli->args[0], cli_option_value(cli, "snapshot"),
+				   cli_option_value(cli, "origin"), INT64_MAX};
+	char time[32];
 
-	if (at != NULL && human_parse_time(at, sw_wall_ms(), &limit_ms, err) != 0)
-		return sw_wrap(err, "--at");
+	if (at != NULL && parse_limit(at, &wish.until_ms, err) != 0)
+		return SW_EINVAL;
 	if (at != NULL)
-		limit_ms += strlen(at) == strlen("2026-12-28") && at[4] == '-' ? DAY_MS - 1 : 999;
-	for (size_t i = 0; i < r->n_snapshots; i++)
-		if (r->snapshots[i]->time_ms <= limit_ms &&
-		    sw_skip_prefix(r->snapshots[i]->id, id ?: "") != NULL)
-			*ret = r->snapshots[i];
-	if (*ret != NULL)
-		return 0;
-	return sw_fail(err, SW_ENOTFOUND, "%s has no %sbackup of %s (swarmctl volume backups %s)",
-		       r->target, r->n_snapshots > 0 ? "such " : "", cli->args[0], cli->args[0]);
+		printf("Looking for the last backup up to %s.\n",
+		       volume_format_time(wish.until_ms, time));
+	fflush(stdout);
+	return backup_pick(r, &wish, ret, err);
 }
 
 static bool is_among(const char *name, char *const *names, size_t n)
@@ -305,7 +346,7 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__VolumeBackupsReply *backups = NULL;
 	sw_automsg Pb__VolumeReply *started = NULL;
 	const Pb__BackupSnapshot *snapshot = NULL;
-	int rc = volume_check_timeout(cli, err) ?: call_with_target(cli, METHOD_VolumeBackups, "from", &backups, err)
+	int rc = volume_check_timeout(cli, err) ?: fetch_backups(cli, &backups, err)
 			 ?: pick_snapshot(cli, backups, &snapshot, err);
 	char time[32];
 
@@ -325,11 +366,13 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 	}
 	if ((rc = cli_call_rpc(cli, METHOD_VolumeRestore, &request.base, &started, err)) != 0)
 		return rc;
-	printf("Restoring snapshot %.8s, of %s.%s\n", snapshot->id,
-	       volume_format_time(snapshot->time_ms, time),
-	       backups->n_members > 0 && *request.new_name == 0
-		       ? " The data that it replaces is kept (swarmctl volume ls)."
-		       : "");
+	printf("Restoring snapshot %.8s, of %s", snapshot->id,
+	       volume_format_time(snapshot->time_ms, time));
+	if (!sw_streq(snapshot->host, backups->origin))
+		printf(", from the cluster %s", snapshot->host);
+	printf(".%s\n", backups->n_members > 0 && *request.new_name == 0
+				? " The data that it replaces is kept (swarmctl volume ls)."
+				: "");
 	fflush(stdout);
 	return volume_follow_operation(cli, started, err);
 }

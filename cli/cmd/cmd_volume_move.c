@@ -236,6 +236,8 @@ int cmd_volume_promote(struct cli *cli, struct sw_error *err)
 			break;
 		if (*reply->question == 0)
 			return volume_follow_operation(cli, reply, err);
+		for (size_t i = 0; i < reply->n_warnings; i++)
+			cli_warn("%s", reply->warnings[i]);
 		printf("%s [y/N] %s", reply->question, cli_flag_is_on(cli, "yes") ? "y\n" : "");
 		fflush(stdout);
 		if ((!cli_flag_is_on(cli, "yes") && fgets(answer, sizeof answer, stdin) == NULL) ||
