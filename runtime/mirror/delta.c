@@ -128,6 +128,10 @@ static void compare_block(struct delta *d, struct indexes *x, struct delta_file 
 
 	if (p[0] == 0 && memcmp(p, p + 1, n - 1) == 0)
 		return;
+	if (x == NULL) {
+		put_block(d, f, number, p, n);
+		return;
+	}
 	block.print = index_fingerprint(x, p, n);
 	clear_old_blocks(d, x, f, old, number);
 	if (old->number != number || !fingerprint_equal(&old->print, &block.print))
@@ -187,7 +191,8 @@ int delta_compare_file(struct delta *d, struct indexes *x, struct delta_file *f)
 				      n - at < MIRROR_BLOCK_BYTES ? n - at : MIRROR_BLOCK_BYTES);
 	}
 	clear_old_blocks(d, x, f, &old, INDEX_NO_BLOCK);
-	index_put_block(x, &old);
+	if (x != NULL)
+		index_put_block(x, &old);
 	if (f->is_new || f->has_changed)
 		announce(d, f);
 	if (f->is_announced) {

@@ -58,5 +58,8 @@ struct delta_file {
 	bool is_announced; /* private */
 };
 
-/** Writes the file's blocks to the new index, and those that differ from the old to the delta. */
+/**
+ * Writes the file's blocks to the new index, and those that differ from the old to the delta. `x` may
+ * be NULL for a new file.
+ */
 int delta_compare_file(struct delta *d, struct indexes *x, struct delta_file *f);

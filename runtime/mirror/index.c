@@ -50,7 +50,8 @@ void indexes_open(struct indexes *x, const struct mirror_scan *scan, struct sw_e
 	char found[sizeof magic];
 
 	*x = (struct indexes){.old = frames_open(scan->old_index_fd, "index", 0, err),
-			      .new = frames_open(scan->new_index_fd, "index", scan->max_bytes, err),
+			      .new = frames_open(scan->new_index_fd, "index",
+						 scan->max_index_bytes ?: scan->max_bytes, err),
 			      .mac = EVP_MAC_CTX_new(poly1305)};
 	frames_get(&x->old, found, sizeof found);
 	if (memcmp(found, magic, sizeof magic) != 0)

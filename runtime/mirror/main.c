@@ -2,7 +2,8 @@
  * The entry point of swarm-mirror. It is not part of swarm-tar, which starts once for each layer,
  * because it has to load OpenSSL.
  *
- *	swarm-mirror COMMAND FLAGS MAX_BYTES   see run.h
+ *	swarm-mirror COMMAND FLAGS MAX_BYTES [MAX_INDEX_BYTES]
+ *	                                       see run.h; an agent of 0.2 gives no last argument
  *	swarm-mirror exec PROGRAM...           becomes the program, at a low priority; fd 3 holds its
  *	                                       environment, with a NUL after each variable
  */
@@ -43,9 +44,15 @@ static int exec_program(char **argv)
 
 static int run(enum mirror_command command, struct mirror_scan *scan, struct mirror_reply *reply)
 {
+	static int (*const functions[MIRROR_N_COMMANDS])(
+		const struct mirror_scan *, struct mirror_summary *, struct sw_error *) = {
+		[MIRROR_SCAN] = mirror_scan,       [MIRROR_FINISH] = mirror_finish,
+		[MIRROR_MEASURE] = mirror_measure, [MIRROR_SET_ASIDE] = mirror_set_aside,
+		[MIRROR_REMOVE] = mirror_remove,
+	};
+	bool writes = command == MIRROR_APPLY || command == MIRROR_REMOVE;
 	int rc = mirror_init(&reply->err)
-			 ?: tar_confine(command == MIRROR_APPLY ? TAR_JOB_WRITE_MIRROR
-								: TAR_JOB_READ_MIRROR,
+			 ?: tar_confine(writes ? TAR_JOB_WRITE_MIRROR : TAR_JOB_READ_MIRROR,
 					&reply->err);
 
 	/* The given descriptor is outside the confinement's mount. */
@@ -58,8 +65,9 @@ static int run(enum mirror_command command, struct mirror_scan *scan, struct mir
 	if (command == MIRROR_CHECK || command == MIRROR_APPLY)
 		return mirror_apply(command == MIRROR_APPLY ? scan->root_fd : -1, MIRROR_INPUT_FD,
 				    &reply->err);
-	return (command == MIRROR_SCAN ? mirror_scan : mirror_finish)(scan, &reply->summary,
-								      &reply->err);
+	if (command != MIRROR_SCAN && command != MIRROR_FINISH)
+		scan->delta_fd = MIRROR_INPUT_FD;
+	return functions[command](scan, &reply->summary, &reply->err);
 }
 
 int main(int argc, char **argv)
@@ -67,7 +75,8 @@ int main(int argc, char **argv)
 	struct mirror_scan scan = {.old_index_fd = MIRROR_INPUT_FD,
 				   .new_index_fd = MIRROR_INDEX_FD,
 				   .delta_fd = MIRROR_DELTA_FD,
-				   .clones_fd = MIRROR_CLONES_FD};
+				   .clones_fd = MIRROR_CLONES_FD,
+				   .aside_fd = MIRROR_DELTA_FD};
 	static struct mirror_reply reply;
 	uint64_t command, flags;
 
@@ -76,9 +85,10 @@ int main(int argc, char **argv)
 	tar_drop_oom_protection();
 	if (argc > 2 && sw_streq(argv[1], "exec"))
 		_exit(exec_program(argv + 2));
-	if (argc != 4 || !sw_parse_u64(argv[1], MIRROR_N_COMMANDS - 1, &command) ||
+	if (argc < 4 || !sw_parse_u64(argv[1], MIRROR_N_COMMANDS - 1, &command) ||
 	    !sw_parse_u64(argv[2], UINT32_MAX, &flags) ||
-	    !sw_parse_u64(argv[3], UINT64_MAX, &scan.max_bytes)) {
+	    !sw_parse_u64(argv[3], UINT64_MAX, &scan.max_bytes) ||
+	    (argc > 4 && !sw_parse_u64(argv[4], UINT64_MAX, &scan.max_index_bytes))) {
 		dprintf(STDERR_FILENO, "%s is started by swarm-agentd\n", MIRROR_PROGRAM);
 		return 2;
 	}

@@ -32,7 +32,9 @@ struct mirror_scan {
 	int old_index_fd, new_index_fd, delta_fd;
 	int clones_fd; /* an empty file on the source's file system; only for MIRROR_CLONE */
 	unsigned flags;
-	uint64_t max_bytes; /* of the delta, and of the index */
+	uint64_t max_bytes;       /* of the delta that is written */
+	uint64_t max_index_bytes; /* if 0, as for the delta */
+	int aside_fd;             /* only for mirror_set_aside */
 };
 
 struct mirror_summary {
@@ -43,6 +45,8 @@ struct mirror_summary {
 	/* Nothing has changed since the previous scan ended, so the mirror holds one instant. */
 	uint8_t is_quiet;
 	uint8_t has_subvolumes; /* a btrfs snapshot of the source would lack some of its files */
+	uint64_t grown_bytes, freed_bytes; /* from mirror_measure */
+	char first_missed[256];            /* a path, from mirror_set_aside */
 };
 
 /** Loads what mirror_scan needs from the system. Call it before confining the process. */
@@ -62,3 +66,18 @@ int mirror_finish(const struct mirror_scan *scan, struct mirror_summary *ret,
  * is damaged, or does not fit the mirror.
  */
 int mirror_apply(int root_fd, int delta_fd, struct sw_error *err) SW_MUST_CHECK;
+
+/* The next three read the stored delta `delta_fd`, before it is applied to the mirror `root_fd`. */
+
+/** Estimates how much room the delta's writes take, and how much its removals free. */
+int mirror_measure(const struct mirror_scan *scan, struct mirror_summary *ret,
+		   struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Finds the files whose content the delta changes, but not their size or mtime, and counts them in
+ * `n_missed`. Writes a delta to `aside_fd` that puts the mirror's versions into an empty directory.
+ */
+int mirror_set_aside(const struct mirror_scan *scan, struct mirror_summary *ret,
+		     struct sw_error *err) SW_MUST_CHECK;
+/** Carries out only the delta's removals, so that applying it then needs less room. */
+int mirror_remove(const struct mirror_scan *scan, struct mirror_summary *ret,
+		  struct sw_error *err) SW_MUST_CHECK;

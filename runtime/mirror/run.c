@@ -15,7 +15,8 @@ int mirror_run_start(struct mirror_run *run, enum mirror_command command,
 	sw_autofree char *number = sw_asprintf("%d", command),
 			 *flags = sw_asprintf("%u", scan->flags);
 	sw_autofree char *max_bytes = sw_asprintf("%ju", (uintmax_t)scan->max_bytes);
-	char *argv[] = {program, number, flags, max_bytes, NULL};
+	sw_autofree char *max_index_bytes = sw_asprintf("%ju", (uintmax_t)scan->max_index_bytes);
+	char *argv[] = {program, number, flags, max_bytes, max_index_bytes, NULL};
 	int fds[] = {scan->delta_fd, -1, -1, scan->root_fd, -1, -1}, reply[2], rc;
 
 	SW_WARN_IF_ON_LOOP_THREAD();
@@ -24,6 +25,8 @@ int mirror_run_start(struct mirror_run *run, enum mirror_command command,
 		fds[MIRROR_DELTA_FD] = scan->delta_fd;
 		fds[MIRROR_INDEX_FD] = scan->new_index_fd;
 		fds[MIRROR_CLONES_FD] = scan->clones_fd;
+	} else if (command == MIRROR_SET_ASIDE) {
+		fds[MIRROR_DELTA_FD] = scan->aside_fd;
 	}
 	if (pipe2(reply, O_CLOEXEC) != 0)
 		return sw_fail_sys(err, errno, "can't create a pipe");

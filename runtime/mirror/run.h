@@ -7,9 +7,18 @@
 
 #define MIRROR_PROGRAM "swarm-mirror"
 
-enum mirror_command { MIRROR_SCAN, MIRROR_FINISH, MIRROR_CHECK, MIRROR_APPLY, MIRROR_N_COMMANDS };
+enum mirror_command {
+	MIRROR_SCAN,
+	MIRROR_FINISH,
+	MIRROR_CHECK,
+	MIRROR_APPLY,
+	MIRROR_MEASURE,
+	MIRROR_SET_ASIDE,
+	MIRROR_REMOVE,
+	MIRROR_N_COMMANDS
+};
 
-/* swarm-mirror's descriptors. Its input is the old index, or the delta to check or apply. */
+/* swarm-mirror's descriptors. Its input is the old index, or else a delta. */
 enum {
 	MIRROR_INPUT_FD,
 	MIRROR_DELTA_FD,
@@ -34,7 +43,7 @@ struct mirror_run {
 	int reply_fd; /* becomes readable when the work has ended */
 };
 
-/** For MIRROR_CHECK and MIRROR_APPLY, only `root_fd` and `delta_fd` are read. */
+/** Only MIRROR_SCAN and MIRROR_FINISH use the indexes. */
 int mirror_run_start(struct mirror_run *run, enum mirror_command command,
 		     const struct mirror_scan *scan, struct sw_error *err) SW_MUST_CHECK;
 /** Waits for the result. `ret` may be NULL. */

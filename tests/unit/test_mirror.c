@@ -1,11 +1,12 @@
 // links: mirror
-// runs: swarm-mirror
+// runs: swarm-mirror swarm-tar
 /*
  * Tests scans and deltas through the confined swarm-mirror. The property test changes a tree at random,
  * sends each round, kills some applications half-way, and compares the trees with tar. Needs root.
  */
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/process.h"
 #include "base/rand.h"
 #include "base/str.h"
 #include "runtime/mirror/delta.h"
@@ -215,8 +216,11 @@ static void random_changes_arrive_in_spite_of_crashes(void **state)
 				change_at_random(&r);
 			scan("source", sw_rand_below(&r, 2) ? MIRROR_HURRY : 0);
 			for (uint64_t n = sw_rand_below(&r, 4); n > 0 && summary.delta_bytes > 0;
-			     n--)
+			     n--) {
+				if (n % 2 == 0)
+					assert_int_equal(apply(MIRROR_REMOVE), 0);
 				apply_and_crash(sw_rand_below(&r, 150));
+			}
 			if (apply(MIRROR_APPLY) != 0)
 				fail_msg("seed %ju, round %d: %s", (uintmax_t)seed, round, err.msg);
 			assert_equal_trees();
@@ -301,6 +305,87 @@ static void a_clone_holds_the_instant_of_the_scan(void **state)
 	(void)state;
 }
 
+/* ---- looking at a delta before it is applied ---- */
+
+static void a_rename_fits_where_the_data_fits_once(void **state)
+{
+	(void)state;
+	assert_int_equal(shell("mkdir source/z && head -c 3000000 /dev/urandom >source/z/f && "
+			       "mount -t tmpfs -o size=4m small mirror"),
+			 0);
+	update();
+	assert_int_equal(shell("mv source/z source/a"), 0);
+	scan("source", 0);
+	assert_int_equal(run(MIRROR_MEASURE, "mirror", (struct mirror_scan){.delta_fd = delta_fd}),
+			 0);
+	assert_in_range(summary.grown_bytes, 3000000, 3020000);
+	assert_in_range(summary.freed_bytes, 3000000, 3020000);
+	assert_int_equal(run(MIRROR_REMOVE, "mirror", (struct mirror_scan){.delta_fd = delta_fd}),
+			 0);
+	assert_int_equal(run(MIRROR_APPLY, "mirror", (struct mirror_scan){.delta_fd = delta_fd}),
+			 0);
+	assert_equal_trees();
+}
+
+static void overwriting_takes_no_room_but_filling_a_hole_does(void **state)
+{
+	(void)state;
+	assert_int_equal(shell("head -c 1M /dev/urandom >source/f && truncate -s 2M source/f && "
+			       "mount -t tmpfs small mirror"),
+			 0);
+	update();
+	assert_int_equal(shell("head -c 1280k /dev/urandom 1<>source/f"), 0);
+	scan("source", 0);
+	assert_int_equal(run(MIRROR_MEASURE, "mirror", (struct mirror_scan){.delta_fd = delta_fd}),
+			 0);
+	assert_int_equal(summary.grown_bytes, 256 << 10);
+}
+
+static void a_file_that_changes_without_its_mtime_is_set_aside(void **state)
+{
+	sw_autoclose int aside_fd = memfd_create("aside", 0);
+
+	(void)state;
+	assert_int_equal(
+		shell("mkdir outside && cd source && mkdir d e && echo good | tee d/bad e/written "
+		      ">e/chmod && chown 70 d d/bad && touch -d 2001-01-01 */*"),
+		0);
+	update();
+	assert_int_equal(
+		shell("cd source && echo evil | tee d/bad >e/written && chmod 600 e/chmod && "
+		      "touch -d 2001-01-01 d/bad"),
+		0);
+	scan("source", 0);
+	assert_int_equal(run(MIRROR_SET_ASIDE, "mirror",
+			     (struct mirror_scan){.delta_fd = delta_fd,
+						  .aside_fd = aside_fd,
+						  .max_bytes = UINT64_MAX}),
+			 0);
+	assert_int_equal(summary.n_missed, 1);
+	assert_string_equal(summary.first_missed, "d/bad");
+	assert_int_equal(run(MIRROR_APPLY, "outside", (struct mirror_scan){.delta_fd = aside_fd}),
+			 0);
+	assert_int_equal(
+		shell("cd outside && [ \"$(echo * */* $(cat d/bad) $(stat -c %u d d/bad))\" = "
+		      "'d d/bad good 70 70' ]"),
+		0);
+}
+
+static void the_oom_killer_takes_the_helpers_before_a_task(void **state)
+{
+	sw_autofree char *dir = sw_path_beside_executable("");
+	/* swarm-tar waits for an archive, which ends when the loop does. */
+	sw_autofree char *command = sw_asprintf(
+		"[ $(%sswarm-mirror exec /bin/cat /proc/self/oom_score_adj 3</dev/null) = 500 ] && "
+		"mkfifo source/pipe && { %sswarm-tar in / <source/pipe 3<mirror 2>/dev/null & } && "
+		"timeout 10 sh -c \"until grep -qx 500 /proc/$!/oom_score_adj; do :; done\" "
+		">source/pipe",
+		dir, dir);
+
+	(void)state;
+	assert_int_equal(shell(command), 0);
+}
+
 /* ---- bad input ---- */
 
 static void a_damaged_delta_is_refused(void **state)
@@ -376,6 +461,13 @@ int main(void)
 		cmocka_unit_test_setup(changes_that_keep_size_and_mtime_are_found, start_afresh),
 		cmocka_unit_test_setup(only_changed_blocks_are_sent, start_afresh),
 		cmocka_unit_test_setup(a_clone_holds_the_instant_of_the_scan, start_afresh),
+		cmocka_unit_test_setup(a_rename_fits_where_the_data_fits_once, start_afresh),
+		cmocka_unit_test_setup(overwriting_takes_no_room_but_filling_a_hole_does,
+				       start_afresh),
+		cmocka_unit_test_setup(a_file_that_changes_without_its_mtime_is_set_aside,
+				       start_afresh),
+		cmocka_unit_test_setup(the_oom_killer_takes_the_helpers_before_a_task,
+				       start_afresh),
 		cmocka_unit_test_setup(a_damaged_delta_is_refused, start_afresh),
 		cmocka_unit_test_setup(a_delta_stays_inside_the_mirror, start_afresh),
 		cmocka_unit_test_setup(a_full_disk_is_reported_at_either_end, start_afresh),
