@@ -89,6 +89,7 @@ struct pause {
 	struct worker *worker;
 	const Pb__VolumeGroup *group;
 	bool is_ours, has_starting_writers;
+	bool waits_for_commands; /* counts a writer as starting while a command in it is */
 	struct writer *writers;
 	size_t n_writers;
 	pid_t freezer;

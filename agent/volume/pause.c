@@ -11,6 +11,7 @@
 #include "base/process.h"
 #include "base/str.h"
 #include "runtime/container/driver.h"
+#include "runtime/container/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,7 +19,7 @@
 #include <poll.h>
 #include <sys/file.h>
 
-enum { POLL_MS = 5, TURN_WAIT_MS = 15 * 60 * 1000 };
+enum { POLL_MS = 5, TURN_WAIT_MS = 15 * 60 * 1000, COMMAND_WAIT_MS = 5000 };
 
 struct writer {
 	char id[65];
@@ -65,6 +66,9 @@ static void add_if_writer(const Pb__TaskAssignment *a, const struct rt_container
 	if (!is_writer)
 		return;
 	p->has_starting_writers |= rt_state_of(c) == RT_STARTING;
+	/* The OCI runtime fails a command if it finds the container frozen. */
+	p->has_starting_writers |=
+		p->waits_for_commands && !data->is_frozen && rt_process_is_starting_in(c);
 	p->writers = sw_realloc(p->writers, (p->n_writers + 1) * sizeof *p->writers);
 	p->writers[p->n_writers].is_paused = data->is_frozen;
 	p->writers[p->n_writers].pid = rt_container_pid(c);
@@ -186,13 +190,18 @@ int pause_begin(struct pause *p, struct sw_error *err)
 {
 	sw_autofree char *path = lock_path(p->duties);
 	uint64_t deadline_ms = sw_mono_ms() + TURN_WAIT_MS;
+	unsigned n_waits_for_commands = 0;
 	int rc = 0;
 	char byte;
 
 	p->limit_ms = group_policy(p->group)->max_pause_ms ?: GROUP_DEFAULT_MAX_PAUSE_MS;
 	if ((p->lock_fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600)) < 0)
 		return sw_fail_sys(err, errno, "can't open %s", path);
+	p->waits_for_commands = true;
 	for (worker_run_on_loop(p->worker, take_turn, p); rc == 0 && !p->is_ours;) {
+		/* A container must not be able to put off its backups by making commands hang. */
+		n_waits_for_commands += p->has_starting_writers;
+		p->waits_for_commands = n_waits_for_commands < COMMAND_WAIT_MS / (10 * POLL_MS);
 		rc = sw_mono_ms() < deadline_ms
 			     ? worker_sleep(p->worker, 10 * POLL_MS, err)
 			     : sw_fail(err, SW_EUNAVAIL,

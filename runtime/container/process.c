@@ -48,6 +48,7 @@ struct rt_process {
 	const struct rt_process_ops *ops;
 	void *ctx;
 	char *dir;
+	uint64_t container_hash; /* of its ID; the process may outlive the container's struct */
 	struct sw_child exec_command; /* the OCI runtime, running as our child */
 	int listen_fd;                /* listens on console.sock */
 	int connection_fd;            /* the OCI runtime's connection to console.sock */
@@ -511,6 +512,21 @@ static void free_unstarted_process(struct rt_process *p)
 	free(p);
 }
 
+bool rt_process_is_starting_in(const struct rt_container *c)
+{
+	sw_list_each (l, &c->rt->processes) {
+		const struct rt_process *p = sw_list_entry(l, struct rt_process, link);
+		sw_autofree char *pid_path = NULL;
+
+		if (p->container_hash != sw_hash_str(c->record.id))
+			continue;
+		pid_path = path_in_process_dir(p, "pid");
+		if (!sw_path_exists(pid_path))
+			return true;
+	}
+	return false;
+}
+
 int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,
 		     struct sw_error *err)
@@ -528,6 +544,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 			       "%d commands are already running in this node's containers",
 			       PROCESSES_MAX);
 	p = process_new(rt, ops, ctx);
+	p->container_hash = sw_hash_str(c->record.id);
 	rc = sw_mkdir_p(p->dir, 0700, err);
 	if (rc == 0)
 		rc = write_process_json(p, c, spec, err);
