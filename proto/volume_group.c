@@ -176,6 +176,21 @@ char *member_parse_name(const char *text)
 	return project_source_path(stack, path);
 }
 
+char *member_aside_prefix(const char *name)
+{
+	sw_autofree char *shown = member_display_name(name);
+	char plain[81];
+	size_t n = 0;
+
+	/* "shop:./a b" becomes "shop_a_b". */
+	for (const char *p = shown; *p != 0 && n < sizeof plain - 1; p++)
+		if (strchr(ALPHANUMERICS "-", *p) != NULL)
+			plain[n++] = *p;
+		else if (n > 0 && plain[n - 1] != '_')
+			plain[n++] = '_';
+	return sw_asprintf("%.*s.differed-", (int)n, plain);
+}
+
 char *group_display_name(const Pb__VolumeGroup *g)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);

@@ -41,6 +41,11 @@ bool member_name_is_valid(const char *name);
 char *member_display_name(const char *name);
 /** The reverse of member_display_name. Also takes a directory's path. The caller frees it. */
 char *member_parse_name(const char *text);
+/**
+ * Returns the beginning of the names of the volumes that hold a mirror's versions of damaged files. The
+ * caller frees it.
+ */
+char *member_aside_prefix(const char *name);
 /** Returns the display names, separated by commas. The caller frees it. */
 char *group_display_name(const Pb__VolumeGroup *g);
 

@@ -3,6 +3,8 @@
  * senders of the old one. The duty then settles before it does anything else.
  */
 #include "agent/volume/internal.h"
+#include "agent/volume/pace.h"
+#include "agent/volume/room.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -130,13 +132,9 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 		duty->must_settle = false;
 		duty->settle_again_ms = err->code != 0 ? now_ms + RETRY_MS : UINT64_MAX;
 	}
-	/* Updates that take longer than their period still leave the tasks half of the time. */
 	if (job->kind == JOB_STANDBY)
-		duty->update_due_ms =
-			now_ms + (err->code != 0
-					  ? (every_ms < 6 * RETRY_MS ? every_ms : 6 * RETRY_MS)
-				  : age_ms < every_ms / 2 ? every_ms - age_ms
-							  : every_ms / 2);
+		duty->update_due_ms = now_ms + pace_next_update_ms(every_ms, age_ms, err->code,
+								   &duty->n_costly_failures);
 }
 
 static void duty_on_job_end(void *arg, const struct sw_error *err)
@@ -332,9 +330,9 @@ static void set_duty(struct duties *d, const Pb__VolumeDuty *next)
 	} else if (!is_new && group_is_established(next->group) !=
 				      group_is_established(duty->current->group)) {
 		duty->settle_again_ms = 0; /* to save it */
-	} else if (group_policy(next->group)->standby_every_ms !=
-		   group_policy(duty->current->group)->standby_every_ms) {
-		duty->update_due_ms = 0;
+	} else if (!msg_equal(&group_policy(next->group)->base,
+			      &group_policy(duty->current->group)->base)) {
+		duty->update_due_ms = duty->n_costly_failures = 0;
 	}
 	msg_free((ProtobufCMessage *)duty->current);
 	duty->current = msg_clone_of(Pb__VolumeDuty, next);
@@ -415,6 +413,7 @@ struct duties *duties_new(const struct duties_env *env)
 	sw_list_init(&d->senders);
 	sw_timer_init(&d->timer, env->loop, NULL, duties_on_tick);
 	pause_thaw_leftovers(d);
+	room_fill_reserve(env->state_dir);
 	return d;
 }
 

@@ -46,6 +46,7 @@ struct duty {
 	struct job *job;
 	bool is_removed, must_settle;
 	uint64_t settle_again_ms, update_due_ms; /* monotonic */
+	unsigned n_costly_failures;              /* of the last updates in a row; see pace.h */
 	bool must_report, is_reporting;
 	uint64_t report_again_ms;
 };
@@ -54,7 +55,7 @@ struct duty {
 /** Has the duty look at the disk again. */
 void duty_recheck(struct duty *duty);
 
-/* jobs.c: this runs on a worker's thread, like the functions of the next three files. */
+/* jobs.c: this runs on a worker's thread, like the functions of the next five files. */
 int job_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 
 /* settle.c */
@@ -71,6 +72,29 @@ int receive_update(struct job *job, struct worker *w, uint64_t patience_ms,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Finishes an update that was received whole, and discards any other. */
 int receive_recover(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
+
+/* aside.c */
+/**
+ * Copies to a volume the mirror's versions of the member's files that the stored update would change
+ * although their times stay. If there are any, notes that in `state`, and sets *ret_found.
+ */
+int aside_save(const struct job *job, struct worker *w, size_t member, int root_fd,
+	       Pb__CopyState *state, bool *ret_found, struct sw_error *err) SW_MUST_CHECK;
+/** Whether the state names such a volume, and no operator has removed that yet. */
+bool aside_is_pending(const struct job *job, const Pb__CopyState *state);
+/** Adds a member's damage to the report, unless an operator has dealt with it. */
+void aside_report_damage(struct job *job, const Pb__CopyState *state);
+
+/* indexes.c: the caller frees the results */
+bool indexes_need_memory(const struct duties *d);
+/** The directory's path ends with a slash. It may not exist yet. */
+char *indexes_dir(const struct duties *d, uint64_t group_id, bool is_in_memory);
+char *indexes_name(uint64_t peer_id, const Pb__GroupMember *m, uint64_t update_id);
+/** Opens the index of the update `base`, or returns -1. Deletes the member's others for that peer. */
+int indexes_open_base(const struct duties *d, uint64_t group_id, uint64_t peer_id,
+		      const Pb__GroupMember *m, uint64_t base);
+/** Deletes the indexes of mirrors that this node no longer serves. */
+void indexes_remove_unneeded(const struct job *job);
 
 /* backup.c */
 int backup_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;

@@ -1,5 +1,6 @@
 /* What each kind of job does, on its worker's thread. Each records its outcome in job->report. */
 #include "agent/volume/internal.h"
+#include "agent/volume/room.h"
 #include "base/str.h"
 
 enum { COPYING_PATIENCE_MS = 60000, CLOSING_PATIENCE_MS = 10000, STANDBY_PATIENCE_MS = 2000 };
@@ -91,8 +92,22 @@ static int do_step(struct job *job, struct worker *w, struct sw_error *err)
 	rc = rc
 		     ?: receive_update(job, w,
 				       is_closing ? CLOSING_PATIENCE_MS : COPYING_PATIENCE_MS, err);
-	/* A standby that x-max-pause keeps from being updated catches up once the tasks have stopped. */
+	/* A source of release 0.2 gives up if its pause is too long. The last update then does it all. */
 	return rc == SW_ETIMEOUT && !is_closing && !group_is_restoring(g) ? 0 : rc;
+}
+
+/* Settling writes only small records, without which a volume could not leave a full disk. */
+static int settle_with_reserve(struct job *job, struct worker *w, struct sw_error *err)
+{
+	enum { DRAWS_MAX = 8 };
+	const char *dir = job->duties->env.state_dir;
+	int rc = settle_run(job, w, err);
+
+	for (int n = 0;
+	     (rc == SW_EFULL || rc == SW_EIO) && n < DRAWS_MAX && room_draw_on_reserve(dir); n++)
+		rc = settle_run(job, w, err);
+	room_fill_reserve(dir);
+	return rc;
 }
 
 int job_run(struct job *job, struct worker *w, struct sw_error *err)
@@ -103,7 +118,7 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 	switch (job->kind) {
 	case JOB_SETTLE:
 		report->newer_epoch = 0;
-		rc = settle_run(job, w, err);
+		rc = settle_with_reserve(job, w, err);
 		report->is_settled = rc == 0;
 		msg_set_str(&report->problem, rc != 0 ? err->msg : "");
 		return rc;

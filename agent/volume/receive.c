@@ -4,6 +4,7 @@
  * again after a crash. Any other copy is written to directly, and has no state meanwhile.
  */
 #include "agent/volume/internal.h"
+#include "agent/volume/rounds.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/rand.h"
@@ -13,7 +14,7 @@
 #include <fcntl.h>
 #include <poll.h>
 
-enum { ROUNDS_MAX = 8, RETRY_MS = 200 };
+enum { RETRY_MS = 200 };
 #define COMPARE_PERIOD_MS (7 * 24 * 3600 * 1000LL)
 
 struct sink {
@@ -21,6 +22,7 @@ struct sink {
 	int root_fd;
 	Pb__CopyState *state; /* becomes the next state */
 	bool is_journaled;
+	uint64_t base; /* the update that the next round follows */
 	unsigned n_rounds;
 	int fd; /* the round's file, or the pipe to `apply`; -1 between rounds */
 	struct mirror_run apply;
@@ -33,51 +35,10 @@ struct receiver {
 	struct sink *sinks;
 	uint64_t journal_bytes;
 	bool is_step, needs_instant, read_all;
+	bool may_hold; /* the rounds need no instant, since the last update of a move will follow */
 };
 
-static char *round_path(const char *dir, unsigned round)
-{
-	return sw_asprintf("%s/round-%u", dir, round);
-}
-
 /* ---- applying a commit ---- */
-
-static int apply_rounds(struct worker *w, const char *dir, struct sw_error *err)
-{
-	sw_autofree char *data = sw_asprintf("%s/_data", dir);
-	sw_autoclose int root_fd = open(data, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	int rc = 0;
-
-	if (root_fd < 0)
-		return sw_fail(err, SW_ECORRUPT, "%s has disappeared", data);
-	/* A round may be repeated, but never after a later one has begun. */
-	for (unsigned round = 0; rc == 0 && round < ROUNDS_MAX; round++) {
-		sw_autofree char *path = round_path(dir, round);
-		sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
-
-		if (fd < 0 && errno != ENOENT)
-			return sw_fail_sys(err, errno, "can't open %s", path);
-		if (fd >= 0)
-			rc = worker_run_mirror(
-				     w, MIRROR_APPLY,
-				     &(struct mirror_scan){.root_fd = root_fd, .delta_fd = fd},
-				     WORK_TIMEOUT_MS, NULL, err)
-				     ?: copies_remove_file(path, err);
-	}
-	return rc;
-}
-
-static int discard_rounds(const char *dir, struct sw_error *err)
-{
-	int rc = 0;
-
-	for (unsigned round = 0; rc == 0 && round < ROUNDS_MAX; round++) {
-		sw_autofree char *path = round_path(dir, round);
-
-		rc = copies_remove_file(path, err);
-	}
-	return rc;
-}
 
 static int apply_commit(struct job *job, struct worker *w, const Pb__UpdateCommit *commit,
 			struct sw_error *err)
@@ -88,14 +49,22 @@ static int apply_commit(struct job *job, struct worker *w, const Pb__UpdateCommi
 		sw_autofree char *dir =
 			copies_side_dir(&job->duties->copies, AREA_MIRRORS, commit->members[i]);
 
-		rc = apply_rounds(w, dir, err);
+		rc = rounds_apply(w, dir, err);
 		/* Something else has changed the mirror. Without a state, it is compared anew. */
 		if (rc == SW_ECORRUPT)
-			rc = copies_write_state(dir, NULL, err) ?: discard_rounds(dir, err);
+			rc = copies_write_state(dir, NULL, err) ?: rounds_discard(dir, err);
 		else if (rc == 0)
 			rc = copies_write_state(dir, commit->states[i], err);
 	}
 	return rc;
+}
+
+static bool is_target_of_move(const struct job *job)
+{
+	const Pb__VolumeGroup *g = job->duty->group;
+
+	return job->kind != JOB_ABANDON && group_target_id(g) == job->node_id &&
+	       !group_is_restoring(g);
 }
 
 int receive_recover(struct job *job, struct worker *w, struct sw_error *err)
@@ -111,7 +80,9 @@ int receive_recover(struct job *job, struct worker *w, struct sw_error *err)
 		sw_autofree char *dir =
 			copies_side_dir(&job->duties->copies, AREA_MIRRORS, g->members[i]->name);
 
-		rc = discard_rounds(dir, err);
+		rc = rounds_discard(dir, err);
+		if (rc == 0 && !is_target_of_move(job))
+			rc = rounds_drop_held(dir, err);
 	}
 	return rc != 0 ? sw_wrap(err, "can't finish the last update") : 0;
 }
@@ -144,7 +115,10 @@ static int send_index(struct receiver *r, uint32_t i, struct sw_error *err)
 	uint64_t digest;
 
 	r->sinks[i].state->compared_ms = sw_wall_ms(); /* the source reads everything in turn */
-	return make_index(r, &r->sinks[i], &fd, &digest, err)
+	/* The index describes the mirror without the rounds that were held back. */
+	if (r->sinks[i].is_journaled)
+		r->sinks[i].n_rounds = 0;
+	return rounds_discard(r->sinks[i].dir, err) ?: make_index(r, &r->sinks[i], &fd, &digest, err)
 		       ?: worker_send_file(r->worker, i, fd, err);
 }
 
@@ -163,12 +137,15 @@ static int compare_if_due(struct receiver *r, struct sink *sink, struct sw_error
 		return rc;
 	r->read_all = true;
 	state->compared_ms = sw_wall_ms();
+	if (digest != state->digest)
+		state->update_id = 0;
+	if (aside_is_pending(r->job, state))
+		return 0;
+	msg_set_str(&state->set_aside, "");
 	msg_set_str(&state->damage, digest == state->digest
 					    ? ""
 					    : "the mirror had changed by itself, and was repaired: "
 					      "check that node's disk");
-	if (digest != state->digest)
-		state->update_id = 0;
 	return 0;
 }
 
@@ -176,7 +153,7 @@ static int compare_if_due(struct receiver *r, struct sink *sink, struct sw_error
 
 static int begin_round(struct sink *sink, struct sw_error *err)
 {
-	sw_autofree char *path = round_path(sink->dir, sink->n_rounds);
+	sw_autofree char *path = rounds_path(sink->dir, sink->n_rounds);
 	int fds[2], rc;
 
 	if (++sink->n_rounds > ROUNDS_MAX)
@@ -217,7 +194,6 @@ static int end_round(struct receiver *r, struct sink *sink, struct sw_error *err
 				 WORK_TIMEOUT_MS, NULL, err);
 }
 
-/* A stored round needs its room twice, because applying it must not run out. */
 static int write_data(struct receiver *r, struct sink *sink, ProtobufCBinaryData data,
 		      struct sw_error *err)
 {
@@ -225,7 +201,7 @@ static int write_data(struct receiver *r, struct sink *sink, ProtobufCBinaryData
 
 	r->job->n_bytes += data.len;
 	r->journal_bytes += sink->is_journaled ? data.len : 0;
-	if (r->journal_bytes + data.len > copies_room(sink->root_fd))
+	if (data.len > copies_room(sink->root_fd))
 		return sw_fail(err, SW_EFULL,
 			       "the disk of the receiving node is too full for the data");
 	while (rc == 0 && data.len > 0) {
@@ -246,6 +222,76 @@ static int write_data(struct receiver *r, struct sink *sink, ProtobufCBinaryData
 
 /* ---- one update ---- */
 
+/* Applying the stored rounds must not run out of room. They need at most about their own size. */
+static int check_room(struct receiver *r, struct sw_error *err)
+{
+	uint64_t n_free = UINT64_MAX, n_needed = 0;
+	bool has_held_rounds = false;
+	int rc = 0;
+
+	for (const struct sink *sink = r->sinks; sink < r->sinks + r->group->n_members; sink++) {
+		uint64_t room = sink->is_journaled ? copies_room(sink->root_fd) : UINT64_MAX;
+
+		n_free = room < n_free ? room : n_free;
+		has_held_rounds |= sink->base != sink->state->update_id;
+	}
+	if (r->journal_bytes <= n_free && !has_held_rounds)
+		return 0;
+	for (size_t i = 0; rc == 0 && i < r->group->n_members; i++)
+		rc = rounds_measure(r->worker, r->sinks[i].dir, &n_needed, err);
+	if (rc != 0 || n_needed <= n_free)
+		return rc;
+	return sw_fail(err, SW_EFULL,
+		       "the disk of the receiving node is too full for the data: it lacks %.1f MB",
+		       (double)(n_needed - n_free) / 1e6);
+}
+
+static int handle_missed_files(struct receiver *r, struct sw_error *err)
+{
+	bool is_set_aside = false;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < r->group->n_members; i++) {
+		struct sink *sink = &r->sinks[i];
+
+		if (sink->is_journaled && sink->n_rounds > 0)
+			rc = aside_save(r->job, r->worker, i, sink->root_fd, sink->state,
+					&is_set_aside, err);
+	}
+	if (!is_set_aside && !aside_is_pending(r->job, r->sinks[0].state)) {
+		msg_set_str(&r->sinks[0].state->set_aside, "");
+		msg_set_str(&r->sinks[0].state->damage,
+			    "files had changed although their times had not, and were copied "
+			    "again: check the disk of the volume's node");
+	}
+	return rc;
+}
+
+/* Does what must come before the rounds are committed. */
+static int prepare_commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error *err)
+{
+	bool is_whole = end->n_digests == r->group->n_members &&
+			(end->instant_ms > 0 || !r->needs_instant || r->may_hold);
+
+	for (size_t i = 0; i < r->group->n_members; i++)
+		is_whole &= r->sinks[i].fd < 0;
+	if (!is_whole)
+		return sw_fail(err, SW_ECORRUPT, "the update is incomplete");
+	return (end->n_missed > 0 ? handle_missed_files(r, err) : 0) ?: check_room(r, err);
+}
+
+/* The mirror stays at its last instant, for a promotion, and yet the move need not fetch all this again. */
+static int hold(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error *err)
+{
+	int rc = 0;
+
+	/* The state may have a new key, which the source's index has too. */
+	for (struct sink *s = r->sinks; rc == 0 && s < r->sinks + r->group->n_members; s++)
+		rc = copies_write_state(s->dir, s->state, err)
+			     ?: rounds_hold(s->dir, s->state->update_id, end->id, err);
+	return rc;
+}
+
 static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = r->group;
@@ -257,19 +303,12 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 	for (size_t i = 0; i < g->n_members; i++) {
 		Pb__CopyState *state = r->sinks[i].state;
 
-		if (end->n_digests != g->n_members || r->sinks[i].fd >= 0 ||
-		    (r->needs_instant && end->instant_ms <= 0))
-			return sw_fail(err, SW_ECORRUPT, "the update is incomplete");
 		state->lineage = g->members[i]->lineage;
 		state->epoch = g->members[i]->epoch;
 		state->instant_ms = end->instant_ms;
 		state->update_id = end->id;
 		state->transition = g->transition;
 		state->digest = end->digests[i];
-		if (end->n_missed > 0)
-			msg_set_str(&state->damage,
-				    "files had changed although their times had not, and were "
-				    "copied again: check the disk of the volume's node");
 		msg_add_str(&record->members, &record->n_members, g->members[i]->name);
 		msg_add(&record->states, &record->n_states, msg_clone(&state->base));
 		needs_record |=
@@ -299,6 +338,7 @@ static int open_sink(struct receiver *r, size_t i, struct sw_error *err)
 	bool is_restore = r->is_step && group_is_restoring(r->group);
 	struct sink *sink = &r->sinks[i];
 	Pb__CopyState *state;
+	int rc;
 
 	sink->dir =
 		copies_side_dir(&r->job->duties->copies, is_restore ? AREA_RESTORED : AREA_MIRRORS,
@@ -313,7 +353,14 @@ static int open_sink(struct receiver *r, size_t i, struct sw_error *err)
 		state->update_id = 0;
 		sw_rand_secure_bytes(state->key.data, state->key.len);
 	}
-	return copies_open_side(sink->dir, &sink->root_fd, err) ?: compare_if_due(r, sink, err);
+	if ((rc = copies_open_side(sink->dir, &sink->root_fd, err)
+			  ?: compare_if_due(r, sink, err)) != 0)
+		return rc;
+	sink->base = state->update_id;
+	if (sink->is_journaled && r->is_step && r->group->state == PB__GROUP_STATE__GROUP_CLOSING)
+		sink->n_rounds = rounds_take_up(sink->dir, state->update_id, &sink->base);
+	r->may_hold &= sink->is_journaled;
+	return 0;
 }
 
 /* Once a step has been reported as done, the managers may act on it, so its data must not change. */
@@ -334,13 +381,14 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	int rc;
 
 	for (size_t i = 0; i < g->n_members; i++)
-		bases[i] = r->sinks[i].state->update_id;
+		bases[i] = r->sinks[i].base;
 	request.group_id = g->id;
 	request.transition = g->transition;
 	request.bases = bases;
 	request.n_bases = g->n_members;
 	request.read_all = r->read_all;
 	request.needs_instant = r->needs_instant;
+	request.takes_live_rounds = r->may_hold;
 	worker_dial(r->worker, r->job->duties->env.tls, r->job->source_address,
 		    group_source_for(g, r->job->node_id));
 	rc = worker_send(r->worker, &request, err);
@@ -356,7 +404,10 @@ static int fetch(struct receiver *r, struct sw_error *err)
 			rc = (sink->fd < 0 ? begin_round(sink, err) : 0) ?: write_data(r, sink, part->data, err) ?: (part->is_last ? end_round(r, sink, err) : 0);
 	}
 	worker_hang_up(r->worker);
-	return rc ?: commit(r, part->end, err);
+	if ((rc = rc ?: prepare_commit(r, part->end, err)) != 0)
+		return rc;
+	return r->may_hold && part->end->instant_ms <= 0 ? hold(r, part->end, err)
+							 : commit(r, part->end, err);
 }
 
 static int try_update(struct job *job, struct worker *w, struct sw_error *err)
@@ -368,6 +419,7 @@ static int try_update(struct job *job, struct worker *w, struct sw_error *err)
 
 	r.needs_instant =
 		!r.is_step || group_is_restoring(g) || g->state == PB__GROUP_STATE__GROUP_CLOSING;
+	r.may_hold = !r.needs_instant;
 	for (size_t i = 0; i < g->n_members; i++) {
 		r.sinks[i] = (struct sink){.root_fd = -1, .fd = -1, .apply = MIRROR_RUN_INIT};
 		rc = rc ?: open_sink(&r, i, err);

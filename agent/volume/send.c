@@ -5,13 +5,13 @@
  * never waits for the network. The last update of a move is a single round, after the tasks' end.
  */
 #include "agent/volume/internal.h"
+#include "agent/volume/room.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/rand.h"
 #include "base/str.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -20,6 +20,7 @@
 enum {
 	LIVE_ROUNDS_MAX = 5,
 	SMALL_ROUND_BYTES = 1 << 20,
+	SPOOL_WANTED_BYTES = 1 << 30, /* with less room on disk, memory may be the better place */
 	SENDERS_MAX = 64,
 	SENDERS_PER_NODE_MAX = 16,
 	DUTY_WAIT_MS = 10000, /* the receiver may have heard from the managers before this node */
@@ -44,6 +45,7 @@ struct sender {
 	struct sw_error refusal;
 	Pb__VolumeGroup *group;
 	bool is_restore;
+	bool has_indexes_in_memory;
 	struct source *sources;
 	Pb__UpdateEnd end;
 };
@@ -111,34 +113,14 @@ static int open_temporary(const char *dir, int *ret_fd, struct sw_error *err)
 
 static int new_index(const struct sender *s, int *ret_fd, struct sw_error *err)
 {
-	sw_autofree char *dir = copies_group_path(&s->duties->copies, s->group_id, "");
+	sw_autofree char *dir = indexes_dir(s->duties, s->group_id, s->has_indexes_in_memory);
 
-	return open_temporary(dir, ret_fd, err);
+	return sw_mkdir_p(dir, 0700, err) ?: open_temporary(dir, ret_fd, err);
 }
 
-/* With `update_id` 0, returns the beginning that all of the member's indexes for the peer share. */
-static char *index_name(const struct sender *s, size_t i, uint64_t update_id)
+static int open_base(const struct sender *s, size_t i, uint64_t base)
 {
-	return sw_asprintf("index-%s-%s-%s", sw_id_format(s->peer_id).text,
-			   sw_id_format(s->group->members[i]->lineage).text,
-			   update_id != 0 ? sw_id_format(update_id).text : "");
-}
-
-/* Opens the index of the update that the mirror holds, and deletes the member's other indexes. */
-static void open_base(struct sender *s, size_t i, uint64_t base)
-{
-	sw_autofree char *path = copies_group_path(&s->duties->copies, s->group_id, "");
-	sw_autofree char *prefix = index_name(s, i, 0), *name = index_name(s, i, base);
-	DIR *dir = opendir(path);
-
-	if (dir == NULL)
-		return;
-	for (const struct dirent *d; (d = readdir(dir)) != NULL;)
-		if (sw_streq(d->d_name, name))
-			s->sources[i].index_fd = openat(dirfd(dir), name, O_RDONLY | O_CLOEXEC);
-		else if (sw_skip_prefix(d->d_name, prefix) != NULL)
-			(void)unlinkat(dirfd(dir), d->d_name, 0);
-	closedir(dir);
+	return indexes_open_base(s->duties, s->group_id, s->peer_id, s->group->members[i], base);
 }
 
 static int fetch_index(struct sender *s, struct worker *w, size_t i, struct sw_error *err)
@@ -163,8 +145,9 @@ static int fetch_index(struct sender *s, struct worker *w, size_t i, struct sw_e
 
 static int save_index(const struct sender *s, size_t i, struct sw_error *err)
 {
-	sw_autofree char *name = index_name(s, i, s->end.id);
-	sw_autofree char *path = copies_group_path(&s->duties->copies, s->group_id, name);
+	sw_autofree char *name = indexes_name(s->peer_id, s->group->members[i], s->end.id);
+	sw_autofree char *dir = indexes_dir(s->duties, s->group_id, s->has_indexes_in_memory);
+	sw_autofree char *path = sw_asprintf("%s%s", dir, name);
 	sw_autofree char *from = sw_asprintf("/proc/thread-self/fd/%d", s->sources[i].index_fd);
 
 	return linkat(AT_FDCWD, from, AT_FDCWD, path, AT_SYMLINK_FOLLOW) != 0
@@ -193,6 +176,8 @@ static int scan(struct sender *s, struct worker *w, size_t i, enum mirror_comman
 	} else {
 		options.max_bytes = copies_room(source->spool_fd);
 	}
+	if (s->has_indexes_in_memory)
+		options.max_index_bytes = copies_room(options.new_index_fd) ?: 1;
 	(void)lseek(source->index_fd, 0, SEEK_SET);
 	rc = rc ?: mirror_run_start(&run, command, &options, err);
 	sw_close_fd(&pipe_fds[1]);
@@ -203,7 +188,7 @@ static int scan(struct sender *s, struct worker *w, size_t i, enum mirror_comman
 	sw_close_fd(&source->index_fd);
 	source->index_fd = options.new_index_fd;
 	if (rc == SW_ECORRUPT) /* so that the next attempt asks for the mirror's index */
-		open_base(s, i, 0);
+		(void)open_base(s, i, 0);
 	s->end.n_missed += rc == 0 ? source->last.n_missed : 0;
 	return rc == SW_ECORRUPT ? SW_EUNAVAIL : rc;
 }
@@ -250,11 +235,18 @@ static int prepare_capture(struct sender *s, size_t i, struct sw_error *err)
 {
 	sw_autofree char *dir =
 		copies_side_dir(&s->duties->copies, AREA_SNAPSHOTS, s->group->members[i]->name);
+	const char *memory_dir = s->duties->env.run_dir;
 	struct source *source = &s->sources[i];
+	uint64_t room = copies_room(source->root_fd);
+	bool spools_in_memory = room < SPOOL_WANTED_BYTES && room < room_in(memory_dir);
 
+	/* Nothing can be cloned into memory, so then the scan reads every file that has changed. */
+	if (spools_in_memory && room == 0)
+		return open_temporary(memory_dir, &source->spool_fd, err)
+			       ?: open_temporary(memory_dir, &source->clones_fd, err);
 	if (!source->last.has_subvolumes && vol_can_snapshot(source->root_fd))
 		source->snapshot = sw_asprintf("%s/%s", dir, sw_id_format(s->end.id).text);
-	return sw_mkdir_p(dir, 0700, err) ?: open_temporary(dir, &source->spool_fd, err) ?: open_temporary(dir, &source->clones_fd, err);
+	return sw_mkdir_p(dir, 0700, err) ?: open_temporary(spools_in_memory ? memory_dir : dir, &source->spool_fd, err) ?: open_temporary(dir, &source->clones_fd, err);
 }
 
 static int send_capture(struct sender *s, struct worker *w, size_t i, struct sw_error *err)
@@ -272,7 +264,8 @@ static int send_capture(struct sender *s, struct worker *w, size_t i, struct sw_
 	return rc == 0 && source->last.n_cloned > 0 ? scan(s, w, i, MIRROR_FINISH, 0, 0, err) : rc;
 }
 
-static int run_closing_round(struct sender *s, struct worker *w, struct sw_error *err)
+/* Sends nothing. Returns SW_ETIMEOUT if the pause would be too long. */
+static int capture_instant(struct sender *s, struct worker *w, struct sw_error *err)
 {
 	sw_auto(pause) struct pause pause = PAUSE_INIT(s->duties, w, s->group);
 	int rc = 0;
@@ -289,10 +282,34 @@ static int run_closing_round(struct sender *s, struct worker *w, struct sw_error
 			     : scan(s, w, i, MIRROR_SCAN, MIRROR_HURRY | MIRROR_CLONE,
 				    pause_ms_left(&pause) + 100, err);
 	s->end._pause_case = PB__UPDATE_END___PAUSE_PAUSE_MS;
-	rc = pause_end(&pause, &s->end.pause_ms, err) ?: rc;
-	for (size_t i = 0; rc == 0 && i < s->group->n_members; i++)
-		rc = send_capture(s, w, i, err);
-	return rc;
+	return pause_end(&pause, &s->end.pause_ms, err) ?: rc;
+}
+
+static int run_closing_round(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	size_t n = s->group->n_members;
+	sw_autofree struct source *live = sw_memdup(s->sources, n * sizeof *live);
+	bool falls_back = s->request->takes_live_rounds;
+	int rc;
+
+	for (size_t i = 0; i < n; i++) {
+		live[i].index_fd = fcntl(live[i].index_fd, F_DUPFD_CLOEXEC, 0);
+		falls_back &= live[i].index_fd >= 0;
+	}
+	rc = capture_instant(s, w, err);
+	falls_back &= rc == SW_ETIMEOUT;
+	for (size_t i = 0; i < n; i++) {
+		if (falls_back) { /* the update ends with the last live round */
+			sw_close_fd(&s->sources[i].index_fd);
+			s->sources[i].index_fd = take_fd(&live[i].index_fd);
+			s->sources[i].last = live[i].last;
+			s->end.instant_ms = 0;
+		} else if (rc == 0) {
+			rc = send_capture(s, w, i, err);
+		}
+		sw_close_fd(&live[i].index_fd);
+	}
+	return falls_back ? 0 : rc;
 }
 
 static int run_rounds(struct sender *s, struct worker *w, struct sw_error *err)
@@ -346,7 +363,7 @@ static int open_source(struct sender *s, struct worker *w, size_t i, struct sw_e
 		worker_run_on_loop(w, recheck_duty, s);
 		return SW_ENOTFOUND;
 	}
-	open_base(s, i, s->request->bases[i]);
+	source->index_fd = open_base(s, i, s->request->bases[i]);
 	return source->index_fd >= 0 ? 0 : fetch_index(s, w, i, err);
 }
 
@@ -367,6 +384,7 @@ static int send_update(struct sender *s, struct worker *w, struct sw_error *err)
 	int rc = 0;
 
 	s->end.id = sw_rand_new_seed() | 1;
+	s->has_indexes_in_memory = indexes_need_memory(s->duties);
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = open_source(s, w, i, err);
 	rc = rc ?: run_rounds(s, w, err);

@@ -2,11 +2,8 @@
 #include "agent/project/places.h"
 #include "agent/volume/internal.h"
 #include "base/fs.h"
-#include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
-
-#include <dirent.h>
 
 enum { STEPS_MAX = 12 };
 
@@ -116,22 +113,9 @@ static void remove_leftovers(const struct job *job)
 {
 	const struct copies *c = &job->duties->copies;
 	const Pb__VolumeGroup *g = job->duty->group;
-	sw_autofree char *path = copies_group_path(c, g->id, ""),
-			 *unpacked = backup_unpacked_path(c, g, -1);
-	DIR *dir = opendir(path);
+	sw_autofree char *unpacked = backup_unpacked_path(c, g, -1);
 
-	for (const struct dirent *d; dir != NULL && (d = readdir(dir)) != NULL;) {
-		const char *rest = sw_skip_prefix(d->d_name, "index-");
-		sw_autofree char *text = rest != NULL ? sw_strndup(rest, strcspn(rest, "-")) : NULL;
-		uint64_t node_id;
-
-		if (text != NULL &&
-		    (g->primary_id != job->node_id || !sw_id_parse(text, &node_id) ||
-		     !group_involves_node(g, node_id)))
-			(void)unlinkat(dirfd(dir), d->d_name, 0);
-	}
-	if (dir != NULL)
-		closedir(dir);
+	indexes_remove_unneeded(job);
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *snapshots =
 			copies_side_dir(c, AREA_SNAPSHOTS, g->members[i]->name);
@@ -149,6 +133,8 @@ void settle_describe_mirror(struct job *job)
 	Pb__VolumeReport *report = job->report;
 
 	msg_set_str(&report->damage, "");
+	while (report->n_set_aside > 0)
+		free(report->set_aside[--report->n_set_aside]);
 	report->instant_ms = 0;
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *dir =
@@ -160,7 +146,7 @@ void settle_describe_mirror(struct job *job)
 
 		report->instant_ms = i == 0 || instant_ms == report->instant_ms ? instant_ms : 0;
 		if (state != NULL && *state->damage != 0)
-			msg_set_str(&report->damage, state->damage);
+			aside_report_damage(job, state);
 	}
 }
 

@@ -74,6 +74,29 @@ static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__Vol
 	volumes_end_backup(tx, g, error);
 }
 
+/*
+ * With a record, a container that mounts such a volume runs where it is. Each is recorded only along
+ * with the news, or a repeated report would bring back the record of a removed one.
+ */
+static void record_set_aside(struct store_tx *tx, const Pb__VolumeGroup *g,
+			     const Pb__VolumeReport *r)
+{
+	const Pb__GroupMirror *m = group_find_mirror(g, r->node_id);
+	sw_autofree char *damage = sw_shorten(r->damage, TEXT_MAX_BYTES);
+
+	if (m == NULL || sw_streq(damage, m->damage))
+		return;
+	for (size_t i = 0; i < r->n_set_aside && i < g->n_members; i++)
+		for (size_t k = 0; k < g->n_members; k++) {
+			sw_autofree char *prefix = member_aside_prefix(g->members[k]->name);
+			const char *name = r->set_aside[i];
+
+			if (sw_skip_prefix(name, prefix) != NULL && member_name_is_valid(name) &&
+			    copies_next(tx, name, &(struct copy_iter){0}) == NULL)
+				copies_record_unused(tx, name, r->node_id);
+		}
+}
+
 static void record_primary(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 {
 	set_text(&g->problem, r->problem);
@@ -142,6 +165,7 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 			record_primary(g, r);
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 			record_step(g, r);
+		record_set_aside(tx, g, r);
 		if ((m = group_find_mirror(g, r->node_id)) != NULL)
 			record_mirror(g, m, r, store_tx_now(tx));
 	}

@@ -348,6 +348,10 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 		row_add_event(tx, g, "backup", "snapshot %.8s is in %s", b->snapshot, b->target);
 		return;
 	}
+	/* Each such attempt freezes the tasks for nothing, so the delay doubles. */
+	if (strstr(error, "x-max-pause") != NULL && b->due_ms != 0 &&
+	    store_tx_now(tx) - b->due_ms > BACKUP_RETRY_MS)
+		retry_ms = 2 * store_tx_now(tx) - b->due_ms;
 	if (b->is_scheduled && retry_ms < b->next_ms)
 		b->next_ms = retry_ms;
 	row_add_event(tx, g, "backup_failed", "%s", error);
