@@ -51,7 +51,7 @@ set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integra
 set(long_tests acme api_changes api_cluster api_host apps autolock chaos clones clouds compare compose_rules containers daily dashboard
 	devices docker downgrade faults firewall hostile http http_faults image_kills ingress installer interruptions members monitoring names
 	node_limits old_release operations_docs ports ports_upgrade project_files reboots registries release sidecars ssh
-	task_access up_down upgrade volume_backups volume_moves volume_standby)
+	task_access up_down upgrade volume_backups volume_limits volume_moves volume_standby)
 # These keep a processor busy for minutes. Only `tests/run slow` runs them.
 set(slow_tests atsea dockerfile multistage package vm)
 foreach(label long slow)

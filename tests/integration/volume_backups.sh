@@ -66,16 +66,44 @@ newest() { ask volume backups shop_data --format '{{.Kind}} {{.ID}}' | sed -n 's
 check "the schedule is followed" within 60 output_matches . newest
 is_replaced() { output_matches . newest && not output_matches "$1" newest; }
 check "old scheduled backups are removed" within 120 is_replaced "$(newest | head -n 1)"
+write_project 'x-backup: {to: offsite, cron: "*/2 * * * * *"}'
+laptop up -d >/dev/null
+has_three() { [ "$(newest | wc -l)" -ge 3 ]; }
+check "by default, all of the last day's stay" within 60 has_three
+
+echo "== a damaged repository"
+restic_here() { restic -r "$repository" --password-file password --no-cache "$@"; }
+pack=$(restic_here find --no-lock --show-pack-id --blob "$(echo first | sha256sum | cut -c 1-64)" | sed -n 's/.*belongs to pack //p' | head -n 1)
+pack_file=$repository/data/${pack:0:2}/$pack
+cp "$pack_file" good-pack
+printf 'rust' | dd of="$pack_file" bs=1 seek=20 conv=notrunc status=none
+# The marker counts the checks, and so selects the tenth that the next one reads.
+marker=$(echo "$(state_of n1)"/restic/checked-*)
+printf %d $((0x${pack:0:2} % 10)) >"$marker"
+touch -d '8 days ago' "$marker"
+check "the weekly check finds it" within 60 output_matches "backup target offsite is damaged" ask status
 write_project "x-backup: {to: offsite}"
 laptop up -d >/dev/null
+check "a backup fails while it lasts" within 60 output_matches "may not restore, because offsite is damaged" not ask volume backup shop_data
+check "the alert says how to repair it" output_matches "restic repair packs" ask status
+if restic repair --help >/dev/null 2>&1; then
+	restic_here repair packs "$pack" >/dev/null 2>&1
+	restic_here repair snapshots --forget >/dev/null
+else
+	cp good-pack "$pack_file"
+fi
+check "after a repair, a backup succeeds" output_matches "Snapshot .* holds" ask volume backup shop_data
+check "that ends the alert" not output_matches "is damaged" ask status
 check "the manual one stays" output_matches manual ask volume backups shop_data
 check "the alert has ended" not output_matches "has had no backup" ask status
 
 echo "== a killed agent"
+count_manual() { ask volume backups shop_data | grep -c manual; }
+n_manual=$(count_manual)
 check "a backup is started" within 60 ask volume backup -d shop_data
 "$lab_script" kill n1 agent
 "$lab_script" start n1
-check "it ends all the same" within 90 output_is 2 eval "ask volume backups shop_data | grep -c manual"
+check "it ends all the same" within 90 output_is $((n_manual + 1)) count_manual
 check "nothing is frozen" nothing_is_frozen
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
@@ -98,12 +126,15 @@ if [ -x /usr/sbin/sshd ]; then
 fi
 if output_matches auth-key rclone serve s3 --help >/dev/null; then
 	echo "== S3"
-	mkdir -p "$work_dir/s3/bucket"
+	mkdir -p "$work_dir/s3"
 	nsenter --net="/run/netns/swl-$LAB" rclone serve s3 -q --addr 192.168.77.254:9000 --auth-key key-name,key-secret "$work_dir/s3" &
 	background_pids+=($!)
 	within 10 outside curl -s 192.168.77.254:9000
 	printf '# the bucket\r\nexport AWS_ACCESS_KEY_ID=key-name\r\nAWS_SECRET_ACCESS_KEY = "key-secret"\r\n' >s3.env
-	check "the target is set up" laptop backup-target create s3 s3:http://192.168.77.254:9000/bucket --password-file password --credentials s3.env
+	sed s/key-secret/wrong/ s3.env >wrong.env
+	check "a wrong key is named" output_matches "restic init failed.*signature" \
+		not laptop backup-target create s3 s3:http://192.168.77.254:9000/bucket --password-file password --credentials wrong.env
+	check "the target is set up in a new bucket" laptop backup-target create s3 s3:http://192.168.77.254:9000/bucket --password-file password --credentials s3.env
 	check "a backup comes back from it" round_trip s3
 fi
 
@@ -127,5 +158,15 @@ done < <(sed -n '/^## When every node is lost/,/^## /s/^    \(swarmctl .*\)/\1/p
 check "the application is back" within 30 is_writing_on n1
 check "with its data" output_is last in_db 'cat /data/note'
 check "which is of one instant" started_from_one_instant
+
+echo "== the restored cluster is a new origin"
+in_db 'echo after >/data/note'
+check "it makes a backup" within 60 ask volume backup shop_data
+origins=$(ask volume backups shop_data --format '{{.Origin}}' | uniq | xargs)
+original=${origins%% *}
+check "the list has both" output_matches "^$original $original-[0-9a-z]{5} .this cluster.$" echo "$origins"
+check "a restore does not guess" output_matches "from several clusters: $original-.*, $original. Choose" not ask volume restore shop_data
+check "it takes the origin that is named" output_matches "from the cluster $original" ask volume restore shop_data --origin "$original"
+check "with that data" output_is last in_db 'cat /data/note'
 
 finish_test
