@@ -112,8 +112,7 @@ struct pause {
 	struct duties *duties;
 	struct worker *worker;
 	const Pb__VolumeGroup *group;
-	bool is_ours, has_starting_writers;
-	bool waits_for_commands; /* counts a writer as starting while a command in it is */
+	bool is_ours, has_starting_writers, has_starting_commands;
 	struct writer *writers;
 	size_t n_writers;
 	pid_t freezer;

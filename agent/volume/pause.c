@@ -19,7 +19,7 @@
 #include <poll.h>
 #include <sys/file.h>
 
-enum { POLL_MS = 5, TURN_WAIT_MS = 15 * 60 * 1000, COMMAND_WAIT_MS = 5000 };
+enum { POLL_MS = 5, TURN_WAIT_MS = 15 * 60 * 1000, COMMAND_WAIT_MS = 3000 };
 
 struct writer {
 	char id[65];
@@ -66,9 +66,6 @@ static void add_if_writer(const Pb__TaskAssignment *a, const struct rt_container
 	if (!is_writer)
 		return;
 	p->has_starting_writers |= rt_state_of(c) == RT_STARTING;
-	/* The OCI runtime fails a command if it finds the container frozen. */
-	p->has_starting_writers |=
-		p->waits_for_commands && !data->is_frozen && rt_process_is_starting_in(c);
 	p->writers = sw_realloc(p->writers, (p->n_writers + 1) * sizeof *p->writers);
 	p->writers[p->n_writers].is_paused = data->is_frozen;
 	p->writers[p->n_writers].pid = rt_container_pid(c);
@@ -93,6 +90,25 @@ static void mark_if_writer(const Pb__TaskAssignment *a, const struct rt_containe
 	for (size_t i = 0; i < p->n_writers; i++)
 		if (sw_streq(p->writers[i].id, rt_container_id(c)))
 			rt_set_paused((struct rt_container *)c, path);
+}
+
+static void note_starting_command(const Pb__TaskAssignment *a, const struct rt_container *c,
+				  void *arg)
+{
+	struct pause *p = arg;
+
+	(void)a;
+	for (size_t i = 0; i < p->n_writers; i++)
+		if (sw_streq(p->writers[i].id, rt_container_id(c)))
+			p->has_starting_commands |= rt_process_is_entering(c);
+}
+
+static void find_starting_commands(void *arg)
+{
+	struct pause *p = arg;
+
+	p->has_starting_commands = false;
+	tasks_for_each_container(*p->duties->env.tasks, note_starting_command, p);
 }
 
 static void take_turn(void *arg)
@@ -186,28 +202,42 @@ static int fail_too_long(const struct pause *p, struct sw_error *err)
 		(double)p->limit_ms / 1000);
 }
 
+/*
+ * The OCI runtime fails a command if it finds the container frozen. New commands wait for the thaw by
+ * now, and the earlier ones get a moment to enter. A container can make them hang, hence the limit.
+ */
+static int wait_for_commands(struct pause *p, struct sw_error *err)
+{
+	uint64_t deadline_ms = sw_mono_ms() + COMMAND_WAIT_MS;
+	int rc = 0;
+
+	while (rc == 0 && sw_mono_ms() < deadline_ms) {
+		worker_run_on_loop(p->worker, find_starting_commands, p);
+		if (!p->has_starting_commands)
+			break;
+		rc = worker_sleep(p->worker, POLL_MS, err);
+	}
+	return rc;
+}
+
 int pause_begin(struct pause *p, struct sw_error *err)
 {
 	sw_autofree char *path = lock_path(p->duties);
 	uint64_t deadline_ms = sw_mono_ms() + TURN_WAIT_MS;
-	unsigned n_waits_for_commands = 0;
 	int rc = 0;
 	char byte;
 
 	p->limit_ms = group_policy(p->group)->max_pause_ms ?: GROUP_DEFAULT_MAX_PAUSE_MS;
 	if ((p->lock_fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600)) < 0)
 		return sw_fail_sys(err, errno, "can't open %s", path);
-	p->waits_for_commands = true;
 	for (worker_run_on_loop(p->worker, take_turn, p); rc == 0 && !p->is_ours;) {
-		/* A container must not be able to put off its backups by making commands hang. */
-		n_waits_for_commands += p->has_starting_writers;
-		p->waits_for_commands = n_waits_for_commands < COMMAND_WAIT_MS / (10 * POLL_MS);
 		rc = sw_mono_ms() < deadline_ms
 			     ? worker_sleep(p->worker, 10 * POLL_MS, err)
 			     : sw_fail(err, SW_EUNAVAIL,
 				       "other volumes are being paused all the time");
 		worker_run_on_loop(p->worker, take_turn, p);
 	}
+	rc = rc ?: wait_for_commands(p, err);
 	if ((rc = rc ?: start_freezer(p, err) ?: worker_wait(p->worker, p->status_fd, POLLIN, p->limit_ms + 10000, err)) != 0)
 		return rc;
 	return read(p->status_fd, &byte, 1) == 1

@@ -49,6 +49,7 @@ struct rt_process {
 	void *ctx;
 	char *dir;
 	uint64_t container_hash; /* of its ID; the process may outlive the container's struct */
+	uint64_t pause_ms;       /* when the pause that it waits for began, or 0 */
 	struct sw_child exec_command; /* the OCI runtime, running as our child */
 	int listen_fd;                /* listens on console.sock */
 	int connection_fd;            /* the OCI runtime's connection to console.sock */
@@ -512,13 +513,14 @@ static void free_unstarted_process(struct rt_process *p)
 	free(p);
 }
 
-bool rt_process_is_starting_in(const struct rt_container *c)
+bool rt_process_is_entering(const struct rt_container *c)
 {
 	sw_list_each (l, &c->rt->processes) {
 		const struct rt_process *p = sw_list_entry(l, struct rt_process, link);
 		sw_autofree char *pid_path = NULL;
 
-		if (p->container_hash != sw_hash_str(c->record.id))
+		if (p->container_hash != sw_hash_str(c->record.id) ||
+		    (c->pause_lock != NULL && p->pause_ms == c->thawed_at_ms))
 			continue;
 		pid_path = path_in_process_dir(p, "pid");
 		if (!sw_path_exists(pid_path))
@@ -545,6 +547,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 			       PROCESSES_MAX);
 	p = process_new(rt, ops, ctx);
 	p->container_hash = sw_hash_str(c->record.id);
+	p->pause_ms = c->pause_lock != NULL ? c->thawed_at_ms : 0;
 	rc = sw_mkdir_p(p->dir, 0700, err);
 	if (rc == 0)
 		rc = write_process_json(p, c, spec, err);

@@ -63,8 +63,8 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
  */
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms);
 
-/** Whether the OCI runtime has yet to start some process in the container. */
-bool rt_process_is_starting_in(const struct rt_container *c);
+/** Whether some process is on its way into the container, and does not wait for the present pause. */
+bool rt_process_is_entering(const struct rt_container *c);
 
 /** Like rt_exec, with the command, environment, user and directory of `spec`. */
 int rt_exec_process(struct rt_container *c, const struct rt_process_spec *spec, uint64_t timeout_ms,

@@ -28,7 +28,8 @@ ask node update --availability active n3 >/dev/null
 check "n3 has a standby" within 30 test -s "$mirror/state"
 
 echo "== commands during pauses"
-exec_often() { for _ in $(seq 40); do in_db true || return; done; }
+# It takes this many for a pause to begin just as one of them is starting.
+exec_often() { on_node n1 sh -c 'seq 1000 | xargs -P 30 -I N "$0" --run-dir "$1" exec shop_db true' "$(<"$run_dir/bin")/swarmctl" "$run_dir/n1/run"; }
 check "none finds the container frozen" exec_often
 echo secret >password
 check "a target is created" laptop backup-target create far "$work_dir/repository" --password-file password
