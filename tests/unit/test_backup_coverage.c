@@ -20,7 +20,7 @@
 	"} } } "
 #define BACKUP(source, cron)                                                                      \
 	"volume_policies { source: \"" source "\" backup { target: \"far\" cron: \"" cron "\" } " \
-											  "} "
+	"} "
 #define STANDBY(source) "volume_policies { source: \"" source "\" standby_every_ms: 60000 } "
 
 static struct world *w;
@@ -268,6 +268,28 @@ static void damage_outlasts_runs_that_do_not_check_everything(void **state)
 	assert_string_equal(alerts(), "");
 }
 
+/* Returns the minutes until the next attempt, after a run that failed an hour after it was due. */
+static int64_t retry_minutes_after(const char *error)
+{
+	sw_automsg Pb__VolumeGroup *g =
+		msg_text_read(&pb__volume_group__descriptor,
+			      "id: 5 members { name: \"a\" } backup { is_scheduled: true due_ms: "
+			      "60000 next_ms: 86400000 }");
+	struct store_tx *tx = store_tx_new(w->store, 61 * 60000);
+
+	volumes_end_backup(tx, g, error);
+	store_tx_free(tx);
+	return g->backup->next_ms / 60000 - 61;
+}
+
+static void a_backup_whose_pause_is_too_long_backs_off(void **state)
+{
+	(void)state;
+	assert_int_equal(retry_minutes_after("the tasks could not be frozen within x-max-pause"),
+			 60);
+	assert_int_equal(retry_minutes_after("restic unlock failed"), 10);
+}
+
 static void a_restore_knows_its_scope_before_there_is_a_group(void **state)
 {
 	sw_automsg Pb__VolumeBackupsReply *reply = msg_new(&pb__volume_backups_reply__descriptor);
@@ -339,6 +361,7 @@ int main(void)
 		TEST(a_second_x_backup_is_never_ignored),
 		TEST(a_deploy_says_which_backups_and_standbys_it_ends),
 		TEST(damage_outlasts_runs_that_do_not_check_everything),
+		TEST(a_backup_whose_pause_is_too_long_backs_off),
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),
 		TEST(a_new_origin_lasts_even_if_it_began_in_an_old_format),
 	};
