@@ -182,7 +182,7 @@ char *member_aside_prefix(const char *name)
 	char plain[81];
 	size_t n = 0;
 
-	/* "shop:./a b" becomes "shop_a_b". */
+	/* Each run of other characters becomes one underscore. */
 	for (const char *p = shown; *p != 0 && n < sizeof plain - 1; p++)
 		if (strchr(ALPHANUMERICS "-", *p) != NULL)
 			plain[n++] = *p;

@@ -67,7 +67,7 @@ void restore_scope_describe(const struct store *s, const char *member,
 		msg_add_str(&reply->members, &reply->n_members, g->members[i]->name);
 		add_owners_of(draft, g->members[i]->name, &owners);
 	}
-	for (size_t i = n_own; g != NULL && i < sw_strv_len(owners); i++)
+	for (size_t i = n_own; g != NULL && owners != NULL && owners[i] != NULL; i++)
 		msg_add_str(&reply->others, &reply->n_others, owners[i]);
 	store_tx_free(draft);
 }
