@@ -259,6 +259,8 @@ static int confirm_and_follow(struct cli *cli, enum cli_method method, ProtobufC
 		}
 		if (*reply->question == 0)
 			return volume_follow_operation(cli, reply, err);
+		for (size_t i = 0; i < reply->n_warnings; i++)
+			cli_warn("%s", reply->warnings[i]);
 		if (!volume_ask(cli, reply->question))
 			rc = sw_fail(err, SW_ECANCELED, "nothing was %s (--yes skips the question)",
 				     participle);

@@ -480,6 +480,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 		rc = ctl_put_project(c, tx, spec, r->project, err);
 	if (rc == 0)
 		rc = ctl_check_volume_policies(c, spec, err) ?: check_grants(&d, err);
+	if (rc == 0)
+		rc = ctl_review_volume_policies(tx, spec, d.stack_id, reply, err);
 	if (rc != 0)
 		return rc;
 	redeploy_order_updates(c, tx, spec, is_rollback, reply);

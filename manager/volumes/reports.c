@@ -4,6 +4,7 @@
 #include "manager/sched/copies.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/row.h"
+#include "proto/backup_rules.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
 
@@ -33,6 +34,23 @@ static void record_kept(struct store_tx *tx, const Pb__VolumeGroup *g, const Pb_
 	}
 }
 
+/* Damage belongs to the target, so that no other group's run, and no other manager's, can hide it. */
+static void record_check(struct store_tx *tx, const char *target_name,
+			 const Pb__GroupBackup *outcome)
+{
+	const Pb__BackupTarget *target = (const Pb__BackupTarget *)store_find_by_name(
+		store_tx_get_store(tx), PB__KIND__KIND_BACKUP_TARGET, target_name);
+	const char *damage = target != NULL ? backup_damage_after(target->damage, outcome) : NULL;
+	Pb__BackupTarget *edited;
+
+	if (target == NULL || sw_streq(damage, target->damage))
+		return;
+	edited = store_tx_edit(tx, PB__KIND__KIND_BACKUP_TARGET, target->id);
+	if (*edited->damage == 0)
+		edited->damage_ms = store_tx_now(tx);
+	set_text(&edited->damage, damage);
+}
+
 static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 {
 	Pb__GroupBackup *b = g->backup;
@@ -47,7 +65,33 @@ static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__Vol
 		set_text(&b->snapshot, r->backup->snapshot);
 		set_text(&b->warning, r->backup->warning);
 	}
+	if (r->backup->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
+		msg_set_str(&b->warning, "");
+	record_check(tx, b->target, r->backup);
 	volumes_end_backup(tx, g, error);
+}
+
+/*
+ * With a record, a container that mounts such a volume runs where it is. Each is recorded only along
+ * with the news, or a repeated report would bring back the record of a removed one.
+ */
+static void record_set_aside(struct store_tx *tx, const Pb__VolumeGroup *g,
+			     const Pb__VolumeReport *r)
+{
+	const Pb__GroupMirror *m = group_find_mirror(g, r->node_id);
+	sw_autofree char *damage = sw_shorten(r->damage, TEXT_MAX_BYTES);
+
+	if (m == NULL || sw_streq(damage, m->damage))
+		return;
+	for (size_t i = 0; i < r->n_set_aside && i < g->n_members; i++)
+		for (size_t k = 0; k < g->n_members; k++) {
+			sw_autofree char *prefix = member_aside_prefix(g->members[k]->name);
+			const char *name = r->set_aside[i];
+
+			if (sw_skip_prefix(name, prefix) != NULL && member_name_is_valid(name) &&
+			    copies_next(tx, name, &(struct copy_iter){0}) == NULL)
+				copies_record_unused(tx, name, r->node_id);
+		}
 }
 
 static void record_primary(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
@@ -120,6 +164,7 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 			record_primary(g, r);
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 			record_step(g, r);
+		record_set_aside(tx, g, r);
 		if ((m = group_find_mirror(g, r->node_id)) != NULL)
 			record_mirror(g, m, r, store_tx_now(tx));
 	}

@@ -7,6 +7,7 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/store/access.h"
+#include "manager/volumes/left_out.h"
 #include "manager/volumes/members.h"
 #include "proto/service_state.h"
 
@@ -239,7 +240,6 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 {
 	const struct store *s = store_tx_get_store(tx);
 	const char *primary = row_node_name(s, g->primary_id), *name = row_node_name(s, m->node_id);
-	sw_auto(gathering) struct gathering x = {0};
 	struct sw_buf b = SW_BUF_INIT(65536);
 	char instant[32];
 
@@ -255,11 +255,6 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 		if (group_mirror_lacks(m, g->members[i]->name))
 			sw_buf_addf(&b, "%s was added after that, and may start empty.\n", member);
 	}
-	members_gather_group(tx, g, &x);
-	if (x.other_data != NULL)
-		sw_buf_addf(&b, "%s will start without its %s %s, which has no standby.\n",
-			    x.other_data->last_user, tie_noun(x.other_data->name),
-			    x.other_data->name);
 	sw_buf_addf(&b, "If %s still has the data, it is kept there as another volume. Promote %s?",
 		    primary, name);
 	return sw_buf_take(&b);
@@ -289,8 +284,13 @@ int volumes_promote(struct store_tx *tx, const struct sched *sched,
 	}
 	reply->node_id = m != NULL ? m->node_id : g->newer->node_id;
 	if (r->confirmed_node_id != reply->node_id) {
+		sw_autofree char *left_out = left_out_of_group(tx, g);
+
 		reply->question =
 			m != NULL ? ask_about_promotion(tx, g, m) : ask_about_newer_data(s, g);
+		if (left_out != NULL)
+			msg_add(&reply->warnings, &reply->n_warnings,
+				sw_asprintf("the tasks will start without %s", left_out));
 		return 0;
 	}
 	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_PROMOTING, reply->node_id, reply);
@@ -366,6 +366,10 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 		row_add_event(tx, g, "backup", "snapshot %.8s is in %s", b->snapshot, b->target);
 		return;
 	}
+	/* Each such attempt freezes the tasks for nothing, so the delay doubles. */
+	if (strstr(error, "x-max-pause") != NULL && b->due_ms != 0 &&
+	    store_tx_now(tx) - b->due_ms > BACKUP_RETRY_MS)
+		retry_ms = 2 * store_tx_now(tx) - b->due_ms;
 	if (b->is_scheduled && retry_ms < b->next_ms)
 		b->next_ms = retry_ms;
 	row_add_event(tx, g, "backup_failed", "%s", error);
@@ -399,6 +403,7 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 {
 	sw_automsg Pb__VolumeGroup *g = NULL;
 	const Pb__BackupTarget *target = NULL;
+	sw_autofree char *left_out = NULL;
 	int rc = volumes_find_target(tx, r->volume, r->target, &target, err)
 			 ?: load_group(tx, r->volume, &g, err);
 
@@ -411,6 +416,9 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 	row_save(tx, g);
 	reply->group_id = g->id;
 	reply->operation_id = g->backup->run;
+	if ((left_out = left_out_of_group(tx, g)) != NULL)
+		msg_add(&reply->warnings, &reply->n_warnings,
+			sw_asprintf("the backup leaves out %s: " LEFT_OUT_ADVICE, left_out));
 	return 0;
 }
 
@@ -430,6 +438,24 @@ static uint64_t find_former_home(const struct store *s, const char *name, uint64
 				return g->primary_id;
 	}
 	return default_id;
+}
+
+/* The group may have grown since the operator was told what the restore replaces. */
+static int check_members_are_agreed(const Pb__VolumeRestoreRequest *r, const Pb__VolumeGroup *g,
+				    struct sw_error *err)
+{
+	for (size_t i = 0; r->n_agreed_members > 0 && g->n_members > 1 && i < g->n_members; i++) {
+		sw_autofree char *name = member_display_name(g->members[i]->name);
+		bool is_agreed = false;
+
+		for (size_t k = 0; k < r->n_agreed_members; k++)
+			is_agreed |= sw_streq(r->agreed_members[k], g->members[i]->name);
+		if (!is_agreed)
+			return sw_fail(err, SW_EPRECOND,
+				       "the restore would now replace %.200s too: run it again",
+				       name);
+	}
+	return 0;
 }
 
 static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
@@ -472,6 +498,8 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 		     ?: load_group_to_restore(tx, r, runner->id, &g, err);
 	if (g == NULL || (rc = volumes_check_is_steady(s, g, err)
 				       ?: volumes_check_tasks_can_stop(tx, g, err)) != 0)
+		return rc;
+	if ((rc = check_members_are_agreed(r, g, err)) != 0)
 		return rc;
 	if ((*r->node != 0 ||
 	     pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, &target_id, NULL) != 0) &&

@@ -134,5 +134,7 @@ for type in xfs btrfs; do
 	check "there is a standby again" within 60 standby_is_fresh
 done
 check "no task is frozen for long" within 5 nothing_is_frozen
+write_project
+check "a deploy that ends the standby says so" output_matches "this ends the standby of shop_data" laptop up -d
 
 finish_test
