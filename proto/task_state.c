@@ -45,3 +45,18 @@ char *task_short_name(const Pb__Task *t, const Pb__Service *s)
 	return t->slot != 0 ? sw_asprintf("%s.%u", service_name, t->slot)
 			    : sw_asprintf("%s.%s", service_name, sw_id_format(t->node_id).text);
 }
+
+bool task_is_left_unhealthy(const Pb__Task *t)
+{
+	return t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_has_ended(t) &&
+	       sw_skip_prefix(t->message, TASK_LEFT_RUNNING) != NULL;
+}
+
+bool task_awaits_health(const Pb__Task *t)
+{
+	if (t->health != PB__TASK_HEALTH__HEALTH_STARTING || task_has_ended(t))
+		return task_is_left_unhealthy(t);
+	/* The health is STARTING between an exit and the restart, too. */
+	return sw_skip_prefix(t->message, TASK_AWAITS_PROBE) != NULL ||
+	       sw_skip_prefix(t->message, TASK_PROBE_FAILED) != NULL;
+}

@@ -15,6 +15,13 @@
 
 /** How the message of a task begins if a hook has failed its start. */
 #define TASK_POST_START_FAILED "post_start hook "
+/*
+ * How a task's message begins while its container runs, and has yet to pass its health check.
+ * Managers recognize such tasks by these texts, whichever release the agent has.
+ */
+#define TASK_AWAITS_PROBE "waiting for its health check"
+#define TASK_PROBE_FAILED "health check failed"
+#define TASK_LEFT_RUNNING "left running until it passes its health check"
 /** The part of a pending task's message about nodes that lack an `allow =` line. */
 #define TASK_LACKS_GRANT "privileges not allowed by agent.conf"
 
@@ -54,6 +61,14 @@ static inline bool task_has_ended(const Pb__Task *t)
  */
 #define TASK_REBOOT_MESSAGE "node rebooted"
 bool task_was_ended_by_reboot(const Pb__Task *t);
+
+/**
+ * Whether the container has used up its health check's retries without ever passing it, and runs
+ * on because of Compose's rules.
+ */
+bool task_is_left_unhealthy(const Pb__Task *t);
+/** Whether the container runs, and has not passed its health check since it last started. */
+bool task_awaits_health(const Pb__Task *t);
 
 /**
  * Returns the time at which a running task last started. The time of a restart is not stored, so

@@ -25,6 +25,16 @@ struct health health_resume(uint64_t now_ms, uint64_t delay_ms)
 	return (struct health){.state = HEALTH_HEALTHY, .next_probe_ms = now_ms + delay_ms};
 }
 
+bool health_expire(struct health *h, const struct rt_health_config *check, uint64_t now_ms)
+{
+	if (h->state != HEALTH_STARTING ||
+	    now_ms < h->ignore_failures_until_ms + (check->retries - 1) * check->interval_ms)
+		return false;
+	h->state = HEALTH_UNHEALTHY;
+	h->failing_streak = check->retries;
+	return true;
+}
+
 bool health_record_probe(struct health *h, const struct rt_health_config *check, bool success,
 			 uint64_t probe_started_ms, uint64_t now_ms)
 {
@@ -44,7 +54,6 @@ bool health_record_probe(struct health *h, const struct rt_health_config *check,
 		if (h->failing_streak >= check->retries)
 			h->state = HEALTH_UNHEALTHY;
 	}
-	h->next_probe_ms =
-		h->state == HEALTH_UNHEALTHY ? UINT64_MAX : now_ms + probe_interval_ms(h, check);
+	h->next_probe_ms = now_ms + probe_interval_ms(h, check);
 	return should_count_probe;
 }

@@ -1,8 +1,10 @@
 /**
  * Derives a container's health from the results and timing of its probes. This module does no I/O.
  *
- *	STARTING --success--> HEALTHY --`retries` failures in a row--> UNHEALTHY (final)
+ *	STARTING --success--> HEALTHY --`retries` failures in a row--> UNHEALTHY
  *	    '---------- `retries` failures after the start period ---------^
+ *
+ * An UNHEALTHY container that is left running is probed on, and a success makes it HEALTHY.
  *
  * The health check's settings include `retries`, a start period, and two intervals between probes:
  * the start interval and the normal interval.
@@ -25,8 +27,8 @@ enum health_state { HEALTH_STARTING, HEALTH_HEALTHY, HEALTH_UNHEALTHY };
 
 struct health {
 	enum health_state state;
-	uint32_t failing_streak; /* consecutive counted failures */
-	uint64_t next_probe_ms;  /* time of the next probe, or UINT64_MAX if there is none */
+	uint32_t failing_streak;           /* consecutive counted failures */
+	uint64_t next_probe_ms;            /* time of the next probe */
 	uint64_t ignore_failures_until_ms; /* applies only in HEALTH_STARTING */
 };
 
@@ -38,6 +40,11 @@ struct health health_begin(const struct rt_health_config *check, uint64_t contai
  * due after `delay_ms`.
  */
 struct health health_resume(uint64_t now_ms, uint64_t delay_ms);
+/**
+ * For a result of health_begin: marks the container as unhealthy if it is old enough to have used
+ * up its retries, which an earlier agent has counted. Returns true if so.
+ */
+bool health_expire(struct health *h, const struct rt_health_config *check, uint64_t now_ms);
 /**
  * Records the result of a probe. Returns false only if the probe failed and the failure was
  * ignored.

@@ -37,8 +37,7 @@ static void arm_probe_timer(struct probes *p)
 static void schedule_probe(struct probes *p, struct task *t)
 {
 	t->probe_at_ms = t->health.next_probe_ms;
-	if (t->probe_at_ms != UINT64_MAX)
-		ordered_map_set(&p->schedule, ordered_map_pair_key(t->probe_at_ms, t->id), t);
+	ordered_map_set(&p->schedule, ordered_map_pair_key(t->probe_at_ms, t->id), t);
 }
 
 /* Turns a failed probe's output into one line for display. */
@@ -91,15 +90,11 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 							 t->probe_at_ms, sw_mono_ms());
 	bool is_first_counted_failure =
 		!success && counts_toward_retries && t->health.failing_streak == 1;
+	/* A deploy may have changed the rules of a container that was left running. */
+	bool must_stop = t->health.state == HEALTH_UNHEALTHY && !task_survives_failed_check(t);
 	sw_autofree char *failure_text = success ? sw_strdup("") : format_failure(t, r);
 
 	log_result(t, r);
-	/*
-	 * A standalone container (from `docker run`) keeps running when it is unhealthy. Keep
-	 * probing it, because it may recover.
-	 */
-	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
-		t->health.next_probe_ms = sw_mono_ms() + t->health_check->interval_ms;
 	/*
 	 * Report to the managers when the health state changes, and when probes start or stop
 	 * failing. Also report the first failure that counts toward the retry limit (failures
@@ -107,7 +102,7 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	 */
 	t->probe_failing = !success;
 	if (t->health.state != previous_state || t->probe_failing != was_failing ||
-	    is_first_counted_failure)
+	    is_first_counted_failure || must_stop)
 		task_report_health(t, failure_text);
 }
 

@@ -3,8 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
-
-const char health_wait_message[] = "waiting for its health check";
+#include "proto/task_state.h"
 
 /*
  * Starts the probes. Until one succeeds, the managers see a new task as STARTING. If the task was
@@ -22,7 +21,7 @@ static void begin_health_checks(struct task *t)
 	 */
 	t->status.restarting &= !task_is_standalone(t);
 	report_state(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
-		     health_wait_message);
+		     TASK_AWAITS_PROBE);
 }
 
 void task_finish_start(struct task *t)
@@ -67,6 +66,12 @@ static void stop_unhealthy_container(struct task *t, const char *probe_output)
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
+bool task_survives_failed_check(const struct task *t)
+{
+	return task_is_standalone(t) ||
+	       (task_has_compose_label(t) && t->status.health != PB__TASK_HEALTH__HEALTH_HEALTHY);
+}
+
 void task_report_health(struct task *t, const char *probe_output)
 {
 	sw_autofree char *message = NULL;
@@ -75,12 +80,15 @@ void task_report_health(struct task *t, const char *probe_output)
 	case HEALTH_UNHEALTHY:
 		if (t->status.health != PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 			task_emit_event(t, TASK_EVENT_UNHEALTHY);
-		if (!task_is_standalone(t)) {
+		if (!task_survives_failed_check(t)) {
 			stop_unhealthy_container(t, probe_output);
 			return;
 		}
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-		report_state(t, t->status.state, "unhealthy");
+		message = task_is_standalone(t)
+				  ? sw_strdup("unhealthy")
+				  : sw_asprintf(TASK_LEFT_RUNNING ": %s", probe_output);
+		report_state(t, t->status.state, message);
 		return;
 	case HEALTH_HEALTHY:
 		if (t->health.failing_streak == 0) {
@@ -91,10 +99,10 @@ void task_report_health(struct task *t, const char *probe_output)
 	case HEALTH_STARTING:
 		break;
 	}
-	message = t->health.failing_streak == 0
-			  ? sw_asprintf("health check failed: %s", probe_output)
-			  : sw_asprintf("health check failed (%u of %u): %s",
-					t->health.failing_streak, t->health_check->retries,
-					probe_output);
+	message =
+		t->health.failing_streak == 0
+			? sw_asprintf(TASK_PROBE_FAILED ": %s", probe_output)
+			: sw_asprintf(TASK_PROBE_FAILED " (%u of %u): %s", t->health.failing_streak,
+				      t->health_check->retries, probe_output);
 	report_state(t, t->status.state, message);
 }

@@ -45,13 +45,17 @@ static const Pb__RestartPolicy *policy_of(const struct task *t)
 	return t->revision->task->restart != NULL ? t->revision->task->restart : &default_policy;
 }
 
-bool task_follows_compose(const struct task *t)
+bool task_has_compose_label(const struct task *t)
 {
 	const Pb__TaskAssignment *a = t->assignment;
 
-	return a->task->job_run == 0 &&
-	       sw_streq(msg_kv_get(a->service_labels, a->n_service_labels, RULES_LABEL) ?: "",
+	return sw_streq(msg_kv_get(a->service_labels, a->n_service_labels, RULES_LABEL) ?: "",
 			RULES_COMPOSE);
+}
+
+bool task_follows_compose(const struct task *t)
+{
+	return t->assignment->task->job_run == 0 && task_has_compose_label(t);
 }
 
 static bool policy_allows_restart(const struct task *t, const struct rt_exit *e)

@@ -1,8 +1,23 @@
 /* Restores a task from its record and its container, after the agent has restarted. */
 #include "agent/task/hooks.h"
 #include "agent/task/task.h"
+#include "base/clock.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
+
+/*
+ * An unhealthy container that was left running may be serving connections. It would lose them for
+ * several intervals if its retries were counted anew.
+ */
+static void stay_unhealthy_if_overdue(struct task *t)
+{
+	if (task_is_standalone(t) || !task_survives_failed_check(t) ||
+	    !health_expire(&t->health, t->health_check, sw_mono_ms()))
+		return;
+	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+	msg_set_str(&t->status.message, TASK_LEFT_RUNNING);
+}
 
 /* Takes over a container that was running. If it has since exited, task_on_exit will be called. */
 static void take_over_running_container(struct task *t, struct rt_container *c,
@@ -22,7 +37,7 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 					   : PB__TASK_HEALTH__HEALTH_STARTING;
 	if (!record->healthy) {
 		t->status.state = PB__TASK_STATE__TASK_STARTING;
-		msg_set_str(&t->status.message, health_wait_message);
+		msg_set_str(&t->status.message, TASK_AWAITS_PROBE);
 	}
 	if (record->health_error[0] != 0) {
 		t->health_error = sw_strdup(record->health_error);
@@ -32,6 +47,7 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {
 		probes_start_for_task(tasks_get_probes(t->tasks), t, record->healthy);
+		stay_unhealthy_if_overdue(t);
 	}
 }
 

@@ -12,8 +12,8 @@
  * Each start takes it through JOINING_NETWORKS again (standalone.c).
  *
  * A task with a health check is reported to the managers as STARTING until a probe (one run of the
- * check) succeeds, even though the container is running. An unhealthy container is stopped, and
- * counts as failed regardless of its exit status.
+ * check) succeeds, even though the container is running. A container that is stopped for being
+ * unhealthy (readiness.c) counts as failed regardless of its exit status.
  *
  * task_advance compares the task's desired state with its current step, and begins the next step.
  * Each callback records its result and calls task_advance again. A failure ends the task, which is

@@ -127,12 +127,17 @@ void fail_task(struct task *t, const struct sw_error *err);
 void report_state(struct task *t, Pb__TaskState state, const char *message);
 /** Reports the started task as running, or begins its health checks. */
 void task_finish_start(struct task *t);
+/** Whether the task's service, which may be a job, was deployed by Compose's rules. */
+bool task_has_compose_label(const struct task *t);
 /** Whether exit code 0 means that the task is done, unless it was made to exit (`up`). */
 bool task_follows_compose(const struct task *t);
 /** Whether the container has the privilege to change its routes, as a VPN does. */
 bool task_can_reroute(const struct task *t);
-/** The status message of a task that has yet to pass its health check. */
-extern const char health_wait_message[];
+/**
+ * Whether the container runs on when it turns unhealthy. Under Compose's rules it does until it has
+ * been healthy, because it may be in the middle of an import that it would not resume.
+ */
+bool task_survives_failed_check(const struct task *t);
 /**
  * Called every STALL_CHECK_INTERVAL_MS. If the task is stuck in one step, reports what it is
  * waiting for. Returns true if an earlier attempt to remove the task's container failed, or if the

@@ -12,6 +12,7 @@
  * - A task does not start while another task in its slot (replica number) is being stopped.
  * - A new task does not start while another service's task is about to leave their volume.
  * - A program that keeps crashing gets fresh files from its second restart on, and no sooner.
+ * - Under Compose's rules, a program that has not been healthy is stopped only on request.
  * - A host shutdown starts nothing, ends in time, and leaves no program running.
  * - A program that went down with its host is never reported as failed or complete.
  *
@@ -22,6 +23,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/compose_rules.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/sim/sim_host.h"
@@ -181,6 +183,24 @@ static void host_on_task_stop(void *arg, uint64_t task_id)
 		t->went_down_with_host = true;
 }
 
+static bool follows_compose(const struct managed_task *t)
+{
+	return t->slot >= N_SLOTS / 2;
+}
+
+static void host_on_stop_before_healthy(void *arg, uint64_t task_id)
+{
+	struct world *w = arg;
+	const struct managed_task *t = ordered_map_get(&w->tasks, ordered_map_id_key(task_id));
+	const Pb__TaskRecord *record =
+		ordered_map_get(&w->host.records, ordered_map_id_key(task_id));
+
+	/* The next agent finishes the stops of a shutdown. */
+	if (t != NULL && follows_compose(t) && !was_told_to_stop(t) && w->shutdown_since_ms == 0 &&
+	    (record == NULL || !record->interrupted))
+		record_failure(w, "a program was stopped before it had been healthy", task_id);
+}
+
 /* ---- the agent ---- */
 
 static void start_agent(struct world *w)
@@ -245,9 +265,9 @@ static void step_shutdown(struct world *w)
 
 static const char *random_image(struct world *w)
 {
-	static const char *const images[] = {GOOD_IMAGE,        IMAGE_WITH_HEALTH_CHECK,
-					     IMAGE_CRASHING,    IMAGE_ONE_SHOT,
-					     IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
+	static const char *const images[] = {
+		GOOD_IMAGE,        IMAGE_WITH_HEALTH_CHECK, IMAGE_CRASHING, IMAGE_ONE_SHOT,
+		IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY,         IMAGE_IMPORTING};
 
 	/* The calm phase uses only the first two images, whose programs keep running. */
 	return images[sw_rand_below(&w->sim.rand, w->host.faults_disabled ? 2 : SW_COUNT(images))];
@@ -309,6 +329,8 @@ static void add_assignment(Pb__Assignments *m, const struct managed_task *t)
 	a->task->revision_id = sw_hash_str(t->image) + volume_of(t);
 	a->task->desired = t->desired;
 	a->task->state = t->highest_state;
+	if (follows_compose(t))
+		msg_kv_set(&a->service_labels, &a->n_service_labels, RULES_LABEL, RULES_COMPOSE);
 	msg_add(&m->tasks, &m->n_tasks, a);
 	pb__revision__init(r);
 	r->id = a->task->revision_id;
@@ -474,6 +496,7 @@ static bool run_seed(void *arg, uint64_t seed)
 					    .on_create = host_on_task_create,
 					    .on_start = host_on_task_start,
 					    .on_stop = host_on_task_stop,
+					    .on_stop_before_healthy = host_on_stop_before_healthy,
 					    .on_violation = record_failure};
 	struct world *w = sw_new(struct world);
 	bool passed;

@@ -56,6 +56,7 @@ struct rt_container {
 	/* when the program starts accepting connections and passing its health check */
 	uint64_t healthy_at_ms;
 	bool last_health_check_failed;
+	bool has_passed_health_check; /* since the program started */
 	struct rt_data data;
 	struct rt_container *anchor; /* the container whose network it shares, or NULL */
 	bool has_sidecars;
@@ -366,6 +367,9 @@ static void start_program(struct rt_container *c)
 			   : sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK)
 				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
 				   : 0;
+	if (sw_streq(c->image, IMAGE_IMPORTING))
+		c->healthy_at_ms = h->sim->now_ms + random_delay(h, MAX_IMPORT_MS);
+	c->has_passed_health_check = false;
 	if (has_lost_anchor(c)) {
 		end_program(c, EXIT_SIGKILL);
 		return;
@@ -561,6 +565,9 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 					     c->task_id);
 	if (h->ops->on_stop != NULL && !c->last_health_check_failed)
 		h->ops->on_stop(h->arg, c->task_id);
+	if (h->ops->on_stop_before_healthy != NULL && rt_health_config_of(c) != NULL &&
+	    !c->has_passed_health_check)
+		h->ops->on_stop_before_healthy(h->arg, c->task_id);
 	c->healthy_at_ms = UINT64_MAX; /* the program accepts no more connections */
 	schedule_exit(c, random_delay(c->host, MAX_STOP_MS),
 		      c->task_id % 2 == 0 ? 0 : EXIT_SIGTERM);
@@ -676,9 +683,9 @@ const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 		.retries = 2,
 	};
 
-	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &slow_check
-	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick_check
-							   : NULL;
+	if (sw_streq(c->image, IMAGE_UNHEALTHY) || sw_streq(c->image, IMAGE_IMPORTING))
+		return &quick_check;
+	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &slow_check : NULL;
 }
 
 struct rt_exec {
@@ -698,6 +705,7 @@ static void exec_on_due(void *arg, bool should_run)
 	r.code = should_fail(e->container->host, 20) ||
 		 e->container->host->sim->now_ms < e->container->healthy_at_ms;
 	e->container->last_health_check_failed = r.code != 0;
+	e->container->has_passed_health_check |= r.code == 0;
 	e->done(&r, e->ctx);
 }
 

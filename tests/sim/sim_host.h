@@ -19,9 +19,12 @@
 #define IMAGE_ONE_SHOT          "once"    /* exits successfully after a while */
 #define IMAGE_UNSTARTABLE       "bad"     /* can't be started */
 #define IMAGE_UNHEALTHY         "sick"    /* the health check never succeeds */
+#define IMAGE_IMPORTING         "import"  /* the health check may use up its retries first */
 
 /** The longest time that an IMAGE_WITH_HEALTH_CHECK container takes to become healthy. */
 enum { MAX_WARM_UP_MS = 3000 };
+/** The same for IMAGE_IMPORTING. */
+enum { MAX_IMPORT_MS = 15000 };
 
 /** Callbacks for the agent's actions. All except `on_status` and `on_violation` may be NULL. */
 struct host_ops {
@@ -32,6 +35,8 @@ struct host_ops {
 	void (*on_start)(void *arg, uint64_t task_id);
 	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task_id);
+	/** Called when the agent stops a program that has not passed its check since it started. */
+	void (*on_stop_before_healthy)(void *arg, uint64_t task_id);
 	/** Called when the agent applies a network view (the desired state of one network). */
 	void (*on_network_view)(void *arg, const Pb__NetworkView *v);
 	void (*on_forget_network)(void *arg, uint64_t network_id);

@@ -66,7 +66,7 @@ static uint64_t ms_until_unhealthy(const struct rt_health_config *config, uint64
 		now_ms = h.next_probe_ms;
 		health_record_probe(&h, config, false, now_ms, now_ms);
 	}
-	assert_int_equal(h.next_probe_ms, UINT64_MAX);
+	assert_int_equal(h.next_probe_ms, now_ms + config->interval_ms);
 	return now_ms - start_ms;
 }
 
