@@ -264,7 +264,10 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 		if (problem_task != NULL && problem_task->running_ms != 0 &&
 		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
 			t = problem_task;
-		if (t == NULL || t->running_ms == 0)
+		/* Its log shows whether it is still at work, or its check is wrong. */
+		if (problem_task != NULL && task_is_left_unhealthy(problem_task))
+			t = problem_task;
+		else if (t == NULL || t->running_ms == 0)
 			continue;
 		id = sw_id_format(t->id);
 		req.ref = id.text;

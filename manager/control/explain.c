@@ -138,9 +138,9 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 		return sw_skip_prefix(t->message, "waiting for service ") != NULL
 			       ? "the services that it depends on"
 			       : "its restart delay to elapse, or for the previous task to stop";
-	if (t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
+	if (t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_is_left_unhealthy(t))
 		return "a replacement, because it is unhealthy";
-	if (t->health == PB__TASK_HEALTH__HEALTH_STARTING)
+	if (t->health == PB__TASK_HEALTH__HEALTH_STARTING || task_is_left_unhealthy(t))
 		return "its first successful health check";
 	if (t->state < PB__TASK_STATE__TASK_RUNNING)
 		return "its node's agent";

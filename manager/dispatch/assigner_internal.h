@@ -63,7 +63,9 @@ struct assigner {
 	struct ordered_map members;
 	/* (network, service): services with a virtual IP or a published port */
 	struct ordered_map services;
-	struct ordered_map member_counts;    /* (network, node) -> number of members on that node */
+	struct ordered_map member_counts; /* (network, node) -> number of members on that node */
+	struct ordered_map
+		unhealthy_tasks; /* a set of (service, task); see task_is_left_unhealthy */
 	struct ordered_map certificate_uses; /* (certificate, 0) -> number of rules that need it */
 	struct ordered_map nodes_by_address; /* (hash of the address, node) */
 	struct ordered_map packed_items[ALL_ITEMS + 1]; /* (network, item) -> see view_cache.c */
@@ -97,6 +99,8 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 void views_on_site_changed(struct assigner *a, uint64_t id, const Pb__HttpSite *old,
 			   const Pb__HttpSite *updated);
 bool task_is_starting(const Pb__Task *t);
+/** Whether the task is up, or is left unhealthy while no task of its service is up. */
+bool task_gets_connections(const struct store *store, const Pb__Task *t);
 /** These two accept NULL. */
 const char *node_address(const Pb__Node *n);
 bool node_is_down(const Pb__Node *n);

@@ -99,7 +99,7 @@ static void add_endpoint(const struct store *store, Pb__NetworkView *view, const
 	e->node_address = parse_ipv4(node_address(store_node(store, t->node_id)));
 	e->slot = t->slot;
 	e->draining = t->desired > PB__TASK_STATE__TASK_RUNNING;
-	e->ready = t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting && !e->draining;
+	e->ready = task_gets_connections(store, t);
 	e->starting = view->network_id != INGRESS && task_is_starting(t);
 	msg_set_str(&e->service, svc != NULL ? svc->spec->name : "");
 	for (size_t i = 0; attachment != NULL && i < attachment->n_aliases; i++)

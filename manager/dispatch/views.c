@@ -83,9 +83,50 @@ static void mark_endpoint_dirty(struct assigner *a, uint64_t network_id, const P
 
 bool task_is_starting(const Pb__Task *t)
 {
-	return t->health == PB__TASK_HEALTH__HEALTH_STARTING &&
+	return (t->health == PB__TASK_HEALTH__HEALTH_STARTING || task_is_left_unhealthy(t)) &&
 	       t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 	       (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting);
+}
+
+static bool is_serving(const Pb__Task *t)
+{
+	return t != NULL && t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
+	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
+}
+
+bool task_gets_connections(const struct store *store, const Pb__Task *t)
+{
+	struct store_iter it = {0};
+
+	if (!task_is_left_unhealthy(t) || t->desired > PB__TASK_STATE__TASK_RUNNING)
+		return is_serving(t);
+	for (const Pb__Task *other;
+	     (other = store_next_service_task(store, t->service_id, &it)) != NULL;)
+		if (is_serving(other))
+			return false;
+	return true;
+}
+
+/* The endpoints of a service's unhealthy tasks depend on its other tasks. */
+static void track_unhealthy_tasks(struct assigner *a, const Pb__Task *old, const Pb__Task *updated)
+{
+	uint64_t service_id = (updated ?: old)->service_id;
+	struct ordered_map_key key = ordered_map_pair_key(service_id, (updated ?: old)->id);
+	struct ordered_map_iter it;
+
+	if (updated != NULL && task_is_left_unhealthy(updated))
+		ordered_map_set(&a->unhealthy_tasks, key, a);
+	else
+		ordered_map_remove(&a->unhealthy_tasks, key);
+	if (is_serving(old) == is_serving(updated))
+		return;
+	it = ordered_map_seek(&a->unhealthy_tasks, ordered_map_id_key(service_id));
+	while (ordered_map_next_with_prefix(&it, service_id) != NULL) {
+		const Pb__Task *t = store_task(a->store, it.key.second);
+
+		if (t != NULL) /* the same entry may have removed it */
+			for_each_network(a, t, mark_endpoint_dirty);
+	}
 }
 
 /* Whether two versions of a task produce the same endpoint, apart from `starting`. */
@@ -95,7 +136,8 @@ static bool same_endpoint(const Pb__Task *a, const Pb__Task *b)
 	       a->node_id == b->node_id && a->desired == b->desired &&
 	       (a->state == PB__TASK_STATE__TASK_RUNNING) ==
 		       (b->state == PB__TASK_STATE__TASK_RUNNING) &&
-	       a->restarting == b->restarting;
+	       a->restarting == b->restarting &&
+	       task_is_left_unhealthy(a) == task_is_left_unhealthy(b);
 }
 
 void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Task *updated)
@@ -105,6 +147,7 @@ void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Ta
 		views_on_task_changed(a, NULL, updated);
 		return;
 	}
+	track_unhealthy_tasks(a, old, updated);
 	if (same_endpoint(old, updated)) {
 		/* Starting tasks don't concern the ingress network, which every node receives. */
 		if (task_uses_networks(updated) &&
@@ -355,6 +398,7 @@ void views_fini(struct assigner *a)
 	ordered_map_fini(&a->members);
 	ordered_map_fini(&a->services);
 	ordered_map_fini(&a->member_counts);
+	ordered_map_fini(&a->unhealthy_tasks);
 	ordered_map_fini(&a->certificate_uses);
 	ordered_map_fini(&a->nodes_by_address);
 	assigner_drop_cache(a);
@@ -372,6 +416,10 @@ void views_rebuild_from_store(struct assigner *a)
 	it = (struct store_iter){0};
 	while ((object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
 		views_on_service_changed(a, NULL, (const Pb__Service *)object);
+	it = (struct store_iter){0};
+	while ((object = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
+		if (task_is_left_unhealthy((const Pb__Task *)object))
+			track_unhealthy_tasks(a, NULL, (const Pb__Task *)object);
 	it = (struct store_iter){0};
 	while ((object = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
 		if (task_uses_networks((const Pb__Task *)object))

@@ -262,7 +262,7 @@ static bool publishes_ingress_port(const struct store_tx *tx, const Pb__Task *t)
 
 /*
  * A task need not wait if it has no networks and no ingress port. A stopping task also need not
- * wait if it never ran or if its node is down.
+ * wait if it never got connections or if its node is down.
  */
 static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -271,8 +271,8 @@ static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 	if (t->n_networks == 0 && !publishes_ingress_port(tx, t))
 		return true;
 	return wait_kind_of(t) == WAIT_UNTIL_MAY_STOP &&
-	       (t->state != PB__TASK_STATE__TASK_RUNNING || n == NULL ||
-		n->state == PB__NODE_STATE__NODE_DOWN);
+	       ((t->state != PB__TASK_STATE__TASK_RUNNING && !task_is_left_unhealthy(t)) ||
+		n == NULL || n->state == PB__NODE_STATE__NODE_DOWN);
 }
 
 /* `lowest_applied` is the result of lowest_applied_index. */

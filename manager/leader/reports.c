@@ -103,11 +103,28 @@ static void add_reset_event(struct store_tx *tx, const Pb__Task *t)
 				   "volumes were kept"});
 }
 
+/*
+ * A restarted agent reports a task that awaits its health check as STARTING, because it does not
+ * know that an earlier run of the container has made the task RUNNING.
+ */
+static const Pb__TaskStatus *as_restarting(const Pb__Task *t, const Pb__TaskStatus *s,
+					   Pb__TaskStatus *buffer)
+{
+	if (t == NULL || !t->restarting || s->state != PB__TASK_STATE__TASK_STARTING ||
+	    s->restarts < t->restarts)
+		return s;
+	*buffer = *s;
+	buffer->state = PB__TASK_STATE__TASK_RUNNING;
+	buffer->restarting = true;
+	return buffer;
+}
+
 /* Copies a reported status to its task, unless the status is outdated or contains nothing new. */
 static void apply_status(struct store_tx *tx, const struct report *report)
 {
-	const Pb__TaskStatus *s = report->status;
-	const Pb__Task *old = store_tx_get(tx, PB__KIND__KIND_TASK, s->task_id);
+	const Pb__Task *old = store_tx_get(tx, PB__KIND__KIND_TASK, report->status->task_id);
+	Pb__TaskStatus buffer;
+	const Pb__TaskStatus *s = as_restarting(old, report->status, &buffer);
 	Pb__Task *t;
 
 	if (old != NULL && old->node_id == report->node_id && s->data != NULL)

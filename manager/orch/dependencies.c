@@ -198,9 +198,17 @@ static bool has_update_failed_since(const Pb__Service *s, int64_t since_ms)
 		(s->update->automatic && s->update->state >= PB__UPDATE_STATE__ROLLBACK_RUNNING));
 }
 
+/* A migration often has its application's image, whose health check it never passes. */
+static bool is_migrating(const Pb__Service *s, const Pb__Dependency *d, const Pb__Task *t)
+{
+	return (t->state == PB__TASK_STATE__TASK_RUNNING || task_awaits_health(t)) &&
+	       t->restarts == 0 &&
+	       (service_is_job(s) || d->condition == PB__CONDITION__SERVICE_COMPLETED);
+}
+
 /*
  * Returns why the held update must be undone, or NULL. `unmet` describes the unmet condition, if
- * any. There is no deadline while a migration runs, because it may take hours.
+ * any. There is no deadline while a migration or an import runs, because it may take hours.
  */
 static char *find_reason_to_give_up(struct service_view *v, const Pb__Dependency *d,
 				    const char *unmet)
@@ -219,8 +227,7 @@ static char *find_reason_to_give_up(struct service_view *v, const Pb__Dependency
 	service_view_wake_at(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
 	for (const Pb__Task *t;
 	     s != NULL && (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;)
-		if (t->state == PB__TASK_STATE__TASK_RUNNING && t->restarts == 0 &&
-		    (service_is_job(s) || d->condition == PB__CONDITION__SERVICE_COMPLETED))
+		if (is_migrating(s, d, t) || task_may_be_loading(v->orch->store, s, t))
 			return NULL;
 	/* A change to the dependency, such as the end of its own wait, counts as progress. */
 	if (s != NULL && s->updated_ms > since_ms)

@@ -228,6 +228,11 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 const Pb__UpdateConfig *effective_update_config(const Pb__Service *s);
 bool update_uses_start_first(const struct service_view *v);
 int64_t update_progress_timeout_ms(const Pb__Service *s);
+/**
+ * Whether `t`, a task of `s` or NULL, has local data and awaits its health check under Compose's
+ * rules. It may be halfway through an import or a migration that the next start would not resume.
+ */
+bool task_may_be_loading(const struct store *store, const Pb__Service *s, const Pb__Task *t);
 /** Restores the previous spec, which must exist. The view must not be reconciled further. */
 void update_roll_back(struct service_view *v, const char *reason);
 void rolling_update_reconcile(struct service_view *v);

@@ -18,6 +18,8 @@
  * once the new task is running. With stop-first, the old task is stopped once the new task is
  * prepared, so that the service stays up while the image is pulled. The new task then waits for the
  * old task to end. See should_stop_old for what happens if the new task can't be placed.
+ *
+ * Only an operator's own command stops a task that may be loading its data (task_may_be_loading).
  */
 #include "manager/orch/internal.h"
 
@@ -118,6 +120,47 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 int64_t update_progress_timeout_ms(const Pb__Service *s)
 {
 	return progress_timeout_ms(effective_update_config(s));
+}
+
+static bool has_local_data(const struct store *store, const Pb__Service *s, const Pb__Task *t)
+{
+	const Pb__Revision *r = store_revision(store, t->revision_id);
+	bool found = false;
+
+	if (r == NULL)
+		return false;
+	if (service_is_global(s)) { /* it has no ties, because it never moves */
+		for (size_t i = 0; i < r->task->container->n_mounts; i++) {
+			const Pb__Mount *m = r->task->container->mounts[i];
+
+			found |= !m->read_only && !m->cache &&
+				 m->type != PB__MOUNT_TYPE__MOUNT_TMPFS;
+		}
+		return found;
+	}
+	struct ties ties = ties_of_task(s, r->task, t);
+
+	/* Only a node's report says whether the image has a VOLUME. */
+	for (size_t i = 0; i < ties.n; i++)
+		found |= ties.items[i].hold != HOLD_NONE &&
+			 (ties.items[i].kind != TIE_ANONYMOUS ||
+			  store_next_volume_copy(store, ties.items[i].name,
+						 &(struct store_iter){0}) != NULL);
+	ties_fini(&ties);
+	return found;
+}
+
+bool task_may_be_loading(const struct store *store, const Pb__Service *s, const Pb__Task *t)
+{
+	return t != NULL && task_counts_as_replica(t) && task_awaits_health(t) &&
+	       spec_follows_compose(s->spec) && has_local_data(store, s, t);
+}
+
+/* Whether an automatic rollback must leave the outdated task alone for now. `old` may be NULL. */
+static bool holds_up_rollback(const struct service_view *v, const Pb__Task *old)
+{
+	return is_rolling_back(v->service) && v->service->update->automatic &&
+	       task_may_be_loading(v->orch->store, v->service, old);
 }
 
 /*
@@ -228,7 +271,11 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 	if (current != NULL && current->home_node_id != 0)
 		return;
 	tally->n_slots++;
-	if (failed_task != NULL || (updating && !is_running && is_stuck(v, s))) {
+	if (updating && holds_up_rollback(v, old)) {
+		tally->n_old++;
+	} else if (failed_task != NULL ||
+		   (updating && !is_running &&
+		    !task_may_be_loading(v->orch->store, v->service, current) && is_stuck(v, s))) {
 		tally->n_failed++;
 		tally->failed_task = failed_task != NULL ? failed_task : tally->failed_task;
 	} else if (current == NULL && old != NULL && !slot_is_restarting(v, s)) {
@@ -272,6 +319,8 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 {
 	bool start_first = slot_uses_start_first(v, s);
 
+	if (holds_up_rollback(v, old))
+		return false;
 	if (is_task_running(current) || current->home_node_id == old->node_id)
 		return true; /* the new task is running, or needs the old task's local data */
 	if (is_unschedulable(current) && sw_streq(current->message, TASK_NEEDS_ROOM_OF_PREDECESSOR))
@@ -312,11 +361,12 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 
 		if (old == NULL || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
+		    holds_up_rollback(v, old) ||
 		    (!updating && !service_view_task_must_move(v, old)))
 			continue;
 		bool wait_for_predecessor = !slot_uses_start_first(v, s) && old->node_id != 0;
-		/* An old task that never ran is stopped at once. */
-		if (old->state < PB__TASK_STATE__TASK_RUNNING)
+		/* An old task that never got connections is stopped at once. */
+		if (old->state < PB__TASK_STATE__TASK_RUNNING && !task_is_left_unhealthy(old))
 			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 		else if (service_view_task_in_current_family(v, old) && !old->moving)
 			/*

@@ -11,6 +11,7 @@
  *	cluster_volumes.c   services that keep data on their nodes
  *	cluster_services.c  services that are global, need devices, or have a dependency
  *	cluster_sidecars.c  services that use the network or the volumes of another
+ *	cluster_health.c    services under Compose's rules that pass their check late or never
  *	cluster_nodes.c     nodes that leave permanently, and nodes that join
  *	cluster_reboots.c   hosts that shut down, reboot, or return after a silence
  *	cluster_releases.c  upgrades of the software and of the data format
@@ -296,6 +297,12 @@ void check_special_case_services_at_end(struct manager *m);
 void sidecars_tick(struct world *w, struct manager *leader);
 void sidecars_check_placement(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void sidecars_check_final_state(struct manager *m);
+
+/* cluster_health.c */
+/** Creates the services, and from then on updates the database. */
+void slow_starters_tick(struct world *w, struct manager *leader);
+void slow_starters_check_change(struct manager *m, const Pb__Task *before, const Pb__Task *after);
+void slow_starters_check_final_state(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);

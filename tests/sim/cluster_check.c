@@ -220,6 +220,7 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 		check_placement_follows_volume(m, (const Pb__Task *)c->old,
 					       (const Pb__Task *)c->new);
 		sidecars_check_placement(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		slow_starters_check_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		check_dependency_order(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	if (index > m->world->max_applied_index && c->kind == PB__KIND__KIND_TASK &&
@@ -462,6 +463,7 @@ void check_final_state(struct world *w)
 	stacks_check_final_state(leader);
 	check_local_volumes_at_end(leader);
 	sidecars_check_final_state(leader);
+	slow_starters_check_final_state(leader);
 	check_special_case_services_at_end(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);

@@ -342,6 +342,8 @@ void client_tick(struct world *w)
 		update_stateful_service(w, leader);
 	if (sw_rand_below(&w->sim.rand, 1500) == 0)
 		sidecars_tick(w, leader);
+	if (sw_rand_below(&w->sim.rand, 1000) == 0)
+		slow_starters_tick(w, leader);
 	if (sw_rand_below(&w->sim.rand, 300) != 0)
 		return;
 	if (w->n_services < MAX_SERVICES && sim_chance(&w->sim, 40))
