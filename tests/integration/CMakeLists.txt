@@ -36,8 +36,8 @@ foreach(script ${scripts})
 	set_tests_properties(integration.${name} PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 	list(APPEND integration_tests integration.${name})
 endforeach()
-# Of the sample applications, these two guard against lost data. tests/apps/run tests them all.
-add_test(NAME integration.apps COMMAND ${PROJECT_SOURCE_DIR}/tests/apps/run storage board)
+# Of the sample applications, these three guard against lost data. tests/apps/run tests them all.
+add_test(NAME integration.apps COMMAND ${PROJECT_SOURCE_DIR}/tests/apps/run storage board import)
 set_tests_properties(integration.apps PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 list(APPEND integration_tests integration.apps)
 add_test(NAME integration.compare COMMAND ${PROJECT_SOURCE_DIR}/tests/compare/run)
