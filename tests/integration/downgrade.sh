@@ -60,7 +60,7 @@ check_connections "after the downgrade"
 check "the worker is upgraded again" switch_worker "$new_release"
 check_connections "after the upgrade"
 
-echo "== format 0.2"
+echo "== the newest format"
 check "the format is upgraded" within 30 ctl n1 update --data-format-upgrade now
 check "the agent restarts" switch_worker "$new_release"
 check "the running container keeps its route" output_is eth1 default_interface

@@ -8,6 +8,8 @@ commit=${1:-2b36ae86} format_upgrade=${2:-now}
 LAB=${LAB:-oldrel}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
+# shellcheck source=tests/integration/old_release/shop.sh
+. "$integration_dir/old_release/shop.sh"
 [[ $format_upgrade =~ ^(now|hold)$ ]] || die "usage: old_release.sh [COMMIT [hold]]"
 old_release=$("$integration_dir/build-release" "$commit") && new_release=$(build_programs) || exit
 export DOCKER_CONFIG=$work_dir/docker
@@ -15,6 +17,8 @@ registry=192.168.77.250:5000
 databases=(named bind slash bare)
 
 old_release_has() { output_matches "^Usage: swarmctl $*" "$old_release/swarmctl" "$@" --help >/dev/null; }
+is_0_1() { ! old_release_has volume move; }
+since_0_2() { is_0_1 || "$@"; } # COMMAND...
 old_ctl() { on_node "$1" timeout 300 "$old_release/swarmctl" --run-dir "$run_dir/$1/run" "${@:2}"; }
 runs_new_manager() { [ "/proc/$(<"$run_dir/$1/run/manager.pid")/exe" -ef "$new_release/swarm-managerd" ]; }
 with_context() { # NAME ARGS...
@@ -112,6 +116,8 @@ check "a stack file is deployed" laptop stack deploy -c stack.yml site
 for n in n1 n2 n3 n4; do on_node $n mkdir -p "/srv/laptop$(pwd -P)/data"; done # the first release does not create it
 check "a Compose file is deployed" deploy 1
 for name in "${databases[@]}"; do check "'$name' gets data" write_row "$name"; done
+since_0_2 create_shop
+since_0_2 check_shop "at first"
 check "the objects can be listed" list_objects n1
 objects=$(<"$work_dir/out") containers=$(list_containers)
 ! old_release_has cluster backup || check "a backup is made" ctl n1 cluster backup --passphrase-file passphrase backup
@@ -146,6 +152,10 @@ for n in n4 n3 n1 n2; do
 	check "$n is upgraded" "$lab_script" upgrade $n "$new_release"
 	[ $n = n4 ] || check "its manager restarts" within 90 runs_new_manager $n
 	check "the cluster takes changes" within 30 laptop node update --label-add upgraded=yes $n
+	since_0_2 check_shop "with $n upgraded"
+	# n1 runs restic: first it is the older of the two nodes, then the newer.
+	[ $n != n4 ] || since_0_2 check_shop_backups "from a new node to an old manager" early
+	[ $n != n1 ] || since_0_2 check_shop_backups "from an old node to a new manager" late
 done
 check "all nodes support a newer format" within 30 output_matches NextFormatVersion ctl n1 cluster inspect
 check "the format upgrade is set to '$format_upgrade'" ctl n1 update --data-format-upgrade "$format_upgrade"
@@ -157,7 +167,7 @@ check "an open connection to a virtual IP went on" output_is peer sh -c 'cut -d"
 check "no container was restarted" output_is "$containers" list_containers
 if [ -n "${plain:-}" ]; then
 	name=plain
-	if [ "$format_upgrade" = hold ]; then
+	if [ "$format_upgrade" = hold ] && is_0_1; then
 		check "a rename waits for the new format" output_matches format docker_api '/containers/plain/rename?name=new' -X POST
 	else
 		check "the plain container is renamed" within 30 docker_api '/containers/plain/rename?name=new' -f -X POST
@@ -172,12 +182,15 @@ check "an old container reaches the new task" within 30 ctl n1 exec site_web tim
 check "old logs can be read" within 10 output_matches 'sesame hello' ctl n1 service logs site_web
 check "the old swarmctl deploys the Compose file again" deploy 1
 check_rows "after the upgrade"
+since_0_2 check "and the project" up_shop
+since_0_2 check_shop "after the upgrade"
 
 echo "== deploy the same files with the new swarmctl"
 check "the laptop is upgraded" "$lab_script" upgrade laptop "$new_release"
 check "the stack file deploys" laptop stack deploy -c stack.yml site
 check "the Compose file deploys" deploy 1
 check_rows "after that deploy"
+since_0_2 check_shop_with_new_swarmctl
 
 echo "== reboot each node, for longer than the node timeout"
 for n in n1 n2 n3 n4; do
@@ -190,6 +203,7 @@ for n in n1 n2 n3 n4; do
 	[ $n = n4 ] || check "its manager is back" within 60 output_matches '^(leader|reachable)' manager_state $n
 done
 check_rows "after the reboots"
+since_0_2 check_shop "after the reboots"
 for round in 2 3; do
 	check "the databases are updated" deploy $round
 	check_rows "after that update"
@@ -211,6 +225,7 @@ if [ -e backup ]; then
 	check "the backup is restored" \
 		ctl n1 init --skip-check clock --from-backup backup --passphrase-file passphrase --advertise-addr 192.168.77.1
 	check_objects n1
+	since_0_2 check_shop_after_restore
 fi
 cd /
 finish_test

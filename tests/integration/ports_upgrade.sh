@@ -45,7 +45,7 @@ check "a range is deployed in format 0.1" deploy mixed
 for n in 1 2; do check "n$n serves it" serves $n 9279; done
 check "a port that was taken from the host stays with its service" serves 1 22
 
-echo "== format 0.2"
+echo "== the newest format"
 check "n2 is upgraded" "$lab_script" upgrade n2 "$new_release"
 check "all nodes support a newer format" within 30 output_matches NextFormatVersion ctl n1 cluster inspect
 check "the format is upgraded" ctl n1 update --data-format-upgrade now
