@@ -72,7 +72,7 @@ class Place:
     def describe_unkept(self, state_dir):
         """Says which of the writes that were given up are in no kept data. Returns None if all are kept."""
         try:
-            missing = self.given_up.difference(*self.kept_writes(state_dir).values())
+            missing = self.given_up.difference(self.survivors or (), *self.kept_writes(state_dir).values())
         except FileNotFoundError as error:  # a node is renaming it
             return str(error)
         return f"no kept data of {self.target} has {describe(missing, self.times)}" if missing else None

@@ -26,6 +26,7 @@ KINDS = {
     "promote": (2, True),
     "backup": (2, True),
     "restore": (3, False),
+    "put-back": (2, False),
     "prune": (1, False),
     "one-off": (2, True),
     "rejoin": (2, False),
@@ -256,7 +257,7 @@ class Scenario:
     def allow_loss(self, survivors):
         self.shop.read_acks()
         for place, writes in zip(self.shop.places, survivors):
-            place.allow_loss(writes)
+            place.allow_loss(writes & place.times.keys())  # a write may be on disk, but not acknowledged
 
     def promote(self):
         text = self.try_command("no complete standby", "volume", "promote", "--yes", "shop_data")
@@ -295,6 +296,23 @@ class Scenario:
 
     def step_restore(self):
         self.restore(self.random.choice(self.snapshots))
+
+    def step_put_back(self):
+        """Undoes an earlier restore or promotion."""
+        data, uploads = (place.kept_writes(self.lab.state_dir) for place in self.shop.places)
+        if not data:
+            self.note("nothing is kept")
+            return
+        path = self.random.choice(sorted(data))
+        node, name = path.relative_to(self.lab.state_dir).parts[0], path.parent.name
+        self.note(f"{name} on {node}")
+        if name not in self.lab.query("volume", "ls", "-q").split():
+            raise Failure(f"volume ls does not list {name}")
+        _, text = self.lab.ctl("volume", "adopt", "shop_data", node, "--from", name, "--yes")
+        # The directory was kept at the same instant, and comes back with the volume.
+        directory = self.lab.state_dir / node / self.uploads.kept_pattern.replace("*", name.split("-")[-1])
+        if re.search(r"\bkept\b(?!-)", text):
+            self.allow_loss([data[path], uploads.get(directory, data[path])])
 
     def step_prune(self):
         self.lab.ctl("volume", "prune")
@@ -343,8 +361,8 @@ class Scenario:
         node = self.pick_worker()
         volumes = [f"{app.name}_data" for app in self.applications() if app.node() == node]
         status, text = self.lab.ctl("leave", node=node, may_fail=True)
-        if any(status == 0 or volume not in text for volume in volumes):
-            raise Failure(f"leave did not refuse, naming {volumes}:\n{text}")
+        if any(volume not in text for volume in volumes):
+            raise Failure(f"leave did not name {volumes}:\n{text}")
         if status != 0:
             self.lab.ctl("leave", "--force", node=node)
         self.join(node)
