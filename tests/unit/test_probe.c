@@ -76,6 +76,12 @@ struct probes *tasks_get_probes(const struct tasks *tasks)
 	return fixture->probes;
 }
 
+bool task_survives_failed_check(const struct task *t)
+{
+	(void)t;
+	return true;
+}
+
 void task_report_health(struct task *t, const char *text)
 {
 	(void)t;
