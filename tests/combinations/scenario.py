@@ -230,9 +230,9 @@ class Scenario:
         self.lab.run("laptop", "down", cwd=self.first)
         self.is_deployed = False
 
-    def try_command(self, refusal, *args):
+    def try_command(self, refusal, *args, node=MANAGER, attended=True):
         """Runs a command that may be refused, but only with a message that matches."""
-        status, text = self.lab.ctl(*args, may_fail=True, meanwhile=self.attend)
+        status, text = self.lab.ctl(*args, node=node, may_fail=True, meanwhile=self.attend if attended else None)
         if status != 0 and not re.search(refusal, text):
             raise Failure(f"{shlex.join(args)} exited with {status}:\n{text}")
         if status != 0:
@@ -317,7 +317,8 @@ class Scenario:
     def step_prune(self):
         self.lab.ctl("volume", "prune")
         if self.is_deployed:  # otherwise this command does name the shop's volume
-            self.lab.run("exec", MANAGER, "curl", "-fsS", "--unix-socket", self.lab.run_dir / MANAGER / "run/docker.sock",
+            socket = self.lab.run_dir / MANAGER / "run/docker.sock"
+            self.lab.run("exec", MANAGER, "curl", "-fsS", "--unix-socket", socket,
                          "--url-query", 'filters={"all":["true"]}', "-X", "POST", "http://docker/volumes/prune")
 
     def step_one_off(self):
@@ -342,7 +343,8 @@ class Scenario:
                      "192.168.77.1:2377", node=node)
         known_ids = {backup.node_ids[node] for backup in self.cluster_backups} | {self.node_ids[node]}
         for _ in polls(lambda: f"{node} has not become ready as a new node: {self.lab.entries()}"):
-            new_ids = [i for i, name, is_ready in self.lab.entries() if name == node and is_ready and i not in known_ids]
+            new_ids = [node_id for node_id, name, is_ready in self.lab.entries()
+                       if name == node and is_ready and node_id not in known_ids]
             if new_ids:
                 self.node_ids[node] = new_ids[0]
                 return
@@ -375,7 +377,7 @@ class Scenario:
         if waiting and self.random.random() < 0.7:
             self.note("stays down")
             for app in waiting:
-                for _ in polls(lambda: f"explain does not say that {app.service} waits for {node}:\n{self.explain(app)}"):
+                for _ in polls(lambda: f"explain does not name {node} and a way out:\n{self.explain(app)}"):
                     if re.search(rf"\b{node}\b.*swarmctl volume", self.explain(app), re.DOTALL):
                         break
             # The operator goes on from a standby or a backup if there is one, and otherwise waits for the node.
@@ -407,7 +409,7 @@ class Scenario:
         for node in WORKERS:
             if self.node_ids[node] != backup.node_ids[node]:
                 self.note(f"{node} joins again")
-                self.lab.ctl("leave", "--force", node=node, may_fail=True)
+                self.try_command("not in a cluster", "leave", "--force", node=node, attended=False)
                 self.join(node)
         self.wait_for_sessions()
         self.remove_old_entries()

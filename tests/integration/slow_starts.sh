@@ -34,7 +34,9 @@ check "explain says so too" output_matches "its first successful health check" c
 for name in web tasks.web; do
 	check "it answers as $name" within 10 output_is web-host ctl n1 exec p_client timeout 2 wget -qO- "http://$name/"
 done
-for n in 1 2; do check "it answers at the port of n$n" within 10 output_is web-host outside "http://192.168.77.$n:8080/"; done
+for n in 1 2; do
+	check "it answers at the port of n$n" within 10 output_is web-host outside "http://192.168.77.$n:8080/"
+done
 check "it answers by its route" within 20 output_is web-host outside -H 'Host: web.test' http://192.168.77.1/
 
 "$lab_script" kill n2 agent
