@@ -138,6 +138,9 @@ class Scenario:
             match = re.search(rf"swarmctl (volume {verb} [^\n\"()]*?)(\. |\.?$|[\"),;])", text, re.MULTILINE)
             if match:
                 return text, tuple(shlex.split(match[1])), patience_s
+        if re.search(r'on different nodes: run "swarmctl volume move" for one of them', text):
+            home = re.search(r"^data: shop_data on (n\d)", text, re.MULTILINE)
+            return text, ("volume", "move", "shop:./uploads", home[1]) if home else None, 1
         return text, ("up",) if "deploy the stack again" in text else None, 0
 
     def follow_advice(self, app):
@@ -308,11 +311,11 @@ class Scenario:
         self.note(f"{name} on {node}")
         if name not in self.lab.query("volume", "ls", "-q").split():
             raise Failure(f"volume ls does not list {name}")
-        _, text = self.lab.ctl("volume", "adopt", "shop_data", node, "--from", name, "--yes")
-        # The directory was kept at the same instant, and comes back with the volume.
+        _, text = self.lab.ctl("volume", "adopt", "shop_data", node, "--from", name, "--yes", meanwhile=self.attend)
+        # The directory comes back with the volume if the command says so. Otherwise it must lose nothing.
         directory = self.lab.state_dir / node / self.uploads.kept_pattern.replace("*", name.split("-")[-1])
-        if re.search(r"\bkept\b(?!-)", text):
-            self.allow_loss([data[path], uploads.get(directory, data[path])])
+        if "becomes shop_data" in text:
+            self.allow_loss([data[path], uploads[directory]] if "becomes shop:./uploads" in text else [data[path]])
 
     def step_prune(self):
         self.lab.ctl("volume", "prune")
