@@ -37,6 +37,11 @@ bool held_data_has_files(const Pb__HeldData *item)
 	return item != NULL && !item->is_empty && !item->is_gone;
 }
 
+bool held_data_has_spare(const Pb__HeldData *item)
+{
+	return item != NULL && (item->has_mirror || *item->kept_suffix != 0);
+}
+
 /* A node knows a directory only from the tasks that have mounted it since release 0.3. */
 bool held_data_is_missing(const Pb__Node *n, const char *name)
 {

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-enum { HELD_DATA_MAX = 1500 }; /* items in an inventory; they fill about half of a description */
+enum { HELD_DATA_MAX = 1000 }; /* items in an inventory; they fill about half of a description */
 
 /** Stands for the name in an inventory. It is also the store's key for the name's VolumeCopies. */
 uint64_t held_data_key(const char *name);
@@ -19,6 +19,8 @@ const Pb__HeldData *held_data_find_key(const Pb__Node *n, uint64_t key);
 const Pb__HeldData *held_data_find(const Pb__Node *n, const char *name);
 /** Whether the item stands for files that a container has written. `item` may be NULL. */
 bool held_data_has_files(const Pb__HeldData *item);
+/** Whether the item tells of a mirror or of kept data. `item` may be NULL. */
+bool held_data_has_spare(const Pb__HeldData *item);
 /** Whether the node is known to have nothing under the name, not even an empty directory. */
 bool held_data_is_missing(const Pb__Node *n, const char *name);
 /** Whether an operator has said that no task should wait for the node's data under the key. */

@@ -265,7 +265,7 @@ const char *tie_noun(const char *name)
 	return *name == '/' ? "directory" : "volume";
 }
 
-char *tie_command(const char *subcommand, const char *tie_name)
+char *tie_quote(const char *tie_name)
 {
 	static const char plain[] =
 		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-/:";
@@ -273,7 +273,7 @@ char *tie_command(const char *subcommand, const char *tie_name)
 	const char *quote = name[strspn(name, plain)] == 0 ? "" : "'";
 	struct sw_buf b = SW_BUF_INIT(4 * strlen(name) + 64);
 
-	sw_buf_addf(&b, "swarmctl volume %s %s", subcommand, quote);
+	sw_buf_add_str(&b, quote);
 	for (const char *p = name; *p != 0; p++)
 		if (*p == '\'')
 			sw_buf_add_str(&b, "'\\''");
@@ -281,4 +281,11 @@ char *tie_command(const char *subcommand, const char *tie_name)
 			sw_buf_add_char(&b, *p);
 	sw_buf_add_str(&b, quote);
 	return sw_buf_take(&b);
+}
+
+char *tie_command(const char *subcommand, const char *name)
+{
+	sw_autofree char *quoted = tie_quote(name);
+
+	return sw_asprintf("swarmctl volume %s %s", subcommand, quoted);
 }

@@ -62,5 +62,7 @@ enum hold tie_hold_at_risk(const Pb__Service *service, uint32_t slot, const char
 char *tie_name_for_anonymous_volumes(uint64_t service_id);
 /** Returns "volume", "anonymous volume" or "directory", for messages. */
 const char *tie_noun(const char *name);
+/** Returns the name as commands take it, quoted for a shell. The caller frees it. */
+char *tie_quote(const char *name);
 /** Returns "swarmctl volume SUBCOMMAND NAME", quoted for a shell. The caller frees it. */
 char *tie_command(const char *subcommand, const char *name);

@@ -38,7 +38,6 @@ static void record_container_info(const Pb__TaskAssignment *a, const struct rt_c
 		sw_strmap_set(&call->active_containers, rt_container_id(c), call);
 }
 
-/* Only a call that removes something needs to know this. */
 static void record_users(struct volumes_call *call)
 {
 	Pb__Container c;
@@ -124,6 +123,8 @@ static void remove_and_list_in_thread(struct sw_job *job)
 	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
 		const char *error = sw_strmap_get(&errors, names[i]);
 
+		if (member_kept_suffix(names[i]) != NULL)
+			release_from_ended_tasks(call, names[i]);
 		add_volume_to_reply(call, names[i], error != NULL ? error : "", false);
 	}
 	sw_strv_free(names);
@@ -177,8 +178,7 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	for (size_t i = 0; i < call->request->n_remove_on_node; i++)
 		msg_add_str(&call->request->remove, &call->request->n_remove,
 			    call->request->remove_on_node[i]);
-	if (call->request->n_remove > 0)
-		record_users(call);
+	record_users(call);
 	rpc_stream_set_ops(s, &ops, call);
 	sw_job_start_on_own_thread(&call->job, env->loop, NULL, remove_and_list_in_thread,
 				   volumes_on_listed);

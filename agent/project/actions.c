@@ -120,7 +120,7 @@ int actions_run(struct workdir *w, const Pb__ProjectSourceRequest *r, ProtobufCB
 	removals = list_leftovers(w, place, paths);
 	describe_leftovers(w, place, removals, ret);
 	if (ret->has_files && r->reset_id != 0) {
-		sw_autofree char *kept = reset_choose_kept_place(w, place);
+		sw_autofree char *kept = reset_choose_kept_place(w, place, r->reset_id);
 
 		ret->kept = sw_asprintf("%s%s", r->source, kept + strlen(place));
 	}

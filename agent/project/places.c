@@ -222,7 +222,8 @@ static int prepare_shared(struct places *p, const struct place_request *r,
 		ret->awaits_apply = true;
 		return 0;
 	}
-	if (due_for_reset != NULL && (rc = reset_perform(&w, due_for_reset, err)) != 0)
+	if (due_for_reset != NULL &&
+	    (rc = reset_perform(&w, due_for_reset, m->project->reset_id, err)) != 0)
 		return rc;
 	if (has_tree && (r->step != PROJECT_LOOK || !sw_path_exists(ret->path)))
 		rc = merge_tree(p, r, &w, ret, err);

@@ -1,6 +1,7 @@
 #include "agent/project/reset.h"
 
 #include "agent/project/marks.h"
+#include "base/date.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -60,13 +61,20 @@ static bool is_empty_directory(const struct workdir *w, const char *path)
 	return is_empty;
 }
 
-/* An empty directory is what a crash has left of a reset, so its name is free. */
-char *reset_choose_kept_place(const struct workdir *w, const char *place)
+/*
+ * Directories with the same suffix are put back together, so it must be that of this reset alone.
+ * An empty directory is what a crash has left of a reset, so its name is free.
+ */
+char *reset_choose_kept_place(const struct workdir *w, const char *place, uint64_t id)
 {
 	sw_autoclose int parent_fd = workdir_open_parent(w, place);
+	struct sw_date d = sw_date_from_unix((int64_t)(id / 1000));
+	sw_autofree char *first =
+		sw_asprintf("%s.kept-%04lld%02d%02d-%02d%02d%02d", place, (long long)d.year,
+			    d.month, d.day, d.hour, d.minute, d.second);
 
 	for (unsigned n = 1;; n++) {
-		char *kept = sw_asprintf("%s.kept-%u", place, n);
+		char *kept = n == 1 ? sw_strdup(first) : sw_asprintf("%s-%u", first, n);
 		struct stat st;
 
 		if (fstatat(parent_fd, basename(kept), &st, AT_SYMLINK_NOFOLLOW) != 0 ||
@@ -92,9 +100,9 @@ static bool exchange_directory(const struct workdir *w, int parent_fd, const cha
 	return true;
 }
 
-int reset_perform(const struct workdir *w, const char *place, struct sw_error *err)
+int reset_perform(const struct workdir *w, const char *place, uint64_t id, struct sw_error *err)
 {
-	sw_autofree char *kept = reset_choose_kept_place(w, place);
+	sw_autofree char *kept = reset_choose_kept_place(w, place, id);
 	sw_autoclose int parent_fd = workdir_open_parent(w, place),
 			 fd = workdir_open_entry(w, place);
 	struct stat st;

@@ -1,5 +1,5 @@
 /**
- * Starts a place over, and keeps what it held as PLACE.kept-N. An operator first announces the
+ * Starts a place over, and keeps what it held as PLACE.kept-DATE-TIME. An operator first announces the
  * reset to the very directory or file, and a task that carries the reset's ID then performs it. So
  * it happens once at most, between two tasks, and never to data that has come from elsewhere since.
  */
@@ -13,6 +13,7 @@ int reset_announce(const struct workdir *w, const char *place, uint64_t id,
 /** Returns the place, or a directory around it, that awaits this reset, or NULL. The caller frees it. */
 char *reset_find_due(const struct workdir *w, const char *place, uint64_t id);
 /** The name that the place's content would get now. The caller frees it. */
-char *reset_choose_kept_place(const struct workdir *w, const char *place);
+char *reset_choose_kept_place(const struct workdir *w, const char *place, uint64_t id);
 /** A container that has the place mounted goes on writing to what is kept. */
-int reset_perform(const struct workdir *w, const char *place, struct sw_error *err) SW_MUST_CHECK;
+int reset_perform(const struct workdir *w, const char *place, uint64_t id,
+		  struct sw_error *err) SW_MUST_CHECK;

@@ -424,7 +424,9 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 	case PLAN_CLEAR:
 		return clear(c, m->name, err);
 	case PLAN_KEEP:
-		*ret_kept = choose_kept_name(c, m->name, f->stamp_epoch);
+		/* Data without a stamp has been in use until the epoch that has just ended. */
+		*ret_kept =
+			choose_kept_name(c, m->name, f->stamp_epoch ?: m->epoch - (m->epoch > 0));
 		return keep(c, m->name, *ret_kept, err);
 	case PLAN_RETIRE:
 		return retire(c, m, dir, f, instant_ms, err);

@@ -143,6 +143,9 @@ static void duty_on_job_end(void *arg, const struct sw_error *err)
 	struct duties *d = duty->duties;
 	sw_autofree struct job *job = take_ptr(&duty->job);
 	bool is_gone = job->kind == JOB_ABANDON && duty->is_removed && err->code == 0;
+	/* Of a mirror's many updates, only the one that completes it is news. */
+	bool changes_holdings = job->kind == JOB_SETTLE || job->kind == JOB_ABANDON ||
+				(duty->report->instant_ms == 0) != (job->report->instant_ms == 0);
 
 	duty->worker = NULL;
 	if (count_of(d, job->kind) != NULL)
@@ -163,7 +166,7 @@ static void duty_on_job_end(void *arg, const struct sw_error *err)
 		duty_advance(duty);
 	if (job->kind == JOB_SETTLE)
 		wake_tasks(d);
-	if (job->kind == JOB_SETTLE || job->kind == JOB_ABANDON)
+	if (changes_holdings)
 		duties_survey_soon(d);
 }
 

@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+enum { SUFFIX_MAX_BYTES = 26 };
 enum { MEASURE_MS = 1000 }; /* for all volumes together, and as long for all directories */
 
 /* ---- marks ---- */
@@ -95,6 +96,37 @@ static void add_directories(const struct copies *c, struct sw_strmap *names)
 {
 	add_directories_of_area(c, AREA_MARKS, names);
 	add_directories_of_area(c, AREA_STAMPS, names);
+	add_directories_of_area(c, AREA_MIRRORS, names);
+}
+
+static void add_mirrored_volumes(const struct copies *c, struct sw_strmap *names)
+{
+	sw_autofree char *path = sw_asprintf("%s/" AREA_MIRRORS, vol_store_dir(c->volumes));
+	DIR *dir = opendir(path);
+
+	if (dir == NULL)
+		return;
+	for (const struct dirent *d; (d = readdir(dir)) != NULL;)
+		if (vol_name_is_valid(d->d_name))
+			sw_strmap_set(names, d->d_name, names);
+	closedir(dir);
+}
+
+/* Maps each name from which data is kept to the latest suffix, which points into `names`. */
+static void find_latest_kept(const struct sw_strmap *names, struct sw_strmap *ret)
+{
+	for (size_t i = 0; i < names->n_entries; i++) {
+		const char *name = names->entries[i].key, *suffix = member_kept_suffix(name),
+			   *other;
+		sw_autofree char *original = NULL;
+
+		if (suffix == NULL || strlen(suffix) > SUFFIX_MAX_BYTES)
+			continue;
+		original = sw_strndup(name, (size_t)(suffix - name));
+		other = sw_strmap_get(ret, original);
+		if (other == NULL || strverscmp(suffix, other) > 0)
+			sw_strmap_set(ret, original, (void *)suffix);
+	}
 }
 
 /* A volume with options is no data of this node's disk, and looking into it could hang. */
@@ -112,10 +144,10 @@ static Pb__HeldData look(const struct copies *c, const char *name)
 	struct copy_facts f;
 
 	item.key = held_data_key(name);
-	if (copies_look(c, name, &f, NULL) != 0 || !f.has_data) {
-		item.is_gone = true;
+	item.is_gone = copies_look(c, name, &f, NULL) != 0 || !f.has_data;
+	item.has_mirror = f.mirror.instant_ms != 0;
+	if (item.is_gone)
 		return item;
-	}
 	item.lineage = f.stamp_lineage;
 	item.epoch = f.stamp_epoch;
 	item.is_empty =
@@ -135,7 +167,7 @@ Pb__DataInventory *holdings_survey(const struct copies *c)
 {
 	Pb__DataInventory *inventory = msg_new(&pb__data_inventory__descriptor);
 	sw_autostrv char **volumes = NULL;
-	struct sw_strmap names = {0};
+	struct sw_strmap names = {0}, kept = {0};
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	inventory->is_complete = vol_list(c->volumes, &volumes, NULL) == 0;
@@ -143,14 +175,20 @@ Pb__DataInventory *holdings_survey(const struct copies *c)
 		if (!volume_name_is_anonymous(*name))
 			sw_strmap_set(&names, *name, &names);
 	add_directories(c, &names);
+	add_mirrored_volumes(c, &names);
+	find_latest_kept(&names, &kept);
+	for (size_t i = 0; i < kept.n_entries; i++)
+		sw_strmap_set(&names, kept.entries[i].key, &names);
 	inventory->is_complete &= names.n_entries <= HELD_DATA_MAX;
 	for (size_t i = 0; i < names.n_entries && inventory->n_items < HELD_DATA_MAX; i++) {
 		Pb__HeldData item = look(c, names.entries[i].key);
 
 		item.is_empty |= has_options(c, names.entries[i].key);
+		item.kept_suffix = sw_strmap_get(&kept, names.entries[i].key) ?: "";
 		if (inventory->is_complete || held_data_has_files(&item))
 			msg_add(&inventory->items, &inventory->n_items, msg_clone(&item.base));
 	}
+	sw_strmap_fini(&kept, NULL);
 	sw_strmap_fini(&names, NULL);
 	return inventory;
 }

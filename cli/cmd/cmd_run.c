@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "cli/image/registry_share.h"
 #include "cli/service/env_flags.h"
 #include "cli/service/service_flags.h"
@@ -24,6 +25,7 @@ struct one_off_run {
 	uint64_t job_id;     /* the job's service ID */
 	Pb__Task *task;      /* the most recently received version of the task */
 	uint64_t raft_index; /* the Raft index of that version */
+	uint64_t told_hash;  /* of the last reason for waiting that was printed */
 	bool wait_for_exit;  /* wait until the task ends, not just until it starts */
 	bool wait_is_over;   /* the task has reached the awaited state */
 	bool job_removed;    /* the job was removed while this command was watching it */
@@ -40,6 +42,18 @@ static bool task_reached_awaited_state(const struct one_off_run *r)
 	       (!r->wait_for_exit && r->task->state >= PB__TASK_STATE__TASK_RUNNING);
 }
 
+/* Without this, a task that no node can take would look like one that prints nothing. */
+static void say_why_unplaced(struct one_off_run *r)
+{
+	const Pb__Task *t = r->task;
+
+	if (t == NULL || t->state != PB__TASK_STATE__TASK_PENDING || *t->message == 0 ||
+	    sw_hash_str(t->message) == r->told_hash)
+		return;
+	r->told_hash = sw_hash_str(t->message);
+	cli_warn("the task waits: %s", t->message);
+}
+
 static void watch_on_event(const ProtobufCMessage *m, void *arg)
 {
 	struct one_off_run *r = arg;
@@ -49,6 +63,7 @@ static void watch_on_event(const ProtobufCMessage *m, void *arg)
 		msg_free(r->task != NULL ? &r->task->base : NULL);
 		r->task = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
 		r->raft_index = e->index;
+		say_why_unplaced(r);
 	} else if (e->kind == PB__KIND__KIND_SERVICE &&
 		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
 		r->job_removed = true;

@@ -97,7 +97,8 @@ static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r)
 
 			v->nodes = sw_strv_add(v->nodes, r->nodes[i]->node);
 			for (size_t j = 0; j < u->n_users; j++)
-				v->tasks = sw_strv_add(v->tasks, u->users[j]);
+				if (!sw_strv_has(v->tasks, u->users[j]))
+					v->tasks = sw_strv_add(v->tasks, u->users[j]);
 		}
 }
 
@@ -379,7 +380,14 @@ static int fail_if_in_use(const Pb__UsageReply *r, const char *name, bool *ret_f
 {
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		const Pb__VolumeUsage *u = volume_find_usage(r->nodes[i], name);
+		sw_autofree char *shown = member_display_name(name);
 
+		if (u != NULL && *ret_found && member_kept_suffix(name) != NULL)
+			return sw_fail(
+				err, SW_EPRECOND,
+				"several nodes keep different data as %s: choose one with --node "
+				"(\"swarmctl volume inspect\" compares them)",
+				shown);
 		*ret_found |= u != NULL;
 		if (u != NULL && u->n_users > 0 && member_kept_suffix(name) == NULL)
 			return sw_fail(err, SW_EPRECOND, "volume %s is used by task %s on node %s",
@@ -489,6 +497,12 @@ static int remove_volumes(struct cli *cli, const Pb__UsageReply *listing, struct
 
 	if (node_rc == 0)
 		node_rc = cli_for_each_arg(cli, report_removal, &removal, &node_err);
+	for (size_t i = 0; removal.errors.n_entries > 0 && i < listing->n_nodes; i++)
+		if (*listing->nodes[i]->error != 0)
+			cli_warn("nothing was deleted on %s: what it has stays on its disk, until "
+				 "you "
+				 "run \"swarmctl volume rm\" again when it is back",
+				 listing->nodes[i]->node);
 	sw_strmap_fini(&removal.errors, free);
 	if (node_rc == 0)
 		return rc;

@@ -354,6 +354,7 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 		return rc;
 	request.volume = cli->args[0];
 	request.target = backups->target;
+	request.checks_other_data = !cli_flag_is_on(cli, "yes");
 	request.snapshot = snapshot->id;
 	request.new_name = (char *)(cli_option_value(cli, "as") ?: "");
 	request.node = (char *)(cli_option_value(cli, "node") ?: "");

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, PROGRESS_LINE_MS = 10000, MOVES_MAX = 10000 };
+enum { ADVICE_PATIENCE_MS = 5000 }; /* longer than a node takes to report its data */
 
 static int poll_operation(struct cli *cli, uint64_t group_id, uint64_t operation_id,
 			  Pb__VolumeStatusReply **status, struct sw_error *err)
@@ -114,7 +115,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 {
 	sw_auto(progress) struct progress progress = {cli};
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	uint64_t timeout_ms = 0, steady_since_ms = 0;
+	uint64_t timeout_ms = 0, steady_since_ms = 0, advised_since_ms = 0;
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	while (rc == 0 && !cli_flag_is_on(cli, "detach") &&
@@ -143,7 +144,12 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 				print_outcome(name, s);
 				return 0;
 			}
-			if (timeout_ms != 0 && sw_mono_ms() - steady_since_ms > timeout_ms)
+			/* A task that advises a command waits for the operator, not for time. */
+			if (strstr(s->waiting, "swarmctl volume") == NULL)
+				advised_since_ms = sw_mono_ms();
+			advised_since_ms = advised_since_ms ?: sw_mono_ms();
+			if ((timeout_ms != 0 && sw_mono_ms() - steady_since_ms > timeout_ms) ||
+			    sw_mono_ms() - advised_since_ms > ADVICE_PATIENCE_MS)
 				return sw_fail(err, SW_ETIMEOUT,
 					       "%s is on %s, but not all of its tasks run: %s",
 					       name, s->primary, s->waiting);
@@ -285,6 +291,7 @@ int cmd_volume_adopt(struct cli *cli, struct sw_error *err)
 
 	request.volume = cli->args[0];
 	request.node = cli->n_args > 1 ? cli->args[1] : "";
+	request.alone = cli_flag_is_on(cli, "alone");
 	request.kept = (char *)(cli_option_value(cli, "from") ?: "");
 	return confirm_and_follow(cli, METHOD_VolumeAdopt, &request.base,
 				  &request.confirmed_node_id, "adopted", err);

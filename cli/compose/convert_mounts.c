@@ -111,6 +111,13 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");
 	m->cache = convert_bool(entry, "x-shared");
+	if (convert_bool(entry, "x-cache") && m->type == PB__MOUNT_TYPE__MOUNT_BIND && source &&
+	    is_project_path(c->loader, source))
+		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(entry, "x-cache"),
+			    &(struct compose_path){path, "x-cache", 0},
+			    "has no effect on a path in the project: use a named volume");
+	else
+		m->cache |= convert_bool(entry, "x-cache");
 	convert_mount_options(c, m, entry, path);
 	problem = entry->had_errors ? NULL : spec_find_mount_error(m);
 	if (problem) {

@@ -158,8 +158,9 @@ SECTION(standby, "x-standby", {"every", TYPE_DURATION}, {"promote", TYPE_TEXT},
 	}
 
 SECTION(mount, "volumes[]", {"type", TYPE_TEXT, REQUIRED}, {"source", TYPE_TEXT},
-	{"target", TYPE_TEXT}, {"read_only", TYPE_BOOL}, {"x-shared", TYPE_BOOL},
-	VOLUME_POLICY_KEYS, {"consistency", TYPE_TEXT, NOTE("no effect on Linux, as with Docker")},
+	{"target", TYPE_TEXT}, {"read_only", TYPE_BOOL}, {"x-cache", TYPE_BOOL},
+	{"x-shared", TYPE_BOOL}, VOLUME_POLICY_KEYS,
+	{"consistency", TYPE_TEXT, NOTE("no effect on Linux, as with Docker")},
 	{"bind", TYPE_OBJECT, SUBSECTION(mount_bind)},
 	{"volume", TYPE_OBJECT, SUBSECTION(mount_volume)},
 	{"tmpfs", TYPE_OBJECT, SUBSECTION(mount_tmpfs)},

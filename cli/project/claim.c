@@ -90,7 +90,8 @@ static char *list_data(const struct sending *s, const Pb__Project *project)
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
 		sw_autofree char *name = member_display_name(copy->name);
 
-		if (!is_data_of(copy, project) || sw_strv_has(names, name))
+		if (!is_data_of(copy, project) || sw_strv_has(names, name) ||
+		    member_kept_suffix(name) != NULL)
 			continue;
 		sw_buf_addf(&text, "%s%s", names != NULL ? ", " : "", name);
 		names = sw_strv_add(names, name);

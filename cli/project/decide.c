@@ -103,16 +103,20 @@ static int decide_restored(struct sending *s, struct source *source,
 	return follow_record(source, &(Pb__ProjectSource){.kind = DATA, .host_path = ""});
 }
 
-/* Whether a node has the stack's directory for the source, though the managers have forgotten it. */
+/* Whether a node may have the stack's directory for the source, though the managers have forgotten it. */
 static int find_unrecorded_data(const struct sending *s, const struct source *source, bool *ret,
 				struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list nodes = {0};
 	int rc = cli_fetch_all(s->cli, PB__KIND__KIND_NODE, &nodes, err);
 
-	for (size_t i = 0; rc == 0 && i < nodes.n_items; i++)
-		*ret |= held_data_has_files(
-			held_data_find((const Pb__Node *)nodes.items[i], source->place));
+	for (size_t i = 0; rc == 0 && i < nodes.n_items; i++) {
+		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
+		const Pb__HeldData *item = held_data_find(n, source->place);
+
+		*ret |= held_data_has_files(item) || held_data_has_spare(item) ||
+			(held_data_of(n)->is_outdated && n->state == PB__NODE_STATE__NODE_READY);
+	}
 	return rc;
 }
 

@@ -1,9 +1,9 @@
 /* Finds the sources that --reset names, and checks that starting them over touches nothing else. */
 #include "cli/project/internal.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/path.h"
-#include "base/rand.h"
 #include "base/str.h"
 #include "proto/format_version.h"
 #include "proto/volume_group.h"
@@ -119,7 +119,7 @@ int sources_choose_resets(struct sending *s, struct sw_error *err)
 			     "--data-format-upgrade now)");
 	if (rc != 0 || (rc = cli_fetch_all(s->cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err)) != 0)
 		return rc;
-	id = sw_rand_new_seed() | 1;
+	id = (uint64_t)sw_wall_ms(); /* the nodes name the kept data after it */
 	for (size_t i = 0; i < s->n_sources; i++) {
 		const struct source *source = &s->sources[i];
 

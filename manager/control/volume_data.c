@@ -179,43 +179,6 @@ static bool is_left_behind_on_live_node(const struct control *c, const Pb__Volum
 	return is_left_behind(c, copy) && n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
 
-int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
-{
-	const char *ref = ((const Pb__Ref *)m)->ref;
-	const struct store_object *object = NULL;
-	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
-	sw_autofree char *parsed = member_parse_name(ref);
-	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : parsed;
-	const Pb__Service *keeper = keeper_of(c, name);
-	sw_autofree char *tie_name =
-		keeper != NULL ? tie_name_for_anonymous_volumes(keeper->id) : NULL;
-
-	if (*name == '/' && !member_name_is_valid(name))
-		return sw_fail(err, SW_EINVAL,
-			       "%.200s is a path on a host, which Swarm never deletes: to drop its "
-			       "record, use \"swarmctl volume forget\"",
-			       ref);
-	if (rc == 0 || rc == SW_ENOTFOUND) {
-		int in_use_rc =
-			ctl_check_volume_unused(c, name, err) ?: volumes_discard(tx, name, err);
-
-		if (in_use_rc != 0)
-			return in_use_rc;
-		if (remove_copy_records(c, tx, name, match_all) > 0 ||
-		    (tie_name != NULL &&
-		     remove_copy_records(c, tx, tie_name, is_left_behind_on_live_node) > 0))
-			rc = 0;
-	}
-	if (rc != 0)
-		return rc == SW_ENOTFOUND ? sw_fail(err, rc, "no such volume: %s", ref) : rc;
-	if (object != NULL) {
-		((Pb__IdReply *)reply)->id = object->id;
-		store_tx_remove(tx, PB__KIND__KIND_VOLUME, object->id);
-	}
-	return 0;
-}
-
 /* Whether a task waits for the copy, but its constraints keep it away from the copy's node. */
 static bool is_out_of_bounds(const struct control *c, const Pb__VolumeCopy *copy)
 {
@@ -268,10 +231,50 @@ static size_t forget_claims(const struct control *c, struct store_tx *tx, const 
 		const Pb__HeldData *item = held_data_find((const Pb__Node *)o, name);
 		const Pb__VolumeCopy *copy = copies_find(tx, name, o->id);
 
-		if (item != NULL && !item->is_gone && (copy == NULL || is_out_of_bounds(c, copy)))
+		if (item != NULL && (!item->is_gone || held_data_has_spare(item)) &&
+		    (copy == NULL || is_out_of_bounds(c, copy)))
 			n_forgotten += holders_set_forgotten(tx, o->id, name, true);
 	}
 	return n_forgotten;
+}
+
+int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
+{
+	const char *ref = ((const Pb__Ref *)m)->ref;
+	const struct store_object *object = NULL;
+	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
+	sw_autofree char *parsed = member_parse_name(ref);
+	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : parsed;
+	const Pb__Service *keeper = keeper_of(c, name);
+	sw_autofree char *tie_name =
+		keeper != NULL ? tie_name_for_anonymous_volumes(keeper->id) : NULL;
+
+	if (*name == '/' && !member_name_is_valid(name))
+		return sw_fail(err, SW_EINVAL,
+			       "%.200s is a path on a host, which Swarm never deletes: to drop its "
+			       "record, use \"swarmctl volume forget\"",
+			       ref);
+	if (rc == 0 || rc == SW_ENOTFOUND) {
+		int in_use_rc =
+			ctl_check_volume_unused(c, name, err) ?: volumes_discard(tx, name, err);
+
+		if (in_use_rc != 0)
+			return in_use_rc;
+		if (remove_copy_records(c, tx, name, match_all) > 0 ||
+		    (tie_name != NULL &&
+		     remove_copy_records(c, tx, tie_name, is_left_behind_on_live_node) > 0))
+			rc = 0;
+	}
+	if (rc != 0)
+		return rc == SW_ENOTFOUND ? sw_fail(err, rc, "no such volume: %s", ref) : rc;
+	forget_claims(c, tx,
+		      name); /* a node that is down keeps its files, and any keeps kept data */
+	if (object != NULL) {
+		((Pb__IdReply *)reply)->id = object->id;
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME, object->id);
+	}
+	return 0;
 }
 
 int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -302,7 +305,7 @@ int ctl_check_copy_unused(const struct control *c, const char *name, uint64_t no
 	if (is_used)
 		return sw_fail(
 			err, SW_EPRECOND,
-			"that node has the copy of %s that tasks use: remove it without --node",
+			"that node has the copy of %s that tasks use; --node removes only others",
 			shown);
 	return 0;
 }

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "proto/task_state.h"
+#include "proto/volume_group.h"
 
 /* A network and a volume may have the same name, so a bridge's tie is named by its description. */
 static void add_bridges(struct ties *ties, const struct store_tx *tx, const Pb__TaskSpec *spec)
@@ -28,8 +29,10 @@ static void add_anchor(struct ties *ties, const char *service)
 
 char *tie_describe(const struct tie *tie)
 {
-	return tie->kind == TIE_BRIDGE ? sw_strdup(tie->name)
-				       : sw_asprintf("%s \"%s\"", tie_noun(tie->name), tie->name);
+	sw_autofree char *shown = member_display_name(tie->name);
+
+	return tie->kind == TIE_BRIDGE ? take_ptr(&shown)
+				       : sw_asprintf("%s \"%s\"", tie_noun(tie->name), shown);
 }
 
 struct ties ties_with_bridges(const struct store_tx *tx, const Pb__Service *service,

@@ -17,12 +17,20 @@ void holders_on_node_changed(struct sched *s, struct node_info *n, const Pb__Nod
 	const Pb__DataInventory *old = held_data_of(before), *now = held_data_of(after);
 
 	ordered_map_remove(&s->holders, ordered_map_pair_key(OUTDATED_KEY, n->id));
-	for (size_t i = 0; i < old->n_items; i++)
+	for (size_t i = 0; i < old->n_items; i++) {
 		ordered_map_remove(&s->holders, ordered_map_pair_key(old->items[i]->key, n->id));
-	for (size_t i = 0; i < now->n_items; i++)
-		if (now->items[i]->key != OUTDATED_KEY && held_data_has_files(now->items[i]))
-			ordered_map_set(&s->holders,
-					ordered_map_pair_key(now->items[i]->key, n->id), n);
+		ordered_map_remove(&s->holders, ordered_map_pair_key(~old->items[i]->key, n->id));
+	}
+	for (size_t i = 0; i < now->n_items; i++) {
+		const Pb__HeldData *item = now->items[i];
+
+		if (item->key == OUTDATED_KEY || ~item->key == OUTDATED_KEY)
+			continue;
+		if (held_data_has_files(item))
+			ordered_map_set(&s->holders, ordered_map_pair_key(item->key, n->id), n);
+		if (held_data_has_spare(item))
+			ordered_map_set(&s->holders, ordered_map_pair_key(~item->key, n->id), n);
+	}
 	if (now->is_outdated && after->state == PB__NODE_STATE__NODE_READY)
 		ordered_map_set(&s->holders, ordered_map_pair_key(OUTDATED_KEY, n->id), n);
 }
@@ -72,9 +80,17 @@ static bool serves_global_service(const struct store *s, const Pb__Node *n, cons
 	return false;
 }
 
+/* A host that has joined anew becomes ready in the very pass that follows its former self's removal. */
+static bool is_ready(const struct store_tx *tx, const Pb__Node *n)
+{
+	const Pb__Node *now = store_tx_get(tx, PB__KIND__KIND_NODE, n->id);
+
+	return now != NULL && now->state == PB__NODE_STATE__NODE_READY;
+}
+
 bool holders_has_claim(const struct store_tx *tx, const Pb__Node *n, const char *name)
 {
-	if (n->state != PB__NODE_STATE__NODE_READY || !held_data_has_files(held_data_find(n, name)))
+	if (!is_ready(tx, n) || !held_data_has_files(held_data_find(n, name)))
 		return false;
 	return !held_data_is_forgotten(n, held_data_key(name)) &&
 	       !serves_global_service(store_tx_get_store(tx), n, name);
@@ -108,7 +124,7 @@ void holders_prune_forgotten(Pb__Node *n)
 	for (size_t i = 0; i < n->n_forgotten_data; i++) {
 		const Pb__HeldData *item = held_data_find_key(n, n->forgotten_data[i]);
 
-		if (item != NULL && !item->is_gone)
+		if (item != NULL && (!item->is_gone || held_data_has_spare(item)))
 			n->forgotten_data[n_left++] = n->forgotten_data[i];
 	}
 	n->n_forgotten_data = n_left;
@@ -245,7 +261,10 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 	sw_autofree char *adopt = tie_command("adopt", name);
 
 	if (n != NULL) {
-		add_claimants(&c, 0, b);
+		if (n == find_namesake(s, home_id) && next_claimant(&c, 0, n) == NULL)
+			sw_buf_add_str(b, "That host has joined again, with the data. ");
+		else
+			add_claimants(&c, 0, b);
 		sw_buf_addf(b, "To go on with %s, run: %s %s. ",
 			    next_claimant(&c, 0, n) == NULL ? "it" : "one copy", adopt,
 			    next_claimant(&c, 0, n) == NULL ? n->description->hostname : "NODE");
@@ -290,6 +309,49 @@ static bool would_have_data(const struct check *c, const Pb__Node *home)
 	return has_record(c->tx, c->name, home->id);
 }
 
+/* A task that waits for a node's data must not start empty just because that node reboots. */
+static const Pb__Node *find_absent_claimant(const struct check *c, uint64_t home_id)
+{
+	const Pb__Node *n = NULL;
+
+	if (has_record(c->tx, c->name, home_id))
+		return NULL;
+	while ((n = holders_next(c->sched, c->name, n)) != NULL)
+		if (n->id != home_id && store_tx_get(c->tx, PB__KIND__KIND_NODE, n->id) != NULL &&
+		    !held_data_is_forgotten(n, held_data_key(c->name)) &&
+		    !serves_global_service(c->sched->store, n, c->name))
+			break;
+	return n;
+}
+
+/* With no record of the name at all, a mirror or kept data may be all that is left of it. */
+static void describe_spare(const struct check *c, const char *subject, struct sw_buf *b)
+{
+	uint64_t key = held_data_key(c->name);
+	sw_autofree char *adopt = tie_command("adopt", c->name), *kept = NULL;
+	const Pb__HeldData *item;
+	const Pb__Node *n = NULL;
+
+	if (copies_next(c->tx, c->name, &(struct copy_iter){0}) != NULL)
+		return;
+	while ((n = next_by_key(c->sched, ~key, n)) != NULL)
+		if (!held_data_is_forgotten(n, key))
+			break;
+	if ((item = held_data_find_key(n, key)) == NULL)
+		return;
+	sw_buf_addf(b, "%s would start empty, but %s%s has an older copy. ", subject,
+		    n->description->hostname, is_ready(c->tx, n) ? "" : ", which is down,");
+	/* A node turns a mirror that no group wants into kept data, and reports again. */
+	if (!is_ready(c->tx, n) || item->has_mirror ||
+	    member_kept_suffix(item->kept_suffix) != item->kept_suffix)
+		return;
+	kept = sw_asprintf("%s%.40s", c->name, item->kept_suffix);
+	sw_autofree char *argument = tie_quote(kept);
+
+	sw_buf_addf(b, "To go on from that, run: %s %s --from %s. ", adopt,
+		    n->description->hostname, argument);
+}
+
 /* Says why the task must not start on `home`, which may be NULL. Appends nothing if it may. */
 static void describe_obstacle(const struct check *c, const Pb__Node *home, struct sw_buf *b)
 {
@@ -324,9 +386,22 @@ static void describe_obstacle(const struct check *c, const Pb__Node *home, struc
 	} else if (home != NULL && has_vanished(c, home)) {
 		sw_buf_addf(b, "%s is missing on %s. ", subject, home->description->hostname);
 		holders_suggest_adoption(c->sched, c->name, 0, b);
-	} else if (next_claimant(c, home_id, NULL) != NULL) {
+	} else if ((other = next_claimant(c, home_id, NULL)) != NULL) {
 		sw_buf_addf(b, "%s would start empty, but ", subject);
-		holders_suggest_adoption(c->sched, c->name, 0, b);
+		if (!c->group->service->one_off)
+			holders_suggest_adoption(c->sched, c->name, 0, b);
+		else
+			sw_buf_addf(b,
+				    "%s has data under that name. To look at it, add: --constraint "
+				    "node.hostname==%s. ",
+				    other->description->hostname, other->description->hostname);
+	} else if ((other = find_absent_claimant(c, home_id)) != NULL) {
+		sw_buf_addf(
+			b,
+			"%s would start empty, but %s, which is down, has data under that name. ",
+			subject, other->description->hostname);
+	} else {
+		describe_spare(c, subject, b);
 	}
 	if (b->len > 0) {
 		sw_autofree char *forget = tie_command("forget", c->name);

@@ -48,7 +48,10 @@ struct sched {
 	struct ordered_map failures; /* (revision, node) -> struct recent_failures */
 	/* (service, task) -> committed Pb__Task waiting to be placed */
 	struct ordered_map waiting_tasks;
-	/* (held_data_key, node) -> node_info; key 0 stands for an inventory that is outdated */
+	/*
+	 * (held_data_key, node) -> node_info, for the nodes with files. The key's complement is for
+	 * those with a mirror or kept data, and key 0 for those whose inventory is outdated.
+	 */
 	struct ordered_map holders;
 	/* set when a waiting task may now fit, for example because resources were freed */
 	bool must_retry_waiting_tasks;

@@ -19,6 +19,7 @@ struct adoption {
 	struct store_tx *tx;
 	const struct sched *sched;
 	const char *name, *kept_suffix;
+	bool is_alone;
 	const Pb__Node *target;
 	char **names;       /* `name`, and what is used together with it and can be in a group */
 	char **other_names; /* likewise, but single files, host paths and anonymous volumes */
@@ -96,6 +97,8 @@ static bool has_kept(const struct adoption *a, const char *name)
 {
 	sw_autofree char *kept = kept_name_of(a, name);
 
+	if (a->is_alone && !sw_streq(name, a->name))
+		return false;
 	return *a->kept_suffix != 0 && held_data_has_files(held_data_find(a->target, kept));
 }
 
@@ -214,37 +217,68 @@ static int check_name(const struct adoption *a, const char *name, struct sw_erro
 			 : 0;
 }
 
-static char *describe(const struct adoption *a)
+/* Returns the node of the data that tasks use under the name, unless that is the target's host. */
+static const Pb__Node *find_other_home(const struct adoption *a, const char *name)
+{
+	const struct store *s = store_tx_get_store(a->tx);
+	const Pb__VolumeCopy *c = find_record(a->tx, name);
+
+	if (c == NULL || c->node_id == a->target->id || is_same_host(s, c->node_id, a->target))
+		return NULL;
+	return store_node(s, c->node_id);
+}
+
+static void describe_name(const struct adoption *a, const char *name, struct sw_buf *b)
+{
+	const char *target = a->target->description->hostname;
+	const Pb__Node *replaced = find_other_home(a, name) ?: has_kept(a, name) ? a->target : NULL;
+	sw_autofree char *shown = member_display_name(name);
+
+	if (has_kept(a, name))
+		sw_buf_addf(b, "%s%s on %s becomes %s.", shown, a->kept_suffix, target, shown);
+	else
+		sw_buf_addf(b, "The tasks will use %s as %s has it.", shown, target);
+	if (replaced != NULL && !held_data_is_missing(replaced, name))
+		sw_buf_addf(b, " What they have on %s is kept under another name.",
+			    row_node_name(store_tx_get_store(a->tx), replaced->id));
+	sw_buf_add_char(b, '\n');
+}
+
+/* Adds the question, and a warning for each thing that stays behind. */
+static void describe(const struct adoption *a, Pb__VolumeReply *reply)
 {
 	const struct store *s = store_tx_get_store(a->tx);
 	const char *target = a->target->description->hostname;
 	struct sw_buf b = SW_BUF_INIT(65536);
 
 	for (char **name = a->names; name != NULL && *name != NULL; name++) {
-		sw_autofree char *shown = member_display_name(*name);
-		const Pb__VolumeCopy *c = find_record(a->tx, *name);
-		const Pb__Node *home = c != NULL ? store_node(s, c->node_id) : NULL;
+		sw_autofree char *shown = member_display_name(*name),
+				 *move = tie_command("move", *name);
+		const Pb__Node *home = find_other_home(a, *name);
 
-		if (!goes_along(a, *name)) {
-			if (home != NULL)
-				sw_buf_addf(&b, "%s has no %s, which stays on %s.\n", target, shown,
-					    row_node_name(s, home->id));
-			continue;
+		if (goes_along(a, *name)) {
+			describe_name(a, *name, &b);
+		} else if (home != NULL) {
+			msg_add(&reply->warnings, &reply->n_warnings,
+				sw_asprintf("%s has no %s, which stays on %s. The tasks will wait "
+					    "until "
+					    "you run: %s %s",
+					    target, shown, row_node_name(s, home->id), move,
+					    target));
 		}
-		if (has_kept(a, *name))
-			sw_buf_addf(&b, "%s%s on %s becomes %s.", shown, a->kept_suffix, target,
-				    shown);
-		else
-			sw_buf_addf(&b, "The tasks will use %s as %s has it.", shown, target);
-		if (home != NULL && (home != a->target || has_kept(a, *name)) &&
-		    held_data_has_files(held_data_find(home, *name)) &&
-		    !is_same_host(s, home->id, a->target))
-			sw_buf_addf(&b, " What they have on %s is kept under another name.",
-				    row_node_name(s, home->id));
-		sw_buf_add_char(&b, '\n');
+	}
+	for (char **name = a->other_names; name != NULL && *name != NULL; name++) {
+		sw_autofree char *shown = member_display_name(*name);
+		const Pb__Node *home = find_other_home(a, *name);
+
+		if (home != NULL && !held_data_has_files(held_data_find(a->target, *name)))
+			msg_add(&reply->warnings, &reply->n_warnings,
+				sw_asprintf("the tasks will start without their %s %s, which stays "
+					    "on %s",
+					    tie_noun(*name), shown, row_node_name(s, home->id)));
 	}
 	sw_buf_addf(&b, "Run the tasks on %s?", target);
-	return sw_buf_take(&b);
+	reply->question = sw_buf_take(&b);
 }
 
 /* ---- the records ---- */
@@ -318,16 +352,29 @@ static Pb__VolumeGroup *form_group(const struct adoption *a, char *const *names)
 static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *reply,
 		 struct sw_error *err)
 {
-	sw_automsg Pb__VolumeGroup *g = form_group(a, names);
-	int rc = volumes_check_tasks_can_stop(a->tx, g, err);
+	sw_autofree uint64_t *home_ids = sw_new_n(uint64_t, sw_strv_len(names));
+	sw_automsg Pb__VolumeGroup *g = NULL;
+	size_t n_homes = 0;
+	int rc;
 
-	if (rc != 0)
+	for (char *const *name = names; *name != NULL; name++) {
+		const Pb__Node *home = find_other_home(a, *name);
+
+		if (home != NULL)
+			home_ids[n_homes++] = home->id;
+	}
+	g = form_group(a, names);
+	if ((rc = volumes_check_tasks_can_stop(a->tx, g, err)) != 0)
 		return rc;
 	for (char *const *name = names; *name != NULL; name++)
 		holders_set_forgotten(a->tx, a->target->id, *name, false);
 	volumes_begin_operation(a->tx, g, PB__GROUP_STATE__GROUP_PROMOTING, a->target->id, reply);
 	g->operation->is_adoption = true;
-	msg_set_str(&g->operation->kept_suffix, a->kept_suffix);
+	g->operation->displaced_ids = take_ptr(&home_ids);
+	g->operation->n_displaced_ids = n_homes;
+	for (char *const *name = names; *name != NULL; name++)
+		if (has_kept(a, *name))
+			msg_add(&g->operation->kept, &g->operation->n_kept, kept_name_of(a, *name));
 	row_save(a->tx, g);
 	reply->group_id = g->id;
 	return 0;
@@ -337,7 +384,8 @@ int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__Volu
 		  Pb__VolumeReply *reply, struct sw_error *err)
 {
 	sw_autofree char *name = member_parse_name(r->volume), *kept = member_parse_name(r->kept);
-	sw_auto(adoption) struct adoption a = {tx, sched, name, sw_skip_prefix(kept, name) ?: ""};
+	sw_auto(adoption) struct adoption a = {tx, sched, name, sw_skip_prefix(kept, name) ?: "",
+					       r->alone};
 	sw_autostrv char **names = NULL;
 	int rc;
 
@@ -363,7 +411,7 @@ int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__Volu
 		return sw_wrap(err, "can't adopt %s", r->volume);
 	reply->node_id = a.target->id;
 	if (r->confirmed_node_id != a.target->id) {
-		reply->question = describe(&a);
+		describe(&a, reply);
 		return 0;
 	}
 	if (!move_other_records(&a) && names == NULL)

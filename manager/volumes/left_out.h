@@ -5,8 +5,9 @@
 #include "manager/volumes/members.h"
 
 /** What to do about it; a sentence without its capital and period. */
-#define LEFT_OUT_ADVICE \
-	"keep such data in a named volume or a directory, or mark its mount read-only or x-cache"
+#define LEFT_OUT_ADVICE                                                                           \
+	"keep such data in a named volume or a directory, or mount it read-only; x-cache on its " \
+	"mount says that a volume or a host path needs no copy"
 
 enum { LEFT_OUT_MAX_BYTES = 600 };
 

@@ -195,6 +195,15 @@ static int find_only_copy(const struct store_tx *tx, const char *name, const Pb_
 		return sw_fail(err, SW_ENOTFOUND,
 			       "no task has used a local %s \"%s\" (swarmctl volume ls)",
 			       tie_noun(name), shown);
+	if (rival != NULL && *name == '/')
+		return sw_fail(
+			err, SW_EPRECOND,
+			"%s has different data on %s and on %s, one copy for each replica: copy "
+			"out "
+			"what you need (swarmctl cp), and give up a node's copy with \"volume "
+			"forget\" once that node is drained",
+			shown, row_node_name(store, best->node_id),
+			row_node_name(store, rival->node_id));
 	if (rival != NULL)
 		return sw_fail(
 			err, SW_EPRECOND,

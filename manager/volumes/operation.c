@@ -63,25 +63,25 @@ static void protect_other_branches(struct group_view *v)
 	}
 }
 
-/* Kept data is put back for each member that has some under the operation's suffix. */
 static void choose_adopted_data(struct group_view *v, Pb__GroupMember *m)
 {
 	const Pb__GroupOperation *op = v->g->operation;
-	const Pb__Node *target = store_node(v->store, op->target_id);
-	const Pb__HeldData *item = held_data_find(target, m->name);
-	sw_autofree char *kept = sw_asprintf("%s%s", m->name, op->kept_suffix);
+	const Pb__HeldData *item = held_data_find(store_node(v->store, op->target_id), m->name);
 
-	m->origin = PB__ORIGIN__ORIGIN_FOUND;
-	if (*op->kept_suffix != 0 && held_data_has_files(held_data_find(target, kept))) {
-		const Pb__VolumeCopy *record = copies_find(v->tx, kept, op->target_id);
+	for (size_t i = 0; i < op->n_kept; i++) {
+		const Pb__VolumeCopy *record = copies_find(v->tx, op->kept[i], op->target_id);
 
+		if (sw_skip_prefix(op->kept[i], m->name) != member_kept_suffix(op->kept[i]))
+			continue;
 		m->origin = PB__ORIGIN__ORIGIN_KEPT;
-		msg_set_str(&m->kept_name, kept);
+		msg_set_str(&m->kept_name, op->kept[i]);
 		if (record != NULL)
 			store_tx_remove(v->tx, PB__KIND__KIND_VOLUME_COPY, record->id);
-	} else if (held_data_epoch(item) != 0) {
-		m->lineage = item->lineage;
+		return;
 	}
+	m->origin = PB__ORIGIN__ORIGIN_FOUND;
+	if (held_data_epoch(item) != 0)
+		m->lineage = item->lineage;
 }
 
 /*
@@ -100,7 +100,8 @@ static void displace_other_copies(struct group_view *v, Pb__GroupMember *m)
 			continue;
 		if (is_related)
 			row_need_mirror(v->g, n->id)->was_primary = true;
-		else
+		else if (group_find_mirror(v->g, n->id) == NULL ||
+			 !group_find_mirror(v->g, n->id)->was_primary)
 			holders_set_forgotten(v->tx, n->id, m->name, true);
 	}
 }
@@ -110,6 +111,10 @@ static void choose_origins(struct group_view *v)
 	Pb__VolumeGroup *g = v->g;
 	const Pb__GroupMirror *mirror = group_find_mirror(g, g->operation->target_id);
 
+	for (size_t i = 0; i < g->operation->n_displaced_ids; i++) {
+		stop_tasks_on(v, g->operation->displaced_ids[i]);
+		row_need_mirror(g, g->operation->displaced_ids[i])->was_primary = true;
+	}
 	for (size_t i = 0; i < g->n_members; i++) {
 		Pb__GroupMember *m = g->members[i];
 

@@ -244,11 +244,15 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	char instant[32];
 
 	sw_time_rfc3339(m->instant_ms, instant);
-	sw_buf_addf(&b, "%s %s. The copy on %s lacks all writes after %.10s %.8s UTC, %s ago.\n",
-		    primary,
-		    *g->problem != 0 ? "has lost the data"
-				     : "is out of reach, and may still be running its tasks",
-		    name, instant, instant + 11, age_text(store_tx_now(tx) - m->instant_ms).text);
+	if (*g->problem != 0)
+		sw_buf_addf(&b, "%s has lost the data. ", primary);
+	else if (row_node_is_ready(s, g->primary_id))
+		sw_buf_addf(&b, "%s is up, but is not asked for its last changes. ", primary);
+	else
+		sw_buf_addf(&b, "%s is out of reach, and may still be running its tasks. ",
+			    primary);
+	sw_buf_addf(&b, "The copy on %s lacks all writes after %.10s %.8s UTC, %s ago.\n", name,
+		    instant, instant + 11, age_text(store_tx_now(tx) - m->instant_ms).text);
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *member = member_display_name(g->members[i]->name);
 
@@ -458,6 +462,21 @@ static int check_members_are_agreed(const Pb__VolumeRestoreRequest *r, const Pb_
 	return 0;
 }
 
+/* If the primary is gone, so is its other data, and the restore is the way out. */
+static int check_nothing_is_left(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				 uint64_t target_id, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	sw_autofree char *left_out = left_out_of_group(tx, g);
+
+	if (left_out == NULL || !row_node_is_ready(s, g->primary_id))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "on %s, the tasks would start without %.300s, which stays on %s: to restore "
+		       "all the same, pass --yes",
+		       row_node_name(s, target_id), left_out, row_node_name(s, g->primary_id));
+}
+
 static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
 				 uint64_t runner_id, Pb__VolumeGroup **ret, struct sw_error *err)
 {
@@ -505,6 +524,9 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 	     pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, &target_id, NULL) != 0) &&
 	    pick_node(tx, NULL, g, r->node, &target_id, err) != 0)
 		return sw_wrap(err, "can't restore %s", r->volume);
+	if (r->checks_other_data && target_id != g->primary_id &&
+	    (rc = check_nothing_is_left(tx, g, target_id, err)) != 0)
+		return rc;
 	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_UNPACKING, target_id, reply);
 	g->operation->unpacker_id = runner->id;
 	msg_set_str(&g->operation->backup_target, target->spec->name);

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/volumes/members.h"
+#include "proto/container.h"
 #include "proto/project_mount.h"
 
 /* Adds the stack to a string vector, unless it is there. Services in no stack count as one owner. */
@@ -38,6 +39,10 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 		add_owner(owners, stack);
 	} else if (v != NULL && stack_name(s, v->stack_id) != NULL) {
 		add_owner(owners, stack_name(s, v->stack_id));
+	} else if (v != NULL &&
+		   msg_kv_get(v->spec->labels, v->spec->n_labels, STACK_LABEL) != NULL) {
+		/* The stack is down, and its volume is still its own. */
+		add_owner(owners, msg_kv_get(v->spec->labels, v->spec->n_labels, STACK_LABEL));
 	}
 	for (const Pb__VolumeCopy *c; (c = copies_next(tx, member, &it)) != NULL;)
 		for (size_t i = 0; i < c->n_users; i++) {
@@ -46,6 +51,22 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 			if (user != NULL && !user->removing && !user->one_off)
 				add_owner(owners, stack_name(s, user->stack_id));
 		}
+}
+
+/* Restored managers may know a volume by nothing but its name, which begins with its stack's. */
+static void guess_owner(const Pb__VolumeGroup *g, const char *member, char ***owners)
+{
+	for (size_t i = 0; i < g->n_members; i++) {
+		const char *path = sw_skip_prefix(g->members[i]->name, PROJECTS_DIR "/");
+		sw_autofree char *stack =
+			path != NULL ? sw_strndup(path, strcspn(path, "/")) : NULL;
+		const char *rest = stack != NULL ? sw_skip_prefix(member, stack) : NULL;
+
+		if (rest != NULL && *rest == '_') {
+			add_owner(owners, stack);
+			return;
+		}
+	}
 }
 
 void restore_scope_describe(const struct store *s, const char *member,
@@ -62,6 +83,8 @@ void restore_scope_describe(const struct store *s, const char *member,
 	else
 		g = copies_find_group(draft, member);
 	add_owners_of(draft, member, &owners);
+	if (owners == NULL && g != NULL)
+		guess_owner(g, member, &owners);
 	n_own = owners != NULL;
 	for (size_t i = 0; g != NULL && i < g->n_members; i++) {
 		msg_add_str(&reply->members, &reply->n_members, g->members[i]->name);

@@ -66,9 +66,9 @@ echo "== a reset"
 echo 3 >work/settings
 check "a conflict names the way out" output_matches 'changed settings too.*"--reset ./work"' up
 check "only a writable source can be reset" output_matches "expected a relative path" not up --reset ./other
-check "a source in a group is reset" output_matches "is kept as shop:./work.kept-1" up --reset ./work
+check "a source in a group is reset" output_matches "is kept as shop:./work.kept-2[0-9]{7}-[0-9]{6}" up --reset ./work
 check "it is the project's again" output_is "1 2 3" in_app 'cat /work/* | xargs'
-check "what it held is kept" output_is mine cat "$state"/n?/projects/shop/files/work.kept-1/settings
+check "what it held is kept" output_is mine cat "$state"/n?/projects/shop/files/work.kept-*-*/settings
 check "the next deploy changes nothing" output_matches "No changes" up
 check "the group still moves" ctl n1 volume move shop:./work "$home"
 check "with the new content, and the other source's" within 30 output_is "1 2 3 row" in_app 'cat /work/* /data/* | xargs'

@@ -75,7 +75,8 @@ static void expect_file(const char *dir, const char *text)
 {
 	sw_autofree char *path = sw_asprintf("%s/file", dir), *found = NULL;
 
-	assert_int_equal(sw_read_file(path, 100, &found, NULL, NULL), text != NULL ? 0 : SW_ENOTFOUND);
+	assert_int_equal(sw_read_file(path, 100, &found, NULL, NULL),
+			 text != NULL ? 0 : SW_ENOTFOUND);
 	if (text != NULL)
 		assert_string_equal(found, text);
 }
@@ -134,7 +135,8 @@ static enum plan_step settle(void)
 		if (step == PLAN_DONE || step == PLAN_MISSING || step == PLAN_NEWER)
 			return step;
 		if (copies_take_step(&copies, member, step, &f,
-				     entry != NULL ? entry->handed_over_ms : 0, &kept_name, &err) != 0)
+				     entry != NULL ? entry->handed_over_ms : 0, &kept_name,
+				     &err) != 0)
 			fail_msg("%s", err.msg);
 	}
 	fail_msg("the plan does not end");
@@ -243,6 +245,9 @@ static void a_mirror_with_writes_that_the_primary_lacks_is_kept(void **state)
 
 	(void)state;
 	put_side(AREA_MIRRORS, "later", 9);
+	sw_automsg Pb__DataInventory *inventory = holdings_survey(&copies);
+
+	assert_true(inventory->n_items == 1 && inventory->items[0]->has_mirror);
 	begin_epoch(PB__ORIGIN__ORIGIN_MIRROR, OTHER);
 	entry->keep_after_ms = 5;
 	entry->is_dropped = true;
@@ -278,12 +283,14 @@ static Pb__HeldData surveyed(const char *suffix)
 {
 	sw_automsg Pb__DataInventory *inventory = holdings_survey(&copies);
 	sw_autofree char *name = name_with(suffix);
+	Pb__HeldData item = {.is_gone = true, .kept_suffix = ""};
 
 	assert_true(inventory->is_complete);
 	for (size_t i = 0; i < inventory->n_items; i++)
 		if (inventory->items[i]->key == held_data_key(name))
-			return *inventory->items[i];
-	return (Pb__HeldData){.is_gone = true};
+			item = *inventory->items[i];
+	item.kept_suffix = *item.kept_suffix != 0 ? "some" : ""; /* the inventory's is freed */
+	return item;
 }
 
 static void the_inventory_has_stamps_and_kept_data(void **state)
@@ -296,6 +303,7 @@ static void the_inventory_has_stamps_and_kept_data(void **state)
 	begin_epoch(PB__ORIGIN__ORIGIN_MIRROR, OTHER);
 	assert_int_equal(settle(), PLAN_DONE);
 	assert_true(surveyed("").is_gone);
+	assert_true(held_data_has_spare((Pb__HeldData[]){surveyed("")}));
 	assert_false(surveyed(".kept-1").is_gone || surveyed(".kept-1").is_empty);
 }
 

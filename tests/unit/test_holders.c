@@ -40,13 +40,15 @@ static void finish(struct world *w, struct store_tx *tx)
 	settle(w);
 }
 
-/* `names` is a list such as "db ~cache db.kept-1", where "~" marks an empty volume. */
-static void report(struct world *w, unsigned id, const char *names, uint64_t lineage, uint64_t epoch)
+/* `names` is a list such as "db ~cache db.kept-1", where "~" marks an empty volume. "db+" says
+ * that db is gone, and kept as db.kept-1. */
+static void report(struct world *w, unsigned id, const char *names, uint64_t lineage,
+		   uint64_t epoch)
 {
-	sw_autofree char *text =
-		sw_asprintf("hostname: \"n%u\" address: \"192.0.2.%u\" format_version: %u resources { "
-			    "nano_cpus: 1000000000 } data { is_complete: true }",
-			    id, id, newest_supported_format);
+	sw_autofree char *text = sw_asprintf(
+		"hostname: \"n%u\" address: \"192.0.2.%u\" format_version: %u resources { "
+		"nano_cpus: 1000000000 } data { is_complete: true }",
+		id, id, newest_supported_format);
 	sw_automsg Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, text);
 	sw_autostrv char **words = sw_strv_split(names, ' ');
 
@@ -54,6 +56,9 @@ static void report(struct world *w, unsigned id, const char *names, uint64_t lin
 		Pb__HeldData *item = msg_new(&pb__held_data__descriptor);
 
 		item->is_empty = **name == '~';
+		item->is_gone = sw_ends_with(*name, "+");
+		msg_set_str(&item->kept_suffix, item->is_gone ? ".kept-1" : "");
+		(*name)[strcspn(*name, "+")] = 0;
 		item->key = held_data_key(*name + item->is_empty);
 		item->lineage = lineage;
 		item->epoch = epoch;
@@ -124,7 +129,8 @@ static const Pb__Task *newest_task(struct world *w, const char *service)
 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(w->store, find_service(w, service)->id, &it)) != NULL;)
-		if (task_counts_as_replica(t) && (newest == NULL || t->created_ms > newest->created_ms))
+		if (task_counts_as_replica(t) &&
+		    (newest == NULL || t->created_ms > newest->created_ms))
 			newest = t;
 	assert_non_null(newest);
 	return newest;
@@ -191,7 +197,7 @@ static int adopt(struct world *w, const char *name, const char *node, const char
 	if ((rc = handle_request(w, ctl_tx_for_volume_adopt, &r, reply)) != 0)
 		return rc;
 	assert_int_equal(w->log_index, index);
-	expect_text(reply->question, question);
+	expect_text(reply->n_warnings > 0 ? reply->warnings[0] : reply->question, question);
 	r.confirmed_node_id = reply->node_id;
 	rc = handle_request(w, ctl_tx_for_volume_adopt, &r, reply);
 	settle(w);
@@ -242,8 +248,9 @@ static void a_workers_claim_makes_a_task_wait_until_it_is_adopted(void **state)
 
 	report(w, 3, "db uploads", 0, 0);
 	put_service(w, "app", "db uploads", NULL);
-	expect_wait(w, "app", "would start empty, but n3 has data under that name. To go on with it, "
-			      "run: swarmctl volume adopt db n3");
+	expect_wait(w, "app",
+		    "would start empty, but n3 has data under that name. To go on with it, "
+		    "run: swarmctl volume adopt db n3");
 	assert_int_equal(adopt(w, "db", "n2", "", ""), SW_ENOTFOUND);
 	expect_text(w->err.msg, "n2 has no data as db");
 	assert_int_equal(adopt(w, "db", "", "", "uploads as n3 has it"), 0);
@@ -275,14 +282,16 @@ static void a_task_that_can_only_go_to_the_worker_with_its_data_does(void **stat
 	assert_int_equal(newest_task(w, "db")->node_id, 3);
 }
 
-static void an_empty_volume_or_a_node_that_is_down_stops_nothing(void **state)
+static void a_claim_outlasts_its_nodes_absence_and_an_empty_volume_is_none(void **state)
 {
 	struct world *w = *state;
 
 	report(w, 2, "~db", 0, 0);
 	report(w, 3, "db", 0, 0);
-	lose_node(w, 3);
 	put_service(w, "db", "db", NULL);
+	lose_node(w, 3);
+	expect_wait(w, "db", "n3, which is down, has data under that name. To start with an empty");
+	assert_int_equal(forget(w, "db"), 0);
 	assert_int_not_equal(newest_task(w, "db")->node_id, 0);
 }
 
@@ -300,6 +309,34 @@ static void forgotten_data_stops_nothing_until_it_is_written_anew(void **state)
 	assert_int_equal(store_node(w->store, 3)->n_forgotten_data, 0);
 }
 
+static void the_last_copy_of_a_forgotten_volume_is_offered_unless_it_was_removed(void **state)
+{
+	struct world *w = *state;
+	Pb__IdReply reply = PB__ID_REPLY__INIT;
+	Pb__Ref remove = PB__REF__INIT;
+
+	report(w, 3, "db+ db.kept-1", 0, 0);
+	put_service(w, "db", "db", NULL);
+	expect_wait(w, "db",
+		    "n3 has an older copy. To go on from that, run: swarmctl volume adopt db "
+		    "n3 --from db.kept-1");
+	assert_int_equal(adopt(w, "db", "n3", "db.kept-1", "db.kept-1 on n3 becomes db"), 0);
+	assert_int_equal(newest_task(w, "db")->node_id, 3);
+
+	start_on_n2(w, "app", "logs");
+	put_service(w, "app", "other", NULL);
+	run_tasks(w);
+	report(w, 2, "logs+ logs.kept-1 other", 0, 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_remove,
+					&(Pb__Ref){.base = remove.base, .ref = "app"}, &reply),
+			 0);
+	run_tasks(w);
+	remove.ref = "logs";
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_remove, &remove, &reply), 0);
+	put_service(w, "fresh", "logs", NULL);
+	assert_int_not_equal(newest_task(w, "fresh")->node_id, 0);
+}
+
 static void constraints_do_not_part_a_task_from_its_data(void **state)
 {
 	struct world *w = *state;
@@ -307,8 +344,9 @@ static void constraints_do_not_part_a_task_from_its_data(void **state)
 	start_on_n2(w, "db", "db");
 	put_service(w, "db", "db", "n3");
 	run_tasks(w);
-	expect_wait(w, "db", "is on n2, which its constraints exclude. To bring it along, run: "
-			     "swarmctl volume move db");
+	expect_wait(w, "db",
+		    "is on n2, which its constraints exclude. To bring it along, run: "
+		    "swarmctl volume move db");
 	assert_int_equal(forget(w, "db"), 0);
 	assert_int_equal(newest_task(w, "db")->node_id, 3);
 }
@@ -410,11 +448,28 @@ static void an_empty_copy_does_not_go_along_in_place_of_files(void **state)
 	start_on_n2(w, "app", "db uploads");
 	make_group(w, "db");
 	report(w, 1, "db ~uploads", 0, 0);
-	assert_int_equal(adopt(w, "db", "n1", "", "n1 has no uploads, which stays on n2"), 0);
+	assert_int_equal(adopt(w, "db", "n1", "",
+			       "stays on n2. The tasks will wait until you run: swarmctl volume "
+			       "move uploads n1"),
+			 0);
 	assert_int_equal(group_of(w, "db")->primary_id, 1);
 	assert_int_equal(group_of(w, "uploads")->primary_id, 2);
 	run_tasks(w);
 	expect_wait(w, "app", "are on different nodes");
+}
+
+static void an_adoption_keeps_what_each_member_had_on_its_own_node(void **state)
+{
+	struct world *w = *state;
+
+	start_on_n2(w, "app", "db");
+	report(w, 3, "uploads", 0, 0);
+	report(w, 1, "db uploads", 0, 0);
+	put_service(w, "app", "db uploads", NULL);
+	assert_int_equal(
+		adopt(w, "uploads", "n1", "", "db as n1 has it. What they have on n2 is kept"), 0);
+	assert_true(group_find_mirror(group_of(w, "db"), 2)->was_primary);
+	assert_null(group_find_mirror(group_of(w, "db"), 3));
 }
 
 static void kept_data_is_put_back_with_what_was_kept_beside_it(void **state)
@@ -426,7 +481,8 @@ static void kept_data_is_put_back_with_what_was_kept_beside_it(void **state)
 	report(w, 2, "db uploads db.kept-1 uploads.kept-1 db.kept-2", 0, 0);
 	assert_int_equal(adopt(w, "db", "", "uploads.kept-1", ""), SW_EINVAL);
 	expect_text(w->err.msg, "expected db.kept-NUMBER");
-	assert_int_equal(adopt(w, "db", "", "db.kept-1", "uploads.kept-1 on n2 becomes uploads"), 0);
+	assert_int_equal(adopt(w, "db", "", "db.kept-1", "uploads.kept-1 on n2 becomes uploads"),
+			 0);
 	g = group_of(w, "db");
 	assert_string_equal(group_find_member(g, "uploads")->kept_name, "uploads.kept-1");
 	assert_int_equal(adopt(w, "db", "", "db.kept-2", "uploads as n2 has it"), 0);
@@ -519,8 +575,9 @@ int main(void)
 		TEST(a_workers_claim_makes_a_task_wait_until_it_is_adopted),
 		TEST(a_managers_claim_draws_a_task_unless_there_is_another),
 		TEST(a_task_that_can_only_go_to_the_worker_with_its_data_does),
-		TEST(an_empty_volume_or_a_node_that_is_down_stops_nothing),
+		TEST(a_claim_outlasts_its_nodes_absence_and_an_empty_volume_is_none),
 		TEST(forgotten_data_stops_nothing_until_it_is_written_anew),
+		TEST(the_last_copy_of_a_forgotten_volume_is_offered_unless_it_was_removed),
 		TEST(constraints_do_not_part_a_task_from_its_data),
 		TEST(a_volume_that_has_vanished_is_not_made_anew),
 		TEST(a_later_epoch_elsewhere_outranks_the_recorded_copy),
@@ -528,6 +585,7 @@ int main(void)
 		TEST(no_task_gets_data_until_restored_managers_have_heard_the_nodes),
 		TEST(data_that_turns_up_later_is_pointed_out_until_it_is_forgotten),
 		TEST(an_empty_copy_does_not_go_along_in_place_of_files),
+		TEST(an_adoption_keeps_what_each_member_had_on_its_own_node),
 		TEST(kept_data_is_put_back_with_what_was_kept_beside_it),
 		TEST(a_one_off_container_forms_no_group),
 		TEST(a_group_splits_when_its_members_are_no_longer_used_together),

@@ -554,6 +554,7 @@ static const char *const not_in_bundle[][2] = {
 	{"volumes[].volume.nocopy", "test_prepare"},
 	{"volumes[].volume.subpath", "test_bundle"},
 	{"volumes[].bind.create_host_path", "test_bundle"},
+	{"volumes[].x-cache", "test_stack_files"},
 	{"volumes[].x-shared", "test_data_ties"},
 	{"stdin_open", "api_host.sh"},
 	{"*labels", "no test: labels are only displayed"},

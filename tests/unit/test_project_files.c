@@ -339,16 +339,16 @@ static void a_reset_waits_for_its_task_and_spares_data_that_is_put_back(void **s
 	need_root();
 	deploy("mkdir p && echo 1 >p/a");
 	sh("echo mine >$M/a");
-	announce_reset(7, PROJECTS_DIR "/s/files/p.kept-1");
+	announce_reset(7, PROJECTS_DIR "/s/files/p.kept-19700101-000000");
 	deploy("cp -a $M backup"); /* a task of the old deploy */
 	f.project.reset_id = 7;
 	assert_int_equal(run_step(PROJECT_PREPARE), 0);
 	assert_true(f.place.awaits_apply);
 	deploy("grep -q mine $M/a");
-	sh(SAME " && grep -q mine $M.kept-1/a");
-	deploy("rm -r $M && mv $M.kept-1 $M");
+	sh(SAME " && grep -q mine $M.kept-19700101-000000/a");
+	deploy("rm -r $M && mv $M.kept-19700101-000000 $M");
 	deploy("grep -q mine $M/a && rm -r $M && mv backup $M");
-	sh("grep -q mine $M/a && [ ! -e $M.kept-1 ]");
+	sh("grep -q mine $M/a && [ ! -e $M.kept-19700101-000000 ]");
 }
 
 static void a_file_can_be_reset_too(void **state)
@@ -357,11 +357,11 @@ static void a_file_can_be_reset_too(void **state)
 	need_root();
 	f.project.is_file = true;
 	deploy("echo 1 >p");
-	deploy("echo mine >$M && echo 2 >p && touch $M.kept-1");
+	deploy("echo mine >$M && echo 2 >p && touch $M.kept-19700101-000000");
 	assert_non_null(strstr(f.place.notice ?: "", "deploy with \"--reset ./p\""));
-	announce_reset(f.project.reset_id = 7, PROJECTS_DIR "/s/files/p.kept-2");
+	announce_reset(f.project.reset_id = 7, PROJECTS_DIR "/s/files/p.kept-19700101-000000-2");
 	deploy(":");
-	sh("cmp p $M && grep -q mine $M.kept-2");
+	sh("cmp p $M && grep -q mine $M.kept-19700101-000000-2");
 }
 
 static void random_edits_and_interrupted_updates_end_in_the_projects_content(void **state)

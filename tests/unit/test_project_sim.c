@@ -385,7 +385,7 @@ static void reset(void)
 	require_equal(sim.sent, after, "a reset copy differs from the project");
 	for (int i = 0; said->has_files && i < 2; i++) {
 		int node = i == 0 ? HOME : sim.away;
-		sw_automsg Pb__ProjectListing *kept = read_disk(node, "p.kept-1");
+		sw_automsg Pb__ProjectListing *kept = read_disk(node, "p.kept-19700101-000000");
 
 		require_equal(before, kept, "a reset has not kept");
 	}
