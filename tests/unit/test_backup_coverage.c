@@ -7,6 +7,7 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/status.h"
+#include "proto/container.h"
 #include "proto/format_version.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -313,6 +314,53 @@ static void a_restore_knows_its_scope_before_there_is_a_group(void **state)
 	assert_string_equal(w->err.msg, "the restore would now replace b too: run it again");
 }
 
+static void a_volume_stays_its_stacks_own_after_down(void **state)
+{
+	sw_automsg Pb__VolumeBackupsReply *reply = msg_new(&pb__volume_backups_reply__descriptor);
+
+	(void)state;
+	deploy("volumes { name: \"a\" labels { key: \"" STACK_LABEL
+	       "\" value: \"shop\" } } " SERVICE("shop_db", VOLUME("a")));
+	start_tasks(/* has_anonymous_volumes */ false);
+	assert_int_equal(deploy_by(apply_and_review, "blog", SERVICE("blog_db", VOLUME("a"))), 0);
+	start_tasks(/* has_anonymous_volumes */ false);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	const struct store_object *a = store_find_by_name(w->store, PB__KIND__KIND_VOLUME, "a");
+
+	((Pb__Volume *)store_tx_edit(tx, PB__KIND__KIND_VOLUME, a->id))->stack_id = 0;
+	commit(w, tx);
+	store_tx_free(tx);
+	restore_scope_describe(w->store, "a", reply);
+	assert_int_equal(reply->n_others, 1);
+	assert_string_equal(reply->others[0], "the stack blog");
+}
+
+static void a_restore_on_another_node_does_not_strand_other_data(void **state)
+{
+	sw_automsg Pb__VolumeRestoreRequest *r =
+		msg_text_read(&pb__volume_restore_request__descriptor,
+			      "volume: \"a\" target: \"far\" node: \"n2\" checks_other_data: true");
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+	struct store_tx *tx;
+
+	(void)state;
+	deploy(SERVICE("shop_db", VOLUME("a") ANONYMOUS));
+	start_tasks(/* has_anonymous_volumes */ true);
+	tx = store_tx_new(w->store, w->now_ms);
+	store_tx_create(
+		tx, PB__KIND__KIND_NODE,
+		msg_text_read(&pb__node__descriptor,
+			      "id: 2 state: NODE_READY spec {} description { hostname: \"n2\" }"));
+	commit(w, tx);
+	store_tx_free(tx);
+	r->snapshot = sw_asprintf("%064d", 1);
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, reply), SW_EPRECOND);
+	assert_contains(w->err.msg, "on n2, the tasks would start without the anonymous volume at "
+				    "/lib/pg/data of shop_db, which stays on n1");
+	r->checks_other_data = false;
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, reply), 0);
+}
+
 static void expect_origin(const char *expected)
 {
 	sw_autofree char *origin = origin_of_cluster(w->store);
@@ -363,6 +411,8 @@ int main(void)
 		TEST(damage_outlasts_runs_that_do_not_check_everything),
 		TEST(a_backup_whose_pause_is_too_long_backs_off),
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),
+		TEST(a_volume_stays_its_stacks_own_after_down),
+		TEST(a_restore_on_another_node_does_not_strand_other_data),
 		TEST(a_new_origin_lasts_even_if_it_began_in_an_old_format),
 	};
 
