@@ -390,8 +390,9 @@ static void drop_unused_networks(struct tasks *tasks)
 	struct ordered_map used = {0}, unused = {0};
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
+	/* Nothing would drop the network of an unassigned task later. */
 	for (const struct task *t; (t = ordered_map_next(&it)) != NULL;)
-		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
+		for (size_t i = 0; !t->unassigned && i < t->assignment->task->n_networks; i++)
 			ordered_map_set(
 				&used,
 				ordered_map_id_key(t->assignment->task->networks[i]->network_id),

@@ -115,6 +115,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 {
 	sw_auto(progress) struct progress progress = {cli};
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
+	sw_automsg Pb__VolumeStatusReply *done = NULL; /* as last seen with the data in place */
 	uint64_t timeout_ms = 0, steady_since_ms = 0, advised_since_ms = 0;
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
@@ -122,11 +123,19 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 	       (rc = poll_operation(cli, started->group_id, started->operation_id, &s, err)) == 0) {
 		const Pb__VolumeGroup *g = s->group;
 		sw_autofree char *name = g != NULL ? group_display_name(g) : NULL;
+		bool is_over = g == NULL || g->n_members == 0 ||
+			       group_operation(g)->id != started->operation_id;
 
+		if (is_over && done != NULL) { /* a later command has taken over */
+			sw_autofree char *done_name = group_display_name(done->group);
+
+			progress_fini(&progress);
+			print_outcome(done_name, done);
+			return 0;
+		}
 		if (*s->last_event != 0)
 			return sw_fail(err, SW_EPRECOND, "nothing was changed: %s", s->last_event);
-		if (g == NULL || g->n_members == 0 ||
-		    group_operation(g)->id != started->operation_id)
+		if (is_over)
 			return sw_fail(err, SW_EPRECOND,
 				       "the work has ended early: \"swarmctl events --since 10m\" "
 				       "says why");
@@ -144,6 +153,8 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 				print_outcome(name, s);
 				return 0;
 			}
+			msg_cleanup(&done);
+			done = group_is_established(g) ? msg_clone(&s->base) : NULL;
 			/* A task that advises a command waits for the operator, not for time. */
 			if (strstr(s->waiting, "swarmctl volume") == NULL)
 				advised_since_ms = sw_mono_ms();
