@@ -89,6 +89,22 @@ static bool is_untroubled(const Pb__Node *n)
 	       n->spec->availability == PB__AVAILABILITY__ACTIVE && !n->description->shutting_down;
 }
 
+/* An operator's update may replace the task, even in the pass in which another slot fails it. */
+static bool is_replaced_by_update(const struct store *store, const Pb__Service *s,
+				  const Pb__Task *t)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *next; (next = store_next_service_task(store, s->id, &it)) != NULL;)
+		if (next->slot == t->slot && next->created_ms > t->created_ms &&
+		    next->revision_id != s->revision_id &&
+		    next->state == PB__TASK_STATE__TASK_READY &&
+		    next->created_ms <= s->update->started_ms &&
+		    next->desired <= PB__TASK_STATE__TASK_RUNNING)
+			return true;
+	return false;
+}
+
 void slow_starters_check_change(struct manager *m, const Pb__Task *before, const Pb__Task *after)
 {
 	const Pb__Service *s = store_service(m->store, after->service_id);
@@ -99,6 +115,7 @@ void slow_starters_check_change(struct manager *m, const Pb__Task *before, const
 	    after->desired <= PB__TASK_STATE__TASK_RUNNING)
 		return;
 	if (task_awaits_health(after) && !after->moving &&
+	    !is_replaced_by_update(m->store, s, after) &&
 	    is_untroubled(store_node(m->store, after->node_id)))
 		world_fail(m->world, "a rollback stopped an import", after->id, after->node_id);
 }

@@ -4,6 +4,7 @@
  * that kind of data demands. No other kind may make a task wait.
  */
 #include "base/mem.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
@@ -90,6 +91,17 @@ static const struct data_kind *kind_of(const struct store *s, const Pb__Task *t)
 	return NULL;
 }
 
+/* Task ID -> when it began to start. A task that was stopped after that no longer shows it. */
+static struct ordered_map started_tasks;
+
+static bool had_started(const Pb__Task *t, int64_t by_ms)
+{
+	int64_t started_ms = (intptr_t)ordered_map_get(&started_tasks, ordered_map_id_key(t->id));
+
+	return t->running_ms != 0 || task_state_info(t->state)->started ||
+	       (started_ms != 0 && started_ms <= by_ms);
+}
+
 /*
  * Returns the node that holds the data for the slot of task `t`. Of the slot's tasks that have ever
  * started, the newest one determines the node. Tasks are compared by creation time, because status
@@ -104,7 +116,7 @@ uint64_t find_node_with_slot_data(const struct store *s, const Pb__Task *t)
 	     (other = store_next_service_task(s, t->service_id, &it)) != NULL;)
 		if (other->slot == t->slot &&
 		    (newest == NULL || other->created_ms > newest->created_ms) &&
-		    (other->running_ms != 0 || task_state_info(other->state)->started))
+		    had_started(other, t->state_ms))
 			newest = other;
 	return newest != NULL && store_node(s, newest->node_id) != NULL ? newest->node_id : 0;
 }
@@ -122,6 +134,10 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 	const struct data_kind *kind = kind_of(m->store, after);
 	uint64_t data_node_id;
 
+	if (after->state == PB__TASK_STATE__TASK_STARTING &&
+	    !ordered_map_has(&started_tasks, ordered_map_id_key(after->id)))
+		ordered_map_set(&started_tasks, ordered_map_id_key(after->id),
+				(void *)(intptr_t)after->state_ms);
 	if (kind == NULL)
 		return;
 	if (kind->expected != HOLD_HARD && after->home_node_id != 0)
