@@ -47,9 +47,9 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->state = container_state_of(t);
 	c->started_ms =
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
-	c->failing_streak = t->health.failing_streak;
-	c->probes = t->probe_log;
-	c->n_probes = t->n_probe_log;
+	c->failing_streak = t->probe.health.failing_streak;
+	c->probes = t->probe.log;
+	c->n_probes = t->probe.n_log;
 	c->bridge_address = task_bridge_address(t);
 	c->changing = t->standalone.must_update_networks || t->standalone.must_update_limits ||
 		      t->standalone.is_updating;
@@ -128,7 +128,7 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 
 	if (t != NULL && (t->step == STEP_CREATED || t->step == STEP_STARTING))
 		return t->container;
-	if (t != NULL && task_must_stay_stopped(t) && t->step == STEP_AWAITING_RESTART) {
+	if (t != NULL && task_must_stay_stopped(t) && task_is_between_runs(t)) {
 		sw_fail(err, SW_EPRECOND, "container %s is not running: start it first",
 			t->revision->task->standalone->name);
 		return NULL;
@@ -155,7 +155,7 @@ Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id)
 	struct task *t = lookup_task(tasks, task_id, NULL);
 
 	if (t == NULL || !task_is_standalone(t) || t->busy || t->container == NULL ||
-	    (t->step != STEP_AWAITING_RESTART && t->step != STEP_ENDED))
+	    (!task_is_between_runs(t) && t->step != STEP_ENDED))
 		return NULL;
 	Pb__TaskSpec *spec = msg_clone_of(Pb__TaskSpec, t->revision->task);
 
@@ -175,9 +175,9 @@ void tasks_release_files(struct tasks *tasks, uint64_t task_id)
 
 	if (t == NULL || t->standalone.n_file_users == 0 || --t->standalone.n_file_users > 0)
 		return;
-	if (t->step == STEP_AWAITING_RESTART && t->should_run && t->restart_at_ms == UINT64_MAX &&
-	    !tasks_is_host_shutting_down(tasks)) {
-		t->restart_at_ms = sw_mono_ms();
+	if (t->step == STEP_AWAITING_RESTART && t->standalone.should_run &&
+	    t->restart.at_ms == UINT64_MAX && !tasks_is_host_shutting_down(tasks)) {
+		t->restart.at_ms = sw_mono_ms();
 		tasks_rearm_timer(tasks);
 	}
 }
@@ -191,13 +191,14 @@ static void set_desired_running(struct task *t, bool running)
 {
 	if (!task_is_standalone(t))
 		return;
-	t->should_run = running;
+	t->standalone.should_run = running;
 	tasks_save_record(t->tasks, t);
-	if (t->step != STEP_AWAITING_RESTART)
+	if (!task_is_between_runs(t))
 		return;
-	if (!running && !t->busy) /* it was between two runs */
+	task_set_step(t, running ? STEP_AWAITING_RESTART : STEP_STOPPED);
+	if (!running && !t->busy)
 		standalone_rest(t);
-	t->restart_at_ms = running ? sw_mono_ms() : UINT64_MAX;
+	t->restart.at_ms = sw_mono_ms();
 	tasks_rearm_timer(t->tasks);
 }
 
@@ -225,7 +226,7 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error
 				       : "it is being removed");
 	if (tasks_is_host_shutting_down(tasks))
 		return sw_fail(err, SW_EPRECOND, "the host is shutting down");
-	t->consecutive_restarts = 0;
+	t->restart.n_consecutive = 0;
 	t->standalone.start_requested = true;
 	set_desired_running(t, true);
 	task_advance(t);
@@ -246,7 +247,7 @@ int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int6
 	set_desired_running(t, restart);
 	if (!running)
 		return sw_fail(err, SW_EEXIST, "the container is not running");
-	t->stopped_manually = true;
+	t->stop.is_manual = true;
 	t->standalone.start_requested = restart;
 	sidecars_suspend(t);
 	task_emit_event(t, TASK_EVENT_KILL);

@@ -192,9 +192,8 @@ static bool is_making_way(const struct task *other, const struct task *t)
 
 char *task_data_wait_reason(struct task *t)
 {
-	if (!t->awaits_data)
-		t->awaits_data_since_ms = sw_mono_ms();
-	t->awaits_data = false;
+	if ((t->wait.reasons & (WAIT_DATA | WAIT_DEVICE)) == 0)
+		t->wait.for_data_since_ms = sw_mono_ms();
 	if (t->revision->task->container->n_mounts == 0 ||
 	    t->status.state > PB__TASK_STATE__TASK_READY ||
 	    t->assignment->task->desired < PB__TASK_STATE__TASK_RUNNING)
@@ -208,9 +207,8 @@ char *task_data_wait_reason(struct task *t)
 			continue;
 		sw_autofree char *name = task_display_name(other->assignment);
 
-		t->awaits_data = sw_mono_ms() - t->awaits_data_since_ms <
-				 other->revision->task->container->stop_grace_ms + WAIT_MARGIN_MS;
-		if (t->awaits_data)
+		if (sw_mono_ms() - t->wait.for_data_since_ms <
+		    other->revision->task->container->stop_grace_ms + WAIT_MARGIN_MS)
 			return sw_asprintf("waiting for task %s to stop using %s", name, place);
 		sw_warn("gave up waiting for a task to leave a volume", SW_ID("task", t->id),
 			SW_STR("other", name), SW_STR("volume", place));
@@ -218,18 +216,13 @@ char *task_data_wait_reason(struct task *t)
 	return NULL;
 }
 
-bool task_data_is_held(struct task *t)
+char *task_volume_wait_reason(struct task *t)
 {
 	const Pb__ContainerSpec *spec = t->revision->task->container;
-	sw_automsg Pb__ContainerSpec *expanded = NULL;
-	sw_autofree char *reason = NULL;
 
-	if (t->env->volume_wait_reason != NULL && spec->n_mounts > 0) {
-		expanded = expanded_spec_if_needed(t);
-		reason = t->env->volume_wait_reason(t->env->arg, expanded ?: spec);
-	}
-	t->awaits_volume = reason != NULL;
-	if (reason != NULL)
-		report_state(t, t->status.state, reason);
-	return t->awaits_volume;
+	if (t->env->volume_wait_reason == NULL || spec->n_mounts == 0)
+		return NULL;
+	sw_automsg Pb__ContainerSpec *expanded = expanded_spec_if_needed(t);
+
+	return t->env->volume_wait_reason(t->env->arg, expanded ?: spec);
 }

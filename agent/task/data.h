@@ -18,10 +18,10 @@ uint64_t task_data_predecessor(const struct task *t);
 void task_data_prepare_removal(const struct task *t);
 /**
  * If the new task must wait for a stopping task to leave a volume or host directory, returns a
- * message that says so, which the caller frees. Otherwise returns NULL. Sets t->awaits_data.
+ * message that says so, which the caller frees. Otherwise returns NULL.
  */
 char *task_data_wait_reason(struct task *t);
-/** Whether a move or a copy of its volumes holds the task. If so, its status says why. */
-bool task_data_is_held(struct task *t);
+/** Likewise, if a move or a copy of its volumes holds the task. */
+char *task_volume_wait_reason(struct task *t);
 /** Returns a copy of the task's container spec with its templates expanded. The caller frees it. */
 Pb__ContainerSpec *task_expanded_spec(const struct task *t);

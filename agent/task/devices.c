@@ -33,11 +33,9 @@ char *task_device_wait_reason(struct task *t)
 		sw_autostrv char **held = has_process ? task_cdi_devices(other) : NULL;
 
 		for (char **name = held; name != NULL && *name != NULL; name++) {
-			if (!sw_strv_has(wanted, *name))
-				continue;
-			t->awaits_data = true;
-			return sw_asprintf("waiting for task %s to stop using %s",
-					   sw_id_format(other->id).text, *name);
+			if (sw_strv_has(wanted, *name))
+				return sw_asprintf("waiting for task %s to stop using %s",
+						   sw_id_format(other->id).text, *name);
 		}
 	}
 	return NULL;

@@ -40,7 +40,7 @@ static void run_hook(struct task *t, const Pb__Hook *hook, uint64_t timeout_ms,
 	struct rt_exec_result result = {.code = 126};
 	struct sw_error err;
 
-	if (rt_exec_process(t->container, &spec, timeout_ms, done, t, &t->hook, &err) == 0)
+	if (rt_exec_process(t->container, &spec, timeout_ms, done, t, &t->hooks.exec, &err) == 0)
 		return;
 	snprintf(result.output, sizeof result.output, "%s", err.msg);
 	done(&result, t);
@@ -70,25 +70,21 @@ static char *describe_failure(const char *prefix, Pb__Hook *const *hooks, uint32
 
 void hooks_cancel(struct task *t)
 {
-	if (t->hook != NULL)
-		rt_exec_cancel(take_ptr(&t->hook));
+	if (t->hooks.exec != NULL)
+		rt_exec_cancel(take_ptr(&t->hooks.exec));
 }
 
 /* ---- post_start ---- */
 
 bool hooks_are_pending(const struct task *t)
 {
-	return t->n_post_start_done < spec_of(t)->n_post_start;
-}
-
-bool hooks_have_failed(const struct task *t)
-{
-	return t->health_error != NULL && hooks_are_pending(t);
+	return t->hooks.n_post_start_done < spec_of(t)->n_post_start;
 }
 
 static uint64_t post_start_timeout_ms(const struct task *t)
 {
-	return spec_of(t)->post_start[t->n_post_start_done]->timeout_ms ?: POST_START_TIMEOUT_MS;
+	return spec_of(t)->post_start[t->hooks.n_post_start_done]->timeout_ms
+		       ?: POST_START_TIMEOUT_MS;
 }
 
 static void post_start_on_done(const struct rt_exec_result *r, void *ctx)
@@ -97,22 +93,22 @@ static void post_start_on_done(const struct rt_exec_result *r, void *ctx)
 	sw_autofree char *limit =
 		sw_asprintf("its x-timeout of %g s", (double)post_start_timeout_ms(t) / 1000);
 
-	t->hook = NULL;
-	t->health_error = describe_failure(TASK_POST_START_FAILED, spec_of(t)->post_start,
-					   t->n_post_start_done, limit, r);
-	t->n_post_start_done += t->health_error == NULL;
+	t->hooks.exec = NULL;
+	t->hooks.post_start_error = describe_failure(TASK_POST_START_FAILED, spec_of(t)->post_start,
+						     t->hooks.n_post_start_done, limit, r);
+	t->hooks.n_post_start_done += t->hooks.post_start_error == NULL;
 	tasks_save_record(t->tasks, t);
-	if (t->health_error == NULL) {
+	if (t->hooks.post_start_error == NULL) {
 		hooks_run_post_start(t);
 		return;
 	}
-	report_state(t, t->status.state, t->health_error);
+	report_state(t, t->status.state, t->hooks.post_start_error);
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
 static void run_next_post_start(struct task *t)
 {
-	run_hook(t, spec_of(t)->post_start[t->n_post_start_done], post_start_timeout_ms(t),
+	run_hook(t, spec_of(t)->post_start[t->hooks.n_post_start_done], post_start_timeout_ms(t),
 		 post_start_on_done);
 }
 
@@ -130,8 +126,8 @@ void hooks_take_over(struct task *t, const Pb__TaskRecord *record)
 {
 	t->status.state = PB__TASK_STATE__TASK_STARTING;
 	if (*record->health_error != 0) {
-		t->health_error = sw_strdup(record->health_error);
-		msg_set_str(&t->status.message, t->health_error);
+		t->hooks.post_start_error = sw_strdup(record->health_error);
+		msg_set_str(&t->status.message, t->hooks.post_start_error);
 		rt_stop(t->container, 0, -1);
 	} else if (rt_state_of(t->container) != RT_EXITED) {
 		run_next_post_start(t);
@@ -145,15 +141,17 @@ static void pre_stop_on_done(const struct rt_exec_result *r, void *ctx)
 	struct task *t = ctx;
 	Pb__Hook *const *hooks = spec_of(t)->pre_stop;
 
-	t->hook = NULL;
-	t->pre_stop_error = describe_failure("pre_stop hook ", hooks, t->n_pre_stop_done,
-					     hooks[t->n_pre_stop_done]->timeout_ms != 0
-						     ? "its x-timeout or stop_grace_period"
-						     : "stop_grace_period",
-					     r);
-	t->n_pre_stop_done++;
-	if (t->pre_stop_error != NULL)
-		sw_warn("a hook failed", SW_ID("task", t->id), SW_STR("text", t->pre_stop_error));
+	t->hooks.exec = NULL;
+	t->hooks.pre_stop_error =
+		describe_failure("pre_stop hook ", hooks, t->hooks.n_pre_stop_done,
+				 hooks[t->hooks.n_pre_stop_done]->timeout_ms != 0
+					 ? "its x-timeout or stop_grace_period"
+					 : "stop_grace_period",
+				 r);
+	t->hooks.n_pre_stop_done++;
+	if (t->hooks.pre_stop_error != NULL)
+		sw_warn("a hook failed", SW_ID("task", t->id),
+			SW_STR("text", t->hooks.pre_stop_error));
 	hooks_stop_container(t);
 }
 
@@ -162,11 +160,11 @@ void hooks_stop_container(struct task *t)
 	const Pb__ContainerSpec *spec = spec_of(t);
 	uint64_t now_ms = sw_mono_ms(), left_ms;
 
-	if (t->grace_ends_ms == 0)
-		t->grace_ends_ms = now_ms + task_stop_grace_ms(t);
-	left_ms = t->grace_ends_ms > now_ms ? t->grace_ends_ms - now_ms : 1;
-	if (t->n_pre_stop_done < spec->n_pre_stop && t->pre_stop_error == NULL) {
-		const Pb__Hook *hook = spec->pre_stop[t->n_pre_stop_done];
+	if (t->hooks.grace_ends_ms == 0)
+		t->hooks.grace_ends_ms = now_ms + task_stop_grace_ms(t);
+	left_ms = t->hooks.grace_ends_ms > now_ms ? t->hooks.grace_ends_ms - now_ms : 1;
+	if (t->hooks.n_pre_stop_done < spec->n_pre_stop && t->hooks.pre_stop_error == NULL) {
+		const Pb__Hook *hook = spec->pre_stop[t->hooks.n_pre_stop_done];
 
 		run_hook(t, hook,
 			 hook->timeout_ms != 0 && hook->timeout_ms < left_ms ? hook->timeout_ms

@@ -10,8 +10,6 @@
 bool hooks_are_pending(const struct task *t);
 /** Runs the remaining post_start hooks, and then task_finish_start. A failure stops the task. */
 void hooks_run_post_start(struct task *t);
-/** Whether the container is being stopped because a post_start hook has failed. */
-bool hooks_have_failed(const struct task *t);
 /** Continues with the pending hooks of a container that an earlier agent has started. */
 void hooks_take_over(struct task *t, const Pb__TaskRecord *record);
 /** Runs the pre_stop hooks, and then sends the stop signal, whatever their result. */

@@ -36,8 +36,8 @@ static void arm_probe_timer(struct probes *p)
 
 static void schedule_probe(struct probes *p, struct task *t)
 {
-	t->probe_at_ms = t->health.next_probe_ms;
-	ordered_map_set(&p->schedule, ordered_map_pair_key(t->probe_at_ms, t->id), t);
+	t->probe.due_ms = t->probe.health.next_probe_ms;
+	ordered_map_set(&p->schedule, ordered_map_pair_key(t->probe.due_ms, t->id), t);
 }
 
 /* Turns a failed probe's output into one line for display. */
@@ -53,7 +53,7 @@ static char *format_failure(const struct task *t, const struct rt_exec_result *r
 		output[--n] = 0;
 	if (r->timed_out)
 		return sw_asprintf("no result within %.1f s%s%s",
-				   (double)t->health_check->timeout_ms / 1000, sep, output);
+				   (double)t->probe.config->timeout_ms / 1000, sep, output);
 	if (output[0] != 0)
 		return sw_strdup(output);
 	return sw_asprintf("exit status %d (no output)", r->code);
@@ -64,34 +64,35 @@ static void log_result(struct task *t, const struct rt_exec_result *r)
 	Pb__HealthProbe *entry = msg_new(&pb__health_probe__descriptor);
 
 	entry->ended_ms = sw_wall_ms();
-	entry->started_ms = entry->ended_ms - (int64_t)(sw_mono_ms() - t->probe_at_ms);
+	entry->started_ms = entry->ended_ms - (int64_t)(sw_mono_ms() - t->probe.started_ms);
 	entry->exit_code = r->timed_out ? -1 : r->code;
 	entry->output.data =
 		(uint8_t *)(r->timed_out ? sw_asprintf("Health check exceeded timeout (%gs)%s%s",
-						       (double)t->health_check->timeout_ms / 1000,
+						       (double)t->probe.config->timeout_ms / 1000,
 						       *r->output != 0 ? ": " : "", r->output)
 					 : sw_strdup(r->output));
 	entry->output.len = strlen((char *)entry->output.data);
-	if (t->n_probe_log == PROBE_LOG_MAX) {
-		msg_free(&t->probe_log[0]->base);
+	if (t->probe.n_log == PROBE_LOG_MAX) {
+		msg_free(&t->probe.log[0]->base);
 		for (size_t i = 1; i < PROBE_LOG_MAX; i++)
-			t->probe_log[i - 1] = t->probe_log[i];
-		t->probe_log[PROBE_LOG_MAX - 1] = entry;
+			t->probe.log[i - 1] = t->probe.log[i];
+		t->probe.log[PROBE_LOG_MAX - 1] = entry;
 	} else {
-		msg_add(&t->probe_log, &t->n_probe_log, entry);
+		msg_add(&t->probe.log, &t->probe.n_log, entry);
 	}
 }
 
 static void apply_result(struct task *t, const struct rt_exec_result *r)
 {
-	enum health_state previous_state = t->health.state;
-	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
-	bool counts_toward_retries = health_record_probe(&t->health, t->health_check, success,
-							 t->probe_at_ms, sw_mono_ms());
+	enum health_state previous_state = t->probe.health.state;
+	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe.is_failing;
+	bool counts_toward_retries = health_record_probe(&t->probe.health, t->probe.config, success,
+							 t->probe.started_ms, sw_mono_ms());
 	bool is_first_counted_failure =
-		!success && counts_toward_retries && t->health.failing_streak == 1;
+		!success && counts_toward_retries && t->probe.health.failing_streak == 1;
 	/* A deploy may have changed the rules of a container that was left running. */
-	bool must_stop = t->health.state == HEALTH_UNHEALTHY && !task_survives_failed_check(t);
+	bool must_stop =
+		t->probe.health.state == HEALTH_UNHEALTHY && !task_survives_failed_check(t);
 	sw_autofree char *failure_text = success ? sw_strdup("") : format_failure(t, r);
 
 	log_result(t, r);
@@ -100,8 +101,8 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	 * failing. Also report the first failure that counts toward the retry limit (failures
 	 * during the start period don't count).
 	 */
-	t->probe_failing = !success;
-	if (t->health.state != previous_state || t->probe_failing != was_failing ||
+	t->probe.is_failing = !success;
+	if (t->probe.health.state != previous_state || t->probe.is_failing != was_failing ||
 	    is_first_counted_failure || must_stop)
 		task_report_health(t, failure_text);
 }
@@ -114,13 +115,14 @@ static void probe_on_result(const struct rt_exec_result *r, void *ctx)
 	struct probes *p = tasks_get_probes(t->tasks);
 
 	p->n_running--;
-	t->probe = NULL;
+	t->probe.exec = NULL;
 	/* A failure may be due to a freeze for a backup, so the probe is repeated. */
-	if ((r->code != 0 || r->timed_out) && rt_was_paused_since(t->container, t->probe_at_ms))
-		t->health.next_probe_ms = sw_mono_ms() + AFTER_PAUSE_MS;
+	if ((r->code != 0 || r->timed_out) &&
+	    rt_was_paused_since(t->container, t->probe.started_ms))
+		t->probe.health.next_probe_ms = sw_mono_ms() + AFTER_PAUSE_MS;
 	else
 		apply_result(t, r);
-	if (t->health_check != NULL)
+	if (t->probe.config != NULL)
 		schedule_probe(p, t);
 	arm_probe_timer(p);
 }
@@ -130,20 +132,20 @@ static void run_probe(struct probes *p, struct task *t)
 	struct rt_exec_result r = {.code = -1};
 	struct sw_error err;
 
-	t->probe_at_ms = sw_mono_ms(); /* replaces the due time with the actual start time */
+	t->probe.started_ms = sw_mono_ms();
 	if (rt_was_paused_since(t->container, UINT64_MAX)) { /* it is frozen now */
-		t->health.next_probe_ms = t->probe_at_ms + AFTER_PAUSE_MS;
+		t->probe.health.next_probe_ms = t->probe.started_ms + AFTER_PAUSE_MS;
 		schedule_probe(p, t);
 		return;
 	}
-	if (rt_exec(t->container, t->health_check->argv, t->health_check->timeout_ms,
-		    probe_on_result, t, &t->probe, &err) == 0) {
+	if (rt_exec(t->container, t->probe.config->argv, t->probe.config->timeout_ms,
+		    probe_on_result, t, &t->probe.exec, &err) == 0) {
 		p->n_running++;
 		return;
 	}
 	snprintf(r.output, sizeof r.output, "%s", err.msg);
 	apply_result(t, &r);
-	if (t->health_check != NULL)
+	if (t->probe.config != NULL)
 		schedule_probe(p, t);
 }
 
@@ -178,35 +180,35 @@ void probes_start_for_task(struct probes *p, struct task *t, bool was_healthy)
 	uint64_t now_ms = sw_mono_ms(), age_ms;
 	int64_t signed_age_ms = sw_wall_ms() - t->started_wall_ms;
 
-	t->health_check = rt_health_config_of(t->container);
-	if (t->health_check == NULL)
+	t->probe.config = rt_health_config_of(t->container);
+	if (t->probe.config == NULL)
 		return;
 	age_ms = signed_age_ms > 0 ? (uint64_t)signed_age_ms : 0;
 	/*
 	 * `was_healthy` means that the task was healthy before the agent restarted. Its next probe
 	 * gets a random delay, so that such tasks are not all probed at once.
 	 */
-	t->health = was_healthy
-			    ? health_resume(now_ms, sw_rand_below(p->rand,
-								  t->health_check->interval_ms + 1))
-			    : health_begin(t->health_check, age_ms < now_ms ? now_ms - age_ms : 0,
+	t->probe.health =
+		was_healthy ? health_resume(now_ms, sw_rand_below(p->rand,
+								  t->probe.config->interval_ms + 1))
+			    : health_begin(t->probe.config, age_ms < now_ms ? now_ms - age_ms : 0,
 					   now_ms);
-	t->probe_failing = false;
+	t->probe.is_failing = false;
 	schedule_probe(p, t);
 	arm_probe_timer(p);
 }
 
 void probes_stop_for_task(struct probes *p, struct task *t)
 {
-	if (t->health_check == NULL)
+	if (t->probe.config == NULL)
 		return;
-	if (t->probe != NULL) {
-		rt_exec_cancel(t->probe);
-		t->probe = NULL;
+	if (t->probe.exec != NULL) {
+		rt_exec_cancel(t->probe.exec);
+		t->probe.exec = NULL;
 		p->n_running--;
 	} else {
-		ordered_map_remove(&p->schedule, ordered_map_pair_key(t->probe_at_ms, t->id));
+		ordered_map_remove(&p->schedule, ordered_map_pair_key(t->probe.due_ms, t->id));
 	}
-	t->health_check = NULL;
+	t->probe.config = NULL;
 	arm_probe_timer(p);
 }

@@ -11,7 +11,7 @@
  */
 static void begin_health_checks(struct task *t)
 {
-	t->up_since_ms = 0; /* set when the first probe succeeds */
+	t->restart.up_since_ms = 0; /* set when the first probe succeeds */
 	t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
 	probes_start_for_task(tasks_get_probes(t->tasks), t, /* was_healthy */ false);
 	tasks_save_record(t->tasks, t);
@@ -31,7 +31,7 @@ void task_finish_start(struct task *t)
 		return;
 	}
 	t->status.restarting = false;
-	t->up_since_ms = sw_mono_ms();
+	t->restart.up_since_ms = sw_mono_ms();
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 }
 
@@ -43,7 +43,7 @@ static void mark_healthy(struct task *t)
 	t->status.restarting = false;
 	if (became_healthy) {
 		task_emit_event(t, TASK_EVENT_HEALTHY);
-		t->up_since_ms = sw_mono_ms();
+		t->restart.up_since_ms = sw_mono_ms();
 		tasks_save_record(t->tasks, t);
 	}
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
@@ -56,12 +56,12 @@ static void mark_healthy(struct task *t)
 static void stop_unhealthy_container(struct task *t, const char *probe_output)
 {
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
-	t->health_error = sw_asprintf("unhealthy: %s", probe_output);
+	t->probe.error = sw_asprintf("unhealthy: %s", probe_output);
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	t->status.restarting = true;
 	sw_warn("task unhealthy", SW_ID("task", t->id), SW_STR("text", probe_output));
 	tasks_save_record(t->tasks, t);
-	report_state(t, t->status.state, t->health_error);
+	report_state(t, t->status.state, t->probe.error);
 	sidecars_suspend(t);
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
@@ -76,7 +76,7 @@ void task_report_health(struct task *t, const char *probe_output)
 {
 	sw_autofree char *message = NULL;
 
-	switch (t->health.state) {
+	switch (t->probe.health.state) {
 	case HEALTH_UNHEALTHY:
 		if (t->status.health != PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 			task_emit_event(t, TASK_EVENT_UNHEALTHY);
@@ -91,7 +91,7 @@ void task_report_health(struct task *t, const char *probe_output)
 		report_state(t, t->status.state, message);
 		return;
 	case HEALTH_HEALTHY:
-		if (t->health.failing_streak == 0) {
+		if (t->probe.health.failing_streak == 0) {
 			mark_healthy(t);
 			return;
 		}
@@ -99,10 +99,10 @@ void task_report_health(struct task *t, const char *probe_output)
 	case HEALTH_STARTING:
 		break;
 	}
-	message =
-		t->health.failing_streak == 0
-			? sw_asprintf(TASK_PROBE_FAILED ": %s", probe_output)
-			: sw_asprintf(TASK_PROBE_FAILED " (%u of %u): %s", t->health.failing_streak,
-				      t->health_check->retries, probe_output);
+	message = t->probe.health.failing_streak == 0
+			  ? sw_asprintf(TASK_PROBE_FAILED ": %s", probe_output)
+			  : sw_asprintf(TASK_PROBE_FAILED " (%u of %u): %s",
+					t->probe.health.failing_streak, t->probe.config->retries,
+					probe_output);
 	report_state(t, t->status.state, message);
 }

@@ -41,9 +41,9 @@ static bool has_restart_policy(const struct task *t)
 /* The restart is neither counted nor delayed. During a shutdown, it is left to the next agent. */
 static void restart_standalone_after_boot(struct task *t)
 {
-	t->interrupted = true;
-	t->step = STEP_AWAITING_RESTART;
-	t->restart_at_ms = tasks_is_host_shutting_down(t->tasks) ? UINT64_MAX : sw_mono_ms();
+	t->reboot.interrupted = true;
+	task_set_step(t, STEP_AWAITING_RESTART);
+	t->restart.at_ms = tasks_is_host_shutting_down(t->tasks) ? UINT64_MAX : sw_mono_ms();
 	t->status.restarting = true;
 	msg_set_str(&t->status.message, TASK_REBOOT_MESSAGE);
 	tasks_save_record(t->tasks, t);
@@ -57,16 +57,16 @@ bool task_handle_reboot_exit(struct task *t, const struct rt_exit *e)
 	bool failed_in_shutdown =
 		tasks_is_host_shutting_down(t->tasks) &&
 		(e->code != 0 || (task_follows_compose(t) && has_restart_policy(t))) &&
-		!t->stop_requested;
+		!t->stop.is_requested;
 
-	if (!t->interrupted && !e->ended_by_reboot && !failed_in_shutdown)
+	if (!t->reboot.interrupted && !e->ended_by_reboot && !failed_in_shutdown)
 		return false;
 	if (!task_is_standalone(t)) {
 		task_end_for_reboot(t);
 		task_advance(t);
 		return true;
 	}
-	if (!t->should_run || !has_restart_policy(t) || task_should_stop(t))
+	if (!t->standalone.should_run || !has_restart_policy(t) || task_should_stop(t))
 		return false;
 	restart_standalone_after_boot(t);
 	return true;
@@ -104,7 +104,7 @@ bool task_is_held_by_shutdown(const struct task *t)
 {
 	if (!tasks_is_host_shutting_down(t->tasks) || t->unassigned || t->step >= STEP_ENDED)
 		return false;
-	return t->step != STEP_RUNNING || !t->interrupted;
+	return t->step != STEP_RUNNING || !t->reboot.interrupted;
 }
 
 static bool has_program(const struct task *t)
@@ -114,25 +114,25 @@ static bool has_program(const struct task *t)
 
 static bool awaits_stop_signal(const struct task *t)
 {
-	return t->step == STEP_RUNNING && t->shutdown_deadline_ms == 0;
+	return t->step == STEP_RUNNING && t->reboot.deadline_ms == 0;
 }
 
 /* Whether the shutdown has to wait for the task. */
 static bool is_unfinished(const struct task *t)
 {
 	return (has_program(t) || (t->busy && t->step == STEP_CREATING)) &&
-	       (t->shutdown_deadline_ms == 0 || sw_mono_ms() < t->shutdown_deadline_ms);
+	       (t->reboot.deadline_ms == 0 || sw_mono_ms() < t->reboot.deadline_ms);
 }
 
 static void start_deadline(struct task *t)
 {
-	t->shutdown_deadline_ms = sw_mono_ms() + task_stop_grace_ms(t) + STOP_MARGIN_MS;
+	t->reboot.deadline_ms = sw_mono_ms() + task_stop_grace_ms(t) + STOP_MARGIN_MS;
 }
 
 static void stop_program(struct task *t)
 {
 	start_deadline(t);
-	t->interrupted = true;
+	t->reboot.interrupted = true;
 	tasks_save_record(t->tasks, t); /* first, in case the agent does not see the exit */
 	if (task_should_stop(t)) {
 		task_advance(t);
@@ -146,13 +146,13 @@ static void stop_program(struct task *t)
 static void stop_idle_task(struct task *t)
 {
 	/* A created container has a waiting process, which would hold up the host. */
-	if (t->step == STEP_CREATED && !t->interrupted)
+	if (t->step == STEP_CREATED && !t->reboot.interrupted)
 		rt_stop(t->container, SIGKILL, 0);
 	if (!task_is_standalone(t)) {
 		task_end_for_reboot(t);
-	} else if (!t->interrupted) {
-		t->interrupted = true;
-		t->restart_at_ms = UINT64_MAX;
+	} else if (!t->reboot.interrupted) {
+		t->reboot.interrupted = true;
+		t->restart.at_ms = UINT64_MAX;
 		tasks_save_record(t->tasks, t);
 	}
 }
@@ -162,11 +162,11 @@ static void prepare_task(struct task *t)
 {
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	if (t->busy || t->step == STEP_STOPPING) {
-		if (t->shutdown_deadline_ms == 0)
+		if (t->reboot.deadline_ms == 0)
 			start_deadline(t);
 	} else if (t->step == STEP_RUNNING) {
-		if (!t->interrupted) /* any deadline was for its start */
-			t->shutdown_deadline_ms = 0;
+		if (!t->reboot.interrupted) /* any deadline was for its start */
+			t->reboot.deadline_ms = 0;
 	} else if (t->step < STEP_ENDED) {
 		stop_idle_task(t);
 	}

@@ -64,8 +64,8 @@ static bool policy_allows_restart(const struct task *t, const struct rt_exit *e)
 	case PB__RESTART_CONDITION__RESTART_NONE:
 		return false;
 	case PB__RESTART_CONDITION__RESTART_ON_FAILURE:
-		return e->code != 0 || t->owes_restart ||
-		       (t->stopped_manually && task_follows_compose(t));
+		return e->code != 0 || t->restart.is_owed ||
+		       (t->stop.is_manual && task_follows_compose(t));
 	default:
 		return true;
 	}
@@ -77,7 +77,7 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 
 	if (p->_delay_case == PB__RESTART_POLICY___DELAY_DELAY_MS)
 		return p->delay_ms;
-	for (uint32_t i = 1; i < t->consecutive_restarts && delay_ms < BACKOFF_MAX_MS; i++)
+	for (uint32_t i = 1; i < t->restart.n_consecutive && delay_ms < BACKOFF_MAX_MS; i++)
 		delay_ms *= 2;
 	delay_ms = delay_ms < BACKOFF_MAX_MS ? delay_ms : BACKOFF_MAX_MS;
 	/*
@@ -90,15 +90,15 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 /* After a crash, exit code 0 counts too: Apache exits with 0 if it finds its old pid file. */
 static void decide_on_file_reset(struct task *t, const struct rt_exit *e)
 {
-	if (t->consecutive_restarts == 1) {
-		t->crashed = false;
-		t->consecutive_resets = 0;
+	if (t->restart.n_consecutive == 1) {
+		t->restart.crashed = false;
+		t->restart.n_resets = 0;
 	}
-	if (task_is_standalone(t) || t->stopped_manually)
+	if (task_is_standalone(t) || t->stop.is_manual)
 		return;
-	t->reset_files = t->crashed;
-	t->crashed = e->code != 0;
-	if (t->reset_files && t->consecutive_resets++ == 0)
+	t->restart.reset_files = t->restart.crashed;
+	t->restart.crashed = e->code != 0;
+	if (t->restart.reset_files && t->restart.n_resets++ == 0)
 		t->status.reset_at_restart = t->status.restarts;
 }
 
@@ -108,12 +108,12 @@ bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
 	const Pb__RestartPolicy *p = policy_of(t);
 	uint64_t now_ms = sw_mono_ms();
 
-	t->reset_files = false;
+	t->restart.reset_files = false;
 	if (task_must_stay_stopped(t))
 		return false;
-	if (task_is_standalone(t) && t->stopped_manually) { /* stopped by `docker restart` */
+	if (task_is_standalone(t) && t->stop.is_manual) { /* stopped by `docker restart` */
 		*ret_delay_ms = 0;
-		t->restart_at_ms = now_ms;
+		t->restart.at_ms = now_ms;
 		return true;
 	}
 	/*
@@ -125,21 +125,21 @@ bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))
 		return false;
-	if (t->up_since_ms != 0 && now_ms - t->up_since_ms >= STABLE_AFTER_MS)
-		t->consecutive_restarts = 0;
-	t->up_since_ms = 0; /* the next run may end before its start is reported */
-	if (t->consecutive_restarts >= CONSECUTIVE_RESTARTS_MAX && !task_is_standalone(t))
+	if (t->restart.up_since_ms != 0 && now_ms - t->restart.up_since_ms >= STABLE_AFTER_MS)
+		t->restart.n_consecutive = 0;
+	t->restart.up_since_ms = 0; /* the next run may end before its start is reported */
+	if (t->restart.n_consecutive >= CONSECUTIVE_RESTARTS_MAX && !task_is_standalone(t))
 		return false;
-	t->consecutive_restarts++;
+	t->restart.n_consecutive++;
 	t->status.restarts++;
-	t->owes_restart = !task_is_standalone(t) && t->status.exit_code == 0;
+	t->restart.is_owed = !task_is_standalone(t) && t->status.exit_code == 0;
 	decide_on_file_reset(t, e);
 	*ret_delay_ms = restart_delay_ms(t, p);
-	t->restart_at_ms = now_ms + *ret_delay_ms;
+	t->restart.at_ms = now_ms + *ret_delay_ms;
 	return true;
 }
 
 uint64_t task_restart_due_ms(const struct task *t)
 {
-	return t->step == STEP_AWAITING_RESTART ? t->restart_at_ms : UINT64_MAX;
+	return t->step == STEP_AWAITING_RESTART ? t->restart.at_ms : UINT64_MAX;
 }

@@ -44,8 +44,8 @@ static const struct task *network_anchor_of(const struct task *t)
 static bool offers_network(const struct task *a)
 {
 	return a->step == STEP_RUNNING && rt_state_of(a->container) == RT_RUNNING &&
-	       !task_should_stop(a) && a->health_error == NULL && !a->stopped_manually &&
-	       !a->suspended && !hooks_are_pending(a) &&
+	       !task_should_stop(a) && a->probe.error == NULL && !a->stop.is_manual &&
+	       !a->sidecar.is_suspended && !hooks_are_pending(a) &&
 	       (!task_can_reroute(a) ||
 		(a->status.state == PB__TASK_STATE__TASK_RUNNING && !a->status.restarting));
 }
@@ -55,8 +55,7 @@ static bool offers_volumes(const struct task *a)
 	return a->container != NULL && !a->busy && rt_data_of(a->container) != NULL;
 }
 
-/* Returns NULL if all anchors are ready. */
-static char *wait_reason(const struct task *t)
+char *sidecar_wait_reason(struct task *t)
 {
 	for (size_t i = 0; i < t->revision->task->n_anchors; i++) {
 		const Pb__Anchor *spec = t->revision->task->anchors[i];
@@ -70,21 +69,11 @@ static char *wait_reason(const struct task *t)
 	return NULL;
 }
 
-bool sidecar_must_wait(struct task *t)
-{
-	sw_autofree char *reason = wait_reason(t);
-
-	t->awaits_anchor = reason != NULL;
-	if (reason != NULL)
-		report_state(t, t->status.state, reason);
-	return reason != NULL;
-}
-
 bool sidecar_postpone_restart(struct task *t)
 {
-	if (!sidecar_must_wait(t))
+	if (!task_must_wait(t, WAIT_ANCHOR))
 		return false;
-	t->restart_at_ms = sw_mono_ms() + RESTART_DELAY_MS;
+	t->restart.at_ms = sw_mono_ms() + RESTART_DELAY_MS;
 	return true;
 }
 
@@ -93,15 +82,15 @@ bool sidecar_handle_exit(struct task *t, const struct rt_exit *e)
 {
 	const struct task *anchor = network_anchor_of(t);
 	/* If the anchor is stopping, an earlier agent may have sent the stop signal. */
-	bool lost_anchor =
-		e->lost_anchor || t->suspended || (anchor != NULL && task_should_stop(anchor));
+	bool lost_anchor = e->lost_anchor || t->sidecar.is_suspended ||
+			   (anchor != NULL && task_should_stop(anchor));
 
-	t->suspended = false;
-	if (!lost_anchor || t->stop_requested || t->assignment->task->job_run != 0)
+	t->sidecar.is_suspended = false;
+	if (!lost_anchor || t->stop.is_requested || t->assignment->task->job_run != 0)
 		return false;
-	t->step = STEP_AWAITING_RESTART;
-	t->restart_at_ms = sw_mono_ms() + RESTART_DELAY_MS;
-	t->reset_files = false;
+	task_set_step(t, STEP_AWAITING_RESTART);
+	t->restart.at_ms = sw_mono_ms() + RESTART_DELAY_MS;
+	t->restart.reset_files = false;
 	t->status.restarting = true;
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
@@ -230,7 +219,7 @@ void sidecars_suspend(const struct task *anchor)
 	uint64_t cursor = 0;
 
 	for (struct task *t; (t = next_sidecar(anchor, &cursor)) != NULL;) {
-		t->suspended = true;
+		t->sidecar.is_suspended = true;
 		hooks_cancel(t);
 		probes_stop_for_task(tasks_get_probes(t->tasks), t);
 		rt_stop(t->container, SIGKILL, 0);
@@ -244,14 +233,14 @@ bool sidecars_stop(struct task *anchor)
 	for (struct task *t; (t = next_sidecar(anchor, &cursor)) != NULL;) {
 		if (task_stop_grace_ms(t) + STOP_MARGIN_MS > wait_ms)
 			wait_ms = task_stop_grace_ms(t) + STOP_MARGIN_MS;
-		t->anchor_is_stopping = true;
+		t->sidecar.anchor_is_stopping = true;
 		task_advance(t);
 	}
 	if (wait_ms == 0)
 		return true;
-	if (anchor->sidecars_deadline_ms == 0)
-		anchor->sidecars_deadline_ms = sw_mono_ms() + wait_ms;
-	if (sw_mono_ms() < anchor->sidecars_deadline_ms)
+	if (anchor->sidecar.deadline_ms == 0)
+		anchor->sidecar.deadline_ms = sw_mono_ms() + wait_ms;
+	if (sw_mono_ms() < anchor->sidecar.deadline_ms)
 		return false;
 	sidecars_suspend(anchor);
 	return true;

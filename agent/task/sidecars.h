@@ -13,9 +13,9 @@ enum { SIDECAR_POLL_MS = 100 };
 
 /* These functions take the sidecar. They do nothing for any other task. */
 
-/** Whether the task must not create or start its container yet. If so, reports why. */
-bool sidecar_must_wait(struct task *t);
-/** Like sidecar_must_wait, for a restart that is due. Sets a new time for the restart. */
+/** Why the task must not create or start its container yet, or NULL. The caller frees the result. */
+char *sidecar_wait_reason(struct task *t);
+/** Whether a restart that is due must wait for an anchor. If so, sets a new time for it. */
 bool sidecar_postpone_restart(struct task *t);
 /** Handles an exit that is due to the anchor going down. Returns false for any other exit. */
 bool sidecar_handle_exit(struct task *t, const struct rt_exit *e);
@@ -26,7 +26,7 @@ struct shared_network { /* owns the strings that sidecar_share_network puts into
 	char *netns, *hostname, *owner_id;
 };
 void shared_network_fini(struct shared_network *s);
-/** Call these two only after sidecar_must_wait has returned false. */
+/** Call these two only after sidecar_wait_reason has returned NULL. */
 void sidecar_share_network(const struct task *t, struct shared_network *s, struct rt_spec *spec);
 void sidecar_add_mounts(const struct task *t, Pb__ContainerSpec *spec);
 

@@ -31,14 +31,13 @@ uint32_t task_bridge_address(const struct task *t)
 
 void standalone_rest(struct task *t)
 {
-	t->step = STEP_AWAITING_RESTART;
-	t->restart_at_ms = t->should_run ? sw_mono_ms() : UINT64_MAX;
-	tasks_release_permit(t->tasks, t);
+	task_set_step(t, t->standalone.should_run ? STEP_AWAITING_RESTART : STEP_STOPPED);
+	t->restart.at_ms = sw_mono_ms();
 	task_leave_networks(t);
 	free(take_ptr(&t->netns));
 	tasks_save_record(t->tasks, t);
 	report_state(t, PB__TASK_STATE__TASK_READY, "");
-	if (t->should_run)
+	if (t->standalone.should_run)
 		tasks_rearm_timer(t->tasks);
 }
 
@@ -55,15 +54,16 @@ bool standalone_survive_failure(struct task *t, const struct sw_error *err)
 	t->status.exit_code = strstr(err->msg, "not found") != NULL           ? EXIT_NOT_FOUND
 			      : strstr(err->msg, "Permission denied") != NULL ? EXIT_CANNOT_RUN
 									      : EXIT_NOT_STARTED;
-	t->stopped_manually = false;
+	t->stop.is_manual = false;
 	/* Nobody is told if an automatic restart fails, so the restart policy goes on. */
-	t->should_run = !t->standalone.start_requested &&
-			task_schedule_restart_if_allowed(
-				t, &(struct rt_exit){.code = t->status.exit_code}, &delay_ms);
+	t->standalone.should_run =
+		!t->standalone.start_requested &&
+		task_schedule_restart_if_allowed(t, &(struct rt_exit){.code = t->status.exit_code},
+						 &delay_ms);
 	t->standalone.start_requested = false;
 	standalone_rest(t);
-	if (t->should_run) {
-		t->restart_at_ms = sw_mono_ms() + delay_ms;
+	if (t->standalone.should_run) {
+		t->restart.at_ms = sw_mono_ms() + delay_ms;
 		tasks_rearm_timer(t->tasks);
 	}
 	task_emit_event(t, TASK_EVENT_FAIL);

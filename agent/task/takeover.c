@@ -13,7 +13,7 @@
 static void stay_unhealthy_if_overdue(struct task *t)
 {
 	if (task_is_standalone(t) || !task_survives_failed_check(t) ||
-	    !health_expire(&t->health, t->health_check, sw_mono_ms()))
+	    !health_expire(&t->probe.health, t->probe.config, sw_mono_ms()))
 		return;
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	msg_set_str(&t->status.message, TASK_LEFT_RUNNING);
@@ -23,7 +23,7 @@ static void stay_unhealthy_if_overdue(struct task *t)
 static void take_over_running_container(struct task *t, struct rt_container *c,
 					const Pb__TaskRecord *record)
 {
-	t->step = STEP_RUNNING;
+	task_restore_step(t, STEP_RUNNING);
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
 	t->status.pid = (uint32_t)rt_container_pid(c);
 	if (hooks_are_pending(t)) {
@@ -40,10 +40,10 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 		msg_set_str(&t->status.message, TASK_AWAITS_PROBE);
 	}
 	if (record->health_error[0] != 0) {
-		t->health_error = sw_strdup(record->health_error);
+		t->probe.error = sw_strdup(record->health_error);
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 		t->status.restarting = true;
-		msg_set_str(&t->status.message, t->health_error);
+		msg_set_str(&t->status.message, t->probe.error);
 		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {
 		probes_start_for_task(tasks_get_probes(t->tasks), t, record->healthy);
@@ -76,7 +76,6 @@ static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 	if (rt_state_of(c) != RT_EXITED || !rt_exit_info(c)->creation_interrupted ||
 	    rt_remove(c, task_on_incomplete_container_removed, t, &err) != 0)
 		return false;
-	t->step = STEP_IDLE;
 	t->busy = true;
 	return true;
 }
@@ -86,8 +85,8 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 	const Pb__TaskStatus *final_status = record->status;
 
 	t->status.restarts = record->restarts;
-	t->n_post_start_done = record->post_start_done;
-	t->interrupted = record->interrupted;
+	t->hooks.n_post_start_done = record->post_start_done;
+	t->reboot.interrupted = record->interrupted;
 	if (c != NULL && final_status == NULL && !task_is_standalone(t) &&
 	    recreate_if_incomplete(t, c))
 		return;
@@ -95,12 +94,12 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 	if (c != NULL)
 		rt_set_ctx(c, t);
 	if (final_status != NULL) {
-		t->step = c != NULL ? STEP_ENDED : STEP_REMOVED;
+		task_restore_step(t, c != NULL ? STEP_ENDED : STEP_REMOVED);
 		t->status.state = final_status->state;
 		t->status.exit_code = final_status->exit_code;
 		t->status.time_ms = final_status->time_ms;
 		msg_set_str(&t->status.message, final_status->message);
-		if (t->interrupted) /* the managers may have gone down first */
+		if (t->reboot.interrupted) /* the managers may have gone down first */
 			t->env->on_status(t->env->arg, &t->status);
 		return;
 	}
@@ -108,16 +107,17 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 		return; /* the task starts from the beginning */
 	/* Don't wait for task_on_exit: the node's first message must carry this status. */
 	if (rt_state_of(c) == RT_EXITED && !task_is_standalone(t) &&
-	    (t->interrupted || rt_exit_info(c)->ended_by_reboot)) {
+	    (t->reboot.interrupted || rt_exit_info(c)->ended_by_reboot)) {
 		t->status.exit_code = rt_exit_info(c)->code;
 		task_end_for_reboot(t);
 		return;
 	}
 	if (task_is_standalone(t) && rt_state_of(c) == RT_EXITED && t->started_wall_ms == 0 &&
 	    rt_exit_info(c)->status_lost) { /* it has never run */
-		t->step = STEP_AWAITING_RESTART;
+		task_restore_step(t,
+				  t->standalone.should_run ? STEP_AWAITING_RESTART : STEP_STOPPED);
 		t->status.state = PB__TASK_STATE__TASK_READY;
-		t->restart_at_ms = t->should_run ? 0 : UINT64_MAX;
+		t->restart.at_ms = 0;
 		return;
 	}
 	/* The last agent may not have finished a change. */
@@ -131,11 +131,11 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 		take_over_running_container(t, c, record);
 		return;
 	case RT_CREATED:
-		t->step = STEP_CREATED;
+		task_restore_step(t, STEP_CREATED);
 		t->status.state = PB__TASK_STATE__TASK_READY;
 		return;
 	default:
-		t->step = STEP_ENDED;
+		task_restore_step(t, STEP_ENDED);
 		t->status.state = PB__TASK_STATE__TASK_FAILED;
 		msg_set_str(&t->status.message,
 			    "the agent was killed while creating the container");

@@ -1,5 +1,5 @@
 /*
- * The lifecycle of a task on this node. A task goes through these steps:
+ * The lifecycle of a task on this node. step.c lists every transition. The usual steps are:
  *
  *	IDLE → PULLING → JOINING_NETWORKS → CREATING → CREATED → STARTING → RUNNING
  *	     → (STOPPING) → ENDED
@@ -8,7 +8,7 @@
  * be restarted, the task waits in AWAITING_RESTART. In JOINING_NETWORKS, most tasks get their
  * own network namespace, which is called a sandbox.
  *
- * A standalone container gets only its files when it is created, and then waits in AWAITING_RESTART.
+ * A standalone container gets only its files when it is created, and then waits in STOPPED.
  * Each start takes it through JOINING_NETWORKS again (standalone.c).
  *
  * A task with a health check is reported to the managers as STARTING until a probe (one run of the
@@ -63,16 +63,17 @@ void task_free(struct task *t)
 {
 	task_project_fini(t);
 	standalone_fini(t);
-	while (t->n_probe_log > 0)
-		msg_free(&t->probe_log[--t->n_probe_log]->base);
-	free(t->probe_log);
+	while (t->probe.n_log > 0)
+		msg_free(&t->probe.log[--t->probe.n_log]->base);
+	free(t->probe.log);
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	msg_free(t->revision != NULL ? &t->revision->base : NULL);
 	msg_set_str(&t->status.message, "");
 	msg_free((ProtobufCMessage *)t->status.data);
 	free(t->netns);
-	free(t->health_error);
-	free(t->pre_stop_error);
+	free(t->probe.error);
+	free(t->hooks.post_start_error);
+	free(t->hooks.pre_stop_error);
 	free(t);
 }
 
@@ -121,52 +122,17 @@ void report_state(struct task *t, Pb__TaskState state, const char *message)
 	msg_set_str(&t->status.message, message);
 	if (t->container != NULL)
 		t->status.pid = (uint32_t)rt_container_pid(t->container);
-	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop_requested ||
+	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop.is_requested ||
 	    !set_accepting(t, !t->status.restarting))
 		send_status(t);
 	tasks_save_if_needed(t->tasks, t);
 }
 
-/*
- * If the task is stuck in one step, reports what it is waiting for. Returns true if the removal of
- * its container has failed and should be retried, or if it is waiting for a volume.
- */
-bool task_check_for_stall(struct task *t)
-{
-	const char *activity = start_permit_is_queued(&t->permit)
-				       ? "waiting for other containers to start"
-			       : t->container != NULL ? rt_describe_current_op(t->container)
-						      : NULL;
-	sw_autofree char *reason = NULL;
-
-	sidecar_claim_project_files(t);
-	if (task_data_learn(t))
-		send_status(t);
-	if ((t->step == STEP_CREATED && t->awaits_data) ||
-	    (t->step <= STEP_CREATED && (t->awaits_anchor || t->awaits_volume)))
-		return true;
-	t->n_stall_checks = t->step == t->last_checked_step ? t->n_stall_checks + 1 : 0;
-	t->last_checked_step = t->step;
-	if (t->n_stall_checks >= STALL_CHECKS_BEFORE_REPORT &&
-	    task_state_info(t->status.state)->live)
-		reason = format_wait_reason(t->step, activity, t->status.message);
-	/*
-	 * A task needs a permit to create its container, and there are only a few permits
-	 * (start_limiter.h). A mount can hang if a file server is down, so a task that is still
-	 * mounting its volumes releases its permit. Other tasks can then proceed.
-	 */
-	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
-		tasks_release_permit(t->tasks, t);
-	if (reason != NULL)
-		report_state(t, t->status.state, reason);
-	return t->step == STEP_ENDED && t->n_failed_cleanups > 0;
-}
-
 bool task_should_stop(const struct task *t)
 {
-	return t->unassigned || t->anchor_is_stopping ||
+	return t->unassigned || t->sidecar.anchor_is_stopping ||
 	       t->assignment->task->desired > PB__TASK_STATE__TASK_RUNNING ||
-	       (t->interrupted && !task_is_standalone(t));
+	       (t->reboot.interrupted && !task_is_standalone(t));
 }
 
 void task_leave_networks(struct task *t)
@@ -181,13 +147,12 @@ void task_leave_networks(struct task *t)
 void fail_task(struct task *t, const struct sw_error *err)
 {
 	/* The managers remove a failed `docker run --rm` container, but not a rejected one. */
-	bool had_process = t->step >= STEP_STARTING || t->should_run;
+	bool had_process = t->step >= STEP_STARTING || t->standalone.should_run;
 
-	tasks_release_permit(t->tasks, t);
 	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
 	if (standalone_survive_failure(t, err))
 		return;
-	t->step = STEP_ENDED;
+	task_set_step(t, STEP_ENDED);
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	task_leave_networks(t);
 	report_state(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
@@ -213,11 +178,12 @@ static const char *image_of(const struct task *t)
 static void end_image_step(struct task *t)
 {
 	t->image_index++;
-	t->step = STEP_IDLE;
-	if (image_of(t) != NULL && !task_should_stop(t))
+	if (image_of(t) != NULL && !task_should_stop(t)) {
+		task_set_step(t, STEP_IDLE);
 		return;
+	}
 	t->image_index = 0;
-	t->step = STEP_JOINING_NETWORKS;
+	task_set_step(t, STEP_JOINING_NETWORKS);
 }
 
 static void task_on_pulled(struct img_pull *p, const char *image_id, const struct sw_error *err,
@@ -343,7 +309,7 @@ static void task_on_networks_joined(void *arg, const char *netns, const struct s
 		fail_task(t, err);
 	} else {
 		t->netns = sw_strdup(netns);
-		t->step = STEP_CREATING;
+		task_set_step(t, STEP_CREATING);
 	}
 	task_advance(t);
 }
@@ -359,13 +325,13 @@ static void begin_joining_networks(struct task *t)
 	if (t->status.restarts == 0 && t->started_wall_ms == 0 && t->container == NULL)
 		t->has_egress = task_is_egress_allowed(t);
 	if (task_must_stay_stopped(t) && t->container == NULL) {
-		t->step = STEP_CREATING; /* without `netns`, only its files are created */
+		task_set_step(t, STEP_CREATING); /* without `netns`, only its files are created */
 		task_advance(t);
 		return;
 	}
 	if (!task_make_sandbox_spec(t, &sandbox)) {
 		t->netns = sw_strdup(sw_streq(network_mode(t), "host") ? "" : "none");
-		t->step = STEP_CREATING;
+		task_set_step(t, STEP_CREATING);
 		task_advance(t);
 		return;
 	}
@@ -389,7 +355,7 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 	else if (err == NULL && t->netns == NULL && task_is_standalone(t))
 		standalone_rest(t);
 	else
-		t->step = err != NULL ? STEP_ENDED : STEP_CREATED;
+		task_set_step(t, err != NULL ? STEP_ENDED : STEP_CREATED);
 	if (err == NULL && t->started_wall_ms == 0 && t->standalone.kept == NULL)
 		task_emit_event(t, TASK_EVENT_CREATE);
 	task_advance(t);
@@ -447,7 +413,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 		.slot = task_data_slot(t),
 		.predecessor =
 			predecessor != 0 && predecessor != t->id ? predecessor_id.text : NULL,
-		.reset_files = t->reset_files,
+		.reset_files = t->restart.reset_files,
 	};
 
 	sidecar_share_network(t, &shared, &spec);
@@ -497,7 +463,6 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 
 	(void)c;
 	t->busy = false;
-	tasks_release_permit(t->tasks, t);
 	if (t->step != STEP_STARTING) {
 		task_advance(t); /* task_on_exit has already been called */
 		return;
@@ -511,7 +476,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 		sw_fail(&wrapped, err->code, "%s", message);
 		fail_task(t, &wrapped);
 	} else {
-		t->step = STEP_RUNNING;
+		task_set_step(t, STEP_RUNNING);
 		hooks_run_post_start(t);
 	}
 	task_advance(t);
@@ -521,12 +486,13 @@ static void begin_container_start(struct task *t)
 {
 	struct sw_error err;
 
-	t->step = STEP_STARTING;
-	t->stopped_manually = false;
-	t->interrupted = false;
-	if (t->owes_restart || t->n_post_start_done > 0) { /* both were about the last run */
-		t->owes_restart = false;
-		t->n_post_start_done = 0;
+	task_set_step(t, STEP_STARTING);
+	t->stop.is_manual = false;
+	t->reboot.interrupted = false;
+	if (t->restart.is_owed ||
+	    t->hooks.n_post_start_done > 0) { /* both were about the last run */
+		t->restart.is_owed = false;
+		t->hooks.n_post_start_done = 0;
 		tasks_save_record(t->tasks, t);
 	}
 	t->busy = true;
@@ -558,7 +524,7 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 	sw_autofree char *message =
 		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
 			    t->status.restarts, reason[0] != 0 ? ": " : "", reason);
-	t->step = STEP_AWAITING_RESTART;
+	task_set_step(t, STEP_AWAITING_RESTART);
 	t->status.restarting = true;
 	/*
 	 * A task that was healthy must pass its health check again after the restart. An unhealthy
@@ -586,7 +552,7 @@ static bool keep_exited_standalone_container(struct task *t)
 	if (!task_is_standalone(t) || task_should_stop(t) ||
 	    t->revision->task->standalone->auto_remove)
 		return false;
-	t->should_run = false;
+	t->standalone.should_run = false;
 	t->status.restarting = true; /* the state stays RUNNING, but the container is down */
 	standalone_rest(t);
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "exited");
@@ -600,7 +566,7 @@ static void emit_exit_events(struct task *t, const struct rt_exit *e)
 	if (e->oom_killed)
 		task_emit_event(t, TASK_EVENT_OOM);
 	task_emit_event(t, TASK_EVENT_DIE);
-	if (t->stop_requested || t->stopped_manually)
+	if (t->stop.is_requested || t->stop.is_manual)
 		task_emit_event(t, TASK_EVENT_STOP);
 }
 
@@ -616,9 +582,9 @@ static void task_on_container_reset(struct rt_container *c, const struct sw_erro
 	} else if (err == NULL) {
 		t->container = NULL;
 		/* After a reboot, the task must join its networks again. */
-		t->step = t->netns != NULL ? STEP_CREATING : STEP_JOINING_NETWORKS;
+		task_set_step(t, t->netns != NULL ? STEP_CREATING : STEP_JOINING_NETWORKS);
 	} else {
-		t->step = STEP_ENDED;
+		task_set_step(t, STEP_ENDED);
 	}
 	task_advance(t);
 }
@@ -629,12 +595,12 @@ void task_restart(struct task *t)
 
 	if (sidecar_postpone_restart(t))
 		return;
-	t->restart_at_ms = UINT64_MAX; /* the restart is now in progress */
+	t->restart.at_ms = UINT64_MAX; /* the restart is now in progress */
 	if (t->standalone.n_file_users > 0)
 		return; /* tasks_release_files tries again */
 	/* The old container is kept until then, in case a port turns out to be taken. */
 	if (task_is_standalone(t) && t->netns == NULL) {
-		t->step = STEP_JOINING_NETWORKS;
+		task_set_step(t, STEP_JOINING_NETWORKS);
 		task_advance(t);
 		return;
 	}
@@ -649,12 +615,10 @@ void task_restart(struct task *t)
 
 void task_end_for_reboot(struct task *t)
 {
-	t->interrupted = true;
-	t->step = STEP_ENDED;
+	t->reboot.interrupted = true;
+	task_set_step(t, STEP_ENDED);
 	t->status.restarting = false;
 	t->status.health = PB__TASK_HEALTH__HEALTH_NONE;
-	tasks_release_permit(t->tasks, t);
-	tasks_release_slot(t->tasks, t);
 	task_leave_networks(t);
 	report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, TASK_REBOOT_MESSAGE);
 }
@@ -663,12 +627,13 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 {
 	char reason[600] = "";
 	/* An earlier agent may have sent the signal, so exit code 0 need not mean "finished". */
-	bool stop_requested = t->stop_requested || (e->code == 0 && task_should_stop(t) &&
-						    t->assignment->task->job_run == 0);
-	bool unhealthy = t->health_error != NULL, hook_failed = hooks_have_failed(t);
+	bool stop_requested = t->stop.is_requested || (e->code == 0 && task_should_stop(t) &&
+						       t->assignment->task->job_run == 0);
+	bool hook_failed = t->hooks.post_start_error != NULL;
+	bool unhealthy = t->probe.error != NULL || hook_failed;
 	struct rt_exit effective_exit = *e;
 
-	if (task_is_standalone(t) && (t->step < STEP_CREATED || t->step == STEP_AWAITING_RESTART))
+	if (task_is_standalone(t) && (t->step < STEP_CREATED || task_is_between_runs(t)))
 		return; /* it was taken over, and has had no process */
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	hooks_cancel(t);
@@ -676,7 +641,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	emit_exit_events(t, e);
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
 	if (unhealthy)
-		snprintf(reason, sizeof reason, "%s", t->health_error);
+		snprintf(reason, sizeof reason, "%s", t->probe.error ?: t->hooks.post_start_error);
 	else if (e->status_lost)
 		snprintf(reason, sizeof reason, "%s", e->reason);
 	else if (e->oom_killed)
@@ -687,7 +652,8 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	else if (e->code != 0)
 		snprintf(reason, sizeof reason, "task: non-zero exit (%d)%s%s", e->code,
 			 e->reason[0] != 0 ? ": " : "", e->reason);
-	free(take_ptr(&t->health_error));
+	free(take_ptr(&t->probe.error));
+	free(take_ptr(&t->hooks.post_start_error));
 	if (task_handle_reboot_exit(t, &effective_exit) ||
 	    (!unhealthy && sidecar_handle_exit(t, e)))
 		return;
@@ -695,12 +661,11 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	    (try_restart_in_place(t, &effective_exit, reason) ||
 	     keep_exited_standalone_container(t)))
 		return;
-	t->step = STEP_ENDED;
+	task_set_step(t, STEP_ENDED);
 	t->status.restarting = false;
-	tasks_release_slot(t->tasks, t);
 	task_leave_networks(t);
 	if (stop_requested)
-		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, t->pre_stop_error ?: "");
+		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, t->hooks.pre_stop_error ?: "");
 	else if (effective_exit.status_lost || effective_exit.code != 0)
 		report_state(t, PB__TASK_STATE__TASK_FAILED, reason);
 	else
@@ -719,12 +684,12 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	 * Return to STEP_ENDED, so that task_check_for_stall triggers another attempt.
 	 */
 	if (err != NULL && !tasks_are_all_being_removed(t->tasks) &&
-	    ++t->n_failed_cleanups < CLEANUP_ATTEMPTS_MAX) {
-		t->step = STEP_ENDED;
+	    ++t->stop.n_failed_cleanups < CLEANUP_ATTEMPTS_MAX) {
+		task_set_step(t, STEP_ENDED);
 		return;
 	}
 	t->container = NULL;
-	t->step = STEP_REMOVED;
+	task_set_step(t, STEP_REMOVED);
 }
 
 static void task_on_container_removed(struct rt_container *c, const struct sw_error *err, void *ctx)
@@ -742,7 +707,7 @@ static void begin_cleanup(struct task *t)
 	struct sw_error err;
 
 	task_leave_networks(t);
-	t->step = STEP_CLEANING_UP;
+	task_set_step(t, STEP_CLEANING_UP);
 	if (t->container != NULL) {
 		t->busy = true;
 		task_data_prepare_removal(t);
@@ -750,7 +715,7 @@ static void begin_cleanup(struct task *t)
 			end_cleanup(t, &err);
 		return;
 	}
-	t->step = STEP_REMOVED;
+	task_set_step(t, STEP_REMOVED);
 }
 
 /* Whether the task's connections have drained, so that the stop signal can be sent. */
@@ -758,25 +723,25 @@ static bool connections_have_drained(struct task *t, pid_t pid)
 {
 	uint64_t now_ms = sw_mono_ms(), n_connections = rt_total_connection_count(pid);
 	unsigned accept_queue_length =
-		stop_delay_needs_accept_queue_length(&t->stop_delay, now_ms, n_connections)
+		stop_delay_needs_accept_queue_length(&t->stop.delay, now_ms, n_connections)
 			? rt_accept_queue_length(pid)
 			: 0;
 
-	return stop_delay_poll(&t->stop_delay, now_ms, n_connections, accept_queue_length);
+	return stop_delay_poll(&t->stop.delay, now_ms, n_connections, accept_queue_length);
 }
 
 void task_stop_when_idle(struct task *t)
 {
 	pid_t pid = rt_container_pid(t->container);
 
-	if (t->sidecars_deadline_ms == 0 && t->holds_sandbox && pid > 0 &&
+	if (t->sidecar.deadline_ms == 0 && t->holds_sandbox && pid > 0 &&
 	    !connections_have_drained(t, pid))
 		return;
 	if (!sidecars_stop(t)) {
-		t->stop_delay.next_poll_ms = sw_mono_ms() + SIDECAR_POLL_MS;
+		t->stop.delay.next_poll_ms = sw_mono_ms() + SIDECAR_POLL_MS;
 		return;
 	}
-	t->stop_delay.next_poll_ms = 0;
+	t->stop.delay.next_poll_ms = 0;
 	set_accepting(t, false);
 	hooks_stop_container(t);
 }
@@ -787,11 +752,10 @@ void task_stop_when_idle(struct task *t)
  */
 static void advance_shutdown(struct task *t)
 {
-	tasks_release_permit(t->tasks, t);
 	switch (t->step) {
 	case STEP_RUNNING:
-		t->step = STEP_STOPPING;
-		t->stop_requested = true;
+		task_set_step(t, STEP_STOPPING);
+		t->stop.is_requested = true;
 		hooks_cancel(t);
 		probes_stop_for_task(tasks_get_probes(t->tasks), t);
 		task_stop_when_idle(t);
@@ -800,15 +764,16 @@ static void advance_shutdown(struct task *t)
 	case STEP_STOPPING:
 		return;
 	case STEP_AWAITING_RESTART:
+	case STEP_STOPPED:
 	case STEP_ENDED:
-		t->step = STEP_ENDED;
+		task_set_step(t, STEP_ENDED);
 		t->status.restarting = false;
 		task_leave_networks(t);
 		if (t->unassigned)
 			begin_cleanup(t);
 		else
 			report_state(t, PB__TASK_STATE__TASK_SHUTDOWN,
-				     t->interrupted ? TASK_REBOOT_MESSAGE : t->pre_stop_error ?: "");
+				     t->reboot.interrupted ? TASK_REBOOT_MESSAGE : t->hooks.pre_stop_error ?: "");
 		break;
 	case STEP_CLEANING_UP:
 	case STEP_REMOVED:
@@ -822,72 +787,47 @@ static void advance_shutdown(struct task *t)
 		tasks_delete_task(t->tasks, t);
 }
 
-static bool are_project_files_ready(struct task *t)
+static void advance_creation(struct task *t)
 {
-	switch (task_project_prepare(t)) {
-	case PROJECT_IS_READY:
-		return true;
-	case PROJECT_IS_BUSY:
-		report_state(t, PB__TASK_STATE__TASK_PREPARING, "fetching the project's files");
-		break;
-	case PROJECT_AWAITS_TURN:
-		report_state(t, PB__TASK_STATE__TASK_READY, "");
-		break;
-	case PROJECT_HAS_FAILED:
-		fail_task(t, &t->project.use->error);
-		break;
+	if (task_is_standalone(t) && t->container != NULL) {
+		task_restart(t);
+		return;
 	}
-	tasks_release_permit(t->tasks, t);
-	return false;
+	if (task_must_wait(t, WAIT_SECRETS) ||
+	    task_must_wait(t, WAIT_PROJECT_FILES | WAIT_PROJECT_TURN))
+		return;
+	if (task_project_prepare(t) == PROJECT_HAS_FAILED) {
+		fail_task(t, &t->project.use->error);
+	} else if (!task_must_wait(t, WAIT_PERMIT)) {
+		report_state(t, PB__TASK_STATE__TASK_PREPARING, "creating container");
+		begin_container_creation(t);
+	}
 }
 
 static void advance_startup(struct task *t)
 {
-	sw_autofree char *data_wait =
-		t->step == STEP_CREATED ? task_data_wait_reason(t) ?: task_device_wait_reason(t)
-					: NULL;
-
 	if (standalone_begin_update(t))
 		return;
-	if ((t->step == STEP_CREATING || t->step == STEP_CREATED) &&
-	    (task_data_is_held(t) || sidecar_must_wait(t))) {
-		tasks_release_permit(t->tasks, t);
-		return;
-	}
 	switch (t->step) {
 	case STEP_IDLE:
 		report_state(t, PB__TASK_STATE__TASK_PREPARING, "");
-		t->step = STEP_PULLING;
+		task_set_step(t, STEP_PULLING);
 		begin_image_lookup(t);
 		return;
 	case STEP_JOINING_NETWORKS:
-		if (tasks_acquire_permit(t->tasks, t))
+		if (!task_must_wait(t, WAIT_PERMIT))
 			begin_joining_networks(t);
 		return;
 	case STEP_CREATING:
-		if (task_is_standalone(t) && t->container != NULL) {
-			task_restart(t);
-			return;
-		}
-		if (tasks_must_wait_for_secrets(t->tasks, t->revision->task->container)) {
-			tasks_release_permit(t->tasks, t); /* don't hold up other tasks */
-			return;
-		}
-		if (!are_project_files_ready(t) || !tasks_acquire_permit(t->tasks, t))
-			return;
-		report_state(t, PB__TASK_STATE__TASK_PREPARING, "creating container");
-		begin_container_creation(t);
+		if (!task_must_wait(t, WAIT_VOLUME | WAIT_ANCHOR))
+			advance_creation(t);
 		return;
 	case STEP_CREATED:
-		report_state(t, PB__TASK_STATE__TASK_READY,
-			     tasks_slot_is_taken(t->tasks, t)
-				     ? "the previous task in its slot is being stopped"
-: data_wait ?: "");
-		if (t->assignment->task->desired >= PB__TASK_STATE__TASK_RUNNING &&
-		    !t->awaits_slot && !t->awaits_data && !task_must_stay_stopped(t))
-			begin_container_start(t);
-		else
-			tasks_release_permit(t->tasks, t);
+		if (task_must_wait(t, WAIT_VOLUME | WAIT_ANCHOR) ||
+		    task_must_wait(t, WAIT_SLOT | WAIT_DATA | WAIT_DEVICE | WAIT_GO_AHEAD))
+			return;
+		report_state(t, PB__TASK_STATE__TASK_READY, "");
+		begin_container_start(t);
 		return;
 	default:
 		return;

@@ -14,7 +14,7 @@
 #include "proto/expand.h"
 #include "proto/local.pb-c.h"
 
-/* task.c: the task's lifecycle. */
+/* step.c has the table of the steps that can follow each of these. */
 enum task_step {
 	STEP_IDLE, /* nothing has been created yet */
 	STEP_PULLING,
@@ -24,12 +24,36 @@ enum task_step {
 	STEP_STARTING,
 	STEP_RUNNING,
 	STEP_STOPPING,         /* the task is being stopped; task_on_exit comes next */
-	STEP_AWAITING_RESTART, /* the container has exited, and may be restarted (restart.c) */
+	STEP_AWAITING_RESTART, /* it has no process, and is due to get one (restart.c) */
+	STEP_STOPPED,          /* it has no process, and gets none until its user starts it */
 	STEP_ENDED,            /* the container is kept to preserve the log */
 	STEP_CLEANING_UP,      /* the container is being removed */
 	STEP_REMOVED,
 };
 
+/* What can keep a task from its next step. These are bits, and waits.c has a row for each. */
+enum task_wait {
+	WAIT_VOLUME = 1 << 0,
+	WAIT_ANCHOR = 1 << 1,
+	WAIT_SECRETS = 1 << 2,
+	WAIT_PROJECT_FILES = 1 << 3,
+	WAIT_PROJECT_TURN = 1 << 4,
+	WAIT_PERMIT = 1 << 5,
+	WAIT_SLOT = 1 << 6,
+	WAIT_DATA = 1 << 7,
+	WAIT_DEVICE = 1 << 8,
+	WAIT_GO_AHEAD = 1 << 9,
+};
+
+/* The news after which a waiting task looks again. These are bits. */
+enum task_wakeup {
+	WAKE_BY_CALL = 0,    /* what it waits for calls task_advance */
+	WAKE_BY_POLL = 1,    /* every STALL_CHECK_INTERVAL_MS */
+	WAKE_BY_SLOT = 2,    /* a task that had a slot has stopped */
+	WAKE_BY_VOLUMES = 4, /* tasks_retry_waiting_for_volumes */
+};
+
+/* Each inner struct belongs to the feature that is implemented in the files that it names. */
 struct task {
 	struct tasks *tasks;
 	const struct tasks_env *env;
@@ -37,59 +61,71 @@ struct task {
 	Pb__TaskAssignment *assignment;
 	Pb__Revision *revision; /* holds the task's spec and ports */
 	Pb__TaskStatus status;  /* status.message is freed with the task */
-	enum task_step step;
-	enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
-	unsigned n_stall_checks;          /* consecutive checks that saw that step */
+	enum task_step step;    /* only step.c changes this */
+	bool busy;              /* an operation is in progress, so task_advance does nothing */
+	bool unassigned;        /* it is no longer assigned to this node, and must be cleaned up */
 	struct rt_container *container;
-	/* The path of the task's network namespace; "" = the host's; "none" = no network. */
 	size_t image_index; /* the image being fetched; see container_nth_image */
+	/* The path of the task's network namespace; "" = the host's; "none" = no network. */
 	char *netns;
-	bool holds_sandbox;    /* its sandbox (network namespace) exists or is being created */
-	bool has_egress;       /* it may reach addresses outside its networks */
-	bool unassigned;       /* it is no longer assigned to this node, and must be cleaned up */
-	bool stop_requested;   /* it is being stopped for good (see task_should_stop) */
-	bool stopped_manually; /* tasks_stop_container was called since the task last started */
-	bool should_run;       /* for a `docker run` container: the user wants it to run */
-	bool owes_restart;     /* a service's container exited with 0, but is due to restart */
-	bool busy;             /* an operation is in progress, so task_advance does nothing */
-	bool awaits_slot;      /* it is waiting for another task in the same slot to stop */
-	bool interrupted;      /* it was stopped, or is being stopped, because the host went down */
-	uint64_t shutdown_deadline_ms; /* when a host shutdown stops waiting for it, or 0 */
-	/*
-	 * The monotonic time at which the task last started. If the task has a health check, this
-	 * is the time at which it became healthy.
-	 */
-	uint64_t up_since_ms;
-	uint64_t restart_at_ms; /* monotonic time at which the next restart is due */
-	struct stop_delay stop_delay;
-	struct start_permit permit;    /* its permit to create a container (start_limiter.h) */
-	uint32_t n_failed_cleanups;    /* failed attempts to remove its container */
-	uint32_t consecutive_restarts; /* restarts without a stable run in between */
-	bool crashed;                  /* a failure caused the last of those restarts */
-	uint32_t consecutive_resets;   /* how many of them began with a fresh file system */
-	bool reset_files;              /* the next container does */
-	bool awaits_data;              /* it waits for a task to leave a volume or device */
-	uint64_t awaits_data_since_ms;
-	bool awaits_volume; /* tasks_env.volume_wait_reason holds it */
-	struct {            /* project.c */
+	bool holds_sandbox;      /* its sandbox (network namespace) exists or is being created */
+	bool has_egress;         /* it may reach addresses outside its networks */
+	int64_t started_wall_ms; /* wall clock: when the container was last started */
+	uint64_t record_digest;  /* digest of the task's record on disk; 0 = none saved */
+
+	struct {                                  /* waits.c */
+		unsigned reasons;                 /* the bits of enum task_wait that hold it back */
+		uint64_t for_data_since_ms;       /* when WAIT_DATA began */
+		struct start_permit permit;       /* to create a container (start_limiter.h) */
+		enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
+		unsigned n_stall_checks;          /* consecutive checks that saw that step */
+	} wait;
+
+	struct {                   /* task.c */
+		bool is_requested; /* it is being stopped for good (see task_should_stop) */
+		bool is_manual;    /* tasks_stop_container was called since the task last started */
+		struct stop_delay delay;
+		uint32_t n_failed_cleanups; /* failed attempts to remove its container */
+	} stop;
+
+	struct {                /* restart.c; the times are monotonic */
+		uint64_t at_ms; /* when the next restart is due */
+		/* When the task last started or, if it has a health check, became healthy. */
+		uint64_t up_since_ms;
+		uint32_t n_consecutive; /* restarts without a stable run in between */
+		bool crashed;           /* a failure caused the last of those restarts */
+		uint32_t n_resets;      /* how many of them began with a fresh file system */
+		bool reset_files;       /* the next container does */
+		bool is_owed; /* a service's container exited with 0, but is due to restart */
+	} restart;
+
+	struct {                      /* reboot.c */
+		bool interrupted;     /* it is stopped or stopping because the host went down */
+		uint64_t deadline_ms; /* when a host shutdown stops waiting for it, or 0 */
+	} reboot;
+
+	struct { /* project.c */
 		struct project_use *use;
 		bool is_checked;  /* the mounts were prepared for the coming container */
 		bool was_mounted; /* an earlier container has had them */
 		bool is_lent;     /* the task has ended, but a sidecar may write to them */
 		char *notice;
 	} project;
-	struct health health;
-	const struct rt_health_config *health_check; /* NULL unless the container is being probed */
-	struct rt_exec *probe;                       /* the running probe, or NULL */
-	uint64_t probe_at_ms;        /* when `probe` started, or when the next probe is due */
-	bool probe_failing;          /* the last probe failed */
-	Pb__HealthProbe **probe_log; /* the last few results, oldest first */
-	size_t n_probe_log;
-	int64_t started_wall_ms; /* wall clock: when the container was last started */
-	uint64_t record_digest;  /* digest of the task's record on disk; 0 = none saved */
-	char *health_error;      /* why the task is being stopped as unhealthy, or NULL */
 
-	struct {                      /* standalone.c */
+	struct { /* probe.c and readiness.c */
+		struct health health;
+		const struct rt_health_config *config; /* NULL unless it is being probed */
+		struct rt_exec *exec;                  /* the running probe, or NULL */
+		uint64_t started_ms;                   /* when that probe began */
+		uint64_t due_ms;                       /* its key in the schedule, between probes */
+		bool is_failing;                       /* the last probe failed */
+		Pb__HealthProbe **log;                 /* the last few results, oldest first */
+		size_t n_log;
+		char *error; /* why the task is being stopped as unhealthy, or NULL */
+	} probe;
+
+	struct {                      /* standalone.c and containers.c */
+		bool should_run;      /* the user wants it to run */
 		bool start_requested; /* a client waits for the start in progress */
 		char *start_error;
 		bool must_update_networks, must_update_limits, is_updating;
@@ -98,19 +134,60 @@ struct task {
 		Pb__Container *kept; /* its image and volumes, for while it is being created anew */
 	} standalone;
 
-	/* hooks.c */
-	struct rt_exec *hook; /* the running hook, or NULL */
-	uint32_t n_post_start_done, n_pre_stop_done;
-	uint64_t grace_ends_ms; /* monotonic time; set when the first pre_stop hook begins */
-	char *pre_stop_error;
+	struct {                      /* hooks.c */
+		struct rt_exec *exec; /* the running hook, or NULL */
+		uint32_t n_post_start_done, n_pre_stop_done;
+		uint64_t
+			grace_ends_ms; /* monotonic time; set when the first pre_stop hook begins */
+		char *post_start_error; /* the task is being stopped because of this */
+		char *pre_stop_error;
+	} hooks;
 
-	/* sidecars.c */
-	bool awaits_anchor;
-	bool anchor_is_stopping;       /* so this task must stop first */
-	bool suspended;                /* it was killed because its anchor is about to go down */
-	uint64_t sidecars_deadline_ms; /* when a stopping anchor no longer waits for them, or 0 */
+	struct {                         /* sidecars.c */
+		bool anchor_is_stopping; /* so this task must stop first */
+		bool is_suspended;       /* it was killed because its anchor is about to go down */
+		uint64_t deadline_ms; /* when a stopping anchor no longer waits for its sidecars */
+	} sidecar;
 };
 
+/* step.c */
+/** Asserts that the step may follow the current one, and gives up what the task needs no longer. */
+void task_set_step(struct task *t, enum task_step step);
+/** Like task_set_step, for a task that an earlier agent process left in that step. */
+void task_restore_step(struct task *t, enum task_step step);
+
+/** Whether the task has a container without a process, and may run again. */
+static inline bool task_is_between_runs(const struct task *t)
+{
+	return t->step == STEP_AWAITING_RESTART || t->step == STEP_STOPPED;
+}
+
+/* waits.c */
+/**
+ * Whether any of `waits`, which are bits of enum task_wait, holds the task back. If so, reports the
+ * first one's reason. task_advance will be called when the wait may be over.
+ */
+bool task_must_wait(struct task *t, unsigned waits);
+bool task_is_woken_by(const struct task *t, unsigned wakeups);
+/*
+ * Tasks are checked every STALL_CHECK_INTERVAL_MS. After STALL_CHECKS_BEFORE_REPORT checks in the
+ * same step, a task reports what it is waiting for.
+ */
+enum { STALL_CHECK_INTERVAL_MS = 1000, STALL_CHECKS_BEFORE_REPORT = 4 };
+/**
+ * Called every STALL_CHECK_INTERVAL_MS. If the task is stuck in one step, reports what it is
+ * waiting for. Returns true if the task polls, or if an earlier attempt to remove its container
+ * failed; the caller then calls task_advance to retry.
+ */
+bool task_check_for_stall(struct task *t);
+/**
+ * Returns the reason why a task is stuck in `step`, or NULL if there is nothing to report.
+ * `activity` is the current operation on its container, or NULL; `status_message` is the task's
+ * status message. The caller frees the result.
+ */
+char *format_wait_reason(enum task_step step, const char *activity, const char *status_message);
+
+/* task.c */
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
 void task_free(struct task *t);
 /** Returns true if the task was removed from this node, or if the managers want to shut it down. */
@@ -138,12 +215,6 @@ bool task_can_reroute(const struct task *t);
  * been healthy, because it may be in the middle of an import that it would not resume.
  */
 bool task_survives_failed_check(const struct task *t);
-/**
- * Called every STALL_CHECK_INTERVAL_MS. If the task is stuck in one step, reports what it is
- * waiting for. Returns true if an earlier attempt to remove the task's container failed, or if the
- * task is waiting for a volume; the caller then calls task_advance to retry.
- */
-bool task_check_for_stall(struct task *t);
 /** Restarts a task in STEP_AWAITING_RESTART whose restart delay has passed. */
 void task_restart(struct task *t);
 /**
@@ -182,7 +253,7 @@ static inline bool task_is_standalone(const struct task *t)
  */
 static inline bool task_must_stay_stopped(const struct task *t)
 {
-	return task_is_standalone(t) && !t->should_run;
+	return task_is_standalone(t) && !t->standalone.should_run;
 }
 
 static inline uint64_t task_stop_grace_ms(const struct task *t)
@@ -255,19 +326,6 @@ void probes_start_for_task(struct probes *p, struct task *t, bool was_healthy);
 /** Stops probing, and cancels a running probe. */
 void probes_stop_for_task(struct probes *p, struct task *t);
 
-/* wait_reason.c */
-/*
- * Tasks are checked every STALL_CHECK_INTERVAL_MS. After STALL_CHECKS_BEFORE_REPORT checks in the
- * same step, a task reports what it is waiting for.
- */
-enum { STALL_CHECK_INTERVAL_MS = 1000, STALL_CHECKS_BEFORE_REPORT = 4 };
-/**
- * Returns the reason why a task is stuck in `step`, or NULL if there is nothing to report.
- * `activity` is the current operation on its container, or NULL; `status_message` is the task's
- * status message. The caller frees the result.
- */
-char *format_wait_reason(enum task_step step, const char *activity, const char *status_message);
-
 /* restart.c */
 /**
  * Decides whether to restart the task's exited container in place, that is, without replacing the
@@ -319,12 +377,11 @@ void tasks_save_record(struct tasks *tasks, struct task *t);
  */
 void tasks_rearm_timer(struct tasks *tasks);
 /**
- * Whether another task with the same slot (replica number) is still being stopped here. If so,
- * t->awaits_slot is set, and task_advance will be called when the other task has ended. The two
+ * Whether another task with the same slot (replica number) is still being stopped here. The two
  * tasks must not run together, because they share the slot's volumes.
  */
-bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
-/** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has ended. */
+bool tasks_slot_is_taken(const struct tasks *tasks, const struct task *t);
+/** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has stopped. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
  * Requests a permit for the task to create its container (agent/task/start_limiter.h). Returns true
@@ -353,7 +410,7 @@ char **task_labels(const struct task *t);
 char **task_resource_env_vars(const struct task *t);
 /** Returns the task's counted devices as a string vector of KIND=NAME. */
 char **task_cdi_devices(const struct task *t);
-/** Like task_data_wait_reason (data.h), for a device. Call that function first. */
+/** Like task_data_wait_reason (data.h), for a device. */
 char *task_device_wait_reason(struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
 struct placeholder_values task_placeholder_values(const struct task *t);

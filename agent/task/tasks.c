@@ -29,10 +29,10 @@ enum { TASKS_PER_CALLBACK_MAX = 16 };
 struct tasks {
 	struct tasks_env env;
 	struct start_limiter start_limiter;
-	bool slot_released;   /* a task has ended, and another may be waiting for its slot */
-	bool volumes_changed; /* a task that waits for a volume may have it now */
-	bool has_snapshot;    /* a manager has sent a snapshot: the full list of assignments */
-	struct sw_deferred deferred_wakeup; /* wakes tasks waiting for a permit or a slot */
+	unsigned
+		wakeups; /* the bits of enum task_wakeup that the waiting tasks have yet to hear of */
+	bool has_snapshot; /* a manager has sent a snapshot: the full list of assignments */
+	struct sw_deferred deferred_wakeup; /* passes them on, and hands out permits */
 	struct ordered_map tasks;           /* task ID -> struct task */
 	struct ordered_map revisions;       /* revision ID -> Pb__Revision */
 	struct ordered_map registries;      /* registry ID -> Pb__Registry, with its credentials */
@@ -54,8 +54,8 @@ struct tasks {
  */
 static uint64_t next_due_ms(const struct task *t)
 {
-	if (t->step == STEP_STOPPING && t->stop_delay.next_poll_ms != 0)
-		return t->stop_delay.next_poll_ms;
+	if (t->step == STEP_STOPPING && t->stop.delay.next_poll_ms != 0)
+		return t->stop.delay.next_poll_ms;
 	return task_restart_due_ms(t);
 }
 
@@ -117,66 +117,57 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 static void tasks_on_wakeup(struct sw_deferred *deferred)
 {
 	struct tasks *tasks = container_of(deferred, struct tasks, deferred_wakeup);
-	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
+	unsigned wakeups = tasks->wakeups;
+	uint64_t id = 0;
 
-	for (struct task *t; tasks->slot_released && (t = ordered_map_next(&it)) != NULL;)
-		if (t->awaits_slot && !tasks_slot_is_taken(tasks, t))
+	tasks->wakeups = 0;
+	for (struct task *t; wakeups != 0 && (t = tasks_next_task(tasks, id)) != NULL;) {
+		id = t->id; /* task_advance may free the task */
+		if (task_is_woken_by(t, wakeups))
 			task_advance(t);
-	tasks->slot_released = false;
-	if (tasks->volumes_changed) {
-		tasks->volumes_changed = false;
-		for (struct task *t = tasks_next_task(tasks, 0); t != NULL;
-		     t = tasks_next_task(tasks, t->id))
-			if (t->awaits_volume && !task_should_stop(t))
-				task_advance(t);
 	}
 	for (struct start_permit *next; (next = start_limiter_next(&tasks->start_limiter)) != NULL;)
-		task_advance(container_of(next, struct task, permit));
+		task_advance(container_of(next, struct task, wait.permit));
 }
 
 void tasks_retry_waiting_for_volumes(struct tasks *tasks)
 {
-	tasks->volumes_changed = true;
+	tasks->wakeups |= WAKE_BY_VOLUMES;
 	sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
 bool tasks_acquire_permit(struct tasks *tasks, struct task *t)
 {
-	t->permit.service_id = t->assignment->task->service_id;
-	return start_limiter_acquire(&tasks->start_limiter, &t->permit);
+	t->wait.permit.service_id = t->assignment->task->service_id;
+	return start_limiter_acquire(&tasks->start_limiter, &t->wait.permit);
 }
 
 void tasks_release_permit(struct tasks *tasks, struct task *t)
 {
-	if (start_limiter_release(&tasks->start_limiter, &t->permit))
+	if (start_limiter_release(&tasks->start_limiter, &t->wait.permit))
 		sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
-/*
- * Whether another task in t's slot has yet to stop. The result is also stored in t->awaits_slot, so
- * that `t` is woken when the slot is free.
- */
-bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
+bool tasks_slot_is_taken(const struct tasks *tasks, const struct task *t)
 {
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	t->awaits_slot = false;
 	for (const struct task *other;
 	     t->assignment->task->slot != 0 && (other = ordered_map_next(&it)) != NULL;)
-		t->awaits_slot |=
-			other != t &&
-			other->assignment->task->service_id == t->assignment->task->service_id &&
-			other->assignment->task->slot == t->assignment->task->slot &&
-			(other->step == STEP_STOPPING ||
-			 (other->step == STEP_RUNNING && task_should_stop(other)));
-	return t->awaits_slot;
+		if (other != t &&
+		    other->assignment->task->service_id == t->assignment->task->service_id &&
+		    other->assignment->task->slot == t->assignment->task->slot &&
+		    (other->step == STEP_STOPPING ||
+		     (other->step == STEP_RUNNING && task_should_stop(other))))
+			return true;
+	return false;
 }
 
 void tasks_release_slot(struct tasks *tasks, const struct task *t)
 {
 	if (t->assignment->task->slot == 0)
 		return;
-	tasks->slot_released = true;
+	tasks->wakeups |= WAKE_BY_SLOT;
 	sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
@@ -205,14 +196,14 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.assignment = t->assignment;
 	record.revision = t->revision;
 	record.egress = t->has_egress;
-	record.should_run = task_is_standalone(t) ? t->should_run : t->owes_restart;
-	record.post_start_done = t->n_post_start_done;
-	record.interrupted = t->interrupted;
+	record.should_run = task_is_standalone(t) ? t->standalone.should_run : t->restart.is_owed;
+	record.post_start_done = t->hooks.n_post_start_done;
+	record.interrupted = t->reboot.interrupted;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
 	record.started_ms = t->started_wall_ms;
-	if (t->health_error != NULL)
-		record.health_error = t->health_error;
+	if (t->probe.error != NULL || t->hooks.post_start_error != NULL)
+		record.health_error = t->probe.error ?: t->hooks.post_start_error;
 	if (!task_state_info(t->status.state)->live)
 		record.status = (Pb__TaskStatus *)&t->status;
 	if (records_save(tasks->env.records_dir, &record, &t->record_digest, &err) != 0)
@@ -230,7 +221,7 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 	 * A queued task need not be saved, because it has no container yet. Also, if a thousand
 	 * tasks arrive at once, saving them all would delay the start of the first container.
 	 */
-	bool queued = t->step == STEP_IDLE || start_permit_is_queued(&t->permit);
+	bool queued = t->step == STEP_IDLE || start_permit_is_queued(&t->wait.permit);
 	/* Once a task is being removed, how it ended no longer matters. */
 	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 
@@ -262,8 +253,8 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	t->assignment = owned_record->assignment;
 	t->revision = owned_record->revision;
 	t->has_egress = owned_record->egress;
-	t->should_run = owned_record->should_run && task_is_standalone(t);
-	t->owes_restart = owned_record->should_run && !task_is_standalone(t);
+	t->standalone.should_run = owned_record->should_run && task_is_standalone(t);
+	t->restart.is_owed = owned_record->should_run && !task_is_standalone(t);
 	t->started_wall_ms = owned_record->started_ms;
 	owned_record->assignment = NULL;
 	owned_record->revision = NULL;
@@ -722,7 +713,7 @@ struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint
 	if (t == NULL)
 		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id_format(task_id).text,
 			tasks->env.hostname);
-	else if (t->step == STEP_AWAITING_RESTART)
+	else if (task_is_between_runs(t))
 		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted",
 			sw_id_format(task_id).text);
 	else if (t->step > STEP_RUNNING ||

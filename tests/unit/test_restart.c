@@ -42,7 +42,7 @@ static bool fail_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret
 {
 	const struct rt_exit failure = {.code = 1};
 
-	t->up_since_ms = fake_now_ms;
+	t->restart.up_since_ms = fake_now_ms;
 	fake_now_ms += run_time_ms;
 	return task_schedule_restart_if_allowed(t, &failure, ret_delay_ms);
 }
@@ -66,18 +66,18 @@ static void only_a_second_failure_in_a_row_resets_the_files(void **state)
 	uint64_t delay_ms;
 
 	(void)state;
-	assert_true(fail_and_restart(&t, 1, &delay_ms) && !t.reset_files);
-	assert_true(fail_and_restart(&t, 1, &delay_ms) && t.reset_files);
-	assert_true(fail_and_restart(&t, 1, &delay_ms) && t.reset_files);
+	assert_true(fail_and_restart(&t, 1, &delay_ms) && !t.restart.reset_files);
+	assert_true(fail_and_restart(&t, 1, &delay_ms) && t.restart.reset_files);
+	assert_true(fail_and_restart(&t, 1, &delay_ms) && t.restart.reset_files);
 	assert_int_equal(t.status.reset_at_restart, 2);
-	assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms) && !t.reset_files);
+	assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms) && !t.restart.reset_files);
 	/* This run ends before its start is reported, so it never counts as up. */
 	assert_true(task_schedule_restart_if_allowed(&t, &(struct rt_exit){.code = 0}, &delay_ms));
-	assert_true(t.reset_files);
+	assert_true(t.restart.reset_files);
 	assert_true(fail_and_restart(&t, 1, &delay_ms));
 	spec.standalone = &standalone;
-	t.should_run = true;
-	assert_true(fail_and_restart(&t, 1, &delay_ms) && !t.reset_files);
+	t.standalone.should_run = true;
+	assert_true(fail_and_restart(&t, 1, &delay_ms) && !t.restart.reset_files);
 }
 
 static void the_number_of_consecutive_restarts_is_limited(void **state)

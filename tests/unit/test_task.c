@@ -700,7 +700,7 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 		fixture->restart_policy = &policy;
 		c = run_task(5, 1);
 		if (rows[i].unhealthy)
-			c->task->health_error = sw_strdup("unhealthy: no answer");
+			c->task->probe.error = sw_strdup("unhealthy: no answer");
 		exit_container(c, rows[i].code);
 		assert_int_equal(c->task->step, rows[i].step);
 		assert_int_equal(fixture->state, rows[i].state);
@@ -926,13 +926,13 @@ static void a_standalone_container_is_started_and_stopped_manually(void **state)
 	complete_request(c, NULL);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EEXIST);
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), 0);
-	assert_true(c->task->should_run);
+	assert_true(c->task->standalone.should_run);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ false, &err),
 			 0);
 	expect_requests("kill stop");
 	exit_container(c, 0);
 	assert_null(tasks_get_created_or_running_container(fixture->tasks, 5, &err));
-	assert_false(c->task->should_run);
+	assert_false(c->task->standalone.should_run);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ true, &err),
 			 0);
 	expect_requests("leave join");
