@@ -1,12 +1,12 @@
 #include "agent/image/receive.h"
 
+#include "base/dir.h"
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
 
 #include <errno.h>
 #include <stdatomic.h>
-#include <sys/statvfs.h>
 
 enum {
 	FILES_PER_REQUEST = 4096, /* the maximum number of files requested in one message */
@@ -199,12 +199,8 @@ void receiver_on_writable(struct receiver *r)
 /* Checks in advance that the files to be received will fit on the disk. */
 static int check_disk_space(const struct receiver *r, uint64_t bytes, struct sw_error *err)
 {
-	struct statvfs fs;
-	uint64_t free_bytes;
+	uint64_t free_bytes = sw_disk_room_in(img_store_dir(r->store));
 
-	if (statvfs(img_store_dir(r->store), &fs) != 0)
-		return sw_fail_sys(err, errno, "can't determine the free disk space");
-	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 	if (bytes <= free_bytes)
 		return 0;
 	return sw_fail(err, SW_EFULL,

@@ -3,6 +3,7 @@
 #include "agent/project/lock.h"
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -11,9 +12,7 @@
 
 #include <inttypes.h>
 #include <sqlite3.h>
-#include <sys/statvfs.h>
 
-enum { DISK_RESERVE_BYTES = 64 << 20, DISK_RESERVE_DIVISOR = 16 };
 /* A tree's time of use is only this exact, which saves a write for each deploy. */
 enum { USE_GRANULARITY_MS = 10 * 60 * 1000 };
 
@@ -30,21 +29,6 @@ struct blobs {
 	char *dir, *path;
 	sqlite3 *db;
 };
-
-int check_disk_has_room(const char *dir, uint64_t n_bytes, struct sw_error *err)
-{
-	struct statvfs fs;
-	uint64_t n_free, reserve;
-
-	if (statvfs(dir, &fs) != 0 || fs.f_blocks == 0)
-		return 0;
-	n_free = (uint64_t)fs.f_bavail * fs.f_frsize;
-	reserve = (uint64_t)fs.f_blocks * fs.f_frsize / DISK_RESERVE_DIVISOR;
-	if (n_free >= n_bytes + (reserve < DISK_RESERVE_BYTES ? reserve : DISK_RESERVE_BYTES))
-		return 0;
-	return sw_fail(err, SW_EFULL, "the disk is too full: %s has %" PRIu64 " MiB free", dir,
-		       n_free >> 20);
-}
 
 struct blobs *blobs_new(const char *dir)
 {
@@ -131,7 +115,7 @@ int blobs_put(struct blobs *b, const ProtobufCBinaryData *blobs, size_t n, struc
 	if (n == 0)
 		return 0;
 	if ((rc = open_database(b, err)) != 0 ||
-	    (rc = check_disk_has_room(b->dir, n_bytes, err)) != 0 ||
+	    (rc = sw_check_disk_room(b->dir, n_bytes, err)) != 0 ||
 	    (rc = run(b, "BEGIN", err)) != 0)
 		return rc;
 	insert = prepare(b, "INSERT OR IGNORE INTO blobs VALUES (?, ?)");

@@ -29,6 +29,3 @@ char **blobs_list_trees(struct blobs *b, int64_t wall_ms);
 /** Deletes those of `trees` that were last used before `wall_ms`, and blobs that no tree has. */
 int blobs_remove_trees(struct blobs *b, char *const *trees, size_t n, int64_t wall_ms,
 		       struct sw_error *err) SW_MUST_CHECK;
-
-/** Refuses to write `n_bytes` in `dir` if that would leave the node's tasks short of space. */
-int check_disk_has_room(const char *dir, uint64_t n_bytes, struct sw_error *err) SW_MUST_CHECK;

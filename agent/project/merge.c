@@ -2,6 +2,7 @@
 
 #include "agent/project/marks.h"
 #include "agent/project/recall.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -153,7 +154,7 @@ int merge_plan(struct merge *m, struct sw_error *err)
 		marks_set_tree(w, m->place, m->tree_id);
 	for (size_t i = 0; m->conflict == NULL && i < m->changes->n_entries; i++)
 		n_bytes += entry_disk_size(m->changes->entries[i]);
-	return n_bytes > 0 ? check_disk_has_room(w->path, n_bytes, err) : 0;
+	return n_bytes > 0 ? sw_check_disk_room(w->path, n_bytes, err) : 0;
 }
 
 void merge_fini(struct merge *m)

@@ -5,6 +5,7 @@
 #include "agent/project/merge.h"
 #include "agent/project/recall.h"
 #include "agent/project/reset.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -12,7 +13,6 @@
 #include "proto/msg.h"
 #include "proto/project_mount.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -117,22 +117,21 @@ static int prepare_version(struct places *p, const struct place_request *r,
 void places_remove_versions(struct places *p, char *const *trees, int64_t wall_ms)
 {
 	HOLD_LOCK(&p->mutex);
-	DIR *dir = opendir(p->versions_dir);
+	sw_autostrv char **names = NULL;
 
-	for (const struct dirent *d; dir != NULL && (d = readdir(dir)) != NULL;) {
-		sw_autofree char *path = entry_path_join(p->versions_dir, d->d_name);
+	sw_list_dir(AT_FDCWD, p->versions_dir, SIZE_MAX, &names);
+	for (char **name = names; *name != NULL; name++) {
+		sw_autofree char *path = entry_path_join(p->versions_dir, *name);
 		sw_autofree char *content = entry_path_join(path, "content"),
 				 *scratch = entry_path_join(path, "scratch");
 		struct stat st;
 
 		/* The rename keeps a crash from leaving half a version. */
-		if (*d->d_name != '.' && !sw_strv_has(trees, d->d_name) && stat(path, &st) == 0 &&
+		if (**name != '.' && !sw_strv_has(trees, *name) && stat(path, &st) == 0 &&
 		    st.st_mtime * 1000 < wall_ms && sw_remove_tree(scratch, NULL) == 0 &&
 		    (!sw_path_exists(content) || sw_rename(content, scratch, NULL) == 0))
 			(void)!sw_remove_tree(path, NULL);
 	}
-	if (dir != NULL)
-		closedir(dir);
 }
 
 /* ---- the stack's directory ---- */

@@ -2,11 +2,11 @@
 
 #include "agent/project/marks.h"
 #include "base/date.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -50,15 +50,10 @@ char *reset_find_due(const struct workdir *w, const char *place, uint64_t id)
 
 static bool is_empty_directory(const struct workdir *w, const char *path)
 {
-	int fd = workdir_open_path(w, path, O_RDONLY | O_DIRECTORY);
-	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-	bool is_empty = dir != NULL;
+	sw_autoclose int fd = workdir_open_path(w, path, O_RDONLY | O_DIRECTORY);
+	sw_autostrv char **names = NULL;
 
-	for (const struct dirent *d; is_empty && (d = readdir(dir)) != NULL;)
-		is_empty = sw_streq(d->d_name, ".") || sw_streq(d->d_name, "..");
-	if (dir != NULL)
-		closedir(dir);
-	return is_empty;
+	return sw_list_dir(fd, ".", /* max_names */ 0, &names) == 0;
 }
 
 /*

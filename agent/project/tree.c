@@ -1,5 +1,6 @@
 #include "agent/project/tree.h"
 
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "proto/msg.h"
@@ -113,7 +114,7 @@ int tree_unpack(const struct tree *t, const char *path, const char *scratch, str
 
 	for (size_t i = 0; i < t->listing->n_entries; i++)
 		n_bytes += entry_disk_size(t->listing->entries[i]);
-	rc = scratch_reset(scratch, err) ?: check_disk_has_room(scratch, n_bytes, err);
+	rc = scratch_reset(scratch, err) ?: sw_check_disk_room(scratch, n_bytes, err);
 	for (size_t i = 0; rc == 0 && i < t->listing->n_entries; i++) {
 		sw_autofree char *entry_path = entry_path_join(root, t->listing->entries[i]->path);
 

@@ -2,6 +2,7 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -10,7 +11,6 @@
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -44,51 +44,38 @@ bool holdings_mark(const struct copies *c, const char *name, enum holding_mark m
 
 /* ---- listing ---- */
 
-/* Takes ownership of the descriptor, which may be -1. */
-static DIR *open_listing(int owned_fd)
-{
-	DIR *dir = owned_fd >= 0 ? fdopendir(owned_fd) : NULL;
-
-	if (dir == NULL && owned_fd >= 0)
-		close(owned_fd);
-	return dir;
-}
-
 /* Kept data lies beside the original. */
 static void add_kept(const struct copies *c, const char *name, struct sw_strmap *names)
 {
-	DIR *dir = open_listing(copies_open_in_place(c, name, /* parent */ true));
+	sw_autoclose int fd = copies_open_in_place(c, name, /* parent */ true);
+	sw_autostrv char **entries = NULL;
 
-	if (dir == NULL)
-		return;
-	for (const struct dirent *d; (d = readdir(dir)) != NULL;) {
-		const char *suffix = sw_skip_prefix(d->d_name, strrchr(name, '/') + 1);
+	sw_list_dir(fd, ".", SIZE_MAX, &entries);
+	for (char **entry = entries; *entry != NULL; entry++) {
+		const char *suffix = sw_skip_prefix(*entry, strrchr(name, '/') + 1);
 		sw_autofree char *kept = NULL;
 
-		if (suffix == NULL || suffix != member_kept_suffix(d->d_name))
+		if (suffix == NULL || suffix != member_kept_suffix(*entry))
 			continue;
 		kept = sw_asprintf("%s%s", name, suffix);
 		sw_strmap_set(names, kept, names);
 	}
-	closedir(dir);
 }
 
 static void add_directories_of_area(const struct copies *c, const char *area,
 				    struct sw_strmap *names)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", c->projects_dir, area);
-	DIR *dir = opendir(path);
+	sw_autostrv char **entries = NULL;
 
-	if (dir == NULL)
-		return;
-	for (const struct dirent *d; (d = readdir(dir)) != NULL;) {
-		sw_autofree char *name = copies_member_of_key(d->d_name);
+	sw_list_dir(AT_FDCWD, path, SIZE_MAX, &entries);
+	for (char **entry = entries; *entry != NULL; entry++) {
+		sw_autofree char *name = copies_member_of_key(*entry);
 
 		if (*name == '/' && member_name_is_valid(name) &&
 		    sw_strmap_set(names, name, names) == NULL)
 			add_kept(c, name, names);
 	}
-	closedir(dir);
 }
 
 /* A directory that a move has brought has a stamp, even if no task has mounted it yet. */
@@ -102,14 +89,12 @@ static void add_directories(const struct copies *c, struct sw_strmap *names)
 static void add_mirrored_volumes(const struct copies *c, struct sw_strmap *names)
 {
 	sw_autofree char *path = sw_asprintf("%s/" AREA_MIRRORS, vol_store_dir(c->volumes));
-	DIR *dir = opendir(path);
+	sw_autostrv char **entries = NULL;
 
-	if (dir == NULL)
-		return;
-	for (const struct dirent *d; (d = readdir(dir)) != NULL;)
-		if (vol_name_is_valid(d->d_name))
-			sw_strmap_set(names, d->d_name, names);
-	closedir(dir);
+	sw_list_dir(AT_FDCWD, path, SIZE_MAX, &entries);
+	for (char **entry = entries; *entry != NULL; entry++)
+		if (vol_name_is_valid(*entry))
+			sw_strmap_set(names, *entry, names);
 }
 
 /* Maps each name from which data is kept to the latest suffix, which points into `names`. */

@@ -8,12 +8,12 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/digest.h"
+#include "base/dir.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
 #include "runtime/builder/front/glob.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
@@ -31,41 +31,17 @@ enum {
 
 /* ---- names and paths ---- */
 
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 /* Lists the names in a directory, in sorted order. Fails if the directory has too many entries. */
 static int list_names(int fd, char ***ret, struct sw_error *err)
 {
-	int dir_fd = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *d = dir_fd >= 0 ? fdopendir(dir_fd) : NULL;
-	char **names = NULL;
-	size_t n = 0, cap = 0;
+	int rc = sw_list_dir(fd, ".", DIR_ENTRIES_MAX, ret);
 
-	if (d == NULL)
-		return sw_fail_sys(err, errno, "can't read a directory");
-	for (struct dirent *e; (e = readdir(d)) != NULL;) {
-		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
-			continue;
-		if (n == DIR_ENTRIES_MAX) {
-			closedir(d);
-			sw_strv_free(names);
-			return sw_fail(err, SW_ETOOBIG,
-				       "a directory has more than %d entries: split it into "
-				       "smaller directories",
-				       DIR_ENTRIES_MAX);
-		}
-		sw_grow(names, cap, n + 2);
-		names[n++] = sw_strdup(e->d_name);
-		names[n] = NULL;
-	}
-	closedir(d);
-	if (n > 1)
-		qsort(names, n, sizeof *names, compare_names);
-	*ret = names;
-	return 0;
+	if (rc == -E2BIG)
+		return sw_fail(err, SW_ETOOBIG,
+			       "a directory has more than %d entries: split it into "
+			       "smaller directories",
+			       DIR_ENTRIES_MAX);
+	return rc != 0 ? sw_fail_sys(err, -rc, "can't read a directory") : 0;
 }
 
 static char *join_path(const char *dir, const char *name)

@@ -3,13 +3,13 @@
 
 #include "base/buf.h"
 #include "base/digest.h"
+#include "base/dir.h"
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "runtime/image/split.h"
 #include "runtime/image/tar.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -284,39 +284,14 @@ static int pack_entry(struct packer *packer, int dir_fd, const char *name, const
 	return rc;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
-static int list_names(struct packer *packer, int fd, char ***ret)
-{
-	DIR *d = fdopendir(fcntl(fd, F_DUPFD_CLOEXEC, 3));
-	char **names = NULL;
-	size_t n = 0, cap = 0;
-
-	if (d == NULL)
-		return sw_fail_sys(packer->err, errno, "can't read %s", sw_buf_str(&packer->path));
-	for (struct dirent *e; (e = readdir(d)) != NULL;) {
-		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
-			continue;
-		sw_grow(names, cap, n + 2);
-		names[n++] = sw_strdup(e->d_name);
-		names[n] = NULL;
-	}
-	closedir(d);
-	if (n > 1)
-		qsort(names, n, sizeof *names, compare_names);
-	*ret = names;
-	return 0;
-}
-
 static int pack_children(struct packer *packer, int fd)
 {
 	size_t parent_len = packer->path.len;
 	char **names = NULL;
-	int rc = list_names(packer, fd, &names);
+	int rc = sw_list_dir(fd, ".", SIZE_MAX, &names);
 
+	if (rc != 0)
+		rc = sw_fail_sys(packer->err, -rc, "can't read %s", sw_buf_str(&packer->path));
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
 		struct stat st;
 

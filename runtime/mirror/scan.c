@@ -5,12 +5,12 @@
  * A file is skipped only if its inode, size and ctime are as they were, and it was "settled" when it
  * was last read. See settle().
  */
+#include "base/dir.h"
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "runtime/mirror/delta.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -270,62 +270,21 @@ static bool visit_entry(struct scan *s, struct visit *v)
 	return fd >= 0 ? visit_directory(s, v, fd) : give_up(s, v, errno);
 }
 
-struct names {
-	char **items;
-	size_t n, cap;
-};
-
-static void names_fini(struct names *names)
-{
-	for (size_t i = 0; i < names->n; i++)
-		free(names->items[i]);
-	free(names->items);
-}
-
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
-static int list_directory(int fd, struct names *ret)
-{
-	int own_fd = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *dir = own_fd >= 0 ? fdopendir(own_fd) : NULL;
-	int rc;
-
-	if (dir == NULL) {
-		rc = -errno;
-		sw_close_fd(&own_fd);
-		return rc;
-	}
-	for (const struct dirent *d; errno = 0, (d = readdir(dir)) != NULL;) {
-		if (sw_streq(d->d_name, ".") || sw_streq(d->d_name, ".."))
-			continue;
-		sw_grow(ret->items, ret->cap, ret->n + 1);
-		ret->items[ret->n++] = sw_strdup(d->d_name);
-	}
-	rc = -errno;
-	closedir(dir);
-	if (ret->n > 0)
-		qsort(ret->items, ret->n, sizeof *ret->items, compare_names);
-	return rc;
-}
-
-static void visit_children(struct scan *s, int fd, const struct names *names, bool has_old_entries)
+static void visit_children(struct scan *s, int fd, char *const *names, bool has_old_entries)
 {
 	struct index_entry old = {.type = INDEX_END};
 
 	if (has_old_entries)
 		index_get_entry(&s->indexes, &old);
-	for (size_t i = 0; (i < names->n || old.type != INDEX_END) && s->err.code == 0;) {
+	for (size_t i = 0; (names[i] != NULL || old.type != INDEX_END) && s->err.code == 0;) {
 		int order = old.type == INDEX_END ? -1
-			    : i == names->n       ? 1
-						  : strcmp(names->items[i], old.name);
+			    : names[i] == NULL    ? 1
+						  : strcmp(names[i], old.name);
 		struct visit v = {.dir_fd = fd, .old = order == 0 ? &old : NULL};
 		bool is_present = false;
 
 		if (order <= 0) {
-			memcpy(v.entry.name, names->items[i], strlen(names->items[i]) + 1);
+			memcpy(v.entry.name, names[i], strlen(names[i]) + 1);
 			i++;
 			is_present = visit_entry(s, &v);
 		}
@@ -342,14 +301,14 @@ static void visit_children(struct scan *s, int fd, const struct names *names, bo
 
 static bool visit_directory(struct scan *s, struct visit *v, int fd)
 {
-	sw_auto(names) struct names names = {0};
+	sw_autostrv char **names = NULL;
 	sw_autofree char *attrs = NULL;
 	size_t attrs_len;
 	int rc = fstat(fd, &v->st) != 0 ? -errno : 0;
 
 	describe(v, INDEX_DIRECTORY);
 	settle(s, v, -1);
-	if ((rc = rc ?: read_attrs(s, v, fd) ?: list_directory(fd, &names)) != 0)
+	if ((rc = rc ?: read_attrs(s, v, fd) ?: sw_list_dir(fd, ".", SIZE_MAX, &names)) != 0)
 		return give_up(s, v, -rc);
 	if (!delta_enter(&s->delta, v->entry.name)) {
 		sw_fail(&s->err, SW_ETOOBIG, "directories are nested more than %d deep",
@@ -360,7 +319,7 @@ static bool visit_directory(struct scan *s, struct visit *v, int fd)
 	attrs_len = s->attrs.len;
 	attrs = sw_memdup(s->attrs.bytes, attrs_len);
 	record(s, v);
-	visit_children(s, fd, &names, v->old != NULL);
+	visit_children(s, fd, names, v->old != NULL);
 	s->attrs.len = attrs_len;
 	memcpy(s->attrs.bytes, attrs, attrs_len);
 	delta_leave(&s->delta, attrs_differ(v) || delta_is_entered(&s->delta) ? &s->attrs : NULL);

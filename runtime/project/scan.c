@@ -2,13 +2,13 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
 #include "proto/msg.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -70,26 +70,22 @@ static int visit(struct walk *w, int dir_fd, const char *name, const char *path,
 
 static int visit_children(struct walk *w, int dir_fd, const char *name, const char *path, int depth)
 {
-	int fd, rc = 0;
-	DIR *dir;
+	sw_autostrv char **names = NULL;
+	sw_autoclose int fd = -1;
+	int rc = 0;
 
 	if (depth >= DEPTH_MAX)
 		return sw_fail(w->err, SW_EINVAL, "%s is more than %d directories deep",
 			       w->scan->name ?: ".", DEPTH_MAX);
 	fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	dir = fd >= 0 ? fdopendir(fd) : NULL;
-	if (dir == NULL)
+	if (fd < 0 || (errno = -sw_list_dir(fd, ".", SIZE_MAX, &names)) != 0)
 		return fail_to_read(w, path);
-	for (const struct dirent *d; rc == 0 && (errno = 0, d = readdir(dir)) != NULL;) {
-		sw_autofree char *child = entry_path_join(path, d->d_name);
+	for (char **entry = names; rc == 0 && *entry != NULL; entry++) {
+		sw_autofree char *child = entry_path_join(path, *entry);
 
-		if (!sw_streq(d->d_name, ".") && !sw_streq(d->d_name, "..") &&
-		    !sw_strv_has(w->scan->excluded, child))
-			rc = visit(w, fd, d->d_name, child, depth + 1);
+		if (!sw_strv_has(w->scan->excluded, child))
+			rc = visit(w, fd, *entry, child, depth + 1);
 	}
-	if (rc == 0 && errno != 0)
-		rc = fail_to_read(w, path);
-	closedir(dir);
 	return rc;
 }
 

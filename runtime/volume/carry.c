@@ -1,12 +1,12 @@
 /* Containers can write to the destination, so it is walked by descriptor, following no link. */
 #include "runtime/volume/carry.h"
 
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/volume/volume.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -19,24 +19,6 @@ enum { DEPTH_MAX = 256 };
 static int open_dir(int parent_fd, const char *name)
 {
 	return openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-}
-
-static bool list_dir(int fd, char ***ret)
-{
-	struct dirent **entries = NULL;
-	int n = scandirat(fd, ".", &entries, NULL, NULL);
-	size_t n_names = 0;
-
-	if (n < 0)
-		return false;
-	*ret = sw_new_n(char *, (size_t)n + 1);
-	for (int i = 0; i < n; i++) {
-		if (!sw_streq(entries[i]->d_name, ".") && !sw_streq(entries[i]->d_name, ".."))
-			(*ret)[n_names++] = sw_strdup(entries[i]->d_name);
-		free(entries[i]);
-	}
-	free(entries);
-	return true;
 }
 
 static bool is_from_image(char *const *image_dirs, const char *path, const struct stat *st)
@@ -57,7 +39,7 @@ static bool is_from_image(char *const *image_dirs, const char *path, const struc
 static bool holds_no_data(int fd, const char *path, char *const *image_dirs, bool clear, int depth)
 {
 	sw_autostrv char **names = NULL;
-	bool ok = depth < DEPTH_MAX && list_dir(fd, &names);
+	bool ok = depth < DEPTH_MAX && sw_list_dir(fd, ".", SIZE_MAX, &names) == 0;
 
 	for (char **name = names; ok && *name != NULL; name++) {
 		sw_autofree char *child = sw_asprintf("%s/%s", path, *name);
@@ -119,7 +101,8 @@ static bool move_entries(int from_fd, int to_fd, int depth)
 	sw_autostrv char **names = NULL;
 	struct stat st;
 	bool ok = fstat(from_fd, &st) == 0 && fchown(to_fd, st.st_uid, st.st_gid) == 0 &&
-		  fchmod(to_fd, st.st_mode & 07777) == 0 && list_dir(from_fd, &names);
+		  fchmod(to_fd, st.st_mode & 07777) == 0 &&
+		  sw_list_dir(from_fd, ".", SIZE_MAX, &names) == 0;
 
 	for (char **name = names; ok && *name != NULL; name++) {
 		sw_autoclose int in = open_dir(from_fd, *name);

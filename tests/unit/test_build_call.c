@@ -32,11 +32,11 @@ static bool hold_reports;
 static void (*report_done_cb)(void *arg);
 static void *report_arg;
 
-/* Pretends that 10 MiB of disk space is available. */
+/* Pretends that 20 MiB of disk space is available, of which 10 MiB must stay free. */
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
-	*s = (struct statvfs){.f_frsize = 1 << 20, .f_bfree = 20, .f_bavail = 10};
+	*s = (struct statvfs){.f_frsize = 1 << 20, .f_blocks = 80, .f_bfree = 30, .f_bavail = 20};
 	return 0;
 }
 
