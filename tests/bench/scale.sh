@@ -30,7 +30,7 @@ deploy() { # N_SERVICES
 create_each() { # N_SERVICES OPTION...
 	local i
 	for ((i = 1; i < $1; i++)); do create "s$i" 1 -d "${@:2}" || return; done
-	create last 1 "${@:2}" && within 600 not output_matches '0/1' ctl n1 service ls
+	create last 1 "${@:2}" && within 600 output_lacks '0/1' ctl n1 service ls
 }
 measure_one_more() { # KEY LABEL: the median of five
 	local i times=()

@@ -98,7 +98,7 @@ ctl n1 service scale shortlived=0 >/dev/null
 check "the node answers while the image is being removed" ctl n2 image ls
 wait $prune_pid
 check "the image is removed" output_matches 'removed [1-9]' cat "$work_dir/prune.log"
-check "the node was never marked as down" not output_matches 'node down' ctl n1 events --since 1h --until 0s
+check "the node was never marked as down" output_lacks 'node down' ctl n1 events --since 1h --until 0s
 
 echo "== a container that can't be removed yet"
 ctl n1 service create -q -d --stop-grace-period 100ms --name stuck --constraint node.hostname==n2 \

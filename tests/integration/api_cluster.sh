@@ -149,7 +149,7 @@ for path in swarm/unlockkey images/busybox/get images/busybox/history distributi
 done
 check "it shows the names of environment variables" output_matches '"PASSWORD="' via_read_only_socket api /services
 for path in services tasks; do
-	check "it hides the variables' values in /$path" not output_matches s3cret via_read_only_socket api /$path
+	check "it hides the variables' values in /$path" output_lacks s3cret via_read_only_socket api /$path
 done
 check "it hides the values of a container's variables" \
 	output_matches '"PATH="' via_read_only_socket api "/containers/$(docker_cli ps -q -f name=shop_data)/json"
@@ -213,7 +213,7 @@ check "its network is gone" output_is "" ctl n1 network ls -q
 check "docker builds the image of the demo application (deploy/shop)" \
 	docker_cli build -q -t shop/web "$repo_dir/deploy/shop/web"
 check "docker deploys the demo with that image" \
-	not output_matches "could not be accessed|error" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
+	output_lacks "could not be accessed|error" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
 check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
 old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
 check "a second deploy succeeds" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3

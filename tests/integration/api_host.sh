@@ -98,7 +98,7 @@ check "'docker builder prune' succeeds" via_node n4 docker_cli builder prune -af
 check "'swarmctl builder prune' succeeds" ctl n4 builder prune -af
 check "neither command removed an image" output_is "$images_before" ctl n4 image ls -q
 check "'image prune' keeps recent images" \
-	not output_matches deleted via_node n4 docker_cli image prune -af --filter until=24h
+	output_lacks deleted via_node n4 docker_cli image prune -af --filter until=24h
 check "'image prune' deletes only the unused image" \
 	output_is 1 grep -c '^deleted' < <(via_node n4 docker_cli image prune -af)
 check "'system df' counts the images" output_matches '^Images +2 +1 ' docker_cli system df

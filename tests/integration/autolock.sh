@@ -25,7 +25,7 @@ check "the manager encrypts its keys" within 120 has_encrypted_keys n1
 check "the CA is rotated" ctl n1 ca rotate
 check "the manager's disk holds no key in plaintext" \
 	output_is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$state_root/n1"
-check "'cluster inspect' does not show the unlock key" not output_matches SWMKEY ctl n1 cluster inspect
+check "'cluster inspect' does not show the unlock key" output_lacks SWMKEY ctl n1 cluster inspect
 
 echo "== restarts"
 "$lab_script" kill n1 all

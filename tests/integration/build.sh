@@ -136,7 +136,7 @@ show_plan() { ctl n1 stack plan -c "$work_dir/stack/plan.yml" plan; }
 check "without --build, the plan suggests building a missing image" \
 	output_matches 'service plan_missing: to build its image, use --build' show_plan
 check "the plan does not suggest building an existing image" \
-	not output_matches 'warning.*(app:1|plan_present)' show_plan
+	output_lacks 'warning.*(app:1|plan_present)' show_plan
 
 echo "== remote builds"
 check "a build with --on succeeds" ctl n1 image build -q --on n2 -t remote:1 "$work_dir/stack/web"

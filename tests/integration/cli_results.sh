@@ -54,7 +54,7 @@ echo "== a worker is asked to deploy"
 printf 'services: { built: { image: built, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work_dir/built.yml"
 check "the error says where to deploy" fails_with "not a manager: run this command on" \
 	ctl n3 stack deploy --build -c "$work_dir/built.yml" built
-check "the worker has built nothing" not output_matches built ctl n3 image ls
+check "the worker has built nothing" output_lacks built ctl n3 image ls
 
 echo "== an agent that exits after accepting one connection"
 mkdir -p "$work_dir/run"

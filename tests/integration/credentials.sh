@@ -55,7 +55,7 @@ check "the stack is running on every node" within 60 has_running_tasks n1 s_web 
 check "the cluster still has only one entry for the registry" \
 	output_is "$registry/private/web" ctl n1 registry ls --format '{{.Name}}'
 check "'registry inspect' does not show the password" \
-	not output_matches "$(encoded_auth $password)" ctl n1 registry inspect $registry
+	output_lacks "$(encoded_auth $password)" ctl n1 registry inspect $registry
 check "the password is not stored in plaintext on any node" \
 	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run_dir"
 "$lab_script" kill n2 agent

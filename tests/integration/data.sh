@@ -100,5 +100,5 @@ echo "== anonymous volumes"
 check "a task with an anonymous volume starts" ctl n1 service create --name anon --mount type=volume,target=/x busybox sleep 1000000
 check "the volume is listed" output_matches "^local +anon-" ctl n1 volume ls
 check "the service is removed" ctl n1 service rm anon
-check "the volume is removed" within 10 not output_matches "^local +anon-" ctl n1 volume ls
+check "the volume is removed" within 10 output_lacks "^local +anon-" ctl n1 volume ls
 finish_test

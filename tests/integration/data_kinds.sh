@@ -59,10 +59,10 @@ check "'status' names the directory" output_matches 'directory "/srv/bound" is s
 check "'status' names the volume" output_matches 's_movable left data behind' ctl n1 status
 check "there is an event" output_matches 'left_behind.*s_existing.1 moved to n1' ctl n1 events --since 1h --until 0s
 check "the notice about the directory can be dismissed" ctl n1 volume forget /srv/bound/
-check "it is gone" not output_matches /srv/bound ctl n1 status
+check "it is gone" output_lacks /srv/bound despite_alerts ctl n1 status
 check "task history is turned off, so that no old container protects a volume" ctl n1 update --task-history-limit 1
 check "a prune removes the volume that was left behind" within 30 output_matches '^anon-' ctl n1 volume prune
-check "that notice is gone too" not output_matches 'left data behind' ctl n1 status
+check "that notice is gone too" output_lacks 'left data behind' despite_alerts ctl n1 status
 check "n2 is active again" set_availability n2 active
 check "the directory is intact" has_rows created 3
 check "the prune has spared the volume that a task was waiting for" has_rows anonymous 3

@@ -196,5 +196,5 @@ check "a pull times out if the registry never answers" \
 
 echo "== other work continues"
 check "the unrelated service is still running" within 10 has_running_tasks n1 steady 2
-check "no process has crashed" not output_matches "assert|sanitizer|signal" cat "$run_dir"/n*/agent.log
+check "no process has crashed" output_lacks "assert|sanitizer|signal" cat "$run_dir"/n*/agent.log
 finish_test

@@ -110,7 +110,7 @@ check "the secret is not on the worker's disk" output_is "" grep -rla hunter2uni
 web_task_ids=$(task_ids s_web) other_task_ids=$(task_ids s_other)
 printf 'hunter3' >"$work_dir/pw"
 check "the stack is deployed with a changed secret" ctl n1 stack deploy -c "$work_dir/stack.yml" s
-check "the tasks that use the secret are replaced" not output_matches "$(head -n 1 <<<"$web_task_ids")" task_ids s_web
+check "the tasks that use the secret are replaced" output_lacks "$(head -n 1 <<<"$web_task_ids")" task_ids s_web
 check "other tasks are kept" output_is "$other_task_ids" task_ids s_other
 check "the new tasks see the new content" output_is hunter3 read_task_file s_web /run/secrets/pw
 check "templates that include the secret are updated" output_matches "u:hunter3@" read_task_file s_web /run/url

@@ -183,7 +183,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
 	check "ufw is disabled" in_firewall_ns ufw disable
-	check "our rule is removed" within 5 not output_matches 'swarm-' on_node n2 iptables-nft -S
+	check "our rule is removed" within 5 output_lacks 'swarm-' on_node n2 iptables-nft -S
 
 	cat >"$work_dir/dbus.conf" <<-'XML'
 		<!DOCTYPE busconfig PUBLIC "-//freedesktop//DTD D-Bus Bus Configuration 1.0//EN"
@@ -214,7 +214,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "our interface is added to the trusted zone" \
 		in_firewall_ns firewall-cmd --zone=trusted --add-interface="$our_interface"
 	check "our rule is removed, because it is no longer needed" \
-		within 5 not output_matches 'swarm-' on_node n2 nft list table inet firewalld
+		within 5 output_lacks 'swarm-' on_node n2 nft list table inet firewalld
 	check "traffic still passes" within 5 traffic_passes n2
 	check "firewalld stops" in_firewall_ns sh -c 'kill $(cat /run/firewalld.pid)'
 	check "firewalld's rules are gone" within 10 not on_node n2 nft list table inet firewalld

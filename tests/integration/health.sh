@@ -88,7 +88,7 @@ check "app waits for db" output_matches "waiting for service h_db to be healthy"
 check "DNS does not return db's address" output_is 0 count_addresses db h_client
 within 10 touch_in_container h_db /ok
 check "db runs once its health check succeeds" within 10 output_matches '^running .*\(healthy\)' task_states h_db
-check "the failure message is cleared" not output_matches 'no file' task_states h_db
+check "the failure message is cleared" output_lacks 'no file' task_states h_db
 check "app is running" within 10 has_running_tasks n1 h_app 1
 check "DNS now returns db's address" within 5 output_is 1 count_addresses db h_client
 check "'inspect' shows the task as healthy" \
@@ -101,7 +101,7 @@ node=${db_node_and_pid% *}
 "$lab_script" start "$node"
 check "the node is back" within 20 node_is "$node" ready
 check "db's container has kept running" output_is "$db_node_and_pid" node_and_pid h_db
-check "the task did not go back to the state 'starting'" not output_matches starting all_task_states h_db
+check "the task did not go back to the state 'starting'" output_lacks starting all_task_states h_db
 check "the task is healthy" within 10 output_matches '^running .*\(healthy\)' task_states h_db
 
 echo "== a task becomes unhealthy"

@@ -42,7 +42,7 @@ check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 output_matches "completed" update_state
 check "six tasks are running" within 20 has_running_tasks n1 shop_web 6
 check "all six are updated" within 10 output_is 6 count_updated_tasks
-check "no task is on the dead node" not output_matches n3 nodes_of_service shop_web
+check "no task is on the dead node" output_lacks n3 nodes_of_service shop_web
 check "the service answers on n1" within 5 port_answers_on n1
 check "the service answers on n2" within 5 port_answers_on n2
 "$lab_script" start n3
@@ -131,7 +131,7 @@ YML
 expect_refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
 services: { web: { image: nginx, configs: [nowhere] } }
 YML
-check "the stack with the conflicting port was not created" not output_matches other ctl n1 stack ls
+check "the stack with the conflicting port was not created" output_lacks other ctl n1 stack ls
 check "no task was replaced" \
 	output_is "$tasks_before" \
 	sh -c "'$lab_script' ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort"

@@ -52,7 +52,7 @@ check "'swarmctl explain' counts the running tasks" output_matches "4 of 4 tasks
 echo s3cret >"$work_dir/s"
 check "'secret create' succeeds" laptop_ctl secret create s "$work_dir/s"
 check "the secret's value is not shown, even in base64" \
-	not output_matches "s3cret|$(printf s3cret | base64)" laptop_ctl secret inspect s
+	output_lacks "s3cret|$(printf s3cret | base64)" laptop_ctl secret inspect s
 check "'secret rm' succeeds" laptop_ctl secret rm s
 check "'swarmctl events' shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
 check "the stack is removed" laptop_ctl stack rm shop

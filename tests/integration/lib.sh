@@ -117,6 +117,13 @@ output_matches() {
 	out=$("$@" 2>&1) || [ "$1" != not ] || { echo "expected the command to fail, but it succeeded: $out"; return 1; }
 	grep -qiE -- "$pattern" <<<"$out" || { echo "expected /$pattern/, got: $out"; return 1; }
 }
+output_lacks() { # PATTERN COMMAND...: succeeds if the command does, and nothing that it prints matches the pattern
+	local pattern=$1 out
+	shift
+	out=$("$@" 2>&1) || { echo "the command exited with $?: $out"; return 1; }
+	! grep -qiE -- "$pattern" <<<"$out" || { echo "expected no /$pattern/, got: $out"; return 1; }
+}
+despite_alerts() { "$@" || [ $? = 1 ]; } # COMMAND...: `status` exits with 1 if it shows any alert
 output_is() { # EXPECTED COMMAND...: succeeds if the command prints exactly this text
 	local expected=$1 out
 	shift

@@ -72,7 +72,7 @@ read -ra live_nodes < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead_nodes[0]}
 for n in "${dead_nodes[@]}"; do "$lab_script" kill "$n" all; done
 for n in "${dead_nodes[@]}"; do check "$n is demoted" within 60 ctl "${live_nodes[0]}" node demote "$n"; done
 check "both dead managers have left the Raft group" \
-	within 60 not output_matches unreachable ctl "${live_nodes[0]}" node ls
+	within 60 output_lacks unreachable ctl "${live_nodes[0]}" node ls
 "$lab_script" kill "${live_nodes[2]}" all
 check "the remaining three managers tolerate the loss of one more" \
 	within 60 ctl "${live_nodes[0]}" config create test-config /etc/hostname

@@ -64,7 +64,7 @@ check "a webhook for secrets is added, although its receiver returns errors for 
 check "a secret is created" within 120 make_secret n1 first
 check "the secret's event is delivered" within 120 output_matches "secret.create first" events_posted_to all
 check "events from before the webhook was added are not delivered" \
-	not output_matches service.create events_posted_to all
+	output_lacks service.create events_posted_to all
 check "the cluster records the last event delivered to each webhook" \
 	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].DeliveredIndex > .[1].DeliveredIndex'"
 check "the metrics show the failing webhook" wait_for_metric 'swarm_webhooks_failing 1'

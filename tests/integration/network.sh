@@ -105,7 +105,7 @@ PY
 on_node n3 python3 "$work_dir/dns.py" &
 background_pids+=($!)
 check "an external name does not resolve yet" \
-	not output_matches 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
+	output_matches "can.t find|no servers|timed out|can.t resolve" not in_task n3 shop_client nslookup www.example.test 127.0.0.11
 echo "nameserver 192.168.77.3" >"$work_dir/resolv.conf"
 on_node n3 mount --bind "$work_dir/resolv.conf" /etc/resolv.conf
 check "the new name server is used" \

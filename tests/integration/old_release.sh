@@ -213,7 +213,7 @@ check_objects n1
 	check "the revoked context does not work" output_matches revoked not with_context bob service ls
 check "the old swarmctl runs the built image on another node" \
 	output_matches ^baked old_ctl n1 run --constraint node.hostname==n4 homemade cat /note
-check "no manager's state has diverged" not output_matches diverged ctl n1 events --since 2h --until 0s
+check "no manager's state has diverged" output_lacks diverged ctl n1 events --since 2h --until 0s
 [ "$format_upgrade" != hold ] ||
 	check "the format upgrade is still to come" output_matches NextFormatVersion ctl n1 cluster inspect
 

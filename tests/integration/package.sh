@@ -35,7 +35,7 @@ check "the packages are installed" install_packages
 check "swarmctl runs" output_matches "^swarmctl [0-9]" in_chroot swarmctl version
 for program in agentd managerd dockerd tar shim; do
 	check "swarm-$program finds its libraries" \
-		not output_matches "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$program"
+		output_lacks "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$program"
 done
 check "the agent runs and lists its options" \
 	output_matches "advertise-addr" in_chroot /usr/libexec/swarm-node/swarm-agentd --help

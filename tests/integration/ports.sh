@@ -112,7 +112,7 @@ check "the service has the other addresses" answers git7 tcp $n1 53
 check "Docker's port is taken over" answers git7 tcp $n1 8000
 kill "$(cat "$work_dir/22.pid")"
 check "the service gets a port whose listener has gone" within 10 answers git7 tcp $n1 22
-check "status no longer names it" within 10 not output_matches sshd ctl n1 status
+check "status no longer names it" within 10 output_lacks sshd despite_alerts ctl n1 status
 
 echo "== one port on several addresses"
 for protocol in tcp udp; do

@@ -81,7 +81,7 @@ login admin --cluster "$gitlab" >/dev/null
 set_config '{}'
 check "the host's login stands in for the expired one" runs ann4 "$gitlab/ann/app:4"
 check "'logout --cluster' needs no local login" ctl n1 logout --cluster "$gitlab"
-check "it removes all logins of that host" not output_matches "$gitlab" ctl n1 registry ls
+check "it removes all logins of that host" output_lacks "$gitlab" ctl n1 registry ls
 
 echo "== the node's credential helper"
 login ann "$ecr" >/dev/null

@@ -50,7 +50,7 @@ check_comeback() {
 	check "app starts once db is healthy" within 30 history_is "start-db start-app"
 	check "app is running" within 30 has_running_tasks n1 t_app 1
 	check "'service ps' names the reboot" output_matches "node rebooted" ctl n1 service ps t_db
-	check "no task has failed or completed" not output_matches "Failed|Complete" ctl n1 stack ps t
+	check "no task has failed or completed" output_lacks "Failed|Complete" ctl n1 stack ps t
 }
 
 start_lab 2 1

@@ -168,7 +168,7 @@ check "the stand-in gives way to a real docker" output_is "real ps" env PATH=n1-
 
 echo "== upgrading"
 check "a manager is demoted" client node demote n3
-check "it leaves the context" not output_matches n3 context_hosts
+check "it leaves the context" output_lacks n3 context_hosts
 check "it is a worker again" within 30 output_is "" manager_state n3
 check "a release that does not take effect stops the upgrade" \
 	output_matches "stopped: n. does not report" not client cluster upgrade --release broken --timeout 1s
@@ -182,6 +182,6 @@ first=$(context_hosts | cut -c 1-2)
 on_node "$first" nft add rule inet only22 input tcp dport 22 tcp flags == syn reject with tcp reset
 cut_connections "$first"
 check "another manager answers" output_matches app_web client service ls
-check "it is tried first from now on" not output_matches "^$first" context_hosts
+check "it is tried first from now on" output_lacks "^$first" context_hosts
 for n in n1 n2 n3; do cut_connections $n; done
 finish_test

@@ -19,7 +19,7 @@ is_refused() {
 	local pattern=$1
 	cat >"$work_dir/r.yml"
 	output_matches "r\.yml:$pattern" not ctl n1 stack deploy -c "$work_dir/r.yml" r &&
-		not output_matches . ctl n1 stack ls --format '{{.Name}}' --filter name=r
+		output_lacks . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }
 start_lab 2 1
 mkdir -p "$work_dir/shared/node-mount" "$work_dir/two-way/task-mount"
@@ -215,6 +215,6 @@ check "the named task is running" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
 check "'exec' works in the task" output_is here ctl n1 exec tool echo here
 check "'service rm' removes the task" ctl n1 service rm tool
-check "the earlier, unnamed one-off tasks are gone" within 10 not output_matches "run_" ctl n1 service ls
+check "the earlier, unnamed one-off tasks are gone" within 10 output_lacks "run_" ctl n1 service ls
 ctl n1 stack rm a >/dev/null
 finish_test

@@ -55,7 +55,7 @@ check "the stack is deployed with --resolve-image=changed" deploy --resolve-imag
 check "the tasks are still running version one, because the image name is unchanged" \
 	output_is "one " running_versions st_app
 check "'stack plan' leaves out unchanged platforms" \
-	not output_matches image_platforms ctl n1 stack plan -c "$work_dir/stack.yml" st
+	output_lacks image_platforms ctl n1 stack plan -c "$work_dir/stack.yml" st
 check "'stack plan' shows the new digest" \
 	output_matches "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work_dir/stack.yml" st
 check "the stack is deployed without --resolve-image" deploy

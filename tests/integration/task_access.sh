@@ -239,7 +239,7 @@ check "'top' shows that the server has sent 3 MB" \
 	output_matches "^s_server.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" run_top s_server
 check "'top' can select a stack's tasks" output_matches "s_all n1" run_top s
 check "'top' can select a node's tasks" output_matches "^s_server.1 n4 " run_top n4
-check "the tasks of other nodes are then left out" not output_matches " n[123] " run_top n4
+check "the tasks of other nodes are then left out" output_lacks " n[123] " run_top n4
 check "the table has the expected columns" \
 	output_matches "^NAME +NODE +CPU % +MEM / LIMIT +MEM % +NET IN / OUT +PIDS" ctl n1 top
 check "the busiest task comes first" \
@@ -253,7 +253,7 @@ check "another manager serves a stack's logs" output_matches "line 1 of" ctl n2 
 check "--tail applies to each task separately" \
 	output_is "2" sh -c "LAB=$LAB $lab_script ctl n1 logs --tail 1 --raw s_chatty 2>/dev/null | grep -c tick"
 check "--timestamps adds the time" output_matches "^20..-..-..T.*begin" ctl n1 logs -t s_chatty
-check "--since omits older lines" not output_matches "begin" ctl n1 logs --since 1s s_chatty
+check "--since omits older lines" output_lacks "begin" ctl n1 logs --since 1s s_chatty
 check "a 4 MB log arrives in full" \
 	output_is "60000" sh -c "LAB=$LAB $lab_script ctl n3 logs --raw s_biglog | grep -c '^line .* queues$'"
 check "a slow reader gets the whole log" \

@@ -60,7 +60,7 @@ check "'stack plan' does not replace any tasks" output_is "$web_tasks" task_ids 
 
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
-check "all tasks are new" not output_matches "$(paste -sd '|' <<<"$web_tasks")" task_ids shop_web
+check "all tasks are new" output_lacks "$(paste -sd '|' <<<"$web_tasks")" task_ids shop_web
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "the new tasks print the new greeting" within 10 output_matches goodbye ctl n1 service logs shop_web
 check "'service update' succeeds" \
@@ -70,7 +70,7 @@ check "the service has the new environment variable" output_matches '"A=1"' ctl 
 check "a rollback can't be combined with other changes" \
 	output_matches "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
 check "'service rollback' succeeds" ctl n1 service rollback shop_web
-check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect shop_web
+check "the variable is gone" output_lacks '"A=1"' ctl n1 service inspect shop_web
 check "a second rollback is refused, because there is no earlier version" \
 	output_matches "no earlier version" ctl n1 service rollback shop_web
 check "removing a nonexistent variable gives only a warning" \
@@ -199,7 +199,7 @@ echo "== one-off tasks"
 check "'stack run' returns the task's exit status" \
 	output_is 7 exit_status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
 check "the task's output is shown" output_matches "^from three" cat "$work_dir/output"
-check "the task's temporary service is removed" within 10 not output_matches "_run_" ctl n1 service ls
+check "the task's temporary service is removed" within 10 output_lacks "_run_" ctl n1 service ls
 
 echo "== redeploying during a removal"
 write_stack busybox one hello
@@ -207,5 +207,5 @@ check "a deploy succeeds right after 'stack rm'" \
 	sh -c "'$lab_script' ctl n1 stack rm -d shop && '$lab_script' ctl n1 stack deploy -c '$work_dir/stack.yml' shop"
 check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
 check "'stack rm' waits for the removal" ctl n1 stack rm shop
-check "the stack is gone" not output_matches shop ctl n1 stack ls
+check "the stack is gone" output_lacks shop ctl n1 stack ls
 finish_test

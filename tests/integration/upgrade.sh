@@ -86,7 +86,7 @@ check "$follower is downgraded" install_release $follower "$old_release"
 check "it is running the old release" within 60 runs_release $follower "$old_release"
 check "it receives the leader's writes" write_is_replicated old-follower
 check "the next format version is no longer available" \
-	within 10 not output_matches '"NextFormatVersion"' inspect_cluster
+	within 10 output_lacks '"NextFormatVersion"' inspect_cluster
 check "a change that the old release would not understand is refused" \
 	output_matches "placement needs release 0.4 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
@@ -125,7 +125,7 @@ check "only one manager was down at a time" output_is 1 max_managers_down "$star
 check "a format upgrade is scheduled" within 10 output_matches '"FormatUpgradeAt"' inspect_cluster
 check "the cluster still uses format version 0.3" output_is 0.3 cluster_format_version
 check "automatic format upgrades are turned off" ctl n1 update --data-format-upgrade hold
-check "the upgrade is no longer scheduled" not output_matches '"FormatUpgradeAt"' inspect_cluster
+check "the upgrade is no longer scheduled" output_lacks '"FormatUpgradeAt"' inspect_cluster
 check "automatic format upgrades are turned on" ctl n1 update --data-format-upgrade auto
 check "the upgrade is scheduled again" output_matches '"FormatUpgradeAt"' inspect_cluster
 check "the data format is upgraded by hand" ctl n1 update --data-format-upgrade now
@@ -137,7 +137,7 @@ check "new writes reach all managers" write_is_replicated all-new
 
 echo "== nothing was lost"
 check "no container was restarted" output_is "$containers_before" list_containers
-check "no manager's state has diverged" not output_matches diverged ctl n1 events --since 1h --until 0s
+check "no manager's state has diverged" output_lacks diverged ctl n1 events --since 1h --until 0s
 rm "$work_dir/load"
 for n in 1 4; do
 	eval "wait \$load_pid_$n"

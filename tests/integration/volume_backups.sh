@@ -64,7 +64,7 @@ rm -rf "$repository"
 mv "$repository.away" "$repository"
 newest() { ask volume backups shop_data --format '{{.Kind}} {{.ID}}' | sed -n 's/^scheduled //p'; }
 check "the schedule is followed" within 60 output_matches . newest
-is_replaced() { output_matches . newest && not output_matches "$1" newest; }
+is_replaced() { output_matches . newest && output_lacks "$1" newest; }
 check "old scheduled backups are removed" within 120 is_replaced "$(newest | head -n 1)"
 write_project 'x-backup: {to: offsite, cron: "*/2 * * * * *"}'
 laptop up -d >/dev/null
@@ -93,9 +93,9 @@ else
 	cp good-pack "$pack_file"
 fi
 check "after a repair, a backup succeeds" output_matches "Snapshot .* holds" ask volume backup shop_data
-check "that ends the alert" not output_matches "is damaged" ask status
+check "that ends the alert" output_lacks "is damaged" despite_alerts ask status
 check "the manual one stays" output_matches manual ask volume backups shop_data
-check "the alert has ended" not output_matches "has had no backup" ask status
+check "the alert has ended" output_lacks "has had no backup" despite_alerts ask status
 
 echo "== a killed agent"
 count_manual() { ask volume backups shop_data | grep -c manual; }

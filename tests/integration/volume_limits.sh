@@ -48,7 +48,7 @@ aside=$(ask volume ls -q | grep differed)
 check "the good version is in a volume" output_matches "a good photo" ask run --rm --mount "src=$aside,dst=/old" busybox cat /old/z/photo
 check "which holds nothing else" output_is ./z/photo eval "cd $(state_of n3)/volumes/$aside/_data && find . -type f"
 check "the volume can be removed" within 10 ask volume rm "$aside"
-check "that ends the alert" within 10 not output_matches "differed" ask status
+check "that ends the alert" within 10 output_lacks "differed" despite_alerts ask status
 
 echo "== a standby with room for one update"
 in_db 'mv /data/z /data/a'

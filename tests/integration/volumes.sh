@@ -158,7 +158,7 @@ check "a service is created with a password in its CIFS mount options" \
 	'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
 check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: can.t mount "//localhost/share" as type cifs'
 check "the error does not reveal the password" \
-	not output_matches hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
+	output_lacks hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
 check "a service is created with different options for an existing volume" \
 	create_service_with_mount conflicting 'type=volume,source=s_hostdir,target=/x,volume-opt=type=tmpfs'
 check "the conflicting options are reported" \
@@ -189,7 +189,7 @@ anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
 check "'volume prune' keeps the anonymous volume while it is in use" output_is "" ctl n1 volume prune
 check "the service that uses the anonymous volume is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" \
-	within 20 not output_matches "$anonymous_volume" ctl n1 volume ls
+	within 20 output_lacks "$anonymous_volume" ctl n1 volume ls
 check "'volume prune' finds nothing to remove" output_is "" ctl n1 volume prune
 check "the unused named volume has survived the prune" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s

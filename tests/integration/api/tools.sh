@@ -58,7 +58,7 @@ check "'docker run' starts a labeled container" docker_cli run -d --name standal
 	-l traefik.enable=true -l traefik.http.services.standalone.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
 check "Traefik's Docker provider finds the container" within 60 output_is listening responding_backends standalone
-check "Traefik has logged no errors" not output_matches ' ERR ' docker_cli service logs t_proxy
+check "Traefik has logged no errors" output_lacks ' ERR ' docker_cli service logs t_proxy
 
 echo "== sen"
 private_tmux() { tmux -S "$work_dir/tmux" "$@"; }
