@@ -20,6 +20,7 @@
 #include "proto/cluster.h"
 #include "proto/control.pb-c.h"
 #include "proto/format_version.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -39,27 +40,11 @@ enum {
 };
 static const int64_t FIRST_CERT_LIFETIME_MS = 90LL * 24 * 3600 * 1000;
 
-const struct rpc_method root_cert_method = {.path = "/swarm.v1.Ca/Root",
-					    .request_type = &pb__root_request__descriptor,
-					    .reply_type = &pb__root_reply__descriptor,
-					    .kind = RPC_UNARY};
-static const struct rpc_method issue_cert_method = {.path = "/swarm.v1.Ca/Issue",
-						    .request_type = &pb__issue_request__descriptor,
-						    .reply_type = &pb__issue_reply__descriptor,
-						    .kind = RPC_UNARY};
-static const struct rpc_method call_back_method = {.path = "/swarm.v1.Ca/CallBack",
-						   .request_type =
-							   &pb__call_back_request__descriptor,
-						   .reply_type = &pb__call_back_reply__descriptor,
-						   .kind = RPC_UNARY};
-static const struct rpc_method withdraw_method = {.path = "/swarm.v1.Ca/Withdraw",
-						  .request_type = &pb__withdraw_request__descriptor,
-						  .reply_type = &pb__withdraw_reply__descriptor,
-						  .kind = RPC_UNARY};
-static const struct rpc_method token_method = {.path = "/swarm.v1.Control/JoinTokenGet",
-					       .request_type = &pb__join_token_request__descriptor,
-					       .reply_type = &pb__join_token_reply__descriptor,
-					       .kind = RPC_UNARY};
+const struct rpc_method root_cert_method = {RPC_Ca_Root};
+static const struct rpc_method issue_cert_method = {RPC_Ca_Issue};
+static const struct rpc_method call_back_method = {RPC_Ca_CallBack};
+static const struct rpc_method withdraw_method = {RPC_Ca_Withdraw};
+static const struct rpc_method token_method = {RPC_Control_JoinTokenGet};
 
 /* ---- shared by init and join ---- */
 

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 
 #include <stdarg.h>
@@ -264,41 +265,38 @@ static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage 
 }
 
 /* Defines a method for local clients. */
-#define METHOD(name, request, reply, kind, handler)                                                \
-	{                                                                                          \
-		"/swarm.v1.Local/" name, &pb__##request##__descriptor, &pb__##reply##__descriptor, \
-			kind, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, handler                              \
+#define METHOD(name, handler)                                             \
+	{                                                                 \
+		RPC_Local_##name, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, handler \
 	}
 
 const struct rpc_method local_methods[] = {
-	METHOD("ClusterInit", init_request, init_reply, RPC_UNARY, local_on_init),
-	METHOD("ClusterJoin", join_request, join_reply, RPC_UNARY, local_on_join),
-	METHOD("ClusterRejoin", rejoin_request, rejoin_reply, RPC_UNARY, local_on_rejoin),
-	METHOD("ClusterLeave", leave_request, empty, RPC_UNARY, local_on_leave),
-	METHOD("ClusterUnlock", unlock_request, unlock_reply, RPC_UNARY, local_on_unlock),
-	METHOD("HostCheck", host_check_request, host_check_reply, RPC_UNARY, local_on_host_check),
-	METHOD("HostStop", empty, empty, RPC_UNARY, local_on_host_stop),
-	METHOD("HostStopTasks", empty, empty, RPC_UNARY, local_on_host_stop_tasks),
-	METHOD("Info", info_request, info_reply, RPC_UNARY, local_on_info),
-	METHOD("VolumeList", volume_list_request, volume_list_reply, RPC_UNARY,
-	       local_on_volume_list),
-	METHOD("VolumeRemove", volume_ref, volume_remove_reply, RPC_UNARY, local_on_volume_remove),
+	METHOD(ClusterInit, local_on_init),
+	METHOD(ClusterJoin, local_on_join),
+	METHOD(ClusterRejoin, local_on_rejoin),
+	METHOD(ClusterLeave, local_on_leave),
+	METHOD(ClusterUnlock, local_on_unlock),
+	METHOD(HostCheck, local_on_host_check),
+	METHOD(HostStop, local_on_host_stop),
+	METHOD(HostStopTasks, local_on_host_stop_tasks),
+	METHOD(Info, local_on_info),
+	METHOD(VolumeList, local_on_volume_list),
+	METHOD(VolumeRemove, local_on_volume_remove),
 	{0},
 };
 
 const struct rpc_method local_image_methods[] = {
-	METHOD("ImageList", image_list_request, image_list_reply, RPC_UNARY, images_on_list),
-	METHOD("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM,
-	       image_pull_on_call),
-	METHOD("ImageLoad", image_load_request, image_progress, RPC_BIDI, image_load_on_call),
-	METHOD("ImageInspect", image_ref, image_inspect_reply, RPC_UNARY, images_on_inspect),
-	METHOD("ImageRemove", image_ref, image_remove_reply, RPC_UNARY, images_on_remove),
-	METHOD("ImageBuild", build_request, build_event, RPC_BIDI, build_on_call),
-	METHOD("ImageTag", image_tag_request, image_tag_reply, RPC_UNARY, images_on_tag),
-	METHOD("ImageSave", image_save_request, image_data, RPC_SERVER_STREAM, images_on_save),
-	METHOD("ImagePush", image_push_request, image_progress, RPC_SERVER_STREAM, images_on_push),
-	METHOD("ImageHistory", image_ref, image_inspect_reply, RPC_UNARY, images_on_history),
-	METHOD("RegistryCheck", registry_check_request, empty, RPC_UNARY, registry_check_on_call),
-	METHOD("ImagePrune", image_prune_request, image_prune_reply, RPC_UNARY, images_on_prune),
+	METHOD(ImageList, images_on_list),
+	METHOD(ImagePull, image_pull_on_call),
+	METHOD(ImageLoad, image_load_on_call),
+	METHOD(ImageInspect, images_on_inspect),
+	METHOD(ImageRemove, images_on_remove),
+	METHOD(ImageBuild, build_on_call),
+	METHOD(ImageTag, images_on_tag),
+	METHOD(ImageSave, images_on_save),
+	METHOD(ImagePush, images_on_push),
+	METHOD(ImageHistory, images_on_history),
+	METHOD(RegistryCheck, registry_check_on_call),
+	METHOD(ImagePrune, images_on_prune),
 	{0},
 };

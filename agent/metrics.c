@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "proto/format_version.h"
 #include "proto/http/server.h"
+#include "proto/methods.h"
 
 #include <sys/statvfs.h>
 
@@ -20,9 +21,7 @@ enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_DELAY_MS = 10000 };
 /* /healthz fails once this node has been detached (not connected to a manager) for this long. */
 enum { DETACHED_GRACE_MS = 30000 };
 
-static const struct rpc_method metrics_method = {.path = "/swarm.v1.Dispatch/Metrics",
-						 .request_type = &pb__metrics_request__descriptor,
-						 .reply_type = &pb__metrics_reply__descriptor};
+static const struct rpc_method metrics_method = {RPC_Dispatch_Metrics};
 
 struct metrics {
 	struct metrics_env env;

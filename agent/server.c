@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/control.pb-c.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
 #include "proto/probe.pb-c.h"
@@ -24,11 +25,9 @@ enum { MAX_IMAGE_REQUEST_BYTES = 1024 };
 
 /* These handlers share images with other nodes. Their `arg` is a `struct peers`. */
 static const struct rpc_method peer_methods[] = {
-	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call,
+	{RPC_Peer_Image, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call,
 	 MAX_IMAGE_REQUEST_BYTES},
-	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_layer_call,
+	{RPC_Peer_Layer, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_layer_call,
 	 MAX_IMAGE_REQUEST_BYTES},
 	{0},
 };
@@ -36,35 +35,23 @@ static const struct rpc_method peer_methods[] = {
 /* The handlers' `arg` is a `struct call_env`. */
 static const struct rpc_method task_methods[] = {
 	/* Managers make these calls on their own behalf. */
-	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
-	 RPC_SERVER_STREAM, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, logs_on_call},
-	{"/swarm.v1.Peer/Usage", &pb__usage_request__descriptor, &pb__node_usage__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, usage_on_call},
-	{"/swarm.v1.Peer/Volumes", &pb__volumes_request__descriptor, &pb__node_usage__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, volumes_on_call},
-	{"/swarm.v1.Peer/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, probe_on_call},
+	{RPC_Peer_Logs, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, logs_on_call},
+	{RPC_Peer_Usage, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, usage_on_call},
+	{RPC_Peer_Volumes, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, volumes_on_call},
+	{RPC_Peer_Probe, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, probe_on_call},
 	/* Managers forward these calls on behalf of an operator (a user of the cluster). */
-	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},
-	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
-	 &pb__forward_reply__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
-	 RPC_NOT_ROUTED, port_forward_on_call},
-	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, copy_on_call},
+	{RPC_Control_Exec, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},
+	{RPC_Control_Forward, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
+	 port_forward_on_call},
+	{RPC_Control_Copy, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, copy_on_call},
 	{0},
 };
 
 /* The handlers' `arg` is a `struct images_env`. */
 static const struct rpc_method image_methods[] = {
-	{"/swarm.v1.Peer/Resolve", &pb__resolve_request__descriptor, &pb__resolve_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
-	{"/swarm.v1.Peer/Pull", &pb__image_pull_request__descriptor,
-	 &pb__image_progress__descriptor, RPC_SERVER_STREAM, RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
-	 image_pull_on_call},
-	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
-	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 build_on_call},
+	{RPC_Peer_Resolve, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
+	{RPC_Peer_Pull, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, image_pull_on_call},
+	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, build_on_call},
 	{0},
 };
 

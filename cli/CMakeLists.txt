@@ -1,18 +1,26 @@
+# The layers, lowest first. `front` is the Dockerfile front end, and `copy` and `project` are in runtime/ too.
 sw_library(compose DIR compose DEPS base proto PACKAGES PkgConfig::YAML PkgConfig::JANSSON)
 add_subdirectory(dashboard)
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
-	# `front` is the Dockerfile front end (runtime/builder/front); `copy` is the library in runtime/copy.
-	sw_library(cli DEPS compose dashboard front copy project rpc pki PACKAGES PkgConfig::JANSSON)
-	file(GLOB part_sources CONFIGURE_DEPENDS
-		backup/*.c client/*.c cmd/*.c deploy/*.c image/*.c map/*.c output/*.c project/*.c service/*.c ssh/*.c)
-	target_sources(sw_cli PRIVATE ${part_sources})
-	sw_embed(sw_cli ssh_scripts cli/ssh/scripts.h
-		${CMAKE_CURRENT_SOURCE_DIR}/ssh/remote.sh ${PROJECT_SOURCE_DIR}/deploy/install.sh)
-	if(NOT SW_CLIENT_ONLY)
-		sw_library(buildkit DIR buildkit DEPS cli)
-		sw_library(dockerd DIR docker DEPS buildkit cli http)
-		sw_program(swarm-dockerd docker/main.c dockerd)
-	endif()
-	set(SW_INSTALL_DIR bin) # users run swarmctl directly, so it goes in bin; other programs go under libexec
-	sw_program(swarmctl main.c cli)
+sw_library(cli_tunnel DIR tunnel DEPS base)
+sw_library(cli_client DIR client DEPS cli_tunnel rpc pki PACKAGES PkgConfig::JANSSON)
+sw_library(cli_output DIR output DEPS cli_client)
+sw_library(cli_service DIR service DEPS cli_client compose)
+sw_library(cli_ssh DIR ssh DEPS cli_client)
+sw_embed(sw_cli_ssh ssh_scripts cli/ssh/scripts.h
+	${CMAKE_CURRENT_SOURCE_DIR}/ssh/remote.sh ${PROJECT_SOURCE_DIR}/deploy/install.sh)
+sw_library(cli_backup DIR backup DEPS cli_output)
+sw_library(cli_map DIR map DEPS cli_output compose)
+sw_library(cli_image DIR image DEPS cli_output compose front)
+sw_library(cli_project DIR project DEPS cli_output compose project)
+sw_library(cli_deploy DIR deploy DEPS cli_image cli_project)
+# The parser reads the table of commands, and commands run other commands, so cli/*.c and cli/cmd are one library.
+sw_library(cli DEPS cli_backup cli_deploy cli_map cli_service cli_ssh dashboard copy)
+file(GLOB commands CONFIGURE_DEPENDS cmd/*.c)
+target_sources(sw_cli PRIVATE ${commands})
+if(NOT SW_CLIENT_ONLY)
+	sw_library(buildkit DIR buildkit DEPS cli_image)
+	sw_library(dockerd DIR docker DEPS buildkit cli_deploy cli_map http)
+	sw_program(swarm-dockerd docker/main.c dockerd)
 endif()
+set(SW_INSTALL_DIR bin) # users run swarmctl directly, so it goes in bin; other programs go under libexec
+sw_program(swarmctl main.c cli)

@@ -3,68 +3,15 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/client/context.h"
 #include "cli/deploy/wait.h"
 #include "cli/synonyms.h"
 
 #include <fcntl.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 enum { MAX_HELP_BYTES = 1 << 20 };
-
-/*
- * Returns the name of the selected context, or "" for this host. A context holds the addresses and
- * credentials for a remote cluster.
- */
-const char *cli_selected_context(struct cli *cli)
-{
-	const char *name = cli_option_value(cli, "context") ?: getenv("SWARM_CONTEXT");
-
-	if (name != NULL)
-		return sw_streq(name, "default") ? "" : name;
-	if (cli->current_context_name == NULL)
-		cli->current_context_name = context_read_current_name();
-	return cli->current_context_name;
-}
-
-int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
-{
-	const char *run_dir = cli_option_value(cli, "run-dir");
-	int rc;
-
-	run_dir = !sw_is_empty(run_dir) ? run_dir : getenv("SWARM_RUN_DIR");
-	cli->client_options.run_dir = !sw_is_empty(run_dir) ? run_dir : "/run/swarm";
-	cli->client_options.context = cli_selected_context(cli);
-	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
-	/*
-	 * Here, SW_ENOTFOUND means that the selected context does not exist. We return a different
-	 * error, because commands take SW_ENOTFOUND to mean that a cluster object is missing, and
-	 * some of them treat that as success.
-	 */
-	if (rc == SW_ENOTFOUND)
-		rc = err->code = SW_EPRECOND;
-	if (rc == 0)
-		*ret = cli->client;
-	return rc;
-}
-
-bool cli_is_remote(struct cli *cli)
-{
-	struct client *unused_client;
-	struct sw_error ignored_err;
-
-	return cli_get_client(cli, &unused_client, &ignored_err) == 0 &&
-	       !sw_is_empty(cli->client_options.context);
-}
-
-void cli_print_error(const struct cli *cli, const struct sw_error *err)
-{
-	fflush(stdout);
-	fprintf(stderr, "swarmctl: %s: %s\n", cli->command->name, err->msg);
-}
 
 void cli_fini(struct cli *cli)
 {
@@ -73,25 +20,6 @@ void cli_fini(struct cli *cli)
 	sw_strv_free(cli->args);
 	free(cli->current_context_name);
 	*cli = (struct cli){0};
-}
-
-static _Thread_local FILE *warning_stream;
-
-void cli_redirect_warnings(FILE *stream)
-{
-	warning_stream = stream;
-}
-
-void cli_warn(const char *fmt, ...)
-{
-	FILE *stream = warning_stream ?: stderr;
-	va_list ap;
-
-	fputs("warning: ", stream);
-	va_start(ap, fmt);
-	vfprintf(stream, fmt, ap);
-	va_end(ap);
-	fputc('\n', stream);
 }
 
 static void write_and_free(struct sw_buf *b, FILE *f)

@@ -5,14 +5,6 @@
 #include "base/str.h"
 #include "cli/synonyms.h"
 
-const struct cli_option cli_global_options[] = {
-	{"run-dir", 0, "DIR",
-	 "Directory with the daemons' sockets (default $SWARM_RUN_DIR or /run/swarm)"},
-	{"context", 0, "NAME", "Name of the context to use (overrides SWARM_CONTEXT)"},
-	{"help", 'h', NULL, "Print this help"},
-	{0},
-};
-
 /*
  * `words` is a space-separated list, such as "service ls". If the arguments begin with those words,
  * returns the number of words. Otherwise returns 0.
@@ -188,44 +180,6 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 	if (cli->n_args < c->min_args || cli->n_args > c->max_args)
 		return argument_count_error(c, err);
 	return 0;
-}
-
-int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
-		      struct sw_error *err)
-{
-	const char *text = cli_option_value(cli, name);
-	uint64_t value = 0;
-
-	if (text != NULL && !sw_parse_u64(text, max, &value))
-		return sw_fail(err, SW_EINVAL, "--%s: expected a number up to %llu, not \"%s\"",
-			       name, (unsigned long long)max, text);
-	*ret = (uint32_t)value;
-	return 0;
-}
-
-const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i)
-{
-	for (size_t k = 0; k < cli->n_options; k++)
-		if (sw_streq(cli->options[k].name, name) && i-- == 0)
-			return cli->options[k].value;
-	return NULL;
-}
-
-const char *cli_option_value(const struct cli *cli, const char *name)
-{
-	const char *value = NULL;
-
-	for (size_t k = 0; k < cli->n_options; k++)
-		if (sw_streq(cli->options[k].name, name))
-			value = cli->options[k].value;
-	return value;
-}
-
-bool cli_flag_is_on(const struct cli *cli, const char *name)
-{
-	const char *value = cli_option_value(cli, name);
-
-	return value != NULL && !sw_streq(value, "false");
 }
 
 int cli_count_args_before_command(int argc, char **argv)

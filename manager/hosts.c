@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/str.h"
+#include "proto/methods.h"
 
 #include <string.h>
 
@@ -208,8 +209,6 @@ static void hosts_on_call_back(struct rpc_stream *s, const ProtobufCMessage *msg
 }
 
 const struct rpc_method host_methods[] = {
-	{"/swarm.v1.Ca/CallBack", &pb__call_back_request__descriptor,
-	 &pb__call_back_reply__descriptor, RPC_UNARY, RPC_ROLE_NONE, RPC_NOT_ROUTED,
-	 hosts_on_call_back},
+	{RPC_Ca_CallBack, RPC_ROLE_NONE, RPC_NOT_ROUTED, hosts_on_call_back},
 	{0},
 };

@@ -14,6 +14,7 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/methods.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -24,15 +25,11 @@ static void links_on_stream(struct rpc_stream *s, const ProtobufCMessage *msg, v
 
 /* The methods that managers call on each other. */
 const struct rpc_method raft_methods[] = {
-	[RAFT_STREAM] = {"/swarm.v1.Raft/Stream", &pb__raft_frame__descriptor,
-			 &pb__raft_frame__descriptor, RPC_BIDI,
+	[RAFT_STREAM] = {RPC_Raft_Stream,
 			 RPC_ROLE_MANAGER | RPC_ROLE_WORKER, /* see refuse_former_member */
 			 RPC_NOT_ROUTED, links_on_stream},
-	[RAFT_JOIN] = {"/swarm.v1.Raft/Join", &pb__raft_join_request__descriptor,
-		       &pb__raft_join_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER,
-		       RPC_NOT_ROUTED, membership_on_join},
-	[RAFT_STATUS] = {"/swarm.v1.Raft/Status", &pb__status_batch__descriptor,
-			 &pb__status_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
+	[RAFT_JOIN] = {RPC_Raft_Join, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, membership_on_join},
+	[RAFT_STATUS] = {RPC_Raft_Status, RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
 			 batches_on_agent_reports},
 	{0},
 };

@@ -4,6 +4,8 @@
  */
 #include "manager/internal.h"
 
+#include "proto/methods.h"
+
 enum { MAX_METRICS_BYTES = 15 << 20 };
 
 static void write_own_metrics(const struct manager *m, struct sw_buf *out)
@@ -83,8 +85,6 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 }
 
 const struct rpc_method metrics_methods[] = {
-	{"/swarm.v1.Dispatch/Metrics", &pb__metrics_request__descriptor,
-	 &pb__metrics_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 metrics_on_call},
+	{RPC_Dispatch_Metrics, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, metrics_on_call},
 	{0},
 };

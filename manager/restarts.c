@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 
 static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
@@ -37,8 +38,7 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 }
 
 const struct rpc_method restart_methods[] = {
-	{"/swarm.v1.Dispatch/RequestRestart", &pb__restart_turn_request__descriptor,
-	 &pb__restart_turn_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	{RPC_Dispatch_RequestRestart, RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
 	 restarts_on_turn_request},
 	{0},
 };

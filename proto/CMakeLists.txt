@@ -2,14 +2,20 @@
 # "proto/types.pb-c.h".
 set(protos routing volume types overview store control dispatch ca raft local peer health task_access probe project buildkit)
 list(TRANSFORM protos APPEND .proto OUTPUT_VARIABLE proto_files)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${proto_files})
+include(${PROJECT_SOURCE_DIR}/cmake/rpc_signatures.cmake)
+list(REMOVE_ITEM proto_files health.proto buildkit.proto) # their services are not ours
+sw_rpc_signatures(${CMAKE_CURRENT_BINARY_DIR}/signatures.h ${proto_files})
 set(generated_sources)
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)
 foreach(p ${protos})
+	file(STRINGS ${p}.proto imports REGEX "^import \"[a-z_]+\\.proto\"")
+	string(REGEX MATCHALL "[a-z_]+\\.proto" imports "${imports}")
 	add_custom_command(
 		OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.h
 		COMMAND ${PROTOC_C} --proto_path=${CMAKE_CURRENT_SOURCE_DIR}
 			--proto_path=${PROTOBUFC_INCLUDE} --c_out=${CMAKE_CURRENT_BINARY_DIR} ${p}.proto
-		DEPENDS ${proto_files}) # the files import each other
+		DEPENDS ${p}.proto ${imports})
 	list(APPEND generated_sources ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c)
 endforeach()
 add_library(sw_schema STATIC ${generated_sources})

@@ -43,6 +43,15 @@ endforeach()
 # These two tests use the same port, so they must not run at the same time.
 set_tests_properties(unit.test_commands unit.test_join PROPERTIES RESOURCE_LOCK manager_port)
 
+# Links all of each layer of cli/ with nothing but the layers that it declares.
+file(CONFIGURE OUTPUT empty_main.c CONTENT "int main(void) { return 0; }\n")
+foreach(layer tunnel client output service ssh backup map image project deploy)
+	add_executable(layer_${layer} ${CMAKE_CURRENT_BINARY_DIR}/empty_main.c)
+	set_target_properties(layer_${layer} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+	target_link_libraries(layer_${layer} PRIVATE sw_flags -Wl,--no-gc-sections
+		-Wl,--whole-archive $<TARGET_FILE:sw_cli_${layer}> -Wl,--no-whole-archive sw_cli_${layer})
+endforeach()
+
 foreach(suite sim wire fuzz bench page portable integration)
 	if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${suite}/CMakeLists.txt)
 		add_subdirectory(${suite})

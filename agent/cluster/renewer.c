@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/ca.pb-c.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -21,10 +22,7 @@ enum {
 	ROOT_CHANGE_JITTER_MS = 500
 };
 
-static const struct rpc_method issue_cert_method = {.path = "/swarm.v1.Ca/Issue",
-						    .request_type = &pb__issue_request__descriptor,
-						    .reply_type = &pb__issue_reply__descriptor,
-						    .kind = RPC_UNARY};
+static const struct rpc_method issue_cert_method = {RPC_Ca_Issue};
 
 struct renewer {
 	struct renewer_env env;

@@ -10,17 +10,14 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/methods.h"
 
 #include <stdio.h>
 
 enum { RETRY_INTERVAL_MS = 1000, CALL_TIMEOUT_MS = 10000, MAX_WAIT_FOR_LEADER_MS = 60000 };
 
 /* Asks the leader whether it is this manager's turn to restart. */
-static const struct rpc_method restart_turn_method = {
-	.path = "/swarm.v1.Dispatch/RequestRestart",
-	.request_type = &pb__restart_turn_request__descriptor,
-	.reply_type = &pb__restart_turn_reply__descriptor,
-	.kind = RPC_UNARY};
+static const struct rpc_method restart_turn_method = {RPC_Dispatch_RequestRestart};
 
 struct restarter {
 	const struct session *session;

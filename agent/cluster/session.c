@@ -15,6 +15,7 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "proto/cluster.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 
 /*
@@ -31,10 +32,7 @@
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 enum { PATIENT_HANDSHAKE_MS = 9000 };
 
-static const struct rpc_method session_method = {.path = "/swarm.v1.Dispatch/Session",
-						 .request_type = &pb__agent_message__descriptor,
-						 .reply_type = &pb__manager_message__descriptor,
-						 .kind = RPC_BIDI};
+static const struct rpc_method session_method = {RPC_Dispatch_Session};
 
 /* A queued report of whether a network's configuration was applied. */
 struct network_ack {

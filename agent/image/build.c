@@ -2,16 +2,13 @@
  * Handles the ImageBuild call: receives the build contexts (receive.c), runs the builder
  * (runtime/builder) on threads, and reports progress.
  *
- * The build's threads never touch the event loop. They add events and requests to mutex-protected
- * queues and wake the loop with an async handle. After requesting an image or a network, a thread
- * waits on a condition variable for the answer.
+ * The build's threads reach the event loop and the caller through proto/rpc/blocking.h.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
 
 #include "base/clock.h"
 #include "base/fs.h"
-#include "base/list.h"
 #include "base/log.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -19,38 +16,25 @@
 #include "overlay/dns/resolv_conf.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
+#include "proto/rpc/blocking.h"
 #include "runtime/builder/solve.h"
 #include "runtime/image/pack.h"
 #include "runtime/image/reference.h"
 #include "runtime/image/save.h"
 
-#include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
 
 enum {
 	CONTEXTS_MAX = 32,
-	EVENTS_MAX = 512, /* capacity of the event queue; threads block when it is full */
-	ARCHIVE_CHUNK_BYTES = 256 << 10,
 	DOCKERFILE_MAX_BYTES = 1 << 20,
 	BUILDS_MAX = 16,
 };
 
-struct queued_event { /* a progress event from the builder, or a chunk of the exported archive */
-	struct sw_list link;
-	enum bld_event_kind kind;
-	unsigned step_number;
-	uint64_t duration_ms;
-	char *name, *text;
-	void *chunk; /* NULL for a progress event */
-	size_t chunk_size;
-};
-
 /* A request from one of the build's threads to the loop. */
 struct loop_request {
-	enum { REQUEST_IMAGE, REQUEST_NETWORK } kind;
-	const char *image_name; /* the image to pull */
-	bool done;
+	const char *image_name; /* the image to pull, if that is the request */
+	void *errand;
 	struct sw_error err;
 	struct loop_request *next;
 	struct build_call *call;
@@ -58,30 +42,18 @@ struct loop_request {
 
 struct build_call {
 	const struct images_env *env;
-	struct rpc_stream *stream;     /* NULL once the caller has disconnected */
+	struct rpc_stream *stream;     /* until the build begins, and `thread` takes it */
 	Pb__BuildStart *start_message; /* the caller's first message, with the build options */
 	struct receiver *receiver;     /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
-	bool building;
 	char *dockerfile_name, *dockerfile_text;
 	size_t dockerfile_len;
 	uint64_t started_at_ms;
 
-	uv_async_t wakeup;
-	pthread_t thread;
-	atomic_bool canceled;
-	pthread_mutex_t lock;
-	/* Signaled when `events` has room, a request is done, or the build is canceled. */
-	pthread_cond_t state_changed;
-	struct sw_list events;
-	size_t n_events;
-	struct loop_request *requests;
-	bool thread_finished, thread_joined;
-	bool image_reported; /* the managers know about the new image */
+	struct rpc_thread thread;
 	char *image_id;
-	Pb__ImageSummary *image_summary;
-	struct sw_error err;
+	struct sw_error err; /* why the build has failed */
 
 	/* The sandbox is the network namespace in which the build's steps run. */
 	uint64_t sandbox_id;                  /* 0 until a step needs the sandbox */
@@ -94,61 +66,39 @@ static unsigned n_builds;
 
 /* ---- on the build's threads ---- */
 
-static void enqueue_event(struct build_call *call, struct queued_event *event)
-{
-	pthread_mutex_lock(&call->lock);
-	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->canceled))
-		pthread_cond_wait(&call->state_changed, &call->lock);
-	sw_list_append(&call->events, &event->link);
-	call->n_events++;
-	pthread_mutex_unlock(&call->lock);
-	uv_async_send(&call->wakeup);
-}
-
 static void build_on_event(void *ctx, const struct bld_event *e)
 {
-	struct queued_event *event = sw_new(struct queued_event);
+	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
+	Pb__BuildStepEvent step = PB__BUILD_STEP_EVENT__INIT, *steps[] = {&step};
 
-	event->kind = e->kind;
-	event->step_number = e->step_number;
-	event->duration_ms = e->duration_ms;
-	event->name = sw_strdup(e->name);
-	event->text = sw_strdup(e->text);
-	enqueue_event(ctx, event);
+	step.kind = (Pb__BuildStepKind)e->kind;
+	step.step_number = e->step_number;
+	step.duration_ms = e->duration_ms;
+	step.name = (char *)(e->name ?: "");
+	step.text = (char *)(e->text ?: "");
+	m.steps = steps;
+	m.n_steps = 1;
+	/* If the caller has left, the builder finds the build canceled. */
+	(void)!rpc_blocking_send(&((struct build_call *)ctx)->thread.call, &m.base, NULL);
 }
 
-static int enqueue_archive_data(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int send_archive_data(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct build_call *call = ctx;
+	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 
-	while (n > 0) {
-		struct queued_event *event = sw_new(struct queued_event);
-		size_t length = n < ARCHIVE_CHUNK_BYTES ? n : ARCHIVE_CHUNK_BYTES;
-
-		if (atomic_load(&call->canceled)) {
-			free(event);
-			return sw_fail(err, SW_ECANCELED, "canceled");
-		}
-		event->chunk = sw_memdup(p, length);
-		event->chunk_size = length;
-		enqueue_event(call, event);
-		p = (const char *)p + length;
-		n -= length;
-	}
-	return 0;
+	return rpc_blocking_send_bytes(&((struct build_call *)ctx)->thread.call, &m.base, &m.output,
+				       p, n, err);
 }
+
+static void pull_image(void *arg, void *errand);
+static void ensure_sandbox(void *arg, void *errand);
+static void end_build(void *arg, void *errand);
 
 /* Hands the request to the loop, and waits until it is done. */
-static int submit_and_wait(struct build_call *call, struct loop_request *r, struct sw_error *err)
+static int submit_and_wait(struct loop_request *r, void (*begin)(void *arg, void *errand),
+			   struct sw_error *err)
 {
-	r->call = call;
-	pthread_mutex_lock(&call->lock);
-	r->next = call->requests;
-	call->requests = r;
-	uv_async_send(&call->wakeup);
-	while (!r->done)
-		pthread_cond_wait(&call->state_changed, &call->lock);
-	pthread_mutex_unlock(&call->lock);
+	rpc_bridge_await(&r->call->thread.bridge, begin, r);
 	if (r->err.code != 0)
 		*err = r->err;
 	return r->err.code;
@@ -158,12 +108,12 @@ static int provide_image(void *ctx, const char *name, bool force_pull, struct im
 			 struct sw_error *err)
 {
 	struct build_call *call = ctx;
-	struct loop_request r = {.kind = REQUEST_IMAGE, .image_name = name};
+	struct loop_request r = {.image_name = name, .call = call};
 	int rc;
 
 	if (!force_pull && img_store_get(call->env->store, name, ret, err) == 0)
 		return 0;
-	rc = submit_and_wait(call, &r, err);
+	rc = submit_and_wait(&r, pull_image, err);
 	return rc == 0 ? img_store_get(call->env->store, name, ret, err) : rc;
 }
 
@@ -171,8 +121,8 @@ static int provide_network(void *ctx, const char **ret_netns, const char **ret_r
 			   struct sw_error *err)
 {
 	struct build_call *call = ctx;
-	struct loop_request r = {.kind = REQUEST_NETWORK};
-	int rc = submit_and_wait(call, &r, err);
+	struct loop_request r = {.call = call};
+	int rc = submit_and_wait(&r, ensure_sandbox, err);
 
 	if (rc == 0) {
 		*ret_netns = call->netns_path;
@@ -234,10 +184,10 @@ static int export_image(struct build_call *call, struct sw_error *err)
 	if (*call->start_message->output_format == 0)
 		return 0;
 	if (sw_streq(call->start_message->output_format, "tar"))
-		return img_save_rootfs(call->env->store, call->image_id, enqueue_archive_data, call,
+		return img_save_rootfs(call->env->store, call->image_id, send_archive_data, call,
 				       err);
 	return img_save(call->env->store, ids, sw_streq(call->start_message->output_format, "oci"),
-			enqueue_archive_data, call, err);
+			send_archive_data, call, err);
 }
 
 static int run_build(struct build_call *call, const struct bld_host *host, char **tags,
@@ -289,9 +239,9 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	return rc;
 }
 
-static void *build_thread(void *ctx)
+static int build_in_thread(struct rpc_thread *thread, struct sw_error *ret_err)
 {
-	struct build_call *call = ctx;
+	struct build_call *call = container_of(thread, struct build_call, thread);
 	sw_autofree char *run_dir = sw_asprintf("%s/build", call->env->run_dir);
 	sw_autofree char *cache_dir = sw_asprintf("%s/images/cache", call->env->state_dir);
 	const struct bld_host host = {.store = call->env->store,
@@ -305,7 +255,8 @@ static void *build_thread(void *ctx)
 				      .get_network = provide_network,
 				      .on_event = build_on_event,
 				      .ctx = call,
-				      .cancel = &call->canceled};
+				      .cancel = &thread->is_canceled};
+	sw_automsg Pb__BuildEvent *result = msg_new(&pb__build_event__descriptor);
 	struct sw_error err = {0};
 	char **tags = NULL;
 	int rc = expand_tags(call->start_message, &tags, &err);
@@ -315,19 +266,19 @@ static void *build_thread(void *ctx)
 	if (rc == 0)
 		rc = export_image(call, &err);
 	if (rc == 0)
-		call->image_summary = images_get_summary(call->env->store, call->image_id);
+		result->image = images_get_summary(call->env->store, call->image_id);
 	/* Freeing a context deletes a tree of files, which is too slow to do on the loop. */
 	for (size_t i = 0; i < call->n_contexts; i++) {
 		bld_context_free(call->contexts[i]);
 		call->contexts[i] = NULL;
 	}
 	sw_strv_free(tags);
-	pthread_mutex_lock(&call->lock);
-	call->err = err;
-	call->thread_finished = true;
-	pthread_mutex_unlock(&call->lock);
-	uv_async_send(&call->wakeup);
-	return NULL;
+	if (rc != 0)
+		*ret_err = call->err = err;
+	(void)!rpc_blocking_flush(&thread->call, NULL); /* a failure shows in the next send */
+	rpc_bridge_await(&thread->bridge, end_build, call);
+	return result->image != NULL ? rpc_blocking_send(&thread->call, &result->base, ret_err)
+				     : rc;
 }
 
 /* ---- on the loop ---- */
@@ -341,22 +292,18 @@ static void free_build_call(struct build_call *call)
 	for (size_t i = 0; i < call->n_contexts; i++)
 		bld_context_free(call->contexts[i]);
 	receiver_free(call->receiver);
-	pthread_mutex_destroy(&call->lock);
-	pthread_cond_destroy(&call->state_changed);
 	free(call->dockerfile_name);
 	free(call->dockerfile_text);
 	free(call->image_id);
-	msg_free(call->image_summary != NULL ? &call->image_summary->base : NULL);
 	free(call->netns_path);
 	free(call->resolv_conf);
 	n_builds--;
 	free(call);
 }
 
-static void build_on_wakeup_closed(uv_handle_t *h)
+static void build_on_thread_end(struct rpc_thread *thread)
 {
-	struct build_call *call = container_of((uv_async_t *)h, struct build_call, wakeup);
-	free_build_call(call);
+	free_build_call(container_of(thread, struct build_call, thread));
 }
 
 static void abort_build(struct build_call *call, const struct sw_error *err)
@@ -369,16 +316,6 @@ static void abort_build(struct build_call *call, const struct sw_error *err)
 	free_build_call(call);
 }
 
-static void complete_request(struct loop_request *r)
-{
-	struct build_call *call = r->call;
-
-	pthread_mutex_lock(&call->lock);
-	r->done = true;
-	pthread_cond_broadcast(&call->state_changed);
-	pthread_mutex_unlock(&call->lock);
-}
-
 static void build_on_image_pulled(struct img_pull *p, const char *image_id,
 				  const struct sw_error *err, void *ctx)
 {
@@ -388,7 +325,7 @@ static void build_on_image_pulled(struct img_pull *p, const char *image_id,
 	(void)image_id;
 	if (err != NULL)
 		r->err = *err;
-	complete_request(r);
+	rpc_errand_end(r->errand);
 }
 
 static void build_on_sandbox_created(void *arg, const char *netns, const struct sw_error *err)
@@ -404,24 +341,27 @@ static void build_on_sandbox_created(void *arg, const char *netns, const struct 
 		call->sandbox_waiters = r->next;
 		if (err != NULL)
 			r->err = *err;
-		complete_request(r);
+		rpc_errand_end(r->errand);
 	}
 }
 
 /* Completes `r` once the sandbox exists. All steps of a build share one sandbox. */
-static void ensure_sandbox(struct build_call *call, struct loop_request *r)
+static void ensure_sandbox(void *arg, void *errand)
 {
+	struct loop_request *r = arg;
+	struct build_call *call = r->call;
 	struct net_sandbox_spec sandbox = {.has_egress = true};
 
+	r->errand = errand;
 	if (call->netns_path != NULL) {
-		complete_request(r);
+		rpc_errand_end(r->errand);
 		return;
 	}
 	if (*call->env->net == NULL) {
 		sw_fail(&r->err, SW_EPRECOND,
 			"this node is not in a cluster, so RUN steps have no network: use "
 			"--network host or --network none");
-		complete_request(r);
+		rpc_errand_end(r->errand);
 		return;
 	}
 	r->next = call->sandbox_waiters;
@@ -444,134 +384,32 @@ static const char *find_registry_auth(const Pb__BuildStart *start, const char *i
 	return NULL;
 }
 
-static void handle_loop_requests(struct build_call *call)
+static void pull_image(void *arg, void *errand)
 {
-	struct loop_request *requests;
+	struct loop_request *r = arg;
 
-	pthread_mutex_lock(&call->lock);
-	requests = take_ptr(&call->requests);
-	pthread_mutex_unlock(&call->lock);
-	while (requests != NULL) {
-		struct loop_request *r = requests;
-
-		requests = r->next;
-		if (r->kind == REQUEST_NETWORK)
-			ensure_sandbox(call, r);
-		else if (img_pull(call->env->puller, r->image_name,
-				  find_registry_auth(call->start_message, r->image_name),
-				  build_on_image_pulled, r, &r->err) != 0)
-			complete_request(r);
-	}
-}
-
-/* Returns false if the stream is full. */
-static bool send_event(struct build_call *call, const struct queued_event *event)
-{
-	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
-	Pb__BuildStepEvent step = PB__BUILD_STEP_EVENT__INIT, *steps[] = {&step};
-
-	if (call->stream == NULL)
-		return true;
-	if (event->chunk != NULL) {
-		m.output = (ProtobufCBinaryData){event->chunk_size, event->chunk};
-	} else {
-		step.kind = (Pb__BuildStepKind)event->kind;
-		step.step_number = event->step_number;
-		step.duration_ms = event->duration_ms;
-		if (event->name != NULL)
-			step.name = event->name;
-		if (event->text != NULL)
-			step.text = event->text;
-		m.steps = steps;
-		m.n_steps = 1;
-	}
-	return rpc_stream_send(call->stream, &m.base);
-}
-
-/* Returns true if no events are left in the queue. */
-static bool send_events(struct build_call *call)
-{
-	for (;;) {
-		struct queued_event *event;
-
-		pthread_mutex_lock(&call->lock);
-		event = sw_list_is_empty(&call->events)
-				? NULL
-				: sw_list_entry(call->events.next, struct queued_event, link);
-		pthread_mutex_unlock(&call->lock);
-		if (event == NULL)
-			return true;
-		if (!send_event(call, event))
-			return false; /* build_on_writable will resume sending */
-		pthread_mutex_lock(&call->lock);
-		sw_list_remove(&event->link);
-		call->n_events--;
-		pthread_cond_broadcast(&call->state_changed);
-		pthread_mutex_unlock(&call->lock);
-		free(event->name);
-		free(event->text);
-		free(event->chunk);
-		free(event);
-	}
-}
-
-/* Returns false if the stream is full. */
-static bool send_image_summary(struct build_call *call)
-{
-	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
-
-	m.image = call->image_summary;
-	return call->image_summary == NULL || rpc_stream_send(call->stream, &m.base);
+	r->errand = errand;
+	if (img_pull(r->call->env->puller, r->image_name,
+		     find_registry_auth(r->call->start_message, r->image_name),
+		     build_on_image_pulled, r, &r->err) != 0)
+		rpc_errand_end(errand);
 }
 
 /*
- * Ends the call. This happens only after the image has been reported to the managers, so that any
- * node can find the image as soon as the caller deploys it.
+ * The call ends only after the image has been reported to the managers, so that any node can find
+ * the image as soon as the caller deploys it.
  */
-static void finish_call(struct build_call *call)
-{
-	if (call->stream != NULL) {
-		if (call->err.code == 0 && !send_image_summary(call))
-			return; /* build_on_wakeup will try again */
-		rpc_stream_set_ops(call->stream, NULL, NULL);
-		rpc_stream_finish(call->stream, call->err.code != 0 ? &call->err : NULL);
-		call->stream = NULL;
-	}
-	uv_close((uv_handle_t *)&call->wakeup, build_on_wakeup_closed);
-}
-
-static void build_on_image_reported(void *arg)
+static void end_build(void *arg, void *errand)
 {
 	struct build_call *call = arg;
 
-	call->image_reported = true;
-	finish_call(call);
-}
-
-static void build_on_wakeup(uv_async_t *h)
-{
-	struct build_call *call = container_of(h, struct build_call, wakeup);
-	bool finished;
-
-	handle_loop_requests(call);
-	pthread_mutex_lock(&call->lock);
-	finished = call->thread_finished;
-	pthread_mutex_unlock(&call->lock);
-	if (!send_events(call) || !finished || uv_is_closing((uv_handle_t *)h))
-		return;
-	if (call->image_reported)
-		finish_call(call);
-	if (call->thread_joined)
-		return;
-	pthread_join(call->thread, NULL);
 	/* If the node has left its cluster, the sandbox is already gone. */
 	if (call->sandbox_id != 0 && *call->env->net != NULL)
 		net_sandbox_remove(*call->env->net, call->sandbox_id);
-	call->thread_joined = true;
 	image_gc_run_now(call->env->gc);
 	sw_info("build ended", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
 		SW_INT("ms", sw_mono_ms() - call->started_at_ms), SW_STR("error", call->err.msg));
-	peers_report_images(call->env->peers, build_on_image_reported, call);
+	peers_report_images(call->env->peers, rpc_errand_end, errand);
 }
 
 /* Takes the Dockerfile from the request or, if the request has none, from the build context. */
@@ -602,13 +440,9 @@ static void begin_build(struct build_call *call)
 		abort_build(call, &err);
 		return;
 	}
-	call->building = true;
 	call->started_at_ms = sw_mono_ms();
-	if (uv_async_init(call->env->loop, &call->wakeup, build_on_wakeup) != 0 ||
-	    pthread_create(&call->thread, NULL, build_thread, call) != 0) {
-		sw_err("failed to start a thread for the build");
-		abort();
-	}
+	call->thread = (struct rpc_thread){build_in_thread, build_on_thread_end};
+	rpc_thread_start(&call->thread, call->env->loop, take_ptr(&call->stream));
 }
 
 static void build_on_contexts_received(void *arg, const struct sw_error *err)
@@ -657,8 +491,6 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	int rc;
 
 	(void)s;
-	if (call->building)
-		return;
 	if (call->receiver == NULL && request->part_case != PB__BUILD_REQUEST__PART_START) {
 		sw_fail(&err, SW_EINVAL, "the build has not been started");
 		abort_build(call, &err);
@@ -687,8 +519,6 @@ static void build_on_half_close(struct rpc_stream *s, void *arg)
 	struct sw_error err;
 
 	(void)s;
-	if (call->building)
-		return;
 	if (call->receiver != NULL) {
 		receiver_end_input(call->receiver);
 		return;
@@ -702,28 +532,15 @@ static void build_on_writable(struct rpc_stream *s, void *arg)
 	struct build_call *call = arg;
 
 	(void)s;
-	if (call->building)
-		uv_async_send(&call->wakeup);
-	else if (call->receiver != NULL)
+	if (call->receiver != NULL)
 		receiver_on_writable(call->receiver);
 }
 
 static void build_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct build_call *call = arg;
-
 	(void)s;
 	(void)status;
-	call->stream = NULL;
-	if (!call->building) {
-		free_build_call(call);
-		return;
-	}
-	pthread_mutex_lock(&call->lock);
-	atomic_store(&call->canceled, true);
-	pthread_cond_broadcast(&call->state_changed);
-	pthread_mutex_unlock(&call->lock);
-	uv_async_send(&call->wakeup);
+	free_build_call(arg);
 }
 
 static const struct rpc_stream_ops build_ops = {
@@ -752,9 +569,6 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	call->stream = s;
 	call->start_message = sw_new(Pb__BuildStart);
 	pb__build_start__init(call->start_message);
-	sw_list_init(&call->events);
-	pthread_mutex_init(&call->lock, NULL);
-	pthread_cond_init(&call->state_changed, NULL);
 	rpc_stream_set_ops(s, &build_ops, call);
 }
 

@@ -28,6 +28,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "proto/methods.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/builder/caches.h"
 #include "runtime/builder/context.h"
@@ -73,12 +74,7 @@ struct image_gc {
 };
 
 /* Asks a manager which images this node must keep. */
-static const struct rpc_method keep_list_method = {
-	.path = "/swarm.v1.Images/ListRequired",
-	.request_type = &pb__required_images_request__descriptor,
-	.reply_type = &pb__required_images_reply__descriptor,
-	.kind = RPC_UNARY,
-};
+static const struct rpc_method keep_list_method = {RPC_Images_ListRequired};
 
 /* Returns the usage of the image store's file system, calculated as df does. */
 static unsigned disk_used_percent(const struct image_gc_env *env)

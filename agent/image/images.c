@@ -1,15 +1,15 @@
 /*
  * Handles the agent's local API calls for stored images: list, inspect, tag, push and so on. The
  * work is done on other threads. Calls with a single reply use answer.h, and calls that stream
- * their output use pump.h.
+ * their output use proto/rpc/blocking.h.
  */
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
-#include "agent/image/pump.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/rpc/blocking.h"
 #include "runtime/builder/caches.h"
 #include "runtime/image/inspect.h"
 #include "runtime/image/push.h"
@@ -213,31 +213,30 @@ void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 /* ---- save ---- */
 
 struct save_job {
+	struct rpc_thread thread;
 	const struct images_env *env;
 	char **refs;
 	bool use_oci_format; /* instead of Docker's archive format */
 };
 
-static int produce_archive(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-			   struct sw_error *err)
-{
-	struct save_job *job = arg;
-
-	(void)cancel;
-	return img_save(job->env->store, job->refs, job->use_oci_format, sink, ctx, err);
-}
-
-static bool send_archive_chunk(struct rpc_stream *s, const void *p, size_t n)
+static int send_archive_data(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	Pb__ImageData chunk = PB__IMAGE_DATA__INIT;
 
-	chunk.data = (ProtobufCBinaryData){n, (uint8_t *)p};
-	return rpc_stream_send(s, &chunk.base);
+	return rpc_blocking_send_bytes(ctx, &chunk.base, &chunk.data, p, n, err);
 }
 
-static void save_job_free(void *arg)
+static int produce_archive(struct rpc_thread *thread, struct sw_error *err)
 {
-	struct save_job *job = arg;
+	struct save_job *job = container_of(thread, struct save_job, thread);
+
+	return img_save(job->env->store, job->refs, job->use_oci_format, send_archive_data,
+			&thread->call, err);
+}
+
+static void save_job_free(struct rpc_thread *thread)
+{
+	struct save_job *job = container_of(thread, struct save_job, thread);
 
 	sw_strv_free(job->refs);
 	free(job);
@@ -245,8 +244,6 @@ static void save_job_free(void *arg)
 
 void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {
-		.produce = produce_archive, .send = send_archive_chunk, .free = save_job_free};
 	const Pb__ImageSaveRequest *request = (const Pb__ImageSaveRequest *)m;
 	struct save_job *job = sw_new(struct save_job);
 
@@ -254,78 +251,60 @@ void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	job->use_oci_format = sw_streq(request->format, "oci");
 	for (size_t i = 0; i < request->n_refs; i++)
 		job->refs = sw_strv_add(job->refs, request->refs[i]);
-	pump_start(job->env->loop, s, &ops, job);
+	job->thread = (struct rpc_thread){produce_archive, save_job_free};
+	rpc_thread_start(&job->thread, job->env->loop, s);
 }
 
 /* ---- push ---- */
 
 struct push_job {
+	struct rpc_thread thread;
 	const struct images_env *env;
 	char *ref, *auth, *digest;
 };
 
-struct line_sink { /* forwards progress lines from the worker thread to the stream */
-	img_sink sink;
-	void *ctx;
-};
-
 static void push_on_progress_line(void *ctx, const char *line)
 {
-	struct line_sink *line_sink = ctx;
-	struct sw_error ignored;
-
-	(void)!line_sink->sink(line_sink->ctx, line, strlen(line), &ignored);
-}
-
-static int push_image(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-		      struct sw_error *err)
-{
-	struct push_job *job = arg;
-	struct line_sink line_sink = {sink, ctx};
-	struct img_push_options options = {.registries = job->env->registries,
-					   .auth = job->auth,
-					   .on_progress = push_on_progress_line,
-					   .ctx = &line_sink,
-					   .cancel = cancel};
-
-	return img_push(job->env->store, job->ref, &options, &job->digest, err);
-}
-
-static bool send_push_progress(struct rpc_stream *s, const void *p, size_t n)
-{
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
-	sw_autofree char *line = sw_strndup(p, n);
 
-	m.line = line;
-	return rpc_stream_send(s, &m.base);
-}
-
-static void send_pushed_digest(struct rpc_stream *s, void *arg)
-{
-	struct push_job *job = arg;
-	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
-	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT;
-	char *names[] = {job->ref};
-
-	summary.digest = job->digest;
-	summary.names = names;
-	summary.n_names = 1;
-	m.image = &summary;
-	(void)!rpc_stream_send(s, &m.base);
+	m.line = (char *)line;
+	(void)!rpc_blocking_send(ctx, &m.base, NULL); /* the push notices if its caller has left */
 }
 
 /*
  * Reports this node's images to the managers before the call ends, so that a service deployed right
  * after the push uses the pushed image.
  */
-static void report_images_after_push(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+static void report_images_after_push(void *arg, void *errand)
 {
-	peers_report_images(((struct push_job *)arg)->env->peers, cb, cb_arg);
+	peers_report_images(((struct push_job *)arg)->env->peers, rpc_errand_end, errand);
 }
 
-static void push_job_free(void *arg)
+static int push_image(struct rpc_thread *thread, struct sw_error *err)
 {
-	struct push_job *job = arg;
+	struct push_job *job = container_of(thread, struct push_job, thread);
+	struct img_push_options options = {.registries = job->env->registries,
+					   .auth = job->auth,
+					   .on_progress = push_on_progress_line,
+					   .ctx = &thread->call,
+					   .cancel = &thread->is_canceled};
+	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
+	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT;
+	int rc = img_push(job->env->store, job->ref, &options, &job->digest, err);
+
+	if (rc != 0)
+		return rc;
+	rpc_bridge_await(&thread->bridge, report_images_after_push, job);
+	summary.digest = job->digest;
+	summary.names = &job->ref;
+	summary.n_names = 1;
+	m.image = &summary;
+	return rpc_blocking_send(&thread->call, &m.base, err);
+}
+
+static void push_job_free(struct rpc_thread *thread)
+{
+	struct push_job *job = container_of(thread, struct push_job, thread);
 
 	free(job->ref);
 	if (job->auth != NULL)
@@ -337,16 +316,12 @@ static void push_job_free(void *arg)
 
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {.produce = push_image,
-					    .send = send_push_progress,
-					    .send_final = send_pushed_digest,
-					    .after_produce = report_images_after_push,
-					    .free = push_job_free};
 	const Pb__ImagePushRequest *request = (const Pb__ImagePushRequest *)m;
 	struct push_job *job = sw_new(struct push_job);
 
 	job->env = arg;
 	job->ref = sw_strdup(request->reference);
 	job->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
-	pump_start(job->env->loop, s, &ops, job);
+	job->thread = (struct rpc_thread){push_image, push_job_free};
+	rpc_thread_start(&job->thread, job->env->loop, s);
 }

@@ -7,25 +7,19 @@
 #include "base/mem.h"
 #include "base/strmap.h"
 #include "proto/peer.pb-c.h"
+#include "proto/rpc/blocking.h"
 
-#include <pthread.h>
-
-enum {
-	PEERS_CALL_TIMEOUT_MS = 20000,
-	/* Both nodes give up on a layer transfer that makes no progress for this long. */
-	PEERS_STALL_TIMEOUT_MS = 120000,
-};
+enum { PEERS_CALL_TIMEOUT_MS = 20000 };
+/* Both nodes give up on a layer transfer that makes no progress for this long. */
+#define PEERS_PATIENCE \
+	((struct rpc_patience){120000, SW_EUNAVAIL, "the node sent nothing for 120 s"})
 
 struct peers {
 	struct peers_env env;
 	struct img_peer_ops puller_ops; /* the puller's callbacks for fetching from other nodes */
 	struct sw_strmap channels;      /* address -> struct rpc_channel */
 	/* fetching: peers_fetch.c */
-	uv_async_t wakeup; /* lets a thread that is pulling an image wake the event loop */
-	pthread_mutex_t lock;
-	pthread_cond_t request_changed; /* signaled when a request ends or receives data */
-	struct sw_list requests;        /* requests that the event loop has not started yet */
-	struct sw_list layer_requests;  /* layer transfers in progress */
+	struct rpc_bridge bridge; /* for the threads that pull images */
 	/* reporting: peers_report.c */
 	struct sw_timer report_timer;
 	struct sw_job image_listing_job; /* fills `images` or `listing_error` on a worker thread */

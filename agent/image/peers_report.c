@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 
 enum {
@@ -27,12 +28,7 @@ struct waiter { /* a caller that is waiting for the next report */
 	void *arg;
 };
 
-static const struct rpc_method report_method = {
-	.path = "/swarm.v1.Images/Report",
-	.request_type = &pb__image_report__descriptor,
-	.reply_type = &pb__image_report_reply__descriptor,
-	.kind = RPC_UNARY,
-};
+static const struct rpc_method report_method = {RPC_Images_Report};
 
 static uint64_t fingerprint_of(const struct img_image *image)
 {

@@ -3,8 +3,8 @@
  */
 #include "agent/image/answer.h"
 #include "agent/image/peers_internal.h"
-#include "agent/image/pump.h"
 #include "base/str.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 
 enum {
@@ -40,11 +40,7 @@ static void read_image_metadata(struct answer_job *a)
 }
 
 /* Asks a manager whether a node may fetch an image. */
-static const struct rpc_method authorize_method = {
-	.path = "/swarm.v1.Images/CheckAccess",
-	.request_type = &pb__image_access_request__descriptor,
-	.reply_type = &pb__image_access_reply__descriptor,
-	.kind = RPC_UNARY};
+static const struct rpc_method authorize_method = {RPC_Images_CheckAccess};
 
 struct pending_request { /* a request that is waiting for a manager's permission */
 	struct peers *peers;
@@ -107,53 +103,39 @@ struct upload {              /* a layer that is being sent to another node */
 	uint64_t node_id;       /* the other node */
 	char *diff_id;          /* the digest of the uncompressed layer */
 	uint64_t bytes_to_skip; /* how many bytes the other node already has */
-	img_sink sink;          /* queues data for sending */
-	void *sink_ctx;
-	const atomic_bool *cancel;
+	struct rpc_thread thread;
 };
 
 /* Discards the bytes that the other node already has, and queues the rest for sending. */
 static int queue_missing_bytes(void *arg, const void *p, size_t n, struct sw_error *err)
 {
 	struct upload *u = arg;
+	Pb__PeerData d = PB__PEER_DATA__INIT;
 	size_t n_skipped = n < u->bytes_to_skip ? n : (size_t)u->bytes_to_skip;
 
-	if (atomic_load(u->cancel))
+	if (u->thread.is_canceled)
 		return sw_fail(err, SW_ECANCELED, "canceled");
 	u->bytes_to_skip -= n_skipped;
-	return n_skipped == n
-		       ? 0
-		       : u->sink(u->sink_ctx, (const char *)p + n_skipped, n - n_skipped, err);
+	return rpc_blocking_send_bytes(&u->thread.call, &d.base, &d.data,
+				       (const char *)p + n_skipped, n - n_skipped, err);
 }
 
 /*
  * Reads the whole layer, including the part that the other node already has, because the layer's
  * digest is computed over all of it.
  */
-static int upload_read_layer(void *arg, img_sink sink, void *sink_ctx, const atomic_bool *cancel,
-			     struct sw_error *err)
+static int upload_read_layer(struct rpc_thread *thread, struct sw_error *err)
 {
-	struct upload *u = arg;
+	struct upload *u = container_of(thread, struct upload, thread);
 
-	u->sink = sink;
-	u->sink_ctx = sink_ctx;
-	u->cancel = cancel;
 	if (!img_store_has_layer(u->peers->env.store, u->diff_id))
 		return sw_fail(err, SW_ENOTFOUND, "no layer %.19s on this node", u->diff_id);
 	return img_store_export_layer(u->peers->env.store, u->diff_id, queue_missing_bytes, u, err);
 }
 
-static bool upload_send_chunk(struct rpc_stream *s, const void *p, size_t n)
+static void upload_free(struct rpc_thread *thread)
 {
-	Pb__PeerData d = PB__PEER_DATA__INIT;
-
-	d.data = (ProtobufCBinaryData){n, (uint8_t *)p};
-	return rpc_stream_send(s, &d.base);
-}
-
-static void upload_free(void *arg)
-{
-	struct upload *u = arg;
+	struct upload *u = container_of(thread, struct upload, thread);
 
 	sw_list_remove(&u->link);
 	free(u->diff_id);
@@ -177,13 +159,9 @@ static int check_upload_limits(const struct peers *p, uint64_t node_id, struct s
 	return 0;
 }
 
-/* Sends a layer. A separate thread reads it, and a pump (pump.h) passes the data to the stream. */
+/* Sends a layer, which a separate thread reads. */
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {.produce = upload_read_layer,
-					    .send = upload_send_chunk,
-					    .free = upload_free,
-					    .stall_timeout_ms = PEERS_STALL_TIMEOUT_MS};
 	struct peers *p = arg;
 	const Pb__PeerLayerRequest *request = (const Pb__PeerLayerRequest *)m;
 	uint64_t node_id = rpc_stream_peer(s)->node_id;
@@ -200,5 +178,7 @@ void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	u->node_id = node_id;
 	u->diff_id = sw_strdup(request->diff_id);
 	u->bytes_to_skip = request->offset;
-	pump_start(p->env.loop, s, &ops, u);
+	u->thread =
+		(struct rpc_thread){upload_read_layer, upload_free, {.patience = PEERS_PATIENCE}};
+	rpc_thread_start(&u->thread, p->env.loop, s);
 }

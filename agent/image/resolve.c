@@ -1,38 +1,36 @@
 /*
  * Handles two calls that query a registry. Peer.Resolve asks for a tag's digest and platforms, and
  * Local.RegistryCheck tests whether the registry accepts a login. Both queries block, so each runs
- * in a "pump": a worker thread whose output is streamed to the caller.
+ * on its own thread.
  */
 #include "agent/image/images.h"
-#include "agent/image/pump.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/local.pb-c.h"
 #include "proto/peer.pb-c.h"
+#include "proto/rpc/blocking.h"
 #include "runtime/image/platforms.h"
 
 /* The manager waits 10 s for a reply, and the digest alone is better than none. */
 enum { PLATFORMS_DEADLINE_MS = 7000 };
 
 struct registry_query {
+	struct rpc_thread thread;
 	const struct img_registry_config *registries;
 	char *name; /* an image name or, for a login, the registry's host */
 	char *auth;
 };
 
-static void registry_query_free(void *arg)
+static void registry_query_fini(struct registry_query *query)
 {
-	struct registry_query *query = arg;
-
 	if (query->auth != NULL)
 		explicit_bzero(query->auth, strlen(query->auth));
 	free(query->auth);
 	free(query->name);
-	free(query);
 }
 
 struct resolution { /* one Resolve call */
-	struct registry_query *query;
+	struct registry_query query;
 	struct sw_timer deadline;
 	struct sw_refcount refcount;
 	atomic_bool expired;
@@ -53,7 +51,7 @@ static struct img_registry *open_registry(const struct registry_query *query,
 
 static void resolve_platforms(struct resolution *r, const struct img_ref *ref)
 {
-	struct img_registry *registry = open_registry(r->query, ref, &r->expired);
+	struct img_registry *registry = open_registry(&r->query, ref, &r->expired);
 	struct sw_error err;
 	int rc = img_fetch_platforms(registry, r->digest, &r->platforms, &err);
 
@@ -64,21 +62,30 @@ static void resolve_platforms(struct resolution *r, const struct img_ref *ref)
 	img_registry_free(registry);
 }
 
-static int resolve_image(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-			 struct sw_error *err)
+static int send_resolution(struct resolution *r, struct sw_error *err)
 {
-	struct resolution *r = arg;
-	struct img_ref ref = {0};
-	int rc = img_ref_parse_canonical(r->query->name, &ref, err);
+	Pb__ResolveReply reply = PB__RESOLVE_REPLY__INIT;
 
-	(void)sink;
-	(void)ctx;
+	reply.digest = r->digest;
+	reply.platforms = r->platforms;
+	reply.n_platforms = sw_strv_len(r->platforms);
+	reply.platforms_error = r->platforms_error.msg;
+	return rpc_blocking_send(&r->query.thread.call, &reply.base, err);
+}
+
+static int resolve_image(struct rpc_thread *thread, struct sw_error *err)
+{
+	struct resolution *r = container_of(thread, struct resolution, query.thread);
+	struct img_ref ref = {0};
+	int rc = img_ref_parse_canonical(r->query.name, &ref, err);
+
 	if (rc < 0)
 		return rc;
 	if (ref.tag == NULL) { /* the name has a digest instead of a tag */
 		r->digest = sw_strdup(ref.digest);
 	} else {
-		struct img_registry *registry = open_registry(r->query, &ref, cancel);
+		struct img_registry *registry =
+			open_registry(&r->query, &ref, &thread->is_canceled);
 
 		rc = img_registry_resolve_tag(registry, ref.tag, &r->digest, err);
 		img_registry_free(registry);
@@ -86,19 +93,7 @@ static int resolve_image(void *arg, img_sink sink, void *ctx, const atomic_bool 
 	if (rc == 0)
 		resolve_platforms(r, &ref);
 	img_ref_fini(&ref);
-	return rc;
-}
-
-static void resolution_send(struct rpc_stream *s, void *arg)
-{
-	struct resolution *r = arg;
-	Pb__ResolveReply reply = PB__RESOLVE_REPLY__INIT;
-
-	reply.digest = r->digest;
-	reply.platforms = r->platforms;
-	reply.n_platforms = sw_strv_len(r->platforms);
-	reply.platforms_error = r->platforms_error.msg;
-	(void)!rpc_stream_send(s, &reply.base);
+	return rc ?: send_resolution(r, err);
 }
 
 static void resolution_on_deadline(struct sw_timer *t)
@@ -113,11 +108,11 @@ static void resolution_on_closed(struct sw_refcount *refcount)
 	free(container_of(refcount, struct resolution, refcount));
 }
 
-static void resolution_free(void *arg)
+static void resolution_free(struct rpc_thread *thread)
 {
-	struct resolution *r = arg;
+	struct resolution *r = container_of(thread, struct resolution, query.thread);
 
-	registry_query_free(r->query);
+	registry_query_fini(&r->query);
 	free(r->digest);
 	sw_strv_free(r->platforms);
 	sw_timer_close(&r->deadline);
@@ -126,54 +121,49 @@ static void resolution_free(void *arg)
 
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {
-		.produce = resolve_image, .send_final = resolution_send, .free = resolution_free};
 	const Pb__ResolveRequest *request = (const Pb__ResolveRequest *)m;
 	const struct images_env *env = arg;
 	struct resolution *r = sw_new(struct resolution);
 
-	r->query = sw_new(struct registry_query);
-	r->query->registries = env->registries;
-	r->query->name = sw_strdup(request->name);
-	r->query->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
+	r->query.thread = (struct rpc_thread){resolve_image, resolution_free};
+	r->query.registries = env->registries;
+	r->query.name = sw_strdup(request->name);
+	r->query.auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
 	sw_timer_init(&r->deadline, env->loop, &r->refcount, resolution_on_deadline);
 	sw_timer_set(&r->deadline, PLATFORMS_DEADLINE_MS);
-	pump_start(env->loop, s, &ops, r);
+	rpc_thread_start(&r->query.thread, env->loop, s);
 }
 
-static int try_login(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-		     struct sw_error *err)
+static int try_login(struct rpc_thread *thread, struct sw_error *err)
 {
-	const struct registry_query *query = arg;
+	const struct registry_query *query = container_of(thread, struct registry_query, thread);
 	const struct img_ref ref = {.domain = query->name, .path = ""};
 	struct img_registry *registry =
-		img_registry_new(&ref, query->registries, query->auth, cancel);
+		img_registry_new(&ref, query->registries, query->auth, &thread->is_canceled);
+	Pb__Empty reply = PB__EMPTY__INIT;
 	int rc = img_registry_login(registry, err);
 
-	(void)sink;
-	(void)ctx;
 	img_registry_free(registry);
-	return rc;
+	return rc ?: rpc_blocking_send(&thread->call, &reply.base, err);
 }
 
-static void send_login_accepted(struct rpc_stream *s, void *arg)
+static void login_free(struct rpc_thread *thread)
 {
-	Pb__Empty reply = PB__EMPTY__INIT;
+	struct registry_query *query = container_of(thread, struct registry_query, thread);
 
-	(void)arg;
-	(void)!rpc_stream_send(s, &reply.base);
+	registry_query_fini(query);
+	free(query);
 }
 
 void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {.produce = try_login,
-					    .send_final = send_login_accepted,
-					    .free = registry_query_free};
 	const Pb__RegistryCheckRequest *request = (const Pb__RegistryCheckRequest *)m;
 	const struct images_env *env = arg;
 	struct registry_query *query = sw_new(struct registry_query);
 
-	*query = (struct registry_query){env->registries, sw_strdup(request->host),
+	*query = (struct registry_query){{try_login, login_free},
+					 env->registries,
+					 sw_strdup(request->host),
 					 sw_strdup(request->auth)};
-	pump_start(env->loop, s, &ops, query);
+	rpc_thread_start(&query->thread, env->loop, s);
 }

@@ -7,17 +7,14 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 
 enum { IDS_PER_REQUEST = 4096, BLOBS_TIMEOUT_MS = 60000, RETRY_MS = 1000, TURN_POLL_MS = 20 };
 enum { TRANSFERS_MAX = 4 };
 
-static const struct rpc_method locate_method = {"/swarm.v1.Projects/Locate",
-						&pb__project_locate_request__descriptor,
-						&pb__project_locate_reply__descriptor};
-static const struct rpc_method blobs_method = {"/swarm.v1.Projects/Blobs",
-					       &pb__project_blobs_request__descriptor,
-					       &pb__project_blobs_reply__descriptor};
+static const struct rpc_method locate_method = {RPC_Projects_Locate};
+static const struct rpc_method blobs_method = {RPC_Projects_Blobs};
 
 struct fetch {
 	struct projects *projects;

@@ -2,6 +2,7 @@
 #include "agent/project/internal.h"
 
 #include "base/mem.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
 #include "runtime/project/scan.h"
@@ -127,11 +128,8 @@ static void serve_on_put(struct rpc_stream *s, const ProtobufCMessage *m, void *
 }
 
 const struct rpc_method project_methods[] = {
-	{"/swarm.v1.Projects/Blobs", &pb__project_blobs_request__descriptor,
-	 &pb__project_blobs_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_NOT_ROUTED, serve_on_blobs, BLOBS_REQUEST_MAX_BYTES},
-	{"/swarm.v1.Control/ProjectPut", &pb__project_put_request__descriptor,
-	 &pb__project_put_reply__descriptor, RPC_UNARY, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
-	 RPC_NOT_ROUTED, serve_on_put},
+	{RPC_Projects_Blobs, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, serve_on_blobs,
+	 BLOBS_REQUEST_MAX_BYTES},
+	{RPC_Control_ProjectPut, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, serve_on_put},
 	{0},
 };

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
 
@@ -13,9 +14,7 @@ enum { INTERVAL_MS = 60 * 1000, ROSTER_DELAY_MS = 5000 };
 enum { GRACE_MS = 60 * 60 * 1000 };
 enum { TREES_PER_REQUEST_MAX = 10000 };
 
-static const struct rpc_method trees_method = {"/swarm.v1.Projects/Trees",
-					       &pb__project_trees_request__descriptor,
-					       &pb__project_trees_reply__descriptor};
+static const struct rpc_method trees_method = {RPC_Projects_Trees};
 
 struct round {
 	struct projects *projects;

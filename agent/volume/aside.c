@@ -6,6 +6,7 @@
 #include "agent/volume/internal.h"
 #include "agent/volume/rounds.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/str.h"
 
@@ -72,7 +73,7 @@ int aside_save(const struct job *job, struct worker *w, size_t member, int root_
 
 	if (round_fd < 0 || aside_fd < 0)
 		return sw_fail_sys(err, errno, "can't look for damaged files in %s", path);
-	scan.max_bytes = copies_room(aside_fd) / 2; /* they are stored once more */
+	scan.max_bytes = sw_disk_room(aside_fd) / 2; /* they are stored once more */
 	rc = worker_run_mirror(w, MIRROR_SET_ASIDE, &scan, WORK_TIMEOUT_MS, &found, err);
 	if (rc == 0 && found.n_missed > 0 && !vol_exists(c->volumes, volume))
 		rc = make_volume(c, w, volume, aside_fd, err);

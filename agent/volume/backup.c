@@ -7,6 +7,7 @@
 #include "agent/volume/restic.h"
 #include "agent/volume/room.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/json.h"
@@ -233,7 +234,7 @@ static int check_room_to_unpack(const struct job *job, const struct restic *r, c
 				bool keeps_holes, struct sw_error *err)
 {
 	const Pb__GroupOperation *op = job->duty->group->operation;
-	uint64_t n_distinct = 0, n_needed, n_free = room_in(dir);
+	uint64_t n_distinct = 0, n_needed, n_free = sw_disk_room_in(dir);
 	int rc = count_bytes(r, op->snapshot, "--mode=raw-data", &n_distinct, err);
 
 	n_needed = n_distinct;
@@ -487,5 +488,5 @@ void backup_on_restic_call(struct rpc_stream *s, const ProtobufCMessage *m, void
 	*call = (struct restic_call){d, s, NULL, msg_clone(m),
 				     msg_new(&pb__restic_reply__descriptor)};
 	rpc_stream_set_ops(s, &ops, call);
-	call->worker = worker_start(d->env.loop, serve_call, call_on_end, call);
+	call->worker = worker_start(d->env.loop, NULL, serve_call, call_on_end, call);
 }

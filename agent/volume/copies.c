@@ -16,7 +16,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 
 #define DIR_FLAGS (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
@@ -179,20 +178,6 @@ int copies_write_state(const char *dir, const Pb__CopyState *state, struct sw_er
 
 	return state != NULL ? copies_write_message(path, &state->base, err)
 			     : copies_remove_file(path, err);
-}
-
-uint64_t copies_room(int fd)
-{
-	const uint64_t reserve_max = 128 << 20;
-	struct statvfs fs;
-	uint64_t available, reserve;
-
-	if (fstatvfs(fd, &fs) != 0 || fs.f_blocks == 0)
-		return UINT64_MAX;
-	available = (uint64_t)fs.f_bavail * fs.f_frsize;
-	reserve = (uint64_t)fs.f_blocks * fs.f_frsize / 8;
-	reserve = reserve < reserve_max ? reserve : reserve_max;
-	return available > reserve ? available - reserve : 0;
 }
 
 /* ---- opening and looking ---- */

@@ -62,8 +62,6 @@ int copies_remove_directory(const struct copies *c, const char *member,
  */
 int copies_open_in_place(const struct copies *c, const char *member, bool parent);
 
-/** How much may be written to the file system, without taking the room that the node needs. */
-uint64_t copies_room(int fd);
 /** Reads a file that holds one message. Returns NULL if it is missing or damaged. */
 void *copies_read_message(const char *path, const ProtobufCMessageDescriptor *descriptor);
 int copies_write_message(const char *path, const ProtobufCMessage *m,

@@ -9,12 +9,11 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/methods.h"
 
 #include <dirent.h>
 
 enum {
-	UPDATES_MAX = 4, /* of standbys at a time */
-	BACKUPS_MAX = 1, /* restic locks the whole repository to remove snapshots */
 	TICK_MS = 250,
 	RETRY_MS = 5000,
 	REPORT_TIMEOUT_MS = 10000,
@@ -67,9 +66,7 @@ static void duty_on_reported(const ProtobufCMessage *reply, const struct sw_erro
 
 static void send_report_if_needed(struct duty *duty)
 {
-	static const struct rpc_method method = {"/swarm.v1.Dispatch/VolumeReport",
-						 &pb__volume_report__descriptor,
-						 &pb__id_reply__descriptor, RPC_UNARY};
+	static const struct rpc_method method = {RPC_Dispatch_VolumeReport};
 	struct rpc_channel *channel = session_channel(duty->duties->env.session);
 	const struct report_call call = {duty->duties, duty->report->group_id,
 					 duty->report->n_kept};
@@ -101,9 +98,15 @@ static void begin_report(struct duty *duty, Pb__VolumeReport *from)
 
 /* ---- jobs ---- */
 
-static unsigned *count_of(struct duties *d, enum job_kind kind)
+/* Each job is a thread, and a restarted agent has every group to settle at once. */
+static bool has_room_for(const struct duties *d, enum job_kind kind)
 {
-	return kind == JOB_BACKUP ? &d->n_backups : kind == JOB_STANDBY ? &d->n_updates : NULL;
+	static const unsigned limits[N_JOB_KINDS] = {
+		[JOB_SETTLE] = 32, [JOB_ABANDON] = 16, [JOB_STEP] = 32,
+		[JOB_STANDBY] = 4, [JOB_BACKUP] = 1, /* restic locks the whole repository to remove snapshots */
+	};
+
+	return d->n_jobs[kind] < limits[kind];
 }
 
 static void duty_free(struct duty *duty)
@@ -148,8 +151,9 @@ static void duty_on_job_end(void *arg, const struct sw_error *err)
 				(duty->report->instant_ms == 0) != (job->report->instant_ms == 0);
 
 	duty->worker = NULL;
-	if (count_of(d, job->kind) != NULL)
-		--*count_of(d, job->kind);
+	if (!has_room_for(d, job->kind))
+		sw_timer_set(&d->timer, 0); /* other duties may be waiting for a turn */
+	d->n_jobs[job->kind]--;
 	if (job->is_outdated)
 		begin_report(duty, job->report);
 	else
@@ -203,9 +207,8 @@ static void start_job(struct duty *duty, enum job_kind kind)
 			identity_localize(d->env.identity, duty->current->source_address);
 	if (kind == JOB_SETTLE || kind == JOB_ABANDON)
 		job->members_in_use = list_members_in_use(d);
-	if (count_of(d, kind) != NULL)
-		++*count_of(d, kind);
-	duty->worker = worker_start(d->env.loop, run_job, duty_on_job_end, duty);
+	d->n_jobs[kind]++;
+	duty->worker = worker_start(d->env.loop, NULL, run_job, duty_on_job_end, duty);
 }
 
 /* After a merge, the group that a volume came from may still be working on it. */
@@ -248,19 +251,20 @@ static void start_next_job(struct duty *duty)
 	bool is_settle_due = sw_mono_ms() >= duty->settle_again_ms;
 
 	if (duty->is_removed) {
-		if (is_settle_due)
+		if (is_settle_due && has_room_for(d, JOB_ABANDON))
 			start_job(duty, JOB_ABANDON);
 	} else if (!duty->must_settle && has_step_to_do(duty, has_source)) {
-		start_job(duty, JOB_STEP);
+		if (has_room_for(d, JOB_STEP))
+			start_job(duty, JOB_STEP);
 	} else if (is_settle_due) {
-		if (!shares_member_with_removed_duty(duty))
+		if (has_room_for(d, JOB_SETTLE) && !shares_member_with_removed_duty(duty))
 			start_job(duty, JOB_SETTLE);
 	} else if (can_update && backup->is_running && backup->node_id == self_id(d) &&
 		   (r->backup == NULL || r->backup->run != backup->run) &&
-		   d->n_backups < BACKUPS_MAX) {
+		   has_room_for(d, JOB_BACKUP)) {
 		start_job(duty, JOB_BACKUP);
 	} else if (can_update && mirror != NULL && mirror->is_standby &&
-		   sw_mono_ms() >= duty->update_due_ms && d->n_updates < UPDATES_MAX) {
+		   sw_mono_ms() >= duty->update_due_ms && has_room_for(d, JOB_STANDBY)) {
 		start_job(duty, JOB_STANDBY);
 	}
 }
@@ -424,10 +428,8 @@ struct duties *duties_new(const struct duties_env *env)
 }
 
 const struct rpc_method duty_methods[] = {
-	{"/swarm.v1.Peer/VolumeUpdate", &pb__update_part__descriptor, &pb__update_part__descriptor,
-	 RPC_BIDI, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, senders_on_call,
+	{RPC_Peer_VolumeUpdate, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, senders_on_call,
 	 2 * PART_MAX_BYTES},
-	{"/swarm.v1.Peer/Restic", &pb__restic_request__descriptor, &pb__restic_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, backup_on_restic_call},
+	{RPC_Peer_Restic, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, backup_on_restic_call},
 	{0},
 };

@@ -4,6 +4,7 @@
  */
 #include "agent/volume/internal.h"
 #include "agent/volume/room.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/str.h"
@@ -20,10 +21,10 @@ char *indexes_dir(const struct duties *d, uint64_t group_id, bool is_in_memory)
 
 bool indexes_need_memory(const struct duties *d)
 {
-	uint64_t on_disk = room_in(d->env.state_dir);
+	uint64_t on_disk = sw_disk_room_in(d->env.state_dir);
 
 	return on_disk < room_for_indexes(vol_store_dir(d->copies.volumes)) &&
-	       on_disk < room_in(d->env.run_dir);
+	       on_disk < sw_disk_room_in(d->env.run_dir);
 }
 
 char *indexes_name(uint64_t peer_id, const Pb__GroupMember *m, uint64_t update_id)

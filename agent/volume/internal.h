@@ -22,6 +22,8 @@ struct inventory {
 };
 
 /** Only `env` and `copies` may be read on other threads. */
+enum job_kind { JOB_SETTLE, JOB_ABANDON, JOB_STEP, JOB_BACKUP, JOB_STANDBY, N_JOB_KINDS };
+
 struct duties {
 	struct duties_env env;
 	struct copies copies;
@@ -30,11 +32,9 @@ struct duties {
 	struct sw_list senders;   /* of struct sender */
 	struct sw_timer timer;
 	bool has_started;
-	unsigned n_updates, n_backups, n_restic_calls; /* that are under way */
+	unsigned n_jobs[N_JOB_KINDS], n_restic_calls; /* that are under way */
 	uint64_t paused_group_id; /* only one group is paused at a time; 0 if none is */
 };
-
-enum job_kind { JOB_SETTLE, JOB_ABANDON, JOB_STEP, JOB_BACKUP, JOB_STANDBY };
 
 /** What a duty's worker does. The worker has all of it to itself, except `n_bytes`. */
 struct job {

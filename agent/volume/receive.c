@@ -6,6 +6,7 @@
 #include "agent/volume/internal.h"
 #include "agent/volume/rounds.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/rand.h"
 #include "base/str.h"
@@ -93,8 +94,13 @@ static int make_index(struct receiver *r, struct sink *sink, int *ret_fd, uint64
 		      struct sw_error *err)
 {
 	sw_autoclose int empty_fd = open(sink->dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-	struct mirror_scan scan = {
-		sink->root_fd, empty_fd, -1, -1, -1, MIRROR_INDEX_ONLY, copies_room(sink->root_fd)};
+	struct mirror_scan scan = {sink->root_fd,
+				   empty_fd,
+				   -1,
+				   -1,
+				   -1,
+				   MIRROR_INDEX_ONLY,
+				   sw_disk_room(sink->root_fd)};
 	struct mirror_summary summary = {0};
 	int rc;
 
@@ -201,7 +207,7 @@ static int write_data(struct receiver *r, struct sink *sink, ProtobufCBinaryData
 
 	r->job->n_bytes += data.len;
 	r->journal_bytes += sink->is_journaled ? data.len : 0;
-	if (data.len > copies_room(sink->root_fd))
+	if (data.len > sw_disk_room(sink->root_fd))
 		return sw_fail(err, SW_EFULL,
 			       "the disk of the receiving node is too full for the data");
 	while (rc == 0 && data.len > 0) {
@@ -230,7 +236,7 @@ static int check_room(struct receiver *r, struct sw_error *err)
 	int rc = 0;
 
 	for (const struct sink *sink = r->sinks; sink < r->sinks + r->group->n_members; sink++) {
-		uint64_t room = sink->is_journaled ? copies_room(sink->root_fd) : UINT64_MAX;
+		uint64_t room = sink->is_journaled ? sw_disk_room(sink->root_fd) : UINT64_MAX;
 
 		n_free = room < n_free ? room : n_free;
 		has_held_rounds |= sink->base != sink->state->update_id;

@@ -3,6 +3,7 @@
 #include "agent/volume/room.h"
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/process.h"
@@ -106,7 +107,7 @@ static int wait_for_exit(const struct restic *r, int pidfd, uint64_t timeout_ms,
 		return worker_wait(r->worker, pidfd, POLLIN, timeout_ms, err);
 	while ((rc = worker_wait(r->worker, pidfd, POLLIN, ROOM_CHECK_MS, err)) == SW_ETIMEOUT &&
 	       sw_mono_ms() < deadline_ms)
-		if (room_in(r->output_dir) == 0)
+		if (sw_disk_room_in(r->output_dir) == 0)
 			return sw_fail(err, SW_EFULL,
 				       "the disk of the manager that reads the backup is too full "
 				       "for it");

@@ -1,6 +1,6 @@
 #include "agent/volume/room.h"
 
-#include "agent/volume/copies.h"
+#include "base/dir.h"
 #include "base/mem.h"
 
 #include <fcntl.h>
@@ -8,13 +8,6 @@
 #include <sys/statvfs.h>
 
 enum { RESERVE_BYTES = 4 << 20, PORTION_BYTES = 64 << 10 };
-
-uint64_t room_in(const char *dir)
-{
-	sw_autoclose int fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-
-	return copies_room(fd);
-}
 
 /* There are three: that of the last update, and the old and the new one of a round. */
 uint64_t room_for_indexes(const char *dir)
@@ -38,7 +31,7 @@ static int open_reserve(const char *state_dir, int flags)
 void room_fill_reserve(const char *state_dir)
 {
 	sw_autoclose int fd =
-		room_in(state_dir) > RESERVE_BYTES ? open_reserve(state_dir, O_CREAT) : -1;
+		sw_disk_room_in(state_dir) > RESERVE_BYTES ? open_reserve(state_dir, O_CREAT) : -1;
 	struct stat st;
 
 	if (fd >= 0 && fstat(fd, &st) == 0 && st.st_size < RESERVE_BYTES)
@@ -47,7 +40,7 @@ void room_fill_reserve(const char *state_dir)
 
 bool room_draw_on_reserve(const char *state_dir)
 {
-	sw_autoclose int fd = room_in(state_dir) == 0 ? open_reserve(state_dir, 0) : -1;
+	sw_autoclose int fd = sw_disk_room_in(state_dir) == 0 ? open_reserve(state_dir, 0) : -1;
 	struct stat st;
 
 	/* On ext4, freed blocks can be used only once the journal has them. */

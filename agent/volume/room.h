@@ -7,8 +7,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/** Like copies_room, for the file system of a directory. */
-uint64_t room_in(const char *dir);
 /** An upper bound for the indexes that one update of anything on that file system needs at a time. */
 uint64_t room_for_indexes(const char *dir);
 

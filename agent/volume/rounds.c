@@ -1,6 +1,7 @@
 #include "agent/volume/rounds.h"
 
 #include "agent/volume/copies.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "proto/msg.h"
@@ -47,7 +48,7 @@ static int apply_round(struct worker *w, int root_fd, int round_fd, struct sw_er
 	struct stat st;
 	int rc = 0;
 
-	if (fstat(round_fd, &st) != 0 || (uint64_t)st.st_size > copies_room(root_fd))
+	if (fstat(round_fd, &st) != 0 || (uint64_t)st.st_size > sw_disk_room(root_fd))
 		rc = run(w, MIRROR_REMOVE, root_fd, round_fd, NULL, err);
 	return rc ?: run(w, MIRROR_APPLY, root_fd, round_fd, NULL, err);
 }

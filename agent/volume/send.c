@@ -7,6 +7,7 @@
 #include "agent/volume/internal.h"
 #include "agent/volume/room.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/rand.h"
@@ -134,7 +135,7 @@ static int fetch_index(struct sender *s, struct worker *w, size_t i, struct sw_e
 	rc = new_index(s, fd, err) ?: worker_send(w, &request, err);
 	while (rc == 0 && (part == NULL || !part->is_last) &&
 	       (rc = worker_receive(w, &part, err)) == 0) {
-		rc = part->data.len > copies_room(*fd)
+		rc = part->data.len > sw_disk_room(*fd)
 			     ? -ENOSPC
 			     : sw_write_all(*fd, part->data.data, part->data.len);
 		if (rc != 0)
@@ -174,10 +175,10 @@ static int scan(struct sender *s, struct worker *w, size_t i, enum mirror_comman
 		options.delta_fd = pipe_fds[1];
 		(void)fcntl(pipe_fds[1], F_SETPIPE_SZ, 1 << 20);
 	} else {
-		options.max_bytes = copies_room(source->spool_fd);
+		options.max_bytes = sw_disk_room(source->spool_fd);
 	}
 	if (s->has_indexes_in_memory)
-		options.max_index_bytes = copies_room(options.new_index_fd) ?: 1;
+		options.max_index_bytes = sw_disk_room(options.new_index_fd) ?: 1;
 	(void)lseek(source->index_fd, 0, SEEK_SET);
 	rc = rc ?: mirror_run_start(&run, command, &options, err);
 	sw_close_fd(&pipe_fds[1]);
@@ -237,8 +238,8 @@ static int prepare_capture(struct sender *s, size_t i, struct sw_error *err)
 		copies_side_dir(&s->duties->copies, AREA_SNAPSHOTS, s->group->members[i]->name);
 	const char *memory_dir = s->duties->env.run_dir;
 	struct source *source = &s->sources[i];
-	uint64_t room = copies_room(source->root_fd);
-	bool spools_in_memory = room < SPOOL_WANTED_BYTES && room < room_in(memory_dir);
+	uint64_t room = sw_disk_room(source->root_fd);
+	bool spools_in_memory = room < SPOOL_WANTED_BYTES && room < sw_disk_room_in(memory_dir);
 
 	/* Nothing can be cloned into memory, so then the scan reads every file that has changed. */
 	if (spools_in_memory && room == 0)
@@ -461,6 +462,5 @@ void senders_on_call(struct rpc_stream *stream, const ProtobufCMessage *m, void 
 			     .peer_id = peer_id,
 			     .end = PB__UPDATE_END__INIT};
 	sw_list_append(&d->senders, &s->link);
-	s->worker = worker_start(d->env.loop, serve, sender_on_end, s);
-	worker_serve(s->worker, stream);
+	s->worker = worker_start(d->env.loop, stream, serve, sender_on_end, s);
 }

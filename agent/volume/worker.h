@@ -1,6 +1,6 @@
 /**
- * A thread that does one long piece of work in plain blocking code. It can wait for programs, talk
- * over one RPC stream and have functions run on the loop. Every wait ends when it is canceled.
+ * A thread (proto/rpc/blocking.h) that does one long piece of work for a volume. It can wait for
+ * programs, and send or receive an update. Every wait ends when it is canceled.
  */
 #pragma once
 
@@ -12,13 +12,15 @@ struct worker;
 
 /* ---- on the loop ---- */
 
-/** `on_end` gets the work's error, with code 0 for success. The worker is freed after it. */
-struct worker *worker_start(uv_loop_t *loop,
+/**
+ * `served` is a call for the worker to answer, or NULL. The call ends with the work, and the work
+ * with the call. `on_end` gets the work's error, with code 0 for success. The worker is freed after
+ * it.
+ */
+struct worker *worker_start(uv_loop_t *loop, struct rpc_stream *served,
 			    int (*work)(struct worker *w, void *arg, struct sw_error *err),
 			    void (*on_end)(void *arg, const struct sw_error *err), void *arg);
 void worker_cancel(struct worker *w);
-/** Gives the worker a call to serve. The call ends with the work, and the work with the call. */
-void worker_serve(struct worker *w, struct rpc_stream *s);
 
 /* ---- on the worker's thread ---- */
 

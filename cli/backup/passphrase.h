@@ -1,7 +1,7 @@
 /** Asks the user for a backup's passphrase, or reads it from a file. */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 /**
  * Reads the first line of the file given with --passphrase-file, or prompts for the passphrase

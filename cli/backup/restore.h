@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 #include <protobuf-c/protobuf-c.h>
 

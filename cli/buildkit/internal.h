@@ -20,5 +20,3 @@ void job_on_solve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void job_on_status(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void job_on_gateway_solve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void job_on_return(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-/** Call this when a session has opened. */
-void jobs_resume(struct buildkit *b);

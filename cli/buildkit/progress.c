@@ -40,7 +40,7 @@ static void send_step(const struct progress *p, Bk__Step step, int64_t started_m
 	step.completed = has_ended ? &now : NULL;
 	status.steps = (Bk__Step *[]){&step};
 	status.n_steps = 1;
-	bridge_send(p->fd, BK__FRAME_KIND__FRAME_STATUS, &status);
+	(void)!rpc_blocking_send(p->call, &status.base, NULL);
 }
 
 static void send_text(const struct progress *p, char *digest, const Pb__BuildStepEvent *event)
@@ -61,7 +61,7 @@ static void send_text(const struct progress *p, char *digest, const Pb__BuildSte
 	status.warnings = warnings;
 	status.n_warnings = event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING;
 	status.n_outputs = 1 - status.n_warnings;
-	bridge_send(p->fd, BK__FRAME_KIND__FRAME_STATUS, &status);
+	(void)!rpc_blocking_send(p->call, &status.base, NULL);
 }
 
 static int64_t start_of_step(struct progress *p, uint32_t number)

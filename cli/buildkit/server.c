@@ -48,7 +48,6 @@ struct buildkit_session *buildkit_session_open(struct buildkit *b, const char *i
 							   .keepalive_ms = SESSION_KEEPALIVE_MS});
 	rpc_channel_keep_connected(s->channel, true); /* the client drops a silent connection */
 	sw_strmap_set(&b->sessions, id, s);
-	jobs_resume(b);
 	return s;
 }
 

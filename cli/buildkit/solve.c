@@ -30,7 +30,7 @@ struct work {
 static char *fetch(struct work *w, const char *name, char **only, char **excluded,
 		   struct sw_error *err)
 {
-	const struct transfer t = {.fd = w->solve->fd,
+	const struct transfer t = {.client = w->solve->client,
 				   .session = options_get(w->options, "local-sessionid:", name)
 						      ?: w->solve->request->session,
 				   .name = name,
@@ -140,9 +140,8 @@ static int fetch_secrets(struct work *w, struct sw_error *err)
 
 	for (char **id = ids; id != NULL && *id != NULL; id++) {
 		sw_automsg Bk__Secret *reply = NULL;
-		int rc = bridge_ask(w->solve->fd, w->solve->request->session,
-				    BK__SESSION_METHOD__SESSION_SECRET, *id,
-				    &bk__secret__descriptor, &reply, err);
+		int rc = session_ask(w->solve->client, w->solve->request->session, &session_secret,
+				     *id, &reply, err);
 
 		if (rc == SW_ENOTFOUND || rc == SW_EUNSUPP)
 			continue;
@@ -167,9 +166,8 @@ static void fetch_logins(struct work *w)
 	for (char **host = hosts; *host != NULL; host++) {
 		sw_automsg Bk__Credentials *reply = NULL;
 
-		if (bridge_ask(w->solve->fd, w->solve->request->session,
-			       BK__SESSION_METHOD__SESSION_CREDENTIALS, *host,
-			       &bk__credentials__descriptor, &reply, &ignored) != 0 ||
+		if (session_ask(w->solve->client, w->solve->request->session, &session_credentials,
+				*host, &reply, &ignored) != 0 ||
 		    *reply->secret == 0)
 			continue;
 		Pb__RegistrySpec *login = msg_new(&pb__registry_spec__descriptor);
@@ -199,7 +197,7 @@ static void work_on_step(const Pb__BuildStepEvent *event, void *arg)
 
 static bool work_should_continue(void *arg)
 {
-	return bridge_is_open(((struct work *)arg)->solve->fd);
+	return !((struct work *)arg)->solve->client->thread.is_canceled;
 }
 
 static int build(struct work *w, struct sw_error *err)
@@ -240,7 +238,7 @@ void solve_run(struct solve *s)
 {
 	struct work w = {.solve = s,
 			 .options = options_of(s),
-			 .progress = {.fd = s->fd, .ref = s->request->ref},
+			 .progress = {.call = &s->client->status, .ref = s->request->ref},
 			 .build = build_request_new(),
 			 .dir = sw_asprintf("%s/XXXXXX", s->builds_dir)};
 	struct sw_error err;

@@ -1,13 +1,13 @@
 /** The work of a build's thread. */
 #pragma once
 
-#include "cli/buildkit/bridge.h"
+#include "cli/buildkit/session.h"
 #include "proto/local.pb-c.h"
 
 struct solve {
 	Bk__SolveRequest *request;
 	Bk__GatewaySolveRequest *gateway_request; /* NULL if `request` names the frontend */
-	int fd;                                   /* the thread's end of the bridge */
+	struct client_link *client;
 	const char *run_dir, *builds_dir;
 	/* One of these is the result. */
 	Pb__ImageSummary *image;
@@ -38,7 +38,7 @@ char **options_registry_hosts(const Pb__BuildStart *start);
 /* ---- transfer.c ---- */
 
 struct transfer {
-	int fd;                     /* of the bridge */
+	struct client_link *client;
 	const char *session, *name; /* the client's name for the directory */
 	char **only;                /* if not NULL, the paths that are wanted */
 	char **excluded;            /* the patterns of a .dockerignore file */
@@ -54,7 +54,7 @@ int transfer_directory(const struct transfer *t, const char *dir,
 #define PROGRESS_FIRST_STEP "[internal] load build definition"
 
 struct progress {
-	int fd;
+	struct rpc_blocking *call;
 	const char *ref;
 	int64_t *started_ms; /* by step number */
 	size_t n_steps;

@@ -4,6 +4,7 @@
  */
 #include "cli/buildkit/solve.h"
 
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/ordered_map.h"
@@ -109,7 +110,8 @@ static void send_packet(const struct receiver *r, Bk__PacketType type, size_t nu
 
 	packet.type = type;
 	packet.number = (uint32_t)number;
-	bridge_send(r->transfer->fd, BK__FRAME_KIND__FRAME_MESSAGE, &packet);
+	/* The next receive notices a failure. */
+	(void)!rpc_blocking_send(&r->transfer->client->thread.call, &packet.base, NULL);
 }
 
 static int request_files(struct receiver *r, struct sw_error *err)
@@ -149,6 +151,10 @@ static int write_data(struct receiver *r, const Bk__Packet *p, struct sw_error *
 	if ((r->n_bytes += p->data.len) >> 30 >= BLD_CONTEXT_GIB_MAX)
 		return sw_fail(err, SW_ETOOBIG, "the build context is larger than %d GiB",
 			       BLD_CONTEXT_GIB_MAX);
+	if (p->data.len > sw_disk_room(fd))
+		return sw_fail(err, SW_EFULL,
+			       "not enough disk space for the build context: exclude files with "
+			       ".dockerignore, or prune images");
 	if (p->data.len > 0) {
 		rc = sw_write_all(fd, p->data.data, p->data.len);
 	} else {
@@ -209,10 +215,25 @@ static void add_headers(char ***headers, const char *key, char *const *values)
 		*headers = sw_strv_add(sw_strv_add(*headers, marker), "1");
 }
 
+static int receive_packets(struct receiver *r, struct sw_error *err)
+{
+	for (;;) {
+		sw_automsg Bk__Packet *packet = NULL;
+		int rc = rpc_blocking_receive(&r->transfer->client->thread.call, &packet, err);
+
+		if (rc != 0 || packet == NULL)
+			return rc;
+		if (handle_packet(r, packet, err) != 0 || request_files(r, err) != 0)
+			return err->code;
+	}
+}
+
 int transfer_directory(const struct transfer *t, const char *dir, struct sw_error *err)
 {
 	sw_auto(receiver) struct receiver r = {.transfer = t, .root_fd = -1};
 	sw_autostrv char **headers = NULL;
+	struct rpc_method method = session_files;
+	int rc;
 
 	if (mkdir(dir, 0755) != 0 ||
 	    (r.root_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
@@ -220,17 +241,11 @@ int transfer_directory(const struct transfer *t, const char *dir, struct sw_erro
 	add_headers(&headers, "dir-name", (char *[]){(char *)t->name, NULL});
 	add_headers(&headers, "followpaths", t->only);
 	add_headers(&headers, "exclude-patterns", t->excluded);
-	bridge_call(t->fd, t->session, BK__SESSION_METHOD__SESSION_FILES, headers, NULL);
-	for (;;) {
-		sw_automsg Bk__Packet *packet = NULL;
-
-		if (bridge_receive(t->fd, &bk__packet__descriptor, &packet, err) != 0)
-			return err->code;
-		if (packet == NULL)
-			break;
-		if (handle_packet(&r, packet, err) != 0 || request_files(&r, err) != 0)
-			return err->code;
-	}
+	method.headers = headers;
+	rc = session_call(t->client, t->session, &method, NULL, err) ?: receive_packets(&r, err);
+	rpc_blocking_hang_up(&t->client->thread.call); /* the call must not outlive `method` */
+	if (rc != 0)
+		return rc;
 	if (!r.has_finished)
 		return sw_fail(err, SW_EINVAL, "the client did not send all the files");
 	set_times(&r);

@@ -9,7 +9,8 @@
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
-#include "cli/ssh/destination.h"
+#include "cli/tunnel/destination.h"
+#include "cli/tunnel/saved.h"
 #include "proto/pki/pki.h"
 
 #include <ctype.h>
@@ -141,18 +142,9 @@ bool context_name_is_valid(const char *name)
 	return true;
 }
 
-char *context_config_dir(void)
-{
-	const char *xdg = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
-
-	if (!sw_is_empty(xdg) && xdg[0] == '/')
-		return sw_asprintf("%s/swarm", xdg);
-	return sw_asprintf("%s/.config/swarm", sw_is_empty(home) ? "" : home);
-}
-
 char *context_path(const char *name)
 {
-	sw_autofree char *dir = context_config_dir();
+	sw_autofree char *dir = saved_config_dir();
 
 	return sw_asprintf("%s/contexts/%s.ctx", dir, name);
 }
@@ -211,7 +203,7 @@ int context_load(const char *name, struct context *ret, struct sw_error *err)
 
 int context_save(const char *name, const char *text, struct sw_error *err)
 {
-	sw_autofree char *dir = context_config_dir();
+	sw_autofree char *dir = saved_config_dir();
 	sw_autofree char *contexts_dir = sw_asprintf("%s/contexts", dir);
 	sw_autofree char *path = context_path(name);
 	int rc = check_name(name, err);
@@ -251,7 +243,7 @@ int context_edit_ssh_address(const char *name, const char *url, enum context_edi
 
 char *context_read_current_name(void)
 {
-	sw_autofree char *dir = context_config_dir();
+	sw_autofree char *dir = saved_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/current", dir);
 	char *name = NULL;
 
@@ -263,7 +255,7 @@ char *context_read_current_name(void)
 
 int context_use(const char *name, struct sw_error *err)
 {
-	sw_autofree char *dir = context_config_dir();
+	sw_autofree char *dir = saved_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/current", dir);
 	sw_autofree char *line = sw_asprintf("%s\n", name);
 	int rc = sw_mkdir_p(dir, 0700, err);

@@ -27,8 +27,7 @@ char *context_serialize(const struct context *c);
  * underscores and dots, and must not begin with a dot.
  */
 bool context_name_is_valid(const char *name);
-/** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm. The caller frees the result. */
-char *context_config_dir(void);
+
 /** Returns the path of the context's file. The caller frees the result. */
 char *context_path(const char *name);
 /** An ssh:// URL as `name` stands for a context with only that address. */

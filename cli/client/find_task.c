@@ -2,7 +2,7 @@
  * Finds the task that an argument refers to: a task ID, a container's ID or name, SERVICE.SLOT,
  * SERVICE.NODE or just SERVICE.
  */
-#include "cli/cmd/cmd.h"
+#include "cli/client/cli.h"
 
 #include "base/id.h"
 #include "base/mem.h"

@@ -1,11 +1,9 @@
-/* Looks up containers, images and nodes through the host that the client is connected to. */
+/* Looks up containers and nodes through the host that the client is connected to. */
 #include "cli/client/host.h"
 
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/map/docker.h"
-#include "cli/output/output.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 
@@ -37,18 +35,6 @@ int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply *
 		      container_compare_newest_first);
 	*ret = take_ptr(&all);
 	return 0;
-}
-
-int host_get_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *err)
-{
-	Pb__ImageRef req = PB__IMAGE_REF__INIT;
-	sw_automsg Pb__ImageInspectReply *reply = NULL;
-	int rc;
-
-	req.ref = (char *)ref;
-	if ((rc = cli_call_rpc(cli, METHOD_ImageInspect, &req.base, &reply, err)) == 0)
-		*ret = docker_image_json(reply->json);
-	return rc;
 }
 
 int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err)

@@ -4,10 +4,8 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 #include "proto/local.pb-c.h"
-
-#include <jansson.h>
 
 /**
  * Lists this host's containers, newest first. If `ref` is not empty, the list holds only the
@@ -15,9 +13,6 @@
  */
 int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
-/** Returns the image's details in Docker's JSON format. Release them with json_decref. */
-int host_get_image(struct cli *cli, const char *ref, json_t **ret,
-		   struct sw_error *err) SW_MUST_CHECK;
 /** Fetches the node that `ref` identifies. The reference "self" means the local node. */
 int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -9,6 +9,7 @@
 #include "base/process.h"
 #include "base/str.h"
 #include "base/units.h"
+#include "cli/cmd/cmd.h"
 #include "cli/image/build.h"
 #include "cli/image/registry_auth.h"
 #include "cli/output/human.h"

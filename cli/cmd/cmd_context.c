@@ -12,7 +12,8 @@
 #include "cli/client/operator.h"
 #include "cli/output/human.h"
 #include "cli/ssh/remote.h"
-#include "cli/ssh/tunnels.h"
+#include "cli/tunnel/saved.h"
+#include "cli/tunnel/tunnels.h"
 #include "proto/pki/pki.h"
 
 #include <dirent.h>
@@ -170,7 +171,7 @@ static int compare_names(const void *a, const void *b)
 
 static char **list_context_names(void)
 {
-	sw_autofree char *dir = context_config_dir();
+	sw_autofree char *dir = saved_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/contexts", dir);
 	DIR *d = opendir(path);
 	char **names = NULL;

@@ -3,9 +3,9 @@
  * to the managers. The command runs until a signal terminates the process.
  */
 #include "base/str.h"
-#include "cli/client/resolve.h"
 #include "cli/cmd/cmd.h"
 #include "cli/dashboard/dashboard.h"
+#include "cli/image/resolve.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 

@@ -6,7 +6,7 @@
 #include "cli/client/context.h"
 #include "cli/cmd/settings.h"
 #include "cli/ssh/remote.h"
-#include "cli/ssh/saved.h"
+#include "cli/tunnel/saved.h"
 
 #include <ctype.h>
 

@@ -6,9 +6,10 @@
 #include "base/str.h"
 #include "cli/client/host.h"
 #include "cli/cmd/cmd.h"
+#include "cli/map/host_image.h"
 #include "cli/map/map.h"
+#include "cli/map/pretty.h"
 #include "cli/output/output.h"
-#include "cli/output/pretty.h"
 #include "cli/output/table.h"
 #include "proto/msg.h"
 

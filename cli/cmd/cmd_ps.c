@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "cli/client/host.h"
 #include "cli/cmd/cmd.h"
+#include "cli/map/host_image.h"
 #include "cli/map/map.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"

@@ -9,8 +9,8 @@
 #include "cli/output/human.h"
 #include "cli/ssh/release_index.h"
 #include "cli/ssh/remote.h"
-#include "cli/ssh/saved.h"
 #include "cli/ssh/upgrade_plan.h"
+#include "cli/tunnel/saved.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /** The path from stack files to the managers, shared by `up`, `stack deploy` and `stack plan`. */
 #pragma once
 
-#include "cli/client/resolve.h"
 #include "cli/image/build_stack.h"
+#include "cli/image/resolve.h"
 
 struct deploy_options {
 	struct compose_options load;

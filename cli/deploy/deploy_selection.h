@@ -1,8 +1,8 @@
 /** Fits a Compose project to the command's selection of services, and to what is deployed. */
 #pragma once
 
-#include "cli/cmd/cmd.h"
 #include "cli/compose/compose.h"
+#include "cli/output/output.h"
 
 /** Applies each --scale SERVICE=N. */
 int selection_scale(const struct cli *cli, Pb__StackSpec *spec, struct sw_error *err) SW_MUST_CHECK;

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 /** What the cluster can apply. */
 struct optional_support {

@@ -2,7 +2,7 @@
  * Prepares a parsed stack file for deployment: pins its images to digests, and warns about
  * images that the nodes may lack.
  */
-#include "cli/client/resolve.h"
+#include "cli/image/resolve.h"
 
 #include "base/mem.h"
 #include "cli/deploy/optional_settings.h"

@@ -9,7 +9,7 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/units.h"
-#include "cli/deploy/outcome.h"
+#include "cli/client/outcome.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/output/board.h"
 #include "cli/output/human.h"

@@ -1,7 +1,7 @@
 /** Shows progress while waiting for services to converge, nodes to drain or objects to go away. */
 #pragma once
 
-#include "cli/cmd/cmd.h"
+#include "cli/output/output.h"
 
 /** Reads --timeout. Leaves *ret_ms unchanged if the option was not given. */
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;

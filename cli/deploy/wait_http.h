@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/ordered_map.h"
-#include "cli/cmd/cmd.h"
+#include "cli/output/output.h"
 
 /**
  * Waits until the nodes know the routes of the stack or service, and prints the addresses. It does

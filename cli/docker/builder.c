@@ -7,6 +7,7 @@
  * loop sends the archive to the thread over a socket pair, and reads the thread's progress
  * messages. Closing the loop's end of the pair cancels the build.
  */
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/process.h"
 #include "base/relay.h"
@@ -218,7 +219,11 @@ static void relay_on_closed(struct relay *relay)
 
 static void builder_on_body_data(struct request *r, const void *p, size_t n)
 {
-	if (!relay_write(&((struct builder *)r->state)->relay, p, n))
+	struct sw_error err;
+
+	if (sw_check_disk_room(r->dockerd->builds_dir, n, &err) != 0)
+		reply_end(r, &err); /* this closes the relay, which cancels the build */
+	else if (!relay_write(&((struct builder *)r->state)->relay, p, n))
 		http_set_paused(r->http, true);
 }
 

@@ -4,8 +4,8 @@
  */
 #pragma once
 
-#include "cli/cmd/cmd.h"
 #include "cli/image/build_context.h"
+#include "cli/output/output.h"
 #include "proto/local.pb-c.h"
 
 struct build_request {

@@ -1,12 +1,12 @@
 #include "cli/image/build_context.h"
 
 #include "base/digest.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/text.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -135,27 +135,21 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 
 static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth)
 {
-	DIR *d = fdopendir(fd);
-	int rc = 0;
+	sw_autostrv char **names = NULL;
+	int rc = sw_list_dir(fd, ".", SIZE_MAX, &names);
 
-	if (d == NULL) {
-		rc = sw_fail_sys(w->err, errno, "can't read %s", rel_path);
-		close(fd);
-		return rc;
-	}
-	if (depth > DEPTH_MAX)
+	if (rc != 0)
+		rc = sw_fail_sys(w->err, -rc, "can't read %s", rel_path);
+	else if (depth > DEPTH_MAX)
 		rc = sw_fail(w->err, SW_ETOOBIG, "%.100s…: directories are nested too deeply",
 			     rel_path);
-	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
-		sw_autofree char *child_path = NULL;
+	for (char **name = names; rc == 0 && *name != NULL; name++) {
+		sw_autofree char *child_path =
+			*rel_path != 0 ? sw_asprintf("%s/%s", rel_path, *name) : sw_strdup(*name);
 
-		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
-			continue;
-		child_path = *rel_path != 0 ? sw_asprintf("%s/%s", rel_path, e->d_name)
-					    : sw_strdup(e->d_name);
-		rc = visit_entry(w, dirfd(d), e->d_name, child_path, depth);
+		rc = visit_entry(w, fd, *name, child_path, depth);
 	}
-	closedir(d);
+	close(fd);
 	return rc;
 }
 

@@ -3,8 +3,8 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/client/resolve.h"
 #include "cli/image/build.h"
+#include "cli/image/resolve.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 

@@ -4,8 +4,8 @@
  */
 #pragma once
 
-#include "cli/cmd/cmd.h"
 #include "cli/compose/compose.h"
+#include "cli/output/output.h"
 
 enum build_policy {
 	BUILD_NONE,

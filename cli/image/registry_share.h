@@ -1,7 +1,7 @@
 /** Passes a user's registry credentials (cli/image/registry_auth.h) to the cluster. */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 /** Sends the user's credentials for the registry at `host`. Does nothing if there are none. */
 int registry_send_credentials_to_cluster(struct cli *cli, const char *host,

@@ -301,17 +301,6 @@ json_t *map_to_json(const struct map *map, const void *message,
 	return j;
 }
 
-json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
-			 const struct docker_json_context *json_context)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < n; i++)
-		json_array_append_new(list,
-				      map_to_json(map, ((void *const *)messages)[i], json_context));
-	return list;
-}
-
 /* ---- reading: from JSON to a message ---- */
 
 /* Sets *ret to the index of `text` in `enum_names`. An empty string selects the first name. */

@@ -50,9 +50,6 @@ struct map {
 
 json_t *map_to_json(const struct map *map, const void *message,
 		    const struct docker_json_context *json_context);
-/** Like map_to_json, for an array of `n` pointers to messages. */
-json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
-			 const struct docker_json_context *json_context);
 /**
  * Sets the fields that are present in `j`, and appends to lists. After an error, the message may be
  * partly filled in, but is safe to free.

@@ -26,15 +26,6 @@ char *cli_format_id_untruncated_if_quiet(const struct cli *cli, uint64_t id, cha
 					    : cli_format_id(cli, id, out);
 }
 
-int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
-		 struct sw_error *err)
-{
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err);
-
-	return rc != 0 ? rc : client_call(c, m, req, ret, err);
-}
-
 static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
 {
 	sw_autofree char *keys = filter_valid_keys_text(row);
@@ -141,47 +132,6 @@ int cli_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_e
 		fputs(sw_buf_str(&out), stdout);
 	}
 	return rc;
-}
-
-int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		       uint64_t node_id, struct object_list *ret, struct sw_error *err)
-{
-	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err);
-
-	req.kind = kind;
-	req.stack_id = stack_id;
-	req.service_id = service_id;
-	req.node_id = node_id;
-	req.port_ranges = kind == PB__KIND__KIND_SERVICE;
-	return rc != 0 ? rc : client_list(c, &req, ret, err);
-}
-
-int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret, struct sw_error *err)
-{
-	return cli_fetch_filtered(cli, kind, 0, 0, 0, ret, err);
-}
-
-/* Every kind of object begins with its ID (proto/types.proto), so this cast works for any kind. */
-static uint64_t id_of(const ProtobufCMessage *m)
-{
-	return ((const Pb__Node *)m)->id;
-}
-
-void *cli_find_by_id(const struct object_list *list, uint64_t id)
-{
-	size_t lo = 0, hi = list->n_items;
-
-	while (lo < hi) {
-		size_t mid = lo + (hi - lo) / 2;
-
-		if (id_of(list->items[mid]) < id)
-			lo = mid + 1;
-		else
-			hi = mid;
-	}
-	return lo < list->n_items && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
 }
 
 json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n)

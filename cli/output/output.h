@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 #include <jansson.h>
 
@@ -29,9 +29,6 @@ char *cli_format_id(const struct cli *cli, uint64_t id, char out[16]);
  * IDs of nodes, tasks, secrets and configs.
  */
 char *cli_format_id_untruncated_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
-/** Calls an RPC method, connecting first if necessary. `ret` receives the reply. */
-int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
-		 struct sw_error *err) SW_MUST_CHECK;
 /**
  * Applies --filter (cli/output/filter.h), and prints the remaining rows according to --format and -q.
  * `default_format` applies if --format is not given, and `headers` overrides the column headers
@@ -44,15 +41,6 @@ bool cli_has_format_template(const struct cli *cli);
 /** Prints objects for `inspect`: as JSON, or according to --format. */
 int cli_print_inspect_output(struct cli *cli, const json_t *objects,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** Fetches all objects of a kind. */
-int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret,
-		  struct sw_error *err) SW_MUST_CHECK;
-/** Like cli_fetch_all, but limited to a stack, service or node. An ID of 0 disables that filter. */
-int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		       uint64_t node_id, struct object_list *ret,
-		       struct sw_error *err) SW_MUST_CHECK;
-/** Returns the object with this ID, or NULL. The list must be sorted by ID. */
-void *cli_find_by_id(const struct object_list *list, uint64_t id);
 /** Converts labels to a JSON object. */
 json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n);
 /**
@@ -69,15 +57,6 @@ void cli_count_tasks(const Pb__Service *s, const struct object_list *tasks, uint
  */
 bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *tasks,
 			       uint64_t *ret_completed, uint64_t *ret_total);
-/**
- * Finds a task. `ref` can be an ID, an ID prefix, SERVICE.SLOT or (for a global service)
- * SERVICE.NODE. A service name alone selects the service's first running task. If a slot has
- * several tasks, the running one is preferred. Also returns an RPC channel for calls about the
- * task, and the channel's event loop (see client_connect_manager).
- */
-int cli_find_task_and_connect(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
-			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
-			      struct sw_error *err) SW_MUST_CHECK;
 /** Prints tasks for `service ps`, `stack ps` and `node ps`. */
 int cli_print_tasks(struct cli *cli, const struct object_list *tasks,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/ordered_map.h"
-#include "cli/cmd/cmd.h"
+#include "cli/output/output.h"
 
 /** Expands the stack's port ranges if a manager might not understand them. */
 int ports_fit_to_cluster(struct client *c, Pb__StackSpec *spec, struct sw_error *err) SW_MUST_CHECK;

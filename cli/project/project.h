@@ -1,9 +1,9 @@
 /** Sends the files that a stack mounts from its project, and points its mounts at them. */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
+#include "cli/client/outcome.h"
 #include "cli/compose/compose.h"
-#include "cli/deploy/outcome.h"
 
 /** What one deploy knows of its project. */
 struct sending;

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 int service_flags_check_conflicts(const struct cli *cli, const Pb__ServiceSpec *spec,
 				  struct sw_error *err) SW_MUST_CHECK;

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 /* Single-valued options that apply to any task, including those started by `swarmctl run`. */
 #define TASK_VALUE_OPTIONS(X)                                                                   \

@@ -4,7 +4,7 @@
 #include "base/process.h"
 #include "base/str.h"
 #include "cli/ssh/release_index.h"
-#include "cli/ssh/saved.h"
+#include "cli/tunnel/saved.h"
 
 #include <errno.h>
 

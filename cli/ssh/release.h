@@ -1,7 +1,7 @@
 /** Finds the release that `init`, `node add` and `cluster upgrade` install. */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 
 #define NO_RELEASE_TEXT                                                                        \
 	"there is no release to install: run deploy/package in a clone of Swarm and pass its " \

@@ -6,8 +6,8 @@
 #include "base/str.h"
 #include "cli/client/context.h"
 #include "cli/ssh/release_index.h"
-#include "cli/ssh/saved.h"
 #include "cli/ssh/scripts.h"
+#include "cli/tunnel/saved.h"
 
 #include <ctype.h>
 #include <errno.h>

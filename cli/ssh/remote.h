@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/ssh/release.h"
-#include "cli/ssh/ssh.h"
+#include "cli/tunnel/ssh.h"
 
 /** What a host says about itself. */
 struct remote_state {

@@ -8,6 +8,7 @@
 #include "manager/store/access.h"
 #include "manager/store/events.h"
 #include "proto/format_version.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -459,12 +460,9 @@ static void ca_on_withdraw_request(struct rpc_stream *s, const ProtobufCMessage 
 enum { NODE_OR_ANONYMOUS_ROLES = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANAGER };
 
 const struct rpc_method ca_methods[] = {
-	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 NODE_OR_ANONYMOUS_ROLES, RPC_NOT_ROUTED, ca_on_root_request},
-	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_TO_LEADER, ca_on_issue_request},
-	{"/swarm.v1.Ca/Withdraw", &pb__withdraw_request__descriptor,
-	 &pb__withdraw_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER, ca_on_withdraw_request},
+	{RPC_Ca_Root, NODE_OR_ANONYMOUS_ROLES, RPC_NOT_ROUTED, ca_on_root_request},
+	{RPC_Ca_Issue, NODE_OR_ANONYMOUS_ROLES, RPC_TO_LEADER, ca_on_issue_request},
+	{RPC_Ca_Withdraw, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER,
+	 ca_on_withdraw_request},
 	{0},
 };

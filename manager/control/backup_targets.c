@@ -5,6 +5,7 @@
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -137,9 +138,7 @@ static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *
 		       const Pb__ResticRequest *request, bool wants_all_origins,
 		       ProtobufCMessage *owned_reply)
 {
-	static const struct rpc_method method = {"/swarm.v1.Peer/Restic",
-						 &pb__restic_request__descriptor,
-						 &pb__restic_reply__descriptor, RPC_UNARY};
+	static const struct rpc_method method = {RPC_Peer_Restic};
 	static const struct rpc_stream_ops ops = {.on_end = restic_on_caller_gone};
 	struct restic_call *call = sw_new(struct restic_call);
 

@@ -8,13 +8,12 @@
 #include "base/str.h"
 #include "proto/container.h"
 #include "proto/local.pb-c.h"
+#include "proto/methods.h"
 #include "proto/service_state.h"
 
 enum { DELAY_MS = 500, RETRY_MS = 60000, PULL_TIMEOUT_MS = 30 * 60 * 1000, PULLS_MAX = 8 };
 
-static const struct rpc_method pull_method = {"/swarm.v1.Peer/Pull",
-					      &pb__image_pull_request__descriptor,
-					      &pb__image_progress__descriptor, RPC_SERVER_STREAM};
+static const struct rpc_method pull_method = {RPC_Peer_Pull};
 
 static bool is_up(const Pb__Node *n)
 {

@@ -15,6 +15,7 @@
 #include "proto/format_version.h"
 #include "proto/image_name.h"
 #include "proto/local.pb-c.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
 #include "proto/volume_group.h"
@@ -383,24 +384,18 @@ static void images_on_check_access(struct rpc_stream *s, const ProtobufCMessage 
 static void images_on_build(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 const struct rpc_method control_image_methods[] = {
-	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
-	 &pb__image_report_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_report, REPORT_BYTES_MAX},
-	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
-	 &pb__image_find_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_find, FIND_REQUEST_BYTES_MAX},
-	{"/swarm.v1.Images/ListRequired", &pb__required_images_request__descriptor,
-	 &pb__required_images_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_list_required},
+	{RPC_Images_Report, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 images_on_report, REPORT_BYTES_MAX},
+	{RPC_Images_Find, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 images_on_find, FIND_REQUEST_BYTES_MAX},
+	{RPC_Images_ListRequired, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 images_on_list_required},
 	/* The first release's agents call ListRequired by this name. */
-	{"/swarm.v1.Images/Keep", &pb__required_images_request__descriptor,
-	 &pb__required_images_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_list_required},
-	{"/swarm.v1.Images/CheckAccess", &pb__image_access_request__descriptor,
-	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_check_access},
-	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
-	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
+	{RPC_Images_Keep, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 images_on_list_required},
+	{RPC_Images_CheckAccess, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 images_on_check_access},
+	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 images_on_build},
 	{0},
 };

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/id.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
 #include "proto/task_state.h"
@@ -26,12 +27,7 @@ enum {
 	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
 
-static const struct rpc_method logs_method = {
-	.path = "/swarm.v1.Peer/Logs",
-	.request_type = &pb__task_logs_request__descriptor,
-	.reply_type = &pb__log_line__descriptor,
-	.kind = RPC_SERVER_STREAM,
-};
+static const struct rpc_method logs_method = {RPC_Peer_Logs};
 
 struct log_reader {
 	struct sw_list link; /* in control.log_readers */

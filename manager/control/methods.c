@@ -11,23 +11,23 @@
 
 /*
  * CONTROL_WRITES and CONTROL_READS (proto/methods.h) expand the macro X once for each method. The
- * arguments are the method's name, the same name in snake case, the request and reply types, the
- * kind of RPC, and how the call is routed to the leader.
+ * arguments are the method's name, the same name in snake case, and how the call is routed to the
+ * leader.
  */
-#define X(name, snake_name, in_, out_, kind_, routing_) \
+#define X(name, snake_name, routing_) \
 	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 CONTROL_WRITES(X)
 #undef X
 
 /* The index of each write method in control_methods, which lists the write methods first. */
 enum {
-#define X(name, snake_name, in_, out_, kind_, routing_) WRITE_##snake_name,
+#define X(name, snake_name, routing_) WRITE_##snake_name,
 	CONTROL_WRITES(X)
 #undef X
 };
 
 enum {
-#define X(name, snake_name, in_, out_, kind_, routing_) READ_##snake_name,
+#define X(name, snake_name, routing_) READ_##snake_name,
 	CONTROL_READS(X)
 #undef X
 };
@@ -49,27 +49,18 @@ enum {
 
 /* Like writes, most reads are routed to the leader, so that operators see their own writes. */
 const struct rpc_method control_methods[] = {
-#define X(name, snake_name, in_, out_, kind_, routing_)    \
-	[WRITE_##snake_name] = {CONTROL_PATH #name,        \
-				&pb__##in_##__descriptor,  \
-				&pb__##out_##__descriptor, \
-				kind_,                     \
-				OPERATOR_ROLES,            \
-				routing_,                  \
-				on_##snake_name},
+#define X(name, snake_name, routing_) \
+	[WRITE_##snake_name] = {RPC_Control_##name, OPERATOR_ROLES, routing_, on_##snake_name},
 	CONTROL_WRITES(X)
 #undef X
-#define X(name, snake_name, in_, out_, kind_, routing_)       \
-	{CONTROL_PATH #name,        &pb__##in_##__descriptor, \
-	 &pb__##out_##__descriptor, kind_,                    \
-	 READ_ROLES(snake_name),    routing_,                 \
-	 ctl_on_##snake_name},
+#define X(name, snake_name, routing_) \
+	{RPC_Control_##name, READ_ROLES(snake_name), routing_, ctl_on_##snake_name},
 		CONTROL_READS(X)
 #undef X
 			{0},
 };
 
-#define X(name, snake_name, in_, out_, kind_, routing_)                                         \
+#define X(name, snake_name, routing_)                                                           \
 	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
 	{                                                                                       \
 		static const struct ctl_write_method method = {                                 \

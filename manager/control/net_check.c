@@ -6,6 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/probe.h"
 #include "proto/probe.pb-c.h"
@@ -17,12 +18,7 @@
  */
 enum { TIMEOUT_MARGIN_MS = 3000 };
 
-static const struct rpc_method probe_method = {
-	.path = "/swarm.v1.Peer/Probe",
-	.request_type = &pb__probe_request__descriptor,
-	.reply_type = &pb__probe_reply__descriptor,
-	.kind = RPC_UNARY,
-};
+static const struct rpc_method probe_method = {RPC_Peer_Probe};
 
 static ProtobufCMessage *build_probe_request(struct ctl_fanout *fanout, size_t index,
 					     const Pb__Node *n)

@@ -80,8 +80,7 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
  */
 static bool reader_query_leader(struct reader *r)
 {
-	static const struct rpc_method quorum_method = {
-		CONTROL_PATH "Quorum", &pb__empty__descriptor, &pb__quorum_reply__descriptor};
+	static const struct rpc_method quorum_method = {RPC_Control_Quorum};
 	const struct control_env *env = &r->control->env;
 	Pb__Empty request = PB__EMPTY__INIT;
 	struct sw_error ignored = {0};

@@ -6,6 +6,7 @@
 
 #include "base/str.h"
 #include "proto/format_version.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"
 #include "proto/project.pb-c.h"
@@ -217,13 +218,8 @@ static void on_trees(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 #define NODES     (RPC_ROLE_WORKER | RPC_ROLE_MANAGER)
 
 const struct rpc_method control_project_methods[] = {
-	{"/swarm.v1.Control/ProjectGet", &pb__project_get_request__descriptor,
-	 &pb__project_get_reply__descriptor, RPC_UNARY, OPERATORS, RPC_TO_LEADER_WITH_RETRY,
-	 on_get},
-	{"/swarm.v1.Projects/Locate", &pb__project_locate_request__descriptor,
-	 &pb__project_locate_reply__descriptor, RPC_UNARY, NODES, RPC_NOT_ROUTED, on_locate, 1024},
-	{"/swarm.v1.Projects/Trees", &pb__project_trees_request__descriptor,
-	 &pb__project_trees_reply__descriptor, RPC_UNARY, NODES, RPC_TO_LEADER_WITH_RETRY, on_trees,
-	 TREES_REQUEST_MAX_BYTES},
+	{RPC_Control_ProjectGet, OPERATORS, RPC_TO_LEADER_WITH_RETRY, on_get},
+	{RPC_Projects_Locate, NODES, RPC_NOT_ROUTED, on_locate, 1024},
+	{RPC_Projects_Trees, NODES, RPC_TO_LEADER_WITH_RETRY, on_trees, TREES_REQUEST_MAX_BYTES},
 	{0},
 };

@@ -11,6 +11,7 @@
 
 #include "base/str.h"
 #include "proto/image_name.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
 #include "proto/registry_login.h"
@@ -23,12 +24,7 @@ enum {
 	LOCAL_IMAGE_TIMEOUT_MS = 1000,
 };
 
-static const struct rpc_method resolve_method = {
-	.path = "/swarm.v1.Peer/Resolve",
-	.request_type = &pb__resolve_request__descriptor,
-	.reply_type = &pb__resolve_reply__descriptor,
-	.kind = RPC_UNARY,
-};
+static const struct rpc_method resolve_method = {RPC_Peer_Resolve};
 
 /* One ImageResolve call in progress. */
 struct resolve_call {

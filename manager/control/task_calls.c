@@ -9,6 +9,7 @@
 #include "manager/control/internal.h"
 
 #include "base/id.h"
+#include "proto/methods.h"
 #include "proto/project.pb-c.h"
 #include "proto/task_access.pb-c.h"
 
@@ -17,19 +18,12 @@ static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 #define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
 
 const struct rpc_method control_task_methods[] = {
-	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{"/swarm.v1.Control/Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
-	 RPC_UNARY, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_usage},
-	{"/swarm.v1.Control/Volumes", &pb__volumes_request__descriptor,
-	 &pb__usage_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_volumes},
-	{"/swarm.v1.Control/NetCheck", &pb__net_check_request__descriptor,
-	 &pb__net_check_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_NOT_ROUTED,
-	 ctl_on_net_check},
-	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
-	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
+	{RPC_Control_Exec, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
+	{RPC_Control_Usage, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_usage},
+	{RPC_Control_Volumes, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_volumes},
+	{RPC_Control_NetCheck, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_net_check},
+	{RPC_Control_Forward, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
+	{RPC_Control_Copy, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	/* A unary call, which is relayed like a stream. */
 	{"/swarm.v1.Control/ProjectPut", &pb__project_put_request__descriptor,
 	 &pb__project_put_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,

@@ -6,24 +6,15 @@
  */
 #include "manager/control/internal.h"
 
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
 
 enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 
-static const struct rpc_method usage_method = {
-	.path = "/swarm.v1.Peer/Usage",
-	.request_type = &pb__usage_request__descriptor,
-	.reply_type = &pb__node_usage__descriptor,
-	.kind = RPC_UNARY,
-};
+static const struct rpc_method usage_method = {RPC_Peer_Usage};
 
-static const struct rpc_method volumes_method = {
-	.path = "/swarm.v1.Peer/Volumes",
-	.request_type = &pb__volumes_request__descriptor,
-	.reply_type = &pb__node_usage__descriptor,
-	.kind = RPC_UNARY,
-};
+static const struct rpc_method volumes_method = {RPC_Peer_Volumes};
 
 struct node_query {
 	struct ctl_fanout fanout;

@@ -4,6 +4,7 @@
 #include "manager/control/internal.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
+#include "proto/methods.h"
 #include "proto/msg_escape.h"
 #include "proto/volume_group.h"
 
@@ -144,8 +145,7 @@ static void on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 }
 
 const struct rpc_method control_volume_methods[] = {
-	{"/swarm.v1.Dispatch/VolumeReport", &pb__volume_report__descriptor,
-	 &pb__id_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, on_report, REPORT_MAX_BYTES},
+	{RPC_Dispatch_VolumeReport, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 on_report, REPORT_MAX_BYTES},
 	{0},
 };

@@ -15,6 +15,7 @@
 #include "manager/store/access.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
+#include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
 
@@ -298,9 +299,8 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 }
 
 const struct rpc_method dispatcher_methods[] = {
-	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
-	 &pb__manager_message__descriptor, RPC_BIDI, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_NOT_ROUTED, dispatcher_on_session, AGENT_MESSAGE_MAX},
+	{RPC_Dispatch_Session, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
+	 dispatcher_on_session, AGENT_MESSAGE_MAX},
 	{0},
 };
 

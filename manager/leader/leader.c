@@ -247,11 +247,6 @@ void leader_end_term(struct leader *l)
 	abandon_pass(l);
 }
 
-bool leader_is_leading(const struct leader *l)
-{
-	return l->is_leader;
-}
-
 /* ---- inputs ---- */
 
 /*

@@ -44,7 +44,6 @@ void leader_begin_term(struct leader *l, uint64_t mono_ms);
 void leader_allow_time_to_reconnect(struct leader *l);
 /** Call this when this manager stops being the leader. */
 void leader_end_term(struct leader *l);
-bool leader_is_leading(const struct leader *l);
 
 /**
  * Records a task's status, as reported by its agent through any manager. The latest status of each

@@ -2,8 +2,8 @@
 /* Fuzzes ssh destinations, which must survive being saved as URLs, and a release's SHA256SUMS. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/ssh/destination.h"
 #include "cli/ssh/release_index.h"
+#include "cli/tunnel/destination.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 

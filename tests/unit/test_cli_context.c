@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/context.h"
+#include "cli/tunnel/saved.h"
 #include "proto/pki/pki.h"
 
 #include <setjmp.h>
@@ -141,11 +142,11 @@ static void the_context_directory_follows_the_xdg_specification(void **state)
 	setenv("HOME", "/home/ann", 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		setenv("XDG_CONFIG_HOME", rows[i][0], 1);
-		sw_autofree char *directory = context_config_dir();
+		sw_autofree char *directory = saved_config_dir();
 		assert_string_equal(directory, rows[i][1]);
 	}
 	unsetenv("HOME");
-	sw_autofree char *dir_without_home = context_config_dir();
+	sw_autofree char *dir_without_home = saved_config_dir();
 	setenv("XDG_CONFIG_HOME", config_home, 1);
 	assert_string_equal(dir_without_home, "/.config/swarm");
 }

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/context.h"
+#include "cli/command.h"
 #include "cli/dashboard/dashboard.h"
 #include "cli/image/build.h"
 #include "proto/msg.h"

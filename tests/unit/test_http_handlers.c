@@ -1,4 +1,4 @@
-// links: dockerd
+// links: dockerd dashboard
 // with: lib/mock_loop.c lib/mock_http.c lib/mock_calls.c lib/msg_text.c lib/transcript.c lib/no_buildkit.c
 /*
  * Runs the handlers of the Docker API and of the dashboard step by step, in virtual time, to test

@@ -6,7 +6,7 @@
  * The default is 5 seconds.
  */
 #include "base/mem.h"
-#include "cli/deploy/outcome.h"
+#include "cli/client/outcome.h"
 #include "tests/lib/msg_text.h"
 
 #include "proto/msg.h"

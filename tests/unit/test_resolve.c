@@ -6,9 +6,9 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/client/resolve.h"
 #include "cli/command.h"
 #include "cli/image/registry_auth.h"
+#include "cli/image/resolve.h"
 #include "proto/msg.h"
 
 #include <setjmp.h>

@@ -1,9 +1,9 @@
 // links: cli
 /* The pure parts of cli/ssh: destinations, a release's index, and the order of an upgrade. */
 #include "base/mem.h"
-#include "cli/ssh/destination.h"
 #include "cli/ssh/release_index.h"
 #include "cli/ssh/upgrade_plan.h"
+#include "cli/tunnel/destination.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,10 +1,10 @@
-#include "cli/ssh/ssh.h"
+#include "cli/tunnel/ssh.h"
 
 #include "base/portable.h"
 #include "base/process.h"
 #include "base/str.h"
 #include "base/units.h"
-#include "cli/ssh/saved.h"
+#include "cli/tunnel/saved.h"
 
 #include <errno.h>
 #include <inttypes.h>

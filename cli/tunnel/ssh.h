@@ -5,7 +5,7 @@
 #pragma once
 
 #include "base/buf.h"
-#include "cli/ssh/destination.h"
+#include "cli/tunnel/destination.h"
 
 #include <sys/types.h>
 

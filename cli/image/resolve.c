@@ -1,4 +1,4 @@
-#include "cli/client/resolve.h"
+#include "cli/image/resolve.h"
 
 #include "base/mem.h"
 #include "base/str.h"

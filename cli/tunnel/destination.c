@@ -1,4 +1,4 @@
-#include "cli/ssh/destination.h"
+#include "cli/tunnel/destination.h"
 
 #include "base/str.h"
 

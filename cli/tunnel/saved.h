@@ -14,6 +14,8 @@ enum saved_fact {
 	SAVED_RELEASE,      /* under the key "": the last value of --release */
 };
 
+/** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm. The caller frees the result. */
+char *saved_config_dir(void);
 /** Returns the value, which the caller frees, or NULL. */
 char *saved_get(enum saved_fact fact, const char *key);
 int saved_set(enum saved_fact fact, const char *key, const char *value,

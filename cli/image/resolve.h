@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cli/command.h"
+#include "cli/client/cli.h"
 #include "cli/compose/compose.h"
 #include "proto/store.pb-c.h"
 

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/ssh/ssh.h"
+#include "cli/tunnel/ssh.h"
 
 enum { MAX_TUNNELS = 128 };
 

@@ -1,5 +1,5 @@
 /* `inspect --pretty`: turns an object in Docker's JSON format into human-readable text. */
-#include "cli/output/pretty.h"
+#include "cli/map/pretty.h"
 
 #include "base/mem.h"
 #include "base/str.h"

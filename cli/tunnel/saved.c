@@ -1,11 +1,19 @@
-#include "cli/ssh/saved.h"
+#include "cli/tunnel/saved.h"
 
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/client/context.h"
 
 enum { MAX_VALUE_BYTES = 64 * 1024 };
+
+char *saved_config_dir(void)
+{
+	const char *xdg = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
+
+	if (!sw_is_empty(xdg) && xdg[0] == '/')
+		return sw_asprintf("%s/swarm", xdg);
+	return sw_asprintf("%s/.config/swarm", sw_is_empty(home) ? "" : home);
+}
 
 static char *path_of(enum saved_fact fact, const char *key)
 {
@@ -15,7 +23,7 @@ static char *path_of(enum saved_fact fact, const char *key)
 		[SAVED_NODE_URL] = "node-",
 		[SAVED_RELEASE] = "release",
 	};
-	sw_autofree char *dir = context_config_dir();
+	sw_autofree char *dir = saved_config_dir();
 	const char *slash = strrchr(key, '/');
 
 	return sw_asprintf("%s/ssh/%s%s", dir, prefixes[fact], slash != NULL ? slash + 1 : key);

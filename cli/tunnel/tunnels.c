@@ -1,4 +1,4 @@
-#include "cli/ssh/tunnels.h"
+#include "cli/tunnel/tunnels.h"
 
 #include "base/portable.h"
 #include "base/process.h"

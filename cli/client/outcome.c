@@ -5,7 +5,7 @@
  * Task states are numbered in lifecycle order, so `desired > TASK_RUNNING` means that the task
  * should stop. A job's task ends in TASK_COMPLETE if it succeeds.
  */
-#include "cli/deploy/outcome.h"
+#include "cli/client/outcome.h"
 
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,0 +1,173 @@
+#include "cli/client/cli.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/client/context.h"
+
+#include <stdarg.h>
+
+const struct cli_option cli_global_options[] = {
+	{"run-dir", 0, "DIR",
+	 "Directory with the daemons' sockets (default $SWARM_RUN_DIR or /run/swarm)"},
+	{"context", 0, "NAME", "Name of the context to use (overrides SWARM_CONTEXT)"},
+	{"help", 'h', NULL, "Print this help"},
+	{0},
+};
+
+int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
+		      struct sw_error *err)
+{
+	const char *text = cli_option_value(cli, name);
+	uint64_t value = 0;
+
+	if (text != NULL && !sw_parse_u64(text, max, &value))
+		return sw_fail(err, SW_EINVAL, "--%s: expected a number up to %llu, not \"%s\"",
+			       name, (unsigned long long)max, text);
+	*ret = (uint32_t)value;
+	return 0;
+}
+
+const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i)
+{
+	for (size_t k = 0; k < cli->n_options; k++)
+		if (sw_streq(cli->options[k].name, name) && i-- == 0)
+			return cli->options[k].value;
+	return NULL;
+}
+
+const char *cli_option_value(const struct cli *cli, const char *name)
+{
+	const char *value = NULL;
+
+	for (size_t k = 0; k < cli->n_options; k++)
+		if (sw_streq(cli->options[k].name, name))
+			value = cli->options[k].value;
+	return value;
+}
+
+bool cli_flag_is_on(const struct cli *cli, const char *name)
+{
+	const char *value = cli_option_value(cli, name);
+
+	return value != NULL && !sw_streq(value, "false");
+}
+
+/*
+ * Returns the name of the selected context, or "" for this host. A context holds the addresses and
+ * credentials for a remote cluster.
+ */
+const char *cli_selected_context(struct cli *cli)
+{
+	const char *name = cli_option_value(cli, "context") ?: getenv("SWARM_CONTEXT");
+
+	if (name != NULL)
+		return sw_streq(name, "default") ? "" : name;
+	if (cli->current_context_name == NULL)
+		cli->current_context_name = context_read_current_name();
+	return cli->current_context_name;
+}
+
+int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
+{
+	const char *run_dir = cli_option_value(cli, "run-dir");
+	int rc;
+
+	run_dir = !sw_is_empty(run_dir) ? run_dir : getenv("SWARM_RUN_DIR");
+	cli->client_options.run_dir = !sw_is_empty(run_dir) ? run_dir : "/run/swarm";
+	cli->client_options.context = cli_selected_context(cli);
+	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
+	/*
+	 * Here, SW_ENOTFOUND means that the selected context does not exist. We return a different
+	 * error, because commands take SW_ENOTFOUND to mean that a cluster object is missing, and
+	 * some of them treat that as success.
+	 */
+	if (rc == SW_ENOTFOUND)
+		rc = err->code = SW_EPRECOND;
+	if (rc == 0)
+		*ret = cli->client;
+	return rc;
+}
+
+bool cli_is_remote(struct cli *cli)
+{
+	struct client *unused_client;
+	struct sw_error ignored_err;
+
+	return cli_get_client(cli, &unused_client, &ignored_err) == 0 &&
+	       !sw_is_empty(cli->client_options.context);
+}
+
+void cli_print_error(const struct cli *cli, const struct sw_error *err)
+{
+	fflush(stdout);
+	fprintf(stderr, "swarmctl: %s: %s\n", cli->command->name, err->msg);
+}
+
+static _Thread_local FILE *warning_stream;
+
+void cli_redirect_warnings(FILE *stream)
+{
+	warning_stream = stream;
+}
+
+void cli_warn(const char *fmt, ...)
+{
+	FILE *stream = warning_stream ?: stderr;
+	va_list ap;
+
+	fputs("warning: ", stream);
+	va_start(ap, fmt);
+	vfprintf(stream, fmt, ap);
+	va_end(ap);
+	fputc('\n', stream);
+}
+
+int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
+		 struct sw_error *err)
+{
+	struct client *c;
+	int rc = cli_get_client(cli, &c, err);
+
+	return rc != 0 ? rc : client_call(c, m, req, ret, err);
+}
+
+int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
+		       uint64_t node_id, struct object_list *ret, struct sw_error *err)
+{
+	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
+	struct client *c;
+	int rc = cli_get_client(cli, &c, err);
+
+	req.kind = kind;
+	req.stack_id = stack_id;
+	req.service_id = service_id;
+	req.node_id = node_id;
+	req.port_ranges = kind == PB__KIND__KIND_SERVICE;
+	return rc != 0 ? rc : client_list(c, &req, ret, err);
+}
+
+int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret, struct sw_error *err)
+{
+	return cli_fetch_filtered(cli, kind, 0, 0, 0, ret, err);
+}
+
+/* Every kind of object begins with its ID (proto/types.proto), so this cast works for any kind. */
+static uint64_t id_of(const ProtobufCMessage *m)
+{
+	return ((const Pb__Node *)m)->id;
+}
+
+void *cli_find_by_id(const struct object_list *list, uint64_t id)
+{
+	size_t lo = 0, hi = list->n_items;
+
+	while (lo < hi) {
+		size_t mid = lo + (hi - lo) / 2;
+
+		if (id_of(list->items[mid]) < id)
+			lo = mid + 1;
+		else
+			hi = mid;
+	}
+	return lo < list->n_items && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
+}
