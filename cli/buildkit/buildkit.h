@@ -4,7 +4,7 @@
  *
  *	server.c    the methods that clients call, and their sessions (on the loop)
  *	job.c       one build (on the loop)
- *	bridge.c    how the build's thread reaches the session and the client
+ *	session.c   how the build's thread reaches the session and the client
  *	options.c   turns the client's options into ours, or refuses them
  *	solve.c     fetches the inputs and builds (on the thread)
  *	transfer.c  receives a directory

@@ -663,6 +663,8 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 		return rc;
 	unused = list_unused_anonymous_volumes(volume_listing);
 	rc = release_volumes(cli, unused, &released, err);
+	if (released == NULL)
+		return rc;
 	for (size_t i = 0, n = sw_strv_len(released); rc == 0 && i < n; i += REMOVALS_PER_CALL) {
 		char *names[REMOVALS_PER_CALL + 1] = {0};
 

@@ -12,6 +12,7 @@
 #include "proto/grant.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/volume_group.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -196,8 +197,10 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		    (home.node_id == 0 || home.node_id == n->id)) {
 			result.reason = "would fit, but the task waits for its data";
 		} else if (f == NULL && home.volume != NULL && home.node_id != n->id) {
+			sw_autofree char *name = member_display_name(home.volume);
+
 			result.reason = "does not have the task's data";
-			sw_buf_addf(&detail, "%s %s", tie_noun(home.volume), home.volume);
+			sw_buf_addf(&detail, "%s %s", tie_noun(home.volume), name);
 		} else if (f == NULL && home.node_id != 0 && home.node_id != n->id) {
 			result.reason = "does not run the services that the task needs";
 			sw_buf_add_str(&detail, home.subject);

@@ -337,7 +337,7 @@ static void describe_spare(const struct check *c, const char *subject, struct sw
 	while ((n = next_by_key(c->sched, ~key, n)) != NULL)
 		if (!held_data_is_forgotten(n, key))
 			break;
-	if ((item = held_data_find_key(n, key)) == NULL)
+	if (n == NULL || (item = held_data_find_key(n, key)) == NULL)
 		return;
 	sw_buf_addf(b, "%s would start empty, but %s%s has an older copy. ", subject,
 		    n->description->hostname, is_ready(c->tx, n) ? "" : ", which is down,");

@@ -82,7 +82,7 @@ echo "== losing nodes"
 check "n1 is back, without its copy" within 30 node_is n1 ready
 web_node=$(nodes_of_service shop_web) notes_node=$(nodes_of_service shop_notes)
 for node in $web_node $notes_node; do ctl n1 node update --availability drain "$node" >/dev/null 2>&1; done
-check "a changed directory holds its task" within 30 output_matches "files/notes. is on $notes_node" ctl n1 explain shop_notes
+check "a changed directory holds its task" within 30 output_matches "shop:./notes. is on $notes_node" ctl n1 explain shop_notes
 [ "$notes_node" = "$web_node" ] || ctl n1 node update --availability active "$notes_node" >/dev/null
 check "an unchanged file does not" within 30 output_is "n$((5 - ${web_node#n}))" nodes_of_service shop_web
 check "the files follow the task" within 30 output_is page-3 run_in shop_web 'cat /www/index'
