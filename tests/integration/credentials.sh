@@ -54,8 +54,8 @@ check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$w
 check "the stack is running on every node" within 60 has_running_tasks n1 s_web 2
 check "the cluster still has only one entry for the registry" \
 	output_is "$registry/private/web" ctl n1 registry ls --format '{{.Name}}'
-check "'registry inspect' does not show the password" \
-	output_lacks "$(encoded_auth $password)" ctl n1 registry inspect $registry
+check "'registry ls' does not show the password" \
+	output_lacks "$(encoded_auth $password)" ctl n1 registry ls --format json
 check "the password is not stored in plaintext on any node" \
 	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run_dir"
 "$lab_script" kill n2 agent
