@@ -144,6 +144,16 @@ static void record_step(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 	set_text(&op->error, r->step_error);
 }
 
+/*
+ * The target of an adoption leaves its disk as it is, and calls that settled. It may still hold the
+ * data of the last move as a mirror, which must not count as taken over.
+ */
+static bool awaits_adoption(const Pb__VolumeGroup *g, const Pb__VolumeReport *r)
+{
+	return g->state == PB__GROUP_STATE__GROUP_PROMOTING && g->operation->is_adoption &&
+	       group_target_id(g) == r->node_id && r->is_settled;
+}
+
 void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 {
 	sw_automsg Pb__VolumeGroup *g = row_load(tx, r->group_id);
@@ -153,7 +163,7 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 		return;
 	record_kept(tx, g, r);
 	record_backup(tx, g, r);
-	if (r->transition == g->transition) {
+	if (r->transition == g->transition && !awaits_adoption(g, r)) {
 		if (r->newer_epoch > (g->newer != NULL ? g->newer->epoch : 0) &&
 		    r->newer_epoch < GROUP_EPOCH_MAX) {
 			g->newer = g->newer ?: msg_new(&pb__newer_epoch__descriptor);

@@ -36,8 +36,10 @@ add_test(NAME sim.agent COMMAND agent_sim --seeds ${n_seeds} --from 1)
 add_test(NAME sim.agent.fresh COMMAND agent_sim --seeds 10 --from fresh)
 add_test(NAME sim.http COMMAND http_sim --seeds ${n_cluster_seeds} --from 10)
 add_test(NAME sim.volume COMMAND volume_sim --seeds ${n_cluster_seeds} --from 1)
+# With this seed, kept data is put back before the target of a move has taken over its mirror.
+add_test(NAME sim.volume.adoption COMMAND volume_sim --seeds 1 --from 152)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
 add_test(NAME sim.agent.stopping COMMAND agent_sim --seeds 1 --from 4213)
 set_tests_properties(sim.cluster sim.cluster.fresh sim.agent sim.agent.fresh sim.agent.stopping sim.http sim.volume
-	PROPERTIES TIMEOUT 1800 LABELS sim)
+	sim.volume.adoption PROPERTIES TIMEOUT 1800 LABELS sim)
 set_tests_properties(sim.cluster PROPERTIES COST 200) # the longest test starts first
