@@ -70,6 +70,8 @@ services:
 volumes: {db: {}}
 YAML
 check_doc_example n1 'swarmctl stack deploy --renew-anon-volumes -c compose.yaml shop'
+check "the volume has a file" ctl n1 exec shop_db touch /db/row
+check_doc_example n1 'swarmctl volume adopt shop_db n3' y
 check "the service stops" ctl n1 service scale shop_db=0
 check "its node is paused" ctl n1 node update --availability pause n3
 check_doc_example n1 'swarmctl volume forget shop_db'
@@ -77,6 +79,15 @@ check_doc_example n1 'swarmctl volume forget /srv/shop/data'
 check "the node is active again" ctl n1 node update --availability active n3
 check "the stack is removed" ctl n1 stack rm shop
 check_doc_example n1 'swarmctl volume prune' y
+
+echo "== project-files.md"
+mkdir -p seeded/data && echo seed >seeded/data/file && cd seeded || exit 1
+printf 'services:\n  app: {image: busybox, command: sleep 9999, init: true, volumes: [./data:/data]}\n' >compose.yaml
+check "a project is deployed from the laptop" laptop up -d
+check "the project's data is changed" ctl n1 exec seeded_app touch /data/written
+check "the project is reset" output_matches "is kept as seeded:./data.kept-" laptop up -d --reset ./data # 'swarmctl up --reset ./data'
+check "the project is removed" laptop down
+cd "$work_dir" || exit 1
 
 echo "== backup.md"
 check_doc_example n1 'swarmctl cluster backup cluster.backup' my-passphrase
