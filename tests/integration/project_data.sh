@@ -11,7 +11,7 @@ state=/var/lib/swarm-lab/$LAB
 
 up() { laptop up -d --timeout 120s "$@"; }
 in_app() { ctl n1 exec shop_app sh -c "$1"; }
-work_has() { output_is "$1" in_app 'ls /work | xargs'; }
+work_has() { output_is "$1" in_app 'ls /site | xargs'; }
 from() { (cd "$work_dir/$1" && "${@:2}"); } # DIRECTORY COMMAND...
 add_target() { ctl n1 backup-target create offsite "$work_dir/repository" --password-file "$work_dir/password"; }
 
@@ -22,7 +22,7 @@ echo 1 | tee work/{install,page,photo} >work/settings
 chown -R 1000:1000 .
 cat >compose.yaml <<'YAML'
 services:
-  app: {image: busybox, user: "1000", command: sleep 1000, stop_signal: KILL, volumes: ["./work:/work", "./data:/data"]}
+  app: {image: busybox, user: "1000", command: sleep 1000, stop_signal: KILL, volumes: ["./work:/site", "./data:/data"]}
 YAML
 echo 'services: {app: {image: ghost, volumes: ["./data:/data"]}}' >"$work_dir/blog/shop/compose.yaml"
 
@@ -32,7 +32,7 @@ check "a missing directory belongs to the service's user" in_app 'touch /data/x 
 mkdir data && chown 1000:472 data && chmod 750 data
 check "a local folder appears" output_matches "Giving the empty ./data on n. the owner 1000:472" up
 check "the empty directory follows it" output_is "1000:472 750" in_app 'stat -c "%u:%g %a" /data'
-in_app 'echo row >/data/rows; cd /work; rm install; echo mine >settings'
+in_app 'echo row >/data/rows; cd /site; rm install; echo mine >settings'
 
 echo "== a colleague's checkout"
 cp -a . ../../bob/shop && rm -r ../../bob/shop/{data,work/photo} && chown -R 501:20 ../../bob/shop
@@ -40,7 +40,7 @@ stays="keeps 1 file \(photo\) that the project no longer has"
 check "the plan names what stays" output_matches "$stays" from bob/shop up --dry-run
 check "so does the deploy" output_matches "$stays" from bob/shop up
 check "it stays" work_has "page photo settings"
-check "the owner is not the colleague" output_is 1000 in_app 'stat -c %u /work'
+check "the owner is not the colleague" output_is 1000 in_app 'stat -c %u /site'
 check "the first checkout deploys again" up
 check "a rollback names it too" output_matches "$stays" laptop stack rollback shop
 check "an option removes it" output_matches "Removing 1 file \(photo\) from ./work" from bob/shop up --prune-files
@@ -60,18 +60,18 @@ check "there is a target" add_target
 check "the data is backed up" ctl n1 volume backup shop:./work --to offsite
 echo 2 >work/page
 check "an edit deploys" up
-check "it shows beside the container's" output_is "2 mine" in_app 'cat /work/* | xargs'
+check "it shows beside the container's" output_is "2 mine" in_app 'cat /site/* | xargs'
 
 echo "== a reset"
 echo 3 >work/settings
 check "a conflict names the way out" output_matches 'changed settings too.*"--reset ./work"' up
 check "only a writable source can be reset" output_matches "expected a relative path" not up --reset ./other
 check "a source in a group is reset" output_matches "is kept as shop:./work.kept-2[0-9]{7}-[0-9]{6}" up --reset ./work
-check "it is the project's again" output_is "1 2 3" in_app 'cat /work/* | xargs'
+check "it is the project's again" output_is "1 2 3" in_app 'cat /site/* | xargs'
 check "what it held is kept" output_is mine cat "$state"/n?/projects/shop/files/work.kept-*-*/settings
 check "the next deploy changes nothing" output_matches "No changes" up
 check "the group still moves" ctl n1 volume move shop:./work "$home"
-check "with the new content, and the other source's" within 30 output_is "1 2 3 row" in_app 'cat /work/* /data/* | xargs'
+check "with the new content, and the other source's" within 30 output_is "1 2 3 row" in_app 'cat /site/* /data/* | xargs'
 
 echo "== a removed stack"
 check "down succeeds" laptop down -v
@@ -92,11 +92,11 @@ for name in shop:./work shop:./data; do check "$name is restored" ctl n1 volume 
 echo 1 >work/settings && echo local >data/seed
 on_node n1 cp -a "$PWD" /srv/shop
 check "the project deploys on the node" ctl n1 up -d -f /srv/shop/compose.yaml
-check "it has the restored data, and the edit since" output_is "2 mine row" in_app 'cat /work/* /data/* | xargs'
+check "it has the restored data, and the edit since" output_is "2 mine row" in_app 'cat /site/* /data/* | xargs'
 check "data can be sent after all" ctl n1 up -d -f /srv/shop/compose.yaml --reset data
 check "it has arrived" output_is /data/seed in_app 'ls /data/* | xargs'
 on_node n1 sh -c 'mkdir /srv/fresh && cp /srv/shop/compose.yaml /srv/fresh'
 check "missing directories deploy on the node" output_matches "created for the service's user" \
 	ctl n1 up -d -f /srv/fresh/compose.yaml
-check "the service can write to them" ctl n1 exec fresh_app touch /data/x /work/x
+check "the service can write to them" ctl n1 exec fresh_app touch /data/x /site/x
 finish_test
