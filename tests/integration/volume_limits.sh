@@ -9,11 +9,11 @@ LAB=${LAB:-vollimit}
 . "$integration_dir/volume/lib.sh"
 
 mkdir -p "$(state_of n1)" "$(state_of n2)" "$(state_of n3)"
-mount -t tmpfs -o size=200m,mode=711 state "$(state_of n1)"
-mount -t tmpfs -o size=100m,mode=711 state "$(state_of n3)"
 truncate -s 200M "$work_dir/disk"
 mkfs.ext4 -q -b 4096 "$work_dir/disk"
 mount -o loop "$work_dir/disk" "$(state_of n2)" || { echo "skipped: this host can't mount a file"; exit 77; }
+mount -t tmpfs -o size=200m,mode=711 state "$(state_of n1)"
+mount -t tmpfs -o size=100m,mode=711 state "$(state_of n3)"
 start_lab 3 1
 live=$(state_of n2)/volumes/shop_data/_data
 mirror=$(state_of n3)/volumes/.mirrors/shop_data
