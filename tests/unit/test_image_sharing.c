@@ -227,8 +227,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 		return sink(ctx, large, sizeof large, err);
 	}
 	for (unsigned n_writes = 0; rc == 0 && sw_streq(diff_id, "endless"); n_writes++) {
-		SW_ASSERT(n_writes <
-			  1000); /* the sink must block or fail before this many writes */
+		SW_ASSERT(n_writes <= 512); /* the sink must block once it has this many */
 		rc = sink(ctx, "x", 1, err);
 	}
 	for (; rc == 0 && *diff_id != 0; diff_id += 2)
