@@ -10,7 +10,8 @@ cd "$work_dir/shop" || exit
 cat >"$acks/writer" <<'SCRIPT'
 n=$(tail -n 1 /data/log 2>/dev/null || echo 0)
 echo "start $n $(tail -n 1 /more/log 2>/dev/null || echo 0)" >>/acks/log
-[ ! -e /data/log ] || cp /data/log /more/log
+# A standby may be made at any instant, so /more/log must never be empty or half written.
+[ ! -e /data/log ] || { cp /data/log /more/new && mv /more/new /more/log; }
 trap 'while [ -e /acks/linger ]; do sleep 0.1; done; echo "$n" >/data/last; exit' TERM
 while :; do
 	n=$((n + 1))
