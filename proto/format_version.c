@@ -75,6 +75,9 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 3), &pb__group_member__descriptor, "kept_name"},
 	{FORMAT_VERSION(0, 3), &pb__group_mirror__descriptor, "lacks"},
 	{FORMAT_VERSION(0, 3), &pb__group_operation__descriptor, "is_adoption"},
+	{FORMAT_VERSION(0, 3), &pb__service_spec__descriptor, "written"},
+	{FORMAT_VERSION(0, 3), &pb__cluster__descriptor, "written"},
+	{FORMAT_VERSION(0, 3), &pb__operator__descriptor, "expires_ms"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 4), &pb__cluster__descriptor, "placement"},
 #endif
