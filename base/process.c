@@ -167,6 +167,27 @@ bool sw_child_is_watched(const struct sw_child *c)
 {
 	return c->on_end != NULL;
 }
+
+int sw_signal_number(const char *name)
+{
+	enum { RTMIN = 34, RTMAX = 64 }; /* the real-time signals, as glibc numbers them */
+	uint64_t number;
+
+	if (sw_parse_u64(name, RTMAX, &number))
+		return (int)number;
+	if (strncasecmp(name, "SIG", 3) == 0)
+		name += 3;
+	for (int s = 1; s < 32; s++)
+		if (sigabbrev_np(s) != NULL && strcasecmp(sigabbrev_np(s), name) == 0)
+			return s;
+	if (strncasecmp(name, "RTMIN", 5) == 0 && (name[5] == 0 || name[5] == '+') &&
+	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", RTMAX - RTMIN, &number))
+		return RTMIN + (int)number;
+	if (strncasecmp(name, "RTMAX", 5) == 0 && (name[5] == 0 || name[5] == '-') &&
+	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", RTMAX - RTMIN, &number))
+		return RTMAX - (int)number;
+	return 0;
+}
 #endif
 
 /* ---- finding programs ---- */

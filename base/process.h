@@ -73,3 +73,9 @@ char *sw_find_program(const char *name);
 
 /** Returns the path of `name` in the directory of the running executable. The caller frees it. */
 char *sw_path_beside_executable(const char *name);
+
+/**
+ * Converts "SIGTERM", "TERM", "15" or "RTMIN+3" to a number. Returns 0 if there is no such signal.
+ * Exists only on Linux.
+ */
+int sw_signal_number(const char *name);

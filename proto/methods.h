@@ -28,6 +28,7 @@
 	X(ServiceCreate, service_create, RPC_TO_LEADER)             \
 	X(ServiceUpdate, service_update, RPC_TO_LEADER)             \
 	X(ServiceScale, service_scale, RPC_TO_LEADER_WITH_RETRY)    \
+	X(ServiceAction, service_action, RPC_TO_LEADER)             \
 	X(ServiceRemove, service_remove, RPC_TO_LEADER)             \
 	X(ServiceRun, service_run, RPC_TO_LEADER)                   \
 	X(ContainerUpdate, container_update, RPC_TO_LEADER)         \

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "proto/compose_rules.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 bool service_is_global(const Pb__Service *s)
 {
@@ -80,14 +81,36 @@ bool service_update_is_paused(const Pb__Service *s)
 				      PB__UPDATE_STATE__ROLLBACK_PAUSED);
 }
 
+static struct ordered_map_key slot_key(const Pb__Task *t)
+{
+	return ordered_map_id_key(t->slot != 0 ? t->slot : t->node_id);
+}
+
 void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t)
 {
-	struct ordered_map_key key = ordered_map_id_key(t->slot != 0 ? t->slot : t->node_id);
+	struct ordered_map_key key = slot_key(t);
 	const Pb__Task *other = ordered_map_get(newest, key);
 
 	if (t->desired != PB__TASK_STATE__TASK_REMOVE &&
 	    (other == NULL || other->created_ms < t->created_ms))
 		ordered_map_set(newest, key, (void *)t);
+}
+
+bool newest_tasks_has(const struct ordered_map *newest, const Pb__Task *t)
+{
+	return ordered_map_get(newest, slot_key(t)) == t;
+}
+
+uint64_t newest_tasks_count_stopped(const struct ordered_map *newest, const Pb__Service *s)
+{
+	struct ordered_map_iter it = ordered_map_begin(newest);
+	uint64_t n = 0, n_slots = ordered_map_count(newest);
+
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
+		n += task_is_stopped(t);
+	if (s->stopped && !service_is_global(s) && n_slots < s->spec->replicas)
+		n += s->spec->replicas - n_slots;
+	return n;
 }
 
 uint64_t newest_tasks_count_completed(const struct ordered_map *newest, uint64_t revision_id)
@@ -96,7 +119,8 @@ uint64_t newest_tasks_count_completed(const struct ordered_map *newest, uint64_t
 	uint64_t n = 0;
 
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
-		n += t->state == PB__TASK_STATE__TASK_COMPLETE &&
+		n += t->state == PB__TASK_STATE__TASK_COMPLETE && !task_is_stopped(t) &&
+		     !task_has_start_request(t) &&
 		     (revision_id == 0 || t->revision_id == revision_id);
 	return n;
 }
@@ -105,6 +129,8 @@ const char *service_state_label(const Pb__Service *s, const struct service_progr
 {
 	if (s->removing)
 		return "being removed";
+	if (p->stopped)
+		return "stopped";
 	if (p->rolled_back)
 		return "rolled back";
 	if (service_update_is_paused(s))

@@ -35,6 +35,9 @@ bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 
 /** Keeps the newest task of each of one service's slots in `newest`, which borrows the tasks. */
 void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t);
+bool newest_tasks_has(const struct ordered_map *newest, const Pb__Task *t);
+/** Counts the stopped replicas of `s`, including those that have had no task yet. */
+uint64_t newest_tasks_count_stopped(const struct ordered_map *newest, const Pb__Service *s);
 /** Counts only the tasks of `revision_id`, unless that is 0. */
 uint64_t newest_tasks_count_completed(const struct ordered_map *newest, uint64_t revision_id);
 
@@ -44,6 +47,7 @@ struct service_progress {
 	bool converged; /* the service is in its desired state or, if it is a job, has completed */
 	bool failed, rolled_back;
 	bool completed; /* all of its replicas are done (service_may_complete) */
+	bool stopped;   /* none of its replicas is meant to run, because a user has stopped them */
 };
 
 /**

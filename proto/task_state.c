@@ -32,6 +32,27 @@ const struct task_state *task_state_info(Pb__TaskState s)
 	return row;
 }
 
+bool task_has_start_request(const Pb__Task *t)
+{
+	return task_has_request(t) && (t->request->action == PB__TASK_ACTION__TASK_ACTION_START ||
+				       t->request->action == PB__TASK_ACTION__TASK_ACTION_RESTART);
+}
+
+bool task_is_stopped(const Pb__Task *t)
+{
+	if (t->desired == PB__TASK_STATE__TASK_REMOVE || task_has_start_request(t))
+		return false;
+	return t->stopped ||
+	       (task_has_request(t) && t->request->action == PB__TASK_ACTION__TASK_ACTION_STOP);
+}
+
+const char *task_state_name(const Pb__Task *t)
+{
+	if (task_is_stopped(t))
+		return "stopped";
+	return t->restarting ? "restarting" : task_state_info(t->state)->name;
+}
+
 bool task_was_ended_by_reboot(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_SHUTDOWN &&

@@ -15,6 +15,8 @@
 
 /** How the message of a task begins if a hook has failed its start. */
 #define TASK_POST_START_FAILED "post_start hook "
+/** How the message of a task begins if its program could not be run. */
+#define TASK_START_FAILED "starting container failed: "
 /*
  * How a task's message begins while its container runs, and has yet to pass its health check.
  * Managers recognize such tasks by these texts, whichever release the agent has.
@@ -54,6 +56,22 @@ static inline bool task_has_ended(const Pb__Task *t)
 {
 	return !task_state_info(t->state)->live;
 }
+
+/** Whether the task has a request that its node has not carried out. */
+static inline bool task_has_request(const Pb__Task *t)
+{
+	return t->request != NULL && t->request->serial > t->request_done;
+}
+
+/** Whether the task is to be started or restarted. If it can't be, it gets a successor at once. */
+bool task_has_start_request(const Pb__Task *t);
+/**
+ * Whether a user has stopped the container, and has not asked to start it since. Such a task may be
+ * in any state, and nothing replaces it. If its node has stopped it, it is RUNNING and `restarting`.
+ */
+bool task_is_stopped(const Pb__Task *t);
+/** Returns "stopped", "restarting", or else the name of the task's state. */
+const char *task_state_name(const Pb__Task *t);
 
 /**
  * The message of a task that is SHUTDOWN because its host went down. It is stored, and managers

@@ -6,12 +6,12 @@
 #include "agent/call/event_history.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/process.h"
 #include "base/str.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "runtime/container/attach.h"
-#include "runtime/container/profile.h"
 
 #include <signal.h>
 
@@ -195,7 +195,7 @@ static int action_begin(struct action *a, const Pb__ContainerActionRequest *requ
 			const Pb__Container *c, struct sw_error *err)
 {
 	struct tasks *tasks = a->call.env->tasks;
-	int rc, signal = *request->signal != 0 ? rt_signal_number(request->signal) : 0;
+	int rc, signal = *request->signal != 0 ? sw_signal_number(request->signal) : 0;
 
 	if (*request->signal != 0 && signal == 0)
 		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", request->signal);

@@ -1,11 +1,10 @@
-/* Computes a container's capabilities, and converts signal names to numbers. */
+/* Computes a container's capabilities. */
 #include "runtime/container/profile.h"
 
 #include "base/mem.h"
 #include "base/str.h"
 
 #include <ctype.h>
-#include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 
@@ -152,26 +151,5 @@ int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, s
 		json_array_append_new(list, json_string(name));
 	}
 	*ret = list;
-	return 0;
-}
-
-int rt_signal_number(const char *name)
-{
-	enum { RTMIN = 34, RTMAX = 64 }; /* the real-time signals, as glibc numbers them */
-	uint64_t number;
-
-	if (sw_parse_u64(name, RTMAX, &number))
-		return (int)number;
-	if (strncasecmp(name, "SIG", 3) == 0)
-		name += 3;
-	for (int s = 1; s < 32; s++)
-		if (sigabbrev_np(s) != NULL && strcasecmp(sigabbrev_np(s), name) == 0)
-			return s;
-	if (strncasecmp(name, "RTMIN", 5) == 0 && (name[5] == 0 || name[5] == '+') &&
-	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", RTMAX - RTMIN, &number))
-		return RTMIN + (int)number;
-	if (strncasecmp(name, "RTMAX", 5) == 0 && (name[5] == 0 || name[5] == '-') &&
-	    sw_parse_u64(name[5] != 0 ? name + 6 : "0", RTMAX - RTMIN, &number))
-		return RTMAX - (int)number;
 	return 0;
 }

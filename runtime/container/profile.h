@@ -27,8 +27,3 @@ uint64_t rt_host_caps(void);
 
 /** Returns the linux.seccomp object of config.json for a container with the capabilities `caps`. */
 json_t *rt_seccomp_profile(const json_t *caps);
-
-/**
- * Converts "SIGTERM", "TERM", "15" or "RTMIN+3" to a number. Returns 0 if there is no such signal.
- */
-int rt_signal_number(const char *name);

@@ -8,6 +8,7 @@
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/mem.h"
+#include "base/process.h"
 #include "base/str.h"
 #include "base/units.h"
 #include "runtime/container/driver.h"
@@ -83,7 +84,7 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *spec,
 			      ? (int64_t)c->stop_grace_ms
 			      : DEFAULT_STOP_GRACE_MS;
 	if (*c->stop_signal != 0) {
-		r->stop_signal = rt_signal_number(c->stop_signal);
+		r->stop_signal = sw_signal_number(c->stop_signal);
 		if (r->stop_signal == 0)
 			return sw_fail(err, SW_EINVAL, "unknown stop signal \"%s\"",
 				       c->stop_signal);
@@ -110,7 +111,7 @@ void rt_record_fill_from_image(struct rt_record *r, const struct rt_spec *spec,
 	r->image_id = sw_strdup(image->id);
 	r->health = rt_health_merge(spec->task->container->healthcheck, &image->config);
 	if (r->stop_signal == 0 && image->config.stop_signal != NULL)
-		r->stop_signal = rt_signal_number(image->config.stop_signal);
+		r->stop_signal = sw_signal_number(image->config.stop_signal);
 }
 
 static json_t *strv_to_json(char *const *strv)

@@ -1,5 +1,6 @@
 // links: container
 /* Tests how a container's capabilities are resolved, and how signal names are parsed. */
+#include "base/process.h"
 #include "runtime/container/profile.h"
 
 #include <setjmp.h>
@@ -68,26 +69,26 @@ static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 static void signals_can_be_given_by_name_or_number(void **state)
 {
 	(void)state;
-	assert_int_equal(rt_signal_number("SIGTERM"), SIGTERM);
-	assert_int_equal(rt_signal_number("quit"), SIGQUIT);
-	assert_int_equal(rt_signal_number("9"), SIGKILL);
-	assert_int_equal(rt_signal_number("SIGRTMIN+3"), 37);
-	assert_int_equal(rt_signal_number("RTMAX-1"), 63);
-	assert_int_equal(rt_signal_number("sighup"), SIGHUP);
-	assert_int_equal(rt_signal_number("SYS"), SIGSYS);
-	assert_int_equal(rt_signal_number("64"), 64);
-	assert_int_equal(rt_signal_number("65"), 0);
-	assert_int_equal(rt_signal_number("RTMIN"), 34);
-	assert_int_equal(rt_signal_number("rtmax"), 64);
-	assert_int_equal(rt_signal_number("RTMIN+30"), 64);
-	assert_int_equal(rt_signal_number("RTMAX-30"), 34);
-	assert_int_equal(rt_signal_number("RTMIN+31"), 0);
-	assert_int_equal(rt_signal_number("RTMAX-31"), 0);
-	assert_int_equal(rt_signal_number("RTMIN-1"), 0);
-	assert_int_equal(rt_signal_number("RTMAX+1"), 0);
-	assert_int_equal(rt_signal_number("OTHER+1"), 0);
-	assert_int_equal(rt_signal_number("OTHER-1"), 0);
-	assert_int_equal(rt_signal_number("SIGNONE"), 0);
+	assert_int_equal(sw_signal_number("SIGTERM"), SIGTERM);
+	assert_int_equal(sw_signal_number("quit"), SIGQUIT);
+	assert_int_equal(sw_signal_number("9"), SIGKILL);
+	assert_int_equal(sw_signal_number("SIGRTMIN+3"), 37);
+	assert_int_equal(sw_signal_number("RTMAX-1"), 63);
+	assert_int_equal(sw_signal_number("sighup"), SIGHUP);
+	assert_int_equal(sw_signal_number("SYS"), SIGSYS);
+	assert_int_equal(sw_signal_number("64"), 64);
+	assert_int_equal(sw_signal_number("65"), 0);
+	assert_int_equal(sw_signal_number("RTMIN"), 34);
+	assert_int_equal(sw_signal_number("rtmax"), 64);
+	assert_int_equal(sw_signal_number("RTMIN+30"), 64);
+	assert_int_equal(sw_signal_number("RTMAX-30"), 34);
+	assert_int_equal(sw_signal_number("RTMIN+31"), 0);
+	assert_int_equal(sw_signal_number("RTMAX-31"), 0);
+	assert_int_equal(sw_signal_number("RTMIN-1"), 0);
+	assert_int_equal(sw_signal_number("RTMAX+1"), 0);
+	assert_int_equal(sw_signal_number("OTHER+1"), 0);
+	assert_int_equal(sw_signal_number("OTHER-1"), 0);
+	assert_int_equal(sw_signal_number("SIGNONE"), 0);
 }
 
 static void every_entry_of_the_add_and_drop_lists_is_checked_and_applied(void **state)

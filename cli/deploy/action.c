@@ -1,0 +1,102 @@
+#include "cli/deploy/action.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/msg.h"
+#include "proto/task_state.h"
+
+enum { TIMEOUT_MS = 10 * 60 * 1000 };
+
+/* Returns the task that now stands for `asked`: itself, or the successor that starts in its place. */
+static const Pb__Task *find_current(const struct object_list *tasks, const Pb__Task *asked)
+{
+	const Pb__Task *same = NULL, *successor = NULL;
+
+	for (size_t i = 0; i < tasks->n_items; i++) {
+		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
+
+		if (t->id == asked->id)
+			same = t;
+		else if (t->slot == asked->slot && (t->slot != 0 || t->node_id == asked->node_id) &&
+			 t->created_ms > (successor ?: asked)->created_ms)
+			successor = t;
+	}
+	if (successor != NULL && task_has_start_request(asked) &&
+	    (same == NULL || (task_has_start_request(same) && !task_counts_as_replica(same))))
+		return successor;
+	return same;
+}
+
+static bool is_done(const Pb__Task *asked, const Pb__Task *t)
+{
+	if (t == NULL || t->desired == PB__TASK_STATE__TASK_REMOVE)
+		return true;
+	if (t->id != asked->id)
+		return t->state >= PB__TASK_STATE__TASK_STARTING || task_is_stopped(t);
+	if (!task_has_request(t) || t->request->serial != asked->request->serial)
+		return true;
+	/* No node will act on such a task, and the request keeps it from being replaced. */
+	return !task_has_start_request(t) &&
+	       (!task_counts_as_replica(t) || t->state < PB__TASK_STATE__TASK_ASSIGNED);
+}
+
+static bool has_failed_to_start(const Pb__Task *t)
+{
+	return t != NULL && (t->state == PB__TASK_STATE__TASK_REJECTED ||
+			     sw_skip_prefix(t->message, TASK_START_FAILED) != NULL);
+}
+
+static int await_reply(struct cli *cli, const Pb__ServiceActionRequest *request,
+		       const Pb__ServiceActionReply *reply, struct sw_error *err)
+{
+	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS +
+			       (request->grace_ms > 0 ? (uint64_t)request->grace_ms : 0);
+	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 250};
+	size_t n_done = 0;
+
+	while (n_done < reply->n_tasks) {
+		sw_auto(object_list) struct object_list tasks = {0};
+		const Pb__Task *t = NULL;
+
+		client_backoff_sleep(&backoff);
+		if (cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0, reply->service_id, 0, &tasks,
+				       err) != 0)
+			return err->code;
+		for (; n_done < reply->n_tasks; n_done++) {
+			const Pb__Task *asked = reply->tasks[n_done];
+
+			t = find_current(&tasks, asked);
+			if (!is_done(asked, t))
+				break;
+			if (task_has_start_request(asked) && has_failed_to_start(t))
+				return sw_fail(err, SW_EPRECOND, "service %s could not start: %s",
+					       request->ref, t->message);
+		}
+		if (n_done < reply->n_tasks && sw_mono_ms() >= deadline_ms)
+			return sw_fail(
+				err, SW_ETIMEOUT,
+				"timed out waiting for service %s, but the request stands: see "
+				"\"swarmctl explain %s\"",
+				request->ref, request->ref);
+	}
+	return 0;
+}
+
+int action_run(struct cli *cli, Pb__ServiceActionRequest *const *requests, size_t n,
+	       struct sw_error *err)
+{
+	sw_autofree Pb__ServiceActionReply **replies = sw_new_n(Pb__ServiceActionReply *, n + 1);
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		rc = cli_call_rpc(cli, METHOD_ServiceAction, &requests[i]->base, &replies[i], err);
+	if (rc == SW_EUNSUPP)
+		rc = sw_fail(err, SW_EUNSUPP,
+			     "stopping and starting a service needs release 0.3 on all nodes");
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		rc = await_reply(cli, requests[i], replies[i], err);
+	for (size_t i = 0; i < n; i++)
+		msg_cleanup(&replies[i]);
+	return rc;
+}

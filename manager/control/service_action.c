@@ -1,0 +1,110 @@
+/* Stops and starts the containers of services that follow Compose's rules (docs/tasks.md). */
+#include "manager/control/internal.h"
+
+#include "base/id.h"
+#include "base/process.h"
+#include "manager/store/task_requests.h"
+#include "proto/msg.h"
+#include "proto/service_state.h"
+#include "proto/task_state.h"
+
+enum { GRACE_MAX_MS = 24 * 3600 * 1000 };
+
+static int parse_request(const Pb__ServiceActionRequest *r, Pb__TaskRequest *ret,
+			 struct sw_error *err)
+{
+	pb__task_request__init(ret);
+	ret->action = r->action;
+	ret->grace_ms = r->grace_ms < GRACE_MAX_MS ? r->grace_ms : GRACE_MAX_MS;
+	if ((unsigned)r->action > PB__TASK_ACTION__TASK_ACTION_KILL)
+		return sw_fail(err, SW_EUNSUPP, "unknown action %d", r->action);
+	if (*r->signal != 0 && (ret->signal = (uint32_t)sw_signal_number(r->signal)) == 0)
+		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", r->signal);
+	return 0;
+}
+
+static void mark_service(struct store_tx *tx, const Pb__Service *s, bool stopped)
+{
+	if (s->stopped == stopped && !(stopped && s->must_start))
+		return;
+	Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+
+	edited->stopped = stopped;
+	edited->must_start &= !stopped;
+}
+
+/* The service's containers are its live tasks, and the last task of each slot. */
+static bool is_container(const struct ordered_map *newest, const Pb__Task *t)
+{
+	return task_counts_as_replica(t) || newest_tasks_has(newest, t);
+}
+
+static struct ordered_map find_newest_tasks(const struct store *store, const Pb__Service *s)
+{
+	struct ordered_map newest = {0};
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;)
+		newest_tasks_add(&newest, t);
+	return newest;
+}
+
+int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply_message, struct sw_error *err)
+{
+	const Pb__ServiceActionRequest *r = (const Pb__ServiceActionRequest *)m;
+	Pb__ServiceActionReply *reply = (Pb__ServiceActionReply *)reply_message;
+	const Pb__Task *named = store_task(c->env.store, r->task_id);
+	struct store_iter it = {0};
+	Pb__TaskRequest request;
+	const Pb__Service *s;
+	int rc = parse_request(r, &request, err)
+			 ?: ctl_find_service(c, r->ref, &s, err)
+			 ?: task_requests_check_service(c->env.store, s, err);
+
+	if (rc != 0)
+		return rc;
+	sw_auto(ordered_map) struct ordered_map newest = find_newest_tasks(c->env.store, s);
+
+	if (r->task_id != 0 &&
+	    (named == NULL || named->service_id != s->id || !is_container(&newest, named)))
+		return sw_fail(err, SW_ENOTFOUND, "service %s has no current task %s",
+			       s->spec->name, sw_id_format(r->task_id).text);
+	reply->service_id = s->id;
+	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
+		if ((named == NULL || t == named) && is_container(&newest, t) &&
+		    task_requests_put(tx, s, t, &request))
+			msg_add(&reply->tasks, &reply->n_tasks,
+				msg_clone(store_tx_get(tx, PB__KIND__KIND_TASK, t->id)));
+	if (named == NULL && r->action != PB__TASK_ACTION__TASK_ACTION_KILL)
+		mark_service(tx, s, r->action == PB__TASK_ACTION__TASK_ACTION_STOP);
+	return 0;
+}
+
+static bool has_stopped_container(const struct store *store, const Pb__Service *s)
+{
+	sw_auto(ordered_map) struct ordered_map newest = find_newest_tasks(store, s);
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;)
+		if (task_is_stopped(t) && is_container(&newest, t))
+			return true;
+	return false;
+}
+
+void ctl_start_stopped_services(struct store_tx *tx, const Pb__StackSpec *spec)
+{
+	const struct store *store = store_tx_get_store(tx);
+
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__Service *s = (const Pb__Service *)store_find_by_name(
+			store, PB__KIND__KIND_SERVICE, spec->services[i]->name);
+
+		if (s == NULL || (!s->stopped && !has_stopped_container(store, s)))
+			continue;
+		Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+
+		edited->stopped = edited->dependencies_met = false;
+		edited->must_start = true;
+	}
+}

@@ -1,0 +1,17 @@
+/** Stores what a user asks of a task's container: to stop, start, restart or get a signal. */
+#pragma once
+
+#include "manager/store/tx.h"
+
+/** Whether the service's containers can be stopped, which Compose's rules and format 0.3 allow. */
+int task_requests_check_service(const struct store *store, const Pb__Service *s,
+				struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Gives the task a copy of `request` with the next serial, unless there is nothing to do. A stopped
+ * task that is outdated or can't run on its node is shut down, so that a successor starts instead.
+ * Returns whether the caller can expect a node to act.
+ */
+bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t,
+		       const Pb__TaskRequest *request);
+/** Calls task_requests_put with a request to start. */
+void task_requests_put_start(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t);
