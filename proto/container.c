@@ -6,6 +6,7 @@
 #include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
 
@@ -57,7 +58,7 @@ int container_compare_newest_first(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
-static char *task_name(const Pb__TaskAssignment *a)
+char *container_task_name(const Pb__TaskAssignment *a)
 {
 	return expand_task_name(&(struct placeholder_values){.service_name = a->service_name,
 							     .slot = a->task->slot,
@@ -69,7 +70,9 @@ char *container_name(const Pb__Container *c)
 {
 	const Pb__StandaloneContainer *standalone = c->revision->task->standalone;
 
-	return standalone != NULL ? sw_strdup(standalone->name) : task_name(c->assignment);
+	if (standalone != NULL)
+		return sw_strdup(standalone->name);
+	return compose_container_name(c->assignment) ?: container_task_name(c->assignment);
 }
 
 const char *container_image_name(const Pb__Container *c)
@@ -81,7 +84,7 @@ const char *container_image_name(const Pb__Container *c)
 
 void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n)
 {
-	sw_autofree char *name = task_name(a);
+	sw_autofree char *name = container_task_name(a);
 
 	msg_kv_set(labels, n, "com.docker.swarm.task", "");
 	msg_kv_set(labels, n, "com.docker.swarm.task.id", sw_id_format(a->task->id).text);
@@ -98,8 +101,10 @@ void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t
 
 	for (size_t i = 0; i < spec->n_labels; i++)
 		msg_add(labels, n, msg_clone(&spec->labels[i]->base));
-	if (c->revision->task->standalone == NULL)
-		container_add_task_labels(c->assignment, labels, n);
+	if (c->revision->task->standalone != NULL)
+		return;
+	container_add_task_labels(c->assignment, labels, n);
+	compose_container_add_labels(c->assignment, labels, n);
 }
 
 bool mount_is_docker_socket(const Pb__Mount *m)

@@ -51,9 +51,11 @@ static inline bool spec_is_on_default_bridge(const Pb__TaskSpec *spec)
 /** A qsort comparator for an array of `Pb__Container *`. */
 int container_compare_newest_first(const void *a, const void *b);
 
+/** Returns a name such as "web.1.TASK_ID". The caller frees the result. */
+char *container_task_name(const Pb__TaskAssignment *a);
 /**
- * Returns a name such as "web.1.TASK_ID", or the name of a standalone container (one created by
- * `docker run`). The caller frees the result.
+ * Returns the name of a standalone container (one created by `docker run`), or else
+ * compose_container_name, or else container_task_name. The caller frees the result.
  */
 char *container_name(const Pb__Container *c);
 /** Returns the image name that the user specified. */

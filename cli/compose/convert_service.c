@@ -2,11 +2,13 @@
  * Converts a Compose file's service definition into a service spec. This file handles the image,
  * name, ports, networks and dependencies.
  */
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "cli/compose/spec.h"
 #include "proto/anonymous_volumes.h"
+#include "proto/compose_container.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
 #include "proto/expand.h"
@@ -306,6 +308,31 @@ static void set_anonymous_policy(const struct converter *c, Pb__ServiceSpec *out
 			   anonymous_policy_names[may_move ? ANONYMOUS_KEEP : ANONYMOUS_WAIT]);
 }
 
+/* Keeps `container_name` and `expose` for the programs that read them through the Docker socket. */
+static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
+				   const struct yaml_node *service, const struct compose_path *path)
+{
+	const char *name = yaml_get_text(service, "container_name");
+	const struct yaml_node *expose = yaml_get(service, "expose");
+	struct compose_path key_path = {path, "expose", 0};
+	sw_auto(sw_buf) struct sw_buf items = SW_BUF_INIT(SIZE_MAX);
+
+	if (!sw_is_empty(name))
+		msg_kv_set(&out->labels, &out->n_labels, CONTAINER_NAME_LABEL, name);
+	for (size_t i = 0; expose != NULL && i < expose->n_children; i++) {
+		const char *item = expose->items[i]->text;
+		sw_autostrv char **ports = NULL;
+
+		if (expose_item_parse(item, &ports))
+			sw_buf_addf(&items, "%s%s", items.len > 0 ? "," : "", item);
+		else
+			diag_report(c->loader->diag, DIAG_WARNING, expose->items[i], &key_path,
+				    "\"%.60s\" is ignored: expected PORT[-PORT][/PROTOCOL]", item);
+	}
+	if (items.len > 0)
+		msg_kv_set(&out->labels, &out->n_labels, EXPOSE_LABEL, sw_buf_str(&items));
+}
+
 /*
  * Compose has no templates, and does not restart a service unless asked to. A cluster must replace
  * tasks that are lost, so here a service without a policy ends only by succeeding.
@@ -338,6 +365,8 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	    msg_kv_get(out->labels, out->n_labels, RULES_LABEL) == NULL)
 		msg_kv_set(&out->labels, &out->n_labels, RULES_LABEL,
 			   c->loader->options->compose_rules ? RULES_COMPOSE : RULES_MIXED);
+	if (c->loader->options->compose_rules)
+		add_labels_for_clients(c, out, service, &path);
 	sort_pairs_by_key(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);
 	convert_ports(c, out, service, &path);

@@ -1,0 +1,41 @@
+/**
+ * Derives the name, labels and exposed ports that Compose would give a task's container. They come
+ * from the service's labels, so a change to them replaces no task. Does no I/O.
+ */
+#pragma once
+
+#include "proto/dispatch.pb-c.h"
+
+#include <stdbool.h>
+
+/** A service label: the file's `container_name`. */
+#define CONTAINER_NAME_LABEL "swarm.container_name"
+/** A service label: the items of the file's `expose`, as in "80,5000-5002/udp". */
+#define EXPOSE_LABEL "swarm.expose"
+/** A service label, set by the managers: the service holds one task of `run`. */
+#define ONE_OFF_LABEL "swarm.one_off"
+
+#define COMPOSE_PROJECT_LABEL "com.docker.compose.project"
+#define COMPOSE_SERVICE_LABEL "com.docker.compose.service"
+
+/** Returns what the task's node knows of the task. The result borrows from both arguments. */
+Pb__TaskAssignment assignment_of_task(const Pb__ServiceSpec *spec, const Pb__Task *t);
+/** Whether the task belongs to a project that was deployed under Compose's rules. */
+bool is_compose_container(const Pb__TaskAssignment *a);
+
+/**
+ * Returns the `container_name`, which goes to the first replica, or else a name such as
+ * "shop-web-1" or "shop-web-run-3f2a9c01b7de". Successive tasks of a slot have the same name.
+ * Returns NULL if Compose has no name for the container. The caller frees the result.
+ */
+char *compose_container_name(const Pb__TaskAssignment *a);
+/** Adds the com.docker.compose.* labels, if is_compose_container. */
+void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n);
+/** Returns one string such as "80/tcp" for each port in `expose`, or NULL. The caller frees it. */
+char **compose_container_exposed_ports(const Pb__TaskAssignment *a);
+
+/**
+ * Appends the ports that one item of `expose` names to *ports, which may be NULL. Returns false if
+ * the item is not of the form PORT[-PORT][/PROTOCOL].
+ */
+bool expose_item_parse(const char *item, char ***ports);
