@@ -52,6 +52,8 @@ static const struct rpc_method image_methods[] = {
 	{RPC_Peer_Resolve, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
 	{RPC_Peer_Pull, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, image_pull_on_call},
 	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, build_on_call},
+	{RPC_Control_TaskImage, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
+	 images_on_task_image},
 	{0},
 };
 

@@ -93,6 +93,7 @@
 	X(Exec, exec, RPC_NOT_ROUTED)                        \
 	X(Copy, copy, RPC_NOT_ROUTED)                        \
 	X(Forward, forward, RPC_NOT_ROUTED)                  \
+	X(TaskImage, task_image, RPC_NOT_ROUTED)             \
 	X(Usage, usage, RPC_NOT_ROUTED)                      \
 	X(Volumes, volumes, RPC_NOT_ROUTED)                  \
 	X(ProjectGet, project_get, RPC_TO_LEADER_WITH_RETRY) \

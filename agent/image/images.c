@@ -101,6 +101,21 @@ void images_on_inspect(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, inspect_image);
 }
 
+static void inspect_task_image(struct answer_job *job)
+{
+	const char *ref = ((const Pb__TaskImageRequest *)job->request)->image;
+	struct img_image *image = NULL;
+
+	if (img_store_get(env_of(job)->store, ref, &image, &job->err) == 0)
+		set_json_reply(job, img_image_json(image));
+	img_image_free(image);
+}
+
+void images_on_task_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	answer_in_thread_pool(loop_of(arg), arg, s, m, inspect_task_image);
+}
+
 static void read_history(struct answer_job *job)
 {
 	char *json = NULL;

@@ -29,6 +29,7 @@ struct images_env {
 
 void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_inspect(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void images_on_task_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -9,6 +9,7 @@
 #include "manager/control/internal.h"
 
 #include "base/id.h"
+#include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/project.pb-c.h"
 #include "proto/task_access.pb-c.h"
@@ -24,7 +25,10 @@ const struct rpc_method control_task_methods[] = {
 	{RPC_Control_NetCheck, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_net_check},
 	{RPC_Control_Forward, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{RPC_Control_Copy, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	/* A unary call, which is relayed like a stream. */
+	/* Unary calls, which are relayed like streams. */
+	{"/swarm.v1.Control/TaskImage", &pb__task_image_request__descriptor,
+	 &pb__image_inspect_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,
+	 relay_on_call},
 	{"/swarm.v1.Control/ProjectPut", &pb__project_put_request__descriptor,
 	 &pb__project_put_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,
 	 relay_on_call},
@@ -48,6 +52,8 @@ static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 	if (m->descriptor == &pb__copy_request__descriptor)
 		return copy->part_case == PB__COPY_REQUEST__PART_START ? copy->start->location
 								       : NULL;
+	if (m->descriptor == &pb__task_image_request__descriptor)
+		return ((const Pb__TaskImageRequest *)m)->location;
 	return NULL;
 }
 
