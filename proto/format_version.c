@@ -69,6 +69,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 2), &pb__standalone_container__descriptor, "bridge"},
 	{FORMAT_VERSION(0, 2), &pb__cluster__descriptor, "snapshot_interval"},
 	{FORMAT_VERSION(0, 3), &pb__cluster__descriptor, "backup_origin"},
+	{FORMAT_VERSION(0, 3), &pb__task_spec__descriptor, "awaits_attach"},
 	{FORMAT_VERSION(0, 3), &pb__project_mount__descriptor, "reset_id"},
 	{FORMAT_VERSION(0, 3), &pb__project__descriptor, "identity"},
 	{FORMAT_VERSION(0, 3), &pb__node__descriptor, "forgotten_data"},

@@ -90,7 +90,10 @@
  */
 #define CONTROL_CALLS_TO_NODES(X)                            \
 	X(NodeBuild, node_build, RPC_NOT_ROUTED)             \
+	X(NodePull, node_pull, RPC_NOT_ROUTED)               \
+	X(NodePush, node_push, RPC_NOT_ROUTED)               \
 	X(Exec, exec, RPC_NOT_ROUTED)                        \
+	X(Attach, attach, RPC_NOT_ROUTED)                    \
 	X(Copy, copy, RPC_NOT_ROUTED)                        \
 	X(Forward, forward, RPC_NOT_ROUTED)                  \
 	X(TaskImage, task_image, RPC_NOT_ROUTED)             \
