@@ -61,8 +61,10 @@ int cli_run_nested(struct cli *cli, const char *const *words, struct sw_error *e
 	char **argv = (char **)words;
 	int argc = (int)sw_strv_len(argv), n_command_words;
 	const struct command *c = cli_find_command(argc, argv, &n_command_words);
-	struct cli nested = {0};
+	const char *context = cli_selected_context(cli);
+	struct cli nested = {.has_named_context = cli->has_named_context};
 	int rc = cli_get_client(cli, &nested.client, err)
+			 ?: cli_parse(&nested, NULL, 2, (char *[]){"--context", (char *)context}, err)
 			 ?: cli_parse(&nested, c, argc - n_command_words, argv + n_command_words,
 				      err);
 

@@ -1,5 +1,6 @@
 #include "cli/client/cli.h"
 
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/context.h"
@@ -9,7 +10,8 @@
 const struct cli_option cli_global_options[] = {
 	{"run-dir", 0, "DIR",
 	 "Directory with the daemons' sockets (default $SWARM_RUN_DIR or /run/swarm)"},
-	{"context", 0, "NAME", "Name of the context to use (overrides SWARM_CONTEXT)"},
+	{"context", 0, "NAME",
+	 "Context to use, or the path of a context file (overrides SWARM_CONTEXT)"},
 	{"help", 'h', NULL, "Print this help"},
 	{0},
 };
@@ -65,6 +67,46 @@ const char *cli_selected_context(struct cli *cli)
 	if (cli->current_context_name == NULL)
 		cli->current_context_name = context_read_current_name();
 	return cli->current_context_name;
+}
+
+int cli_pin_context(struct cli *cli, const char *name, struct sw_error *err)
+{
+	const char *option = cli_option_value(cli, "context");
+	const char *chosen = option ?: getenv("SWARM_CONTEXT");
+	sw_autofree char *chosen_name = NULL, *path = NULL;
+
+	if (name == NULL)
+		return 0;
+	if (!context_name_is_valid(name))
+		return sw_fail(err, SW_EINVAL, "x-context: \"%.80s\" is not a context name", name);
+	if (chosen != NULL) {
+		chosen_name = context_name_of(*chosen != 0 ? chosen : "default");
+		if (sw_streq(chosen_name, name))
+			return 0;
+		return sw_fail(err, SW_EPRECOND,
+			       "the project is pinned to the context %s (x-context), but %s "
+			       "selects %s",
+			       name, option != NULL ? "--context" : "SWARM_CONTEXT", chosen_name);
+	}
+	path = context_path(name);
+	if (!sw_streq(name, "default") && !sw_path_exists(path))
+		return sw_fail(err, SW_EPRECOND,
+			       "the project is pinned to the context %s (x-context), which does "
+			       "not exist here: see \"swarmctl context --help\"",
+			       name);
+	free(cli->current_context_name);
+	cli->current_context_name = sw_strdup(sw_streq(name, "default") ? "" : name);
+	return 0;
+}
+
+void cli_name_context(struct cli *cli, const char *verb, const char *project)
+{
+	const char *name = cli_selected_context(cli);
+
+	if (!cli->has_named_context && !cli_flag_is_on(cli, "quiet"))
+		fprintf(stderr, "%s %s (context %s)\n", verb, project,
+			*name != 0 ? name : "default: this host");
+	cli->has_named_context = true;
 }
 
 int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)

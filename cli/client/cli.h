@@ -55,7 +55,8 @@ struct cli {
 	size_t n_args;
 	struct client_options client_options; /* how to reach the cluster; set by cli_get_client */
 	struct client *client;                /* created by cli_get_client */
-	char *current_context_name;           /* as selected by `context use` */
+	char *current_context_name;           /* from `context use`, unless a project pins one */
+	bool has_named_context;               /* cli_name_context has printed its line */
 	int exit_status;                      /* if not 0, overrides the default exit status */
 };
 
@@ -82,6 +83,17 @@ void cli_redirect_warnings(FILE *stream);
  * in which case swarmctl talks to the daemons on this host.
  */
 const char *cli_selected_context(struct cli *cli);
+/**
+ * Selects the context that a project's x-context names, in place of the one from `context use`.
+ * Fails if --context or SWARM_CONTEXT selects another. Call it before cli_get_client. If `name` is
+ * NULL, it does nothing.
+ */
+int cli_pin_context(struct cli *cli, const char *name, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Prints a line such as "Deploying shop (context prod)" to standard error. Prints nothing with
+ * --quiet, or if this invocation has named its context before.
+ */
+void cli_name_context(struct cli *cli, const char *verb, const char *project);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
 int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 

@@ -167,12 +167,24 @@ int context_check_new_name(const char *name, struct sw_error *err)
 	return check_name(name, err);
 }
 
+static bool is_path(const char *ref)
+{
+	return !ssh_is_url(ref) && strchr(ref, '/') != NULL;
+}
+
+char *context_name_of(const char *ref)
+{
+	const char *base = is_path(ref) ? strrchr(ref, '/') + 1 : ref;
+
+	return sw_strndup(base, strlen(base) - (sw_ends_with(base, ".ctx") ? strlen(".ctx") : 0));
+}
+
 static int load_file(const char *name, struct context *ret, struct sw_error *err)
 {
-	sw_autofree char *path = context_path(name);
+	sw_autofree char *path = is_path(name) ? sw_strdup(name) : context_path(name);
 	char *text = NULL;
 	size_t len = 0;
-	int rc = check_name(name, err);
+	int rc = is_path(name) ? 0 : check_name(name, err);
 
 	if (rc != 0)
 		return rc;
@@ -216,7 +228,8 @@ int context_save(const char *name, const char *text, struct sw_error *err)
 int context_store(const char *name, const struct context *c, struct sw_error *err)
 {
 	char *text = context_serialize(c);
-	int rc = context_save(name, text, err);
+	int rc = is_path(name) ? sw_write_file(name, text, strlen(text), 0600, err)
+			       : context_save(name, text, err);
 
 	pki_free_secret(text);
 	return rc;

@@ -30,10 +30,15 @@ bool context_name_is_valid(const char *name);
 
 /** Returns the path of the context's file. The caller frees the result. */
 char *context_path(const char *name);
-/** An ssh:// URL as `name` stands for a context with only that address. */
+/** Returns "ann" for the path "dir/ann.ctx", and a copy of a name or URL. The caller frees it. */
+char *context_name_of(const char *ref);
+/**
+ * An ssh:// URL as `name` stands for a context with only that address. Any other `name` with a
+ * slash is the path of a context file.
+ */
 int context_load(const char *name, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 int context_save(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
-/** Serializes and saves a context. */
+/** Serializes and saves a context. `name` may be a path, as for context_load. */
 int context_store(const char *name, const struct context *c, struct sw_error *err) SW_MUST_CHECK;
 /** Fails if a context can't be given this name. */
 int context_check_new_name(const char *name, struct sw_error *err) SW_MUST_CHECK;

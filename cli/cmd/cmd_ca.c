@@ -125,6 +125,20 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 	return rc;
 }
 
+/* Returns what is left of the lifetime that the operator was created with, or 0 if it had none. */
+static uint64_t remaining_lifetime_ms(struct client *c, const char *name)
+{
+	sw_automsg Pb__Operator *record = NULL;
+	struct sw_error err;
+	int64_t left_ms;
+
+	if (client_get(c, PB__KIND__KIND_OPERATOR, name, &record, &err) != 0 ||
+	    record->expires_ms == 0)
+		return 0;
+	left_ms = record->expires_ms - sw_wall_ms();
+	return left_ms > 0 ? (uint64_t)left_ms : 1;
+}
+
 /*
  * A rotation invalidates every operator's certificate, so this function writes a new certificate to
  * the user's context file. It requests the certificate over the connection that is already open,
@@ -144,6 +158,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 		rc = pki_cert_info_from_pem(old_context.cert, &cert_info, err);
 	if (rc == 0)
 		rc = operator_issue_certificate(c, cert_info.cn, /* read_only */ false,
+						remaining_lifetime_ms(c, cert_info.cn),
 						&new_context, err);
 	if (rc == 0 && old_context.keep_addresses) {
 		sw_strv_free(new_context.addresses);

@@ -8,8 +8,10 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/units.h"
 #include "cli/client/context.h"
 #include "cli/client/operator.h"
+#include "cli/compose/spellings.h"
 #include "cli/output/human.h"
 #include "cli/ssh/remote.h"
 #include "cli/tunnel/saved.h"
@@ -56,16 +58,33 @@ static int read_addresses(const struct cli *cli, char ***addresses, struct sw_er
 	return 0;
 }
 
+static int read_lifetime(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err)
+{
+	const char *text = cli_option_value(cli, "lifetime");
+	sw_autofree char *hours = spelling_days_as_hours(text ?: "0");
+	int64_t ns;
+
+	if (!unit_parse_duration(hours, &ns) || (text != NULL && ns < 1000000000))
+		return sw_fail(
+			err, SW_EINVAL,
+			"--lifetime %s: expected a duration of at least 1s, such as 12h or 30d",
+			text);
+	*ret_ms = (uint64_t)ns / 1000000;
+	return 0;
+}
+
 int cmd_operator_create(struct cli *cli, struct sw_error *err)
 {
 	struct context context = {0};
 	struct client *c;
 	bool read_only = cli_flag_is_on(cli, "read-only");
 	sw_autostrv char **addresses = NULL;
-	int rc = read_addresses(cli, &addresses, err) ?: cli_get_client(cli, &c, err);
+	uint64_t lifetime_ms = 0;
+	int rc = read_addresses(cli, &addresses, err) ?: read_lifetime(cli, &lifetime_ms, err) ?: cli_get_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = operator_issue_certificate(c, cli->args[0], read_only, &context, err);
+		rc = operator_issue_certificate(c, cli->args[0], read_only, lifetime_ms, &context,
+						err);
 	if (rc == 0 && addresses != NULL) {
 		sw_strv_free(context.addresses);
 		context.addresses = take_ptr(&addresses);
@@ -121,14 +140,9 @@ int cmd_context_create(struct cli *cli, struct sw_error *err)
  */
 static char *name_for_import(const struct cli *cli)
 {
-	const char *name_option = cli_option_value(cli, "name"), *path = cli->args[0];
-	const char *slash = strrchr(path, '/');
-	const char *base = slash != NULL ? slash + 1 : path;
+	const char *name = cli_option_value(cli, "name");
 
-	if (name_option != NULL)
-		return sw_strdup(name_option);
-	return sw_strndup(base, sw_ends_with(base, ".ctx") ? strlen(base) - strlen(".ctx")
-							   : strlen(base));
+	return name != NULL ? sw_strdup(name) : context_name_of(cli->args[0]);
 }
 
 int cmd_context_import(struct cli *cli, struct sw_error *err)

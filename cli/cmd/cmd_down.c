@@ -111,6 +111,9 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 				       "use \"swarmctl down -p NAME\"");
 		name = project.name;
 	}
+	if ((rc = cli_pin_context(cli, project.context, err)) != 0)
+		return rc;
+	cli_name_context(cli, "Taking down", name);
 	rc = project_check_claim(cli, &project, err) ?: remove_stack(cli, name, &services, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;

@@ -16,7 +16,9 @@
 #include "cli/output/human.h"
 #include "cli/output/table.h"
 #include "proto/msg.h"
+#include "proto/operator.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -53,7 +55,7 @@ static const struct object_kind kinds[] = {
 	{"registry", PB__KIND__KIND_REGISTRY, NO_METHOD, METHOD_RegistryRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", registry_headers},
 	{"operator", PB__KIND__KIND_OPERATOR, NO_METHOD, METHOD_OperatorRemove,
-	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}", timestamp_headers},
+	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}\t{{.Expires}}", timestamp_headers},
 	{"service", PB__KIND__KIND_SERVICE, NO_METHOD, METHOD_ServiceRemove, NULL, NULL},
 };
 
@@ -70,6 +72,18 @@ static const struct object_kind *command_kind(const struct cli *cli)
 }
 
 /* ---- ls ---- */
+
+static void add_operator_columns(json_t *row, const Pb__Operator *o)
+{
+	int64_t left_s = (operator_expires_ms(o) - sw_wall_ms()) / 1000;
+	char left[32];
+
+	json_object_set_new(row, "Access", json_string(o->read_only ? "read-only" : "full"));
+	human_duration(left_s, left);
+	left[0] = (char)tolower((unsigned char)left[0]);
+	json_object_set_new(row, "Expires",
+			    left_s > 0 ? json_sprintf("in %s", left) : json_string("expired"));
+}
 
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
@@ -115,10 +129,7 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 			"UpdatedAt", updated_ago);
 	json_object_set_new(row, "LabelMap", labels); /* for --filter label=… */
 	if (kind == PB__KIND__KIND_OPERATOR)
-		json_object_set_new(row, "Access",
-				    json_string(((const Pb__Operator *)object)->read_only
-							? "read-only"
-							: "full"));
+		add_operator_columns(row, (const Pb__Operator *)object);
 	return row;
 }
 

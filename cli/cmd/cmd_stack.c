@@ -45,12 +45,14 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	     request.generation == 0))
 		rc = sw_fail(err, SW_EINVAL, "generation \"%s\": expected a positive number",
 			     cli->args[1]);
+	if (rc == 0 && !plan_only)
+		cli_name_context(cli, "Rolling back", request.ref);
 	if (rc == 0)
 		rc = client_call(c, METHOD_StackRollback, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
 	if (plan_only)
-		deploy_print_plan(r, "the rollback target");
+		deploy_print_plan(cli, r, "the rollback target");
 	else
 		deploy_print_changes(cli, r, "the rollback target");
 	stack_id = r->stack_id;
@@ -257,6 +259,8 @@ static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 	request.ref = (char *)ref;
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
+	if (rc == 0)
+		cli_name_context(cli, "Taking down", s->name);
 	if (rc == 0)
 		rc = client_call(c, METHOD_StackRemove, &request.base, &r, err);
 	if (rc == 0) {

@@ -24,8 +24,6 @@ static int read_image_options(const struct cli *cli, struct deploy_options *o, s
 			       pull);
 	o->build = no_build || o->dry_run ? BUILD_NONE : build ? BUILD_ALL : BUILD_MISSING;
 	o->image_policy = sw_streq(pull, "always") ? RESOLVE_ALWAYS : RESOLVE_IF_CHANGED;
-	if (build && o->dry_run)
-		cli_warn("--dry-run builds nothing, so it does not show changes to built images");
 	return 0;
 }
 

@@ -417,6 +417,11 @@ static const struct cli_option deploy_options[] = {
 			"Read variables from this file instead of .env (can be repeated)" \
 	}
 
+#define SHOW_ENV                                                                           \
+	{                                                                                  \
+		"show-env", 0, NULL, "In a plan, show the values of environment variables" \
+	}
+
 static const struct cli_option up_options[] = {
 	PROJECT_OPTIONS,
 	{"profile", 0, "NAME", "Enable a profile (can be repeated)"},
@@ -432,6 +437,7 @@ static const struct cli_option up_options[] = {
 	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
 	{"scale", 0, "SERVICE=N", "Override a service's number of replicas (can be repeated)"},
 	{"dry-run", 0, NULL, "Only show what would change"},
+	SHOW_ENV,
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
 	TIMEOUT,
 	QUIET_NO_PROGRESS,
@@ -456,6 +462,7 @@ static const struct cli_option plan_options[] = {
 	WRITABLE_SOURCE_OPTIONS,
 	{"renew-anon-volumes", 'V', NULL,
 	 "Also show the tasks that would get new anonymous volumes"},
+	SHOW_ENV,
 	{0},
 };
 
@@ -519,6 +526,8 @@ static const struct cli_option dashboard_options[] = {
 
 static const struct cli_option operator_create_options[] = {
 	{"read-only", 0, NULL, "Give the operator read-only access"},
+	{"lifetime", 0, "DURATION",
+	 "How long the context is valid, such as 12h or 30d (default 365d)"},
 	{"address", 0, "HOST[:PORT]",
 	 "Address at which the operator reaches a manager (can be repeated)"},
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
@@ -632,7 +641,7 @@ const struct command cli_commands[] = {
 	 cmd_stack_plan, 1, 1, false},
 	{"stack rollback", "[OPTIONS] STACK [GENERATION]",
 	 "Roll a stack back to an earlier generation (see \"swarmctl stack history\")",
-	 OPTIONS({"plan", 0, NULL, "Only show what would change"}, DETACH, TIMEOUT,
+	 OPTIONS({"plan", 0, NULL, "Only show what would change"}, SHOW_ENV, DETACH, TIMEOUT,
 		 QUIET_NO_PROGRESS),
 	 cmd_stack_rollback, 1, 2, false},
 	{"stack history", "[OPTIONS] STACK", "List the generations (deployed versions) of a stack",

@@ -92,6 +92,7 @@ struct compose_object_position { /* where a service, network, volume, secret or 
 
 struct compose_result {
 	char *name;              /* of the stack */
+	char *context;           /* from x-context, or NULL */
 	char **omitted_services; /* full names of the inactive or unselected services */
 	char **own_volumes;      /* full names of the declared volumes that are not external */
 	Pb__StackSpec *spec;     /* NULL after any error, or if skip_stack_spec is set */

@@ -184,6 +184,18 @@ static char *project_dir(char *const *paths)
 	return strchr(*paths, '/') ? path_dirname(*paths) : sw_strdup(".");
 }
 
+static void warn_about_context_variable(struct compose_loader *l, const struct scope *project_scope,
+					const struct yaml_node *root)
+{
+	for (const struct scope *s = project_scope; s != NULL; s = s->outer)
+		if (sw_strmap_get(&s->vars, "SWARM_CONTEXT") && !yaml_get(root, "x-context")) {
+			diag_report(l->diag, DIAG_WARNING, root, NULL,
+				    "SWARM_CONTEXT in an env file selects no context, unless this "
+				    "file says \"x-context: ${SWARM_CONTEXT}\"");
+			return;
+		}
+}
+
 /*
  * Finds, reads and merges the stack files. Also reads the project's .env file. If no stack file is
  * specified, the .env of the current directory is read as well, because it may set COMPOSE_FILE.
@@ -233,6 +245,7 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	sw_strv_free(paths);
 	if (root == NULL)
 		return NULL;
+	warn_about_context_variable(l, project_scope, root);
 	apply_profiles(l, root, project_scope);
 	loader_select_services(l, root);
 	translate_host_terms(l, root);
@@ -373,6 +386,7 @@ void compose_result_fini(struct compose_result *r)
 	if (r->spec)
 		msg_free(&r->spec->base);
 	free(r->name);
+	free(r->context);
 	sw_strv_free(r->omitted_services);
 	sw_strv_free(r->own_volumes);
 	free(r->config);

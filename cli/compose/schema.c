@@ -328,6 +328,8 @@ static const struct schema_key top_keys[] = {
 	{"version", TYPE_TEXT, NOTE("limits nothing; 3.x selects the rules of Docker's stacks"),
 	 NULLABLE},
 	{"name", TYPE_TEXT, NOTE("the stack's name, unless one is given on the command line")},
+	{"x-context", TYPE_TEXT, NOTE("extension: the only context that commands may use"),
+	 NULLABLE},
 	{"services", TYPE_NAMED_OBJECTS, SUBSECTION(service)},
 	{"networks", TYPE_NAMED_OBJECTS, SUBSECTION(network)},
 	{"volumes", TYPE_NAMED_OBJECTS, SUBSECTION(volume)},

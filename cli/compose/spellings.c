@@ -1,4 +1,6 @@
 /* Other spellings that Compose accepts for a key's value. */
+#include "cli/compose/spellings.h"
+
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
@@ -22,8 +24,7 @@ static const struct {
 	{"services", "restart", "none", "no"},
 };
 
-/* Turns "1w2d3h" into "168h48h3h", which adds up to the same. */
-static char *days_as_hours(const char *text)
+char *spelling_days_as_hours(const char *text)
 {
 	struct sw_buf out = SW_BUF_INIT(4096);
 
@@ -46,7 +47,7 @@ struct yaml_node *normalize_spelling(struct schema_checker *c, const struct sche
 	if (n->kind != YAML_SCALAR || yaml_is_null(n) || n->has_reset_tag)
 		return n;
 	if (k->type == TYPE_DURATION) {
-		sw_autofree char *hours = days_as_hours(n->text);
+		sw_autofree char *hours = spelling_days_as_hours(n->text);
 		int64_t ns;
 
 		return unit_parse_duration(hours, &ns) ? yaml_new_string(c->pool, hours, n) : n;

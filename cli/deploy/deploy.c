@@ -87,7 +87,19 @@ void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, c
 	fflush(stdout);
 }
 
-void deploy_print_plan(const Pb__StackApplyReply *r, const char *source)
+/* Plans end up in the logs of CI, and variables often hold passwords. */
+static void print_change(const char *line, bool show_env)
+{
+	const char *entry = sw_skip_prefix(line, "task.container.env: ");
+	const char *equals = entry != NULL && !show_env ? strchr(entry, '=') : NULL;
+
+	if (equals != NULL)
+		printf("    %.*s=(hidden)\n", (int)(equals - line), line);
+	else
+		printf("    %s\n", line);
+}
+
+void deploy_print_plan(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
 	uint64_t n_affected_tasks = 0;
 
@@ -104,7 +116,7 @@ void deploy_print_plan(const Pb__StackApplyReply *r, const char *source)
 			       p->replaced_tasks == 1 ? "" : "s");
 		putchar('\n');
 		for (size_t k = 0; k < p->n_changes; k++)
-			printf("    %s\n", p->changes[k]);
+			print_change(p->changes[k], cli_flag_is_on(cli, "show-env"));
 		n_affected_tasks += p->replaced_tasks;
 	}
 	if (r->n_plan == 0)
@@ -144,6 +156,14 @@ static int check_before_changing_files(struct cli *cli, struct client *c,
 	return apply_stack(c, &request, stack_file, &reply, err);
 }
 
+static void warn_about_unbuilt_images(const struct compose_result *stack_file)
+{
+	for (size_t i = 0; i < stack_file->n_builds; i++)
+		cli_warn("the image of %s was not built, so the plan leaves out changes to its "
+			 "source",
+			 stack_file->builds[i].service);
+}
+
 static void free_project(struct sending **project)
 {
 	project_free(*project);
@@ -162,7 +182,7 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	int rc;
 
 	load.build_images = options->build != BUILD_NONE;
-	rc = deploy_load_files(cli, &load, ret, err);
+	rc = deploy_load_files(cli, &load, ret, err) ?: cli_pin_context(cli, ret->context, err);
 	if (rc == 0 && load.compose_rules && !options->dry_run && ret->spec->n_services == 0)
 		rc = sw_fail(err, SW_EINVAL, "no service selected%s",
 			     ret->omitted_services ? ": enable one with --profile" : "");
@@ -170,6 +190,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		rc = selection_scale(cli, ret->spec, err);
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
+	if (rc == 0 && !options->dry_run)
+		cli_name_context(cli, "Deploying", ret->name);
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
@@ -194,8 +216,10 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	rc = check_before_changing_files(cli, c, request, ret, err) ?: project_prepare_nodes(project, err) ?: apply_stack(c, &request, ret, &reply, err);
 	if (rc != 0)
 		return rc;
+	if (options->dry_run && load.compose_rules && options->build == BUILD_NONE)
+		warn_about_unbuilt_images(ret);
 	if (options->dry_run)
-		deploy_print_plan(reply, "the file");
+		deploy_print_plan(cli, reply, "the file");
 	else
 		deploy_print_changes(cli, reply, "the file");
 	*ret_stack_id = reply->stack_id;

@@ -27,4 +27,4 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 
 /** These print a reply. `source` names the origin of the stack's spec, such as "the file". */
 void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source);
-void deploy_print_plan(const Pb__StackApplyReply *r, const char *source);
+void deploy_print_plan(const struct cli *cli, const Pb__StackApplyReply *r, const char *source);

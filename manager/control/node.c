@@ -11,10 +11,9 @@
 #include "manager/sched/holders.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/operator.h"
 #include "proto/pki/pki.h"
 #include "proto/volume_group.h"
-
-enum { OPERATOR_CERT_DAYS = 365 };
 
 static size_t count_managers(const struct store *s)
 {
@@ -239,8 +238,9 @@ int ctl_tx_for_join_token_get(struct control *c, struct store_tx *tx, const Prot
 }
 
 /*
- * Removes an operator's record if the operator's certificate predates the last CA rotation. A new
- * certificate can then be issued under the same name. Returns true if the record was removed.
+ * Removes an operator's record if the operator's certificate has expired, or predates the last CA
+ * rotation. A new certificate can then be issued under the same name. Returns true if the record
+ * was removed.
  */
 static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *cluster,
 					uint64_t id)
@@ -249,7 +249,8 @@ static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *
 		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
 
 	/* `ca_version` counts the CA rotations. */
-	if (record->ca_version == cluster->ca_version)
+	if (record->ca_version == cluster->ca_version &&
+	    operator_expires_ms(record) > store_tx_now(tx))
 		return false;
 	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, id);
 	return true;
@@ -271,6 +272,9 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 		return rc;
 	if (cluster == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
+	if (r->lifetime_ms > (uint64_t)OPERATOR_CERT_MS)
+		return sw_fail(err, SW_EINVAL, "an operator's lifetime is at most %d days",
+			       OPERATOR_CERT_DAYS);
 	if (ctl_find_by_name(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
 	    !remove_operator_if_outdated(tx, cluster, existing_id))
 		return sw_fail(err, SW_EEXIST, "operator %s already exists", r->name);
@@ -278,8 +282,8 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	rc = pki_sign(ca_cert, ca_key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
-		      sw_id_format(cluster->id).text,
-		      (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000, &cert, err);
+		      sw_id_format(cluster->id).text, (int64_t)r->lifetime_ms ?: OPERATOR_CERT_MS,
+		      &cert, err);
 	pki_free_secret(ca_key);
 	if (rc != 0)
 		return rc;
@@ -295,6 +299,7 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 	msg_set_str(&record->name, r->name);
 	msg_set_str(&record->serial, cert_info.serial);
 	record->ca_version = cluster->ca_version;
+	record->expires_ms = r->lifetime_ms != 0 ? cert_info.not_after_ms : 0;
 	issue_reply->read_only = record->read_only = r->read_only;
 	store_tx_create(tx, PB__KIND__KIND_OPERATOR, record);
 	issue_reply->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
