@@ -27,6 +27,7 @@ static const struct {
 } not_stored[] = {
 	{"version", "it selects the rules that apply"},
 	{"name", "the command line supplies the name"},
+	{"x-context", "it selects the cluster (see data/commands/pinned.txt)"},
 	{"include*", "it names other files (see test_compose_include)"},
 	{"services.*.extends*", "it names another service (see test_compose_include)"},
 	{"services.*.profiles", "it leaves services out (see test_compose_include)"},
