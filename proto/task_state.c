@@ -70,7 +70,7 @@ char *task_short_name(const Pb__Task *t, const Pb__Service *s)
 bool task_is_left_unhealthy(const Pb__Task *t)
 {
 	return t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_has_ended(t) &&
-	       sw_skip_prefix(t->message, TASK_LEFT_RUNNING) != NULL;
+	       !task_is_stopped(t) && sw_skip_prefix(t->message, TASK_LEFT_RUNNING) != NULL;
 }
 
 bool task_awaits_health(const Pb__Task *t)

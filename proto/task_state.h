@@ -57,10 +57,15 @@ static inline bool task_has_ended(const Pb__Task *t)
 	return !task_state_info(t->state)->live;
 }
 
+static inline uint64_t task_request_serial(const Pb__Task *t)
+{
+	return t->request != NULL ? t->request->serial : 0;
+}
+
 /** Whether the task has a request that its node has not carried out. */
 static inline bool task_has_request(const Pb__Task *t)
 {
-	return t->request != NULL && t->request->serial > t->request_done;
+	return task_request_serial(t) > t->request_done;
 }
 
 /** Whether the task is to be started or restarted. If it can't be, it gets a successor at once. */

@@ -203,19 +203,18 @@ static int action_begin(struct action *a, const Pb__ContainerActionRequest *requ
 	switch (request->action) {
 	case PB__CONTAINER_ACTION__ACTION_START:
 		a->awaited_event = TASK_EVENT_START;
-		return tasks_start_container(tasks, request->task_id, err);
+		rc = tasks_start_container(tasks, request->task_id, err);
+		return rc == 0 && c->status->run_again ? ACTION_COMPLETE : rc;
 	case PB__CONTAINER_ACTION__ACTION_STOP:
 		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
 					    false, err);
 	case PB__CONTAINER_ACTION__ACTION_RESTART:
-		/*
-		 * Only a standalone container is certain to start again. A service's task may be
-		 * replaced instead, so in that case wait only for the exit.
-		 */
-		if (c->revision->task->standalone != NULL)
+		/* A stack's task may be replaced instead, so wait only for its exit. */
+		if (tasks_is_started_by_user(tasks, request->task_id))
 			a->awaited_event = TASK_EVENT_START;
-		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
-					    true, err);
+		rc = tasks_stop_container(tasks, request->task_id, signal, request->grace_ms, true,
+					  err);
+		return rc == 0 && c->status->run_again ? ACTION_COMPLETE : rc;
 	case PB__CONTAINER_ACTION__ACTION_KILL:
 		signal = signal != 0 ? signal : SIGKILL;
 		rc = tasks_kill_container(tasks, request->task_id, signal, err);

@@ -1,12 +1,16 @@
 /*
  * Describes, starts and stops individual containers on behalf of local clients. A "standalone
  * container" is one made with `docker run` or `docker create`. Like a service's container, it is
- * represented by a task, but the user decides when it starts and stops.
+ * represented by a task, but the user decides when it starts and stops. See stopped.h for the
+ * containers of services.
  */
 #include "agent/task/task.h"
 
 #include "agent/task/data.h"
+#include "agent/task/hooks.h"
+#include "agent/task/project.h"
 #include "agent/task/sidecars.h"
+#include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "proto/container.h"
@@ -27,7 +31,7 @@ static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, str
 /* Maps the task's `step` (its stage in the lifecycle) to the state that Docker clients see. */
 static Pb__ContainerState container_state_of(const struct task *t)
 {
-	if (t->step >= STEP_STARTING && t->step <= STEP_STOPPING)
+	if (task_has_program(t))
 		return PB__CONTAINER_STATE__CONTAINER_RUNNING;
 	if (t->step >= STEP_ENDED)
 		return t->unassigned ? PB__CONTAINER_STATE__CONTAINER_REMOVING
@@ -128,7 +132,7 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 
 	if (t != NULL && (t->step == STEP_CREATED || t->step == STEP_STARTING))
 		return t->container;
-	if (t != NULL && task_must_stay_stopped(t) && task_is_between_runs(t)) {
+	if (t != NULL && task_is_standalone(t) && t->step == STEP_STOPPED) {
 		sw_fail(err, SW_EPRECOND, "container %s is not running: start it first",
 			t->revision->task->standalone->name);
 		return NULL;
@@ -154,13 +158,15 @@ Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id)
 {
 	struct task *t = lookup_task(tasks, task_id, NULL);
 
-	if (t == NULL || !task_is_standalone(t) || t->busy || t->container == NULL ||
+	if (t == NULL || t->busy || t->container == NULL ||
+	    (!task_is_standalone(t) && !t->status.stopped) ||
 	    (!task_is_between_runs(t) && t->step != STEP_ENDED))
 		return NULL;
 	Pb__TaskSpec *spec = msg_clone_of(Pb__TaskSpec, t->revision->task);
 
 	msg_free(&spec->container->base);
 	spec->container = task_expanded_spec(t);
+	task_project_set_sources(t, spec->container);
 	for (size_t i = 0; t->env->on_docker_socket_mount != NULL && i < spec->container->n_mounts;
 	     i++)
 		if (mount_is_docker_socket(spec->container->mounts[i]))
@@ -175,7 +181,7 @@ void tasks_release_files(struct tasks *tasks, uint64_t task_id)
 
 	if (t == NULL || t->standalone.n_file_users == 0 || --t->standalone.n_file_users > 0)
 		return;
-	if (t->step == STEP_AWAITING_RESTART && t->standalone.should_run &&
+	if (t->step == STEP_AWAITING_RESTART && !t->busy && !task_must_stay_stopped(t) &&
 	    t->restart.at_ms == UINT64_MAX && !tasks_is_host_shutting_down(tasks)) {
 		t->restart.at_ms = sw_mono_ms();
 		tasks_rearm_timer(tasks);
@@ -183,12 +189,14 @@ void tasks_release_files(struct tasks *tasks, uint64_t task_id)
 }
 
 /*
- * Records on disk whether a standalone container should be running. Call this before starting or
+ * Records on disk whether a container should be running. Call this before starting or
  * stopping the container. If the agent is killed partway through, it can then finish the operation
  * after it restarts.
  */
 static void set_desired_running(struct task *t, bool running)
 {
+	if (task_can_stay_stopped(t) && t->step < STEP_ENDED && !task_should_stop(t))
+		stopped_set(t, !running);
 	if (!task_is_standalone(t))
 		return;
 	t->standalone.should_run = running;
@@ -200,6 +208,25 @@ static void set_desired_running(struct task *t, bool running)
 		standalone_rest(t);
 	t->restart.at_ms = sw_mono_ms();
 	tasks_rearm_timer(t->tasks);
+}
+
+bool tasks_is_started_by_user(const struct tasks *tasks, uint64_t task_id)
+{
+	const struct task *t = lookup_task(tasks, task_id, NULL);
+
+	return t != NULL &&
+	       (task_is_standalone(t) || (task_can_stay_stopped(t) && !task_should_stop(t)));
+}
+
+/* The managers would start the container again, so the caller must not believe it stopped. */
+static int check_stop_would_last(const struct task *t, struct sw_error *err)
+{
+	if (task_is_standalone(t) || !task_follows_compose(t) || task_can_stay_stopped(t))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "the container of service %s would not stay stopped: that needs release 0.3 "
+		       "on all nodes and format version 0.3; see \"swarmctl cluster inspect\"",
+		       t->assignment->service_name);
 }
 
 int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
@@ -214,7 +241,9 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error
 			       "cannot start a paused container, try unpause instead");
 	if (container_state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return sw_fail(err, SW_EEXIST, "the container is already running");
-	if (!task_is_standalone(t))
+	if (task_can_stay_stopped(t) && t->step >= STEP_ENDED && stopped_ask_for_successor(t))
+		return 0;
+	if (!task_is_standalone(t) && (!task_can_stay_stopped(t) || t->step >= STEP_ENDED))
 		return sw_fail(err, SW_EPRECOND,
 			       "the container is managed by a service: use "
 			       "\"docker service update --force %s\"",
@@ -233,6 +262,18 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error
 	return 0;
 }
 
+void task_prepare_manual_stop(struct task *t)
+{
+	t->stop.is_manual = true;
+	sidecars_suspend(t);
+	if (!task_can_stay_stopped(t) || t->step == STEP_STOPPING)
+		return;
+	hooks_cancel(t);
+	probes_stop_for_task(tasks_get_probes(t->tasks), t);
+	t->status.restarting = true; /* this takes it out of load balancing */
+	report_state(t, t->status.state, "stopping");
+}
+
 int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
 			 bool restart, struct sw_error *err)
 {
@@ -244,15 +285,28 @@ int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int6
 
 	if (restart && !running)
 		return tasks_start_container(tasks, task_id, err);
+	if (!restart && t->step < STEP_ENDED && check_stop_would_last(t, err) != 0)
+		return err->code;
 	set_desired_running(t, restart);
+	task_finish_request(t); /* the later wish wins */
 	if (!running)
 		return sw_fail(err, SW_EEXIST, "the container is not running");
-	t->stop.is_manual = true;
 	t->standalone.start_requested = restart;
-	sidecars_suspend(t);
+	task_prepare_manual_stop(t);
 	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, signal, grace_ms);
 	return 0;
+}
+
+int task_kill(struct task *t, int signal, struct sw_error *err)
+{
+	if (signal == SIGKILL || signal == rt_stop_signal(t->container)) {
+		if (check_stop_would_last(t, err) != 0)
+			return err->code;
+		set_desired_running(t, false);
+	}
+	task_emit_event(t, TASK_EVENT_KILL);
+	return rt_kill(t->container, signal, err);
 }
 
 int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
@@ -263,8 +317,6 @@ int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal, stru
 		return SW_ENOTFOUND;
 	if (container_state_of(t) != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return sw_fail(err, SW_EPRECOND, "the container is not running");
-	if (signal == SIGKILL)
-		set_desired_running(t, false);
-	task_emit_event(t, TASK_EVENT_KILL);
-	return rt_kill(t->container, signal, err);
+	task_finish_request(t);
+	return task_kill(t, signal, err);
 }

@@ -155,6 +155,13 @@ static void pre_stop_on_done(const struct rt_exec_result *r, void *ctx)
 	hooks_stop_container(t);
 }
 
+void hooks_forget_pre_stop(struct task *t)
+{
+	t->hooks.n_pre_stop_done = 0;
+	t->hooks.grace_ends_ms = 0;
+	free(take_ptr(&t->hooks.pre_stop_error));
+}
+
 void hooks_stop_container(struct task *t)
 {
 	const Pb__ContainerSpec *spec = spec_of(t);

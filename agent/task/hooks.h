@@ -16,3 +16,5 @@ void hooks_take_over(struct task *t, const Pb__TaskRecord *record);
 void hooks_stop_container(struct task *t);
 /** Kills the running hook, if any. */
 void hooks_cancel(struct task *t);
+/** Makes the next stop run the pre_stop hooks anew. */
+void hooks_forget_pre_stop(struct task *t);

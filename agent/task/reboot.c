@@ -3,7 +3,7 @@
  *
  * A service's task ends as SHUTDOWN with TASK_REBOOT_MESSAGE, whatever its exit status, and the
  * managers replace it. A standalone container keeps its task and its files, and starts again after
- * the boot if it has a restart policy.
+ * the boot if it has a restart policy. A stopped container stays as it is (stopped.h).
  *
  * During a shutdown, a timer visits all tasks, and stops each running one as soon as the managers
  * have taken it out of load balancing and the local tasks that depend on it have ended.
@@ -93,8 +93,10 @@ static bool mounts_data(const struct task *t)
  */
 void task_end_if_forgotten(struct task *t)
 {
+	t->status.stopped = t->stop.stays_down = t->assignment->task->stopped;
+	t->status.request_done = t->assignment->task->request_done;
 	if (t->assignment->task->state >= PB__TASK_STATE__TASK_STARTING && !task_is_standalone(t) &&
-	    (has_restart_policy(t) || mounts_data(t)))
+	    (has_restart_policy(t) || mounts_data(t) || t->stop.stays_down))
 		task_end_for_reboot(t);
 }
 
@@ -107,11 +109,6 @@ bool task_is_held_by_shutdown(const struct task *t)
 	return t->step != STEP_RUNNING || !t->reboot.interrupted;
 }
 
-static bool has_program(const struct task *t)
-{
-	return t->step >= STEP_STARTING && t->step <= STEP_STOPPING;
-}
-
 static bool awaits_stop_signal(const struct task *t)
 {
 	return t->step == STEP_RUNNING && t->reboot.deadline_ms == 0;
@@ -120,7 +117,7 @@ static bool awaits_stop_signal(const struct task *t)
 /* Whether the shutdown has to wait for the task. */
 static bool is_unfinished(const struct task *t)
 {
-	return (has_program(t) || (t->busy && t->step == STEP_CREATING)) &&
+	return (task_has_program(t) || (t->busy && t->step == STEP_CREATING)) &&
 	       (t->reboot.deadline_ms == 0 || sw_mono_ms() < t->reboot.deadline_ms);
 }
 
@@ -149,7 +146,8 @@ static void stop_idle_task(struct task *t)
 	if (t->step == STEP_CREATED && !t->reboot.interrupted)
 		rt_stop(t->container, SIGKILL, 0);
 	if (!task_is_standalone(t)) {
-		task_end_for_reboot(t);
+		if (t->step != STEP_STOPPED)
+			task_end_for_reboot(t);
 	} else if (!t->reboot.interrupted) {
 		t->reboot.interrupted = true;
 		t->restart.at_ms = UINT64_MAX;

@@ -22,6 +22,7 @@
  */
 #include "agent/task/task.h"
 
+#include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -62,7 +63,7 @@ static bool policy_allows_restart(const struct task *t, const struct rt_exit *e)
 {
 	switch (policy_of(t)->condition) {
 	case PB__RESTART_CONDITION__RESTART_NONE:
-		return false;
+		return t->restart.is_owed;
 	case PB__RESTART_CONDITION__RESTART_ON_FAILURE:
 		return e->code != 0 || t->restart.is_owed ||
 		       (t->stop.is_manual && task_follows_compose(t));
@@ -111,7 +112,8 @@ bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
 	t->restart.reset_files = false;
 	if (task_must_stay_stopped(t))
 		return false;
-	if (task_is_standalone(t) && t->stop.is_manual) { /* stopped by `docker restart` */
+	if (t->stop.is_manual && (task_is_standalone(t) || task_can_stay_stopped(t))) {
+		/* Its user has asked for this restart, so the policy has no say. */
 		*ret_delay_ms = 0;
 		t->restart.at_ms = now_ms;
 		return true;

@@ -1,6 +1,6 @@
 /* Restores a task from its record and its container, after the agent has restarted. */
 #include "agent/task/hooks.h"
-#include "agent/task/task.h"
+#include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/str.h"
 #include "proto/msg.h"
@@ -87,7 +87,14 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 	t->status.restarts = record->restarts;
 	t->hooks.n_post_start_done = record->post_start_done;
 	t->reboot.interrupted = record->interrupted;
-	if (c != NULL && final_status == NULL && !task_is_standalone(t) &&
+	t->stop.stays_down = record->stopped;
+	t->status.stopped = record->stopped && (c == NULL || rt_state_of(c) == RT_CREATED ||
+						rt_state_of(c) == RT_EXITED);
+	t->status.request_done = record->request_done;
+	bool is_resting = record->stopped && c != NULL && rt_state_of(c) == RT_EXITED &&
+			  t->started_wall_ms != 0 && !record->interrupted;
+
+	if (c != NULL && final_status == NULL && !task_is_standalone(t) && !is_resting &&
 	    recreate_if_incomplete(t, c))
 		return;
 	t->container = c;
@@ -98,6 +105,7 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 		t->status.state = final_status->state;
 		t->status.exit_code = final_status->exit_code;
 		t->status.time_ms = final_status->time_ms;
+		t->status.run_again = final_status->run_again;
 		msg_set_str(&t->status.message, final_status->message);
 		if (t->reboot.interrupted) /* the managers may have gone down first */
 			t->env->on_status(t->env->arg, &t->status);
@@ -105,6 +113,12 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 	}
 	if (c == NULL)
 		return; /* the task starts from the beginning */
+	if (is_resting) {
+		task_restore_step(t, STEP_STOPPED);
+		t->status.exit_code = rt_exit_info(c)->code;
+		stopped_rest(t);
+		return;
+	}
 	/* Don't wait for task_on_exit: the node's first message must carry this status. */
 	if (rt_state_of(c) == RT_EXITED && !task_is_standalone(t) &&
 	    (t->reboot.interrupted || rt_exit_info(c)->ended_by_reboot)) {

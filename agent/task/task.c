@@ -27,6 +27,7 @@
 #include "agent/task/hooks.h"
 #include "agent/task/project.h"
 #include "agent/task/sidecars.h"
+#include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -324,7 +325,7 @@ static void begin_joining_networks(struct task *t)
 	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0 && t->container == NULL)
 		t->has_egress = task_is_egress_allowed(t);
-	if (task_must_stay_stopped(t) && t->container == NULL) {
+	if (task_is_standalone(t) && task_must_stay_stopped(t) && t->container == NULL) {
 		task_set_step(t, STEP_CREATING); /* without `netns`, only its files are created */
 		task_advance(t);
 		return;
@@ -454,6 +455,7 @@ static void record_start(struct task *t)
 	free(take_ptr(&t->standalone.start_error));
 	if (task_is_standalone(t))
 		tasks_save_record(t->tasks, t);
+	task_continue_request(t, TASK_EVENT_START);
 	task_emit_event(t, TASK_EVENT_START);
 }
 
@@ -470,7 +472,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 	if (err == NULL)
 		record_start(t);
 	if (err != NULL) {
-		sw_autofree char *message = sw_asprintf("starting container failed: %s", err->msg);
+		sw_autofree char *message = sw_asprintf(TASK_START_FAILED "%s", err->msg);
 		struct sw_error wrapped;
 
 		sw_fail(&wrapped, err->code, "%s", message);
@@ -489,6 +491,7 @@ static void begin_container_start(struct task *t)
 	task_set_step(t, STEP_STARTING);
 	t->stop.is_manual = false;
 	t->reboot.interrupted = false;
+	hooks_forget_pre_stop(t);
 	if (t->restart.is_owed ||
 	    t->hooks.n_post_start_done > 0) { /* both were about the last run */
 		t->restart.is_owed = false;
@@ -633,7 +636,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	bool unhealthy = t->probe.error != NULL || hook_failed;
 	struct rt_exit effective_exit = *e;
 
-	if (task_is_standalone(t) && (t->step < STEP_CREATED || task_is_between_runs(t)))
+	if (task_is_between_runs(t) || (task_is_standalone(t) && t->step < STEP_CREATED))
 		return; /* it was taken over, and has had no process */
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	hooks_cancel(t);
@@ -654,6 +657,13 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 			 e->reason[0] != 0 ? ": " : "", e->reason);
 	free(take_ptr(&t->probe.error));
 	free(take_ptr(&t->hooks.post_start_error));
+	t->status.stopped = t->stop.stays_down;
+	if (t->stop.stays_down && !stop_requested && !task_should_stop(t)) {
+		t->sidecar.is_suspended = false;
+		stopped_rest(t);
+		task_continue_request(t, TASK_EVENT_DIE);
+		return;
+	}
 	if (task_handle_reboot_exit(t, &effective_exit) ||
 	    (!unhealthy && sidecar_handle_exit(t, e)))
 		return;
@@ -836,6 +846,7 @@ static void advance_startup(struct task *t)
 
 void task_advance(struct task *t)
 {
+	task_begin_request(t);
 	if (t->busy && t->step == STEP_PULLING && task_should_stop(t))
 		img_pull_cancel(t->env->puller, t); /* a download could take hours */
 	if (t->busy || task_is_held_by_shutdown(t))

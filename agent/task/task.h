@@ -83,10 +83,16 @@ struct task {
 
 	struct {                   /* task.c */
 		bool is_requested; /* it is being stopped for good (see task_should_stop) */
-		bool is_manual;    /* tasks_stop_container was called since the task last started */
+		bool is_manual;    /* a user has stopped or restarted it since it last started */
+		bool stays_down;   /* a user has stopped this service's container (stopped.h) */
 		struct stop_delay delay;
 		uint32_t n_failed_cleanups; /* failed attempts to remove its container */
 	} stop;
+
+	struct {                               /* stopped.c */
+		uint64_t serial;               /* of the last request that was begun */
+		enum task_event awaited_event; /* the event that completes it */
+	} request;
 
 	struct {                /* restart.c; the times are monotonic */
 		uint64_t at_ms; /* when the next restart is due */
@@ -160,6 +166,18 @@ void task_restore_step(struct task *t, enum task_step step);
 static inline bool task_is_between_runs(const struct task *t)
 {
 	return t->step == STEP_AWAITING_RESTART || t->step == STEP_STOPPED;
+}
+
+static inline bool task_has_program(const struct task *t)
+{
+	return t->step >= STEP_STARTING && t->step <= STEP_STOPPING;
+}
+
+/** Whether two tasks are the same replica of the same service. */
+static inline bool tasks_share_slot(const struct task *a, const struct task *b)
+{
+	return a->assignment->task->service_id == b->assignment->task->service_id &&
+	       a->assignment->task->slot == b->assignment->task->slot;
 }
 
 /* waits.c */
@@ -247,13 +265,10 @@ static inline bool task_is_standalone(const struct task *t)
 	return t->revision->task->standalone != NULL;
 }
 
-/**
- * Whether the task is a standalone container that stays stopped until tasks_start_container is
- * called.
- */
+/** Whether the task gets no new process until its user starts it. */
 static inline bool task_must_stay_stopped(const struct task *t)
 {
-	return task_is_standalone(t) && !t->standalone.should_run;
+	return task_is_standalone(t) ? !t->standalone.should_run : t->stop.stays_down;
 }
 
 static inline uint64_t task_stop_grace_ms(const struct task *t)
@@ -294,6 +309,10 @@ void standalone_fini(struct task *t);
 /* containers.c */
 /** Fills in standalone.kept. Call this before the container is reset. */
 void task_keep_description(struct task *t);
+/** Call this before a user's stop signal is sent to the task's program. */
+void task_prepare_manual_stop(struct task *t);
+/** Signals the task's program. After SIGKILL or the stop signal, an exit is not followed by a restart. */
+int task_kill(struct task *t, int signal, struct sw_error *err) SW_MUST_CHECK;
 
 /* takeover.c */
 /** Restores the task from its record after an agent restart. `c` is its container, or NULL. */

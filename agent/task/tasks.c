@@ -154,9 +154,7 @@ bool tasks_slot_is_taken(const struct tasks *tasks, const struct task *t)
 
 	for (const struct task *other;
 	     t->assignment->task->slot != 0 && (other = ordered_map_next(&it)) != NULL;)
-		if (other != t &&
-		    other->assignment->task->service_id == t->assignment->task->service_id &&
-		    other->assignment->task->slot == t->assignment->task->slot &&
+		if (other != t && tasks_share_slot(other, t) &&
 		    (other->step == STEP_STOPPING ||
 		     (other->step == STEP_RUNNING && task_should_stop(other))))
 			return true;
@@ -198,6 +196,8 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.egress = t->has_egress;
 	record.should_run = task_is_standalone(t) ? t->standalone.should_run : t->restart.is_owed;
 	record.post_start_done = t->hooks.n_post_start_done;
+	record.stopped = t->stop.stays_down;
+	record.request_done = t->status.request_done;
 	record.interrupted = t->reboot.interrupted;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
@@ -713,6 +713,9 @@ struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint
 	if (t == NULL)
 		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id_format(task_id).text,
 			tasks->env.hostname);
+	else if (t->status.stopped && t->step < STEP_ENDED)
+		sw_fail(err, SW_EPRECOND, "task %s is stopped: start it first",
+			sw_id_format(task_id).text);
 	else if (task_is_between_runs(t))
 		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted",
 			sw_id_format(task_id).text);

@@ -152,7 +152,7 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 struct rt_container *tasks_get_container_with_files(const struct tasks *tasks, uint64_t task_id,
 						    struct sw_error *err);
 /**
- * If the task is a standalone container that has no process, keeps it from starting until
+ * If the task is stopped, or a standalone container without a process, keeps it from starting until
  * tasks_release_files is called, and returns its spec, which the caller frees. Otherwise returns NULL.
  */
 Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id);
@@ -164,12 +164,17 @@ void tasks_release_files(struct tasks *tasks, uint64_t task_id);
  * the requested state.
  */
 
-/** Starts a standalone container. Fails if the container belongs to a service. */
+/** Whether the container is standalone or follows Compose's rules, so that a restart keeps it. */
+bool tasks_is_started_by_user(const struct tasks *tasks, uint64_t task_id);
+/**
+ * Starts a container that is standalone or follows Compose's rules. If a service's task has ended,
+ * this only sets `run_again` in its status, and no event follows.
+ */
 int tasks_start_container(struct tasks *tasks, uint64_t task_id,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops the container; `signal` and `grace_ms` are as for rt_stop. A standalone container stays
- * stopped unless `restart` is set; other containers follow their restart policy.
+ * Stops the container; `signal` and `grace_ms` are as for rt_stop. It stays stopped unless
+ * `restart` is set, except that a stack's container follows its restart policy.
  */
 int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
 			 bool restart, struct sw_error *err) SW_MUST_CHECK;

@@ -145,7 +145,7 @@ bool task_check_for_stall(struct task *t)
 	t->wait.n_stall_checks =
 		t->step == t->wait.last_checked_step ? t->wait.n_stall_checks + 1 : 0;
 	t->wait.last_checked_step = t->step;
-	if (t->wait.n_stall_checks >= STALL_CHECKS_BEFORE_REPORT &&
+	if (t->wait.n_stall_checks >= STALL_CHECKS_BEFORE_REPORT && !t->status.stopped &&
 	    task_state_info(t->status.state)->live)
 		reason = format_wait_reason(t->step, activity, t->status.message);
 	/*

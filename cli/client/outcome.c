@@ -11,6 +11,8 @@
 #include "base/str.h"
 #include "proto/task_state.h"
 
+#include <sys/param.h>
+
 enum {
 	DEFAULT_MONITOR_MS = 5000, /* the same default that rolling updates use */
 };
@@ -77,8 +79,8 @@ static bool has_proved_stable(const struct observed_state *observed, const Pb__S
 	return false;
 }
 
-static void add_completed_replicas(const struct observed_state *observed, const Pb__Service *s,
-				   struct outcome_tally *tally)
+static void add_idle_replicas(const struct observed_state *observed, const Pb__Service *s,
+			      struct outcome_tally *tally)
 {
 	sw_auto(ordered_map) struct ordered_map newest = {0};
 	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
@@ -86,6 +88,12 @@ static void add_completed_replicas(const struct observed_state *observed, const 
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (t->service_id == s->id)
 			newest_tasks_add(&newest, t);
+	if (!s->must_start)
+		tally->n_stopped = newest_tasks_count_stopped(&newest, s);
+	if (!service_is_global(s))
+		tally->n_desired -= MIN(tally->n_stopped, tally->n_desired);
+	if (!service_may_complete(s))
+		return;
 	tally->n_completed =
 		newest_tasks_count_completed(&newest, service_is_updating(s) ? s->revision_id : 0);
 	tally->n_running += tally->n_completed;
@@ -111,7 +119,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 	tally.n_desired = s->spec->replicas;
 	monitor_ms = has_proved_stable(observed, s) ? 0 : monitor_period_ms(observed, s);
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
-		if (t->service_id != s->id)
+		if (t->service_id != s->id || task_is_stopped(t))
 			continue;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING &&
 		    t->state_ms < observed->watch_start_ms)
@@ -129,8 +137,8 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 				 (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
 				  observed->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
-	if (service_may_complete(s))
-		add_completed_replicas(observed, s, &tally);
+	if (spec_follows_compose(s->spec))
+		add_idle_replicas(observed, s, &tally);
 	return tally;
 }
 
@@ -142,8 +150,9 @@ bool outcome_has_converged(const struct observed_state *observed, const Pb__Serv
 		return true;
 	if (service_is_job(s))
 		return service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED);
-	return tally.n_ready >= tally.n_desired &&
-	       (service_is_global(s) ? tally.n_desired > 0 : tally.n_running <= tally.n_desired) &&
+	return tally.n_ready >= tally.n_desired && !s->must_start &&
+	       (service_is_global(s) ? tally.n_desired + tally.n_stopped > 0 || s->stopped
+				     : tally.n_running <= tally.n_desired) &&
 	       !service_is_updating(s);
 }
 
@@ -169,7 +178,8 @@ static bool is_stuck(const struct observed_state *observed, const Pb__Service *s
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
-		n_failed += t->revision_id == s->revision_id && task_state_info(t->state)->failed;
+		n_failed += t->revision_id == s->revision_id && task_state_info(t->state)->failed &&
+			    !task_has_start_request(t) && !task_is_stopped(t);
 		n_starting += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
 	return n_failed > 0 && n_starting == 0 &&
@@ -188,6 +198,7 @@ const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
+		    !t->stopped && !task_has_request(t) &&
 		    (!task_is_up(t) || observed->now_ms - task_up_since_ms(t) < monitor_ms))
 			return t;
 	return NULL;
@@ -288,6 +299,7 @@ const char *outcome_state_text(const struct observed_state *observed, const Pb__
 		.desired = tally.n_desired,
 		.converged = outcome_has_converged(observed, s),
 		.completed = tally.n_completed > 0 && tally.n_completed == tally.n_desired,
+		.stopped = tally.n_stopped > 0 && tally.n_desired == 0,
 		.failed = outcome_has_failed(observed, s),
 		.rolled_back = outcome_was_rolled_back(observed, s),
 	};

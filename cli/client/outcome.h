@@ -26,6 +26,7 @@ struct outcome_tally {
 	uint64_t n_running; /* the number of running tasks or, for a job, of completed tasks */
 	uint64_t n_desired;
 	uint64_t n_completed; /* replicas that are done; they also count as running and ready */
+	uint64_t n_stopped;   /* replicas that a user has stopped; they are not in n_desired */
 	uint64_t n_ready;     /* the number of tasks that are reachable and stable */
 	const Pb__Task *problem_task; /* the latest task to report a failure or a delay */
 };

@@ -42,14 +42,14 @@ static int by_service_name(const void *a, const void *b)
 				   (*(Pb__Service *const *)b)->spec->name);
 }
 
-static uint64_t count_completed_replicas(const Pb__Service *s, const struct object_list *tasks)
+static struct ordered_map find_newest_tasks(const Pb__Service *s, const struct object_list *tasks)
 {
-	sw_auto(ordered_map) struct ordered_map newest = {0};
+	struct ordered_map newest = {0};
 
 	for (size_t i = 0; i < tasks->n_items; i++)
 		if (((const Pb__Task *)tasks->items[i])->service_id == s->id)
 			newest_tasks_add(&newest, (const Pb__Task *)tasks->items[i]);
-	return newest_tasks_count_completed(&newest, 0);
+	return newest;
 }
 
 /* Returns text such as "2/3 (max 1 per node)", or "1/2 (3/10 completed)" for a job. */
@@ -63,7 +63,13 @@ static char *format_replicas(const Pb__Service *s, const struct object_list *tas
 		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)n_running,
 				   (unsigned long long)n_desired, (unsigned long long)n_completed,
 				   (unsigned long long)n_required);
-	n_completed = service_may_complete(s) ? count_completed_replicas(s, tasks) : 0;
+	sw_auto(ordered_map) struct ordered_map newest = find_newest_tasks(s, tasks);
+	uint64_t n_stopped = newest_tasks_count_stopped(&newest, s);
+
+	if (n_stopped > 0)
+		return sw_asprintf("%llu/%llu (%llu stopped)", (unsigned long long)n_running,
+				   (unsigned long long)n_desired, (unsigned long long)n_stopped);
+	n_completed = service_may_complete(s) ? newest_tasks_count_completed(&newest, 0) : 0;
 	if (n_completed > 0)
 		return sw_asprintf("%llu/%llu (%llu completed)", (unsigned long long)n_running,
 				   (unsigned long long)n_desired, (unsigned long long)n_completed);

@@ -65,6 +65,8 @@ static bool should_show_message(const Pb__Task *t)
 	bool is_running_as_intended = t->state == PB__TASK_STATE__TASK_RUNNING &&
 				      t->desired <= PB__TASK_STATE__TASK_RUNNING;
 
+	if (task_is_stopped(t))
+		return false;
 	if (t->restarting || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
 	    task_was_ended_by_reboot(t) || strstr(t->message, NOT_APPLIED_PREFIX) != NULL)
 		return true;
@@ -97,8 +99,7 @@ static const char *health_text(const Pb__Task *t)
 /* Returns text such as "Running 3 minutes ago (healthy)". */
 static char *state_text(const Pb__Task *t)
 {
-	sw_autofree char *state =
-		capitalize(t->restarting ? "restarting" : task_state_info(t->state)->name);
+	sw_autofree char *state = capitalize(task_state_name(t));
 	const char *health = health_text(t);
 	int64_t state_changed_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
 	char ago_text[48];

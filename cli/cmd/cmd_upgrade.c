@@ -12,6 +12,7 @@
 #include "cli/ssh/upgrade_plan.h"
 #include "cli/tunnel/saved.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 #include <inttypes.h>
 
@@ -50,7 +51,7 @@ static int count_idle_tasks(struct upgrade *u, uint64_t node_id, size_t *ret, st
 		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
 
 		*ret += t->desired <= PB__TASK_STATE__TASK_RUNNING &&
-			t->state != PB__TASK_STATE__TASK_COMPLETE &&
+			t->state != PB__TASK_STATE__TASK_COMPLETE && !task_is_stopped(t) &&
 			(t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting ||
 			 t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY);
 	}

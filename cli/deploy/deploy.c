@@ -81,7 +81,8 @@ void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, c
 	print_names("Creating", r->created, r->n_created);
 	print_names("Updating", r->updated, r->n_updated);
 	print_names("Removing", r->removed, r->n_removed);
-	if (!r->changed)
+	print_names("Starting", r->started, r->n_started);
+	if (!r->changed && r->n_started == 0)
 		printf("No changes: the stack matches %s (generation %llu)\n", source,
 		       (unsigned long long)r->generation);
 	fflush(stdout);
@@ -210,6 +211,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		return rc;
 	request.spec = ret->spec;
 	request.project = project_get_record(project);
+	request.unselected = ret->omitted_services;
+	request.n_unselected = sw_strv_len(ret->omitted_services);
 	request.prune = options->prune;
 	request.dry_run = options->dry_run;
 	request.renew_anonymous_volumes = cli_flag_is_on(cli, "renew-anon-volumes");

@@ -191,8 +191,7 @@ static void print_task_status(const Pb__Task *t, const Pb__Service *s)
 {
 	sw_autofree char *name = task_short_name(t, s);
 
-	fprintf(stderr, "%s: %s: %s\n", name,
-		t->restarting ? "restarting" : task_state_info(t->state)->name,
+	fprintf(stderr, "%s: %s: %s\n", name, task_state_name(t),
 		t->message[0] != 0 ? t->message : "no reason given yet");
 }
 
@@ -212,7 +211,7 @@ static void print_why_not_converged(const struct waiter *w)
 		for (const Pb__Task *t; (t = ordered_map_next(&task_it)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 			    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
-			    t != tally.problem_task)
+			    !task_is_stopped(t) && t != tally.problem_task)
 				print_task_status(t, s);
 		if (tally.problem_task != NULL && !outcome_has_converged(&w->observed, s))
 			print_task_status(tally.problem_task, s);

@@ -38,7 +38,8 @@ static size_t count_remaining_tasks(const struct drain_wait *d)
 	size_t n = 0;
 
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
-		n += !task_has_ended(t) && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
+		n += !task_has_ended(t) && t->state >= PB__TASK_STATE__TASK_ASSIGNED &&
+		     (!t->stopped || task_has_request(t));
 	return n;
 }
 

@@ -48,7 +48,8 @@ static json_t *stat_path_and_prepare_copy(struct request *r, struct copy_call *c
 	if (!find_container(r, &c->container))
 		return NULL;
 	if (c->container.info->state == PB__CONTAINER_STATE__CONTAINER_EXITED &&
-	    c->container.info->revision->task->standalone == NULL) {
+	    c->container.info->revision->task->standalone == NULL &&
+	    !c->container.info->status->stopped) {
 		sw_fail(&r->err, SW_EUNSUPP,
 			"copying is not supported after a service's task has ended: "
 			"use \"docker export %s\" on its node",

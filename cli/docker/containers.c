@@ -76,7 +76,7 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 
 static Pb__ContainerState state_from_task(const Pb__Task *t)
 {
-	if (task_has_ended(t))
+	if (task_has_ended(t) || t->stopped)
 		return PB__CONTAINER_STATE__CONTAINER_EXITED;
 	if (t->restarting) /* waiting to be restarted */
 		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
@@ -108,6 +108,7 @@ static void find_remote_container(struct request *r, struct found_container *ret
 	ret->status.message = t->message;
 	ret->status.exit_code = t->exit_code;
 	ret->status.restarts = t->restarts;
+	ret->status.stopped = t->stopped;
 	ret->status.health = t->health;
 	ret->remote_info.assignment = &ret->assignment;
 	ret->remote_info.status = &ret->status;

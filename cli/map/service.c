@@ -284,11 +284,15 @@ static void write_status(json_t *j, const Pb__Task *t,
 	 * down and awaiting a restart is reported as "starting".
 	 */
 	const char *state = t->restarting ? "starting" : task_state_info(t->state)->name;
+
+	if (task_is_stopped(t)) /* Docker has no such state */
+		state = "shutdown";
 	/*
 	 * Only real problems go in Status.Err, because Docker's CLI shows that field instead of the
 	 * progress bar.
 	 */
-	bool has_error = task_state_info(t->state)->failed || t->restarting ||
+	bool has_error = task_state_info(t->state)->failed ||
+			 (t->restarting && !task_is_stopped(t)) ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
 	set_json_at_path(j, "Status.Timestamp",

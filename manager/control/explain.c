@@ -125,6 +125,8 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 {
 	const Pb__Node *n = store_node(store, t->node_id);
 
+	if (task_is_stopped(t))
+		return "a start (swarmctl compose start)";
 	/* A task counts as a replica if it is meant to run and has not ended. */
 	if (!task_counts_as_replica(t))
 		return "";
@@ -176,8 +178,9 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 	explanation->state = t->state;
 	explanation->message = sw_strdup(t->message);
 	explanation->waiting_for = sw_strdup(wait_reason(store, t));
-	explanation->failing = t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
-			       task_state_info(t->state)->failed;
+	explanation->failing = !task_is_stopped(t) &&
+			       (t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
+				task_state_info(t->state)->failed);
 	return explanation;
 }
 
@@ -217,7 +220,8 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 
 	add_line(reply, "task %s of service %s, slot %u: %s, desired state %s",
 		 sw_id_format(t->id).text, service_name(store, t), t->slot,
-		 task_state_info(t->state)->name, task_state_info(t->desired)->name);
+		 task_is_stopped(t) ? "stopped" : task_state_info(t->state)->name,
+		 task_state_info(t->desired)->name);
 	if (explanation->message[0] != 0)
 		add_line(reply, "  %s", explanation->message);
 	if (*devices != 0 && task_holds_resources(t))
@@ -302,6 +306,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	struct ordered_map running_by_slot = {0}; /* slot_key -> its running task */
 	size_t n_running = 0, n_replicas = 0;
 	size_t n_completed = store_count_completed_slots(c->env.store, s);
+	size_t n_stopped = store_count_stopped_slots(c->env.store, s);
 
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
 		n_replicas += task_counts_as_replica(t);
@@ -318,6 +323,8 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 		 n_replicas, n_replicas == 1 ? "" : "s", s->removing ? " (being removed)" : "");
 	if (n_completed > 0)
 		add_line(reply, "  %zu completed successfully", n_completed);
+	if (n_stopped > 0)
+		add_line(reply, "  %zu stopped on request", n_stopped);
 	if (s->blocked_reason[0] != 0)
 		add_line(reply, "  %s", s->blocked_reason);
 	if (s->update != NULL && s->update->message[0] != 0)

@@ -5,6 +5,7 @@
 #include "manager/store/completion.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
+#include "proto/task_state.h"
 
 static bool has_given_up(const struct store *store, const Pb__Service *s)
 {
@@ -19,7 +20,7 @@ static bool has_given_up(const struct store *store, const Pb__Service *s)
 	    (p->condition != PB__RESTART_CONDITION__RESTART_NONE && p->max_attempts == 0))
 		return false;
 	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;) {
-		if (t->desired <= PB__TASK_STATE__TASK_RUNNING)
+		if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_is_stopped(t))
 			return false;
 		has_tasks |= t->desired != PB__TASK_STATE__TASK_REMOVE;
 	}

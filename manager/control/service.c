@@ -320,6 +320,7 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 
 	if (s->job != NULL && !same_schedule(s->spec, owned_spec))
 		s->job->next_ms = 0; /* to be recomputed from the new schedule */
+	s->stopped &= owned_spec->replicas <= s->spec->replicas; /* added replicas start */
 	s->spec_version = s->version + 1;
 	save_rollback_target(s, owned_spec);
 	s->spec = owned_spec;

@@ -1,8 +1,11 @@
 /* Stops and starts the containers of services that follow Compose's rules (docs/tasks.md). */
-#include "manager/control/internal.h"
+#include "manager/control/service_action.h"
 
 #include "base/id.h"
 #include "base/process.h"
+#include "base/str.h"
+#include "manager/control/internal.h"
+#include "manager/store/completion.h"
 #include "manager/store/task_requests.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -39,16 +42,6 @@ static bool is_container(const struct ordered_map *newest, const Pb__Task *t)
 	return task_counts_as_replica(t) || newest_tasks_has(newest, t);
 }
 
-static struct ordered_map find_newest_tasks(const struct store *store, const Pb__Service *s)
-{
-	struct ordered_map newest = {0};
-	struct store_iter it = {0};
-
-	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;)
-		newest_tasks_add(&newest, t);
-	return newest;
-}
-
 int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply_message, struct sw_error *err)
 {
@@ -64,7 +57,7 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 
 	if (rc != 0)
 		return rc;
-	sw_auto(ordered_map) struct ordered_map newest = find_newest_tasks(c->env.store, s);
+	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(c->env.store, s);
 
 	if (r->task_id != 0 &&
 	    (named == NULL || named->service_id != s->id || !is_container(&newest, named)))
@@ -83,7 +76,7 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 
 static bool has_stopped_container(const struct store *store, const Pb__Service *s)
 {
-	sw_auto(ordered_map) struct ordered_map newest = find_newest_tasks(store, s);
+	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(store, s);
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;)
@@ -92,19 +85,32 @@ static bool has_stopped_container(const struct store *store, const Pb__Service *
 	return false;
 }
 
-void ctl_start_stopped_services(struct store_tx *tx, const Pb__StackSpec *spec)
+static bool is_selected(const Pb__StackApplyRequest *r, const char *name)
 {
+	for (size_t i = 0; i < r->n_unselected; i++)
+		if (sw_streq(r->unselected[i], name))
+			return false;
+	return true;
+}
+
+void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequest *r,
+				   Pb__StackApplyReply *reply)
+{
+	const Pb__StackSpec *spec = r->spec;
 	const struct store *store = store_tx_get_store(tx);
 
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__Service *s = (const Pb__Service *)store_find_by_name(
 			store, PB__KIND__KIND_SERVICE, spec->services[i]->name);
 
-		if (s == NULL || (!s->stopped && !has_stopped_container(store, s)))
+		if (s == NULL || !is_selected(r, s->spec->name) ||
+		    (!s->stopped && !has_stopped_container(store, s)))
 			continue;
 		Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
 
 		edited->stopped = edited->dependencies_met = false;
 		edited->must_start = true;
+		msg_add(&reply->started, &reply->n_started,
+			sw_asprintf("service %s", s->spec->name));
 	}
 }

@@ -12,6 +12,7 @@
 #include "manager/certs/requests.h"
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
+#include "manager/control/service_action.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -497,6 +498,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	reply->generation = old != NULL ? old->generation : 1;
 	if (reply->changed)
 		put_stack(&d, old);
+	if (!r->dry_run && !is_rollback)
+		service_action_start_selected(tx, r, reply);
 	for (size_t i = 0; !r->dry_run && i < spec->n_services; i++)
 		certs_retry_service(tx, spec->services[i]);
 	return 0;

@@ -180,14 +180,15 @@ static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
 }
 
 /*
- * The agent needs an update when a task is assigned or removed, or when its desired state or its
- * revision changes. Other changes are not sent; the agent reported most of them itself.
+ * The agent needs an update when a task is assigned or removed, or when its desired state, its
+ * revision or its request changes. Other changes are not sent; the agent reported most of them itself.
  */
 static bool agent_needs_update(const struct store *store, const Pb__Task *old,
 			       const Pb__Task *updated)
 {
 	return old == NULL || updated == NULL || !is_assigned(old) ||
 	       old->revision_id != updated->revision_id ||
+	       task_request_serial(old) != task_request_serial(updated) ||
 	       desired_state_for_agent(old) != desired_state_for_agent(updated) ||
 	       announces_pending_stop(store, old) != announces_pending_stop(store, updated);
 }
@@ -266,6 +267,19 @@ static void assigner_on_registry_changed(struct assigner *a, uint64_t registry_i
 	}
 }
 
+/* Each assignment says which format the cluster has. */
+static void resend_all_tasks(struct assigner *a)
+{
+	for (uint64_t node_id = 0; (node_id = assigner_next_node(a, node_id)) != 0;) {
+		struct agent_session *s = session_of(a, node_id);
+		struct ordered_map_iter it = ordered_map_begin(&s->sent_tasks);
+
+		while (ordered_map_next(&it) != NULL)
+			ordered_map_set(&s->dirty_tasks, it.key, s);
+		session_wake(s);
+	}
+}
+
 static void assigner_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct assigner *a = arg;
@@ -286,6 +300,9 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 		return;
 	case PB__KIND__KIND_CLUSTER:
 		assigner_drop_cache(a); /* it has the port for WireGuard */
+		if (format_version_of_cluster((const Pb__Cluster *)c->old) <
+		    format_version_of_cluster((const Pb__Cluster *)c->new))
+			resend_all_tasks(a);
 		if (http_settings((const Pb__Cluster *)c->old)->encrypt_ingress !=
 		    http_settings((const Pb__Cluster *)c->new)->encrypt_ingress)
 			views_on_network_changed(a, PB__NETWORK_ID__NETWORK_INGRESS);

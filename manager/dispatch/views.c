@@ -84,7 +84,7 @@ static void mark_endpoint_dirty(struct assigner *a, uint64_t network_id, const P
 bool task_is_starting(const Pb__Task *t)
 {
 	return (t->health == PB__TASK_HEALTH__HEALTH_STARTING || task_is_left_unhealthy(t)) &&
-	       t->desired <= PB__TASK_STATE__TASK_RUNNING &&
+	       t->desired <= PB__TASK_STATE__TASK_RUNNING && !task_is_stopped(t) &&
 	       (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting);
 }
 

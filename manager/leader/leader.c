@@ -251,13 +251,15 @@ void leader_end_term(struct leader *l)
 
 /*
  * How long the status may be held back to be batched with others. There is no delay if the task has
- * ended, or if it changes state during a rolling update.
+ * ended, if a user is stopping or starting it, or if it changes state during a rolling update.
  */
 static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const Pb__TaskStatus *s)
 {
 	const Pb__Service *service = store_service(l->store, t->service_id);
 	uint64_t ms;
 
+	if (s->stopped != t->stopped || task_has_request(t))
+		return 0;
 	if (s->state == t->state && s->state == PB__TASK_STATE__TASK_RUNNING)
 		return MAX_BATCH_DELAY_MS;
 	if (s->state > PB__TASK_STATE__TASK_RUNNING || service == NULL ||

@@ -5,6 +5,7 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/store/events.h"
+#include "manager/store/task_requests.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -119,6 +120,48 @@ static const Pb__TaskStatus *as_restarting(const Pb__Task *t, const Pb__TaskStat
 	return buffer;
 }
 
+/* Returns the task's service if its containers may be stopped, and otherwise NULL. */
+static const Pb__Service *stoppable_service(const struct store_tx *tx, const Pb__Task *t)
+{
+	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
+
+	return s != NULL && task_requests_check_service(store_tx_get_store(tx), s, NULL) == 0
+		       ? s
+		       : NULL;
+}
+
+/*
+ * Takes the node's word on whether the container is stopped. This does not depend on the reported
+ * state, which may be an earlier one if the agent has restarted.
+ */
+static void apply_stop(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	uint64_t serial = task_request_serial(old);
+	uint64_t done = s->request_done < serial ? s->request_done : serial;
+	/* A power failure may have cost the node its latest record. */
+	bool stopped = s->stopped || (old->stopped && done <= old->request_done &&
+				      sw_streq(s->message, TASK_REBOOT_MESSAGE));
+
+	if (done < old->request_done || (done == old->request_done && stopped == old->stopped) ||
+	    (stopped && !old->stopped && stoppable_service(tx, old) == NULL))
+		return;
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
+
+	if (stopped != t->stopped)
+		t->state_ms = store_tx_now(tx);
+	t->stopped = stopped;
+	t->request_done = done;
+}
+
+static void apply_run_again(struct store_tx *tx, const struct report *report)
+{
+	const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, report->status->task_id);
+
+	if (report->status->run_again && t != NULL && t->node_id == report->node_id &&
+	    task_has_ended(t) && !task_has_start_request(t) && stoppable_service(tx, t) != NULL)
+		task_requests_put_start(tx, stoppable_service(tx, t), t);
+}
+
 /* Copies a reported status to its task, unless the status is outdated or contains nothing new. */
 static void apply_status(struct store_tx *tx, const struct report *report)
 {
@@ -129,8 +172,11 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 
 	if (old != NULL && old->node_id == report->node_id && s->data != NULL)
 		copies_record_changes(tx, old, s->data);
-	if (old == NULL || old->node_id != report->node_id || s->state < old->state ||
+	if (old == NULL || old->node_id != report->node_id ||
 	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_has_ended(old))
+		return;
+	apply_stop(tx, old, s);
+	if (s->state < old->state)
 		return;
 	copies_record_status(tx, old, s);
 	if (s->state == old->state && sw_streq(s->message, old->message) &&
@@ -146,7 +192,8 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	if (s->reset_at_restart > t->restarts && s->reset_at_restart <= s->restarts)
 		add_reset_event(tx, t);
 	t->restarts = s->restarts;
-	t->restarting = s->restarting && s->state == PB__TASK_STATE__TASK_RUNNING;
+	t->restarting =
+		(s->restarting || task_is_stopped(t)) && s->state == PB__TASK_STATE__TASK_RUNNING;
 	t->health = s->health;
 	t->exit_code = s->exit_code;
 	t->pid = s->pid;
@@ -178,10 +225,12 @@ bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes)
 
 		if (store_tx_change_count(tx) >= max_changes)
 			return false;
-		if (report->status != NULL)
+		if (report->status != NULL) {
 			apply_status(tx, report);
-		else
+			apply_run_again(tx, report);
+		} else {
 			apply_description(tx, report);
+		}
 		ordered_map_remove(&r->waiting, it.key);
 		report_free(ordered_map_set(&r->in_flight, it.key, report));
 	}

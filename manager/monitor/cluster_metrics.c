@@ -124,7 +124,7 @@ static void write_replicas(const struct store *s, struct sw_buf *out)
 			continue;
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(s, svc->id, &task_it)) != NULL;) {
-			if (t->desired > PB__TASK_STATE__TASK_RUNNING)
+			if (t->desired > PB__TASK_STATE__TASK_RUNNING || task_is_stopped(t))
 				continue;
 			n_desired++;
 			n_running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;

@@ -104,7 +104,8 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		if (t->node_id != node_id || !task_counts_as_replica(t) || t->moving ||
-		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
+		    task_is_stopped(t) || t->state != PB__TASK_STATE__TASK_RUNNING ||
+		    is_chosen(chosen, n_chosen, t->id))
 			continue;
 		/* `running_ms` is the time at which the task first ran. */
 		if (t->running_ms > now_ms - min_uptime_ms) {

@@ -5,6 +5,7 @@
  *
  * A deploy can ask for the conditions to be met again (control/redeploy.c). The service's old tasks
  * then keep running, and it gets no new ones. If a dependency fails meanwhile, the update is undone.
+ * A deploy that starts stopped tasks waits in the same way.
  */
 #include "manager/orch/internal.h"
 
@@ -20,6 +21,8 @@ static struct ordered_map_key dependents_key(const char *dependency_name, uint64
 
 static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 {
+	if (task_is_stopped(t) || task_has_start_request(t))
+		return false;
 	switch (c) {
 	case PB__CONDITION__SERVICE_COMPLETED:
 		return t->state == PB__TASK_STATE__TASK_COMPLETE;
@@ -242,7 +245,7 @@ bool dependencies_check_if_met(struct service_view *v)
 	const Pb__ServiceSpec *s = v->service->spec;
 
 	if (v->service->dependencies_met || s->n_depends_on == 0 ||
-	    (v->n_tasks > 0 && !is_update_held(v))) {
+	    (v->n_tasks > 0 && !is_update_held(v) && !v->service->must_start)) {
 		dependencies_set_watch(v, false); /* comeback.c renews it while a task waits */
 		set_blocked_reason(v, "");
 		return true;
@@ -252,7 +255,7 @@ bool dependencies_check_if_met(struct service_view *v)
 			continue;
 		sw_autofree char *reason = describe_unmet_condition(v, s->depends_on[i]);
 		sw_autofree char *failure =
-			v->n_tasks > 0 && !service_is_job(v->service)
+			v->n_tasks > 0 && !service_is_job(v->service) && is_update_held(v)
 				? find_reason_to_give_up(v, s->depends_on[i], reason)
 				: NULL;
 

@@ -44,16 +44,18 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 
 	if (s != NULL && !is_being_removed(s)) {
 		/* A paused node gets no new task, but keeps any live task that it has. */
-		if (task_may_stay &&
-		    (accepts_new_task || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
-		     slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
+		if (slot_is_stopped(s))
+			slot_retire_dead_tasks(v, s);
+		else if (task_may_stay &&
+			 (accepts_new_task || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
+			  slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n_tasks; i++)
 				service_view_stop_task(v, s->tasks[i],
 						       PB__TASK_STATE__TASK_SHUTDOWN);
 	}
-	if (accepts_new_task && (s == NULL || is_being_removed(s)))
+	if (accepts_new_task && !v->service->stopped && (s == NULL || is_being_removed(s)))
 		service_view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
 					 /* wait_for_predecessor */ false);
 }

@@ -181,6 +181,13 @@ void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__Task
  */
 void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
 /**
+ * Whether a user has stopped the slot's container. Nothing is then created or replaced in the slot,
+ * whatever happens to its node or its service.
+ */
+bool slot_is_stopped(const struct slot *s);
+/** Asks each of the slot's stopped containers to start. */
+void slot_start_stopped(struct service_view *v, const struct slot *s);
+/**
  * Lets a prepared task start once its restart delay and any wait for dependencies are over, by
  * changing its desired state from READY to RUNNING.
  */

@@ -206,6 +206,20 @@ static void standalone_reconcile(struct service_view *v)
 		service_view_edit_service(v)->removing = true;
 }
 
+/* `must_start` is cleared in a later pass, so that no watcher sees it gone before the requests. */
+static void start_stopped_tasks(struct service_view *v)
+{
+	bool has_stopped_slot = false;
+
+	for (size_t i = 0; i < v->n_slots; i++) {
+		has_stopped_slot |= slot_is_stopped(&v->slots[i]);
+		if (!service_view_tx_is_full(v))
+			slot_start_stopped(v, &v->slots[i]);
+	}
+	if (!has_stopped_slot)
+		service_view_edit_service(v)->must_start = false;
+}
+
 static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t id)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
@@ -227,6 +241,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		job_reconcile(&v);
 		reaper_reconcile(&v);
 	} else {
+		if (s->must_start)
+			start_stopped_tasks(&v);
 		if (service_is_global(s))
 			global_reconcile(&v);
 		else

@@ -27,7 +27,7 @@ struct candidate { /* a slot that may be removed when the service is scaled down
 
 static bool is_running(const Pb__Task *t)
 {
-	return t != NULL && t->state == PB__TASK_STATE__TASK_RUNNING;
+	return t != NULL && t->state == PB__TASK_STATE__TASK_RUNNING && !task_is_stopped(t);
 }
 
 /* Sorts slots into removal order. A slot's `key` is its number. */
@@ -132,6 +132,6 @@ void replicated_reconcile(struct service_view *v)
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
-	if (n_active_slots < n_desired)
+	if (n_active_slots < n_desired && !v->service->stopped)
 		add_slots(v, n_desired - n_active_slots);
 }

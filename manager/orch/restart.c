@@ -113,6 +113,11 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 	bool lost = was_lost(dead_task);
 	bool ran_long_enough = lifetime_ms(dead_task) >= STABLE_LIFETIME_MS;
 
+	if (task_has_start_request(dead_task)) {
+		*ret_not_before_ms = 0;
+		*ret_attempt = 0;
+		return true;
+	}
 	if (!condition_allows_restart(p, dead_task, lost))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&

@@ -13,6 +13,7 @@
  */
 #include "manager/orch/internal.h"
 
+#include "manager/store/task_requests.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -104,16 +105,42 @@ static bool has_stopping_task(struct service_view *v, const struct slot *s)
 	return any;
 }
 
+static bool is_stopped_container(const struct slot *s, size_t i)
+{
+	return task_is_stopped(s->tasks[i]) &&
+	       (i + 1 == s->n_tasks || task_counts_as_replica(s->tasks[i]));
+}
+
+bool slot_is_stopped(const struct slot *s)
+{
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (is_stopped_container(s, i))
+			return true;
+	return false;
+}
+
+void slot_start_stopped(struct service_view *v, const struct slot *s)
+{
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (is_stopped_container(s, i))
+			task_requests_put_start(v->tx, v->service,
+						service_view_edit_task(v, s->tasks[i]));
+}
+
 void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)
 {
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
+		bool is_orphan = t->node_id != 0 && !task_has_ended(t) &&
+				 store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL;
+		/* A stopped container waits on its node, even if that is down or drained. */
+		bool is_kept = task_is_stopped(t) && !task_has_ended(t) && !is_orphan;
 
-		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !service_view_task_is_live(v, t))
+		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !is_kept &&
+		    !service_view_task_is_live(v, t))
 			service_view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
 		t = s->tasks[i];
-		if (t->node_id != 0 && !task_has_ended(t) &&
-		    store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL) {
+		if (is_orphan) {
 			Pb__Task *edited = service_view_edit_task(v, t);
 
 			edited->state = PB__TASK_STATE__TASK_ORPHANED;
@@ -207,6 +234,8 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	uint32_t attempt = 0;
 
 	slot_retire_dead_tasks(v, s);
+	if (slot_is_stopped(s))
+		return;
 	current = slot_live_task(v, s, WANT_CURRENT_TASK);
 	stop_duplicates(v, s, WANT_OUTDATED_TASK);
 	if (current != NULL) {

@@ -262,7 +262,7 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed_task = updating ? find_failed_task(v, s) : NULL;
 
-	if (is_node_ineligible(v, s))
+	if (is_node_ineligible(v, s) || slot_is_stopped(s))
 		return;
 	if (failed_task == NULL && current == NULL && old == NULL &&
 	    slot_has_stopped_permanently(v, s))
@@ -338,7 +338,7 @@ static void stop_replaced_tasks(struct service_view *v)
 		const struct slot *s = &v->slots[i];
 		const Pb__Task *current, *old;
 
-		if (s->n_tasks < 2)
+		if (s->n_tasks < 2 || slot_is_stopped(s))
 			continue;
 		current = slot_live_task(v, s, WANT_CURRENT_TASK);
 		old = slot_live_task(v, s, WANT_OUTDATED_TASK);
@@ -360,7 +360,7 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
 		if (old == NULL || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
-		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
+		    is_node_ineligible(v, s) || slot_is_stopped(s) || slot_is_restarting(v, s) ||
 		    holds_up_rollback(v, old) ||
 		    (!updating && !service_view_task_must_move(v, old)))
 			continue;
@@ -393,7 +393,8 @@ static void wake_at_drain_deadlines(struct service_view *v)
 		if (v->tasks[i]->node_id == 0 || !task_counts_as_replica(v->tasks[i]))
 			continue;
 		n = store_tx_get(v->tx, PB__KIND__KIND_NODE, v->tasks[i]->node_id);
-		if (n != NULL)
+		/* A stopped task outlasts the deadline. */
+		if (n != NULL && node_drain_deadline_ms(n) > v->now_ms)
 			service_view_wake_at(v, node_drain_deadline_ms(n));
 	}
 }
@@ -485,7 +486,7 @@ static void mark_leftovers_moving(struct service_view *v)
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++) {
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED_TASK);
 
-		if (old != NULL && !old->moving)
+		if (old != NULL && !old->moving && !task_is_stopped(old))
 			service_view_edit_task(v, old)->moving = true;
 	}
 }

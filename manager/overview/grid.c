@@ -160,6 +160,7 @@ static void row_describe_service(Pb__OverviewRow *row, const struct service_verd
 	const struct service_progress progress = {
 		.running = v->running,
 		.desired = v->desired,
+		.stopped = v->stopped > 0 && v->desired == 0,
 		.converged = service_is_job(s)
 				     ? service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED)
 				     : v->running == v->desired && !service_is_updating(s),

@@ -41,8 +41,9 @@ struct overview {
 /** A service's state: its task counts, and the tasks that show what is wrong with it. */
 struct service_verdict {
 	const Pb__Service *service;
-	Pb__OverviewCell total;         /* the task counts, summed over all columns */
-	uint64_t running, desired;      /* numbers of tasks */
+	Pb__OverviewCell total;    /* the task counts, summed over all columns */
+	uint64_t running, desired; /* numbers of tasks */
+	uint64_t stopped; /* replicas that a user has stopped, and that are not `desired` */
 	const Pb__Task **failing_tasks; /* one for each failing slot (replica) */
 	size_t n_failing_tasks, cap_failing_tasks;
 	/* a task whose slot has failed often or has been failing for a while, or NULL */

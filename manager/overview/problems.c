@@ -432,7 +432,7 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 	uint64_t n_lost = 0, n_replaced = 0;
 
 	for (const Pb__Task *t; (t = store_next_node_task(tally->store, node_id, &it)) != NULL;)
-		if (t->slot != 0 && tally_class_of(t) != TALLY_ENDED &&
+		if (t->slot != 0 && tally_class_of(t) < TALLY_STOPPED &&
 		    t->desired != PB__TASK_STATE__TASK_REMOVE) {
 			n_lost++;
 			n_replaced += tally_task_is_superseded(tally, t);
@@ -554,7 +554,7 @@ static char *format_headline(uint32_t n_problems)
 			   n_problems == 1 ? "thing needs" : "things need");
 }
 
-static char *summarize_tasks(const struct reply_builder *b)
+static char *summarize_running_tasks(const struct reply_builder *b)
 {
 	sw_autofree char *phrase = NULL;
 	uint64_t running = 0, desired = 0;
@@ -574,6 +574,19 @@ static char *summarize_tasks(const struct reply_builder *b)
 		return sw_asprintf("All %s tasks are running.", format_number(desired).text);
 	phrase = format_count_with_verb(running, desired, "task");
 	return sw_asprintf("%s running.", phrase);
+}
+
+static char *summarize_tasks(const struct reply_builder *b)
+{
+	sw_autofree char *running = summarize_running_tasks(b);
+	uint64_t n_stopped = 0;
+
+	for (size_t i = 0; i < b->overview->services.n_items; i++)
+		n_stopped += b->verdicts[i].stopped;
+	if (n_stopped == 0)
+		return take_ptr(&running);
+	return sw_asprintf("%s %s %s stopped.", running, format_number(n_stopped).text,
+			   n_stopped == 1 ? "task is" : "tasks are");
 }
 
 static char *summarize_nodes(const struct store *s)

@@ -7,6 +7,8 @@
 
 enum tally_class tally_class_of(const Pb__Task *task)
 {
+	if (task_is_stopped(task))
+		return TALLY_STOPPED;
 	if (task_has_ended(task))
 		return TALLY_ENDED;
 	if (!task_counts_as_replica(task))
@@ -79,7 +81,8 @@ static void add_or_subtract_task(struct tally *t, const Pb__Task *task, int sign
 	if (class == TALLY_STARTING && task->node_id != 0 &&
 	    task->health == PB__TASK_HEALTH__HEALTH_NONE)
 		update_unstarted_tasks(t, task, sign);
-	if (class == TALLY_DEGRADED || task_state_info(task->state)->failed ||
+	if (class == TALLY_DEGRADED ||
+	    (class == TALLY_ENDED && task_state_info(task->state)->failed) ||
 	    (class == TALLY_RUNNING && task_is_crash_looping(task)))
 		update_task_set(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
@@ -146,7 +149,8 @@ bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 		const Pb__Task *same_slot_task = store_task(t->store, it.key.second);
 
 		if (same_slot_task->created_ms > task->created_ms &&
-		    same_slot_task->state >= PB__TASK_STATE__TASK_RUNNING)
+		    (same_slot_task->state >= PB__TASK_STATE__TASK_RUNNING ||
+		     task_is_stopped(same_slot_task)))
 			return true;
 	}
 	return false;

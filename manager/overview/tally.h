@@ -19,6 +19,7 @@ enum tally_class {
 	TALLY_DEGRADED, /* unhealthy, or its container is restarting */
 	TALLY_STANDBY,  /* waiting out a restart delay, or waiting for its predecessor to stop */
 	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
+	TALLY_STOPPED,  /* by a user */
 	TALLY_ENDED,
 	TALLY_N_CLASSES,
 };
@@ -56,7 +57,7 @@ size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column);
 /** Stops counting the tasks of nodes that were removed. */
 void tally_drop_removed_nodes(struct tally *t);
 uint64_t tally_column_of(const struct tally *t, uint64_t node_id);
-/** Whether a newer task in the same slot (replica) has run or failed. */
+/** Whether a newer task in the same slot (replica) has run, failed or been stopped. */
 bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task);
 
 enum tally_class tally_class_of(const Pb__Task *task);

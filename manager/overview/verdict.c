@@ -127,6 +127,8 @@ void verdict_init(struct service_verdict *v, const struct tally *tally, const Pb
 		verdict_add_revision(v, tally, r->id, now_ms);
 	v->total.failing = (uint32_t)v->n_failing_tasks;
 	v->running = v->total.running + v->total.updated;
+	if (service_is_global(s) || v->running < s->spec->replicas)
+		v->stopped = store_count_stopped_slots(tally->store, s);
 	if (s->one_off || s->removing)
 		v->desired = v->running;
 	else if (s->spec->mode == PB__SERVICE_MODE__REPLICATED)

@@ -77,7 +77,7 @@ bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task
 		       const Pb__TaskRequest *request)
 {
 	bool was_stopped = task_is_stopped(t);
-	uint64_t serial = (t->request != NULL ? t->request->serial : 0) + 1;
+	uint64_t serial = task_request_serial(t) + 1;
 	/* A global service's task was shut down, or can't start, because of its node. */
 	bool lacks_node = service_is_global(s) &&
 			  (!is_node_available(tx, t) ||

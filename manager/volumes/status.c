@@ -286,7 +286,7 @@ static void describe_tasks_on(const struct store_tx *tx, const Pb__VolumeGroup *
 			msg_add_str(&reply->running, &reply->n_running, name);
 			if (t->running_ms > reply->last_started_ms)
 				reply->last_started_ms = t->running_ms;
-		} else if (*reply->waiting == 0) {
+		} else if (*reply->waiting == 0 && !task_is_stopped(t)) {
 			reply->waiting = sw_asprintf("%s: %s", name,
 						     *t->message != 0 ? t->message : "starting");
 		}

@@ -348,6 +348,11 @@ void rt_update_limits(struct rt_container *c, const Pb__TaskSpec *task, rt_done_
 				     .spec = {.id = c->record.id, .task = task}});
 }
 
+int rt_stop_signal(const struct rt_container *c)
+{
+	return c->record.stop_signal != 0 ? c->record.stop_signal : SIGTERM;
+}
+
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
 	int64_t delay_ms = grace_ms >= 0 ? grace_ms : c->record.grace_ms;
@@ -356,7 +361,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	if (c->pid_fd < 0 || c->is_killing_leftovers)
 		return;
 	if (signal == 0)
-		signal = c->record.stop_signal != 0 ? c->record.stop_signal : SIGTERM;
+		signal = rt_stop_signal(c);
 	(void)!rt_kill(c, delay_ms == 0 ? SIGKILL : signal, &ignored);
 	rt_thaw(c);
 	sw_timer_set(&c->stop_timer, (uint64_t)delay_ms);

@@ -129,6 +129,8 @@ int rt_start(struct rt_container *c, rt_done_fn done, void *ctx,
  * call restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
+/** The signal that rt_stop sends by default. */
+int rt_stop_signal(const struct rt_container *c);
 /** Changes the limits of a container that is CREATED or RUNNING. */
 void rt_update_limits(struct rt_container *c, const Pb__TaskSpec *task, rt_done_fn done, void *ctx);
 /**

@@ -224,6 +224,12 @@ uint32_t net_sandbox_egress_address(const struct host_networking *net, uint64_t 
 	return 0;
 }
 
+int rt_stop_signal(const struct rt_container *c)
+{
+	(void)c;
+	return SIGTERM;
+}
+
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	(void)c, (void)signal;

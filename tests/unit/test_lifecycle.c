@@ -15,6 +15,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
@@ -24,6 +25,7 @@
 #include "tests/sim/sim_loop.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -81,7 +83,7 @@ static struct {
 	unsigned n_connections; /* how many connections each container has had */
 	unsigned n_queued;      /* the length of each container's accept queue */
 	uint64_t last_output_ms;
-	bool compose_rules;
+	bool compose_rules, has_format_3;
 } host;
 
 /*
@@ -359,6 +361,12 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	print_result(c, "stop");
 	if (signal != 0 || grace_ms != -1)
 		sw_buf_addf(&line_results, "(%d, %d ms)", signal, (int)grace_ms);
+}
+
+int rt_stop_signal(const struct rt_container *c)
+{
+	(void)c;
+	return SIGTERM;
 }
 
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
@@ -662,6 +670,8 @@ static void do_assign(char *args)
 	for (size_t i = 0; host.compose_rules && i < staged_message->n_tasks; i++)
 		msg_text_edit(staged_message->tasks[i],
 			      "service_labels { key: swarm.rules value: compose }");
+	for (size_t i = 0; host.has_format_3 && i < staged_message->n_tasks; i++)
+		staged_message->tasks[i]->format_version = FORMAT_VERSION(0, 3);
 	tasks_apply_assignments(agent->tasks, staged_message);
 	msg_text_edit(staged_message, "-snapshot -tasks -secrets -configs -registries -networks");
 }
@@ -836,6 +846,7 @@ static void do_shut_down(char *args)
 static void do_set_flag(char *args)
 {
 	host.compose_rules |= sw_streq(args, "compose");
+	host.has_format_3 |= sw_streq(args, "format-3");
 	host.no_image |= sw_streq(args, "no-image");
 	host.no_network |= sw_streq(args, "no-network");
 	host.verbose |= sw_streq(args, "verbose");
@@ -861,7 +872,8 @@ static const struct transcript_command commands[] = {
 	{"case", do_begin_case}, /* TITLE: starts over with an empty node */
 	/*
 	 * FLAG: "no-image" removes the image, "verbose" shows the container specs, "published"
-	 * publishes a port, "compose" selects its rules, and "no-network" starts the next agent without networking
+	 * publishes a port, "compose" selects its rules, "format-3" that format version,
+	 * and "no-network" starts the next agent without networking
 	 */
 	{"set", do_set_flag},
 	{"spec", do_edit_spec},    /* FIELDS: edits the TaskSpec of new tasks */
