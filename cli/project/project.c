@@ -168,11 +168,39 @@ static Pb__Project *make_record(const struct sending *s)
 	return project;
 }
 
+/* The managers keep the project's key from a viewer, who therefore can't compute a tree. */
+static bool is_viewer(const struct sending *s)
+{
+	return s->cluster->project != NULL && s->cluster->project->key.len == 0;
+}
+
+static void assume_unchanged_content(struct sending *s)
+{
+	for (struct source *source = s->sources; source < s->sources + s->n_sources; source++) {
+		const Pb__ProjectMount *deployed =
+			source->deployed != NULL ? source->deployed->project : NULL;
+
+		if (!source_has_content(source))
+			continue;
+		if (deployed == NULL || *deployed->tree == 0) {
+			memset(source->pack.tree, '0', sizeof source->pack.tree - 1);
+			continue;
+		}
+		snprintf(source->pack.tree, sizeof source->pack.tree, "%s", deployed->tree);
+		cli_warn("the context is read-only, so the plan leaves out changes to %s",
+			 source->shown_name);
+	}
+}
+
 static int send_sources(struct sending *s, struct sw_error *err)
 {
 	char size[32];
-	int rc = sources_decide(s, err) ?: sources_read(s, err);
+	int rc = sources_decide(s, err);
 
+	if (rc == 0 && is_viewer(s))
+		assume_unchanged_content(s);
+	else if (rc == 0)
+		rc = sources_read(s, err);
 	for (size_t i = 0; rc == 0 && !s->dry_run && i < s->n_sources; i++) {
 		s->n_bytes_sent = 0;
 		rc = source_has_content(&s->sources[i]) ? source_upload(s, &s->sources[i], err) : 0;
@@ -197,6 +225,9 @@ int project_send(struct cli *cli, const struct compose_result *stack, bool dry_r
 	if (stack->project_paths == NULL && stack->outline == NULL)
 		return sources_choose_resets(s, err);
 	rc = ask_cluster(s, err) ?: claim_stack(s, err);
+	if (rc == 0 && is_viewer(s) && !dry_run)
+		return sw_fail(err, SW_EDENIED,
+			       "the context is read-only: it can plan a change, but not make it");
 	if (rc == 0 && stack->project_paths != NULL)
 		rc = sending_fetch_services(s, err);
 	if (rc != 0)
@@ -210,7 +241,7 @@ int project_send(struct cli *cli, const struct compose_result *stack, bool dry_r
 		return 0;
 	}
 	rc = send_sources(s, err);
-	if (rc == 0 && (s->n_sources > 0 || s->identity != NULL))
+	if (rc == 0 && !is_viewer(s) && (s->n_sources > 0 || s->identity != NULL))
 		s->record = make_record(s);
 	return rc;
 }
@@ -247,7 +278,9 @@ int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply,
 	name = project_mount_stack(reply->sent_mounts[0]);
 	stack.name = name;
 	rc = ask_cluster(&s, err) ?: sending_fetch_services(&s, err);
-	for (size_t i = 0; rc == 0 && s.cluster->project != NULL && i < reply->n_sent_mounts; i++)
+	if (rc != 0 || s.cluster->project == NULL || is_viewer(&s))
+		return rc;
+	for (size_t i = 0; rc == 0 && i < reply->n_sent_mounts; i++)
 		rc = copies_name_leftovers(&s, reply->sent_mounts[i], err);
 	return rc;
 }

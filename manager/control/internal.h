@@ -61,6 +61,14 @@ void ctl_writes_on_change(struct control *c, Pb__Kind kind);
 void ctl_writes_close(struct control *c);
 uint64_t ctl_new_id(struct control *c);
 
+/* viewer.c */
+/** Refuses any write but a dry run. Edits `request` so that the plan shows nothing of secrets. */
+int ctl_prepare_viewer_plan(const struct store *store, const char *viewer,
+			    ProtobufCMessage *request, ProtobufCMessage *reply,
+			    struct sw_error *err) SW_MUST_CHECK;
+/** Whether some service already has an image from this registry. */
+bool ctl_viewer_may_ask_registry(const struct store *store, const char *host);
+
 /* logs.c */
 void ctl_logs_init(struct control *c);
 void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

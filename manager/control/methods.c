@@ -40,17 +40,26 @@ enum {
 enum {
 	VIEWER_READS = READ_BIT(cluster_get) | READ_BIT(list) | READ_BIT(watch) |
 		       READ_BIT(overview) | READ_BIT(explain) | READ_BIT(quorum) |
-		       READ_BIT(service_logs) | READ_BIT(http_list) | READ_BIT(volume_status),
+		       READ_BIT(service_logs) | READ_BIT(http_list) | READ_BIT(volume_status) |
+		       READ_BIT(image_resolve),
 	MANAGER_READS = READ_BIT(quorum),
 };
 #define READ_ROLES(snake_name)                                                          \
 	(OPERATOR_ROLES | (READ_BIT(snake_name) & VIEWER_READS ? RPC_ROLE_VIEWER : 0) | \
 	 (READ_BIT(snake_name) & MANAGER_READS ? RPC_ROLE_MANAGER : 0))
 
+/* A viewer may make only a dry run of these (viewer.c). */
+#define WRITE_ROLES(snake_name)                                                                 \
+	(OPERATOR_ROLES |                                                                       \
+	 (WRITE_##snake_name == WRITE_stack_apply || WRITE_##snake_name == WRITE_stack_rollback \
+		  ? RPC_ROLE_VIEWER                                                             \
+		  : 0))
+
 /* Like writes, most reads are routed to the leader, so that operators see their own writes. */
 const struct rpc_method control_methods[] = {
-#define X(name, snake_name, routing_) \
-	[WRITE_##snake_name] = {RPC_Control_##name, OPERATOR_ROLES, routing_, on_##snake_name},
+#define X(name, snake_name, routing_)                                                  \
+	[WRITE_##snake_name] = {RPC_Control_##name, WRITE_ROLES(snake_name), routing_, \
+				on_##snake_name},
 	CONTROL_WRITES(X)
 #undef X
 #define X(name, snake_name, routing_) \

@@ -4,6 +4,7 @@
  */
 #include "manager/control/internal.h"
 
+#include "base/portable.h"
 #include "base/str.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
@@ -97,6 +98,10 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		/* Each attempt at a first deploy gets the same key, and so can resume the upload. */
 		reply->project = msg_new(&pb__project__descriptor);
 		reply->project->key = derive_key(&cluster->ca_key, r->stack);
+	}
+	if (reply->project != NULL && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER) {
+		sw_wipe(reply->project->key.data, reply->project->key.len);
+		reply->project->key.len = 0;
 	}
 	for (size_t i = 0; i < n && i <= KEEPERS_MAX; i++)
 		add_node(&reply->keepers, &reply->n_keepers, ranked[i]);
@@ -218,7 +223,7 @@ static void on_trees(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 #define NODES     (RPC_ROLE_WORKER | RPC_ROLE_MANAGER)
 
 const struct rpc_method control_project_methods[] = {
-	{RPC_Control_ProjectGet, OPERATORS, RPC_TO_LEADER_WITH_RETRY, on_get},
+	{RPC_Control_ProjectGet, OPERATORS | RPC_ROLE_VIEWER, RPC_TO_LEADER_WITH_RETRY, on_get},
 	{RPC_Projects_Locate, NODES, RPC_NOT_ROUTED, on_locate, 1024},
 	{RPC_Projects_Trees, NODES, RPC_TO_LEADER_WITH_RETRY, on_trees, TREES_REQUEST_MAX_BYTES},
 	{0},

@@ -35,6 +35,7 @@ struct resolve_call {
 	size_t next_index;                   /* the next image to look up */
 	size_t n_pending;                    /* lookups in flight */
 	struct sw_strmap unresponsive_hosts; /* registries that did not answer */
+	bool is_for_viewer;
 };
 
 struct lookup {
@@ -224,6 +225,11 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	 */
 	if (sw_strmap_get(&call->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
+	else if (call->is_for_viewer &&
+		 !ctl_viewer_may_ask_registry(call->control->env.store, host))
+		sw_fail(&err, SW_EDENIED,
+			"no service uses registry %s yet, so a read-only context can't ask it",
+			host);
 	else if ((channel = control_get_agent_channel(
 			  call->control, call->control->env.self_node_id, &node_problem)) == NULL)
 		sw_fail(&err, node_problem.code, "the manager's own node %s", node_problem.msg);
@@ -288,6 +294,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	call = sw_new(struct resolve_call);
 	call->control = arg;
 	call->stream = s;
+	call->is_for_viewer = rpc_stream_peer(s)->role == RPC_ROLE_VIEWER;
 	call->request = msg_clone_of(Pb__ImageResolveRequest, request);
 	call->reply = sw_new(Pb__ImageResolveReply);
 	pb__image_resolve_reply__init(call->reply);

@@ -32,7 +32,8 @@ struct write_op {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write_method *write_method;
 	ProtobufCMessage *request, *reply;
-	char *actor; /* the caller's name, recorded in events */
+	char *actor;    /* the caller's name, recorded in events */
+	bool is_viewer; /* the caller may only plan */
 	unsigned n_attempts;
 	bool in_flight; /* its transaction has been proposed, and the result is pending */
 	struct sw_error wait_reason;
@@ -144,6 +145,8 @@ static void op_attempt(struct write_op *op)
 	msg_free(op->reply);
 	op->reply = msg_new(op->write_method->method->reply_type);
 	rc = ctl_check_disk_space(c->env.store, op->write_method->method, &err);
+	if (rc == 0 && op->is_viewer)
+		rc = ctl_prepare_viewer_plan(c->env.store, op->actor, op->request, op->reply, &err);
 	if (rc == 0)
 		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
@@ -192,6 +195,7 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op->control = c;
 	op->stream = s;
 	op->write_method = w;
+	op->is_viewer = rpc_stream_peer(s)->role == RPC_ROLE_VIEWER;
 	op->request = msg_clone(request);
 	op->actor = sw_strdup(
 		rpc_stream_peer(s)->role == RPC_ROLE_LOCAL ? "root" : rpc_stream_peer(s)->name);

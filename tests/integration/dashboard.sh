@@ -36,6 +36,19 @@ check "the event identifies the operator who created the service" \
 	within 60 output_matches "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
 check "the viewer can read logs" within 120 output_matches hello with_context viewer service logs web
 check "'status' exits with 0" within 60 with_context viewer status
+mkdir -p "$work_dir/site/html" && echo hello | tee "$work_dir/site/key" >"$work_dir/site/html/index.html"
+cat >"$work_dir/site/compose.yml" <<'YML'
+services:
+  web: {image: busybox, scale: 0, environment: [KEY=old], volumes: ["./html:/html:ro"], secrets: [key]}
+secrets: {key: {file: ./key}}
+YML
+up_site() { with_context "$1" up -d -f "$work_dir/site/compose.yml" "${@:2}"; } # CONTEXT [OPTION...]
+check "a context's file deploys a project" output_matches "^Deploying site" up_site "$work_dir/ann.ctx"
+check "the viewer's plan has no changes" output_matches "^No changes" up_site viewer --dry-run
+sed -i s/old/new/ "$work_dir/site/compose.yml"
+check "after an edit it has, without the value" output_matches '\+ KEY=\(hidden\)' up_site viewer --dry-run
+check "the viewer can't deploy" output_matches "is read-only" not up_site viewer
+check "the project is removed" with_context ann down -p site
 for command in "service rm web" "exec web true" "join-token manager" "operator create other"; do
 	# shellcheck disable=SC2086
 	check "the viewer is not allowed to run '$command'" \
