@@ -30,6 +30,7 @@ void batch_add_router(struct host_networking *net, struct network *network,
 			      !network_settings_equal(desired, &item->previous);
 	network->should_verify = false;
 	item->nft_generation = network->nft_generation;
+	network->router.gate_address = net->host.gateway;
 	router_take_commands(&network->router, network->view->network, sw_rand_u64(&net->rand),
 			     &commands);
 	item->commands = sw_buf_take(&commands);

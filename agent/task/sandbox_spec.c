@@ -21,15 +21,12 @@ bool task_can_reroute(const struct task *t)
 	return c->privileged;
 }
 
-/* The second label is on the containers that Compose itself creates through the Docker API. */
 static bool follows_compose_rules(const struct task *t)
 {
 	const Pb__TaskAssignment *a = t->assignment;
-	const Pb__ContainerSpec *c = t->revision->task->container;
 	const char *rules = msg_kv_get(a->service_labels, a->n_service_labels, RULES_LABEL) ?: "";
 
-	return sw_streq(rules, RULES_COMPOSE) || sw_streq(rules, RULES_MIXED) ||
-	       msg_kv_get(c->labels, c->n_labels, "com.docker.compose.config-hash") != NULL;
+	return sw_streq(rules, RULES_COMPOSE) || sw_streq(rules, RULES_MIXED);
 }
 
 /*
@@ -38,7 +35,8 @@ static bool follows_compose_rules(const struct task *t)
  */
 static bool has_default_route_on_eth0(const struct task *t)
 {
-	return t->assignment->format_version >= FORMAT_VERSION(0, 2) && follows_compose_rules(t);
+	return t->assignment->format_version >= FORMAT_VERSION(0, 2) &&
+	       (follows_compose_rules(t) || task_is_standalone(t));
 }
 
 bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)

@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "overlay/apply/host_settings.h"
 #include "overlay/apply/sync_internal.h"
+#include "overlay/gate/nat.h"
 #include "overlay/kernel/flows.h"
 #include "overlay/kernel/ns.h"
 #include "overlay/kernel/rules.h"
@@ -55,15 +56,29 @@ static void write_gate_settings(void)
 		ns_set_sysctl(settings[i][0], settings[i][1]);
 }
 
-static int enter_gate_and_write_settings(struct sync_context *ctx, struct sw_error *err)
+/* The gate has this table even before it has rules for published ports. */
+static int write_gateway_table(const struct host_net_config *host, struct sw_error *err)
+{
+	enum { COMMANDS_MAX_BYTES = 1024 };
+	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_MAX_BYTES);
+
+	nat_append_gateway_table(host, &commands);
+	return nftables_run(sw_buf_str(&commands), NULL, err);
+}
+
+static int enter_gate_and_write_settings(struct sync_context *ctx, const struct sync_batch *batch,
+					 struct sw_error *err)
 {
 	int rc = ns_enter(ctx->gate.fd, err);
 
 	if (rc < 0)
 		return rc;
 	write_gate_settings();
+	if (!ctx->gate.has_gateway_table || batch->gate.rules_changed_externally)
+		rc = write_gateway_table(&batch->host, err);
+	ctx->gate.has_gateway_table = rc == 0;
 	ns_switch_back(ctx->original_ns_fd);
-	return 0;
+	return rc;
 }
 
 static int set_up_gate_devices(struct sync_context *ctx, const struct host_net_config *host_config,
@@ -150,7 +165,7 @@ int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_er
 	}
 	batch->gate.rules_changed_externally =
 		!nft_rules_unchanged(ctx, ctx->gate.fd, batch->gate.nft_generation);
-	return enter_gate_and_write_settings(ctx, err);
+	return enter_gate_and_write_settings(ctx, batch, err);
 }
 
 int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
@@ -165,6 +180,8 @@ int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, s
 		return rc;
 	if (update->nft_generation != 0 && !batch->should_verify_host_setup)
 		update->rules_changed_externally = nftables_generation() != update->nft_generation;
+	if (update->rules_changed_externally)
+		ctx->gate.has_gateway_table = false;
 	/* First try to reuse the rules that the agent's previous run left behind. */
 	if (update->takeover_commands == NULL ||
 	    nftables_run(update->takeover_commands, NULL, NULL) < 0)

@@ -15,8 +15,9 @@
 struct netns {               /* an open network namespace */
 	uint64_t network_id; /* 0 for the host, the gate and sandboxes */
 	int fd;
-	bool is_new;   /* the namespace has just been created, so it is empty */
-	bool has_ipv6; /* IPv6 has been enabled in this router since it was opened */
+	bool is_new;            /* the namespace has just been created, so it is empty */
+	bool has_ipv6;          /* IPv6 has been enabled in this router since it was opened */
+	bool has_gateway_table; /* it has been written to this gate since it was opened */
 	struct rtnetlink *rtnl;
 	struct netns_state state;
 };

@@ -200,15 +200,24 @@ static void append_ports_for_family(const char *name_prefix, const struct host_n
  * These chains have priorities that put them just ahead of the NAT chains of dockerd and other
  * programs. With equal priorities, whichever chain was created last would run first.
  */
-static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
+static void append_inbound_chains(const struct host_net_config *host, enum addr_family f,
+				  struct sw_buf *out)
 {
+	struct addr_text gateway = addr_format(ADDR_IPV4, host->gateway);
+
 	sw_buf_addf(out,
 		    "chain published { }\n"
 		    "chain pre { type nat hook prerouting priority dstnat - 1;\n"
 		    "%sfib daddr type local jump published\n}\n"
 		    "chain out { type nat hook output priority -101;\n"
-		    "%sfib daddr type local jump published\n}\n",
+		    "%sfib daddr type local jump published\n",
 		    families[f].forwardable_match, families[f].forwardable_match);
+	/* The gate has the gateway's address, but in Docker it is the host's. */
+	if (f == ADDR_IPV4)
+		sw_buf_addf(out, "ip daddr %s jump published\nip daddr %s dnat to %s\n",
+			    gateway.text, gateway.text,
+			    addr_format(f, host->underlay_address).text);
+	sw_buf_add_str(out, "}\n");
 }
 
 /*
@@ -326,12 +335,24 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 		if (f == ADDR_IPV4)
 			sw_buf_add_str(out, "set foreign_subnets { type ipv4_addr; flags interval; "
 					    "auto-merge; }\n");
-		append_inbound_chains(f, out);
+		append_inbound_chains(host, f, out);
 		append_drop_rules(host, f, out);
 		append_proxy_rules(host, f, out);
 		append_forward_and_snat_chains(host, f, out);
 		sw_buf_add_str(out, "}\n");
 	}
+}
+
+/* A table of its own leaves the hash of the gate's tables as it is, so an upgrade keeps those. */
+void nat_append_gateway_table(const struct host_net_config *host, struct sw_buf *out)
+{
+	sw_buf_addf(out,
+		    "table ip gateway\nflush table ip gateway\n"
+		    "table ip gateway {\n"
+		    "chain to_host { type nat hook prerouting priority dstnat - 1;\n"
+		    "iifname \"gw0\" ip daddr %s dnat to %s\n}\n}\n",
+		    addr_format(ADDR_IPV4, host->gateway).text,
+		    addr_format(ADDR_IPV4, host->underlay_address).text);
 }
 
 void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,

@@ -30,6 +30,8 @@ struct nat_host_port {
  */
 void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out);
+/** For the gate's namespace: leads containers' connections to their gateway on to the host. */
+void nat_append_gateway_table(const struct host_net_config *host, struct sw_buf *out);
 /**
  * Replaces all published ports in one atomic change. `host_ports` are published on this host only.
  * `ingress_ports` are published on every node, and are forwarded to the gate (the network

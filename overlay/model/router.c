@@ -29,6 +29,7 @@ static const char empty_tables[] =
 	"map backends { type ipv4_addr . mark : ipv4_addr; }\n"
 	"set selves { type ipv4_addr . ipv4_addr; flags dynamic, timeout; timeout 1m; "
 	"gc-interval 1m; }\n"
+	"set routed { type ipv4_addr; }\n"
 	"map inward4 { type ipv4_addr : ipv4_addr; }\n"
 	"map outward4 { type ipv4_addr : ipv4_addr; }\n"
 	"map inward6 { type ipv6_addr : ipv6_addr; }\n"
@@ -37,6 +38,7 @@ static const char empty_tables[] =
 	"flush table bridge router\nflush set bridge router vips\n"
 	"flush table inet router\nflush set inet router vips\n"
 	"flush map inet router pickers\nflush map inet router backends\n"
+	"flush set inet router routed\n"
 	"flush map inet router inward4\nflush map inet router outward4\n"
 	"flush map inet router inward6\nflush map inet router outward6\n";
 
@@ -132,6 +134,17 @@ static void append_bridge_rules(const Pb__Network *network, struct sw_buf *out)
 		    mac, subnet, subnet, subnet, mac);
 }
 
+/* As in Docker, a bridge's gateway stands for the host. Only routed sandboxes have a way there. */
+static void append_gateway_rule(const struct router *r, const Pb__Network *network,
+				struct sw_buf *out)
+{
+	sw_buf_addf(out,
+		    "insert rule inet router arriving iifname \"br0\" ip daddr %s ip saddr @routed "
+		    "dnat ip to %s\n",
+		    addr_format(ADDR_IPV4, router_address(network)).text,
+		    addr_format(ADDR_IPV4, r->gate_address).text);
+}
+
 void router_fini(struct router *r)
 {
 	struct ordered_map_iter it = ordered_map_begin(&r->routed);
@@ -187,6 +200,9 @@ static void append_translation(const char *verb, uint32_t address, uint32_t egre
 			    "%s element inet router outward%d { %s : %s }\n",
 			    verb, version, outer.text, inner.text, verb, version, inner.text,
 			    outer.text);
+		if (f == ADDR_IPV4)
+			sw_buf_addf(out, "%s element inet router routed { %s }\n", verb,
+				    inner.text);
 	}
 }
 
@@ -216,6 +232,7 @@ void router_take_commands(struct router *r, const Pb__Network *network, uint64_t
 	if (!r->is_installed) {
 		sw_buf_add_str(out, empty_tables);
 		sw_buf_add_str(out, routing_rules);
+		append_gateway_rule(r, network, out);
 		append_bridge_rules(network, out);
 		lb_forget_installed(r->lb);
 		for (struct translation *t; (t = ordered_map_next(&it)) != NULL;) {

@@ -13,6 +13,7 @@
 /** A zeroed struct with an `lb` is a router that has installed nothing. */
 struct router {
 	struct lb *lb;
+	uint32_t gate_address;      /* the gateway of the egress subnet, which leads to the host */
 	bool is_installed;          /* the kernel has all commands that were taken so far */
 	struct ordered_map routed;  /* address in the network -> struct translation, owned */
 	struct ordered_map changed; /* the part of `routed` that the kernel may lack */
