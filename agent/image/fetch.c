@@ -153,19 +153,35 @@ void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 /* ---- load ---- */
 
+/* The store may have had the image before, under other names. */
+static void keep_only_names(Pb__ImageSummary *image, char *const *names)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < image->n_names; i++)
+		if (sw_strv_has(names, image->names[i]))
+			image->names[n++] = image->names[i];
+		else
+			free(image->names[i]);
+	image->n_names = n;
+}
+
 static void load_in_thread(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
+	sw_autostrv char **names = NULL;
 	char *id = NULL;
 
 	lseek(f->archive_fd, 0, SEEK_SET);
 	if (f->import_as == NULL) {
-		(void)!img_load(f->env->store, f->archive_fd, &f->image_ids, &f->err);
+		(void)!img_load(f->env->store, f->archive_fd, &f->image_ids, &names, &f->err);
 	} else if (img_import(f->env->store, f->archive_fd, f->import_as, &id, &f->err) == 0) {
 		f->image_ids = sw_strv_add(NULL, id);
 		free(id);
 	}
 	summarize_images(f);
+	for (size_t i = 0; f->import_as == NULL && i < f->n_images; i++)
+		keep_only_names(f->images[i], names);
 }
 
 static void load_on_images_reported(void *arg)

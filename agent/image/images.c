@@ -8,6 +8,7 @@
 #include "agent/image/answer.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/rpc/blocking.h"
 #include "runtime/builder/caches.h"
@@ -180,6 +181,9 @@ static void remove_one_image(struct answer_job *job)
 	pb__image_remove_reply__init(r);
 	if (!is_id_prefix(ref, image->id)) /* `ref` is a name, not an ID */
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
+	else
+		for (char **name = image->names; name != NULL && *name != NULL; name++)
+			msg_add(&r->untagged, &r->n_untagged, image_familiar_name(*name));
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
 	job->report_images_via = env_of(job)->peers;

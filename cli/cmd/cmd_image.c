@@ -178,6 +178,8 @@ static void load_on_progress(const ProtobufCMessage *m, void *arg)
 	}
 	for (size_t i = 0; p->image != NULL && i < p->image->n_names; i++)
 		printf("Loaded image: %s\n", p->image->names[i]);
+	if (p->image != NULL && p->image->n_names == 0)
+		printf("Loaded image ID: %s\n", p->image->id);
 }
 
 /*

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -35,6 +36,19 @@ static int write_freezer(const struct rt_container *c, bool frozen, struct sw_er
 	return 0;
 }
 
+/* A process leaves its cgroup before its shim can report the exit. */
+static bool is_exiting(pid_t pid)
+{
+	enum { PF_EXITING = 0x4, STAT_MAX_BYTES = 4096 };
+	sw_autofree char *path = sw_asprintf("/proc/%d/stat", (int)pid), *text = NULL;
+	unsigned flags;
+
+	if (sw_read_file(path, STAT_MAX_BYTES, &text, NULL, NULL) != 0)
+		return true;
+	return sscanf(strrchr(text, ')') ?: "", ") %*c %*s %*s %*s %*s %*s %u", &flags) != 1 ||
+	       (flags & PF_EXITING) != 0;
+}
+
 static int set_frozen(struct rt_container *c, bool frozen, const char *note, struct sw_error *err)
 {
 	sw_autofree char *marker = rt_container_path(c, "frozen");
@@ -43,6 +57,8 @@ static int set_frozen(struct rt_container *c, bool frozen, const char *note, str
 		return SW_EIO;
 	int rc = write_freezer(c, frozen, err);
 
+	if (rc != 0 && is_exiting(c->pid))
+		rc = sw_fail(err, SW_EPRECOND, "the container is not running");
 	c->data.is_frozen = rc == 0 ? frozen : c->data.is_frozen;
 	c->thawed_at_ms = sw_mono_ms();
 	if (!c->data.is_frozen)
@@ -65,7 +81,13 @@ int rt_set_frozen(struct rt_container *c, bool frozen, struct sw_error *err)
 
 int rt_begin_brief_freeze(struct rt_container *c, struct sw_error *err)
 {
-	return check_not_in_backup(c, err) ?: set_frozen(c, true, "brief\n", err);
+	struct sw_error problem;
+	int rc = check_not_in_backup(c, &problem) ?: set_frozen(c, true, "brief\n", &problem);
+
+	if (rc == 0 || is_exiting(c->pid))
+		return 0;
+	*err = problem;
+	return rc;
 }
 
 void rt_thaw(struct rt_container *c)

@@ -22,6 +22,7 @@ struct loader {
 	struct img_store *store;
 	int dir_fd;       /* the directory that holds the unpacked archive */
 	char **image_ids; /* the images loaded so far */
+	char **names;     /* that the archive gives them */
 };
 
 static int open_member(const struct loader *loader, const char *path, int *ret_fd,
@@ -150,6 +151,8 @@ static int add_loaded_image(struct loader *loader, const char *config, size_t co
 	/* The archive lists an image once for each of its names. */
 	if (rc == 0 && !sw_strv_has(loader->image_ids, id))
 		loader->image_ids = sw_strv_add(loader->image_ids, id);
+	for (; rc == 0 && names != NULL && *names != NULL; names++)
+		loader->names = sw_strv_add(loader->names, *names);
 	return rc;
 }
 
@@ -366,7 +369,7 @@ static int load_docker_archive(struct loader *loader, struct sw_error *err)
 	return rc;
 }
 
-int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
+int img_load(struct img_store *s, int fd, char ***ret_ids, char ***ret_names, struct sw_error *err)
 {
 	struct loader loader = {.store = s, .dir_fd = -1};
 	struct img_unpack_result unpacked;
@@ -392,6 +395,9 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 		sw_close_fd(&loader.dir_fd);
 	}
 	img_store_remove_tmp_dir(tmp_dir);
+	if (rc == 0 && ret_names != NULL)
+		*ret_names = take_ptr(&loader.names);
+	sw_strv_free(loader.names);
 	if (rc < 0) {
 		sw_strv_free(loader.image_ids);
 		return sw_wrap(err, "image load");

@@ -10,8 +10,10 @@
  * Loads a `docker save` archive or an OCI archive (plain, gzip or zstd) from `fd`; the format is
  * detected from the content. For a multi-platform image, only this machine's platform is loaded.
  * `*ret_ids` receives a NULL-terminated list of the loaded images' IDs; the caller frees the list.
+ * Likewise, `ret_names` receives the names that the archive gives them, unless it is NULL.
  */
-int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err) SW_MUST_CHECK;
+int img_load(struct img_store *s, int fd, char ***ret_ids, char ***ret_names,
+	     struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Reads a tarball of a root file system from `fd`, and turns it into an image with one layer.

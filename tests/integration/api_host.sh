@@ -91,6 +91,8 @@ check "'docker tag' succeeds" docker_cli tag nginx mine:1
 check "'docker images' lists the new tag" output_is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
 check "'save' succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
 check "'rmi' removes the tag" output_matches "Untagged: mine:1" docker_cli rmi mine:1
+check "'load' names only what the archive has" output_is "Loaded image: mine:1" docker_cli load -i "$work_dir/mine.tar"
+check "'rmi' removes the tag again" docker_cli rmi mine:1
 check "'load' works on a worker" \
 	output_matches "Loaded image: mine:1" via_node n4 docker_cli load -i "$work_dir/mine.tar"
 images_before=$(ctl n4 image ls -q)

@@ -247,7 +247,7 @@ static int load_image(struct driver *d, const char *path)
 	struct sw_error err;
 	char **ids = NULL;
 
-	if (img_load(d->images, fd, &ids, &err) < 0)
+	if (img_load(d->images, fd, &ids, NULL, &err) < 0)
 		return print_error(&err);
 	for (char **id = ids; id != NULL && *id != NULL; id++)
 		printf("loaded %s\n", *id);

@@ -140,12 +140,13 @@ Pb__ImageSummary *images_get_summary(struct img_store *s, const char *id)
 	return summary;
 }
 
-int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
+int img_load(struct img_store *s, int fd, char ***ret_ids, char ***ret_names, struct sw_error *err)
 {
 	char text[32] = "";
 
 	(void)s;
 	SW_ASSERT(read(fd, text, sizeof text - 1) >= 0);
+	*ret_names = NULL;
 	*ret_ids = sw_strv_split(text, ' '); /* a fake archive is a list of IDs */
 	return script_injected_error("load", err);
 }

@@ -141,7 +141,7 @@ static void do_load_image(char *args)
 	sw_autostrv char **ids = NULL;
 
 	(void)args;
-	check_result(img_load(images, fd, &ids, &last_error));
+	check_result(img_load(images, fd, &ids, NULL, &last_error));
 }
 
 static void do_remove_image(char *args)

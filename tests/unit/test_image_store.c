@@ -313,7 +313,7 @@ static void do_load(char *args)
 	sw_autoclose int fd = open(args, O_RDONLY);
 	sw_autostrv char **ids = NULL;
 
-	succeeded(img_load(store, fd, &ids, &error));
+	succeeded(img_load(store, fd, &ids, NULL, &error));
 	for (size_t i = 0; i < sw_strv_len(ids); i++)
 		sandbox_print("loaded %s", ids[i]);
 }

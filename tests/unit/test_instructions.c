@@ -384,7 +384,7 @@ static void show_save_round_trip(bool use_oci_format)
 
 	assert_int_equal(img_save(fixture.store, ids, use_oci_format, write_to_fd, &fd, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	if (img_load(fixture.store, fd, &loaded, &err) != 0)
+	if (img_load(fixture.store, fd, &loaded, NULL, &err) != 0)
 		sw_buf_addf(&fixture.result, "! %s\n", err.msg);
 	else
 		sw_buf_addf(&fixture.result, "%s\n",
