@@ -93,6 +93,17 @@ static void start_dockerd(struct docker_sockets *d)
 	sw_timer_set(&d->restart_timer, RESTART_DELAY_MS);
 }
 
+/* Does not wait: a daemon whose backlog is full answers too. */
+static bool daemon_answers_at(const char *path)
+{
+	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
+
+	snprintf(addr.sun_path, sizeof addr.sun_path, "%s", path);
+	return connect(fd, (struct sockaddr *)&addr, sizeof addr) == 0 ||
+	       (errno != ENOENT && errno != ECONNREFUSED);
+}
+
 /* Returns a pidfd of the process that last called listen(2) on the socket, or -1. */
 static int open_listener_pidfd(const char *path)
 {
@@ -174,7 +185,7 @@ void docker_socket_prepare_mount(struct docker_sockets *d, Pb__Mount *m)
 {
 	if ((sw_path_equal(m->source, "/var/run/docker.sock") ||
 	     sw_path_equal(m->source, "/run/docker.sock")) &&
-	    !sw_path_exists(m->source))
+	    !daemon_answers_at(m->source))
 		msg_set_str(&m->source, d->paths[0]);
 	if (sw_path_equal(m->source, d->paths[0]) || sw_path_equal(m->source, d->paths[1]))
 		start_dockerd(d);

@@ -22,7 +22,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Before creating a container, call this for each mount of a Docker API socket. If the source is
- * Docker's default socket path and nothing exists there, the mount is changed to use our socket. If
+ * Docker's default socket path and no daemon answers there, the mount is changed to use our socket. If
  * the mount then refers to one of our sockets, swarm-dockerd is started.
  */
 void docker_socket_prepare_mount(struct docker_sockets *d, Pb__Mount *m);

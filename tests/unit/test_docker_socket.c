@@ -155,6 +155,12 @@ static void the_agent_substitutes_its_socket_only_if_the_host_has_no_docker_sock
 	assert_int_equal(link(socket_paths[0], "/run/docker.sock"), 0);
 	expect_mount_source(sockets, "/run/docker.sock", "/run/docker.sock");
 	assert_int_equal(n_start_attempts, 2);
+
+	/* Docker leaves a directory behind after a bind mount, and a dead socket after a crash. */
+	assert_int_equal(unlink("/run/docker.sock") ?: mkdir("/run/docker.sock", 0755), 0);
+	expect_mount_source(sockets, "/run/docker.sock", socket_paths[0]);
+	assert_int_equal(rmdir("/run/docker.sock") ?: mknod("/run/docker.sock", S_IFSOCK, 0), 0);
+	expect_mount_source(sockets, "/run/docker.sock", socket_paths[0]);
 }
 
 static int setup(void **state)
