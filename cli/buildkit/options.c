@@ -74,9 +74,12 @@ static int apply_request(const struct solve *s, Pb__BuildStart *start, char ***w
 			       "%s%.60s is not supported: only a Dockerfile in a local directory "
 			       "can be built",
 			       *frontend != 0 ? "the frontend " : "a build graph (LLB)", frontend);
-	if (r->cache != NULL && r->cache->n_exports > 0)
-		return sw_fail(err, SW_EUNSUPP,
-			       "--cache-to is not supported: the cache stays on the node");
+	for (size_t i = 0; r->cache != NULL && i < r->cache->n_exports; i++) {
+		if (!sw_streq(r->cache->exports[i]->type, "inline"))
+			return sw_fail(err, SW_EUNSUPP,
+				       "--cache-to is not supported: the cache stays on the node");
+		warn(warnings, "the inline cache", "(BUILDKIT_INLINE_CACHE)");
+	}
 	if (r->source_policy.len > 0 || *r->policy_session != 0)
 		return sw_fail(err, SW_EUNSUPP, "source policies are not supported");
 	if (r->cache != NULL && r->cache->n_imports > 0)

@@ -297,7 +297,6 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 	static const char *const unsupported[][2] = {
 		{"remote", "clone the repository, and build from that directory"},
 		{"squash", "use a multi-stage build"},
-		{"session", "set DOCKER_BUILDKIT=0, or use \"swarmctl image build\""},
 	};
 	int64_t memory_bytes = request_int_param(r, "memory", 0),
 		cpu_quota_us = request_int_param(r, "cpuquota", 0),
@@ -308,6 +307,11 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 		if (request_bool_param(r, unsupported[i][0]))
 			sw_fail(&r->err, SW_EUNSUPP, "the build option \"%s\" is not supported: %s",
 				unsupported[i][0], unsupported[i][1]);
+	/* A session is ignored, unless the context is to come through it instead of the body. */
+	if (request_bool_param(r, "session") && request_bool_param(r, "remote"))
+		sw_fail(&r->err, SW_EUNSUPP,
+			"the build option \"session\" is not supported: set DOCKER_BUILDKIT=0, or "
+			"use \"swarmctl image build\"");
 	for (size_t i = 0; (tag = http_query_nth(r->http, "t", i)) != NULL; i++)
 		if (*tag != 0)
 			msg_add_str(&start->tags, &start->n_tags, tag);

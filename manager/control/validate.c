@@ -36,17 +36,17 @@ static int check_service_name(const char *name, struct sw_error *err)
 
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err)
 {
-	size_t len = strlen(name);
-	bool ok = len > 0 && len <= 64 && isalnum((unsigned char)name[0]) &&
+	size_t len = strlen(name), max_len = sw_streq(kind_name, "network") ? 253 : 64;
+	bool ok = len > 0 && len <= max_len && isalnum((unsigned char)name[0]) &&
 		  isalnum((unsigned char)name[len - 1]);
 
 	for (size_t i = 0; ok && i < len; i++)
 		ok = isalnum((unsigned char)name[i]) || strchr("-_.", name[i]) != NULL;
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
-			    "%s name \"%s\": expected 1 to 64 letters, digits, hyphens, "
+			    "%s name \"%s\": expected 1 to %zu letters, digits, hyphens, "
 			    "underscores or dots, beginning and ending with a letter or digit",
-			    kind_name, name);
+			    kind_name, name, max_len);
 }
 
 static int check_resources(const char *service_name, const char *limit_or_reservation,

@@ -57,6 +57,13 @@ check "a network without enable_icc is created" \
 serve c --network apart >/dev/null && serve d --network apart >/dev/null
 check "a container on it reaches itself" within 10 output_is hello fetch c c
 check "but not its neighbor" not fetch d "$(field c .NetworkSettings.Networks.apart.IPAddress)"
+long=$(printf 'n%.0s' {1..100})
+check "a network with a long name is created" docker_cli network create "$long"
+check "a container on it publishes a port" serve e --network "$long" -p 8097:80
+for gateway in $(docker_cli network inspect -f '{{(index .IPAM.Config 0).Gateway}}' "$long" bridge); do
+	check "the gateway $gateway leads to the host" within 10 output_is hello fetch e "$gateway:8097"
+done
+check "the container is removed" docker_cli rm -f e
 
 echo "== pause and update"
 check "'pause' succeeds" docker_cli pause web
@@ -79,6 +86,11 @@ check "with the content" output_is result cat copied
 check "'export' has the file" output_is out exported_name job out
 check "'commit' succeeds" docker_cli commit job made:1
 check "the image has the changes" output_is result docker_cli run --rm made:1 sh -c 'test ! -e /bin/yes && cat /out'
+commit_at_exit() {
+	docker_cli create --name brief busybox touch /x && api /containers/brief/start -X POST &&
+		output_is 201 http_status '/commit?container=brief' -X POST && docker_cli rm -f brief
+}
+check "'commit' succeeds while the process exits" commit_at_exit
 check "a container without a program is created" docker_cli create --name later busybox /prog
 check "its start fails" fails_with "prog" docker_cli start later
 printf '#!/bin/sh\necho ran\n' >prog && chmod +x prog

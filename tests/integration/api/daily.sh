@@ -47,6 +47,8 @@ check "the small disk is no longer in use" within 10 on_node n1 umount "$builds_
 printf 'FROM busybox\nRUN sleep 100\n' >Dockerfile.slow
 check "a client hangs up during a build" not timeout -s KILL 3 "$docker_path" build -f Dockerfile.slow .
 printf 'FROM busybox\nVOLUME /data\nCOPY source /source\nCMD ["sleep", "100000"]\n' >Dockerfile
+check "the inline cache is ignored with a warning" \
+	output_matches 'inline cache.*no effect' docker_cli build --progress plain --build-arg BUILDKIT_INLINE_CACHE=1 .
 check "an output that is not supported is refused by name" fails_with 'local' docker_cli build -o ../files .
 
 echo "== docker compose"
