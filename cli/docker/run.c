@@ -220,6 +220,7 @@ void containers_prune(struct request *r)
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	sw_autofree const Pb__Container **all = list_local_containers(r);
 	json_t *deleted = json_array();
+	uint64_t reclaimed_bytes = 0;
 
 	for (size_t i = 0; request_can_continue(r) && all[i] != NULL; i++) {
 		const Pb__TaskSpec *spec = all[i]->revision->task;
@@ -231,9 +232,17 @@ void containers_prune(struct request *r)
 		    all[i]->assignment->task->created_ms >= cutoff_ms ||
 		    !passes_field_filters(r, summary))
 			continue;
+		const Pb__ContainerChangesReply *changes =
+			await_changes(r, all[i], /* size_only */ true);
+
+		request_ignore_error(r, SW_EPRECOND); /* it has no files */
+		request_ignore_error(r, SW_ENOTFOUND);
+		reclaimed_bytes += changes != NULL ? changes->size : 0;
 		remove_standalone(r, all[i]);
 		json_array_append_new(deleted,
 				      json_string(container_id(all[i]->assignment->task->id).text));
 	}
-	reply_json(r, 200, json_pack("{sosi}", "ContainersDeleted", deleted, "SpaceReclaimed", 0));
+	reply_json(r, 200,
+		   json_pack("{sosI}", "ContainersDeleted", deleted, "SpaceReclaimed",
+			     (json_int_t)reclaimed_bytes));
 }

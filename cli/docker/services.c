@@ -12,6 +12,7 @@
 #include "cli/docker/platforms.h"
 #include "cli/output/output.h"
 #include "proto/enum_names.h"
+#include "proto/format_version.h"
 #include "proto/task_state.h"
 
 bool service_is_visible(const Pb__Service *s)
@@ -128,8 +129,21 @@ void services_inspect(struct request *r)
 	const Pb__Service *s = find_service(r, r->name_from_url);
 
 	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (request_can_continue(r))
-		reply_json(r, 200, docker_service_json(s, &r->json_context));
+	if (!request_can_continue(r))
+		return;
+	json_t *j = docker_service_json(s, &r->json_context);
+
+	if (request_bool_param(r, "insertDefaults"))
+		docker_service_insert_defaults(j, s->spec);
+	reply_json(r, 200, j);
+}
+
+static void drop_written_before_its_format(struct request *r, Pb__ServiceSpec *spec)
+{
+	const Pb__ClusterReply *reply = *spec->written != 0 ? await_cluster(r) : NULL;
+
+	if (reply != NULL && format_version_of_cluster(reply->cluster) < FORMAT_VERSION(0, 3))
+		msg_set_str(&spec->written, "");
 }
 
 static void reply_id_and_warnings(struct request *r, int status, const Pb__ServiceSpec *spec,
@@ -158,6 +172,7 @@ void services_create(struct request *r)
 		req->spec->name = cli_generate_name(req->spec->task->container->image);
 	registry_save_credentials_from_request(r, req->spec->task->container->image);
 	platforms_attribute_to_image(r, req->spec->task, NULL);
+	drop_written_before_its_format(r, req->spec);
 	reply_id_and_warnings(r, 201, req->spec, await_rpc(r, METHOD_ServiceCreate, req));
 }
 
@@ -176,6 +191,7 @@ void services_update(struct request *r)
 	    docker_parse_service(r->body, s->spec, &r->json_context, &req->spec, &r->err) == 0) {
 		registry_save_credentials_from_request(r, req->spec->task->container->image);
 		platforms_attribute_to_image(r, req->spec->task, s->spec->task);
+		drop_written_before_its_format(r, req->spec);
 	}
 	reply_id_and_warnings(r, 200, req->spec, await_rpc(r, METHOD_ServiceUpdate, req));
 }

@@ -116,7 +116,14 @@ void swarm_update(struct request *r)
 	    (version < current->cluster->spec_version || version > current->cluster->version))
 		sw_fail(&r->err, SW_ECONFLICT,
 			"the swarm's settings have changed since they were read");
-	change_settings(r, r->body, current->cluster);
+	sw_autojson json_t *shown = docker_cluster_json(current->cluster, &r->json_context),
+			   *spec = json_deep_copy(r->body);
+	/* Unless a client has chosen a value at the start, this counts the rotations so far. */
+	bool rotates_ca = json_integer_value(json_at_path(spec, "CAConfig.ForceRotate")) >
+			  json_integer_value(json_at_path(shown, "Spec.CAConfig.ForceRotate"));
+
+	json_object_del(json_at_path(spec, "CAConfig"), "ForceRotate");
+	change_settings(r, spec, current->cluster);
 	if (!request_can_continue(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_bool_param(r, "rotateWorkerToken"))
@@ -125,8 +132,7 @@ void swarm_update(struct request *r)
 		await_join_token(r, PB__NODE_ROLE__MANAGER, /* rotate */ true);
 	if (request_bool_param(r, "rotateManagerUnlockKey"))
 		await_unlock_key(r, /* rotate */ true);
-	if (json_integer_value(json_at_path(r->body, "CAConfig.ForceRotate")) >
-	    current->cluster->ca_version) /* the number of CA rotations so far */
+	if (rotates_ca)
 		await_rpc(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
 }

@@ -9,6 +9,9 @@
 #include "proto/msg.h"
 #include "proto/seccomp_profile.h"
 
+/* Docker's name for the default runtime. Here it stands for whichever the node has. */
+#define DEFAULT_RUNTIME "runc"
+
 /* ---- limits ---- */
 
 static const struct map_row rate_rows[] = {{"Path", "path"}, {"Rate", "value"}, {0}};
@@ -237,7 +240,8 @@ int read_host_options(const json_t *host_config, Pb__TaskSpec *task, struct sw_e
 				  ?: visible;
 	if (sw_streq(json_text_at_path(host_config, "Runtime"), "nvidia"))
 		device_reserve_for_nvidia_runtime(visible, task);
-	else if (is_set_at_path(host_config, "Runtime"))
+	else if (is_set_at_path(host_config, "Runtime") &&
+		 !sw_streq(json_text_at_path(host_config, "Runtime"), DEFAULT_RUNTIME))
 		return sw_fail(err, SW_EUNSUPP,
 			       "HostConfig.Runtime: not supported: set the runtime in the node's "
 			       "agent.conf");
@@ -248,6 +252,8 @@ void write_host_options(json_t *host_config, const Pb__ContainerSpec *c, const P
 {
 	sw_autojson json_t *ids = json_array();
 
+	set_json_text_at_path(host_config, "Runtime", DEFAULT_RUNTIME);
+	set_json_text_at_path(host_config, "Isolation", "");
 	if (*c->seccomp_profile != 0)
 		json_array_append_new(json_at_path(host_config, "SecurityOpt"),
 				      json_sprintf("seccomp=%s", c->seccomp_profile));

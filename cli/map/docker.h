@@ -40,6 +40,8 @@ struct docker_json_context {
 /* ---- cluster objects ---- */
 
 json_t *docker_service_json(const Pb__Service *s, const struct docker_json_context *json_context);
+/** Completes the result of docker_service_json for the query parameter insertDefaults. */
+void docker_service_insert_defaults(json_t *service, const Pb__ServiceSpec *spec);
 json_t *docker_task_json(const Pb__Task *t, const struct docker_json_context *json_context);
 json_t *docker_node_json(const Pb__Node *n, const struct docker_json_context *json_context);
 json_t *docker_network_json(const Pb__Network *n, const struct docker_json_context *json_context);

@@ -9,7 +9,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/map/map.h"
+#include "cli/map/written.h"
 #include "proto/enum_names.h"
+#include "proto/format_version.h"
+#include "proto/msg.h"
 
 /* Docker uses Go's architecture names in /version, and the kernel's names elsewhere. */
 static const char *kernel_arch(const char *arch)
@@ -162,6 +165,7 @@ static void write_cluster(json_t *j, const void *message,
 		&cluster_spec_map, c,
 		&(struct docker_json_context){.include_unset = json_context->include_unset});
 
+	written_restore_values(spec, c->written);
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));
 	set_json_at_path(j, "Spec", spec);
@@ -174,6 +178,7 @@ static const struct map_row cluster_rows[] = {
 	{"DefaultAddrPool", "address_pools"},
 	{"SubnetSize", "subnet_size"},
 	{"DataPathPort", "vxlan_port"},
+	{NULL, "written"},
 	{0},
 };
 static const struct map cluster_map = {cluster_rows, write_cluster};
@@ -185,7 +190,24 @@ json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_json_conte
 
 int docker_parse_cluster_spec(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 {
-	return map_from_json(&cluster_spec_map, j, c, err);
+	static const char *const written_paths[] = {"Raft.LogEntriesForSlowFollowers",
+						    "Raft.ElectionTick",
+						    "Raft.HeartbeatTick",
+						    "Dispatcher.HeartbeatPeriod",
+						    "CAConfig.NodeCertExpiry",
+						    "CAConfig.ForceRotate",
+						    NULL};
+	int rc = map_from_json(&cluster_spec_map, j, c, err);
+
+	if (rc != 0 || format_version_of_cluster(c) < FORMAT_VERSION(0, 3))
+		return rc;
+	sw_autojson json_t *shown =
+		map_to_json(&cluster_spec_map, c, &(struct docker_json_context){0});
+	sw_autofree char *written =
+		written_values_from_request(j, shown, written_paths, c->written);
+
+	msg_set_str(&c->written, written);
+	return 0;
 }
 
 /* ---- this host ---- */

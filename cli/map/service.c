@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/map/map.h"
+#include "cli/map/written.h"
 #include "cli/output/output.h"
 #include "proto/container.h"
 #include "proto/enum_names.h"
@@ -92,6 +93,13 @@ static void write_service_mode(json_t *j, const void *message,
 				 json_integer((json_int_t)s->replicas));
 }
 
+static void write_spec(json_t *j, const void *message,
+		       const struct docker_json_context *json_context)
+{
+	write_service_mode(j, message, json_context);
+	written_restore_values(j, ((const Pb__ServiceSpec *)message)->written);
+}
+
 static int read_mode_and_check_image(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = message;
@@ -127,13 +135,14 @@ static const struct map_row spec_rows[] = {
 	{NULL, "mode"},
 	{NULL, "replicas"},
 	{NULL, "max_concurrent"},
+	{NULL, "written"},
 	{"UpdateConfig", "update", MAP_KEEP_EMPTY, &update_config_map},
 	{"RollbackConfig", "rollback", MAP_KEEP_EMPTY, &update_config_map},
 	{"EndpointSpec.Mode", "endpoint_mode", MAP_ENUM_NAMES("vip", "dnsrr")},
 	{"EndpointSpec.Ports", "ports", .map = &port_map},
 	{0},
 };
-const struct map service_spec_map = {spec_rows, write_service_mode, read_mode_and_check_image};
+const struct map service_spec_map = {spec_rows, write_spec, read_mode_and_check_image};
 
 /*
  * Rewrites the request's list of networks in the form that our responses use: inside TaskTemplate,
@@ -172,6 +181,32 @@ static void restore_default_parallelism(const json_t *j, const char *path, Pb__U
 		merged->parallelism = 1;
 }
 
+static void keep_written_values(const json_t *request, Pb__ServiceSpec *spec)
+{
+	static const char *const paths[] = {
+		"UpdateConfig.Delay",
+		"UpdateConfig.Monitor",
+		"RollbackConfig.Delay",
+		"RollbackConfig.Monitor",
+		"TaskTemplate.RestartPolicy.Delay",
+		"TaskTemplate.RestartPolicy.Window",
+		"TaskTemplate.ContainerSpec.StopGracePeriod",
+		"TaskTemplate.ContainerSpec.Healthcheck.Interval",
+		"TaskTemplate.ContainerSpec.Healthcheck.Timeout",
+		"TaskTemplate.ContainerSpec.Healthcheck.StartPeriod",
+		"TaskTemplate.ContainerSpec.Healthcheck.StartInterval",
+		"TaskTemplate.ContainerSpec.Privileges.SELinuxContext.Disable",
+		NULL,
+	};
+
+	msg_set_str(&spec->written, "");
+	sw_autojson json_t *shown =
+		map_to_json(&service_spec_map, spec, &(struct docker_json_context){0});
+	sw_autofree char *written = written_values_from_request(request, shown, paths, "");
+
+	msg_set_str(&spec->written, written);
+}
+
 int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
 			 const struct docker_json_context *json_context, Pb__ServiceSpec **ret,
 			 struct sw_error *err)
@@ -181,13 +216,35 @@ int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
 	normalize_networks(j, json_context);
 	if (stored == NULL) {
 		*ret = msg_new(&pb__service_spec__descriptor);
-		return map_from_json(&service_spec_map, j, *ret, err);
+		if (map_from_json(&service_spec_map, j, *ret, err) != 0)
+			return err->code;
+	} else {
+		if (map_merge_from_json(&service_spec_map, j, stored, ret, err) != 0)
+			return err->code;
+		restore_default_parallelism(j, "UpdateConfig", (*ret)->update);
+		restore_default_parallelism(j, "RollbackConfig", (*ret)->rollback);
 	}
-	if (map_merge_from_json(&service_spec_map, j, stored, ret, err) != 0)
-		return err->code;
-	restore_default_parallelism(j, "UpdateConfig", (*ret)->update);
-	restore_default_parallelism(j, "RollbackConfig", (*ret)->rollback);
+	keep_written_values(j, *ret);
 	return 0;
+}
+
+/*
+ * Clients send the result back in their next update, so only defaults are inserted that change
+ * nothing then. Any in TaskTemplate would replace the tasks. A service with a post_start hook has
+ * other defaults (manager/orch/update.c).
+ */
+void docker_service_insert_defaults(json_t *service, const Pb__ServiceSpec *spec)
+{
+	Pb__UpdateConfig defaults = PB__UPDATE_CONFIG__INIT;
+
+	defaults.parallelism = 1;
+	sw_autojson json_t *config =
+		map_to_json(&update_config_map, &defaults, &(struct docker_json_context){0});
+
+	if (spec->update == NULL && spec->task->container->n_post_start == 0)
+		set_json_at_path(service, "Spec.UpdateConfig", json_incref(config));
+	if (spec->rollback == NULL)
+		set_json_at_path(service, "Spec.RollbackConfig", json_incref(config));
 }
 
 /* ---- the service ---- */

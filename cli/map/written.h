@@ -13,3 +13,19 @@ char *written_from_request(const json_t *request, char *const *unread_paths);
 char *written_with_restart_policy(const char *written, const char *policy);
 /** Corrects the result of `inspect`. `written` may be empty. */
 void written_restore(json_t *container, const char *written);
+/** Adds the settings of endpoints that have no effect to NetworkSettings.Networks. */
+void written_restore_endpoints(json_t *networks, const char *written);
+
+/*
+ * Services and the cluster keep only single values, such as a duration that was rounded to
+ * milliseconds. Each is stored with what the spec then showed in its place, and counts only while
+ * the spec still shows that. So a change by another client needs no care.
+ */
+
+/**
+ * Returns the numbers and flags at `paths` that `shown` does not give back, added to those in
+ * `previous`. Returns "" if there never were any. `paths` ends with NULL. The caller frees the result.
+ */
+char *written_values_from_request(const json_t *request, const json_t *shown,
+				  const char *const *paths, const char *previous);
+void written_restore_values(json_t *shown, const char *written);

@@ -85,6 +85,8 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 	to->format_version = from->format_version;
 	to->autolock = from->autolock;
 	to->snapshot_interval = from->snapshot_interval ?: to->snapshot_interval;
+	if (*from->written != 0)
+		msg_set_str(&to->written, from->written);
 	if (from->http != NULL) { /* an older client may have dropped them */
 		msg_cleanup(&to->http);
 		to->http = msg_clone(&from->http->base);
