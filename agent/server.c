@@ -41,6 +41,7 @@ static const struct rpc_method task_methods[] = {
 	{RPC_Peer_Probe, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, probe_on_call},
 	/* Managers forward these calls on behalf of an operator (a user of the cluster). */
 	{RPC_Control_Exec, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},
+	{RPC_Control_Attach, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, attach_on_call},
 	{RPC_Control_Forward, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 port_forward_on_call},
 	{RPC_Control_Copy, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, copy_on_call},
@@ -52,6 +53,9 @@ static const struct rpc_method image_methods[] = {
 	{RPC_Peer_Resolve, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
 	{RPC_Peer_Pull, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, image_pull_on_call},
 	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, build_on_call},
+	{RPC_Control_NodePull, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
+	 image_pull_on_call},
+	{RPC_Control_NodePush, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, images_on_push},
 	{RPC_Control_TaskImage, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 images_on_task_image},
 	{0},

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait.h"
+#include "cli/in_project.h"
 #include "cli/synonyms.h"
 
 #include <fcntl.h>
@@ -76,6 +77,21 @@ int cli_run_nested(struct cli *cli, const char *const *words, struct sw_error *e
 	return rc;
 }
 
+char **cli_forward_options(const struct cli *cli, const char *command, const char *names)
+{
+	sw_autostrv char **wanted = sw_strv_split(names, ' ');
+	char **words = sw_strv_split(command, ' ');
+
+	for (size_t i = 0; i < cli->n_options; i++) {
+		sw_autofree char *word =
+			sw_asprintf("--%s=%s", cli->options[i].name, cli->options[i].value);
+
+		if (sw_strv_has(wanted, cli->options[i].name))
+			words = sw_strv_add(words, word);
+	}
+	return words;
+}
+
 static int exit_status_of(int rc)
 {
 	switch (rc) {
@@ -103,6 +119,7 @@ static int show_help_or_reject_command(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
 	const char *advice = synonyms_advice_for_unsupported_command(argc, argv);
+	sw_autofree char *suggestion = cli_suggest_command(argc, argv);
 	struct sw_error err;
 	int n_command_words;
 
@@ -130,64 +147,56 @@ static int show_help_or_reject_command(int argc, char **argv)
 	} else {
 		sw_fail(&err, SW_EINVAL, "no such command: %s", argv[0]);
 	}
+	if (suggestion != NULL) {
+		const struct sw_error unknown = err;
+
+		sw_fail(&err, SW_EINVAL, "%s; did you mean \"%s\"?", unknown.msg, suggestion);
+	}
 	return report_usage_error(&err, NULL);
 }
 
-int cli_main(int argc, char **argv)
+static int run_line(int argc, char **argv, bool may_use_project)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
+	sw_autostrv char **words = NULL, **other_line = NULL;
+	sw_auto(cli) struct cli cli = {0};
 	struct sw_error err = {0};
-	struct cli cli = {0};
-	sw_autostrv char **args = NULL;
-	int n_leading_args, n_command_words, rc;
-	const struct command *command;
+	int rc = cli_parse_line(&cli, argc, argv, &words, &err);
 
-	argc--;
-	argv++;
-	if (argc > 0 && sw_streq(argv[0], "__complete")) {
-		cli_complete(argc - 1, argv + 1, &out);
-		write_and_free(&out, stdout);
-		return 0;
-	}
-	/*
-	 * If the last argument is --version, it stands for the `version` command, so we don't count
-	 * it as a global option.
-	 */
-	n_leading_args = argc > 0 && sw_streq(argv[argc - 1], "--version")
-				 ? cli_count_args_before_command(argc - 1, argv)
-				 : cli_count_args_before_command(argc, argv);
-	if (cli_parse(&cli, NULL, n_leading_args, argv, &err) != 0) {
-		cli_fini(&cli);
-		return report_usage_error(&err, NULL);
-	}
-	/* Translate Docker's command names, such as "swarm init", to ours. */
-	args = synonyms_translate_command(argc - n_leading_args, argv + n_leading_args);
-	argc = (int)sw_strv_len(args);
-	command = cli_find_command(argc, args, &n_command_words);
-	if (command == NULL) {
-		cli_fini(&cli);
-		return show_help_or_reject_command(argc, args);
-	}
-	if (cli_parse(&cli, command, argc - n_command_words, args + n_command_words, &err) != 0) {
-		cli_fini(&cli);
-		return report_usage_error(&err, command);
-	}
+	if (may_use_project && (rc != 0 || cli.command == NULL))
+		other_line = in_project_after_usage_error(&cli, argc, argv);
+	if (other_line != NULL)
+		return run_line((int)sw_strv_len(other_line), other_line, false);
+	if (rc != 0)
+		return report_usage_error(&err, cli.command);
+	if (cli.command == NULL)
+		return show_help_or_reject_command((int)sw_strv_len(words), words);
 	if (cli_flag_is_on(&cli, "help")) {
-		cli_append_help(command, &out);
+		cli_append_help(cli.command, &out);
 		write_and_free(&out, stdout);
-		cli_fini(&cli);
 		return 0;
 	}
 	/* An invalid --timeout must be refused before the command changes anything. */
-	rc = wait_parse_timeout(&cli, &(uint64_t){0}, &err);
-	if (rc == 0)
-		rc = run_command(command, &cli, &err);
+	rc = wait_parse_timeout(&cli, &(uint64_t){0}, &err) ?: run_command(cli.command, &cli, &err);
+	if (may_use_project && rc != 0)
+		other_line = in_project_after_failure(&cli, argc, argv, &err);
+	if (other_line != NULL)
+		return run_line((int)sw_strv_len(other_line), other_line, false);
 	fflush(stdout);
 	if (rc == 0)
 		rc = check_stdout(&err);
 	if (rc != 0)
 		cli_print_error(&cli, &err);
-	rc = cli.exit_status != 0 ? cli.exit_status : exit_status_of(rc);
-	cli_fini(&cli);
-	return rc;
+	return cli.exit_status != 0 ? cli.exit_status : exit_status_of(rc);
+}
+
+int cli_main(int argc, char **argv)
+{
+	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
+
+	if (argc < 2 || !sw_streq(argv[1], "__complete"))
+		return run_line(argc - 1, argv + 1, /* may_use_project */ true);
+	cli_complete(argc - 2, argv + 2, &out);
+	write_and_free(&out, stdout);
+	return 0;
 }

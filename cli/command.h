@@ -17,15 +17,26 @@ extern const struct cli_exit_status {
 
 extern const struct command cli_commands[]; /* terminated by an empty entry */
 
+/** Holds the options that come between "compose" and the rest of a command's name. */
+extern const struct command compose_command;
+
 /** Runs a command line; returns the exit status. */
 int cli_main(int argc, char **argv);
 
 /** Runs another command as a step of this one, over its connection. `words` ends with NULL. */
 int cli_run_nested(struct cli *cli, const char *const *words, struct sw_error *err) SW_MUST_CHECK;
 
+/**
+ * Begins a list of words for cli_run_nested: `command`, and those options of this invocation that
+ * `names` lists, separated by spaces. The caller frees the result.
+ */
+char **cli_forward_options(const struct cli *cli, const char *command, const char *names);
+
 /* ---- parse.c ---- */
-/** Counts the arguments that precede the command name: global options and their values. */
-int cli_count_args_before_command(int argc, char **argv);
+/** Counts the arguments that the options of `c` and the global options take up at the start. */
+int cli_count_leading_options(const struct command *c, int argc, char **argv);
+/** Finds an option of `c`, or a global one, by its name or else by its letter. `c` may be NULL. */
+const struct cli_option *cli_find_option(const struct command *c, const char *name, char letter);
 /**
  * Checks whether the arguments begin with `words`, a string such as "service ls". Returns the
  * number of words if they all match, and 0 otherwise.
@@ -42,6 +53,13 @@ const struct command *cli_find_command(int argc, char **argv, int *ret_n_words);
  */
 int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv,
 	      struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Parses a whole command line. cli->command stays NULL if the line names no command. *ret_words gets
+ * the words from the command's name on; `cli` points into them and into `argv`. The caller frees
+ * *ret_words, even after an error.
+ */
+int cli_parse_line(struct cli *cli, int argc, char **argv, char ***ret_words,
+		   struct sw_error *err) SW_MUST_CHECK;
 void cli_fini(struct cli *cli);
 
 /* ---- help.c ---- */
@@ -54,6 +72,10 @@ void cli_append_help(const struct command *c, struct sw_buf *out);
 bool cli_append_group_help(const char *group, struct sw_buf *out);
 /** Appends the manual page in troff format. */
 void cli_append_man_page(struct sw_buf *out);
+/** Returns the name of the command that the words may be a typing error for, or NULL. */
+char *cli_suggest_command(int argc, char **argv);
+
+/* ---- complete.c ---- */
 /** Returns the completion script for `shell`, or NULL if the shell is not supported. */
 const char *cli_completion_script(const char *shell);
 /** Appends the completion candidates for the last word, one per line. */

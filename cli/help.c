@@ -1,10 +1,13 @@
-/* Generates help text and shell completions from the table of commands. */
+/* Generates help text from the table of commands. */
 #include "cli/command.h"
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/units.h"
 
 #include <stdio.h>
+
+enum { SUGGESTION_DISTANCE_MAX = 2 };
 
 const struct cli_exit_status cli_exit_statuses[] = {
 	{0, "Success (for stack deploy, the stack has converged)"},
@@ -25,6 +28,7 @@ static const struct {
 	{"backup-target", "Manage the places where volumes are backed up"},
 	{"builder", "Manage the build cache"},
 	{"cluster", "Inspect, back up and recover the cluster"},
+	{"compose", "Run Compose's commands on the project in this directory"},
 	{"config", "Manage configs"},
 	{"context", "Manage contexts for remote clusters"},
 	{"http", "Show the addresses that are served over HTTPS"},
@@ -143,86 +147,33 @@ bool cli_append_group_help(const char *group, struct sw_buf *out)
 		found = true;
 		sw_buf_addf(out, "  %-20s %s\n", rest + 1, c->summary);
 	}
+	if (sw_streq(group, compose_command.name)) {
+		sw_buf_add_str(out, "\nOptions, before the command:\n");
+		add_options_help(compose_command.options,
+				 max_option_width(compose_command.options, 0), out);
+	}
 	return found;
 }
 
-/* ---- completion ---- */
-
-const char *cli_completion_script(const char *shell)
+/* A name's last word may be mistyped, or else its first. */
+char *cli_suggest_command(int argc, char **argv)
 {
-	if (sw_streq(shell, "bash"))
-		return "_swarmctl() {\n"
-		       "\tlocal IFS=$'\\n'\n"
-		       "\tCOMPREPLY=($(swarmctl __complete \"${COMP_WORDS[@]:1:COMP_CWORD}\"))\n"
-		       "}\n"
-		       "complete -o default -F _swarmctl swarmctl\n";
-	if (sw_streq(shell, "zsh"))
-		return "#compdef swarmctl\n"
-		       "_swarmctl() {\n"
-		       "\tlocal -a c\n"
-		       "\tc=(${(f)\"$(swarmctl __complete \"${(@)words[2,CURRENT]}\")\"})\n"
-		       "\tcompadd -a c || _files\n"
-		       "}\n"
-		       "compdef _swarmctl swarmctl\n";
-	if (sw_streq(shell, "fish"))
-		return "complete -c swarmctl -f -a '(swarmctl __complete (commandline -opc)[2..] "
-		       "(commandline -ct))'\n";
-	return NULL;
-}
+	sw_autofree char *two_words = argc > 1 ? sw_asprintf("%s %s", argv[0], argv[1]) : NULL;
+	unsigned least = SUGGESTION_DISTANCE_MAX + 1;
+	char *best = NULL;
 
-static void complete_options(const struct cli_option *options, const char *prefix,
-			     struct sw_buf *out)
-{
-	for (const struct cli_option *option = options; option != NULL && option->name != NULL;
-	     option++)
-		if (strncmp(option->name, prefix, strlen(prefix)) == 0)
-			sw_buf_addf(out, "--%s\n", option->name);
-}
+	for (const struct command *c = cli_commands; argc > 0 && c->name != NULL; c++) {
+		bool is_whole = two_words != NULL && strchr(c->name, ' ') != NULL;
+		const char *typed = is_whole ? two_words : argv[0];
+		sw_autofree char *name = sw_strndup(c->name, strcspn(c->name, is_whole ? "" : " "));
+		unsigned distance = edit_distance(typed, name);
 
-/*
- * Matches the arguments against the words of the command's name. The last argument may be an
- * unfinished word; the others must match exactly. On a match, copies the completed word to `word`
- * and returns true.
- */
-static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
-{
-	const char *name_rest = c->name;
-
-	for (int i = 0; i < argc; i++) {
-		size_t len = strcspn(name_rest, " ");
-		bool is_last = i == argc - 1;
-
-		if (len == 0 || len >= 64 || strncmp(name_rest, argv[i], strlen(argv[i])) != 0 ||
-		    (!is_last && strlen(argv[i]) != len))
-			return false;
-		memcpy(word, name_rest, len);
-		word[len] = 0;
-		name_rest += len + (name_rest[len] == ' ');
-	}
-	return true;
-}
-
-void cli_complete(int argc, char **argv, struct sw_buf *out)
-{
-	char word[64], previous[64] = "";
-	const char *last_arg = argc > 0 ? argv[argc - 1] : "";
-	const struct command *c;
-	int n_words;
-
-	if (argc == 0)
-		return;
-	c = cli_find_command(argc, argv, &n_words);
-	if (last_arg[0] == '-' && c != NULL) {
-		const char *prefix = last_arg + strspn(last_arg, "-");
-
-		complete_options(c->options, prefix, out);
-		complete_options(cli_global_options, prefix, out);
-		return;
-	}
-	for (c = cli_commands; c->name != NULL; c++) {
-		if (!complete_word(c, argc, argv, word) || sw_streq(word, previous))
+		/* Short words that differ in two letters, such as delete and demote, mean other things. */
+		if (distance == 0 || distance >= least || distance > 1 + strlen(argv[is_whole]) / 7)
 			continue;
-		sw_buf_addf(out, "%s\n", word);
-		strcpy(previous, word);
+		least = distance;
+		free(best);
+		best = take_ptr(&name);
 	}
+	return best;
 }

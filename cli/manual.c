@@ -58,6 +58,8 @@ void cli_append_man_page(struct sw_buf *out)
 		sw_buf_add_str(out, ".\n");
 		add_options(out, c->options);
 	}
+	sw_buf_add_str(out, ".SH OPTIONS AFTER THE WORD COMPOSE\n");
+	add_options(out, compose_command.options);
 	sw_buf_add_str(out, ".SH EXIT STATUS\n");
 	for (const struct cli_exit_status *e = cli_exit_statuses; e->meaning != NULL; e++)
 		sw_buf_addf(out, ".TP\n%d\n%s\n", e->status, e->meaning);

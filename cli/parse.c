@@ -52,17 +52,11 @@ static const struct cli_option *find_option_in(const struct cli_option *o, const
 	return NULL;
 }
 
-static const struct cli_option *find_option(const struct command *c, const char *name, char letter)
+const struct cli_option *cli_find_option(const struct command *c, const char *name, char letter)
 {
 	const struct cli_option *o = c != NULL ? find_option_in(c->options, name, letter) : NULL;
 
 	return o != NULL ? o : find_option_in(cli_global_options, name, letter);
-}
-
-static void add_parsed_option(struct cli *cli, const char *name, const char *value)
-{
-	sw_grow(cli->options, cli->options_capacity, cli->n_options + 1);
-	cli->options[cli->n_options++] = (struct cli_parsed_option){name, value};
 }
 
 static bool is_true_or_false(const char *s)
@@ -89,7 +83,7 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 	size_t name_len = strcspn(text, "=");
 	sw_autofree char *name = sw_strndup(text, name_len);
 	const struct cli_option *o =
-		find_option(c, synonyms_translate_option(c != NULL ? c->name : "", name), 0);
+		cli_find_option(c, synonyms_translate_option(c != NULL ? c->name : "", name), 0);
 	const char *value = text[name_len] == '=' ? text + name_len + 1 : NULL;
 
 	if (o == NULL)
@@ -98,14 +92,17 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 		if (value != NULL && !is_true_or_false(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
 				       o->name, value);
-		add_parsed_option(cli, o->name, value != NULL ? value : "true");
+		cli_add_option(cli, o->name, value != NULL ? value : "true");
 		return 0;
 	}
 	if (value == NULL && *i + 1 < argc)
 		value = argv[++*i];
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "--%s needs a value: %s", o->name, o->placeholder);
-	add_parsed_option(cli, o->name, value);
+	/* To Compose, --timeout is the seconds that a container gets to stop. Ours has a unit. */
+	if (sw_streq(o->name, "timeout") && sw_parse_i64(value, -1, INT32_MAX, &(int64_t){0}))
+		o = cli_find_option(c, "stop-timeout", 0) ?: o;
+	cli_add_option(cli, o->name, value);
 	return 0;
 }
 
@@ -114,22 +111,22 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 			       int *i, struct sw_error *err)
 {
 	for (const char *p = argv[*i] + 1; *p != 0; p++) {
-		const struct cli_option *o = find_option(c, NULL, *p);
+		const struct cli_option *o = cli_find_option(c, NULL, *p);
 
 		if (o == NULL)
 			return unknown_option_error(c, sw_asprintf("-%c", *p), err);
 		if (o->placeholder == NULL && p[1] == '=' && is_true_or_false(p + 2)) {
-			add_parsed_option(cli, o->name, p + 2);
+			cli_add_option(cli, o->name, p + 2);
 			return 0;
 		}
 		if (o->placeholder == NULL) {
-			add_parsed_option(cli, o->name, "true");
+			cli_add_option(cli, o->name, "true");
 			continue;
 		}
 		if (p[1] != 0)
-			add_parsed_option(cli, o->name, p + 1 + (p[1] == '='));
+			cli_add_option(cli, o->name, p + 1 + (p[1] == '='));
 		else if (*i + 1 < argc)
-			add_parsed_option(cli, o->name, argv[++*i]);
+			cli_add_option(cli, o->name, argv[++*i]);
 		else
 			return sw_fail(err, SW_EINVAL, "-%c needs a value: %s", *p, o->placeholder);
 		return 0;
@@ -182,16 +179,58 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 	return 0;
 }
 
-int cli_count_args_before_command(int argc, char **argv)
+int cli_count_leading_options(const struct command *c, int argc, char **argv)
 {
 	int i = 0;
 
 	while (i < argc && argv[i][0] == '-' && !sw_streq(argv[i], "--")) {
-		/* Skip two arguments for "--name value", and one for any other form. */
-		const struct cli_option *o =
-			argv[i][1] == '-' ? find_option(NULL, argv[i] + 2, 0) : NULL;
+		/* Skip two arguments for "--name value" or "-n value", and one for any other form. */
+		const struct cli_option *o = NULL;
 
+		if (argv[i][1] == '-')
+			o = cli_find_option(c, argv[i] + 2, 0);
+		else if (argv[i][1] != 0 && argv[i][2] == 0)
+			o = cli_find_option(c, NULL, argv[i][1]);
 		i += o != NULL && o->placeholder != NULL ? 2 : 1;
 	}
 	return i < argc ? i : argc;
+}
+
+/* Parses the options in "compose -f x.yml up", and removes them from `words`. */
+static int parse_project_options(struct cli *cli, char **argv, char **words, struct sw_error *err)
+{
+	int argc = (int)sw_strv_len(words),
+	    n = cli_count_leading_options(&compose_command, argc - 1, argv + 1);
+	int rc = cli_parse(cli, &compose_command, n, argv + 1, err);
+
+	for (int i = 1; i <= n; i++)
+		free(words[i]);
+	memmove(words + 1, words + 1 + n, (size_t)(argc - n) * sizeof *words);
+	cli->command = NULL;
+	return rc;
+}
+
+int cli_parse_line(struct cli *cli, int argc, char **argv, char ***ret_words, struct sw_error *err)
+{
+	/* If the last argument is --version, it stands for the `version` command. */
+	bool asks_version = argc > 0 && sw_streq(argv[argc - 1], "--version");
+	int n_leading = cli_count_leading_options(NULL, argc - asks_version, argv), n_words;
+	int rc = cli_parse(cli, NULL, n_leading, argv, err);
+	const struct command *c;
+
+	if (rc != 0)
+		return rc;
+	argv += n_leading;
+	/* Translate Docker's command names, such as "swarm init", to ours. */
+	*ret_words = synonyms_translate_command(argc - n_leading, argv);
+	if (cli_match_words("compose", argc - n_leading, argv) > 0 &&
+	    (rc = parse_project_options(cli, argv, *ret_words, err)) != 0)
+		return rc;
+	argc = (int)sw_strv_len(*ret_words);
+	if ((c = cli_find_command(argc, *ret_words, &n_words)) == NULL)
+		return 0;
+	rc = cli_parse(cli, c, argc - n_words, *ret_words + n_words, err);
+	if (rc == 0 && cli_flag_is_on(cli, "dry-run") && cli_find_option(c, "dry-run", 0) == NULL)
+		return sw_fail(err, SW_EINVAL, "only \"compose up\" has --dry-run");
+	return rc;
 }

@@ -25,8 +25,6 @@ static const struct {
 	{"swarm", ""},
 	{"system events", "events"},
 	{"system info", "info"},
-	{"compose up", "up"},
-	{"compose down", "down"},
 	{"stack down", "stack rm"},
 	{"build", "image build"},
 	{"history", "image history"},
@@ -46,12 +44,13 @@ static const struct {
 /* Synonyms for the second word of a command. Each row is {Docker's word, our word}. */
 static const char *const verb_synonyms[][2] = {{"list", "ls"}, {"remove", "rm"}};
 
-/* Renamed options. The former names still work, but the help does not list them. */
+/* Other names for options, former ones or Compose's. They work, but the help does not list them. */
 static const struct {
 	const char *command, *former_name, *name;
 } renamed_options[] = {
-	{"cluster recover", "look", "dry-run"},
-	{"operator create", "look", "read-only"},
+	{"cluster recover", "look", "dry-run"},         {"compose exec", "no-TTY", "no-tty"},
+	{"compose restart", "timeout", "stop-timeout"}, {"compose run", "no-TTY", "no-tty"},
+	{"compose stop", "timeout", "stop-timeout"},    {"operator create", "look", "read-only"},
 	{"update", "level", "data-format-upgrade"},
 };
 
@@ -59,7 +58,12 @@ static const struct {
 	const char *command, *advice;
 } unsupported_commands[] = {
 	{"attach", "use \"swarmctl logs --follow\" or \"swarmctl exec\""},
-	{"compose", "use \"swarmctl up\", \"swarmctl down\" and \"swarmctl stack\""},
+	{"compose attach", "use \"swarmctl compose logs --follow\" or \"swarmctl compose exec\""},
+	{"compose create", "use \"swarmctl compose up\""},
+	{"compose pause", "use \"swarmctl compose stop\""},
+	{"compose unpause", "use \"swarmctl compose start\""},
+	{"compose volumes", "use \"swarmctl volume ls\""},
+	{"compose watch", "run \"swarmctl compose up -d\" after each edit"},
 	{"container prune", "old tasks are removed automatically; for containers created by "
 			    "\"docker run\", use \"" DOCKER_CLI " container prune\""},
 	{"container update", "use \"swarmctl service update\""},
@@ -72,8 +76,12 @@ static const struct {
 	{"network prune", "use \"swarmctl network rm\" or \"" DOCKER_CLI " network prune\""},
 	{"restart", "use \"swarmctl service update --force\" or \"" DOCKER_CLI " restart\""},
 	{"rm", "use \"swarmctl service rm\" or \"" DOCKER_CLI " rm\""},
-	{"start", "use \"swarmctl service scale SERVICE=1\" or \"" DOCKER_CLI " start\""},
-	{"stop", "use \"swarmctl service scale SERVICE=0\" or \"" DOCKER_CLI " stop\""},
+	{"start",
+	 "use \"swarmctl compose start\", \"swarmctl service scale SERVICE=1\" or \"" DOCKER_CLI
+	 " start\""},
+	{"stop",
+	 "use \"swarmctl compose stop\", \"swarmctl service scale SERVICE=0\" or \"" DOCKER_CLI
+	 " stop\""},
 	{"system df",
 	 "use \"swarmctl image ls\" and \"swarmctl volume ls\", or \"" DOCKER_CLI " system df\""},
 	{"system prune",
@@ -92,11 +100,16 @@ static const struct {
 	 "for a remote cluster, run \"swarmctl operator create\" on a manager, "
 	 "then \"swarmctl context import\" on this machine"},
 	{"init", "--force-new-cluster", "", "use \"swarmctl cluster recover\""},
-	{"up", "--wait-timeout", "", "use --timeout, as in --timeout 60s"},
-	{"up", "--abort-on-container-exit", "",
-	 "use \"swarmctl up -d\", then \"swarmctl stack run\""},
-	{"up", "--exit-code-from", "", "use \"swarmctl up -d\", then \"swarmctl stack run\""},
-	{"down", "--rmi", "", "use \"swarmctl image rm\" or \"swarmctl image prune --all\""},
+	{"up", "--attach", "", "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
+	{"up", "--no-attach", "",
+	 "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
+	{"up", "--no-start", "", "use \"swarmctl up -d\", then \"swarmctl compose stop\""},
+	{"up", "--watch", "-w", "run \"swarmctl up -d\" after each edit"},
+	{"compose events", "--since", "",
+	 "use \"swarmctl events --since\", which has the cluster's events"},
+	{"compose exec", "--privileged", "", "set \"privileged: true\" on the service"},
+	{"compose stats", "--all", "-a",
+	 "use \"swarmctl compose ps -a\" to list stopped containers"},
 	{"run", "--interactive", "-i",
 	 "use \"swarmctl exec -it TASK COMMAND\" or \"" DOCKER_CLI " run -it\""},
 	{"run", "--restart", "", "use \"swarmctl service create\"; a service restarts its tasks"},
@@ -156,7 +169,9 @@ const char *synonyms_advice_for_unsupported_command(int argc, char **argv)
 const char *synonyms_advice_for_unsupported_option(const char *command, const char *option)
 {
 	for (size_t i = 0; i < SW_COUNT(unsupported_options); i++)
-		if (sw_streq(unsupported_options[i].command, command) &&
+		if ((sw_streq(unsupported_options[i].command, command) ||
+		     (sw_streq(unsupported_options[i].command, "up") &&
+		      sw_streq(command, "compose up"))) &&
 		    (sw_streq(unsupported_options[i].option, option) ||
 		     sw_streq(unsupported_options[i].short_option, option)))
 			return unsupported_options[i].advice;

@@ -1,8 +1,9 @@
 /*
- * Serves the RPC method Local.ContainerAttach, which connects the caller to the main process of a
- * standalone container (one created by `docker run`). The call lasts until that process exits. If
- * the container is not running, the call waits for it to start, so that no output is missed. The
- * call uses the same messages as an exec call.
+ * Serves the RPC methods Local.ContainerAttach and Control.Attach. They connect the caller to the
+ * main process of a standalone container (one created by `docker run`), or of a one-off task that
+ * awaits an attachment. The call lasts until that process exits. If the container is not running, the
+ * call waits for it to start, so that no output is missed. The call uses the same messages as an exec
+ * call.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -16,7 +17,8 @@ struct attach {
 	struct stdio io;
 	bool caller_sends_input;
 	bool input_ended;
-	bool connected; /* `io` is connected to the container */
+	unsigned rows, columns; /* of the caller's terminal; 0 if it has none */
+	bool connected;         /* `io` is connected to the container */
 };
 
 static void attach_close(struct attach *a)
@@ -48,6 +50,23 @@ static void finish_if_output_ended(struct stdio *io)
 		attach_finish(a, NULL);
 }
 
+/* A container without a terminal has no size, and one that has just exited needs none. */
+static void apply_terminal_size(const struct attach *a)
+{
+	const struct rt_container *c =
+		tasks_get_created_or_running_container(a->call.env->tasks, a->watch.task_id, NULL);
+
+	if (a->connected && a->rows > 0 && c != NULL)
+		(void)!rt_attach_resize_terminal(c, a->rows, a->columns, NULL);
+}
+
+static void set_terminal_size(struct attach *a, const Pb__TerminalSize *size)
+{
+	a->rows = size->rows;
+	a->columns = size->columns;
+	apply_terminal_size(a);
+}
+
 static int connect_to_container(struct attach *a, const Pb__Container *c, struct sw_error *err)
 {
 	static const bool needs_pipe[STDIO_N_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
@@ -55,8 +74,8 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 		tasks_get_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
 	/* With Docker's StdinOnce option, stdin is closed when this caller's input ends. */
-	bool stdin_once =
-		a->caller_sends_input && spec->standalone->stdin_once && !spec->container->tty;
+	bool stdin_once = a->caller_sends_input && !spec->container->tty &&
+			  (spec->awaits_attach || spec->standalone->stdin_once);
 	struct stdio_pipes pipes;
 	int rc;
 
@@ -70,6 +89,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 				      stdin_once, err);
 	stdio_adopt_pipes(&a->io, &pipes, /* program_started */ rc == 0);
 	a->connected = true;
+	apply_terminal_size(a);
 	if (a->input_ended)
 		stdio_end_input(&a->io);
 	sw_list_remove(&a->watch.link);
@@ -99,18 +119,26 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 		return sw_fail(err, SW_EINVAL, "expected a single start message that names a task");
 	if (tasks_describe(a->call.env->tasks, start->location->task_id, &container, err) != 0)
 		return err->code;
-	if (container.revision->task->standalone == NULL)
+	if (container.revision->task->standalone == NULL &&
+	    !container.revision->task->awaits_attach)
 		return sw_fail(err, SW_EUNSUPP,
 			       "attaching to a service task is not supported: "
 			       "use \"docker logs --follow\" or \"docker exec\"");
+	if (container.revision->task->awaits_attach &&
+	    container.state >= PB__CONTAINER_STATE__CONTAINER_EXITED)
+		return sw_fail(err, SW_EPRECOND, "the task has ended: %s",
+			       container.status->message);
 	a->caller_sends_input = start->input;
 	a->watch = (struct event_history_watch){.task_id = start->location->task_id,
 						.on_event = attach_on_task_event};
+	if (start->size != NULL)
+		set_terminal_size(a, start->size);
 	(void)!rpc_stream_send(a->call.stream, &confirmation.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &container, err);
 	rpc_stream_set_paused(a->call.stream, true);
 	event_history_add_watch(a->call.env->event_history, &a->watch);
+	tasks_note_attachment(a->call.env->tasks, a->watch.task_id);
 	return 0;
 }
 
@@ -123,6 +151,8 @@ static void attach_on_message(struct rpc_stream *s, const ProtobufCMessage *msg,
 	(void)s;
 	if (m->part_case == PB__EXEC_REQUEST__PART_DATA)
 		stdio_write(&a->io, STDIO_IN, m->data.data, m->data.len);
+	else if (m->part_case == PB__EXEC_REQUEST__PART_SIZE)
+		set_terminal_size(a, m->size);
 	else if (m->part_case == PB__EXEC_REQUEST__PART_START &&
 		 attach_start(a, m->start, &err) != 0)
 		attach_finish(a, &err);

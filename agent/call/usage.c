@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
+#include "runtime/container/processes.h"
 #include "runtime/container/usage.h"
 
 #include <inttypes.h>
@@ -27,6 +28,7 @@ struct usage_call {
 	pid_t *pids; /* the pid of each task in reply->tasks */
 	size_t pids_capacity;
 	uint64_t task_filter; /* the task to measure, or 0 for all tasks */
+	bool list_processes;
 };
 
 static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
@@ -116,6 +118,8 @@ static void measure_in_thread(struct sw_job *job)
 		t->bytes_sent = counters.sent_bytes;
 		t->processes = counters.n_processes;
 		t->has_own_network = counters.has_own_netns;
+		if (u->list_processes)
+			rt_list_processes(u->pids[i], t);
 	}
 }
 
@@ -146,6 +150,7 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct usage_call *u = sw_new(struct usage_call);
 
 	u->task_filter = ((const Pb__UsageRequest *)m)->task_id;
+	u->list_processes = u->task_filter != 0 && ((const Pb__UsageRequest *)m)->list_processes;
 	u->stream = s;
 	u->reply = sw_new(Pb__NodeUsage);
 	pb__node_usage__init(u->reply);

@@ -309,6 +309,16 @@ int task_kill(struct task *t, int signal, struct sw_error *err)
 	return rt_kill(t->container, signal, err);
 }
 
+void tasks_note_attachment(struct tasks *tasks, uint64_t task_id)
+{
+	struct task *t = lookup_task(tasks, task_id, NULL);
+
+	if (t == NULL || !t->revision->task->awaits_attach)
+		return;
+	t->wait.has_client = true;
+	task_advance(t);
+}
+
 int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
 {
 	struct task *t = lookup_task(tasks, task_id, err);

@@ -79,6 +79,7 @@ struct task {
 		struct start_permit permit;       /* to create a container (start_limiter.h) */
 		enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
 		unsigned n_stall_checks;          /* consecutive checks that saw that step */
+		bool has_client;                  /* see tasks_note_attachment */
 	} wait;
 
 	struct {                   /* task.c */

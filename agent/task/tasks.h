@@ -178,5 +178,7 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id,
  */
 int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
 			 bool restart, struct sw_error *err) SW_MUST_CHECK;
+/** Lets a task start that awaits an attachment. Its events may be emitted before this returns. */
+void tasks_note_attachment(struct tasks *tasks, uint64_t task_id);
 int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -37,9 +37,14 @@ static char *wait_for_slot(struct task *t)
 			 "the previous task in its slot is being stopped");
 }
 
-/* The managers may want the task only to get ready, and a user may have stopped it. */
+/*
+ * The managers may want the task only to get ready, a user may have stopped it, and no output may be
+ * lost before its client is attached.
+ */
 static char *wait_for_go_ahead(struct task *t)
 {
+	if (t->revision->task->awaits_attach && !t->wait.has_client)
+		return sw_strdup("waiting for its client to attach");
 	return reason_if(t->assignment->task->desired < PB__TASK_STATE__TASK_RUNNING ||
 				 task_must_stay_stopped(t),
 			 "");

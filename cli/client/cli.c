@@ -29,6 +29,12 @@ int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uin
 	return 0;
 }
 
+void cli_add_option(struct cli *cli, const char *name, const char *value)
+{
+	sw_grow(cli->options, cli->options_capacity, cli->n_options + 1);
+	cli->options[cli->n_options++] = (struct cli_parsed_option){name, value};
+}
+
 const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i)
 {
 	for (size_t k = 0; k < cli->n_options; k++)

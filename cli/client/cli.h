@@ -62,6 +62,8 @@ struct cli {
 
 extern const struct cli_option cli_global_options[];
 
+/** Acts as if the command line ended with this option. Both strings must outlive `cli`. */
+void cli_add_option(struct cli *cli, const char *name, const char *value);
 /** Returns the value of an option, or NULL. If the option is repeated, the last value wins. */
 const char *cli_option_value(const struct cli *cli, const char *name);
 /** Whether a flag is on: it was given, and its last value is not "false". */

@@ -5,6 +5,7 @@
 #include "cli/client/context.h"
 
 #include "base/buf.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/portable.h"
@@ -14,6 +15,7 @@
 #include "proto/pki/pki.h"
 
 #include <ctype.h>
+#include <fcntl.h>
 
 #define KEEP_ADDRESSES_LINE "keep-addresses\n"
 
@@ -165,6 +167,23 @@ int context_check_new_name(const char *name, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "\"default\" stands for this host: choose another name");
 	return check_name(name, err);
+}
+
+char **context_list_names(void)
+{
+	enum { FILES_MAX = 100000 };
+	sw_autofree char *dir = saved_config_dir(), *path = sw_asprintf("%s/contexts", dir);
+	sw_autostrv char **files = NULL;
+	char **names = NULL;
+
+	(void)sw_list_dir(AT_FDCWD, path, FILES_MAX, &files);
+	for (char **file = files; file != NULL && *file != NULL; file++) {
+		sw_autofree char *name = context_name_of(*file);
+
+		if (sw_ends_with(*file, ".ctx"))
+			names = sw_strv_add(names, name);
+	}
+	return names;
 }
 
 static bool is_path(const char *ref)

@@ -28,6 +28,8 @@ char *context_serialize(const struct context *c);
  */
 bool context_name_is_valid(const char *name);
 
+/** Returns the names of the saved contexts, or NULL if there are none. The caller frees them. */
+char **context_list_names(void);
 /** Returns the path of the context's file. The caller frees the result. */
 char *context_path(const char *name);
 /** Returns "ann" for the path "dir/ann.ctx", and a copy of a name or URL. The caller frees it. */

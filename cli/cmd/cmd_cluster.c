@@ -315,7 +315,7 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 
 	request.force = cli_flag_is_on(cli, "force");
 	if (rc == 0 && warn_about_containers(c) && !request.force && isatty(STDIN_FILENO) &&
-	    isatty(STDOUT_FILENO) && !volume_ask(cli, "Leave all the same?"))
+	    isatty(STDOUT_FILENO) && !cli_confirm(cli, "Leave all the same?"))
 		rc = sw_fail(err, SW_ECANCELED, "this node is still in the cluster");
 	if (rc == 0 && !request.force)
 		rc = fail_if_last_manager(cli, c, err);

@@ -18,7 +18,6 @@
 #include "cli/tunnel/tunnels.h"
 #include "proto/pki/pki.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -183,32 +182,14 @@ static int compare_names(const void *a, const void *b)
 	return human_compare_names(*(char *const *)a, *(char *const *)b);
 }
 
-static char **list_context_names(void)
-{
-	sw_autofree char *dir = saved_config_dir();
-	sw_autofree char *path = sw_asprintf("%s/contexts", dir);
-	DIR *d = opendir(path);
-	char **names = NULL;
-
-	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		if (!sw_ends_with(e->d_name, ".ctx"))
-			continue;
-		sw_autofree char *name = sw_strndup(e->d_name, strlen(e->d_name) - strlen(".ctx"));
-		names = sw_strv_add(names, name);
-	}
-	if (d != NULL)
-		closedir(d);
-	if (names != NULL)
-		qsort(names, sw_strv_len(names), sizeof *names, compare_names);
-	return names;
-}
-
 int cmd_context_ls(struct cli *cli, struct sw_error *err)
 {
 	const char *current = cli_selected_context(cli);
-	char **names = list_context_names();
+	char **names = context_list_names();
 
 	(void)err;
+	if (names != NULL)
+		qsort(names, sw_strv_len(names), sizeof *names, compare_names);
 	printf("default%s\n", sw_is_empty(current) ? " *" : "");
 	for (size_t i = 0; names != NULL && names[i] != NULL; i++)
 		printf("%s%s\n", names[i], sw_streq(names[i], current) ? " *" : "");

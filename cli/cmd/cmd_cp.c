@@ -12,6 +12,7 @@
 #include "base/portable.h"
 #include "base/relay.h"
 #include "base/str.h"
+#include "cli/cmd/session.h"
 #include "cli/output/terminal.h"
 #include "runtime/copy/copy.h"
 
@@ -232,7 +233,7 @@ static int copy_files(struct cp *c, const char *task_ref, char *remote_path, str
  * Returns a pointer to the colon in TASK:PATH, or NULL for a local path. A path is local if it has
  * no colon, or if it begins with a slash or a dot.
  */
-static const char *find_task_separator(const char *arg)
+const char *cp_find_task_separator(const char *arg)
 {
 	return *arg == '/' || *arg == '.' ? NULL : strchr(arg, ':');
 }
@@ -240,7 +241,8 @@ static const char *find_task_separator(const char *arg)
 int cmd_cp(struct cli *cli, struct sw_error *err)
 {
 	char *from = cli->args[0], *to = cli->args[1];
-	const char *from_colon = find_task_separator(from), *to_colon = find_task_separator(to);
+	const char *from_colon = cp_find_task_separator(from),
+		   *to_colon = cp_find_task_separator(to);
 	struct cp c = {.cli = cli,
 		       .is_upload = to_colon != NULL,
 		       .local_path = to_colon != NULL ? from : to};

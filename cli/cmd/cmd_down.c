@@ -4,7 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/deploy/deploy.h"
+#include "cli/cmd/compose_state.h"
 #include "cli/project/project.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -36,8 +36,8 @@ static int find_named_volumes(struct cli *cli, const char *stack_name,
 	return rc;
 }
 
-static int find_anonymous_volumes(struct cli *cli, const struct object_list *services,
-				  char ***names, struct sw_error *err)
+static int find_anonymous_volumes(struct cli *cli, const Pb__Service *const *services,
+				  size_t n_services, char ***names, struct sw_error *err)
 {
 	const Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	sw_automsg Pb__UsageReply *r = NULL;
@@ -49,73 +49,68 @@ static int find_anonymous_volumes(struct cli *cli, const struct object_list *ser
 			sw_autofree char *owner = anonymous_volume_owner(name);
 			uint64_t id;
 
-			if (owner != NULL && sw_id_parse(owner, &id) &&
-			    cli_find_by_id(services, id) != NULL && !sw_strv_has(*names, name))
-				*names = sw_strv_add(*names, name);
+			if (owner == NULL || !sw_id_parse(owner, &id) || sw_strv_has(*names, name))
+				continue;
+			for (size_t j = 0; j < n_services; j++)
+				if (services[j]->id == id)
+					*names = sw_strv_add(*names, name);
 		}
 	return rc;
 }
 
-static int remove_volumes(struct cli *cli, const char *stack_name,
-			  const struct compose_result *project, const struct object_list *services,
-			  struct sw_error *err)
+int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *const *services,
+			   size_t n_services, struct sw_error *err)
 {
 	sw_autostrv char **words = sw_strv_split("volume rm --force --", ' ');
-	size_t n_fixed = sw_strv_len(words);
-	int rc = find_named_volumes(cli, stack_name, project, &words, err)
-			 ?: find_anonymous_volumes(cli, services, &words, err);
+	int rc = find_anonymous_volumes(cli, services, n_services, names, err);
 
-	if (rc != 0 || words[n_fixed] == NULL)
+	if (rc != 0 || *names == NULL)
 		return rc;
+	for (char **name = *names; *name != NULL; name++)
+		words = sw_strv_add(words, *name);
 	puts("Removing volumes:");
 	return cli_run_nested(cli, (const char *const *)words, err);
 }
 
-/* Only the exact name counts, since a directory named "1" is also a prefix of some stack's ID. */
-static int remove_stack(struct cli *cli, const char *name, struct object_list *ret_services,
-			struct sw_error *err)
+int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct sw_error *err)
 {
-	const char *timeout = cli_option_value(cli, "timeout");
-	const char *const words[] = {"stack", "rm", name, timeout ? "--timeout" : NULL,
-				     timeout, NULL};
-	sw_auto(object_list) struct object_list stacks = {0};
-	int rc = cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err);
+	sw_autostrv char **words =
+		sw_strv_add(cli_forward_options(cli, "stack rm", "timeout"), v->name);
 
-	for (size_t i = 0; rc == 0 && i < stacks.n_items; i++) {
-		const Pb__Stack *s = (const Pb__Stack *)stacks.items[i];
-
-		if (sw_streq(s->name, name))
-			return cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, s->id, 0, 0,
-						  ret_services, err)
-				       ?: cli_run_nested(cli, words, err);
-	}
-	if (rc == 0)
-		fprintf(stderr, "Nothing found in stack: %s\n", name);
-	return rc;
+	if (v->stack_id != 0)
+		return cli_run_nested(cli, (const char *const *)words, err);
+	fprintf(stderr, "Nothing found in stack: %s\n", v->name);
+	return 0;
 }
 
 int cmd_down(struct cli *cli, struct sw_error *err)
 {
-	const char *name = cli_option_value(cli, "project-name");
-	const struct compose_options options = {
-		.name = name, .compose_rules = true, .skip_stack_spec = true};
-	sw_auto(compose_result) struct compose_result project = {0};
-	sw_auto(object_list) struct object_list services = {0};
-	int rc;
+	sw_auto(compose_view) struct compose_view v = {0};
+	sw_autostrv char **volumes = NULL;
+	int rc = compose_find_project(cli, &v.files, &v.name, err);
 
-	/* As in Compose, a project that is named needs no files. */
-	if (name == NULL || cli_option_value(cli, "file") != NULL) {
-		if (deploy_load_files(cli, &options, &project, err) != 0)
-			return sw_fail(err, SW_EINVAL,
-				       "can't read the project; to remove it without its files, "
-				       "use \"swarmctl down -p NAME\"");
-		name = project.name;
-	}
-	if ((rc = cli_pin_context(cli, project.context, err)) != 0)
+	if (rc != 0)
 		return rc;
-	cli_name_context(cli, "Taking down", name);
-	rc = project_check_claim(cli, &project, err) ?: remove_stack(cli, name, &services, err);
+	cli_name_context(cli, "Taking down", v.name);
+	if (cli_option_value(cli, "rmi") != NULL)
+		cli_warn(
+			"--rmi has no effect: a node removes unused images when it needs the room");
+	rc = project_check_claim(cli, &v.files, err)
+		     ?: compose_view_refresh(cli, cli->args, VIEW_ONE_OFFS, &v, err);
+	/* A removal gives each container its own grace period, so another one needs a stop. */
+	if (rc == 0 && cli_option_value(cli, "stop-timeout") != NULL)
+		rc = compose_stop_selection(cli, &v, err);
+	if (rc == 0 && cli->n_args > 0) {
+		if (cli_flag_is_on(cli, "volumes"))
+			cli_warn("named volumes are kept, because other services may need them");
+		return compose_remove_selection(cli, &v, err);
+	}
+	if (rc == 0)
+		rc = compose_remove_stack(cli, &v, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
-	return remove_volumes(cli, name, &project, &services, err);
+	return find_named_volumes(cli, v.name, &v.files, &volumes, err)
+		       ?: compose_remove_volumes(cli, &volumes,
+						 (const Pb__Service *const *)v.services.items,
+						 v.services.n_items, err);
 }

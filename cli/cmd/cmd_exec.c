@@ -1,7 +1,7 @@
 /*
  * exec: runs a command in a task, forwards standard input to it, and prints its output. With -t,
  * the command gets a terminal. With both -t and -i, the local terminal is put in raw mode. swarmctl
- * exits with the command's status.
+ * exits with the command's status. The same kind of session attaches to a one-off task.
  */
 #include "cli/cmd/cmd.h"
 
@@ -9,6 +9,8 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/relay.h"
+#include "base/str.h"
+#include "cli/cmd/session.h"
 #include "cli/output/terminal.h"
 #include "proto/msg.h"
 
@@ -16,6 +18,8 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
 
 /* The state of one exec session, which is a single streaming call. */
 struct exec {
@@ -23,8 +27,11 @@ struct exec {
 	uv_loop_t *loop;
 	struct rpc_stream *stream; /* NULL when the call has ended */
 	struct relay input;        /* reads standard input */
-	bool input_is_open, use_tty;
-	uv_signal_t resize_signal;
+	struct session_mode mode;
+	bool input_is_open;
+	bool is_attachment;
+	uv_signal_t signals[3];
+	size_t n_signals;
 	struct sw_error call_status; /* how the call ended */
 	bool exited;                 /* if true, exit_code and error_text are valid */
 	int exit_code;
@@ -71,10 +78,16 @@ static void send_terminal_size(struct exec *e)
 		(void)!rpc_stream_send(e->stream, &m.base);
 }
 
-static void exec_on_resize(uv_signal_t *h, int signum)
+static void exec_on_signal(uv_signal_t *h, int signum)
 {
-	(void)signum;
-	send_terminal_size(container_of(h, struct exec, resize_signal));
+	struct exec *e = h->data;
+
+	if (signum == SIGWINCH) {
+		send_terminal_size(e);
+	} else if (e->stream != NULL) {
+		e->cli->exit_status = EXIT_INTERRUPTED;
+		rpc_stream_cancel(e->stream);
+	}
 }
 
 /* ---- receiving the command's output ---- */
@@ -118,37 +131,19 @@ static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 
 /* ---- the session ---- */
 
-static bool send_start(struct exec *e, Pb__TaskLocation *location)
+static bool send_start(struct exec *e, const Pb__ExecStart *command)
 {
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 	Pb__ExecRequest request = PB__EXEC_REQUEST__INIT;
-	Pb__ExecStart start = PB__EXEC_START__INIT;
-	const struct cli *cli = e->cli;
-	bool sent;
+	Pb__ExecStart start = *command;
 
 	request.part_case = PB__EXEC_REQUEST__PART_START;
 	request.start = &start;
-	start.location = location;
-	start.command = cli->args + 1;
-	start.n_command = cli->n_args - 1;
-	for (const char *variable;
-	     (variable = cli_option_nth_value(cli, "env", start.n_env)) != NULL;)
-		msg_add_str(&start.env, &start.n_env, variable);
-	start.user = (char *)(cli_option_value(cli, "user") != NULL ? cli_option_value(cli, "user")
-								    : "");
-	start.workdir =
-		(char *)(cli_option_value(cli, "workdir") != NULL ? cli_option_value(cli, "workdir")
-								  : "");
-	start.tty = e->use_tty;
-	start.input = cli_flag_is_on(cli, "interactive"); /* whether we will send input */
-	start.detach = cli_flag_is_on(cli, "detach");
-	if (e->use_tty && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
+	start.tty = e->mode.tty;
+	start.input = e->mode.input;
+	if (e->mode.tty && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
 		start.size = &size;
-	sent = rpc_stream_send(e->stream, &request.base);
-	for (size_t i = 0; i < start.n_env; i++)
-		free(start.env[i]);
-	free(start.env);
-	return sent;
+	return rpc_stream_send(e->stream, &request.base);
 }
 
 static int open_input(struct exec *e, struct sw_error *err)
@@ -157,8 +152,8 @@ static int open_input(struct exec *e, struct sw_error *err)
 		.on_data = stdin_on_data, .on_eof = stdin_on_eof, .on_closed = stdin_on_closed};
 	int fd, rc;
 
-	if (!cli_flag_is_on(e->cli, "interactive")) {
-		if (!e->use_tty) /* with -t, the stream stays open for resize messages */
+	if (!e->mode.input) {
+		if (!e->mode.tty) /* with -t, the stream stays open for resize messages */
 			rpc_stream_half_close(e->stream);
 		return 0;
 	}
@@ -176,15 +171,16 @@ static int read_exec_options(struct exec *e, struct sw_error *err)
 {
 	unsigned rows, columns;
 
-	e->use_tty = cli_flag_is_on(e->cli, "tty");
+	e->mode = (struct session_mode){.input = cli_flag_is_on(e->cli, "interactive"),
+					.tty = cli_flag_is_on(e->cli, "tty")};
 	for (size_t i = 0; cli_option_nth_value(e->cli, "env", i) != NULL; i++)
 		if (strchr(cli_option_nth_value(e->cli, "env", i), '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "--env %s: expected NAME=VALUE",
 				       cli_option_nth_value(e->cli, "env", i));
 	if (cli_flag_is_on(e->cli, "detach") &&
-	    (e->use_tty || cli_flag_is_on(e->cli, "interactive")))
+	    (e->mode.tty || cli_flag_is_on(e->cli, "interactive")))
 		return sw_fail(err, SW_EINVAL, "--detach can't be combined with -i or -t");
-	if (e->use_tty && cli_flag_is_on(e->cli, "interactive") &&
+	if (e->mode.tty && cli_flag_is_on(e->cli, "interactive") &&
 	    !terminal_get_size(STDIN_FILENO, &rows, &columns))
 		return sw_fail(err, SW_EINVAL,
 			       "stdin is not a terminal: "
@@ -192,30 +188,90 @@ static int read_exec_options(struct exec *e, struct sw_error *err)
 	return 0;
 }
 
-static void run_session(struct exec *e)
+static void watch_signal(struct exec *e, int signum)
 {
-	if (e->use_tty) {
-		uv_signal_init(e->loop, &e->resize_signal);
-		uv_signal_start(&e->resize_signal, exec_on_resize, SIGWINCH);
+	uv_signal_t *h = &e->signals[e->n_signals++];
+
+	uv_signal_init(e->loop, h);
+	h->data = e;
+	uv_signal_start(h, exec_on_signal, signum);
+}
+
+static int run_session(struct exec *e, struct rpc_channel *channel, const Pb__ExecStart *start,
+		       struct sw_error *err)
+{
+	static const struct rpc_stream_ops ops = {.on_message = exec_on_message,
+						  .on_writable = exec_on_writable,
+						  .on_end = exec_on_end};
+	int rc = 0;
+
+	e->stream = rpc_call(channel, &cli_methods[e->is_attachment ? METHOD_Attach : METHOD_Exec],
+			     0, &ops, e);
+	if (!send_start(e, start))
+		rc = sw_fail(err, SW_ETOOBIG, "the command is too large to send");
+	if (rc == 0)
+		rc = open_input(e, err);
+	if (rc == 0 && e->input_is_open && e->mode.tty)
+		rc = terminal_set_raw(STDIN_FILENO, err);
+	if (rc != 0)
+		rpc_stream_cancel(e->stream);
+	if (e->mode.tty)
+		watch_signal(e, SIGWINCH);
+	if (e->is_attachment) { /* the caller has a task to remove */
+		watch_signal(e, SIGINT);
+		watch_signal(e, SIGTERM);
 	}
 	while (e->stream != NULL)
 		uv_run(e->loop, UV_RUN_ONCE);
 	terminal_restore();
 	if (e->input_is_open)
 		relay_close(&e->input);
-	if (e->use_tty)
-		uv_close((uv_handle_t *)&e->resize_signal, NULL);
+	for (size_t i = 0; i < e->n_signals; i++)
+		uv_close((uv_handle_t *)&e->signals[i], NULL);
 	while (e->input_is_open)
 		uv_run(e->loop, UV_RUN_ONCE);
 	uv_run(e->loop, UV_RUN_NOWAIT);
+	if (rc == 0 && e->call_status.code != 0 && e->cli->exit_status == 0) {
+		*err = e->call_status;
+		return err->code;
+	}
+	return rc;
+}
+
+struct session_mode session_mode_of_compose(const struct cli *cli)
+{
+	const char *interactive = cli_option_value(cli, "interactive");
+
+	if (cli_flag_is_on(cli, "detach"))
+		return (struct session_mode){0};
+	return (struct session_mode){.input = interactive == NULL ||
+					      cli_flag_is_on(cli, "interactive"),
+				     .tty = !cli_flag_is_on(cli, "no-tty") &&
+					    isatty(STDIN_FILENO) && isatty(STDOUT_FILENO)};
+}
+
+int session_attach(struct cli *cli, Pb__TaskLocation *location, struct session_mode mode,
+		   struct sw_error *err)
+{
+	struct exec e = {.cli = cli, .mode = mode, .is_attachment = true};
+	Pb__ExecStart start = PB__EXEC_START__INIT;
+	struct rpc_channel *channel;
+
+	start.location = location;
+	return client_connect_manager(cli->client, &channel, &e.loop, err)
+		       ?: run_session(&e, channel, &start, err);
+}
+
+/* This is asked when the command has ended, so that the other end of a pipe has had time to write. */
+static bool has_unread_input(void)
+{
+	int n_bytes = 0;
+
+	return !isatty(STDIN_FILENO) && ioctl(STDIN_FILENO, FIONREAD, &n_bytes) == 0 && n_bytes > 0;
 }
 
 static int set_exit_status(struct exec *e, struct sw_error *err)
 {
-	if (e->call_status.code != 0) {
-		*err = e->call_status;
-		return err->code;
-	}
 	if (!e->exited)
 		return sw_fail(err, SW_EIO, "the session ended before the command exited");
 	e->cli->exit_status = e->exit_code & 255;
@@ -224,28 +280,29 @@ static int set_exit_status(struct exec *e, struct sw_error *err)
 
 int cmd_exec(struct cli *cli, struct sw_error *err)
 {
-	static const struct rpc_stream_ops ops = {.on_message = exec_on_message,
-						  .on_writable = exec_on_writable,
-						  .on_end = exec_on_end};
 	struct exec e = {.cli = cli};
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
+	Pb__ExecStart start = PB__EXEC_START__INIT;
+	sw_autostrv char **variables = NULL;
 	struct rpc_channel *channel;
-	int rc = read_exec_options(&e, err);
+	int rc = read_exec_options(&e, err)
+			 ?: cli_find_task_and_connect(cli, cli->args[0], &location, &channel,
+						      &e.loop, err);
 
-	if (rc == 0)
-		rc = cli_find_task_and_connect(cli, cli->args[0], &location, &channel, &e.loop,
-					       err);
 	if (rc != 0)
 		return rc;
-	e.stream = rpc_call(channel, &cli_methods[METHOD_Exec], 0, &ops, &e);
-	if (!send_start(&e, &location))
-		rc = sw_fail(err, SW_ETOOBIG, "the command is too large to send");
-	if (rc == 0)
-		rc = open_input(&e, err);
-	if (rc == 0 && e.input_is_open && e.use_tty)
-		rc = terminal_set_raw(STDIN_FILENO, err);
-	if (rc != 0)
-		rpc_stream_cancel(e.stream);
-	run_session(&e);
-	return rc != 0 ? rc : set_exit_status(&e, err);
+	for (const char *v; (v = cli_option_nth_value(cli, "env", start.n_env)) != NULL;
+	     start.n_env++)
+		variables = sw_strv_add(variables, v);
+	start.env = variables;
+	start.location = &location;
+	start.command = cli->args + 1;
+	start.n_command = cli->n_args - 1;
+	start.user = (char *)(cli_option_value(cli, "user") ?: "");
+	start.workdir = (char *)(cli_option_value(cli, "workdir") ?: "");
+	start.detach = cli_flag_is_on(cli, "detach");
+	rc = run_session(&e, channel, &start, err);
+	if (rc == 0 && cli_option_value(cli, "interactive") == NULL && has_unread_input())
+		cli_warn("standard input was not passed to the command; for that, use -i");
+	return rc ?: set_exit_status(&e, err);
 }

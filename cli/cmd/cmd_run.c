@@ -9,9 +9,12 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/cmd/session.h"
 #include "cli/image/registry_share.h"
+#include "cli/in_project.h"
 #include "cli/service/env_flags.h"
 #include "cli/service/service_flags.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -22,13 +25,13 @@
 struct one_off_run {
 	struct cli *cli;
 	struct client *client;
-	uint64_t job_id;     /* the job's service ID */
-	Pb__Task *task;      /* the most recently received version of the task */
-	uint64_t raft_index; /* the Raft index of that version */
-	uint64_t told_hash;  /* of the last reason for waiting that was printed */
-	bool wait_for_exit;  /* wait until the task ends, not just until it starts */
-	bool wait_is_over;   /* the task has reached the awaited state */
-	bool job_removed;    /* the job was removed while this command was watching it */
+	uint64_t job_id;       /* the job's service ID */
+	Pb__Task *task;        /* the most recently received version of the task */
+	uint64_t raft_index;   /* the Raft index of that version */
+	uint64_t told_hash;    /* of the last reason for waiting that was printed */
+	Pb__TaskState awaited; /* the state that the task must reach, unless it ends */
+	bool wait_is_over;     /* the task has reached the awaited state */
+	bool job_removed;      /* the job was removed while this command was watching it */
 	bool interrupted;
 };
 
@@ -36,10 +39,7 @@ struct one_off_run {
 
 static bool task_reached_awaited_state(const struct one_off_run *r)
 {
-	if (r->task == NULL)
-		return false;
-	return task_has_ended(r->task) ||
-	       (!r->wait_for_exit && r->task->state >= PB__TASK_STATE__TASK_RUNNING);
+	return r->task != NULL && (task_has_ended(r->task) || r->task->state >= r->awaited);
 }
 
 /* Without this, a task that no node can take would look like one that prints nothing. */
@@ -81,7 +81,7 @@ static void stream_on_interrupt(void *arg)
 	client_cancel_call(r->client);
 }
 
-static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_error *err)
+static int wait_for_task(struct one_off_run *r, Pb__TaskState awaited, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = watch_on_event,
 					      .on_interrupt = stream_on_interrupt};
@@ -89,7 +89,7 @@ static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_er
 	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	int rc;
 
-	r->wait_for_exit = wait_for_exit;
+	r->awaited = awaited;
 	r->wait_is_over = task_reached_awaited_state(r);
 	request.kinds = kinds;
 	request.n_kinds = SW_COUNT(kinds);
@@ -140,19 +140,6 @@ static int follow_output(struct one_off_run *r, struct sw_error *err)
 
 /* ---- the command ---- */
 
-static int send_run_request(struct one_off_run *r, const Pb__ServiceRunRequest *request,
-			    struct sw_error *err)
-{
-	Pb__IdReply *reply = NULL;
-	int rc = client_call(r->client, METHOD_ServiceRun, &request->base, &reply, err);
-
-	if (rc != 0)
-		return rc;
-	r->job_id = reply->id;
-	msg_free(&reply->base);
-	return 0;
-}
-
 static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *request,
 			     struct sw_error *err)
 {
@@ -168,48 +155,6 @@ static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *reque
 		}
 	}
 	return rc != 0 ? sw_wrap(err, "--env") : 0;
-}
-
-static int start_from_service(struct one_off_run *r, struct sw_error *err)
-{
-	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
-	struct cli *cli = r->cli;
-	int rc;
-
-	request.ref = cli->args[0];
-	request.command = cli->args + 1;
-	request.n_command = cli->n_args - 1;
-	rc = parse_env_options(cli, &request, err);
-	if (rc == 0)
-		rc = send_run_request(r, &request, err);
-	for (size_t i = 0; i < request.n_env; i++)
-		free(request.env[i]);
-	free(request.env);
-	return rc;
-}
-
-static int start_from_image(struct one_off_run *r, struct sw_error *err)
-{
-	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
-	const char *name = cli_option_value(r->cli, "name");
-	int rc;
-
-	request.spec = service_flags_new_spec();
-	msg_set_str(&request.spec->name, name != NULL ? name : "");
-	service_flags_set_command(request.spec, r->cli->args + 1, r->cli->n_args - 1);
-	rc = service_flags_set_image(request.spec, r->cli->args[0], err);
-	if (rc == 0)
-		rc = service_flags_apply(r->cli, request.spec, err);
-	/* For a one-off task, --entrypoint "" removes the image's entrypoint. */
-	request.spec->task->container->entrypoint_set =
-		cli_option_value(r->cli, "entrypoint") != NULL;
-	if (rc == 0 && cli_flag_is_on(r->cli, "with-registry-auth"))
-		rc = registry_send_credentials_for_images(
-			r->cli, &request.spec->task->container->image, 1, err);
-	if (rc == 0)
-		rc = send_run_request(r, &request, err);
-	msg_free(&request.spec->base);
-	return rc;
 }
 
 static int remove_job(struct one_off_run *r, struct sw_error *err)
@@ -246,29 +191,57 @@ static int set_exit_status(struct one_off_run *r, struct sw_error *err)
 					   task_state_info(t->state)->name, t->message);
 }
 
-static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, struct sw_error *err),
-		       struct sw_error *err)
+static int attach(struct one_off_run *r, struct session_mode mode, struct sw_error *err)
 {
+	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
+	int rc;
+
+	if (task_has_ended(r->task))
+		return 0;
+	location.task_id = r->task->id;
+	location.node_id = r->task->node_id;
+	rc = session_attach(r->cli, &location, mode, err);
+	r->interrupted = r->cli->exit_status == EXIT_INTERRUPTED;
+	return rc;
+}
+
+int run_one_off(struct cli *cli, const Pb__ServiceRunRequest *request, struct session_mode mode,
+		struct sw_error *err)
+{
+	bool attaches = request->spec != NULL && request->spec->task->awaits_attach;
+	/* `compose run` names the container, which exists only once it has been placed. */
+	bool is_of_compose = request->stack_id != 0;
+	sw_automsg Pb__IdReply *reply = NULL;
 	struct one_off_run r = {.cli = cli};
 	struct sw_error remove_err;
-	int rc = cli_get_client(cli, &r.client, err);
+	int rc = cli_get_client(cli, &r.client, err)
+			 ?: client_call(r.client, METHOD_ServiceRun, &request->base, &reply, err);
 
-	if (rc == 0)
-		rc = start(&r, err);
 	if (rc != 0)
 		return rc;
-	if (cli_flag_is_on(cli, "detach")) {
+	r.job_id = reply->id;
+	if (cli_flag_is_on(cli, "detach") && !is_of_compose) {
 		printf("%s\n", sw_id_format(r.job_id).text);
 		return 0;
 	}
-	rc = wait_for_task(&r, /* wait_for_exit */ false, err);
+	rc = wait_for_task(&r, attaches ? PB__TASK_STATE__TASK_READY : PB__TASK_STATE__TASK_RUNNING,
+			   err);
+	if (rc == 0 && r.wait_is_over && cli_flag_is_on(cli, "detach") &&
+	    (r.task->running_ms != 0 || r.task->state == PB__TASK_STATE__TASK_COMPLETE)) {
+		puts(container_id(r.task->id).text);
+		msg_free(&r.task->base);
+		return 0;
+	}
 	if (rc == 0 && r.wait_is_over && !r.interrupted)
-		rc = follow_output(&r, err);
+		rc = attaches ? attach(&r, mode, err) : follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)
-		rc = wait_for_task(&r, /* wait_for_exit */ true, err);
+		rc = wait_for_task(&r, PB__TASK_STATE__TASK_COMPLETE, err);
 	if (rc == 0)
 		rc = set_exit_status(&r, err);
-	if (!cli_flag_is_on(cli, "keep") && remove_job(&r, &remove_err) != 0)
+	/* Nobody could attach again to a task that is left waiting or running. */
+	if ((!cli_flag_is_on(cli, "keep") ||
+	     (attaches && (r.task == NULL || !task_has_ended(r.task)))) &&
+	    remove_job(&r, &remove_err) != 0)
 		fprintf(stderr,
 			"swarmctl: could not remove the one-off service %s "
 			"(it will be kept for an hour): %s\n",
@@ -279,10 +252,34 @@ static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, stru
 
 int cmd_run(struct cli *cli, struct sw_error *err)
 {
-	return run_one_off(cli, start_from_image, err);
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
+	sw_automsg Pb__ServiceSpec *spec = service_flags_new_spec();
+	int rc;
+
+	if (in_project_has_service(cli, cli->args[0]))
+		cli_warn("this runs the image %s, not this project's service; for that, use "
+			 "\"swarmctl compose run %s\"",
+			 cli->args[0], cli->args[0]);
+	msg_set_str(&spec->name, cli_option_value(cli, "name") ?: "");
+	service_flags_set_command(spec, cli->args + 1, cli->n_args - 1);
+	rc = service_flags_set_image(spec, cli->args[0], err)
+		     ?: service_flags_apply(cli, spec, err);
+	/* For a one-off task, --entrypoint "" removes the image's entrypoint. */
+	spec->task->container->entrypoint_set = cli_option_value(cli, "entrypoint") != NULL;
+	if (rc == 0 && cli_flag_is_on(cli, "with-registry-auth"))
+		rc = registry_send_credentials_for_images(cli, &spec->task->container->image, 1,
+							  err);
+	request.spec = spec;
+	return rc ?: run_one_off(cli, &request, (struct session_mode){0}, err);
 }
 
 int cmd_stack_run(struct cli *cli, struct sw_error *err)
 {
-	return run_one_off(cli, start_from_service, err);
+	sw_automsg Pb__ServiceRunRequest *request = msg_new(&pb__service_run_request__descriptor);
+
+	msg_set_str(&request->ref, cli->args[0]);
+	for (size_t i = 1; i < cli->n_args; i++)
+		msg_add_str(&request->command, &request->n_command, cli->args[i]);
+	return parse_env_options(cli, request, err)
+		       ?: run_one_off(cli, request, (struct session_mode){0}, err);
 }

@@ -1,4 +1,4 @@
-/* The subcommands of `service`: create, ls, ps, logs, scale, update and rollback. */
+/* The subcommands of `service`: create, ls, ps, scale, update and rollback. */
 #include "cli/cmd/cmd.h"
 
 #include "base/clock.h"
@@ -8,7 +8,6 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "base/units.h"
-#include "cli/client/host.h"
 #include "cli/deploy/optional_settings.h"
 #include "cli/deploy/wait.h"
 #include "cli/image/registry_share.h"
@@ -427,123 +426,4 @@ int cmd_service_update(struct cli *cli, struct sw_error *err)
 int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 {
 	return update_with_retry(cli, /* is_rollback */ true, err);
-}
-
-/* ---- logs ---- */
-
-/* The state of a `service logs` or `stack logs` command. */
-struct log_printer {
-	struct cli *cli;
-	struct client *client;
-	bool is_single_container; /* the argument names one container, so lines get no prefix */
-	bool interrupted;
-	/*
-	 * Long lines arrive in pieces. This is the stream (stdout or stderr) that holds a partly
-	 * printed line, or NULL if there is no such line.
-	 */
-	FILE *partial_line_file;
-	uint64_t partial_line_task_id; /* the task that wrote the partly printed line */
-};
-
-static void end_partial_line(struct log_printer *l)
-{
-	if (l->partial_line_file != NULL)
-		fputc('\n', l->partial_line_file);
-	l->partial_line_file = NULL;
-}
-
-/* Prints a prefix such as "web.1.k3j2@n1    | ". */
-static void print_prefix(const struct log_printer *l, const Pb__LogLine *line, FILE *out)
-{
-	bool with_id = !cli_flag_is_on(l->cli, "no-task-ids");
-	char id[16];
-	sw_autofree char *text =
-		sw_asprintf("%s%s%s@%s", line->task, with_id ? "." : "",
-			    with_id ? cli_format_id(l->cli, line->task_id, id) : "",
-			    cli_flag_is_on(l->cli, "no-resolve") ? sw_id_format(line->node_id).text
-								 : line->node);
-
-	fprintf(out, "%-40s | ", text);
-}
-
-static void logs_on_line(const ProtobufCMessage *m, void *arg)
-{
-	struct log_printer *l = arg;
-	const Pb__LogLine *line = (const Pb__LogLine *)m;
-	FILE *out = line->is_stderr ? stderr : stdout;
-	bool is_continuation =
-		l->partial_line_file == out && l->partial_line_task_id == line->task_id;
-	char timestamp[32];
-
-	if (!is_continuation)
-		end_partial_line(l);
-	fflush(stdout);
-	if (line->notice[0] != 0) {
-		fprintf(stderr, "%s\n", line->notice);
-		return;
-	}
-	if (!is_continuation && cli_flag_is_on(l->cli, "timestamps"))
-		fprintf(out, "%s ", sw_time_rfc3339(line->time_ms, timestamp));
-	if (!is_continuation && !cli_flag_is_on(l->cli, "raw") && !l->is_single_container)
-		print_prefix(l, line, out);
-	fwrite(line->line.data, 1, line->line.len, out);
-	l->partial_line_file = out;
-	l->partial_line_task_id = line->task_id;
-	if (!line->partial)
-		end_partial_line(l);
-	fflush(out);
-	if (ferror(stdout))
-		client_cancel_call(l->client);
-}
-
-static void logs_on_interrupt(void *arg)
-{
-	struct log_printer *l = arg;
-
-	l->interrupted = true;
-	client_cancel_call(l->client);
-}
-
-static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct sw_error *err)
-{
-	const char *tail = cli_option_value(cli, "tail"), *since = cli_option_value(cli, "since");
-
-	request->ref = cli->args[0];
-	request->is_stack = sw_skip_prefix(cli->command->name, "stack") != NULL;
-	request->follow = cli_flag_is_on(cli, "follow");
-	request->tail = -1; /* all lines */
-	if (tail != NULL && !sw_streq(tail, "all") &&
-	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
-		return sw_fail(err, SW_EINVAL, "--tail: expected a number or \"all\", not \"%s\"",
-			       tail);
-	if (since != NULL && human_parse_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
-		return sw_wrap(err, "--since");
-	return 0;
-}
-
-int cmd_service_logs(struct cli *cli, struct sw_error *err)
-{
-	const struct client_stream_ops ops = {.on_message = logs_on_line,
-					      .on_interrupt = logs_on_interrupt};
-	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
-	struct log_printer l = {.cli = cli};
-	struct sw_id_text task_id_text;
-	uint64_t task_id;
-	int rc = fill_logs_request(cli, &request, err);
-
-	if (!request.is_stack && host_find_task_of_container(cli, request.ref, &task_id)) {
-		task_id_text = sw_id_format(task_id);
-		request.ref = task_id_text.text;
-		l.is_single_container = true;
-	}
-
-	if (rc == 0)
-		rc = cli_get_client(cli, &l.client, err);
-	if (rc == 0)
-		rc = client_call_streaming(l.client, METHOD_ServiceLogs, &request.base, &ops, &l,
-					   err);
-	end_partial_line(&l);
-	if (l.interrupted)
-		cli->exit_status = EXIT_INTERRUPTED;
-	return rc;
 }

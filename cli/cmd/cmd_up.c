@@ -3,56 +3,193 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/cmd/compose_logs.h"
+#include "cli/cmd/compose_state.h"
+#include "cli/cmd/compose_watch.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
 #include "cli/output/addresses.h"
+#include "proto/service_state.h"
 #include "proto/task_state.h"
 
 #include <unistd.h>
 
-static int read_image_options(const struct cli *cli, struct deploy_options *o, struct sw_error *err)
+static int read_options(struct cli *cli, struct deploy_options *o, struct sw_error *err)
 {
-	const char *pull = cli_option_value(cli, "pull") ?: "always";
 	bool build = cli_flag_is_on(cli, "build"), no_build = cli_flag_is_on(cli, "no-build");
 
 	if (build && no_build)
 		return sw_fail(err, SW_EINVAL, "--build and --no-build are incompatible");
-	if (!sw_streq(pull, "always") && !sw_streq(pull, "missing"))
+	if (cli_flag_is_on(cli, "force-recreate") && cli_flag_is_on(cli, "no-recreate"))
 		return sw_fail(err, SW_EINVAL,
-			       "--pull %s: expected always or missing; to forbid pulling, set "
-			       "\"pull_policy: never\"",
-			       pull);
+			       "--force-recreate and --no-recreate are incompatible");
+	/* The managers renew the volumes of a whole stack, so other services would lose theirs. */
+	if (cli->n_args > 0 && cli_flag_is_on(cli, "renew-anon-volumes"))
+		return sw_fail(err, SW_EINVAL,
+			       "--renew-anon-volumes applies to the whole project, so it takes no "
+			       "service names");
+	if (cli_option_value(cli, "stop-timeout") != NULL && o->before_apply == NULL)
+		cli_warn("a container that is replaced gets its stop_grace_period, not --timeout");
 	o->build = no_build || o->dry_run ? BUILD_NONE : build ? BUILD_ALL : BUILD_MISSING;
-	o->image_policy = sw_streq(pull, "always") ? RESOLVE_ALWAYS : RESOLVE_IF_CHANGED;
-	return 0;
+	return resolve_policy_from_pull(cli_option_value(cli, "pull") ?: "always", &o->image_policy,
+					err);
 }
 
-/* Ctrl-C leaves the stack running: others use a cluster, and a closed laptop must not stop it. */
-static int show_logs(struct cli *cli, const char *name, const struct object_list *tasks,
-		     struct sw_error *err)
+/* ---- running until a container exits ---- */
+
+struct attached_up {
+	struct compose_watch watch;
+	struct cli *cli;
+	struct compose_view view;
+	const char *exit_code_key; /* --exit-code-from */
+	char *exited_key;          /* of the container that ended the run */
+	int exit_code;
+};
+
+static bool aborts_on_exit(const struct cli *cli)
 {
-	bool is_running = false;
+	return cli_flag_is_on(cli, "abort-on-container-exit") ||
+	       cli_option_value(cli, "exit-code-from") != NULL ||
+	       cli_flag_is_on(cli, "abort-on-container-failure");
+}
+
+static bool up_on_event(struct compose_watch *w, const struct compose_container *c,
+			const char *action)
+{
+	struct attached_up *up = container_of(w, struct attached_up, watch);
+	const Pb__Task *t = c->task;
+	bool has_failed = t->exit_code != 0 || task_state_info(t->state)->failed;
+
+	/* A task that is shut down makes way for another, and a one-off task is somebody else's. */
+	if (!sw_streq(action, "die") || c->service->one_off ||
+	    t->state == PB__TASK_STATE__TASK_SHUTDOWN || t->desired == PB__TASK_STATE__TASK_REMOVE)
+		return true;
+	/* Other services wait for a job to succeed, so that is not the end. */
+	if (!has_failed &&
+	    (cli_flag_is_on(up->cli, "abort-on-container-failure") ||
+	     (service_is_job(c->service) && !sw_streq(c->key, up->exit_code_key ?: ""))))
+		return true;
+	up->exited_key = sw_strdup(c->key);
+	up->exit_code = t->exit_code ?: has_failed;
+	if (t->exit_code == 0 && has_failed)
+		fprintf(stderr, "%s failed: %s\n", c->name, t->message);
+	else
+		fprintf(stderr, "%s exited with code %d\n", c->name, t->exit_code);
+	return false;
+}
+
+/* A deploy leaves a finished service alone, but tests that have passed before must run again. */
+static void rerun_finished_services(const struct compose_view *v, const Pb__StackSpec *stack)
+{
+	for (size_t i = 0; i < stack->n_services; i++) {
+		size_t n_finished = 0, n_containers = 0;
+
+		for (size_t k = 0; k < v->n_containers; k++) {
+			if (!sw_streq(v->containers[k].service->spec->name,
+				      stack->services[i]->name))
+				continue;
+			n_containers++;
+			n_finished += task_has_ended(v->containers[k].task);
+		}
+		if (n_finished > 0 && n_finished == n_containers &&
+		    stack->services[i]->schedule == NULL)
+			stack->services[i]->task->force_update = 1;
+	}
+}
+
+/* Only what happens after this point counts, since the last run's containers have exited too. */
+static int note_state_before_deploy(void *arg, struct compose_result *project, struct sw_error *err)
+{
+	struct attached_up *up = arg;
 	int rc;
 
-	for (size_t i = 0; i < tasks->n_items; i++)
-		is_running |= task_counts_as_replica((const Pb__Task *)tasks->items[i]);
-	if (is_running)
+	if (up->exit_code_key != NULL && !compose_has_service(project, up->exit_code_key))
+		return sw_fail(err, SW_EINVAL, "--exit-code-from: no such service: %s",
+			       up->exit_code_key);
+	up->view.name = project->name;
+	rc = compose_view_refresh(up->cli, NULL, 0, &up->view, err);
+	rerun_finished_services(&up->view, project->spec);
+	compose_watch_begin(&up->watch, up->cli, &up->view);
+	return rc;
+}
+
+/* If another container ended the run, the named one has been stopped, with a code of its own. */
+static int final_exit_code(const struct attached_up *up)
+{
+	if (up->exit_code_key == NULL || sw_streq(up->exit_code_key, up->exited_key))
+		return up->exit_code;
+	for (size_t i = 0; i < up->view.n_containers; i++)
+		if (sw_streq(up->view.containers[i].key, up->exit_code_key))
+			return up->view.containers[i].task->exit_code;
+	return up->exit_code ?: EXIT_FAILED; /* it never ran, so it has not passed */
+}
+
+static int run_until_exit(struct attached_up *up, struct sw_error *err)
+{
+	sw_auto(compose_logs) struct compose_logs logs = {0};
+	struct compose_view *v = &up->view;
+	struct cli *cli = up->cli;
+	int rc = compose_view_refresh(cli, cli->args, 0, v, err);
+
+	compose_logs_init(&logs, cli, v);
+	if (rc == 0)
+		rc = compose_logs_follow_in_background(&logs, err)
+			     ?: compose_watch_run(&up->watch, v->stack_id, err);
+	if (rc != 0 || cli->exit_status != 0)
+		return rc;
+	fputs("Aborting on container exit...\n", stderr);
+	rc = compose_view_refresh(cli, NULL, VIEW_ACTIVE_ONLY, v, err)
+		     ?: compose_stop_selection(cli, v, err);
+	if (rc == 0)
+		rc = compose_view_refresh(cli, NULL, VIEW_ACTIVE_ONLY, v, err)
+			     ?: compose_logs_print(&logs, err);
+	if (rc == 0 && cli->exit_status == 0)
+		cli->exit_status = final_exit_code(up) & 255;
+	return rc;
+}
+
+/* ---- the usual end: waiting for the services ---- */
+
+/* Ctrl-C leaves the stack running: others use a cluster, and a closed laptop must not stop it. */
+static int show_logs(struct cli *cli, struct compose_view *v, struct sw_error *err)
+{
+	sw_auto(compose_logs) struct compose_logs logs = {0};
+	int rc = compose_view_refresh(cli, cli->args, 0, v, err);
+
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (compose_container_is_up(&v->containers[i]))
+			cli_add_option(cli, "follow", "true");
+	if (cli_flag_is_on(cli, "follow"))
 		fprintf(stderr, "Following the logs. Ctrl-C leaves the stack running; \"swarmctl "
 				"down\" removes it.\n");
-	const char *const words[] = {"stack",
-				     "logs",
-				     "--tail=100",
-				     "--no-task-ids",
-				     is_running ? "--follow" : "--follow=false",
-				     name,
-				     NULL};
-
-	rc = cli_run_nested(cli, words, err);
+	cli_add_option(cli, "tail", "100");
+	compose_logs_init(&logs, cli, v);
+	rc = rc ?: compose_logs_print(&logs, err);
 	return rc != 0 ? sw_wrap(err, "the stack is deployed, but its logs can't be read") : 0;
+}
+
+static int wait_and_report(struct cli *cli, struct compose_view *v, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list tasks = {0};
+	int rc = wait_until_converged(cli, v->stack_id, 0 /* all services */,
+				      false /* not a rollback */, err);
+
+	if (rc != 0 || cli->exit_status != 0 || cli_flag_is_on(cli, "quiet"))
+		return rc;
+	rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, v->stack_id, 0, 0, &tasks, err)
+		     ?: addresses_print(cli, v->stack_id, &tasks, err);
+	/* In a script, nobody is there to press Ctrl-C. */
+	if (rc != 0 || cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait") ||
+	    !isatty(STDOUT_FILENO))
+		return rc;
+	return show_logs(cli, v, err);
 }
 
 int cmd_up(struct cli *cli, struct sw_error *err)
 {
+	struct attached_up up = {.watch.on_event = up_on_event,
+				 .cli = cli,
+				 .exit_code_key = cli_option_value(cli, "exit-code-from")};
 	struct deploy_options options = {
 		.load = {.name = cli_option_value(cli, "project-name"),
 			 .compose_rules = true,
@@ -60,30 +197,23 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
 		.prune = cli_flag_is_on(cli, "remove-orphans"),
 		.dry_run = cli_flag_is_on(cli, "dry-run"),
+		.before_apply = aborts_on_exit(cli) ? note_state_before_deploy : NULL,
+		.arg = &up,
 	};
-	sw_auto(compose_result) struct compose_result project = {0};
-	sw_auto(object_list) struct object_list tasks = {0};
-	uint64_t stack_id = 0;
-	int rc = read_image_options(cli, &options, err);
+	int rc = read_options(cli, &options, err);
 
-	/* The managers renew the volumes of a whole stack, so other services would lose theirs. */
-	if (rc == 0 && cli->n_args > 0 && cli_flag_is_on(cli, "renew-anon-volumes"))
+	if (rc == 0 && aborts_on_exit(cli) &&
+	    (cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait")))
 		rc = sw_fail(err, SW_EINVAL,
-			     "--renew-anon-volumes applies to the whole project, so it takes no "
-			     "service names");
+			     "--detach and --wait don't stay to see a container exit");
 	if (rc == 0)
-		rc = deploy_stack(cli, &options, &project, &stack_id, err);
-	if (rc != 0 || options.dry_run)
-		return rc;
-	rc = wait_until_converged(cli, stack_id, 0 /* all services */, false /* not a rollback */,
-				  err);
-	if (rc != 0 || cli->exit_status != 0 || cli_flag_is_on(cli, "quiet"))
-		return rc;
-	rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, stack_id, 0, 0, &tasks, err)
-		     ?: addresses_print(cli, stack_id, &tasks, err);
-	/* In a script, nobody is there to press Ctrl-C. */
-	if (rc != 0 || cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait") ||
-	    !isatty(STDOUT_FILENO))
-		return rc;
-	return show_logs(cli, project.name, &tasks, err);
+		rc = deploy_stack(cli, &options, &up.view.files, &up.view.stack_id, err);
+	up.view.name = up.view.files.name;
+	if (rc == 0 && !options.dry_run)
+		rc = aborts_on_exit(cli) ? run_until_exit(&up, err)
+					 : wait_and_report(cli, &up.view, err);
+	compose_watch_fini(&up.watch);
+	compose_view_fini(&up.view);
+	free(up.exited_key);
+	return rc;
 }

@@ -247,17 +247,6 @@ int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err
 
 /* ---- promote and adopt ---- */
 
-bool volume_ask(struct cli *cli, const char *question)
-{
-	char answer[16] = "y";
-
-	printf("%s [y/N] %s", question, cli_flag_is_on(cli, "yes") ? "y\n" : "");
-	fflush(stdout);
-	if (!cli_flag_is_on(cli, "yes") && fgets(answer, sizeof answer, stdin) == NULL)
-		return false;
-	return *answer == 'y' || *answer == 'Y';
-}
-
 /* The managers ask again if the node that they would choose has changed meanwhile. */
 static int confirm_and_follow(struct cli *cli, enum cli_method method, ProtobufCMessage *request,
 			      uint64_t *confirmed_node_id, const char *participle,
@@ -278,7 +267,7 @@ static int confirm_and_follow(struct cli *cli, enum cli_method method, ProtobufC
 			return volume_follow_operation(cli, reply, err);
 		for (size_t i = 0; i < reply->n_warnings; i++)
 			cli_warn("%s", reply->warnings[i]);
-		if (!volume_ask(cli, reply->question))
+		if (!cli_confirm(cli, reply->question))
 			rc = sw_fail(err, SW_ECANCELED, "nothing was %s (--yes skips the question)",
 				     participle);
 		*confirmed_node_id = reply->node_id;

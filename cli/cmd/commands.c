@@ -1,5 +1,6 @@
 /* Defines the table of commands, which drives parsing, help and completion. */
 #include "cli/cmd/cmd.h"
+#include "cli/cmd/compose_options.h"
 #include "cli/service/service_flags.h"
 
 #define NO_LIMIT SIZE_MAX
@@ -10,10 +11,6 @@
 		"filter", 'f', "KEY=VALUE", "Filter output, such as " example " (can be repeated)" \
 	}
 #define FILTER FILTER_SUCH_AS("name=web")
-#define FORMAT                                                                                    \
-	{                                                                                         \
-		"format", 0, "FORMAT", "Format output as a table, as json, or with a Go template" \
-	}
 /* In `inspect` and similar commands, -f is short for --format rather than --filter. */
 #define INSPECT_FORMAT                                                                 \
 	{                                                                              \
@@ -27,18 +24,6 @@
 	{                                                                            \
 		"force", 'f', NULL, "Accepted for compatibility; there is no prompt" \
 	}
-#define QUIET_IDS_ONLY                                 \
-	{                                              \
-		"quiet", 'q', NULL, "Only display IDs" \
-	}
-#define QUIET_NO_PROGRESS                                      \
-	{                                                      \
-		"quiet", 'q', NULL, "Suppress progress output" \
-	}
-#define NO_TRUNC                                              \
-	{                                                     \
-		"no-trunc", 0, NULL, "Do not truncate output" \
-	}
 #define IGNORED_NO_TRUNC                                                                \
 	{                                                                               \
 		"no-trunc", 0, NULL, "Accepted for compatibility; nothing is truncated" \
@@ -50,10 +35,6 @@
 #define DETACH                                                                            \
 	{                                                                                 \
 		"detach", 'd', NULL, "Exit immediately instead of waiting for the result" \
-	}
-#define TIMEOUT                                                                        \
-	{                                                                              \
-		"timeout", 0, "DURATION", "Stop waiting after this time (default 10m)" \
 	}
 #define LABEL                                                              \
 	{                                                                  \
@@ -380,16 +361,6 @@ static const struct cli_option exec_options[] = {
 		"profile", 0, "NAME", "Enable a profile (can be repeated)"                      \
 	}
 
-/* Options for the relative paths that containers write to. */
-#define WRITABLE_SOURCE_OPTIONS                                                                    \
-	{"prune-files", 0, NULL,                                                                   \
-	 "Remove files that the project no longer has, even where containers have written"},       \
-	{                                                                                          \
-		"reset", 0, "PATH",                                                                \
-			"Start a relative path over from the project, and keep what it held (can " \
-			"be repeated)"                                                             \
-	}
-
 static const struct cli_option deploy_options[] = {
 	STACK_FILE_OPTIONS,
 	{"prune", 0, NULL, "Remove services and other objects that the file no longer defines"},
@@ -402,54 +373,6 @@ static const struct cli_option deploy_options[] = {
 	DETACH,
 	TIMEOUT,
 	QUIET_NO_PROGRESS,
-	{0},
-};
-
-/* Options that find and name a Compose project. */
-#define PROJECT_OPTIONS                                                                   \
-	{"file", 'f', "FILE", "Compose file, or - for standard input (can be repeated)"}, \
-		{"project-name", 'p', "NAME",                                             \
-		 "Name of the stack (default: the file's name key, or its directory)"},   \
-		{"project-directory", 0, "DIR",                                           \
-		 "Base for relative paths (default: the first file's directory)"},        \
-	{                                                                                 \
-		"env-file", 0, "FILE",                                                    \
-			"Read variables from this file instead of .env (can be repeated)" \
-	}
-
-#define SHOW_ENV                                                                           \
-	{                                                                                  \
-		"show-env", 0, NULL, "In a plan, show the values of environment variables" \
-	}
-
-static const struct cli_option up_options[] = {
-	PROJECT_OPTIONS,
-	{"profile", 0, "NAME", "Enable a profile (can be repeated)"},
-	{"detach", 'd', NULL, "Exit once the services are up, instead of following their logs"},
-	{"wait", 0, NULL, "Same as --detach"},
-	{"build", 0, NULL, "Build images even if a registry has them"},
-	{"no-build", 0, NULL, "Do not build images, even if they are missing"},
-	{"pull", 0, "WHEN", "Look for newer images: always (default) or missing"},
-	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
-	WRITABLE_SOURCE_OPTIONS,
-	{"no-deps", 0, NULL, "Leave the dependencies of the named services as they are"},
-	{"force-recreate", 0, NULL, "Replace the tasks even if nothing has changed"},
-	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
-	{"scale", 0, "SERVICE=N", "Override a service's number of replicas (can be repeated)"},
-	{"dry-run", 0, NULL, "Only show what would change"},
-	SHOW_ENV,
-	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
-	TIMEOUT,
-	QUIET_NO_PROGRESS,
-	{0},
-};
-
-static const struct cli_option down_options[] = {
-	PROJECT_OPTIONS,
-	{"volumes", 'v', NULL, "Also delete the project's named and anonymous volumes"},
-	{"profile", 0, "NAME", "Accepted for compatibility; every service is removed"},
-	{"remove-orphans", 0, NULL, "Accepted for compatibility; every service is removed"},
-	TIMEOUT,
 	{0},
 };
 
@@ -631,8 +554,65 @@ const struct command cli_commands[] = {
 
 	{"up", "[OPTIONS] [SERVICE...]", "Build and deploy a Compose project", up_options, cmd_up,
 	 0, NO_LIMIT, false},
-	{"down", "[OPTIONS]", "Remove a Compose project, but keep its data", down_options, cmd_down,
-	 0, 0, false},
+	{"down", "[OPTIONS] [SERVICE...]", "Remove a Compose project, but keep its data",
+	 down_options, cmd_down, 0, NO_LIMIT, false},
+	{"compose build", "[OPTIONS] [SERVICE...]", "Build the services' images in the cluster",
+	 compose_build_options, cmd_compose_build, 0, NO_LIMIT, false},
+	{"compose config", "[OPTIONS] [SERVICE...]", "Check the files, and print them merged",
+	 compose_config_options, cmd_compose_config, 0, NO_LIMIT, false},
+	{"compose cp", "[OPTIONS] [SERVICE:]SRC_PATH [SERVICE:]DEST_PATH",
+	 "Copy files to or from a service's containers", compose_cp_options, cmd_compose_cp, 2, 2,
+	 false},
+	{"compose down", "[OPTIONS] [SERVICE...]", "Remove the project, but keep its data",
+	 down_options, cmd_down, 0, NO_LIMIT, false},
+	{"compose events", "[OPTIONS] [SERVICE...]",
+	 "Show what happens to the containers from now on", compose_events_options,
+	 cmd_compose_events, 0, NO_LIMIT, false},
+	{"compose exec", "[OPTIONS] SERVICE COMMAND [ARG...]",
+	 "Execute a command in a running container", compose_exec_options, cmd_compose_exec, 2,
+	 NO_LIMIT, true},
+	{"compose images", "[OPTIONS] [SERVICE...]", "List the containers' images",
+	 compose_images_options, cmd_compose_images, 0, NO_LIMIT, false},
+	{"compose kill", "[OPTIONS] [SERVICE...]", "Send a signal to the containers",
+	 compose_kill_options, cmd_compose_kill, 0, NO_LIMIT, false},
+	{"compose logs", "[OPTIONS] [SERVICE...]", "Show the containers' output",
+	 compose_logs_options, cmd_compose_logs, 0, NO_LIMIT, false},
+	{"compose ls", "[OPTIONS]", "List the projects in the cluster", compose_ls_options,
+	 cmd_compose_ls, 0, 0, false},
+	{"compose port", "[OPTIONS] SERVICE PORT", "Print the address at which a port is published",
+	 compose_port_options, cmd_compose_port, 2, 2, false},
+	{"compose ps", "[OPTIONS] [SERVICE...]", "List the containers", compose_ps_options,
+	 cmd_compose_ps, 0, NO_LIMIT, false},
+	{"compose pull", "[OPTIONS] [SERVICE...]", "Pull the services' images to the nodes",
+	 compose_pull_options, cmd_compose_pull, 0, NO_LIMIT, false},
+	{"compose push", "[OPTIONS] [SERVICE...]", "Push the built images to their registries",
+	 compose_push_options, cmd_compose_push, 0, NO_LIMIT, false},
+	{"compose restart", "[OPTIONS] [SERVICE...]", "Restart the containers",
+	 compose_restart_options, cmd_compose_restart, 0, NO_LIMIT, false},
+	{"compose rm", "[OPTIONS] [SERVICE...]", "Remove stopped containers", compose_rm_options,
+	 cmd_compose_rm, 0, NO_LIMIT, false},
+	{"compose run", "[OPTIONS] SERVICE [COMMAND] [ARG...]",
+	 "Run a one-off command with a service's settings and data", compose_run_options,
+	 cmd_compose_run, 1, NO_LIMIT, true},
+	{"compose scale", "[OPTIONS] SERVICE=REPLICAS...", "Set the number of replicas",
+	 compose_scale_options, cmd_compose_scale, 1, NO_LIMIT, false},
+	{"compose start", "[OPTIONS] [SERVICE...]", "Start stopped containers",
+	 compose_start_options, cmd_compose_start, 0, NO_LIMIT, false},
+	{"compose stats", "[OPTIONS] [SERVICE...]",
+	 "Show the containers' CPU, memory and network usage", compose_stats_options,
+	 cmd_compose_stats, 0, NO_LIMIT, false},
+	{"compose stop", "[OPTIONS] [SERVICE...]", "Stop the containers, and keep them",
+	 compose_stop_options, cmd_compose_stop, 0, NO_LIMIT, false},
+	{"compose top", "[SERVICE...]", "List the containers' processes", NULL, cmd_compose_top, 0,
+	 NO_LIMIT, false},
+	{"compose up", "[OPTIONS] [SERVICE...]", "Build and deploy the project", up_options, cmd_up,
+	 0, NO_LIMIT, false},
+	{"compose version", "[OPTIONS]", "Print the version", compose_version_options,
+	 cmd_compose_version, 0, 0, false},
+	{"compose wait", "[OPTIONS] SERVICE...",
+	 "Wait until containers exit, and exit with their status", compose_wait_options,
+	 cmd_compose_wait, 1, NO_LIMIT, false},
+
 	{"stack deploy", "[OPTIONS] STACK", "Deploy a new stack or update an existing stack",
 	 deploy_options, cmd_stack_deploy, 1, 1, false},
 	{"stack up", "[OPTIONS] STACK", "Alias for \"stack deploy\"", deploy_options,
@@ -879,12 +859,12 @@ const struct command cli_commands[] = {
 	{"context import", "[OPTIONS] FILE|-", "Import a context file", context_import_options,
 	 cmd_context_import, 1, 1, false},
 	{"context ls", "", "List contexts", NULL, cmd_context_ls, 0, 0, false},
-	{"context use", "NAME", "Set the current context (\"default\" is this host)", NULL,
+	{"context use", "CONTEXT", "Set the current context (\"default\" is this host)", NULL,
 	 cmd_context_use, 1, 1, false},
 	{"context show", "", "Print the name of the current context", NULL, cmd_context_show, 0, 0,
 	 false},
-	{"context rm", "NAME...", "Remove one or more contexts", NULL, cmd_context_rm, 1, NO_LIMIT,
-	 false},
+	{"context rm", "CONTEXT...", "Remove one or more contexts", NULL, cmd_context_rm, 1,
+	 NO_LIMIT, false},
 
 	{"dial-stdio", "[OPTIONS] manager|agent|docker",
 	 "Relay standard input and output to a daemon (used over ssh)",

@@ -9,8 +9,6 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started,
 /** Frees *status, waits briefly, and asks for the group. Waits for a new leader if necessary. */
 int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
 		struct sw_error *err) SW_MUST_CHECK;
-/** Asks a question on standard output, unless --yes answers it. Returns true for a yes. */
-bool volume_ask(struct cli *cli, const char *question);
 /** Returns the node's entry for a volume, or for the path of a stack's directory, or NULL. */
 const Pb__VolumeUsage *volume_find_usage(const Pb__NodeUsage *node, const char *name);
 /** Prints the size and age of each node's data under the names, and how to choose a copy. */

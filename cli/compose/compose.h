@@ -80,8 +80,9 @@ struct compose_build { /* a service's `build:` */
 	Pb__SecretSpec **secrets; /* each is named by its ID in the Dockerfile */
 	size_t n_secrets;
 	bool no_cache, pull;
-	bool always;   /* `pull_policy: build` */
-	bool may_pull; /* a registry's image of this name will do */
+	bool has_extra_args; /* some of `args` are from the command line */
+	bool always;         /* `pull_policy: build` */
+	bool may_pull;       /* a registry's image of this name will do */
 };
 void compose_build_fini(struct compose_build *b);
 
@@ -95,6 +96,7 @@ struct compose_result {
 	char *context;           /* from x-context, or NULL */
 	char **omitted_services; /* full names of the inactive or unselected services */
 	char **own_volumes;      /* full names of the declared volumes that are not external */
+	char **profiles;         /* those that any service names */
 	Pb__StackSpec *spec;     /* NULL after any error, or if skip_stack_spec is set */
 	char *config;            /* the merged file, if requested; NULL when there is any error */
 	char *diagnostics;       /* the formatted errors and warnings; never NULL */
@@ -117,6 +119,8 @@ struct compose_result {
  */
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
+/** Under Compose's rules: whether the files define the service, in any profile. */
+bool compose_has_service(const struct compose_result *files, const char *key);
 /** Returns a service for an outline, without aspects. `image` may be NULL. The caller frees it. */
 Pb__ProjectService *compose_outline_service(const char *stack, const char *key, const char *image);
 /**

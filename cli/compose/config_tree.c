@@ -327,6 +327,14 @@ struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml
 		yaml_set(l->pool, out, "version", yaml_new_string(l->pool, version, root));
 	else
 		yaml_remove(out, "version");
+	for (size_t i = 0;
+	     yaml_get(root, "services") != NULL && i < yaml_get(root, "services")->n_children;
+	     i++) {
+		const char *key = yaml_get(root, "services")->pairs[i].key->text;
+
+		if (!loader_selects_service(l, key))
+			yaml_remove(yaml_get(out, "services"), key);
+	}
 	if (yaml_get(out, "services") == NULL)
 		yaml_set(l->pool, out, "services", yaml_new(l->pool, YAML_MAP, root));
 	return l->uses_stack_deploy_rules || l->options->no_interpolation ? out

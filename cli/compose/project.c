@@ -207,6 +207,17 @@ static void outline_services(const struct compose_loader *l, const struct yaml_n
 	}
 }
 
+static void collect_profiles(const struct yaml_node *services, char ***names)
+{
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
+		const struct yaml_node *own = yaml_get(services->pairs[i].value, "profiles");
+
+		for (size_t k = 0; own != NULL && k < own->n_children; k++)
+			if (!sw_strv_has(*names, own->items[k]->text))
+				*names = sw_strv_add(*names, own->items[k]->text);
+	}
+}
+
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret)
 {
@@ -222,6 +233,8 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 		ret->outline = msg_new(&pb__project_identity__descriptor);
 		outline_services(l, yaml_get(root, "services"), ret->outline);
 		outline_services(l, l->inactive_services, ret->outline);
+		collect_profiles(yaml_get(root, "services"), &ret->profiles);
+		collect_profiles(l->inactive_services, &ret->profiles);
 	}
 	for (size_t i = 0; volumes && i < volumes->n_children; i++) {
 		const struct yaml_pair *v = &volumes->pairs[i];
@@ -240,4 +253,12 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 		drop_unselected_services(l, ret);
 		drop_unselected_paths(ret);
 	}
+}
+
+bool compose_has_service(const struct compose_result *files, const char *key)
+{
+	for (size_t i = 0; files->outline != NULL && i < files->outline->n_services; i++)
+		if (sw_streq(files->outline->services[i]->name, key))
+			return true;
+	return false;
 }

@@ -192,7 +192,9 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
 	if (rc == 0 && !options->dry_run)
-		cli_name_context(cli, "Deploying", ret->name);
+		cli_name_context(cli,
+				 options->is_for_one_off ? "Running a command in" : "Deploying",
+				 ret->name);
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
@@ -204,6 +206,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		rc = resolve_images_for_stack(cli, ret, options->image_policy, err);
 	if (rc == 0 && !options->dry_run && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, ret->spec, err);
+	if (rc == 0 && options->before_apply != NULL)
+		rc = options->before_apply(options->arg, ret, err);
 	if (rc == 0 && load.compose_rules)
 		rc = selection_adopt_networks(cli, ret->spec, err)
 			     ?: selection_merge_with_deployed(cli, ret, options->prune, err);
@@ -223,7 +227,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		warn_about_unbuilt_images(ret);
 	if (options->dry_run)
 		deploy_print_plan(cli, reply, "the file");
-	else
+	else if (!options->is_for_one_off ||
+		 reply->n_created + reply->n_updated + reply->n_started > 0)
 		deploy_print_changes(cli, reply, "the file");
 	*ret_stack_id = reply->stack_id;
 	return 0;

@@ -10,6 +10,10 @@ struct deploy_options {
 	enum resolve_policy image_policy;
 	bool prune;
 	bool dry_run;
+	bool is_for_one_off; /* so a stack that needs no change is not worth a word */
+	/* If set, this may change the project once its images and files are ready. */
+	int (*before_apply)(void *arg, struct compose_result *project, struct sw_error *err);
+	void *arg;
 };
 
 /**

@@ -109,8 +109,22 @@ static int keep_used_networks(struct cli *cli, uint64_t stack_id, Pb__StackSpec 
 static bool must_recreate(const struct cli *cli, const Pb__StackSpec *spec,
 			  const Pb__ServiceSpec *s)
 {
+	if (s->task->force_update != 0) /* the command has asked for it */
+		return true;
 	return cli_flag_is_on(cli, "force-recreate") &&
 	       (cli->n_args == 0 || sw_strv_has(cli->args, s->name + strlen(spec->name) + 1));
+}
+
+/* With --no-recreate, a deployed service keeps everything but its number of replicas. */
+static void keep_deployed_spec(Pb__ServiceSpec *s, const Pb__ServiceSpec *deployed)
+{
+	sw_automsg Pb__ServiceSpec *other = msg_clone_of(Pb__ServiceSpec, deployed);
+	const Pb__ServiceSpec from_files = *s;
+
+	*s = *other;
+	*other = from_files;
+	if (s->mode == from_files.mode)
+		s->replicas = from_files.replicas;
 }
 
 static int merge_services(struct cli *cli, const struct compose_result *project, bool prune,
@@ -135,7 +149,9 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 
 		if (old->removing || old->one_off)
 			continue;
-		if (s != NULL)
+		if (s != NULL && cli_flag_is_on(cli, "no-recreate"))
+			keep_deployed_spec(s, old->spec);
+		else if (s != NULL)
 			s->task->force_update =
 				old->spec->task->force_update + must_recreate(cli, spec, s);
 		else if (sw_strv_has(project->omitted_services, old->spec->name))

@@ -78,8 +78,13 @@ static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err)
 {
 	const char *text = cli_option_value(cli, "timeout");
+	uint32_t seconds;
 	int64_t ns;
 
+	if (cli_option_number(cli, "wait-timeout", INT32_MAX, &seconds, err) != 0)
+		return err->code;
+	if (seconds > 0)
+		*ret_ms = seconds * UINT64_C(1000);
 	if (text == NULL)
 		return 0;
 	if (!unit_parse_duration(text, &ns) || ns <= 0)

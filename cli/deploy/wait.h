@@ -3,7 +3,7 @@
 
 #include "cli/output/output.h"
 
-/** Reads --timeout. Leaves *ret_ms unchanged if the option was not given. */
+/** Reads --timeout or --wait-timeout. Leaves *ret_ms unchanged if neither was given. */
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**

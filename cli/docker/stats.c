@@ -5,18 +5,13 @@
  * arrives, the handler is run again, and this time await_rpc returns the reply (see request.h).
  */
 #include "base/clock.h"
-#include "base/fs.h"
 #include "cli/docker/find.h"
+#include "cli/output/human.h"
 #include "proto/container.h"
 
-#include <ctype.h>
-#include <dirent.h>
-#include <stdio.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 enum { SAMPLE_INTERVAL_MS = 1000 };
-/* A container can make its process list arbitrarily large, so `top` limits how much it reads. */
-enum { PROC_FILE_BYTES_MAX = 16 << 10, COMMAND_BYTES_TOTAL_MAX = 4 << 20 };
 
 /* ---- stats ---- */
 
@@ -119,96 +114,46 @@ void stats_send_resource_usage(struct request *r)
 
 /* ---- top ---- */
 
-/*
- * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to
- * PROC_FILE_BYTES_MAX. Returns NULL if the process has exited.
- */
-static char *read_proc_file(const char *pid, const char *file)
+static json_t *process_row(const Pb__TaskProcess *p)
 {
-	sw_autofree char *path = sw_asprintf("/proc/%s/%s", pid, file);
-	FILE *in = fopen(path, "re");
-	char *text;
-	size_t n;
+	sw_autofree char *command = sw_strndup((const char *)p->command.data ?: "", p->command.len);
+	char cpu_time[32];
 
-	if (in == NULL)
-		return NULL;
-	text = sw_alloc(PROC_FILE_BYTES_MAX + 1);
-	n = fread(text, 1, PROC_FILE_BYTES_MAX, in);
-	if (ferror(in))
-		free(take_ptr(&text));
-	fclose(in);
-	for (size_t i = 0; text != NULL && i + 1 < n; i++)
-		if (text[i] == 0)
-			text[i] = ' ';
-	return text;
-}
-
-/*
- * Returns the table row for one process, or NULL if the process has exited. Adds the length of the
- * process's command to *command_bytes.
- */
-static json_t *process_row(const char *pid, size_t *command_bytes)
-{
-	sw_autofree char *stat_line = read_proc_file(pid, "stat"),
-			 *command = read_proc_file(pid, "cmdline"),
-			 *dir = sw_asprintf("/proc/%s", pid);
-	const char *stat_fields = strrchr(stat_line ?: "", ')');
-	unsigned long ppid, user_ticks, system_ticks, cpu_seconds;
-	struct stat st;
-
-	if (stat_fields == NULL || command == NULL || stat(dir, &st) != 0 ||
-	    sscanf(stat_fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu", &ppid,
-		   &user_ticks, &system_ticks) != 3)
-		return NULL;
-	*command_bytes += strlen(command);
-	cpu_seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
-	return json_pack("[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
-			 json_sprintf("%02lu:%02lu:%02lu", cpu_seconds / 3600,
-				      cpu_seconds / 60 % 60, cpu_seconds % 60),
+	return json_pack("[oooso]", json_sprintf("%u", p->uid), json_sprintf("%u", p->pid),
+			 json_sprintf("%u", p->parent_pid),
+			 human_clock_time(p->cpu_seconds, cpu_time),
 			 sanitized_json_string(command));
 }
 
 /*
- * Lists the processes that are in the same cgroups as the container's main process. The columns are
- * always the same. The query parameter ps_args affects only the title of the last column. As in ps,
- * that title is "CMD" for the default arguments (-ef), and "COMMAND" otherwise.
+ * The columns are always the same. The query parameter ps_args affects only the title of the last
+ * column. As in ps, that title is "CMD" for the default arguments (-ef), and "COMMAND" otherwise.
  */
 void stats_list_processes(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 	const char *args = request_param(r, "ps_args");
 	const char *command_title = *args == 0 || sw_streq(args, "-ef") ? "CMD" : "COMMAND";
-
-	if (c == NULL)
-		return;
-	sw_autofree char *main_pid = sw_asprintf("%u", c->pid),
-			 *main_cgroups = read_proc_file(main_pid, "cgroup");
-	DIR *proc = main_cgroups != NULL ? opendir("/proc") : NULL;
-	size_t command_bytes = 0;
+	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
+	const Pb__NodeUsage *usage;
 	json_t *rows;
 
-	if (proc == NULL) {
+	req.task_id = c != NULL ? c->assignment->task->id : 0;
+	req.list_processes = true;
+	if ((usage = await_rpc(r, METHOD_TaskUsage, &req)) == NULL)
+		return;
+	if (usage->n_tasks == 0 || usage->tasks[0]->n_process_list == 0) {
 		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_from_url);
 		return;
 	}
-	rows = json_array();
-	for (const struct dirent *e;
-	     command_bytes <= COMMAND_BYTES_TOTAL_MAX && (e = readdir(proc)) != NULL;) {
-		sw_autofree char *process_cgroups = isdigit((unsigned char)*e->d_name)
-							    ? read_proc_file(e->d_name, "cgroup")
-							    : NULL;
-
-		if (process_cgroups != NULL && sw_streq(process_cgroups, main_cgroups))
-			json_array_append_new(rows, process_row(e->d_name, &command_bytes));
-	}
-	closedir(proc);
-	if (command_bytes > COMMAND_BYTES_TOTAL_MAX) {
-		json_decref(rows);
-		sw_fail(&r->err, SW_ETOOBIG,
-			"the process list of container %s is larger than %d MiB", r->name_from_url,
-			COMMAND_BYTES_TOTAL_MAX >> 20);
+	if (usage->tasks[0]->process_list_is_cut) {
+		sw_fail(&r->err, SW_ETOOBIG, "the process list of container %s is too long",
+			r->name_from_url);
 		return;
 	}
+	rows = json_array();
+	for (size_t i = 0; i < usage->tasks[0]->n_process_list; i++)
+		json_array_append_new(rows, process_row(usage->tasks[0]->process_list[i]));
 	reply_json(r, 200,
 		   json_pack("{s[sssss]so}", "Titles", "UID", "PID", "PPID", "TIME", command_title,
 			     "Processes", rows));

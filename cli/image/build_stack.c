@@ -11,6 +11,17 @@
 #include <stdio.h>
 #include <unistd.h>
 
+/*
+ * An image that was built with arguments from the command line gets this further name. A deploy could
+ * not build the same image again, so it uses that one, as Compose does.
+ */
+static char *name_for_extra_args(const char *image)
+{
+	sw_autofree char *full_name = image_full_name(image);
+
+	return sw_asprintf("%s-with-args", full_name);
+}
+
 /* Copies the settings of a service's `build:` section into the request. */
 static void fill_request(struct build_request *request, const struct compose_build *section)
 {
@@ -23,6 +34,11 @@ static void fill_request(struct build_request *request, const struct compose_bui
 	build_append_string(&s->tags, &s->n_tags, section->image);
 	for (char **tag = section->tags; tag != NULL && *tag != NULL; tag++)
 		build_append_string(&s->tags, &s->n_tags, *tag);
+	if (section->has_extra_args) {
+		sw_autofree char *name = name_for_extra_args(section->image);
+
+		build_append_string(&s->tags, &s->n_tags, name);
+	}
 	msg_set_str(&s->target, section->target);
 	msg_set_str(&s->network, section->network);
 	s->no_cache = section->no_cache;
@@ -124,12 +140,19 @@ static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *sec
 	}
 }
 
-/* The images and nodes of the cluster. */
-struct inventory {
-	struct object_list images, nodes;
-};
+int inventory_fetch(struct cli *cli, struct inventory *ret, struct sw_error *err)
+{
+	return cli_fetch_all(cli, PB__KIND__KIND_IMAGE, &ret->images, err)
+		       ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &ret->nodes, err);
+}
 
-static const Pb__Image *find_image(const struct inventory *inventory, const char *name)
+void inventory_fini(struct inventory *inventory)
+{
+	object_list_fini(&inventory->images);
+	object_list_fini(&inventory->nodes);
+}
+
+const Pb__Image *inventory_find_image(const struct inventory *inventory, const char *name)
 {
 	sw_autofree char *full_name = image_full_name(name);
 
@@ -144,7 +167,7 @@ static const Pb__Image *find_image(const struct inventory *inventory, const char
 }
 
 /* The node that built an image comes first, and has the cache to build it again unchanged. */
-static const Pb__Node *find_holder(const struct inventory *inventory, const Pb__Image *image)
+const Pb__Node *inventory_find_holder(const struct inventory *inventory, const Pb__Image *image)
 {
 	for (size_t i = 0; image != NULL && i < image->n_nodes; i++) {
 		const Pb__Node *node = cli_find_by_id(&inventory->nodes, image->nodes[i]);
@@ -159,9 +182,12 @@ static const Pb__Node *find_holder(const struct inventory *inventory, const Pb__
 static int check_image_will_do(struct cli *cli, const struct inventory *inventory,
 			       const struct compose_build *section, bool *ret, struct sw_error *err)
 {
-	const Pb__Image *image = find_image(inventory, section->image);
+	const Pb__Image *image = inventory_find_image(inventory, section->image);
+	sw_autofree char *other_name = name_for_extra_args(section->image);
 
-	*ret = find_holder(inventory, image) != NULL && (!image->local || section->no_cache);
+	*ret = inventory_find_holder(inventory, image) != NULL &&
+	       (!image->local || section->no_cache ||
+		image == inventory_find_image(inventory, other_name));
 	if (*ret || !section->may_pull || (image != NULL && image->local))
 		return 0;
 	return resolve_ask_registry(cli, section->image, ret, err);
@@ -170,14 +196,13 @@ static int check_image_will_do(struct cli *cli, const struct inventory *inventor
 int build_stack_images(struct cli *cli, struct compose_result *stack, enum build_policy policy,
 		       struct sw_error *err)
 {
-	struct inventory inventory = {0};
+	sw_auto(inventory) struct inventory inventory = {0};
 	bool quiet = cli_flag_is_on(cli, "quiet");
 	int rc = 0;
 
 	if ((policy == BUILD_MISSING || (policy == BUILD_ALL && cli_is_remote(cli))) &&
 	    stack->n_builds > 0)
-		rc = cli_fetch_all(cli, PB__KIND__KIND_IMAGE, &inventory.images, err)
-			     ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &inventory.nodes, err);
+		rc = inventory_fetch(cli, &inventory, err);
 	for (size_t i = 0; rc == 0 && policy != BUILD_NONE && i < stack->n_builds; i++) {
 		const struct compose_build *section = &stack->builds[i];
 		sw_automsg Pb__ImageSummary *image = NULL;
@@ -192,16 +217,15 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 			continue;
 		rc = build_service_image(
 			cli, section,
-			find_holder(&inventory, find_image(&inventory, section->image)), &image,
-			err);
+			inventory_find_holder(&inventory,
+					      inventory_find_image(&inventory, section->image)),
+			&image, err);
 		if (rc == 0)
 			pin_built_image(stack->spec, section, image);
 		if (rc == 0 && !quiet)
 			printf("Built %s: %.19s\n", section->image, image->id);
 		fflush(stdout);
 	}
-	object_list_fini(&inventory.images);
-	object_list_fini(&inventory.nodes);
 	return rc;
 }
 

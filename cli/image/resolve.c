@@ -10,6 +10,17 @@
 
 #include <string.h>
 
+int resolve_policy_from_pull(const char *text, enum resolve_policy *ret, struct sw_error *err)
+{
+	if (!sw_streq(text, "always") && !sw_streq(text, "missing") && !sw_streq(text, "policy"))
+		return sw_fail(err, SW_EINVAL,
+			       "--pull %s: expected always or missing; to forbid pulling, set "
+			       "\"pull_policy: never\"",
+			       text);
+	*ret = sw_streq(text, "always") ? RESOLVE_ALWAYS : RESOLVE_IF_CHANGED;
+	return 0;
+}
+
 int resolve_policy_from_text(const char *text, enum resolve_policy *ret, struct sw_error *err)
 {
 	static const char *const policy_names[] = {"always", "changed", "never"};

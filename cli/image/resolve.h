@@ -18,6 +18,9 @@ enum resolve_policy {
 /** Parses "always", "changed" or "never"; NULL means always. */
 int resolve_policy_from_text(const char *text, enum resolve_policy *ret,
 			     struct sw_error *err) SW_MUST_CHECK;
+/** Parses the value of Compose's --pull. */
+int resolve_policy_from_pull(const char *text, enum resolve_policy *ret,
+			     struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Adds a digest to each image in `specs` that has none. `policy` selects the images to look up.

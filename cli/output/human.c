@@ -175,3 +175,10 @@ int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct s
 			       text);
 	return 0;
 }
+
+char *human_clock_time(uint64_t seconds, char out[32])
+{
+	snprintf(out, 32, "%02llu:%02u:%02u", (unsigned long long)(seconds / 3600),
+		 (unsigned)(seconds / 60 % 60), (unsigned)(seconds % 60));
+	return out;
+}

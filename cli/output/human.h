@@ -8,6 +8,8 @@
 
 /** Writes text such as "3 minutes" or "About an hour" to `out`, and returns `out`. */
 char *human_duration(int64_t seconds, char out[32]);
+/** Formats a duration as ps does, such as "01:02:03". */
+char *human_clock_time(uint64_t seconds, char out[32]);
 /** Formats an age, such as "2 hours ago". */
 char *human_time_ago(int64_t then_ms, int64_t now_ms, char out[48]);
 /**

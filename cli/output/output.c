@@ -34,7 +34,7 @@ static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_
 		       (int)strcspn(filter, "="), filter, keys);
 }
 
-static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
+int cli_filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 {
 	const char *filters[MAX_FILTERS];
 	size_t n_filters = 0;
@@ -62,7 +62,7 @@ int cli_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 	const char *format = cli_option_value(cli, "format");
 	json_t *row;
 	size_t i;
-	int rc = filter_rows(cli, rows, err);
+	int rc = cli_filter_rows(cli, rows, err);
 
 	/* These fields exist only for filtering. */
 	json_array_foreach (rows, i, row) {
@@ -246,4 +246,15 @@ char *cli_generate_name(const char *image)
 		if (*c == '.')
 			*c = '-';
 	return name;
+}
+
+bool cli_confirm(struct cli *cli, const char *question)
+{
+	char answer[16] = "y";
+
+	printf("%s [y/N] %s", question, cli_flag_is_on(cli, "yes") ? "y\n" : "");
+	fflush(stdout);
+	if (!cli_flag_is_on(cli, "yes") && fgets(answer, sizeof answer, stdin) == NULL)
+		return false;
+	return *answer == 'y' || *answer == 'Y';
 }

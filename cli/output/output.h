@@ -29,6 +29,10 @@ char *cli_format_id(const struct cli *cli, uint64_t id, char out[16]);
  * IDs of nodes, tasks, secrets and configs.
  */
 char *cli_format_id_untruncated_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
+/** Removes the rows that --filter does not select. */
+int cli_filter_rows(struct cli *cli, json_t *rows, struct sw_error *err) SW_MUST_CHECK;
+/** Asks a question whose answer is no by default. With --yes, it answers by itself. */
+bool cli_confirm(struct cli *cli, const char *question);
 /**
  * Applies --filter (cli/output/filter.h), and prints the remaining rows according to --format and -q.
  * `default_format` applies if --format is not given, and `headers` overrides the column headers

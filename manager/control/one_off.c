@@ -10,7 +10,9 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 /* Turns the spec into a job with one task that runs once. */
 static void convert_to_one_off(Pb__ServiceSpec *s)
@@ -30,8 +32,8 @@ static void convert_to_one_off(Pb__ServiceSpec *s)
 
 /*
  * Derives a one-off task's spec from a service's spec. The task runs alongside the service, with
- * the service's secrets, configs and networks, but without the service's ports. The last six
- * characters of `id` are appended to the new spec's name, to make the name unique.
+ * the service's secrets, configs and networks. It has ports, aliases and a name only if the caller sent the
+ * spec. The last six characters of `id` are appended to the new spec's name, to make the name unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)
@@ -42,13 +44,17 @@ static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__Ser
 		sw_asprintf("%.40s_run_%.6s", source->name, sw_id_format(id).text + 7);
 
 	msg_set_str(&s->name, name);
+	if (spec_follows_compose(s))
+		msg_kv_set(&s->labels, &s->n_labels, ONE_OFF_LABEL, "true");
+	if (r->spec == NULL && msg_kv_get(s->labels, s->n_labels, CONTAINER_NAME_LABEL) != NULL)
+		msg_kv_set(&s->labels, &s->n_labels, CONTAINER_NAME_LABEL, "");
 	while (s->n_http > 0)
 		msg_free(&s->http[--s->n_http]->base);
-	while (s->n_ports > 0)
+	while (r->spec == NULL && s->n_ports > 0)
 		msg_free(&s->ports[--s->n_ports]->base);
 	for (size_t i = 0; i < s->task->n_networks; i++) {
 		msg_set_str(&s->task->networks[i]->ipv4_address, "");
-		while (s->task->networks[i]->n_aliases > 0)
+		while (r->spec == NULL && s->task->networks[i]->n_aliases > 0)
 			free(s->task->networks[i]->aliases[--s->task->networks[i]->n_aliases]);
 	}
 	msg_free(c->healthcheck != NULL ? &c->healthcheck->base : NULL);
@@ -109,29 +115,32 @@ static int one_off_from_service(struct control *c, const Pb__ServiceRunRequest *
 	return ctl_check_service(c, *ret, err);
 }
 
-static int one_off_from_spec(struct control *c, struct store_tx *tx,
-			     const Pb__ServiceSpec *requested, Pb__ServiceSpec **ret,
-			     struct sw_error *err)
+static int one_off_from_spec(struct control *c, struct store_tx *tx, const Pb__ServiceRunRequest *r,
+			     Pb__ServiceSpec **ret, struct sw_error *err)
 {
-	Pb__ServiceSpec *s;
+	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, r->stack_id);
+	sw_automsg Pb__ServiceSpec *s = NULL;
 	int rc;
 
-	if (requested->task == NULL || requested->task->container == NULL)
+	if (r->spec->task == NULL || r->spec->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "the task has no container spec");
-	s = copy_with_default_name(requested, ctl_new_id(c));
+	if (r->stack_id != 0 && (stack == NULL || stack->removing))
+		return sw_fail(err, SW_EPRECOND, "the stack has been removed");
+	s = stack != NULL ? derive_spec(r->spec, r, ctl_new_id(c))
+			  : copy_with_default_name(r->spec, ctl_new_id(c));
 	if (s->task->standalone == NULL)
 		convert_to_one_off(s);
 	rc = ctl_check_and_copy_spec(c, tx, /* service_id */ 0, s, ret, err);
-	msg_free(&s->base);
-	return rc == 0 ? ctl_check_attachable(tx, *ret, err) : rc;
+	/* A stack's own task may join the networks that are for services only. */
+	return rc == 0 && stack == NULL ? ctl_check_attachable(tx, *ret, err) : rc;
 }
 
 int control_add_one_off(struct control *c, struct store_tx *tx, const Pb__ServiceRunRequest *r,
 			uint64_t *ret_id, struct sw_error *err)
 {
 	Pb__ServiceSpec *spec = NULL;
-	uint64_t id, stack_id = 0;
-	int rc = r->spec != NULL ? one_off_from_spec(c, tx, r->spec, &spec, err)
+	uint64_t id, stack_id = r->stack_id;
+	int rc = r->spec != NULL ? one_off_from_spec(c, tx, r, &spec, err)
 				 : one_off_from_service(c, r, &spec, &stack_id, err);
 
 	if (rc == 0)

@@ -20,18 +20,23 @@ static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 const struct rpc_method control_task_methods[] = {
 	{RPC_Control_Exec, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
+	{RPC_Control_Attach, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{RPC_Control_Usage, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_usage},
 	{RPC_Control_Volumes, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_volumes},
 	{RPC_Control_NetCheck, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_net_check},
 	{RPC_Control_Forward, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{RPC_Control_Copy, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	/* Unary calls, which are relayed like streams. */
+	/* Calls with a single request, which are relayed like streams. */
 	{"/swarm.v1.Control/TaskImage", &pb__task_image_request__descriptor,
 	 &pb__image_inspect_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,
 	 relay_on_call},
 	{"/swarm.v1.Control/ProjectPut", &pb__project_put_request__descriptor,
 	 &pb__project_put_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,
 	 relay_on_call},
+	{"/swarm.v1.Control/NodePull", &pb__image_pull_request__descriptor,
+	 &pb__image_progress__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
+	{"/swarm.v1.Control/NodePush", &pb__image_push_request__descriptor,
+	 &pb__image_progress__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{0},
 };
 
@@ -101,13 +106,16 @@ static void refuse_task_call(struct rpc_stream *s, const struct sw_error *err)
 static void relay_on_first_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__TaskLocation *location = task_location_of(m);
+	/* A request that is about no task names its node. */
+	const ProtobufCFieldDescriptor *node_field =
+		protobuf_c_message_descriptor_get_field_by_name(m->descriptor, "node_id");
 	struct rpc_channel *channel = NULL;
 	struct control *c = arg;
 	struct sw_error err;
 
-	if (m->descriptor == &pb__project_put_request__descriptor)
-		channel = control_get_agent_channel(c, ((const Pb__ProjectPutRequest *)m)->node_id,
-						    &err);
+	if (node_field != NULL)
+		channel = control_get_agent_channel(
+			c, *(const uint64_t *)((const char *)m + node_field->offset), &err);
 	else if (location == NULL)
 		sw_fail(&err, SW_EINVAL, "the first message must name a task");
 	else if ((channel = control_get_agent_channel(c, location->node_id, &err)) == NULL)

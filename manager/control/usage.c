@@ -81,6 +81,15 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
+	struct sw_error err;
+
+	/* Like the variables that are hidden from viewers, a command line may hold a password. */
+	if (((const Pb__UsageRequest *)m)->list_processes &&
+	    rpc_stream_peer(s)->role == RPC_ROLE_VIEWER) {
+		sw_fail(&err, SW_EDENIED, "a read-only context may not list a task's processes");
+		rpc_stream_finish(s, &err);
+		return;
+	}
 	query_nodes(arg, s, &usage_method, m, QUERY_TIMEOUT_MS);
 }
 

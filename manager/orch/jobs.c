@@ -272,19 +272,32 @@ static void trim_history(struct service_view *v)
 	}
 }
 
+/* Returns the time since which a one-off service has been of no use, or 0 if it is in use. */
+static int64_t unused_since_ms(const struct service_view *v)
+{
+	const Pb__JobStatus *job = v->service->job;
+	const Pb__Task *t = v->n_tasks > 0 ? v->tasks[0] : NULL;
+
+	if (job != NULL && job->n_history > 0 && job->history[job->n_history - 1]->ended_ms != 0)
+		return job->history[job->n_history - 1]->ended_ms;
+	/* The client that was to attach to it has gone. */
+	if (v->service->spec->task->awaits_attach && t != NULL &&
+	    t->state == PB__TASK_STATE__TASK_READY)
+		return t->state_ms;
+	return 0;
+}
+
 /* Removes a one-off service some time after its run, in case its creator did not remove it. */
 static void expire_one_off(struct service_view *v)
 {
-	const Pb__JobStatus *job = v->service->job;
-	const Pb__JobRun *last_run =
-		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
+	int64_t since_ms = v->service->one_off ? unused_since_ms(v) : 0;
 
-	if (!v->service->one_off || last_run == NULL || last_run->ended_ms == 0)
+	if (since_ms == 0)
 		return;
-	if (v->now_ms >= last_run->ended_ms + one_off_retention_ms)
+	if (v->now_ms >= since_ms + one_off_retention_ms)
 		service_view_edit_service(v)->removing = true;
 	else
-		service_view_wake_at(v, last_run->ended_ms + one_off_retention_ms);
+		service_view_wake_at(v, since_ms + one_off_retention_ms);
 }
 
 static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)

@@ -60,9 +60,10 @@ static int call_and_get_status(const char *method_name, struct rpc_tls *tls)
 static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void **state)
 {
 	static const char *const denied[] = {
-		"Peer/Logs",         "Peer/Usage",       "Peer/Volumes",    "Peer/Probe",
-		"Peer/Resolve",      "Control/Exec",     "Control/Forward", "Control/Copy",
-		"Control/NodeBuild", "Control/TaskImage"};
+		"Peer/Logs",         "Peer/Usage",        "Peer/Volumes",    "Peer/Probe",
+		"Peer/Resolve",      "Control/Exec",      "Control/Forward", "Control/Copy",
+		"Control/NodeBuild", "Control/TaskImage", "Control/Attach",  "Control/NodePull",
+		"Control/NodePush"};
 	Pb__Roster roster = PB__ROSTER__INIT;
 
 	(void)state;

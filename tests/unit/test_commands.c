@@ -18,6 +18,7 @@
  *     show-file NAME     shows a file
  *     stdin TEXT         sets the input of the next command
  *     % COMMAND          like "$", but does not show the command's requests
+ *     & COMMAND          like "$", but does not show the requests that only read objects
  *     env NAME=VALUE     sets a variable for the next command
  *     terminal 1         connects the next command's file descriptor 1 to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
@@ -300,6 +301,7 @@ static void check_options(char **words, const char *setup_lines, const char *inp
 static const char *const optional_calls[] = {
 	"cluster backup: BackupDone",
 	"cluster recover: ClusterGet",
+	"compose run: ServiceRemove",
 	"info: ClusterGet",
 	"info: List",
 	"leave: ClusterGet",
@@ -378,7 +380,21 @@ static void restore_variable(void)
 	tzset();
 }
 
-static void run_command_line(struct transcript *t, const char *line, bool show_requests)
+static char *requests_to_show(const char *requests, char prompt)
+{
+	sw_autostrv char **lines = sw_strv_split(prompt != '%' ? requests : "", '\n');
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
+
+	for (char **line = lines; *line != NULL; line++)
+		if (**line != 0 &&
+		    (prompt == '$' ||
+		     !(sw_skip_prefix(*line, "List ") || sw_skip_prefix(*line, "Watch ") ||
+		       sw_skip_prefix(*line, "ProjectGet ") || sw_streq(*line, "ClusterGet"))))
+			sw_buf_addf(&b, "%s\n", *line);
+	return sw_buf_take(&b);
+}
+
+static void run_command_line(struct transcript *t, const char *line, char prompt)
 {
 	sw_autofree char *setup_lines =
 		sw_asprintf("%s%s", sw_buf_str(&script.answers), sw_buf_str(&script.objects));
@@ -391,12 +407,12 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 	if (words == NULL)
 		fail_msg("unterminated quote: %s", line);
 	r = run_command(words, setup_lines, input);
-	if (!show_requests)
-		r.requests[0] = 0;
-	record_result(t, &r);
+	sw_autofree char *shown = requests_to_show(r.requests, prompt);
+
+	record_result(t, &(struct result){shown, r.out, r.err, r.status});
 	if (!script.no_reruns && r.status == 0)
 		check_failures(words, setup_lines, input, manager->n_calls);
-	if (!script.no_reruns && show_requests)
+	if (!script.no_reruns && prompt != '%')
 		check_options(words, setup_lines, input, &r);
 	restore_variable();
 	terminal_fd = -1;
@@ -474,8 +490,8 @@ static void handle_line(struct transcript *t, const char *line)
 {
 	const char *rest;
 
-	if ((rest = sw_skip_prefix(line, "$ ") ?: sw_skip_prefix(line, "% ")) != NULL)
-		run_command_line(t, rest, *line == '$');
+	if ((rest = sw_skip_prefix(line, "$ ") ?: sw_skip_prefix(line, "% ") ?: sw_skip_prefix(line, "& ")) != NULL)
+		run_command_line(t, rest, *line);
 	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
 	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
@@ -530,6 +546,12 @@ static const char *const tested_elsewhere[] = {
 	"cluster upgrade --timeout", /* waits for minutes without it */
 	"top --no-stream",           /* needs a terminal */
 	"stack plan --prune-files",  /* its requests vary by host; see project_files.txt */
+	"compose stats --no-stream", /* the same */
+	"compose exec --no-tty",     /* needs two terminals; see tests/compare/life */
+	"compose run --no-tty",      /* the same */
+	"compose run --build",       /* the same */
+	"compose cp --archive",      /* as for cp */
+	"compose events --until",    /* never exits without it */
 	"cp --archive",              /* affects only files; see test_copy */
 };
 
@@ -550,6 +572,9 @@ static void every_command_is_tested_and_every_option_has_an_effect(void **state)
 	for (const struct command *c = cli_commands; c->name != NULL; c++) {
 		if (!sw_strmap_has(&coverage, c->name) && ++n_missing)
 			printf("not in any transcript: %s\n", c->name);
+		/* These are "up" and "down" under another name. */
+		if (sw_streq(c->name, "compose up") || sw_streq(c->name, "compose down"))
+			continue;
 		for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
 			sw_autofree char *name = sw_asprintf("%s --%s", c->name, o->name);
 

@@ -1,0 +1,84 @@
+/* `compose exec` and `compose cp`: find a service's container, and hand over to `exec` or `cp`. */
+#include "cli/cmd/cmd.h"
+
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/cmd/compose_view.h"
+#include "cli/cmd/session.h"
+#include "cli/service/env_flags.h"
+
+/* As in Compose, "-e NAME" passes the variable on if it is set here. */
+static int add_variables(const struct cli *cli, char ***words, struct sw_error *err)
+{
+	const char *text;
+
+	for (size_t i = 0; (text = cli_option_nth_value(cli, "env", i)) != NULL; i++) {
+		sw_autofree char *variable = NULL;
+
+		if (env_flag_parse(text, &variable, err) != 0)
+			return sw_wrap(err, "--env");
+		if (strchr(variable, '=') != NULL)
+			*words = sw_strv_add(sw_strv_add(*words, "--env"), variable);
+	}
+	return 0;
+}
+
+int cmd_compose_exec(struct cli *cli, struct sw_error *err)
+{
+	sw_autostrv char **words = cli_forward_options(cli, "exec", "detach user workdir");
+	struct session_mode mode = session_mode_of_compose(cli);
+	sw_auto(compose_view) struct compose_view v = {0};
+	const struct compose_container *c;
+	int rc = add_variables(cli, &words, err)
+			 ?: compose_view_open_one(cli, cli->args[0], /* must_run */ true, &v, &c,
+						  err);
+
+	if (rc != 0)
+		return rc;
+	words = sw_strv_add(words, mode.input ? "--interactive" : "--interactive=false");
+	words = sw_strv_add(words, mode.tty ? "--tty" : "--tty=false");
+	words = sw_strv_add(words, sw_id_format(c->task->id).text);
+	for (size_t i = 1; i < cli->n_args; i++)
+		words = sw_strv_add(words, cli->args[i]);
+	return cli_run_nested(cli, (const char *const *)words, err);
+}
+
+static int copy_with(struct cli *cli, const struct compose_container *c, size_t remote_arg,
+		     struct sw_error *err)
+{
+	sw_autostrv char **words =
+		sw_strv_add(cli_forward_options(cli, "cp", "archive follow-link"), "--");
+	sw_autofree char *remote = sw_asprintf("%s%s", sw_id_format(c->task->id).text,
+					       strchr(cli->args[remote_arg], ':'));
+
+	for (size_t i = 0; i < 2; i++)
+		words = sw_strv_add(words, i == remote_arg ? remote : cli->args[i]);
+	return cli_run_nested(cli, (const char *const *)words, err);
+}
+
+int cmd_compose_cp(struct cli *cli, struct sw_error *err)
+{
+	size_t remote_arg = cp_find_task_separator(cli->args[1]) != NULL;
+	const char *remote = cli->args[remote_arg];
+	sw_autofree char *key = sw_strndup(remote, strcspn(remote, ":"));
+	sw_auto(compose_view) struct compose_view v = {0};
+	const struct compose_container *first;
+	int rc;
+
+	if ((cp_find_task_separator(cli->args[0]) != NULL) == (remote_arg == 1))
+		return sw_fail(err, SW_EINVAL,
+			       "one argument must be SERVICE:PATH, and the other a local path");
+	if ((rc = compose_view_open_one(cli, key, /* must_run */ false, &v, &first, err)) != 0)
+		return rc;
+	if (remote_arg == 0 || cli_option_value(cli, "index") != NULL)
+		return copy_with(cli, first, remote_arg, err);
+	/* As in Compose, an upload goes to every replica. */
+	if (sw_streq(cli->args[0], "-") && v.n_containers > 1)
+		return sw_fail(
+			err, SW_EINVAL,
+			"standard input can go to only one container: choose it with --index");
+	for (size_t i = 0; rc == 0 && i < v.n_containers; i++)
+		rc = copy_with(cli, &v.containers[i], remote_arg, err);
+	return rc;
+}

@@ -1,0 +1,266 @@
+/* `compose build`, `pull` and `push`. The images are on the cluster's nodes, never on this machine. */
+#include "cli/cmd/cmd.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/cmd/compose_view.h"
+#include "cli/deploy/deploy.h"
+#include "cli/image/registry_auth.h"
+#include "cli/service/env_flags.h"
+#include "proto/image_name.h"
+#include "proto/local.pb-c.h"
+#include "proto/msg.h"
+#include "proto/task_state.h"
+
+/* Loads the named services or all active ones, and with `option` their dependencies too. */
+static int load_project(struct cli *cli, const char *option, struct compose_result *ret,
+			struct sw_error *err)
+{
+	const struct compose_options options = {.name = cli_option_value(cli, "project-name"),
+						.compose_rules = true,
+						.build_images = true,
+						.services = cli->args,
+						.no_dependencies = !cli_flag_is_on(cli, option)};
+
+	return deploy_load_files(cli, &options, ret, err)
+		       ?: cli_pin_context(cli, ret->context, err);
+}
+
+static void print_progress(const ProtobufCMessage *m, void *arg)
+{
+	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
+
+	if (*p->line != 0 && !cli_flag_is_on(arg, "quiet"))
+		fprintf(stderr, "%s\n", p->line);
+}
+
+static int transfer(struct cli *cli, enum cli_method method, const ProtobufCMessage *request,
+		    struct sw_error *err)
+{
+	static const struct client_stream_ops ops = {.on_message = print_progress};
+
+	return client_call_streaming(cli->client, method, request, &ops, cli, err);
+}
+
+/* With the option `ignore`, a failure becomes a warning. */
+static int forgive(const struct cli *cli, const char *ignore, int rc, const struct sw_error *err)
+{
+	if (rc == 0 || !cli_flag_is_on(cli, ignore))
+		return rc;
+	cli_warn("%s", err->msg);
+	return 0;
+}
+
+static bool is_ready(const Pb__Node *n)
+{
+	return n != NULL && n->state == PB__NODE_STATE__NODE_READY && n->description != NULL;
+}
+
+/* ---- push ---- */
+
+static int push_image(struct cli *cli, const struct inventory *inventory, const char *name,
+		      struct sw_error *err)
+{
+	const Pb__Node *node =
+		inventory_find_holder(inventory, inventory_find_image(inventory, name));
+	Pb__ImagePushRequest request = PB__IMAGE_PUSH_REQUEST__INIT;
+	sw_autofree char *auth = registry_auth_for_image(name);
+
+	if (node == NULL)
+		return sw_fail(
+			err, SW_ENOTFOUND,
+			"no node that is up has the image %s: run \"swarmctl compose build\"",
+			name);
+	request.node_id = node->id;
+	request.reference = (char *)name;
+	request.auth = auth ?: "";
+	if (transfer(cli, METHOD_NodePush, &request.base, err) != 0)
+		return sw_wrap(err, "failed to push %s", name);
+	if (!cli_flag_is_on(cli, "quiet"))
+		fprintf(stderr, " Image %s Pushed\n", name);
+	return 0;
+}
+
+/* As in Compose, only what is built and has a name of its own is pushed. */
+static int push_built_images(struct cli *cli, const struct compose_result *project,
+			     struct sw_error *err)
+{
+	sw_auto(inventory) struct inventory inventory = {0};
+	int rc = inventory_fetch(cli, &inventory, err);
+
+	for (size_t i = 0; rc == 0 && i < project->n_builds; i++) {
+		const struct compose_build *b = &project->builds[i];
+		const char *key = b->service + strlen(project->name) + 1;
+		sw_autofree char *default_name = sw_asprintf("%s-%s", project->name, key);
+
+		if (sw_streq(b->image, default_name))
+			cli_warn("service %s is not pushed, because it has no \"image\"", key);
+		else
+			rc = forgive(cli, "ignore-push-failures",
+				     push_image(cli, &inventory, b->image, err), err);
+		for (char **tag = b->tags; rc == 0 && tag != NULL && *tag != NULL; tag++)
+			rc = forgive(cli, "ignore-push-failures",
+				     push_image(cli, &inventory, *tag, err), err);
+	}
+	return rc;
+}
+
+int cmd_compose_push(struct cli *cli, struct sw_error *err)
+{
+	sw_auto(compose_result) struct compose_result project = {0};
+	int rc = load_project(cli, "include-deps", &project, err);
+
+	if (rc == 0)
+		cli_name_context(cli, "Pushing the images of", project.name);
+	return rc ?: push_built_images(cli, &project, err);
+}
+
+/* ---- build ---- */
+
+static void set_arg(char ***args, const char *arg)
+{
+	sw_autostrv char **others = take_ptr(args);
+	size_t prefix_len = strcspn(arg, "=") + 1;
+
+	*args = sw_strv_add(NULL, arg);
+	for (char **other = others; other != NULL && *other != NULL; other++)
+		if (strncmp(*other, arg, prefix_len) != 0)
+			*args = sw_strv_add(*args, *other);
+}
+
+static int apply_build_options(const struct cli *cli, struct compose_build *b, struct sw_error *err)
+{
+	const char *text;
+
+	b->no_cache |= cli_flag_is_on(cli, "no-cache");
+	b->pull |= cli_flag_is_on(cli, "pull");
+	for (size_t i = 0; (text = cli_option_nth_value(cli, "build-arg", i)) != NULL; i++) {
+		sw_autofree char *arg = NULL;
+
+		if (env_flag_parse(text, &arg, err) != 0)
+			return sw_wrap(err, "--build-arg");
+		if (strchr(arg, '=') != NULL)
+			set_arg(&b->args, arg);
+		b->has_extra_args = true;
+	}
+	return 0;
+}
+
+int cmd_compose_build(struct cli *cli, struct sw_error *err)
+{
+	sw_auto(compose_result) struct compose_result project = {0};
+	int rc = load_project(cli, "with-dependencies", &project, err);
+
+	for (size_t i = 0; rc == 0 && i < project.n_builds; i++)
+		rc = apply_build_options(cli, &project.builds[i], err);
+	if (rc != 0)
+		return rc;
+	if (project.n_builds == 0) {
+		cli_warn("no services to build");
+		return 0;
+	}
+	cli_name_context(cli, "Building", project.name);
+	rc = build_stack_images(cli, &project, BUILD_ALL, err);
+	return rc == 0 && cli_flag_is_on(cli, "push") ? push_built_images(cli, &project, err) : rc;
+}
+
+/* ---- pull ---- */
+
+static bool runs_service(const struct compose_view *v, const Pb__Node *n, const char *name)
+{
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (v->containers[i].task->node_id == n->id &&
+		    sw_streq(v->containers[i].service->spec->name, name))
+			return true;
+	return false;
+}
+
+static int pull_to_node(struct cli *cli, const char *image, const char *auth, const Pb__Node *n,
+			struct sw_error *err)
+{
+	Pb__ImagePullRequest request = PB__IMAGE_PULL_REQUEST__INIT;
+
+	request.node_id = n->id;
+	request.reference = (char *)image;
+	request.auth = (char *)(auth ?: "");
+	if (transfer(cli, METHOD_NodePull, &request.base, err) != 0)
+		return sw_wrap(err, "failed to pull %s to %s", image, n->description->hostname);
+	if (!cli_flag_is_on(cli, "quiet"))
+		fprintf(stderr, " Image %s Pulled to %s\n", image, n->description->hostname);
+	return 0;
+}
+
+/*
+ * Pulls to the nodes that run the service, or else to one manager, from which others can fetch the
+ * image. Workers are not trusted with the user's login, so an image that has one goes to a manager.
+ */
+static int pull_image(struct cli *cli, const struct compose_view *v,
+		      const struct object_list *nodes, const Pb__ServiceSpec *s,
+		      struct sw_error *err)
+{
+	const char *image = s->task->container->image;
+	sw_autofree char *auth = registry_auth_for_image(image);
+	const Pb__Node *manager = NULL;
+	size_t n_pulls = 0;
+
+	for (size_t i = 0; i < nodes->n_items; i++) {
+		const Pb__Node *n = (const Pb__Node *)nodes->items[i];
+		bool is_manager = n->spec->role == PB__NODE_ROLE__MANAGER;
+
+		if (is_ready(n) && is_manager && manager == NULL)
+			manager = n;
+		if (!is_ready(n) || !runs_service(v, n, s->name) || (auth != NULL && !is_manager))
+			continue;
+		n_pulls++;
+		if (pull_to_node(cli, image, auth, n, err) != 0)
+			return err->code;
+	}
+	if (n_pulls == 0 && manager == NULL)
+		return sw_fail(err, SW_EUNAVAIL, "no manager's node is ready to pull %s", image);
+	return n_pulls > 0 ? 0 : pull_to_node(cli, image, auth, manager, err);
+}
+
+static const struct compose_build *find_build(const struct compose_result *project,
+					      const char *name)
+{
+	for (size_t i = 0; i < project->n_builds; i++)
+		if (sw_streq(project->builds[i].service, name))
+			return &project->builds[i];
+	return NULL;
+}
+
+int cmd_compose_pull(struct cli *cli, struct sw_error *err)
+{
+	const char *policy = cli_option_value(cli, "policy") ?: "always";
+	sw_auto(inventory) struct inventory inventory = {0};
+	sw_auto(compose_view) struct compose_view v = {0};
+	int rc;
+
+	if (!sw_streq(policy, "always") && !sw_streq(policy, "missing"))
+		return sw_fail(err, SW_EINVAL, "--policy %s: expected always or missing", policy);
+	if ((rc = load_project(cli, "include-deps", &v.files, err)) != 0)
+		return rc;
+	v.name = v.files.name;
+	cli_name_context(cli, "Pulling the images of", v.name);
+	rc = compose_view_refresh(cli, NULL, 0, &v, err) ?: inventory_fetch(cli, &inventory, err);
+	for (size_t i = 0; rc == 0 && i < v.files.spec->n_services; i++) {
+		const Pb__ServiceSpec *s = v.files.spec->services[i];
+		const struct compose_build *build = find_build(&v.files, s->name);
+		const Pb__Image *known =
+			inventory_find_image(&inventory, s->task->container->image);
+
+		if ((build != NULL &&
+		     (!build->may_pull || cli_flag_is_on(cli, "ignore-buildable"))) ||
+		    sw_streq(s->task->container->pull_policy, "never") ||
+		    (sw_streq(policy, "missing") &&
+		     inventory_find_holder(&inventory, known) != NULL))
+			continue;
+		rc = pull_image(cli, &v, &inventory.nodes, s, err);
+		if ((rc == SW_ENOTFOUND || rc == SW_EDENIED) && build != NULL) {
+			cli_warn("%s; it can be built instead", err->msg);
+			rc = 0;
+		}
+		rc = forgive(cli, "ignore-pull-failures", rc, err);
+	}
+	return rc;
+}

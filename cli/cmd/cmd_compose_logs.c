@@ -1,0 +1,201 @@
+/* `compose logs`. */
+#include "cli/cmd/cmd.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/cmd/compose_logs.h"
+#include "cli/output/human.h"
+#include "proto/task_state.h"
+
+/* A task's log reads the same each time, so a count says where an earlier reading ended. */
+struct line_count {
+	size_t n_printed, n_read;
+};
+
+static const struct compose_container *find_container(const struct compose_view *v,
+						      const char *task_name)
+{
+	for (size_t i = 0; i < v->n_containers; i++) {
+		const struct compose_container *c = &v->containers[i];
+		sw_autofree char *name = task_short_name(c->task, c->service);
+
+		if (sw_streq(c->task->slot != 0 ? name : c->service->spec->name, task_name))
+			return c;
+	}
+	return NULL;
+}
+
+/*
+ * In Compose, a log goes with its container, so earlier releases have none. A task that was replaced
+ * after a crash, or for its node's sake, would still be the same container.
+ */
+static bool is_history(const struct compose_view *v, uint64_t task_id)
+{
+	const Pb__Task *t = cli_find_by_id(&v->tasks, task_id);
+	const Pb__Service *s = t != NULL ? cli_find_by_id(&v->services, t->service_id) : NULL;
+
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (v->containers[i].task->id == task_id)
+			return false;
+	return s != NULL && (s->one_off || t->revision_id != s->revision_id);
+}
+
+/* Returns a name such as "web-1", or NULL if the line's task is not selected. */
+static char *name_of_writer(const struct compose_logs *l, const Pb__LogLine *line)
+{
+	const struct compose_container *c = find_container(l->view, line->task);
+	const char *rest = sw_skip_prefix(line->task, l->view->name),
+		   *dot = strrchr(line->task, '.');
+	const struct cli *cli = l->printer.cli;
+	sw_autofree char *key = NULL, *name = NULL, *default_name = NULL;
+	uint64_t slot = 0;
+
+	if (rest == NULL || *rest != '_' || is_history(l->view, line->task_id))
+		return NULL;
+	if (dot == NULL || dot < rest || !sw_parse_u64(dot + 1, UINT32_MAX, &slot))
+		dot = rest + strlen(rest); /* a global service's task goes by its node */
+	key = sw_strndup(rest + 1, (size_t)(dot - rest - 1));
+	if ((cli->n_args > 0 && !sw_strv_has(cli->args, key)) ||
+	    (l->index != 0 && slot != l->index) ||
+	    (c == NULL && l->view->files.name != NULL &&
+	     !compose_has_service(&l->view->files, key)))
+		return NULL;
+	if (slot == 0)
+		return sw_asprintf("%s@%s", key, line->node);
+	name = sw_asprintf("%s-%u", key, (unsigned)slot);
+	default_name = sw_asprintf("%s-%s", l->view->name, name);
+	return c != NULL && !sw_streq(c->name, default_name) ? sw_strdup(c->name) : take_ptr(&name);
+}
+
+static bool is_repeated(struct compose_logs *l, uint64_t task_id)
+{
+	struct line_count *count = ordered_map_get(&l->counts, ordered_map_id_key(task_id));
+
+	if (count == NULL) {
+		count = sw_new(struct line_count);
+		ordered_map_set(&l->counts, ordered_map_id_key(task_id), count);
+	}
+	if (++count->n_read <= count->n_printed)
+		return true;
+	count->n_printed++;
+	return false;
+}
+
+static char *lead_with_container(struct log_printer *printer, const Pb__LogLine *line)
+{
+	struct compose_logs *l = container_of(printer, struct compose_logs, printer);
+	sw_autofree char *name = name_of_writer(l, line);
+	struct sw_buf lead = SW_BUF_INIT(4096);
+	char timestamp[32];
+
+	if (name == NULL || line->time_ms > l->until_ms || is_repeated(l, line->task_id))
+		return NULL;
+	if (strlen(name) > l->width)
+		l->width = strlen(name);
+	if (!cli_flag_is_on(printer->cli, "no-log-prefix"))
+		sw_buf_addf(&lead, "%-*s  | ", (int)l->width, name);
+	if (cli_flag_is_on(printer->cli, "timestamps"))
+		sw_buf_addf(&lead, "%s ", sw_time_rfc3339(line->time_ms, timestamp));
+	return sw_buf_take(&lead);
+}
+
+void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v)
+{
+	*l = (struct compose_logs){
+		.printer = {.cli = cli, .lead = lead_with_container, .only_stdout = true},
+		.view = v,
+		.until_ms = INT64_MAX};
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (strlen(v->containers[i].key) + strlen("-1") > l->width)
+			l->width = strlen(v->containers[i].key) + strlen("-1");
+}
+
+/* Asks for one service if that is all there is to show, so that the others' logs don't travel. */
+static Pb__LogsRequest make_request(const struct compose_logs *l)
+{
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
+
+	request.is_stack = l->printer.cli->n_args != 1 || l->view->n_containers == 0;
+	request.ref = request.is_stack ? (char *)l->view->name
+				       : l->view->containers[0].service->spec->name;
+	return request;
+}
+
+static void background_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	(void)s;
+	(void)log_printer_print(&((struct compose_logs *)arg)->printer, (const Pb__LogLine *)m);
+}
+
+/* Whatever a broken stream has missed, compose_logs_print makes up for. */
+static void background_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+{
+	(void)s;
+	(void)status;
+	((struct compose_logs *)arg)->stream = NULL;
+}
+
+int compose_logs_follow_in_background(struct compose_logs *l, struct sw_error *err)
+{
+	static const struct rpc_stream_ops ops = {.on_message = background_on_line,
+						  .on_end = background_on_end};
+	Pb__LogsRequest request = make_request(l);
+	struct rpc_channel *channel;
+	uv_loop_t *unused_loop;
+	int rc = client_connect_manager(l->printer.cli->client, &channel, &unused_loop, err);
+
+	if (rc != 0)
+		return rc;
+	request.follow = true;
+	request.tail = -1;
+	l->stream = rpc_call(channel, &cli_methods[METHOD_ServiceLogs], 0, &ops, l);
+	(void)!rpc_stream_send(l->stream, &request.base); /* the first message always fits */
+	rpc_stream_half_close(l->stream);
+	return 0;
+}
+
+static void end_background(struct compose_logs *l)
+{
+	if (l->stream == NULL)
+		return;
+	rpc_stream_set_ops(l->stream, NULL, NULL);
+	rpc_stream_cancel(take_ptr(&l->stream));
+}
+
+int compose_logs_print(struct compose_logs *l, struct sw_error *err)
+{
+	struct ordered_map_iter it = ordered_map_begin(&l->counts);
+	Pb__LogsRequest request = make_request(l);
+
+	end_background(l);
+	for (struct line_count *count; (count = ordered_map_next(&it)) != NULL;)
+		count->n_read = 0;
+	return log_printer_run(&l->printer, &request, err);
+}
+
+void compose_logs_fini(struct compose_logs *l)
+{
+	struct ordered_map_iter it = ordered_map_begin(&l->counts);
+
+	end_background(l);
+	for (struct line_count *count; (count = ordered_map_next(&it)) != NULL;)
+		free(count);
+	ordered_map_fini(&l->counts);
+}
+
+int cmd_compose_logs(struct cli *cli, struct sw_error *err)
+{
+	const char *until = cli_option_value(cli, "until");
+	sw_auto(compose_view) struct compose_view v = {0};
+	sw_auto(compose_logs) struct compose_logs l = {0};
+	int rc = compose_view_open(cli, cli->args, 0, &v, err);
+
+	if (rc != 0 || v.stack_id == 0)
+		return rc;
+	compose_logs_init(&l, cli, &v);
+	if (until != NULL && human_parse_time(until, sw_wall_ms(), &l.until_ms, err) != 0)
+		return sw_wrap(err, "--until");
+	return cli_option_number(cli, "index", UINT32_MAX, &l.index, err)
+		       ?: compose_logs_print(&l, err);
+}

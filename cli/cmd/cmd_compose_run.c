@@ -1,0 +1,210 @@
+/*
+ * `compose run`: runs a command with the settings that the files give a service. The project is
+ * deployed as by `up SERVICE`, except for the service itself, which becomes a one-off task.
+ */
+#include "cli/cmd/cmd.h"
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "base/str.h"
+#include "cli/cmd/compose_view.h"
+#include "cli/cmd/session.h"
+#include "cli/compose/spec.h"
+#include "cli/deploy/deploy.h"
+#include "cli/deploy/wait.h"
+#include "cli/service/service_flags.h"
+#include "proto/compose_container.h"
+#include "proto/format_version.h"
+#include "proto/msg.h"
+
+#include <assert.h>
+#include <unistd.h>
+
+struct run {
+	struct cli *cli;
+	Pb__ServiceSpec *spec; /* taken out of the project */
+	char **dependencies;   /* the full names of the services that are deployed for it */
+};
+
+/* ---- the task's spec ---- */
+
+/* A bind mount's source is a path on the node, where the user's own files are not. */
+static int add_mount(struct cli *cli, const struct compose_result *project, const char *text,
+		     Pb__ContainerSpec *c, struct sw_error *err)
+{
+	sw_automsg Pb__Mount *m = NULL;
+	sw_autofree char *own_name = NULL;
+	size_t n_kept = 0;
+
+	if (spec_parse_short_mount(text, &m, err) != 0)
+		return sw_wrap(err, "--volume");
+	if (m->type == PB__MOUNT_TYPE__MOUNT_BIND &&
+	    (*m->source != '/' ||
+	     (cli_is_remote(cli) && (sw_path_equal(m->source, project->project_dir) ||
+				     sw_path_is_within(m->source, project->project_dir)))))
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"--volume %s: the task runs on a node, and would not see this directory; "
+			"pass files through standard input and output, or mount them in the file",
+			text);
+	own_name = sw_asprintf("%s_%s", project->name, m->source);
+	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && sw_strv_has(project->own_volumes, own_name))
+		msg_set_str(&m->source, own_name);
+	m->create_host_path = false;
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (sw_path_equal(c->mounts[i]->target, m->target))
+			msg_free(&c->mounts[i]->base);
+		else
+			c->mounts[n_kept++] = c->mounts[i];
+	c->n_mounts = n_kept;
+	msg_add(&c->mounts, &c->n_mounts, take_ptr(&m));
+	return 0;
+}
+
+/* Applies the options that `service create` has too, some under other names. */
+static int apply_service_flags(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
+{
+	static const char *const names[][2] = {
+		{"cap-add", "cap-add"},        {"cap-drop", "cap-drop"},
+		{"entrypoint", "entrypoint"},  {"env", "env"},
+		{"env-from-file", "env-file"}, {"label", "container-label"},
+		{"publish", "publish"},        {"user", "user"},
+		{"workdir", "workdir"}};
+	struct cli flags = {.command = cli->command};
+	int rc;
+
+	for (size_t i = 0; i < cli->n_options; i++)
+		for (size_t k = 0; k < SW_COUNT(names); k++)
+			if (sw_streq(cli->options[i].name, names[k][0]))
+				cli_add_option(&flags, names[k][1], cli->options[i].value);
+	rc = service_flags_apply(&flags, spec, err);
+	cli_fini(&flags);
+	return rc;
+}
+
+static int apply_options(struct cli *cli, const struct compose_result *project,
+			 Pb__ServiceSpec *spec, struct sw_error *err)
+{
+	Pb__ContainerSpec *c = spec->task->container;
+	struct session_mode mode = session_mode_of_compose(cli);
+	const char *mount;
+	int rc;
+
+	while (!cli_flag_is_on(cli, "service-ports") && spec->n_ports > 0)
+		msg_free(&spec->ports[--spec->n_ports]->base);
+	for (size_t i = 0; !cli_flag_is_on(cli, "use-aliases") && i < spec->task->n_networks; i++)
+		while (spec->task->networks[i]->n_aliases > 0)
+			free(spec->task->networks[i]
+				     ->aliases[--spec->task->networks[i]->n_aliases]);
+	msg_kv_set(&spec->labels, &spec->n_labels, CONTAINER_NAME_LABEL,
+		   cli_option_value(cli, "name") ?: "");
+	rc = apply_service_flags(cli, spec, err);
+	for (size_t i = 0; rc == 0 && (mount = cli_option_nth_value(cli, "volume", i)) != NULL; i++)
+		rc = add_mount(cli, project, mount, c, err);
+	/* As in Compose, the service's command was meant for its own entrypoint. */
+	if (cli->n_args > 1 || cli_option_value(cli, "entrypoint") != NULL)
+		service_flags_set_command(spec, cli->args + 1, cli->n_args - 1);
+	c->entrypoint_set |= cli_option_value(cli, "entrypoint") != NULL;
+	if (cli_flag_is_on(cli, "detach"))
+		return rc;
+	spec->task->awaits_attach = true;
+	c->tty = mode.tty;
+	c->stdin_open = mode.input;
+	return rc;
+}
+
+/* ---- the rest of the project ---- */
+
+static int check_format(struct cli *cli, struct sw_error *err)
+{
+	const Pb__Empty request = PB__EMPTY__INIT;
+	sw_automsg Pb__ClusterReply *reply = NULL;
+	int rc = cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err);
+
+	if (rc == 0 && format_version_of_cluster(reply->cluster) < FORMAT_VERSION(0, 3))
+		return sw_fail(err, SW_EUNSUPP,
+			       "this needs format version 0.3 (see \"swarmctl cluster inspect\"); "
+			       "until then, use \"swarmctl stack run\"");
+	return rc;
+}
+
+/* The service has got its image and files by now. If it is deployed, it stays as it is. */
+static int take_service_out(void *arg, struct compose_result *project, struct sw_error *err)
+{
+	struct run *r = arg;
+	sw_autofree char *name = sw_asprintf("%s_%s", project->name, r->cli->args[0]);
+	Pb__StackSpec *stack = project->spec;
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < stack->n_services; i++) {
+		if (sw_streq(stack->services[i]->name, name)) {
+			r->spec = stack->services[i];
+			continue;
+		}
+		r->dependencies = sw_strv_add(r->dependencies, stack->services[i]->name);
+		stack->services[n_kept++] = stack->services[i];
+	}
+	assert(r->spec != NULL); /* the loader refuses an unknown key */
+	stack->n_services = n_kept;
+	project->omitted_services = sw_strv_add(project->omitted_services, name);
+	return check_format(r->cli, err) ?: apply_options(r->cli, project, r->spec, err);
+}
+
+static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_error *err)
+{
+	struct cli *cli = r->cli;
+	struct deploy_options options = {
+		.load = {.name = cli_option_value(cli, "project-name"),
+			 .compose_rules = true,
+			 .services = (char *[]){cli->args[0], NULL},
+			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
+		.build = cli_flag_is_on(cli, "build") ? BUILD_ALL : BUILD_MISSING,
+		.prune = cli_flag_is_on(cli, "remove-orphans"),
+		.before_apply = take_service_out,
+		.arg = r,
+		.is_for_one_off = true,
+	};
+	sw_auto(compose_result) struct compose_result project = {0};
+	sw_auto(object_list) struct object_list services = {0};
+	/* A one-off command is no reason to update a database whose tag has moved. */
+	int rc = resolve_policy_from_pull(cli_option_value(cli, "pull") ?: "missing",
+					  &options.image_policy, err)
+			 ?: deploy_stack(cli, &options, &project, ret_stack_id, err);
+
+	if (rc == 0 && r->dependencies != NULL)
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, *ret_stack_id, 0, 0, &services,
+					err);
+	cli_add_option(cli, "quiet", "true");
+	for (size_t i = 0; rc == 0 && cli->exit_status == 0 && i < services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services.items[i];
+
+		if (sw_strv_has(r->dependencies, s->spec->name) &&
+		    (rc = wait_until_converged(cli, 0, s->id, /* rollback */ false, err)) != 0)
+			sw_wrap(err, "dependency %s", s->spec->name);
+	}
+	return rc;
+}
+
+int cmd_compose_run(struct cli *cli, struct sw_error *err)
+{
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
+	struct session_mode mode = session_mode_of_compose(cli);
+	sw_autoclose int real_stdout = dup(STDOUT_FILENO);
+	struct run r = {cli};
+	int rc;
+
+	if (cli_flag_is_on(cli, "service-ports") && cli_option_value(cli, "publish") != NULL)
+		return sw_fail(err, SW_EINVAL, "--service-ports and --publish are incompatible");
+	/* Standard output belongs to the command, which may write a database's dump there. */
+	(void)dup2(STDERR_FILENO, STDOUT_FILENO);
+	rc = prepare_project(&r, &request.stack_id, err);
+	fflush(stdout);
+	(void)dup2(real_stdout, STDOUT_FILENO);
+	request.spec = r.spec;
+	cli_add_option(cli, "keep", cli_flag_is_on(cli, "rm") ? "false" : "true");
+	if (rc == 0 && cli->exit_status == 0)
+		rc = run_one_off(cli, &request, mode, err);
+	msg_cleanup(&r.spec);
+	sw_strv_free(r.dependencies);
+	return rc;
+}

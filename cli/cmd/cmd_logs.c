@@ -1,0 +1,124 @@
+/* `service logs` and `stack logs`, and the printer that they share with `compose logs`. */
+#include "cli/cmd/cmd.h"
+
+#include "base/clock.h"
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/client/host.h"
+#include "cli/cmd/logs.h"
+#include "cli/output/human.h"
+
+/* ---- the printer ---- */
+
+static void end_partial_line(struct log_printer *l)
+{
+	if (l->partial_line_file != NULL)
+		fputc('\n', l->partial_line_file);
+	l->partial_line_file = NULL;
+}
+
+bool log_printer_print(struct log_printer *l, const Pb__LogLine *line)
+{
+	FILE *out = line->is_stderr && !l->only_stdout ? stderr : stdout;
+	bool is_continuation =
+		l->partial_line_file == out && l->partial_line_task_id == line->task_id;
+	sw_autofree char *lead = line->notice[0] == 0 ? l->lead(l, line) : sw_strdup("");
+
+	if (lead == NULL)
+		return true;
+	if (!is_continuation)
+		end_partial_line(l);
+	fflush(stdout);
+	if (line->notice[0] != 0) {
+		fprintf(stderr, "%s\n", line->notice);
+		return true;
+	}
+	if (!is_continuation)
+		fputs(lead, out);
+	fwrite(line->line.data, 1, line->line.len, out);
+	l->partial_line_file = out;
+	l->partial_line_task_id = line->task_id;
+	if (!line->partial)
+		end_partial_line(l);
+	fflush(out);
+	return !ferror(stdout);
+}
+
+static void logs_on_line(const ProtobufCMessage *m, void *arg)
+{
+	struct log_printer *l = arg;
+
+	if (!log_printer_print(l, (const Pb__LogLine *)m))
+		client_cancel_call(l->cli->client);
+}
+
+static void logs_on_interrupt(void *arg)
+{
+	struct log_printer *l = arg;
+
+	l->cli->exit_status = EXIT_INTERRUPTED;
+	client_cancel_call(l->cli->client);
+}
+
+int log_printer_run(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)
+{
+	const struct client_stream_ops ops = {.on_message = logs_on_line,
+					      .on_interrupt = logs_on_interrupt};
+	const char *tail = cli_option_value(l->cli, "tail"),
+		   *since = cli_option_value(l->cli, "since");
+	struct client *client;
+	int rc;
+
+	request->follow = cli_flag_is_on(l->cli, "follow");
+	request->tail = -1; /* all lines */
+	if (tail != NULL && !sw_streq(tail, "all") &&
+	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
+		return sw_fail(err, SW_EINVAL, "--tail: expected a number or \"all\", not \"%s\"",
+			       tail);
+	if (since != NULL && human_parse_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
+		return sw_wrap(err, "--since");
+	rc = cli_get_client(l->cli, &client, err)
+		     ?: client_call_streaming(client, METHOD_ServiceLogs, &request->base, &ops, l,
+					      err);
+	end_partial_line(l);
+	return rc;
+}
+
+/* ---- the commands ---- */
+
+/* Returns a timestamp, and a prefix such as "web.1.k3j2@n1    | ". */
+static char *lead_with_task(struct log_printer *l, const Pb__LogLine *line)
+{
+	bool with_id = !cli_flag_is_on(l->cli, "no-task-ids");
+	struct sw_buf lead = SW_BUF_INIT(4096);
+	char id[16], timestamp[32];
+	sw_autofree char *name =
+		sw_asprintf("%s%s%s@%s", line->task, with_id ? "." : "",
+			    with_id ? cli_format_id(l->cli, line->task_id, id) : "",
+			    cli_flag_is_on(l->cli, "no-resolve") ? sw_id_format(line->node_id).text
+								 : line->node);
+
+	if (cli_flag_is_on(l->cli, "timestamps"))
+		sw_buf_addf(&lead, "%s ", sw_time_rfc3339(line->time_ms, timestamp));
+	if (!cli_flag_is_on(l->cli, "raw"))
+		sw_buf_addf(&lead, "%-40s | ", name);
+	return sw_buf_take(&lead);
+}
+
+int cmd_service_logs(struct cli *cli, struct sw_error *err)
+{
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
+	struct log_printer l = {.cli = cli, .lead = lead_with_task};
+	struct sw_id_text task_id_text;
+	uint64_t task_id;
+
+	request.ref = cli->args[0];
+	request.is_stack = sw_skip_prefix(cli->command->name, "stack") != NULL;
+	if (!request.is_stack && host_find_task_of_container(cli, request.ref, &task_id)) {
+		task_id_text = sw_id_format(task_id);
+		request.ref = task_id_text.text;
+		cli_add_option(cli, "raw", "true"); /* the lines of one container get no prefix */
+	}
+	return log_printer_run(&l, &request, err);
+}

@@ -1,0 +1,303 @@
+#include "cli/cmd/compose_options.h"
+
+#include "cli/command.h"
+
+/* Options that find and name a Compose project. */
+#define PROJECT_OPTIONS                                                                   \
+	{"file", 'f', "FILE", "Compose file, or - for standard input (can be repeated)"}, \
+		{"project-name", 'p', "NAME",                                             \
+		 "Name of the stack (default: the file's name key, or its directory)"},   \
+		{"project-directory", 0, "DIR",                                           \
+		 "Base for relative paths (default: the first file's directory)"},        \
+	{                                                                                 \
+		"env-file", 0, "FILE",                                                    \
+			"Read variables from this file instead of .env (can be repeated)" \
+	}
+#define PROFILE                                                            \
+	{                                                                  \
+		"profile", 0, "NAME", "Enable a profile (can be repeated)" \
+	}
+/* Compose calls this --timeout, and so may the user (cli/parse.c). */
+#define STOP_TIMEOUT                                                                 \
+	{                                                                            \
+		"stop-timeout", 't', "SECONDS",                                      \
+			"Time that a container gets to stop; also --timeout SECONDS" \
+	}
+#define WAIT_TIMEOUT                                                                          \
+	{                                                                                     \
+		"wait-timeout", 0, "SECONDS", "Stop waiting for the services after this time" \
+	}
+#define INDEX                                            \
+	{                                                \
+		"index", 0, "N", "Number of the replica" \
+	}
+#define INCLUDE_DEPS                                                          \
+	{                                                                     \
+		"include-deps", 0, NULL, "Include the services' dependencies" \
+	}
+#define NO_LOG_PREFIX                                                                        \
+	{                                                                                    \
+		"no-log-prefix", 0, NULL, "Do not begin log lines with the container's name" \
+	}
+#define NO_COLOR                                                                       \
+	{                                                                              \
+		"no-color", 0, NULL, "Accepted for compatibility; logs have no colors" \
+	}
+#define QUIET_STEPS                                                                    \
+	{"quiet-pull", 0, NULL, "Accepted for compatibility; pulls show no progress"}, \
+	{                                                                              \
+		"quiet-build", 0, NULL, "Accepted for compatibility; use --quiet"      \
+	}
+#define SESSION_OPTIONS                                                                        \
+	{"detach", 'd', NULL, "Run the command in the background"},                            \
+		{"env", 'e', "NAME[=VALUE]", "Set an environment variable (can be repeated)"}, \
+		{"interactive", 'i', NULL, "Pass standard input on (default true)"},           \
+		{"no-tty", 'T', NULL, "Allocate no pseudo-TTY, even on a terminal"},           \
+		{"tty", 't', NULL,                                                             \
+		 "Accepted for compatibility; on a terminal, a pseudo-TTY is the default"},    \
+		{"user", 'u', "USER[:GROUP]", "Username or UID, optionally with a group"},     \
+	{                                                                                      \
+		"workdir", 'w', "DIR", "Working directory inside the container"                \
+	}
+
+static const struct cli_option project_options[] = {
+	PROJECT_OPTIONS,
+	PROFILE,
+	{"dry-run", 0, NULL, "For \"up\": only show what would change"},
+	{"ansi", 0, "WHEN", "Accepted for compatibility; output follows the terminal"},
+	{"progress", 0, "TYPE", "Accepted for compatibility; output follows the terminal"},
+	{"parallel", 0, "N", "Accepted for compatibility; the cluster decides"},
+	{"compatibility", 0, NULL, "Accepted for compatibility; the deploy keys always apply"},
+	{0},
+};
+
+const struct command compose_command = {
+	.name = "compose", .usage = "[OPTIONS] COMMAND", .options = project_options};
+
+const struct cli_option up_options[] = {
+	PROJECT_OPTIONS,
+	PROFILE,
+	{"detach", 'd', NULL, "Exit once the services are up, instead of following their logs"},
+	{"wait", 0, NULL, "Same as --detach"},
+	{"build", 0, NULL, "Build images even if a registry has them"},
+	{"no-build", 0, NULL, "Do not build images, even if they are missing"},
+	{"pull", 0, "WHEN", "Look for newer images: always (default) or missing"},
+	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
+	WRITABLE_SOURCE_OPTIONS,
+	{"no-deps", 0, NULL, "Leave the dependencies of the named services as they are"},
+	{"force-recreate", 0, NULL, "Replace the tasks even if nothing has changed"},
+	{"no-recreate", 0, NULL, "Leave deployed services as they are, even if they have changed"},
+	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
+	{"scale", 0, "SERVICE=N", "Override a service's number of replicas (can be repeated)"},
+	{"dry-run", 0, NULL, "Only show what would change"},
+	SHOW_ENV,
+	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
+	{"abort-on-container-exit", 0, NULL,
+	 "Follow the logs until a container exits, and then stop all"},
+	{"abort-on-container-failure", 0, NULL,
+	 "Follow the logs until a container fails, and then stop all"},
+	{"exit-code-from", 0, "SERVICE",
+	 "As --abort-on-container-exit, and exit with this service's status"},
+	NO_LOG_PREFIX,
+	{"timestamps", 0, NULL, "Show timestamps in the logs"},
+	STOP_TIMEOUT,
+	WAIT_TIMEOUT,
+	TIMEOUT,
+	QUIET_NO_PROGRESS,
+	NO_COLOR,
+	QUIET_STEPS,
+	{"yes", 'y', NULL, "Accepted for compatibility; there is no prompt"},
+	{0},
+};
+
+const struct cli_option down_options[] = {
+	PROJECT_OPTIONS,
+	{"volumes", 'v', NULL, "Also delete the project's named and anonymous volumes"},
+	{"profile", 0, "NAME", "Accepted for compatibility; every service is removed"},
+	{"remove-orphans", 0, NULL, "Accepted for compatibility; every service is removed"},
+	{"rmi", 0, "WHICH", "Accepted for compatibility; nodes remove unused images by themselves"},
+	STOP_TIMEOUT,
+	TIMEOUT,
+	{0},
+};
+
+const struct cli_option compose_build_options[] = {
+	{"build-arg", 0, "NAME[=VALUE]", "Set a build-time variable (can be repeated)"},
+	{"no-cache", 0, NULL, "Do not use the cache"},
+	{"pull", 0, NULL, "Always attempt to pull newer base images"},
+	{"push", 0, NULL, "Push the images after the build"},
+	{"with-dependencies", 0, NULL, "Also build the services' dependencies"},
+	QUIET_NO_PROGRESS,
+	{"parallel", 0, NULL, "Accepted for compatibility; images are built one by one"},
+	{"force-rm", 0, NULL, "Accepted for compatibility; no container is left behind"},
+	{"progress", 0, "TYPE", "Accepted for compatibility; it follows the terminal"},
+	{0},
+};
+
+const struct cli_option compose_config_options[] = {
+	{"format", 0, "FORMAT", "Format output as yaml (default) or json"},
+	{"images", 0, NULL, "List the images"},
+	{"networks", 0, NULL, "List the networks"},
+	{"no-interpolate", 0, NULL, "Do not interpolate variables"},
+	{"output", 'o', "FILE", "Write to a file instead of standard output"},
+	{"profiles", 0, NULL, "List the profiles"},
+	{"quiet", 'q', NULL, "Only check the files"},
+	{"services", 0, NULL, "List the services"},
+	{"volumes", 0, NULL, "List the volumes"},
+	{0},
+};
+
+const struct cli_option compose_cp_options[] = {
+	{"archive", 'a', NULL, "Preserve owner and group (requires root)"},
+	{"follow-link", 'L', NULL, "Follow a symbolic link in the source path"},
+	INDEX,
+	{0},
+};
+
+const struct cli_option compose_events_options[] = {
+	{"json", 0, NULL, "Print each event as JSON"},
+	{"until", 0, "TIME", "End at this time"},
+	{0},
+};
+
+const struct cli_option compose_exec_options[] = {
+	SESSION_OPTIONS,
+	INDEX,
+	{0},
+};
+
+const struct cli_option compose_images_options[] = {
+	FORMAT,
+	QUIET_IDS_ONLY,
+	{0},
+};
+
+const struct cli_option compose_kill_options[] = {
+	{"signal", 's', "SIGNAL", "The signal to send (default SIGKILL)"},
+	{"remove-orphans", 0, NULL, "Also kill services that the project no longer defines"},
+	{0},
+};
+
+const struct cli_option compose_logs_options[] = {
+	{"follow", 'f', NULL, "Follow log output"},
+	INDEX,
+	NO_COLOR,
+	NO_LOG_PREFIX,
+	{"since", 0, "TIME", "Show logs since a time, such as 2026-01-31T12:00:00Z or 10m"},
+	{"until", 0, "TIME", "Show logs up to such a time"},
+	{"tail", 'n', "LINES", "Number of lines to show from the end of each log"},
+	{"timestamps", 't', NULL, "Show timestamps"},
+	{0},
+};
+
+const struct cli_option compose_ls_options[] = {
+	{"all", 'a', NULL, "Also list stopped projects"},
+	{"filter", 0, "KEY=VALUE", "Filter output, such as name=shop"},
+	FORMAT,
+	{"quiet", 'q', NULL, "Only display names"},
+	{0},
+};
+
+const struct cli_option compose_port_options[] = {
+	INDEX,
+	{"protocol", 0, "NAME", "tcp (default), udp or sctp"},
+	{0},
+};
+
+const struct cli_option compose_ps_options[] = {
+	{"all", 'a', NULL, "Also list stopped containers, and those of \"run\""},
+	{"filter", 0, "status=STATE", "Same as --status"},
+	FORMAT,
+	NO_TRUNC,
+	{"orphans", 0, NULL, "List services that the project no longer defines (default true)"},
+	QUIET_IDS_ONLY,
+	{"services", 0, NULL, "List the services instead"},
+	{"status", 0, "STATE",
+	 "Only created, running, restarting or exited ones (can be repeated)"},
+	{0},
+};
+
+const struct cli_option compose_pull_options[] = {
+	{"ignore-buildable", 0, NULL, "Leave out images that can be built"},
+	{"ignore-pull-failures", 0, NULL, "Go on after a failure"},
+	INCLUDE_DEPS,
+	{"policy", 0, "WHEN", "always (default), or only images that are missing"},
+	QUIET_NO_PROGRESS,
+	{0},
+};
+
+const struct cli_option compose_push_options[] = {
+	{"ignore-push-failures", 0, NULL, "Go on after a failure"},
+	INCLUDE_DEPS,
+	QUIET_NO_PROGRESS,
+	{0},
+};
+
+const struct cli_option compose_restart_options[] = {
+	{"no-deps", 0, NULL,
+	 "Do not restart the services that ask to be restarted along with these"},
+	STOP_TIMEOUT,
+	{0},
+};
+
+const struct cli_option compose_rm_options[] = {
+	{"force", 'f', NULL, "Do not ask first"},
+	{"stop", 's', NULL, "Also remove containers that are running"},
+	{"volumes", 'v', NULL, "Also delete their anonymous volumes"},
+	{0},
+};
+
+const struct cli_option compose_run_options[] = {
+	SESSION_OPTIONS,
+	{"build", 0, NULL, "Build the images even if a registry has them"},
+	{"cap-add", 0, "CAPABILITY", "Add a Linux capability (can be repeated)"},
+	{"cap-drop", 0, "CAPABILITY", "Drop a Linux capability (can be repeated)"},
+	{"entrypoint", 0, "COMMAND", "Override the service's entrypoint"},
+	{"env-from-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
+	{"label", 'l', "KEY=VALUE", "Set a label (can be repeated)"},
+	{"name", 0, "NAME", "Name of the container"},
+	{"no-deps", 0, NULL, "Do not start the service's dependencies"},
+	{"publish", 'p', "PORT", "Publish a port (can be repeated)"},
+	{"pull", 0, "WHEN", "Look for newer images: missing (default) or always"},
+	QUIET_NO_PROGRESS,
+	QUIET_STEPS,
+	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
+	{"rm", 0, NULL, "Remove the container when it exits, and not an hour later"},
+	{"service-ports", 'P', NULL, "Publish the service's ports"},
+	{"use-aliases", 0, NULL, "Answer to the service's names"},
+	{"volume", 'v', "SOURCE:TARGET", "Mount a volume, or a path of the node (can be repeated)"},
+	{0},
+};
+
+const struct cli_option compose_scale_options[] = {
+	{"no-deps", 0, NULL, "Accepted for compatibility; dependencies stay as they are"},
+	{0},
+};
+
+const struct cli_option compose_start_options[] = {
+	{"wait", 0, NULL, "Wait until the containers are healthy"},
+	WAIT_TIMEOUT,
+	{0},
+};
+
+const struct cli_option compose_stats_options[] = {
+	FORMAT,
+	{"no-stream", 0, NULL, "Print the table once (the default when output is not a terminal)"},
+	NO_TRUNC,
+	{0},
+};
+
+const struct cli_option compose_stop_options[] = {
+	STOP_TIMEOUT,
+	{0},
+};
+
+const struct cli_option compose_version_options[] = {
+	{"short", 0, NULL, "Only print the number"},
+	{0},
+};
+
+const struct cli_option compose_wait_options[] = {
+	{"down-project", 0, NULL, "Remove the project when the first container exits"},
+	{0},
+};

@@ -1,0 +1,253 @@
+#include "cli/cmd/compose_view.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/deploy/deploy.h"
+#include "cli/output/human.h"
+#include "cli/project/project.h"
+#include "proto/compose_container.h"
+#include "proto/container.h"
+#include "proto/msg.h"
+#include "proto/task_state.h"
+
+#include <assert.h>
+
+/* ---- the project ---- */
+
+int compose_find_project(struct cli *cli, struct compose_result *ret, const char **ret_name,
+			 struct sw_error *err)
+{
+	const char *name = cli_option_value(cli, "project-name");
+	const struct compose_options options = {
+		.name = name, .compose_rules = true, .skip_stack_spec = true};
+
+	*ret_name = name;
+	if (name != NULL && cli_option_value(cli, "file") == NULL)
+		return 0;
+	if (deploy_load_files(cli, &options, ret, err) != 0)
+		return sw_fail(err, SW_EINVAL,
+			       "can't read the project; to go without its files, use \"swarmctl "
+			       "compose -p NAME %s\"",
+			       sw_skip_prefix(cli->command->name, "compose ")
+				       ?: cli->command->name);
+	*ret_name = ret->name;
+	return cli_pin_context(cli, ret->context, err);
+}
+
+/* Only the exact name counts, since a directory named "1" is also a prefix of some stack's ID. */
+int compose_find_stack(struct cli *cli, const char *name, uint64_t *ret_id, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list stacks = {0};
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err);
+
+	*ret_id = 0;
+	for (size_t i = 0; rc == 0 && i < stacks.n_items; i++)
+		if (sw_streq(((const Pb__Stack *)stacks.items[i])->name, name))
+			*ret_id = ((const Pb__Stack *)stacks.items[i])->id;
+	return rc;
+}
+
+/* ---- one container ---- */
+
+const char *compose_state_name(enum compose_state state)
+{
+	static const char *const names[] = {"created", "running", "restarting", "exited"};
+
+	assert((size_t)state < SW_COUNT(names));
+	return names[state];
+}
+
+static enum compose_state state_of(const Pb__Task *t)
+{
+	if (task_has_ended(t) || (task_is_stopped(t) && !task_has_request(t)))
+		return COMPOSE_EXITED;
+	/* After a restart, a task is `restarting` until it has passed its health check again. */
+	if (t->restarting && !task_awaits_health(t))
+		return COMPOSE_RESTARTING;
+	return t->state >= PB__TASK_STATE__TASK_STARTING ? COMPOSE_RUNNING : COMPOSE_CREATED;
+}
+
+/* A stack that does not follow Compose's rules has no label for this. */
+static char *key_of(const Pb__TaskAssignment *a)
+{
+	sw_automsg Pb__ContainerSpec *c = msg_new(&pb__container_spec__descriptor);
+	const char *stack = msg_kv_get(a->service_labels, a->n_service_labels, STACK_LABEL);
+	const char *key, *rest = sw_skip_prefix(a->service_name, stack ?: "");
+
+	compose_container_add_labels(a, &c->labels, &c->n_labels);
+	key = msg_kv_get(c->labels, c->n_labels, COMPOSE_SERVICE_LABEL);
+	if (key == NULL)
+		key = rest != NULL && *rest == '_' ? rest + 1 : a->service_name;
+	return sw_strdup(key);
+}
+
+struct compose_container compose_container_of(const Pb__Service *s, const Pb__Task *t)
+{
+	const Pb__TaskAssignment a = assignment_of_task(s->spec, t);
+
+	return (struct compose_container){s, t, key_of(&a),
+					  compose_container_name(&a) ?: container_task_name(&a),
+					  state_of(t)};
+}
+
+void compose_container_fini(struct compose_container *c)
+{
+	free(c->key);
+	free(c->name);
+}
+
+/* ---- the selection ---- */
+
+/* While an update prepares its successor, the old task still stands for the replica. */
+static bool stands_before(const Pb__Task *a, const Pb__Task *b)
+{
+	bool a_runs = state_of(a) == COMPOSE_RUNNING, b_runs = state_of(b) == COMPOSE_RUNNING;
+
+	return a_runs != b_runs ? a_runs : a->created_ms > b->created_ms;
+}
+
+/* A task that is no longer wanted, and whose node is silent, is not known to run. */
+static bool is_gone(const Pb__Task *t, const struct object_list *nodes)
+{
+	const Pb__Node *node = cli_find_by_id(nodes, t->node_id);
+
+	if (t->desired == PB__TASK_STATE__TASK_REMOVE)
+		return true;
+	return !task_has_ended(t) && !task_counts_as_replica(t) && !task_is_stopped(t) &&
+	       (node == NULL || node->state != PB__NODE_STATE__NODE_READY);
+}
+
+static bool is_selected(const struct compose_view *v, const struct compose_container *c,
+			char *const *keys, unsigned flags)
+{
+	if (c->service->one_off && (flags & VIEW_ONE_OFFS) == 0)
+		return false;
+	if (keys != NULL)
+		return sw_strv_has(keys, c->key);
+	return (flags & VIEW_ACTIVE_ONLY) == 0 || v->files.name == NULL || c->service->one_off ||
+	       (compose_has_service(&v->files, c->key) &&
+		!sw_strv_has(v->files.omitted_services, c->service->spec->name));
+}
+
+static int by_name(const void *a, const void *b)
+{
+	return human_compare_names(((const struct compose_container *)a)->name,
+				   ((const struct compose_container *)b)->name);
+}
+
+static void select_containers(struct compose_view *v, const struct object_list *nodes,
+			      char *const *keys, unsigned flags)
+{
+	sw_auto(ordered_map) struct ordered_map replicas = {0};
+	struct ordered_map_iter it;
+
+	for (size_t i = 0; i < v->tasks.n_items; i++) {
+		Pb__Task *t = (Pb__Task *)v->tasks.items[i];
+		const struct ordered_map_key key = {t->service_id, t->slot ?: t->node_id};
+		const Pb__Task *other = ordered_map_get(&replicas, key);
+
+		if (!is_gone(t, nodes) && (other == NULL || stands_before(t, other)))
+			ordered_map_set(&replicas, key, t);
+	}
+	v->containers = sw_new_n(struct compose_container, ordered_map_count(&replicas) + 1);
+	it = ordered_map_begin(&replicas);
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		const Pb__Service *s = cli_find_by_id(&v->services, t->service_id);
+		struct compose_container c;
+
+		if (s == NULL || s->removing)
+			continue;
+		c = compose_container_of(s, t);
+		if (is_selected(v, &c, keys, flags))
+			v->containers[v->n_containers++] = c;
+		else
+			compose_container_fini(&c);
+	}
+	qsort(v->containers, v->n_containers, sizeof *v->containers, by_name);
+}
+
+static int check_key(const struct compose_view *v, const char *key, struct sw_error *err)
+{
+	sw_autofree char *name = sw_asprintf("%s_%s", v->name, key);
+
+	for (size_t i = 0; i < v->services.n_items; i++)
+		if (sw_streq(((const Pb__Service *)v->services.items[i])->spec->name, name))
+			return 0;
+	return compose_has_service(&v->files, key)
+		       ? 0
+		       : sw_fail(err, SW_EINVAL, "no such service: %.100s", key);
+}
+
+static void clear_cluster_state(struct compose_view *v)
+{
+	while (v->n_containers > 0)
+		compose_container_fini(&v->containers[--v->n_containers]);
+	free(take_ptr(&v->containers));
+	object_list_fini(&v->services);
+	object_list_fini(&v->tasks);
+	v->services = v->tasks = (struct object_list){0};
+}
+
+int compose_view_refresh(struct cli *cli, char *const *keys, unsigned flags, struct compose_view *v,
+			 struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list nodes = {0};
+	int rc = v->stack_id != 0 ? 0 : compose_find_stack(cli, v->name, &v->stack_id, err);
+
+	clear_cluster_state(v);
+	if (rc == 0 && v->stack_id != 0)
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, v->stack_id, 0, 0,
+					&v->services, err)
+			     ?: cli_fetch_filtered(cli, PB__KIND__KIND_TASK, v->stack_id, 0, 0,
+						   &v->tasks, err);
+	if (rc == 0 && v->tasks.n_items > 0)
+		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+	for (char *const *key = keys; rc == 0 && key != NULL && *key != NULL; key++)
+		rc = check_key(v, *key, err);
+	if (rc == 0)
+		select_containers(v, &nodes, keys, flags);
+	return rc;
+}
+
+int compose_view_open(struct cli *cli, char *const *keys, unsigned flags, struct compose_view *ret,
+		      struct sw_error *err)
+{
+	return compose_find_project(cli, &ret->files, &ret->name, err)
+		       ?: project_check_claim(cli, &ret->files, err)
+				  ?: compose_view_refresh(cli, keys, flags, ret, err);
+}
+
+void compose_view_fini(struct compose_view *v)
+{
+	clear_cluster_state(v);
+	compose_result_fini(&v->files);
+}
+
+int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struct compose_view *v,
+			  const struct compose_container **ret, struct sw_error *err)
+{
+	uint32_t index;
+	int rc = cli_option_number(cli, "index", UINT32_MAX, &index, err)
+			 ?: compose_view_open(cli, (char *[]){(char *)key, NULL}, 0, v, err);
+
+	*ret = NULL;
+	for (size_t i = 0; rc == 0 && i < v->n_containers; i++) {
+		const struct compose_container *c = &v->containers[i];
+
+		/* The tasks of a global service have no numbers, so they are counted. */
+		if (index != 0 && (c->task->slot ?: i + 1) != index)
+			continue;
+		if (c->state == COMPOSE_RUNNING) {
+			*ret = c;
+			return 0;
+		}
+		if (*ret == NULL && !must_run && c->state != COMPOSE_CREATED)
+			*ret = c;
+	}
+	if (rc != 0 || *ret != NULL)
+		return rc;
+	if (index != 0)
+		return sw_fail(err, SW_EPRECOND, "service \"%s\" is not running container #%u", key,
+			       index);
+	return sw_fail(err, SW_EPRECOND, "service \"%s\" is not running", key);
+}

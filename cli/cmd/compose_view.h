@@ -1,0 +1,73 @@
+/**
+ * A project as Compose's commands see it: a name, and containers. A container is the task that now
+ * stands for a replica, whether or not it runs. The view is read from the managers, so it also works
+ * while nodes are down, and with a read-only context.
+ */
+#pragma once
+
+#include "cli/client/cli.h"
+#include "cli/compose/compose.h"
+
+enum compose_state { COMPOSE_CREATED, COMPOSE_RUNNING, COMPOSE_RESTARTING, COMPOSE_EXITED };
+
+struct compose_container {
+	const Pb__Service *service;
+	const Pb__Task *task;
+	char *key;  /* the service's key in the file, such as "web" */
+	char *name; /* such as "shop-web-1" */
+	enum compose_state state;
+};
+
+struct compose_view {
+	struct compose_result files; /* empty if the project was named with -p, and without -f */
+	const char *name;
+	uint64_t stack_id;                    /* 0 if the project is not deployed */
+	struct object_list services, tasks;   /* all of the stack's */
+	struct compose_container *containers; /* the selected ones, by name */
+	size_t n_containers;
+};
+
+enum compose_view_flags {
+	VIEW_ONE_OFFS = 1, /* also select the containers of `run` */
+	/* If no service is named, leave out those that the files lack or that are not active. */
+	VIEW_ACTIVE_ONLY = 2,
+};
+
+/**
+ * Finds the project that the options or the current directory name, and selects the context that it
+ * pins. As in Compose, a project that is named needs no files: ret->name is then NULL. The caller
+ * frees `ret`, even after an error.
+ */
+int compose_find_project(struct cli *cli, struct compose_result *ret, const char **ret_name,
+			 struct sw_error *err) SW_MUST_CHECK;
+/** Finds the stack with exactly this name. *ret_id is 0 if there is none. */
+int compose_find_stack(struct cli *cli, const char *name, uint64_t *ret_id,
+		       struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Finds the project, and selects the containers of the services in `keys`, or of all if `keys` is
+ * NULL. Fails for a key that the project does not have. The caller frees `ret`, even after an error.
+ */
+int compose_view_open(struct cli *cli, char *const *keys, unsigned flags, struct compose_view *ret,
+		      struct sw_error *err) SW_MUST_CHECK;
+/** Reads the project again, and makes a new selection. Earlier containers become invalid. */
+int compose_view_refresh(struct cli *cli, char *const *keys, unsigned flags, struct compose_view *v,
+			 struct sw_error *err) SW_MUST_CHECK;
+void compose_view_fini(struct compose_view *v);
+/**
+ * Opens the view for one service, and finds the container that --index names, or else its first one
+ * that runs. Unless `must_run` is set, a container that has exited will do.
+ */
+int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struct compose_view *v,
+			  const struct compose_container **ret, struct sw_error *err) SW_MUST_CHECK;
+
+/** Describes a task of service `s`. The result borrows both; free it with compose_container_fini. */
+struct compose_container compose_container_of(const Pb__Service *s, const Pb__Task *t);
+void compose_container_fini(struct compose_container *c);
+/** Returns Docker's word for the state, such as "exited". */
+const char *compose_state_name(enum compose_state state);
+
+static inline bool compose_container_is_up(const struct compose_container *c)
+{
+	return c->state == COMPOSE_RUNNING || c->state == COMPOSE_RESTARTING;
+}

@@ -1,0 +1,195 @@
+/* Completes the names of commands and options, and the arguments that name something. */
+#include "cli/command.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/client/context.h"
+#include "cli/in_project.h"
+
+const char *cli_completion_script(const char *shell)
+{
+	if (sw_streq(shell, "bash"))
+		return "_swarmctl() {\n"
+		       "\tlocal IFS=$'\\n'\n"
+		       "\tCOMPREPLY=($(swarmctl __complete \"${COMP_WORDS[@]:1:COMP_CWORD}\"))\n"
+		       "}\n"
+		       "complete -o default -F _swarmctl swarmctl\n";
+	if (sw_streq(shell, "zsh"))
+		return "#compdef swarmctl\n"
+		       "_swarmctl() {\n"
+		       "\tlocal -a c\n"
+		       "\tc=(${(f)\"$(swarmctl __complete \"${(@)words[2,CURRENT]}\")\"})\n"
+		       "\tcompadd -a c || _files\n"
+		       "}\n"
+		       "compdef _swarmctl swarmctl\n";
+	if (sw_streq(shell, "fish"))
+		return "complete -c swarmctl -f -a '(swarmctl __complete (commandline -opc)[2..] "
+		       "(commandline -ct))'\n";
+	return NULL;
+}
+
+static void complete_options(const struct cli_option *options, const char *prefix,
+			     struct sw_buf *out)
+{
+	for (const struct cli_option *option = options; option != NULL && option->name != NULL;
+	     option++)
+		if (strncmp(option->name, prefix, strlen(prefix)) == 0)
+			sw_buf_addf(out, "--%s\n", option->name);
+}
+
+/*
+ * Matches the arguments against the words of the command's name. The last argument may be an
+ * unfinished word; the others must match exactly. On a match, copies the completed word to `word`
+ * and returns true.
+ */
+static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
+{
+	const char *name_rest = c->name;
+
+	for (int i = 0; i < argc; i++) {
+		size_t len = strcspn(name_rest, " ");
+		bool is_last = i == argc - 1;
+
+		if (len == 0 || len >= 64 || strncmp(name_rest, argv[i], strlen(argv[i])) != 0 ||
+		    (!is_last && strlen(argv[i]) != len))
+			return false;
+		memcpy(word, name_rest, len);
+		word[len] = 0;
+		name_rest += len + (name_rest[len] == ' ');
+	}
+	return true;
+}
+
+/* ---- names ---- */
+
+static void offer(const char *name, const char *prefix, struct sw_buf *out)
+{
+	if (sw_skip_prefix(name, prefix) != NULL)
+		sw_buf_addf(out, "%s\n", name);
+}
+
+static const char *name_of(Pb__Kind kind, const ProtobufCMessage *object)
+{
+	const Pb__Node *node = (const Pb__Node *)object;
+
+	if (kind == PB__KIND__KIND_SERVICE)
+		return ((const Pb__Service *)object)->spec->name;
+	if (kind == PB__KIND__KIND_STACK)
+		return ((const Pb__Stack *)object)->name;
+	return node->description != NULL ? node->description->hostname : "";
+}
+
+static void complete_objects(struct cli *cli, Pb__Kind kind, const char *prefix, struct sw_buf *out)
+{
+	sw_auto(object_list) struct object_list objects = {0};
+	struct sw_error ignored;
+
+	if (cli_fetch_all(cli, kind, &objects, &ignored) != 0)
+		return;
+	for (size_t i = 0; i < objects.n_items; i++)
+		if (*name_of(kind, objects.items[i]) != 0)
+			offer(name_of(kind, objects.items[i]), prefix, out);
+}
+
+static void complete_contexts(const char *prefix, struct sw_buf *out)
+{
+	sw_autostrv char **names = context_list_names();
+
+	offer("default", prefix, out);
+	for (char **name = names; name != NULL && *name != NULL; name++)
+		offer(*name, prefix, out);
+}
+
+/* `placeholder` is how the help calls the value, such as "SERVICE|TASK". */
+static void complete_value(struct cli *cli, const char *placeholder, const char *prefix,
+			   struct sw_buf *out)
+{
+	bool is_service =
+		strstr(placeholder, "SERVICE") != NULL || strstr(placeholder, "TASK") != NULL;
+	bool is_of_project = sw_skip_prefix(cli->command->name, "compose ") != NULL ||
+			     cli_find_option(cli->command, "project-name", 0) != NULL;
+	sw_auto(compose_result) struct compose_result project = {0};
+
+	if (is_service && is_of_project && in_project_load(cli, &project))
+		for (size_t i = 0; i < project.outline->n_services; i++)
+			offer(project.outline->services[i]->name, prefix, out);
+	if (is_service && !is_of_project)
+		complete_objects(cli, PB__KIND__KIND_SERVICE, prefix, out);
+	if (strstr(placeholder, "STACK") != NULL)
+		complete_objects(cli, PB__KIND__KIND_STACK, prefix, out);
+	if (strstr(placeholder, "NODE") != NULL)
+		complete_objects(cli, PB__KIND__KIND_NODE, prefix, out);
+	if (strstr(placeholder, "CONTEXT") != NULL &&
+	    sw_skip_prefix(cli->command->name, "context ") != NULL)
+		complete_contexts(prefix, out);
+}
+
+/* Finds the word of the command's usage that stands for the argument after those in `cli`. */
+static void complete_argument(struct cli *cli, const char *prefix, struct sw_buf *out)
+{
+	sw_autostrv char **words = sw_strv_split(cli->command->usage, ' ');
+	char **placeholder = words + sw_streq(words[0], "[OPTIONS]");
+
+	for (size_t i = 0; i < cli->n_args && *placeholder != NULL; i++)
+		placeholder += strstr(*placeholder, "...") == NULL;
+	if (*placeholder != NULL)
+		complete_value(cli, *placeholder, prefix, out);
+}
+
+/* Returns the option that `word` names, if a value must follow it. */
+static const struct cli_option *option_awaiting_value(const struct command *c, const char *word)
+{
+	const struct cli_option *o = NULL;
+
+	if (sw_skip_prefix(word, "--") != NULL)
+		o = cli_find_option(c, word + 2, 0);
+	else if (word[0] == '-' && strlen(word) == 2)
+		o = cli_find_option(c, NULL, word[1]);
+	return o != NULL && o->placeholder != NULL ? o : NULL;
+}
+
+static void complete_command(char **words, const char *prefix, struct sw_buf *out)
+{
+	sw_autostrv char **typed = NULL;
+	char word[64], previous[64] = "";
+
+	for (char **w = words; w != NULL && *w != NULL; w++)
+		typed = sw_strv_add(typed, *w);
+	typed = sw_strv_add(typed, prefix);
+	for (const struct command *c = cli_commands; c->name != NULL; c++) {
+		if (!complete_word(c, (int)sw_strv_len(typed), typed, word) ||
+		    sw_streq(word, previous))
+			continue;
+		sw_buf_addf(out, "%s\n", word);
+		strcpy(previous, word);
+	}
+}
+
+void cli_complete(int argc, char **argv, struct sw_buf *out)
+{
+	sw_autostrv char **words = NULL;
+	sw_auto(cli) struct cli cli = {0};
+	const struct cli_option *option = NULL;
+	const char *prefix;
+
+	if (argc == 0)
+		return;
+	prefix = argv[argc - 1];
+	/* An unfinished line is an error, but everything before the error has been parsed. */
+	(void)!cli_parse_line(&cli, argc - 1, argv, &words, NULL);
+	if (argc > 1)
+		option = option_awaiting_value(cli.command, argv[argc - 2]);
+	if (option != NULL && sw_streq(option->name, "context")) {
+		complete_contexts(prefix, out);
+	} else if (cli.command == NULL) {
+		complete_command(words, prefix, out);
+	} else if (option != NULL) {
+		complete_value(&cli, option->placeholder, prefix, out);
+	} else if (*prefix == '-') {
+		complete_options(cli.command->options, prefix + strspn(prefix, "-"), out);
+		complete_options(cli_global_options, prefix + strspn(prefix, "-"), out);
+	} else {
+		complete_command(words, prefix, out); /* "ca" is a command, and so is "ca rotate" */
+		complete_argument(&cli, prefix, out);
+	}
+}

@@ -1,0 +1,85 @@
+#include "runtime/container/processes.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/msg.h"
+
+#include <dirent.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* A container can make its process list arbitrarily large, and the list must fit in one message. */
+enum { PROC_FILE_BYTES_MAX = 16 << 10, LIST_BYTES_MAX = 3 << 20, BYTES_PER_ENTRY = 32 };
+
+/*
+ * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to
+ * PROC_FILE_BYTES_MAX. Returns NULL if the process has exited.
+ */
+static char *read_proc_file(uint64_t pid, const char *file)
+{
+	sw_autofree char *path = sw_asprintf("/proc/%u/%s", (unsigned)pid, file);
+	FILE *in = fopen(path, "re");
+	char *text;
+	size_t n;
+
+	if (in == NULL)
+		return NULL;
+	text = sw_alloc(PROC_FILE_BYTES_MAX + 1);
+	n = fread(text, 1, PROC_FILE_BYTES_MAX, in);
+	if (ferror(in))
+		free(take_ptr(&text));
+	fclose(in);
+	for (size_t i = 0; text != NULL && i + 1 < n; i++)
+		if (text[i] == 0)
+			text[i] = ' ';
+	return text;
+}
+
+/* Returns NULL if the process has exited. */
+static Pb__TaskProcess *describe_process(uint64_t pid)
+{
+	sw_autofree char *stat_line = read_proc_file(pid, "stat"),
+			 *command = read_proc_file(pid, "cmdline"),
+			 *dir = sw_asprintf("/proc/%u", (unsigned)pid);
+	const char *stat_fields = strrchr(stat_line ?: "", ')');
+	unsigned long parent_pid, user_ticks, system_ticks;
+	Pb__TaskProcess *p;
+	struct stat st;
+
+	if (stat_fields == NULL || command == NULL || stat(dir, &st) != 0 ||
+	    sscanf(stat_fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu",
+		   &parent_pid, &user_ticks, &system_ticks) != 3)
+		return NULL;
+	p = msg_new(&pb__task_process__descriptor);
+	p->uid = st.st_uid;
+	p->pid = (uint32_t)pid;
+	p->parent_pid = (uint32_t)parent_pid;
+	p->cpu_seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
+	p->command = (ProtobufCBinaryData){strlen(command), (uint8_t *)sw_strdup(command)};
+	return p;
+}
+
+void rt_list_processes(pid_t main_pid, Pb__TaskUsage *ret)
+{
+	sw_autofree char *main_cgroups = read_proc_file((uint64_t)main_pid, "cgroup");
+	DIR *proc = main_cgroups != NULL ? opendir("/proc") : NULL;
+	size_t n_bytes = 0;
+
+	if (proc == NULL)
+		return;
+	for (const struct dirent *e; !ret->process_list_is_cut && (e = readdir(proc)) != NULL;) {
+		sw_autofree char *cgroups = NULL;
+		Pb__TaskProcess *p;
+		uint64_t pid;
+
+		if (!sw_parse_u64(e->d_name, INT32_MAX, &pid) ||
+		    (cgroups = read_proc_file(pid, "cgroup")) == NULL ||
+		    !sw_streq(cgroups, main_cgroups) || (p = describe_process(pid)) == NULL)
+			continue;
+		msg_add(&ret->process_list, &ret->n_process_list, p);
+		n_bytes += BYTES_PER_ENTRY + p->command.len;
+		ret->process_list_is_cut = n_bytes > LIST_BYTES_MAX;
+	}
+	closedir(proc);
+}

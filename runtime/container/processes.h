@@ -1,0 +1,13 @@
+/** Lists the processes of a container, as the host's /proc shows them. */
+#pragma once
+
+#include "proto/task_access.pb-c.h"
+
+#include <sys/types.h>
+
+/**
+ * Fills in ret->process_list with the processes that are in the same cgroups as `main_pid`, in the
+ * order of their IDs. The list is empty if that process has exited. Blocks, so call it on a worker
+ * thread.
+ */
+void rt_list_processes(pid_t main_pid, Pb__TaskUsage *ret);
