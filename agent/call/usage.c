@@ -96,6 +96,20 @@ static Pb__HostUsage *read_host_usage(const char *state_dir)
 	return h;
 }
 
+static void add_details(pid_t pid, Pb__TaskUsage *t)
+{
+	struct rt_usage_details details;
+
+	rt_read_usage_details(pid, &details);
+	t->cpu_periods = details.cpu_periods;
+	t->cpu_throttled_periods = details.cpu_throttled_periods;
+	t->cpu_throttled_ns = details.cpu_throttled_ns;
+	t->bytes_read = details.read_bytes;
+	t->bytes_written = details.written_bytes;
+	t->memory_with_cache = details.memory_with_cache_bytes;
+	t->memory_stat = details.memory_stat;
+}
+
 static void measure_in_thread(struct sw_job *job)
 {
 	struct usage_call *u = container_of(job, struct usage_call, job);
@@ -118,6 +132,8 @@ static void measure_in_thread(struct sw_job *job)
 		t->bytes_sent = counters.sent_bytes;
 		t->processes = counters.n_processes;
 		t->has_own_network = counters.has_own_netns;
+		if (u->task_filter != 0)
+			add_details(u->pids[i], t);
 		if (u->list_processes)
 			rt_list_processes(u->pids[i], t);
 	}

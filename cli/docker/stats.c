@@ -19,6 +19,7 @@ struct sample {
 	int64_t wall_ms;
 	uint64_t monotonic_ns;
 	uint64_t cpu_ns; /* the CPU time that the container has used */
+	uint64_t n_periods, n_throttled_periods, throttled_ns;
 };
 
 /*
@@ -37,10 +38,39 @@ static json_t *cpu_stats(const struct sample *s)
 	 */
 	for (json_int_t i = 0; i < n_cpus; i++)
 		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / n_cpus));
-	return json_pack("{s{sIso}sIsI}", "cpu_usage", "total_usage", (json_int_t)s->cpu_ns,
+	json_t *throttling = json_pack("{sIsIsI}", "periods", (json_int_t)s->n_periods,
+				       "throttled_periods", (json_int_t)s->n_throttled_periods,
+				       "throttled_time", (json_int_t)s->throttled_ns);
+
+	return json_pack("{s{sIso}sIsIso}", "cpu_usage", "total_usage", (json_int_t)s->cpu_ns,
 			 "percpu_usage", per_cpu, "system_cpu_usage",
 			 (json_int_t)(s->monotonic_ns * (uint64_t)n_cpus & INT64_MAX),
-			 "online_cpus", n_cpus);
+			 "online_cpus", n_cpus, "throttling_data", throttling);
+}
+
+/* Clients subtract the inactive cache from `usage` themselves, if `stats` names it. */
+static json_t *memory_stats(const Pb__TaskUsage *usage, uint64_t host_bytes)
+{
+	sw_autostrv char **lines = sw_strv_split(usage->memory_stat, '\n');
+	json_t *stats = json_object();
+
+	for (char **line = lines; line != NULL && *line != NULL; line++) {
+		const char *space = strchr(*line, ' ');
+
+		if (space != NULL)
+			json_object_setn_new(stats, *line, (size_t)(space - *line),
+					     json_integer(strtoll(space, NULL, 10)));
+	}
+	return json_pack("{sIsIso}", "usage",
+			 (json_int_t)(usage->memory_with_cache ?: usage->memory), "limit",
+			 (json_int_t)(usage->memory_limit ?: host_bytes), "stats", stats);
+}
+
+/* The sum over all devices stands under the device number 0:0. */
+static json_t *block_io_entry(const char *operation, uint64_t n_bytes)
+{
+	return json_pack("{sisisssI}", "major", 0, "minor", 0, "op", operation, "value",
+			 (json_int_t)n_bytes);
 }
 
 /*
@@ -52,7 +82,9 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 {
 	static const Pb__TaskUsage no_usage = PB__TASK_USAGE__INIT;
 	const Pb__TaskUsage *usage = node_usage->n_tasks > 0 ? node_usage->tasks[0] : &no_usage;
-	const struct sample now = {sw_wall_ms(), node_usage->time_ns, usage->cpu_ns};
+	const struct sample now = {
+		sw_wall_ms(),       node_usage->time_ns,          usage->cpu_ns,
+		usage->cpu_periods, usage->cpu_throttled_periods, usage->cpu_throttled_ns};
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).text, "name",
 			      "/", name);
@@ -61,12 +93,11 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	set_json_at_path(j, "preread", time_to_json(previous->wall_ms));
 	set_json_at_path(j, "cpu_stats", cpu_stats(&now));
 	set_json_at_path(j, "precpu_stats", cpu_stats(previous));
-	set_json_at_path(j, "memory_stats",
-			 json_pack("{sIsIs{}}", "usage", (json_int_t)usage->memory, "limit",
-				   (json_int_t)(usage->memory_limit ?: node_usage->memory),
-				   "stats"));
+	set_json_at_path(j, "memory_stats", memory_stats(usage, node_usage->memory));
 	set_json_at_path(j, "pids_stats.current", json_integer(usage->processes));
-	set_json_at_path(j, "blkio_stats.io_service_bytes_recursive", json_array());
+	set_json_at_path(j, "blkio_stats.io_service_bytes_recursive",
+			 json_pack("[oo]", block_io_entry("read", usage->bytes_read),
+				   block_io_entry("write", usage->bytes_written)));
 	if (usage->has_own_network) /* false if the container uses the host's network */
 		set_json_at_path(j, "networks.eth0",
 				 json_pack("{sIsI}", "rx_bytes", (json_int_t)usage->bytes_received,

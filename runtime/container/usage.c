@@ -141,3 +141,47 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret)
 	read_process_count(pid, ret);
 	read_network(pid, ret);
 }
+
+/* ---- details ---- */
+
+static uint64_t sum_numbers_after(const char *text, const char *word)
+{
+	uint64_t sum = 0;
+
+	for (const char *p = text; (p = strstr(p, word)) != NULL;)
+		sum += strtoull(p += strlen(word), NULL, 10);
+	return sum;
+}
+
+/* A line is "8:0 rbytes=1 wbytes=2 …" in cgroup v2, and "8:0 Read 1" in v1. */
+void rt_usage_parse_io(const char *text, uint64_t *ret_read_bytes, uint64_t *ret_written_bytes)
+{
+	*ret_read_bytes = sum_numbers_after(text, " rbytes=") + sum_numbers_after(text, " Read ");
+	*ret_written_bytes =
+		sum_numbers_after(text, " wbytes=") + sum_numbers_after(text, " Write ");
+}
+
+static char *read_cgroup_file(pid_t pid, const char *controller, const char *name)
+{
+	sw_autofree char *dir = rt_cgroup_path(pid, controller);
+
+	return dir != NULL ? read_text_or_empty(dir, name) : sw_strdup("");
+}
+
+void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret)
+{
+	bool is_v2 = rt_has_cgroup_v2();
+	sw_autofree char *cpu = read_cgroup_file(pid, "cpu", "cpu.stat");
+	sw_autofree char *io = read_cgroup_file(
+		pid, "blkio", is_v2 ? "io.stat" : "blkio.throttle.io_service_bytes_recursive");
+	sw_autofree char *memory =
+		read_cgroup_file(pid, "memory", is_v2 ? "memory.current" : "memory.usage_in_bytes");
+
+	ret->cpu_periods = rt_usage_parse_field(cpu, "nr_periods");
+	ret->cpu_throttled_periods = rt_usage_parse_field(cpu, "nr_throttled");
+	ret->cpu_throttled_ns = is_v2 ? rt_usage_parse_field(cpu, "throttled_usec") * 1000
+				      : rt_usage_parse_field(cpu, "throttled_time");
+	rt_usage_parse_io(io, &ret->read_bytes, &ret->written_bytes);
+	ret->memory_with_cache_bytes = strtoull(memory, NULL, 10);
+	ret->memory_stat = read_cgroup_file(pid, "memory", "memory.stat");
+}

@@ -23,6 +23,18 @@ struct rt_usage {
  */
 void rt_read_usage(pid_t pid, struct rt_usage *ret);
 
+/** What only `docker stats` shows. */
+struct rt_usage_details {
+	uint64_t cpu_periods, cpu_throttled_periods, cpu_throttled_ns;
+	uint64_t read_bytes, written_bytes; /* on all block devices */
+	uint64_t memory_with_cache_bytes;
+	char *memory_stat; /* the text of that file; the caller frees it */
+};
+/** Like rt_read_usage. */
+void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret);
+
+/** Adds up the bytes in io.stat, or in its counterpart in cgroup v1. Does no I/O. */
+void rt_usage_parse_io(const char *text, uint64_t *ret_read_bytes, uint64_t *ret_written_bytes);
 /**
  * Parses `text`, the contents of /proc/net/dev, and adds up the traffic of all interfaces except
  * loopback. Does no I/O.

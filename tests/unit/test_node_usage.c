@@ -133,6 +133,12 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret)
 				 .has_own_netns = true};
 }
 
+void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret)
+{
+	(void)pid;
+	*ret = (struct rt_usage_details){1, 2, 3, 4, 5, 6, sw_strdup("anon 7")};
+}
+
 /*
  * The fake volume store lists one volume, "data", which is used by the first container and by a
  * container that belongs to no task. An unused volume, "old", is not listed but can be removed.

@@ -46,6 +46,21 @@ static void traffic_is_summed_over_all_interfaces_except_loopback(void **state)
 	assert_int_equal(received_bytes + sent_bytes, 0);
 }
 
+static void block_io_is_summed_over_all_devices(void **state)
+{
+	static const char *const texts[] = {
+		"8:0 rbytes=1 wbytes=20 rios=5 wios=5 dbytes=7\n8:16 rbytes=2 wbytes=30\n",
+		"8:0 Read 1\n8:0 Write 20\n8:0 Total 21\n8:16 Read 2\n8:16 Write 30\nTotal 53\n"};
+	uint64_t read_bytes, written_bytes;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+		rt_usage_parse_io(texts[i], &read_bytes, &written_bytes);
+		assert_int_equal(read_bytes, 3);
+		assert_int_equal(written_bytes, 50);
+	}
+}
+
 static void a_field_name_must_be_a_whole_word_at_the_start_of_a_line(void **state)
 {
 	static const char text[] = "cache 1\ntotal_inactive_file 22\ninactive_file 3\nusage_usec 4";
@@ -157,6 +172,7 @@ int main(void)
 		cmocka_unit_test(traffic_is_summed_over_all_interfaces_except_loopback),
 		cmocka_unit_test(only_a_process_with_its_own_namespace_has_network_counters),
 		cmocka_unit_test(a_field_name_must_be_a_whole_word_at_the_start_of_a_line),
+		cmocka_unit_test(block_io_is_summed_over_all_devices),
 		cmocka_unit_test(an_exited_process_has_zero_usage),
 		cmocka_unit_test(both_cgroup_versions_are_read),
 	};

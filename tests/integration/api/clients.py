@@ -150,6 +150,7 @@ def ctop(name):
     assert len(second["cpu_stats"]["cpu_usage"]["percpu_usage"]) == second["cpu_stats"]["online_cpus"]
     assert {"PID", "PPID", "COMMAND"} <= set(c.top(ps_args="-eo pid,ppid,args")["Titles"])
     assert 0 < second["memory_stats"]["usage"] < second["memory_stats"]["limit"]
+    assert second["memory_stats"]["stats"]["pgfault"] > 0
     assert c.image.id.startswith("sha256:") and c.logs(timestamps=True, tail=1).startswith(b"20")
 
 
