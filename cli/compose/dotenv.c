@@ -16,6 +16,8 @@ struct parser {
 	const char *text, *pos;
 	const struct interpolate_env *env;
 	struct sw_strmap *variables;
+	const struct dotenv_listener *listener;
+	const char *name;   /* of the variable whose value is being read */
 	size_t value_bytes; /* total size of the values */
 	struct dotenv_position *error_pos;
 	struct sw_error *err;
@@ -30,17 +32,42 @@ static const char *dotenv_lookup(void *arg, const char *name)
 	return from_env != NULL ? from_env : sw_strmap_get(parser->variables, name);
 }
 
-static int fail_at(struct parser *parser, const char *pos, const char *message)
+static struct dotenv_position position_of(const struct parser *parser, const char *pos)
 {
-	*parser->error_pos = (struct dotenv_position){1, 1};
+	struct dotenv_position position = {1, 1};
+
 	for (const char *p = parser->text; p < pos; p++) {
 		if (*p == '\n')
-			*parser->error_pos =
-				(struct dotenv_position){parser->error_pos->line + 1, 1};
+			position = (struct dotenv_position){position.line + 1, 1};
 		else if (((unsigned char)*p & 0xc0) != 0x80) /* count characters, not bytes */
-			parser->error_pos->col++;
+			position.col++;
 	}
+	return position;
+}
+
+static int fail_at(struct parser *parser, const char *pos, const char *message)
+{
+	*parser->error_pos = position_of(parser, pos);
 	return sw_fail(parser->err, SW_EINVAL, "%s", message);
+}
+
+/* What follows a bare $ may be a part of a password, so only a name in braces is quoted. */
+static void warn_about_unset(const struct parser *parser, const char *start, const char *text,
+			     const char *unset_name)
+{
+	sw_autofree char *braced = sw_asprintf("${%s}", unset_name), *message = NULL;
+
+	if (strstr(text, braced) != NULL)
+		message = sw_asprintf(
+			"%.60s: the \"%.60s\" variable is not set: defaulting to a blank string",
+			parser->name, unset_name);
+	else
+		message =
+			sw_asprintf("%.60s: a $ in this value starts a variable that is not set, "
+				    "so a part of the value is lost; to take the value literally, "
+				    "put it in single quotes",
+				    parser->name);
+	parser->listener->on_warning(parser->listener->arg, position_of(parser, start), message);
 }
 
 static bool is_wide_blank(const struct parser *parser, const char *p)
@@ -67,14 +94,19 @@ static void skip_line(struct parser *parser)
 static int expand_variables(struct parser *parser, const char *start, const char *text, char **ret)
 {
 	bool compose_rules = parser->env->compose_rules;
+	sw_autostrv char **unset_names = NULL;
 	const struct interpolate_env env = {.getenv = dotenv_lookup,
 					    .arg = parser,
+					    .unset_names = &unset_names,
 					    .compose_rules = compose_rules,
 					    .refuse_stray_dollars = !compose_rules};
 	struct sw_error ignored;
 
-	if (interpolate(text, &env, ret, &ignored) == 0)
+	if (interpolate(text, &env, ret, &ignored) == 0) {
+		if (unset_names != NULL && parser->listener != NULL)
+			warn_about_unset(parser, start, text, unset_names[0]);
 		return 0;
+	}
 	if (compose_rules)
 		return fail_at(parser, start,
 			       "a ${...} in this value is invalid, or requires a variable that is "
@@ -195,6 +227,7 @@ static int parse_line(struct parser *parser)
 	parser->pos = after_export != NULL ? after_export : parser->pos;
 	skip_blanks(parser);
 	name = sw_strndup(parser->pos, name_length(parser->pos));
+	parser->name = name;
 	parser->pos += strlen(name);
 	skip_blanks(parser);
 	if (sw_skip_prefix(parser->pos, NO_BREAK_SPACE))
@@ -224,10 +257,14 @@ static int parse_line(struct parser *parser)
 }
 
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
-		 struct dotenv_position *error_pos, struct sw_error *err)
+		 const struct dotenv_listener *listener, struct dotenv_position *error_pos,
+		 struct sw_error *err)
 {
-	struct parser parser = {
-		.env = env, .variables = variables, .error_pos = error_pos, .err = err};
+	struct parser parser = {.env = env,
+				.variables = variables,
+				.listener = listener,
+				.error_pos = error_pos,
+				.err = err};
 	int rc = 0;
 
 	/* Skip a UTF-8 byte order mark. */

@@ -20,10 +20,17 @@ struct dotenv_position {
 	unsigned line, col; /* 1-based */
 };
 
+/** `on_warning` is told of each value that loses a part, because a variable in it is not set. */
+struct dotenv_listener {
+	void (*on_warning)(void *arg, struct dotenv_position position, const char *message);
+	void *arg;
+};
+
 /**
  * Parses `text` and adds its variables to `variables`. The values are strings, which the caller
  * frees. A name without "=" takes its value from `env`, or is omitted if `env` does not define it.
- * On failure, `error_pos` receives the position of the error.
+ * On failure, `error_pos` receives the position of the error. `listener` may be NULL.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
-		 struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;
+		 const struct dotenv_listener *listener, struct dotenv_position *error_pos,
+		 struct sw_error *err) SW_MUST_CHECK;

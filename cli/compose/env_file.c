@@ -112,7 +112,8 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	if (rc == 0)
 		rc = r->is_raw || (format && sw_streq(format, "raw"))
 			     ? parse_raw(r, text, &error_pos, &err)
-			     : dotenv_parse(text, &env, &r->file_variables, &error_pos, &err);
+			     : scope_parse_env_file(r->scope, absolute_path, text, &env,
+						    &r->file_variables, &error_pos, &err);
 	if (rc && error_pos.line)
 		diag_report(r->loader->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
 			    error_pos.line, error_pos.col, err.msg);

@@ -20,6 +20,19 @@ static bool file_exists(struct compose_loader *l, const char *path)
 	return loader_read_file(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
 }
 
+static void warn_about_others(struct compose_loader *l, const char *directory, const char *chosen,
+			      const char *const *others)
+{
+	for (; *others != NULL; others++) {
+		sw_autofree char *path = sw_asprintf("%s%s", directory, *others);
+
+		if (file_exists(l, path))
+			diag_report_at(l->diag, DIAG_WARNING,
+				       loader_add_source(l, l->scopes[0], path, "", 0), 0, 0, NULL,
+				       "this file is ignored, because %s is used instead", chosen);
+	}
+}
+
 /*
  * Returns the path of the first candidate that exists in `directory`, or NULL. `directory` is a
  * path prefix, such as "" or "../".
@@ -30,8 +43,10 @@ static char *find_first_existing_file(struct compose_loader *l, const char *dire
 	for (; *candidates != NULL; candidates++) {
 		sw_autofree char *path = sw_asprintf("%s%s", directory, *candidates);
 
-		if (file_exists(l, path))
-			return take_ptr(&path);
+		if (!file_exists(l, path))
+			continue;
+		warn_about_others(l, directory, *candidates, candidates + 1);
+		return take_ptr(&path);
 	}
 	return NULL;
 }

@@ -56,6 +56,7 @@ void scope_free_all(struct compose_loader *l)
 	}
 	free(l->scopes);
 	free(l->source_files);
+	sw_strv_free(l->warned_env_files);
 }
 
 const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n)
@@ -68,6 +69,38 @@ static bool is_directory(const char *path)
 	struct stat st;
 
 	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+struct env_file_warnings {
+	const struct scope *scope;
+	const char *path;
+	bool has_source;
+	uint16_t source;
+};
+
+static void env_file_on_warning(void *arg, struct dotenv_position position, const char *message)
+{
+	struct env_file_warnings *w = arg;
+	struct compose_loader *l = w->scope->loader;
+
+	if (!w->has_source) { /* its text is left out, so that no password is quoted */
+		w->source = loader_add_source(l, w->scope, w->path, "", 0);
+		l->warned_env_files = sw_strv_add(l->warned_env_files, w->path);
+	}
+	w->has_source = true;
+	diag_report_at(l->diag, DIAG_WARNING, w->source, position.line, position.col, NULL, "%s",
+		       message);
+}
+
+int scope_parse_env_file(const struct scope *s, const char *absolute_path, const char *text,
+			 const struct interpolate_env *env, struct sw_strmap *variables,
+			 struct dotenv_position *error_pos, struct sw_error *err)
+{
+	struct env_file_warnings warnings = {.scope = s, .path = absolute_path};
+	const struct dotenv_listener listener = {env_file_on_warning, &warnings};
+	bool has_warned = sw_strv_has(s->loader->warned_env_files, absolute_path);
+
+	return dotenv_parse(text, env, variables, has_warned ? NULL : &listener, error_pos, err);
 }
 
 void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *referrer,
@@ -83,7 +116,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 	if (rc != 0 && !required && (rc == SW_ENOTFOUND || is_directory(absolute)))
 		return;
 	if (rc == 0)
-		rc = dotenv_parse(text, &s->env, &s->vars, &error_pos, &err);
+		rc = scope_parse_env_file(s, absolute, text, &s->env, &s->vars, &error_pos, &err);
 	if (rc && referrer && error_pos.line)
 		diag_report(s->loader->diag, DIAG_ERROR, referrer, NULL, "%s:%u:%u: %s", path,
 			    error_pos.line, error_pos.col, err.msg);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/strmap.h"
+#include "cli/compose/dotenv.h"
 #include "cli/compose/interpolate.h"
 
 struct compose_loader;
@@ -49,3 +50,7 @@ const char *scope_get_var(const struct scope *s, const char *name);
 char *scope_resolve_path(const struct scope *s, const char *path);
 /** Returns the directory part of an absolute path. The caller frees the result. */
 char *path_dirname(const char *path);
+/** Like dotenv_parse. Reports the warnings too, but only once for each file. */
+int scope_parse_env_file(const struct scope *s, const char *absolute_path, const char *text,
+			 const struct interpolate_env *env, struct sw_strmap *variables,
+			 struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;

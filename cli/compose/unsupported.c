@@ -153,9 +153,18 @@ static void check_logging(struct converter *c, const struct yaml_node *service,
 void report_unsupported_service_settings(struct converter *c, const struct yaml_node *service,
 					 const struct compose_path *path)
 {
+	const struct yaml_node *ports = yaml_get(service, "ports");
+	struct compose_path ports_path = {path, "ports", 0};
+
 	check_value_rules(c, service, path);
 	check_security_options(c, service, path);
 	check_logging(c, service, path);
+	if (c->loader->options->compose_rules && ports != NULL && ports->n_children > 0 &&
+	    sw_streq(yaml_get_text(service, "network_mode") ?: "", "host"))
+		diag_report(
+			c->loader->diag, DIAG_WARNING, ports, &ports_path,
+			"these lead nowhere: with \"network_mode: host\", the container listens "
+			"on its node's own ports");
 }
 
 static void check_mtu(struct converter *c, const struct yaml_node *network,

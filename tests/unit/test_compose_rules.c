@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/text.h"
+#include "proto/compose_container.h"
 #include "proto/compose_rules.h"
 #include "proto/msg.h"
 #include "tests/lib/compose_fixture.h"
@@ -79,6 +80,62 @@ static void the_option_overrides_the_version(void **state)
 		assert_string_equal(msg_kv_get(s->labels, s->n_labels, RULES_LABEL) ?: "",
 				    with ? RULES_COMPOSE : "");
 	}
+}
+
+static void compose_names_and_exposed_ports_stay_out_of_the_task_spec(void **state)
+{
+	sw_auto(compose_result) struct compose_result r = {0}, plain = {0};
+	const Pb__Task first = {.slot = 1}, second = {.slot = 2};
+
+	(void)state;
+	load(true, SERVICE("container_name: pg"), "", &plain);
+	load(true, SERVICE("container_name: pg, expose: [80, 53-54/udp, x]"), "", &r);
+	const Pb__ServiceSpec *s = fixture_service(&r, "a");
+	const Pb__TaskAssignment a = assignment_of_task(s, &first),
+				 b = assignment_of_task(s, &second);
+	sw_autostrv char **ports = compose_container_exposed_ports(&a);
+	sw_autofree char *name = compose_container_name(&a), *other = compose_container_name(&b);
+
+	assert_true(msg_equal(&s->task->base, &fixture_service(&plain, "a")->task->base));
+	assert_list_equal(ports, sw_strv_len(ports), "80/tcp,53/udp,54/udp");
+	assert_non_null(strstr(r.diagnostics, "\"x\" is ignored: expected PORT[-PORT]"));
+	assert_string_equal(name, "pg");
+	assert_true(sw_ends_with(other, "-a-2"));
+}
+
+static void what_compose_warns_of_is_warned_of(void **state)
+{
+	static const char *const cases[][3] = {
+		{SERVICE("env_file: [f, f]"), "A=1\nT=$argon2id$v=19\n",
+		 "f:2:3: warning: T: a $ in this value starts a variable that is not set, so a "
+		 "part "
+		 "of the value is lost; to take the value literally, put it in single quotes\n"},
+		{SERVICE("env_file: f"), "A=\"${U}/x\"\n",
+		 "f:1:3: warning: A: the \"U\" variable is not set: defaulting to a blank "
+		 "string\n"},
+		{SERVICE("env_file: f"), "A='$U'\nB=${U:-b}$X$A\n", ""},
+	};
+	static const char *const files[] = {"compose.yml",
+					    SERVICE("network_mode: host, ports: [80]"),
+					    "docker-compose.yml",
+					    "",
+					    ".env",
+					    "A=$U\n",
+					    NULL};
+	sw_auto(compose_result) struct compose_result r = {0};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		load(true, cases[i][0], cases[i][1], &r);
+		assert_string_equal(strstr(r.diagnostics, "f:") ?: r.diagnostics, cases[i][2]);
+	}
+	compose_result_fini(&r);
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .compose_rules = true},
+				      NULL, NULL, &r),
+			 0);
+	assert_non_null(strstr(r.diagnostics, ".env:1:3: warning: A: a $ in this value"));
+	assert_non_null(strstr(r.diagnostics, "docker-compose.yml: warning: this file is ignored"));
+	assert_non_null(strstr(r.diagnostics, "services.a.ports: these lead nowhere"));
 }
 
 static void nothing_is_refused_without_need(void **state)
@@ -199,6 +256,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_the_option_changes_a_variable),
 		cmocka_unit_test(the_option_overrides_the_version),
+		cmocka_unit_test(compose_names_and_exposed_ports_stay_out_of_the_task_spec),
+		cmocka_unit_test(what_compose_warns_of_is_warned_of),
 		cmocka_unit_test(nothing_is_refused_without_need),
 		cmocka_unit_test(a_build_gets_secrets_and_contexts),
 		cmocka_unit_test(invisible_causes_are_named),

@@ -59,7 +59,7 @@ static void every_kind_of_line_is_parsed(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(dotenv_parse(text, &env, &variables, &position, &err), 0);
+	assert_int_equal(dotenv_parse(text, &env, &variables, NULL, &position, &err), 0);
 	assert_int_equal(variables.n_entries, SW_COUNT(expected));
 	for (size_t i = 0; i < variables.n_entries; i++) {
 		assert_string_equal(variables.entries[i].key, expected[i][0]);
@@ -81,7 +81,8 @@ static void the_last_line_needs_no_newline(void **state)
 		struct dotenv_position position;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, &position, &err), 0);
+		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, NULL, &position, &err),
+				 0);
 		assert_int_equal(variables.n_entries, 1);
 		assert_string_equal(sw_strmap_get(&variables, "HOST"), rows[i][1]);
 		sw_strmap_fini(&variables, free);
@@ -98,7 +99,7 @@ static void values_are_limited_to_one_megabyte_in_total(void **state)
 		struct dotenv_position position;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(text, &env, &variables, &position, &err),
+		assert_int_equal(dotenv_parse(text, &env, &variables, NULL, &position, &err),
 				 excess_bytes ? SW_EINVAL : 0);
 		sw_strmap_fini(&variables, free);
 	}
@@ -124,8 +125,9 @@ static void errors_include_the_line_and_column(void **state)
 		struct dotenv_position position;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(rows[i].text, &env, &variables, &position, &err),
-				 SW_EINVAL);
+		assert_int_equal(
+			dotenv_parse(rows[i].text, &env, &variables, NULL, &position, &err),
+			SW_EINVAL);
 		assert_string_equal(err.msg, rows[i].message);
 		assert_int_equal(position.line, rows[i].line);
 		assert_int_equal(position.col, rows[i].col);
@@ -148,7 +150,7 @@ static void values_that_grow_exponentially_are_refused(void **state)
 	sw_buf_add_str(&b, "A0=0123456789abcdef\n");
 	for (int i = 1; i < 30; i++)
 		sw_buf_addf(&b, "A%d=$A%d$A%d\n", i, i - 1, i - 1);
-	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, &position, &err),
+	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, NULL, &position, &err),
 			 SW_EINVAL);
 	assert_string_equal(err.msg, "the total size of the values exceeds 1 MB");
 	assert_int_equal(position.line, 17);
