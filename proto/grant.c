@@ -31,21 +31,29 @@ static bool needs_host_cgroupns(const Pb__ContainerSpec *c)
 	return sw_streq(c->cgroupns_mode, "host");
 }
 
+/* No container has a user namespace. The grant's name stays valid in agent.conf. */
 static bool needs_host_userns(const Pb__ContainerSpec *c)
 {
-	return sw_streq(c->userns_mode, "host");
+	(void)c;
+	return false;
+}
+
+const char *find_unconfining_option(const Pb__ContainerSpec *c)
+{
+	/* A profile replaces the default one, so it can allow as much as having none. */
+	if (!sw_is_empty(c->seccomp_profile))
+		return "a seccomp profile";
+	/* No container has SELinux labels, so an option about those loosens nothing. */
+	for (size_t i = 0; i < c->n_security_opt; i++)
+		if (strstr(c->security_opt[i], "unconfined") != NULL &&
+		    sw_skip_prefix(c->security_opt[i], "label") == NULL)
+			return c->security_opt[i];
+	return NULL;
 }
 
 static bool needs_unconfined(const Pb__ContainerSpec *c)
 {
-	/* A profile replaces the default one, so it can allow as much as having none. */
-	if (!sw_is_empty(c->seccomp_profile))
-		return true;
-	for (size_t i = 0; i < c->n_security_opt; i++)
-		if (strstr(c->security_opt[i], "unconfined") != NULL ||
-		    strstr(c->security_opt[i], "disable") != NULL)
-			return true;
-	return false;
+	return find_unconfining_option(c) != NULL;
 }
 
 static const char devices_grant[] = "devices";
@@ -69,6 +77,12 @@ static bool is_granted(const char *name, char *const *allowed, size_t n)
 
 static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 {
+	/* Any container may create and open these (runtime/container/devices.c). */
+	static char *const harmless[] = {"/dev/net/tun", "/dev/null",    "/dev/zero", "/dev/full",
+					 "/dev/random",  "/dev/urandom", NULL};
+
+	if (sw_strv_has(harmless, path))
+		return true;
 	for (size_t i = 0; i < n; i++) {
 		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 

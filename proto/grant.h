@@ -4,7 +4,7 @@
  *
  *	privileged        all capabilities and devices
  *	devices[=GLOB]    the host's devices, or only those whose path matches GLOB
- *	pid-host, ipc-host, cgroupns-host, userns-host    the host's namespace of that type
+ *	pid-host, ipc-host, cgroupns-host    the host's namespace of that type
  *	unconfined        any security_opt that disables confinement, or names a seccomp profile
  *
  * Grants protect against accidents, not against a hostile stack file. As with Docker, anybody who
@@ -17,7 +17,12 @@
 #include "base/error.h"
 #include "proto/types.pb-c.h"
 
+/** Follows the service's name in the managers' message about the grants that it lacks. */
+#define NEEDS_GRANTS_INFIX " needs privileges: "
+
 /** Returns the first grant that the container needs but `allowed` lacks, or NULL. */
 const char *find_ungranted_privilege(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
+/** Returns the first option that needs the grant "unconfined", for messages, or NULL. */
+const char *find_unconfining_option(const Pb__ContainerSpec *c);
 /** Rejects an unknown grant with an error that lists the known ones. */
 int grant_validate(const char *text, struct sw_error *err) SW_MUST_CHECK;

@@ -73,6 +73,25 @@ static void a_device_grant_can_be_limited_to_a_path_pattern(void **state)
 	expect_missing_grant(&container, "devices", "devices=/dev/dri/*/sda");
 }
 
+static void what_loosens_nothing_needs_no_grant(void **state)
+{
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	Pb__Device device = PB__DEVICE__INIT, *devices[] = {&device};
+	char *options[] = {"label=disable", "label:type:unconfined_t", "systempaths=unconfined"};
+
+	(void)state;
+	container.userns_mode = (char *)"host";
+	container.devices = devices;
+	container.n_devices = 1;
+	device.source = (char *)"/dev/net/tun";
+	container.security_opt = options;
+	container.n_security_opt = 2;
+	expect_missing_grant(&container, NULL, NULL);
+	container.n_security_opt = 3;
+	expect_missing_grant(&container, "unconfined", NULL);
+	assert_string_equal(find_unconfining_option(&container), "systempaths=unconfined");
+}
+
 static void grant_syntax_is_validated(void **state)
 {
 	static const char *const valid[] = {"privileged", "devices", "devices=/dev/fuse",
@@ -92,6 +111,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_privilege_needs_its_own_grant),
 		cmocka_unit_test(a_device_grant_can_be_limited_to_a_path_pattern),
+		cmocka_unit_test(what_loosens_nothing_needs_no_grant),
 		cmocka_unit_test(grant_syntax_is_validated),
 	};
 

@@ -315,8 +315,7 @@ static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 	static const char *const cases[][2] = {
 		{"ipc_mode: \"host\"", "ipc-host"},
 		{"cgroupns_mode: \"host\"", "cgroupns-host"},
-		{"userns_mode: \"host\"", "userns-host"},
-		{"security_opt: \"label=disable\"", "unconfined"},
+		{"security_opt: \"apparmor=unconfined\"", "unconfined"},
 		{"devices { source: \"/dev/a\" } devices { source: \"/dev/b\" }", "devices=/dev/b"},
 	};
 
