@@ -5,6 +5,7 @@
 #include "proto/compose_rules.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #define ONE_OFF_INFIX "_run_"
 
@@ -31,6 +32,13 @@ bool is_compose_container(const Pb__TaskAssignment *a)
 {
 	return sw_streq(service_label(a, RULES_LABEL), RULES_COMPOSE) &&
 	       *service_label(a, STACK_LABEL) != 0;
+}
+
+bool spec_reads_cluster(const Pb__ServiceSpec *spec)
+{
+	return spec_follows_compose(spec) && spec->mode != PB__SERVICE_MODE__GLOBAL &&
+	       spec->mode != PB__SERVICE_MODE__GLOBAL_JOB &&
+	       container_mounts_docker_socket(spec->task->container);
 }
 
 static bool is_one_off(const Pb__TaskAssignment *a)
@@ -78,7 +86,7 @@ void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***l
 	msg_kv_set(labels, n, COMPOSE_PROJECT_LABEL, service_label(a, STACK_LABEL));
 	msg_kv_set(labels, n, COMPOSE_SERVICE_LABEL, key);
 	msg_kv_set(labels, n, "com.docker.compose.container-number", number);
-	msg_kv_set(labels, n, "com.docker.compose.oneoff", is_one_off(a) ? "True" : "False");
+	msg_kv_set(labels, n, COMPOSE_ONE_OFF_LABEL, is_one_off(a) ? "True" : "False");
 	/* Compose overlooks a container without the first of these, and warns without the second. */
 	msg_kv_set(labels, n, "com.docker.compose.config-hash", "");
 	msg_kv_set(labels, n, "com.docker.compose.project.config_files", "");

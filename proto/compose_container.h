@@ -17,9 +17,19 @@
 
 #define COMPOSE_PROJECT_LABEL "com.docker.compose.project"
 #define COMPOSE_SERVICE_LABEL "com.docker.compose.service"
+#define COMPOSE_ONE_OFF_LABEL "com.docker.compose.oneoff"
+
+/** The arguments are a container's name, and the names of two services that both claim it. */
+#define AMBIGUOUS_NAME_FORMAT \
+	"the name %.100s is used by services %s and %s: use the container's ID"
 
 /** Returns what the task's node knows of the task. The result borrows from both arguments. */
 Pb__TaskAssignment assignment_of_task(const Pb__ServiceSpec *spec, const Pb__Task *t);
+/**
+ * Whether the service expects to find all containers through the Docker socket, as on Compose's
+ * single host. Only a manager's socket can show them.
+ */
+bool spec_reads_cluster(const Pb__ServiceSpec *spec);
 /** Whether the task belongs to a project that was deployed under Compose's rules. */
 bool is_compose_container(const Pb__TaskAssignment *a);
 

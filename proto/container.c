@@ -107,12 +107,33 @@ void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t
 	compose_container_add_labels(c->assignment, labels, n);
 }
 
+Pb__Event *container_event_new(const Pb__Container *c, int64_t now_ms)
+{
+	Pb__Event *e = msg_new(&pb__event__descriptor);
+
+	e->created_ms = now_ms;
+	e->object_id = c->assignment->task->id;
+	e->name = container_name(c);
+	msg_set_str(&e->kind, "container");
+	container_add_labels(c, &e->attributes, &e->n_attributes);
+	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image_name(c));
+	return e;
+}
+
 bool mount_is_docker_socket(const Pb__Mount *m)
 {
 	sw_autofree char *source = sw_path_clean(m->source);
 
 	return m->type == PB__MOUNT_TYPE__MOUNT_BIND &&
 	       (sw_ends_with(source, "/docker.sock") || sw_ends_with(source, "/docker-ro.sock"));
+}
+
+bool container_mounts_docker_socket(const Pb__ContainerSpec *c)
+{
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (mount_is_docker_socket(c->mounts[i]))
+			return true;
+	return false;
 }
 
 const char *mount_host_path(const Pb__Mount *m)

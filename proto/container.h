@@ -65,11 +65,15 @@ void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labe
 /** Adds all the container's labels to `labels`. */
 void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t *n);
 
+/** Returns an event about the container, complete but for its action. The caller frees it. */
+Pb__Event *container_event_new(const Pb__Container *c, int64_t now_ms);
+
 /** Image 0 is the container's own, and those that it mounts follow. NULL comes after the last. */
 const char *container_nth_image(const Pb__ContainerSpec *c, size_t n);
 
 /** Whether this is a bind mount of a Docker API socket, judging only by the source's basename. */
 bool mount_is_docker_socket(const Pb__Mount *m);
+bool container_mounts_docker_socket(const Pb__ContainerSpec *c);
 /** The source of a bind mount or the device of a volume with "o=bind"; otherwise NULL. */
 const char *mount_host_path(const Pb__Mount *m);
 void mount_set_host_path(Pb__Mount *m, const char *path);

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/process.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -19,6 +20,40 @@ enum { REPLY_PAGE_BYTES = 256 * 1024, DEFAULT_HOSTNAME_LEN = 12 };
 
 /* ---- listing containers ---- */
 
+/* Under Compose's rules, the tasks of a slot share a name. It means the one that runs, or ran last. */
+static bool has_better_claim(const Pb__Container *c, const Pb__Container *other)
+{
+	if (container_is_up(c) != container_is_up(other))
+		return container_is_up(c);
+	return container_compare_newest_first(&c, &other) < 0;
+}
+
+/* Returns SW_ENOTFOUND, without a message, if no container has the name. */
+static int find_by_name(const struct tasks *tasks, const char *name, Pb__Container *ret,
+			struct sw_error *err)
+{
+	Pb__Container c;
+	int rc = SW_ENOTFOUND;
+
+	for (uint64_t task_id = 0; tasks_describe_next(tasks, task_id, &c);) {
+		sw_autofree char *own = container_name(&c),
+				 *task_name = container_task_name(c.assignment);
+
+		task_id = c.assignment->task->id;
+		if (!sw_streq(own, name) &&
+		    !(is_compose_container(c.assignment) && sw_streq(task_name, name)))
+			continue;
+		if (rc == 0 && container_is_up(&c) && container_is_up(ret) &&
+		    c.assignment->task->service_id != ret->assignment->task->service_id)
+			return sw_fail(err, SW_EINVAL, AMBIGUOUS_NAME_FORMAT, name,
+				       ret->assignment->service_name, c.assignment->service_name);
+		if (rc != 0 || has_better_claim(&c, ret))
+			*ret = c;
+		rc = 0;
+	}
+	return rc;
+}
+
 /*
  * Finds the container that `ref` refers to, and adds it to the reply. A match by name takes
  * precedence over a match by ID prefix. `ref` may also be a container's default hostname (a prefix
@@ -28,17 +63,13 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
 {
 	Pb__Container c, found;
-	size_t n_matches = 0;
+	int rc = find_by_name(tasks, ref + (*ref == '/'), &found, err);
+	size_t n_matches = rc == 0;
 
-	for (uint64_t task_id = 0; tasks_describe_next(tasks, task_id, &c);) {
-		sw_autofree char *name = container_name(&c);
-
+	if (rc == SW_EINVAL)
+		return rc;
+	for (uint64_t task_id = 0; rc != 0 && tasks_describe_next(tasks, task_id, &c);) {
 		task_id = c.assignment->task->id;
-		if (sw_streq(name, ref + (*ref == '/'))) {
-			found = c;
-			n_matches = 1;
-			break;
-		}
 		if (container_id_has_prefix(task_id, ref) ||
 		    (strlen(ref) == DEFAULT_HOSTNAME_LEN &&
 		     sw_skip_prefix(sw_id_format(task_id).text, ref) != NULL)) {

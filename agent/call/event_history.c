@@ -101,19 +101,13 @@ static bool reader_send(struct reader *r, const struct entry *entry)
 
 static struct entry *entry_new(const Pb__Container *c, enum task_event event, const char *detail)
 {
-	sw_automsg Pb__Event *e = msg_new(&pb__event__descriptor);
+	sw_automsg Pb__Event *e = container_event_new(c, sw_wall_ms());
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	struct entry *entry = sw_new(struct entry);
 
-	e->created_ms = sw_wall_ms();
-	e->object_id = c->assignment->task->id;
-	e->name = container_name(c);
-	msg_set_str(&e->kind, "container");
 	e->action = detail != NULL && event != TASK_EVENT_EXEC_DIE
 			    ? sw_asprintf("%s: %.200s", docker_event_names[event], detail)
 			    : sw_strdup(docker_event_names[event]);
-	container_add_labels(c, &e->attributes, &e->n_attributes);
-	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image_name(c));
 	if (event == TASK_EVENT_DIE || event == TASK_EVENT_EXEC_DIE)
 		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", detail ?: exit_code);
 	entry->packed.len = msg_pack(&e->base, &entry->packed.data);

@@ -8,9 +8,10 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "cli/docker/find.h"
+#include "cli/docker/view.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/image_name.h"
-#include "proto/task_state.h"
 
 /* ---- lookups ---- */
 
@@ -54,108 +55,65 @@ const Pb__Container **list_local_containers(struct request *r)
 	return containers;
 }
 
-/* Finds a task by its container's ID, or by the container's name, which ends with the task's ID. */
-static const Pb__Task *find_task(struct request *r, const char *ref)
+/* A name of Compose's passes from task to task, and the successor may be on another node. */
+static bool may_have_successor(const Pb__Container *c, const char *ref)
 {
-	const char *dot = strrchr(ref, '.');
-	uint64_t task_id;
+	sw_autofree char *name = compose_container_name(c->assignment);
 
-	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
-		return await_is_manager(r)
-			       ? await_object(r, PB__KIND__KIND_TASK, sw_id_format(task_id).text)
-			       : NULL;
-	if (!is_short_container_id(ref) || !await_is_manager(r))
-		return NULL;
-	struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
-
-	for (size_t i = 0; i < tasks.n_items; i++)
-		if (container_id_has_prefix(((const Pb__Task *)tasks.items[i])->id, ref))
-			return (const Pb__Task *)tasks.items[i];
-	return NULL;
+	return !container_is_up(c) && name != NULL && sw_streq(name, ref + (*ref == '/'));
 }
 
-static Pb__ContainerState state_from_task(const Pb__Task *t)
+bool find_container_named(struct request *r, const char *ref, struct found_container *ret)
 {
-	if (task_has_ended(t) || t->stopped)
-		return PB__CONTAINER_STATE__CONTAINER_EXITED;
-	if (t->restarting) /* waiting to be restarted */
-		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
-	return t->state >= PB__TASK_STATE__TASK_STARTING ? PB__CONTAINER_STATE__CONTAINER_RUNNING
-							 : PB__CONTAINER_STATE__CONTAINER_CREATED;
-}
+	const Pb__ContainersReply *reply = await_containers(r, ref, 0);
+	const Pb__Container *local =
+		reply != NULL && reply->n_containers == 1 ? reply->containers[0] : NULL;
+	bool must_ask_managers = local != NULL ? may_have_successor(local, ref)
+					       : request_ignore_error(r, SW_ENOTFOUND);
 
-/*
- * Finds a container on another node, and fills in `ret` from what the managers know about the
- * container's task.
- */
-static void find_remote_container(struct request *r, struct found_container *ret)
-{
-	const Pb__Task *t = find_task(r, r->name_from_url);
-
-	if (t == NULL)
-		return;
-	const Pb__Service *s =
-		await_object(r, PB__KIND__KIND_SERVICE, sw_id_format(t->service_id).text);
-
-	ret->remote_info.revision = (Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION,
-								 sw_id_format(t->revision_id).text);
-	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (!request_can_continue(r) || t->node_id == 0 || !service_is_visible(s))
-		return;
-	ret->assignment.task = (Pb__Task *)t;
-	ret->assignment.service_name = s->spec->name;
-	ret->status.state = t->state;
-	ret->status.message = t->message;
-	ret->status.exit_code = t->exit_code;
-	ret->status.restarts = t->restarts;
-	ret->status.stopped = t->stopped;
-	ret->status.health = t->health;
-	ret->remote_info.assignment = &ret->assignment;
-	ret->remote_info.status = &ret->status;
-	ret->remote_info.state = state_from_task(t);
-	ret->remote_info.started_ms = t->running_ms;
-	ret->remote_info.finished_ms = task_has_ended(t) ? t->state_ms : 0;
-	ret->info = &ret->remote_info;
-}
-
-bool find_container(struct request *r, struct found_container *ret)
-{
-	const Pb__ContainersReply *reply = await_containers(r, r->name_from_url, 0);
-
-	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
-					.is_local = reply != NULL,
-					.remote_info = PB__CONTAINER__INIT,
-					.assignment = PB__TASK_ASSIGNMENT__INIT,
-					.status = PB__TASK_STATUS__INIT};
-	if (reply != NULL && reply->n_containers == 1)
-		ret->info = reply->containers[0];
-	else if (request_ignore_error(r, SW_ENOTFOUND))
-		find_remote_container(r, ret);
-	if (ret->info == NULL) {
+	*ret = (struct found_container){.info = local, .location = PB__TASK_LOCATION__INIT};
+	if (must_ask_managers && find_remote_container(r, ref, &ret->remote) &&
+	    (local == NULL ||
+	     ret->remote.assignment.task->node_id != local->assignment->task->node_id))
+		ret->info = &ret->remote.info;
+	if (ret->info == NULL || !request_can_continue(r)) {
 		if (request_can_continue(r) || r->err.code == SW_ENOTFOUND)
-			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name_from_url);
+			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %.200s", ref);
 		return false;
 	}
+	ret->is_local = ret->info == local;
 	ret->location.task_id = ret->info->assignment->task->id;
 	ret->location.node_id = ret->info->assignment->task->node_id;
 	return true;
 }
 
+bool find_container(struct request *r, struct found_container *ret)
+{
+	return find_container_named(r, r->name_from_url, ret);
+}
+
+char *await_node_name(struct request *r, uint64_t node_id)
+{
+	const Pb__Node *node = await_object(r, PB__KIND__KIND_NODE, sw_id_format(node_id).text);
+
+	if (node == NULL)
+		return NULL;
+	return sw_strdup(node->description != NULL ? node->description->hostname
+						   : sw_id_format(node_id).text);
+}
+
 const Pb__Container *find_local_container(struct request *r)
 {
 	struct found_container found;
-	const Pb__Node *node;
+	sw_autofree char *node = NULL;
 
 	if (!find_container(r, &found))
 		return NULL;
 	if (found.is_local)
 		return found.info;
-	if ((node = await_object(r, PB__KIND__KIND_NODE,
-				 sw_id_format(found.location.node_id).text)) != NULL)
+	if ((node = await_node_name(r, found.location.node_id)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
-			r->name_from_url,
-			node->description != NULL ? node->description->hostname
-						  : sw_id_format(node->id).text);
+			r->name_from_url, node);
 	return NULL;
 }
 
@@ -202,11 +160,21 @@ static void add_sizes_if_requested(struct request *r, const Pb__Container *c, co
 }
 
 /*
- * Returns the container's image. `cache` holds the images already fetched, keyed by ID. A missing
+ * Returns the container's image. `cache` holds the images already fetched. A missing
  * image is not an error, because the container should still be shown.
  */
-static const json_t *get_container_image(struct request *r, const Pb__Container *c, json_t *cache)
+static const json_t *get_container_image(struct request *r, const Pb__Container *c, bool is_remote,
+					 json_t *cache)
 {
+	if (is_remote && container_is_up(c)) {
+		sw_autofree char *key =
+			sw_asprintf("%s %s", sw_id_format(c->assignment->task->node_id).text,
+				    c->revision->task->container->image);
+
+		if (json_object_get(cache, key) == NULL)
+			json_object_set_new(cache, key, await_remote_image(r, c));
+		return json_object_get(cache, key);
+	}
 	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL) {
 		json_object_set_new(cache, c->image_id, find_image(r, c->image_id) ?: json_null());
 		request_ignore_error(r, SW_ENOTFOUND);
@@ -221,7 +189,7 @@ void containers_inspect(struct request *r)
 
 	if (!find_container(r, &found))
 		return;
-	const json_t *image = get_container_image(r, found.info, image_cache);
+	const json_t *image = get_container_image(r, found.info, !found.is_local, image_cache);
 	json_t *j = docker_container_json(found.info, image, &r->json_context);
 
 	if (found.is_local)
@@ -312,7 +280,8 @@ void containers_list(struct request *r)
 			       filters_value(r->filters, "status", 0) != NULL;
 	int64_t since_ms = filter_time_ms(r, "since", INT64_MIN),
 		before_ms = filter_time_ms(r, "before", INT64_MAX);
-	sw_autofree const Pb__Container **containers = list_local_containers(r);
+	sw_auto(container_list) struct container_list visible = list_visible_containers(r);
+	const Pb__Container **containers = visible.items;
 	sw_autojson json_t *image_cache = json_object();
 	json_t *list = json_array();
 
@@ -321,7 +290,8 @@ void containers_list(struct request *r)
 	 * list is built only once.
 	 */
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
-		get_container_image(r, containers[i], image_cache);
+		get_container_image(r, containers[i],
+				    container_list_is_remote(&visible, containers[i]), image_cache);
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
@@ -331,13 +301,15 @@ void containers_list(struct request *r)
 		if ((!include_stopped && !container_is_up(containers[i])) ||
 		    created_ms <= since_ms || created_ms >= before_ms)
 			continue;
-		const json_t *image = get_container_image(r, containers[i], image_cache);
+		bool is_remote = container_list_is_remote(&visible, containers[i]);
+		const json_t *image = get_container_image(r, containers[i], is_remote, image_cache);
 
 		summary = docker_container_summary(containers[i], image, sw_wall_ms(),
 						   &r->json_context);
 		if (!passes_filters(r, containers[i], summary))
 			continue;
-		add_sizes_if_requested(r, containers[i], image, summary);
+		if (!is_remote)
+			add_sizes_if_requested(r, containers[i], image, summary);
 		json_array_append(list, summary);
 	}
 	reply_json(r, 200, list);

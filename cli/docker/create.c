@@ -7,6 +7,7 @@
 #include "cli/deploy/optional_settings.h"
 #include "cli/docker/find.h"
 #include "cli/output/output.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/task_state.h"
@@ -98,6 +99,26 @@ static void inherit_mount(Pb__ContainerSpec *c, const Pb__Mount *m, const char *
 		c->mounts[c->n_mounts - 1]->read_only |= sw_streq(mode, ":ro");
 }
 
+/* Volumes are on one node, and a standalone container runs on the node of the socket. */
+static const Pb__Container *find_volume_owner(struct request *r, const char *ref)
+{
+	struct found_container found;
+	sw_autofree char *node = NULL;
+
+	if (*ref == 0)
+		return find_local_container_named(r, ref);
+	if (!find_container_named(r, ref, &found))
+		return NULL;
+	if (found.is_local)
+		return found.info;
+	if ((node = await_node_name(r, found.location.node_id)) != NULL)
+		sw_fail(&r->err, SW_EINVAL,
+			"VolumesFrom %.100s: its volumes are on node %s, but this container would "
+			"run here: use \"swarmctl compose run\", which goes to the data",
+			ref, node);
+	return NULL;
+}
+
 /* Each entry of VolumesFrom has the form CONTAINER[:ro|:rw]. */
 static void add_volumes_from(struct request *r, Pb__ContainerSpec *c)
 {
@@ -107,17 +128,18 @@ static void add_volumes_from(struct request *r, Pb__ContainerSpec *c)
 		const char *entry = json_string_value(json_array_get(list, i)) ?: "",
 			   *mode = entry + strcspn(entry, ":");
 		sw_autofree char *ref = sw_strndup(entry, (size_t)(mode - entry));
-		const Pb__Container *other = find_local_container_named(r, ref);
+		const Pb__Container *other = find_volume_owner(r, ref);
 
 		if (r->err.code == SW_ENOTFOUND) /* a 404 would make the client pull the image */
 			r->err.code = SW_EINVAL;
 		if (other == NULL)
 			return;
-		if (other->revision->task->standalone == NULL ||
+		if ((other->revision->task->standalone == NULL &&
+		     !is_compose_container(other->assignment)) ||
 		    (*mode != 0 && !sw_streq(mode, ":ro") && !sw_streq(mode, ":rw")))
 			sw_fail(&r->err, SW_EINVAL,
 				"VolumesFrom %.100s: expected CONTAINER[:ro|:rw], for a container "
-				"that is not a service's",
+				"that is not a stack's",
 				entry);
 		for (size_t k = 0; k < other->revision->task->container->n_mounts; k++)
 			inherit_mount(c, other->revision->task->container->mounts[k], mode);

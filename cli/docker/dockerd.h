@@ -9,6 +9,8 @@
 #include "proto/http/server.h"
 #include "proto/rpc/rpc.h"
 
+#include <jansson.h>
+
 enum { BUILDS_MAX = 8 };
 
 /**
@@ -24,7 +26,9 @@ struct dockerd {
 	size_t exec_bytes;            /* memory used by `execs` */
 	size_t read_only_cache_bytes; /* memory used by RPC replies cached for read-only clients */
 	struct buildkit *buildkit;    /* NULL until a BuildKit client connects */
-	unsigned n_builds;            /* number of builds in progress */
+	struct remote_events *remote_events; /* NULL unless a client follows other nodes' events */
+	json_t *remote_images; /* the nodes' last answers to await_remote_image; may be NULL */
+	unsigned n_builds;     /* number of builds in progress */
 };
 
 /**

@@ -1,11 +1,13 @@
 /*
  * GET /events: streams container events from this node's agent. On a manager, it streams cluster
  * events too. When the leader changes, the stream of cluster events resumes where it left off, so
- * the client sees no gap.
+ * the client sees no gap. A client that sees the cluster (view.h) also gets the events of other
+ * nodes' containers.
  */
 #include "base/clock.h"
 #include "base/ordered_map.h"
-#include "cli/docker/request.h"
+#include "cli/docker/remote_events.h"
+#include "cli/docker/view.h"
 #include "proto/image_name.h"
 
 enum { TICK_MS = 250 };
@@ -14,7 +16,13 @@ enum { TICK_MS = 250 };
  * starts earlier if either of these limits is exceeded.
  */
 enum { PAST_EVENTS_TIMEOUT_MS = 10000, BUFFERED_EVENTS_MAX = 10000 };
-enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
+/* The first two are indexes in r->streams. */
+enum { AGENT_STREAM, MANAGER_STREAM, REMOTE_STREAM };
+/*
+ * A proxy lists the containers and then subscribes, while the rest of its project is starting. So
+ * for this long after its own start, it also gets the events since then.
+ */
+enum { NEW_CLIENT_MS = 60000 };
 
 struct events_state {
 	int64_t since_ms;            /* Unix time */
@@ -27,6 +35,9 @@ struct events_state {
 	bool replaying;         /* the manager is sending past events, which may be duplicates */
 	uint64_t last_event_id; /* the ID of the latest cluster event */
 	int64_t resume_from_ms; /* the Unix time from which a reopened manager stream resumes */
+	struct remote_listener remote;
+	struct request *request; /* set if `remote` is listening */
+	size_t n_unread;         /* remote events since the client stopped reading */
 };
 
 /* ---- filters ---- */
@@ -67,7 +78,6 @@ static bool matches_filters(const struct request *r, const json_t *event)
 
 /* ---- the stream ---- */
 
-/* Frees the buffered events. This function also serves as the request's on_close callback. */
 static void free_buffered_events(struct request *r)
 {
 	struct events_state *state = r->state;
@@ -123,6 +133,16 @@ static void handle_event(struct request *r, const Pb__Event *event)
 				take_ptr(&json));
 }
 
+static void flush_if_caught_up(struct request *r)
+{
+	const struct events_state *state = r->state;
+
+	if (r->reply_format == REPLY_NOT_STARTED &&
+	    (state->streams_catching_up == 0 ||
+	     ordered_map_count(&state->buffered_events) > BUFFERED_EVENTS_MAX))
+		flush_events(r);
+}
+
 static void events_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__WatchEvent *update = (const Pb__WatchEvent *)m;
@@ -145,10 +165,54 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		state->replaying &= !from_manager;
 		state->resume_from_ms = state->resume_from_ms ?: update->time_ms;
 	}
-	if (r->reply_format == REPLY_NOT_STARTED &&
-	    (state->streams_catching_up == 0 ||
-	     ordered_map_count(&state->buffered_events) > BUFFERED_EVENTS_MAX))
-		flush_events(r);
+	flush_if_caught_up(r);
+}
+
+static void events_on_remote_event(struct remote_listener *l, const Pb__Event *e)
+{
+	struct events_state *state = container_of(l, struct events_state, remote);
+	struct sw_error err;
+
+	if (state->request->finished)
+		return;
+	/* The watch is shared, so it can't be paused for one client. */
+	state->n_unread = state->request->output_buffer_full ? state->n_unread + 1 : 0;
+	if (state->n_unread <= BUFFERED_EVENTS_MAX) {
+		handle_event(state->request, e);
+		return;
+	}
+	sw_fail(&err, SW_EFULL, "the event reader fell behind");
+	reply_end(state->request, &err);
+}
+
+static void events_on_remote_caught_up(struct remote_listener *l)
+{
+	struct events_state *state = container_of(l, struct events_state, remote);
+
+	state->streams_catching_up &= ~(1U << REMOTE_STREAM);
+	if (!state->request->finished)
+		flush_if_caught_up(state->request);
+}
+
+static void listen_to_other_nodes(struct request *r, uint64_t own_node_id, int64_t since_ms)
+{
+	struct events_state *state = r->state;
+
+	state->request = r;
+	state->streams_catching_up |= 1U << REMOTE_STREAM;
+	state->remote = (struct remote_listener){.since_ms = since_ms,
+						 .on_event = events_on_remote_event,
+						 .on_caught_up = events_on_remote_caught_up};
+	remote_events_listen(r->dockerd, own_node_id, &state->remote);
+}
+
+static void events_on_close(struct request *r)
+{
+	struct events_state *state = r->state;
+
+	free_buffered_events(r);
+	if (state->request != NULL)
+		remote_events_unlisten(r->dockerd, &state->remote);
 }
 
 /*
@@ -190,7 +254,7 @@ void events_start_stream(struct request *r)
 	static const struct request_callbacks callbacks = {.on_message = events_on_message,
 							   .on_end = events_on_end,
 							   .on_timer = events_on_tick,
-							   .on_close = free_buffered_events};
+							   .on_close = events_on_close};
 	struct events_state state = {.since_ms = request_time_param(r, "since"),
 				     .until_ms = request_time_param(r, "until")};
 	Pb__ContainerEventsRequest message = PB__CONTAINER_EVENTS_REQUEST__INIT;
@@ -199,9 +263,17 @@ void events_start_stream(struct request *r)
 
 	/* If the node's role is not known yet, this handler returns and is called again later. */
 	state.include_cluster_events = await_is_manager(r) && !only_containers;
+	const Pb__InfoReply *host =
+		await_sees_cluster(r) ? await_host_info(r, /* with_description */ false) : NULL;
+
 	if (!request_can_continue(r))
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
+	if (host != NULL && !message.include_past &&
+	    r->start_wall_ms - r->view.client_started_ms < NEW_CLIENT_MS) {
+		state.since_ms = r->view.client_started_ms;
+		message.include_past = true;
+	}
 	/*
 	 * A resume time of 0 means "no past events". To ask for all past events, we resume from
 	 * 1 ms after the epoch.
@@ -211,5 +283,7 @@ void events_start_stream(struct request *r)
 								 << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);
 	stream_open(r, &callbacks, METHOD_ContainerEvents, &message);
+	if (host != NULL)
+		listen_to_other_nodes(r, host->node_id, state.resume_from_ms);
 	events_on_tick(r);
 }

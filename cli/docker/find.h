@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cli/docker/request.h"
+#include "cli/docker/remote.h"
 
 /* ---- services.c ---- */
 
@@ -18,18 +18,12 @@ const Pb__Service *find_service(struct request *r, const char *ref);
 
 /* ---- containers.c ---- */
 
-/** The result of find_container. Don't copy this struct: `info` may point to `remote_info`. */
+/** The result of find_container. Don't copy this struct: `info` may point into `remote`. */
 struct found_container {
 	const Pb__Container *info;
 	Pb__TaskLocation location;
 	bool is_local; /* the container is on this node */
-	/*
-	 * If the container is on another node, the members below are filled in from the managers'
-	 * data.
-	 */
-	Pb__Container remote_info;
-	Pb__TaskAssignment assignment;
-	Pb__TaskStatus status;
+	struct remote_container remote;
 };
 
 /**
@@ -37,11 +31,15 @@ struct found_container {
  * sets r->json_context.networks, which is needed to convert the container to JSON.
  */
 bool find_container(struct request *r, struct found_container *ret);
+/** Like find_container, for the container `ref`. */
+bool find_container_named(struct request *r, const char *ref, struct found_container *ret);
 /** Like find_local_container, for the container `ref`. */
 const Pb__Container *find_local_container_named(struct request *r, const char *ref);
 /** Returns what the container has written, as a list or only as a size. */
 const Pb__ContainerChangesReply *await_changes(struct request *r, const Pb__Container *c,
 					       bool size_only);
+/** Returns the node's host name, or else its ID. The caller frees the result, which may be NULL. */
+char *await_node_name(struct request *r, uint64_t node_id);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
 /**

@@ -39,13 +39,9 @@ struct program {
 
 static bool any_container_mounts_socket(const Pb__ContainersReply *page)
 {
-	for (size_t i = 0; i < page->n_containers; i++) {
-		const Pb__ContainerSpec *c = page->containers[i]->revision->task->container;
-
-		for (size_t k = 0; k < c->n_mounts; k++)
-			if (mount_is_docker_socket(c->mounts[k]))
-				return true;
-	}
+	for (size_t i = 0; i < page->n_containers; i++)
+		if (container_mounts_docker_socket(page->containers[i]->revision->task->container))
+			return true;
 	return false;
 }
 

@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/id.h"
 #include "cli/docker/find.h"
+#include "cli/docker/view.h"
 #include "proto/container.h"
 
 enum { WARNING_MAX_BYTES = 8192 };
@@ -124,10 +125,10 @@ void networks_list(struct request *r)
 void networks_inspect(struct request *r)
 {
 	sw_autojson json_t *network = find_network(r);
-	sw_autofree const Pb__Container **containers = list_local_containers(r);
+	sw_auto(container_list) struct container_list containers = list_visible_containers(r);
 
-	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
-		docker_network_add_container(network, containers[i], &r->json_context);
+	for (size_t i = 0; request_can_continue(r) && containers.items[i] != NULL; i++)
+		docker_network_add_container(network, containers.items[i], &r->json_context);
 	reply_json(r, 200, take_ptr(&network));
 }
 

@@ -71,6 +71,13 @@ struct request_callbacks {
 	void (*on_close)(struct request *r);
 };
 
+/** What await_sees_cluster (view.h) has found out about the client. */
+struct request_view {
+	bool has_namespace, has_client; /* whether the next two are known */
+	uint64_t mount_namespace;       /* 0 if it is the host's */
+	int64_t client_started_ms;      /* of the client's container, if that sees the cluster */
+};
+
 struct request {
 	struct dockerd *dockerd;
 	struct http_request *http;
@@ -83,6 +90,7 @@ struct request {
 	uint64_t start_ms;   /* when the request arrived, on the event loop's clock */
 	int64_t start_wall_ms;
 	struct docker_json_context json_context; /* related objects, for JSON conversions */
+	struct request_view view;
 	struct sw_error err;
 
 	const struct request_callbacks *callbacks;

@@ -106,25 +106,42 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	return j;
 }
 
+static const Pb__NodeUsage *await_usage(struct request *r, const struct found_container *c)
+{
+	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
+	const Pb__UsageReply *reply;
+
+	req.task_id = c->location.task_id;
+	if (c->is_local)
+		return await_rpc(r, METHOD_TaskUsage, &req);
+	req.nodes = (uint64_t *)&c->location.node_id;
+	req.n_nodes = 1;
+	if ((reply = await_rpc(r, METHOD_Usage, &req)) == NULL)
+		return NULL;
+	if (reply->n_nodes == 1 && *reply->nodes[0]->error == 0)
+		return reply->nodes[0];
+	sw_fail(&r->err, SW_EUNAVAIL, "the node of container %.200s %s", r->name_from_url,
+		reply->n_nodes == 1 ? reply->nodes[0]->error : "has been removed");
+	return NULL;
+}
+
 /*
  * Runs once per sample; request_retry_in schedules the next run. r->state holds the previous
  * sample.
  */
 void stats_send_resource_usage(struct request *r)
 {
-	const Pb__Container *c = find_local_container(r);
+	struct found_container found;
 	bool is_streaming = query_parse_flag(http_query(r->http, "stream") ?: "true"),
 	     is_first_sample = r->state == NULL;
-	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
 	sw_autojson json_t *j = NULL;
 	const Pb__NodeUsage *node_usage;
 
-	req.task_id = c != NULL ? c->assignment->task->id : 0;
-	if ((node_usage = await_rpc(r, METHOD_TaskUsage, &req)) == NULL)
+	if (!find_container(r, &found) || (node_usage = await_usage(r, &found)) == NULL)
 		return;
 	if (is_first_sample)
 		r->state = sw_new(struct sample);
-	j = stats_json(c, node_usage, r->state);
+	j = stats_json(found.info, node_usage, r->state);
 	/*
 	 * CPU usage is computed from two samples, so a non-streamed response waits for the second
 	 * one, unless the client set `one-shot`.

@@ -13,6 +13,7 @@
 #include "cli/map/written.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
+#include "proto/compose_container.h"
 #include "proto/container_options.h"
 #include "proto/enum_names.h"
 #include "proto/log_driver.h"
@@ -197,14 +198,17 @@ static void add_binding(json_t *ports, const char *key, const char *address, uin
 
 /*
  * Lists only the ports that are published on the container's own node (host mode). Ports that are
- * published on every node belong to the service, not to the container.
+ * published on every node belong to the service, not to the container, except under Compose's rules.
  */
 static void write_ports(json_t *j, const Pb__Container *c)
 {
 	json_t *exposed_ports = json_at_path(j, "Config.ExposedPorts"),
 	       *requested_ports = json_object(), *bound_ports = json_object(), *unused_value;
+	sw_autostrv char **expose = compose_container_exposed_ports(c->assignment);
 	const char *exposed_key;
 
+	for (char **port = expose; port != NULL && *port != NULL; port++)
+		json_object_set_new(exposed_ports, *port, json_object());
 	json_object_foreach (exposed_ports, exposed_key, unused_value) {
 		json_object_set_new(bound_ports, exposed_key, json_null());
 	}
@@ -212,13 +216,19 @@ static void write_ports(json_t *j, const Pb__Container *c)
 		const Pb__PortConfig *p = c->revision->ports[i];
 		sw_autofree char *key = sw_asprintf(
 			"%u/%s", p->target, docker_enum_name(docker_protocol_names, p->protocol));
+		bool is_own = p->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
 
-		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST)
+		if (!is_own && !is_compose_container(c->assignment))
 			continue;
 		json_object_set_new(exposed_ports, key, json_object());
 		add_binding(requested_ports, key, p->host_ip, p->published);
-		add_binding(bound_ports, key, *p->host_ip != 0 ? p->host_ip : "0.0.0.0",
-			    task_host_port(c->assignment->task, p, i));
+		if (is_own || p->published != 0)
+			add_binding(bound_ports, key, *p->host_ip != 0 ? p->host_ip : "0.0.0.0",
+				    is_own ? task_host_port(c->assignment->task, p, i)
+					   : p->published);
+		else if (json_object_get(bound_ports, key) ==
+			 NULL) /* only the service has the number */
+			json_object_set_new(bound_ports, key, json_null());
 	}
 	if (c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		json_object_clear(bound_ports);

@@ -84,6 +84,19 @@ const char *http_method(const struct http_request *r)
 	return r->head->method;
 }
 
+pid_t http_peer_pid(const struct http_request *r)
+{
+#ifdef __linux__
+	struct ucred peer;
+
+	if (r->connection != NULL && getsockopt(r->connection->fd, SOL_SOCKET, SO_PEERCRED, &peer,
+						&(socklen_t){sizeof peer}) == 0)
+		return peer.pid;
+#endif
+	(void)r;
+	return 0;
+}
+
 const char *http_path(const struct http_request *r)
 {
 	return r->head->path;

@@ -80,6 +80,8 @@ const char *http_header(const struct http_request *r, const char *name);
 const char *http_query(const struct http_request *r, const char *name);
 /** Like http_query, for a parameter that is repeated; `i` counts from 0. */
 const char *http_query_nth(const struct http_request *r, const char *name, size_t i);
+/** The process that connected to a Unix socket, or 0 if it is unknown. */
+pid_t http_peer_pid(const struct http_request *r);
 
 /** Any callback may be NULL. After http_reply, http_finish or http_abort, only on_end is called. */
 struct http_request_ops {

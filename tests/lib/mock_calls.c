@@ -253,6 +253,23 @@ void mock_calls_send_event(char *args)
 	s->ops.on_message(s, &m->base, s->arg);
 }
 
+void mock_calls_send_object(char *args)
+{
+	struct rpc_stream *s = find_stream_by_method(&args);
+	sw_autofree char *kind_name = sw_asprintf("KIND_%s", transcript_next_word(&args));
+	sw_automsg Pb__WatchEvent *m = msg_new(&pb__watch_event__descriptor);
+
+	m->kind = (Pb__Kind)protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor,
+									 kind_name)
+			  ->value;
+	sw_automsg ProtobufCMessage *object =
+		msg_text_read(client_descriptor_for_kind(m->kind), args);
+
+	m->id = object_id(object);
+	m->object.len = msg_pack(object, &m->object.data);
+	s->ops.on_message(s, &m->base, s->arg);
+}
+
 void mock_calls_reply(char *args)
 {
 	struct rpc_stream *s = find_stream_by_method(&args);

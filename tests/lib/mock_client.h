@@ -50,6 +50,7 @@ void mock_calls_preset_reply(char *args);
 void mock_calls_disable_auto_reply(char *args);
 void mock_calls_send(char *args);
 void mock_calls_send_event(char *args);
+void mock_calls_send_object(char *args);
 void mock_calls_reply(char *args);
 void mock_calls_end(char *args);
 void mock_calls_set_queued_bytes(char *args);

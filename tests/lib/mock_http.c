@@ -64,6 +64,11 @@ const char *http_method(const struct http_request *r)
 	return r->method;
 }
 
+pid_t http_peer_pid(const struct http_request *r)
+{
+	return 0;
+}
+
 const char *http_path(const struct http_request *r)
 {
 	return r->path;

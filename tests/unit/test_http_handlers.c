@@ -268,6 +268,7 @@ static const struct transcript_command commands[] = {
 	{"hold", mock_calls_disable_auto_reply}, /* METHOD: removes METHOD's preset reply */
 	{"send", mock_calls_send},               /* METHOD FIELDS: replies; the call stays open */
 	{"event", mock_calls_send_event},        /* METHOD FIELDS: sends an Event */
+	{"change", mock_calls_send_object},      /* METHOD KIND FIELDS: sends a watched object */
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
 	/* METHOD BYTES: sets the amount of unsent data */
