@@ -16,7 +16,10 @@ enum tie_kind {
 	TIE_DIRECTORY,     /* a host path that is created if it is missing */
 	TIE_EXISTING_PATH, /* a host path or a disk that must already exist */
 	TIE_ANONYMOUS,     /* all of a service's anonymous volumes */
-	TIE_BRIDGE,        /* a bridge network; only the scheduler adds these */
+	/* The remaining kinds hold no data. Only the scheduler adds them. */
+	TIE_BRIDGE,       /* a bridge network */
+	TIE_HOST_NETWORK, /* `network_mode: host` */
+	TIE_HOST_GATEWAY, /* a name for `host-gateway`, which leads to the host's network */
 };
 
 /** How firmly a tie holds a task to the node that has it, weakest first. */

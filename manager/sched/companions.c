@@ -3,6 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "proto/compose_container.h"
+#include "proto/service_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
 
@@ -27,11 +29,28 @@ static void add_anchor(struct ties *ties, const char *service)
 				    TIE_BRIDGE, HOLD_NONE, SIZE_MAX});
 }
 
+/*
+ * On Compose's single host, these services reach each other. Several replicas on the host's network
+ * would fight over its ports, so they are left to spread.
+ */
+static void add_host_network(struct ties *ties, const Pb__ServiceSpec *service,
+			     const Pb__TaskSpec *spec)
+{
+	bool is_on_host = sw_streq(spec->network_mode, "host"), uses_gateway = false;
+
+	for (size_t i = 0; i < spec->container->n_extra_hosts; i++)
+		uses_gateway |= sw_ends_with(spec->container->extra_hosts[i], ":host-gateway");
+	if (is_on_host ? service->replicas <= 1 : uses_gateway)
+		ties_add(ties, (struct tie){sw_strdup("the host's network"),
+					    is_on_host ? TIE_HOST_NETWORK : TIE_HOST_GATEWAY,
+					    HOLD_NONE, SIZE_MAX});
+}
+
 char *tie_describe(const struct tie *tie)
 {
 	sw_autofree char *shown = member_display_name(tie->name);
 
-	return tie->kind == TIE_BRIDGE ? take_ptr(&shown)
+	return tie->kind >= TIE_BRIDGE ? take_ptr(&shown)
 				       : sw_asprintf("%s \"%s\"", tie_noun(tie->name), shown);
 }
 
@@ -47,6 +66,8 @@ struct ties ties_with_bridges(const struct store_tx *tx, const Pb__Service *serv
 			add_anchor(&ties, spec->anchors[i]->service);
 		if (service->spec->has_sidecars)
 			add_anchor(&ties, service->spec->name);
+		if (spec_follows_compose(service->spec))
+			add_host_network(&ties, service->spec, spec);
 	}
 	return ties;
 }
@@ -61,6 +82,8 @@ static bool path_contains(const char *outer, const char *inner)
 
 static bool are_linked(const struct tie *a, const struct tie *b)
 {
+	if (a->kind >= TIE_HOST_NETWORK && b->kind >= TIE_HOST_NETWORK)
+		return a->kind == TIE_HOST_NETWORK || b->kind == TIE_HOST_NETWORK;
 	if (a->kind != b->kind)
 		return false;
 	if (a->kind == TIE_DIRECTORY)
@@ -159,7 +182,9 @@ static void add_candidates(struct companions *c, const struct store_tx *tx, cons
 		for (const struct store_object *s;
 		     (s = store_next(store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
 			add_candidate(c, tx, s->id, t);
-	} else if (stack_id != 0 && (has_kind(own, TIE_VOLUME) || has_kind(own, TIE_DIRECTORY))) {
+	} else if (stack_id != 0 &&
+		   (has_kind(own, TIE_VOLUME) || has_kind(own, TIE_DIRECTORY) ||
+		    has_kind(own, TIE_HOST_NETWORK) || has_kind(own, TIE_HOST_GATEWAY))) {
 		for (const Pb__Service *s;
 		     (s = store_next_stack_service(store, stack_id, &it)) != NULL;)
 			add_candidate(c, tx, s->id, t);
@@ -210,6 +235,14 @@ bool companions_share(const struct companions *c, const struct companion *member
 {
 	for (size_t i = 0; tie->kind != TIE_ANONYMOUS && i < c->n; i++)
 		if (&c->members[i] != member && ties_find_link(&c->members[i].ties, tie) != NULL)
+			return true;
+	return false;
+}
+
+bool companions_read_cluster(const struct companions *c)
+{
+	for (size_t i = 0; i < c->n; i++)
+		if (spec_reads_cluster(c->members[i].service->spec))
 			return true;
 	return false;
 }

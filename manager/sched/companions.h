@@ -1,6 +1,7 @@
 /**
  * Finds a service's companions: the services that must run on the same node, because they share a
  * local volume, a host directory or a bridge network with it, or with another of its companions.
+ * Within a project under Compose's rules, the host's network counts too.
  */
 #pragma once
 
@@ -27,8 +28,10 @@ void companions_fini(struct companions *c);
 /** Whether a member other than `member` shares the tie. */
 bool companions_share(const struct companions *c, const struct companion *member,
 		      const struct tie *tie);
+/** Whether spec_reads_cluster holds for a member, so that they all belong on a manager. */
+bool companions_read_cluster(const struct companions *c);
 
-/** Like ties_of_task, but includes the task's bridge networks and anchors. */
+/** Like ties_of_task, but includes the ties that hold no data, such as bridge networks. */
 struct ties ties_with_bridges(const struct store_tx *tx, const Pb__Service *service,
 			      const Pb__TaskSpec *spec, const Pb__Task *t);
 /** Returns the first of `ties` that needs the same node as `other`, or NULL. */

@@ -316,7 +316,7 @@ static struct home_node describe_best(const struct home_search *search)
 	sw_autofree char *tie = tie_describe(best->tie);
 	struct home_node home = {.node_id = best->node_id};
 
-	if (best->tie->kind != TIE_BRIDGE)
+	if (best->tie->kind < TIE_BRIDGE)
 		home.volume = sw_strdup(best->tie->name);
 	if (best->task != NULL) {
 		home.subject = sw_asprintf("a task that shares %s", tie);

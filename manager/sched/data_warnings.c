@@ -190,6 +190,22 @@ static size_t narrow_nodes(const struct review *r, const struct companion *membe
 	return n_left;
 }
 
+bool sched_companions_conflict(const struct sched *s, const struct store_tx *tx,
+			       const struct companions *c)
+{
+	const struct review r = {.sched = s, .tx = tx};
+	struct ordered_map_iter it = ordered_map_begin(&s->nodes);
+	size_t n_nodes = ordered_map_count(&s->nodes);
+	sw_autofree const struct node_info **nodes =
+		sw_new_n(const struct node_info *, n_nodes + 1);
+
+	for (size_t i = 0; i < n_nodes; i++)
+		nodes[i] = ordered_map_next(&it);
+	for (size_t i = 0; i < c->n && n_nodes > 0; i++)
+		n_nodes = narrow_nodes(&r, &c->members[i], nodes, n_nodes);
+	return n_nodes == 0;
+}
+
 static void check_companions(struct review *r, const Pb__Service *service)
 {
 	sw_auto(companions) struct companions c =

@@ -46,7 +46,8 @@ void explain_resources(const struct task_group *g, const struct node_info *n, st
 	uint64_t nano_cpus = capacity != NULL ? capacity->nano_cpus : 0;
 	uint64_t memory = capacity != NULL ? capacity->memory : 0;
 
-	if (requested->nano_cpus > saturating_sub(nano_cpus, n->reserved_nano_cpus))
+	if (!g->may_exceed_cpus &&
+	    requested->nano_cpus > saturating_sub(nano_cpus, n->reserved_nano_cpus))
 		sw_buf_addf(b, "%sCPUs: %.2f requested, %.2f of %.2f free", b->len > 0 ? "; " : "",
 			    (double)requested->nano_cpus / 1e9,
 			    (double)saturating_sub(nano_cpus, n->reserved_nano_cpus) / 1e9,

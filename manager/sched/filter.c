@@ -11,6 +11,7 @@
 #include "proto/grant.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 #include "proto/task_state.h"
 
 #include <stdio.h>
@@ -33,7 +34,12 @@ void task_group_init(struct task_group *g, const struct sched *s, const struct s
 	if (g->revision == NULL || g->revision->task == NULL)
 		return;
 	g->needs_egress_address = revision_needs_egress_address(s->store, g->revision);
+	g->may_exceed_cpus = g->service != NULL && spec_follows_compose(g->service->spec);
 	g->binpack = sched_uses_binpack(s->store, g->revision->task);
+	/* Packing by CPUs alone would never find a node full. */
+	if (g->binpack && g->may_exceed_cpus)
+		g->binpack = g->revision->task->reservations->memory > 0 ||
+			     g->revision->task->reservations->n_generic > 0;
 	if ((p = g->revision->task->placement) == NULL)
 		return;
 	g->constraints = sw_new_n(struct constraint, p->n_constraints);
@@ -85,7 +91,7 @@ static bool resources_ok(const struct sched *s, const struct task_group *g,
 	(void)s;
 	if (requested == NULL)
 		return true;
-	if (requested->nano_cpus > 0 &&
+	if (requested->nano_cpus > 0 && !g->may_exceed_cpus &&
 	    (capacity == NULL ||
 	     n->reserved_nano_cpus + requested->nano_cpus > capacity->nano_cpus))
 		return false;

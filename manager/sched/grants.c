@@ -38,8 +38,12 @@ static void add_missing_lines(struct sw_buf *b, const Pb__ContainerSpec *c,
 	     (grant = find_ungranted_privilege(c, grants, sw_strv_len(grants))) != NULL &&
 	     !sw_strv_has(grants, grant);)
 		grants = sw_strv_add(grants, grant);
-	for (size_t i = d->n_privileges; grants != NULL && grants[i] != NULL; i++)
+	for (size_t i = d->n_privileges; grants != NULL && grants[i] != NULL; i++) {
 		sw_buf_addf(b, "%s\"allow = %s\"", i > d->n_privileges ? " and " : "", grants[i]);
+		/* The other grants are named after their options. */
+		if (sw_streq(grants[i], "unconfined"))
+			sw_buf_addf(b, " (for %.60s)", find_unconfining_option(c));
+	}
 }
 
 static bool is_candidate(const struct sched *s, const struct task_group *g,
@@ -73,8 +77,9 @@ static char *describe(const struct task_group *g, const struct node_info **nodes
 	}
 	if (is_global && n_listed < n_nodes)
 		sw_buf_addf(&names, " (other nodes that lack a line: %zu)", n_nodes - n_listed);
-	return sw_asprintf("service %s needs privileges: add %s to /etc/swarm/agent.conf on %s, "
+	return sw_asprintf("%s %s" NEEDS_GRANTS_INFIX "add %s to /etc/swarm/agent.conf on %s, "
 			   "and restart the agent there",
+			   g->revision->task->standalone != NULL ? "container" : "service",
 			   g->service->spec->name, sw_buf_str(&lines), sw_buf_str(&names));
 }
 

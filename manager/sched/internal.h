@@ -78,8 +78,14 @@ struct task_group {
 	bool needs_egress_address;
 	struct constraint *constraints;
 	size_t n_constraints;
-	bool binpack; /* the tasks are bin-packed rather than spread */
+	bool binpack;         /* the tasks are bin-packed rather than spread */
+	bool may_exceed_cpus; /* as under Compose, the CPU reservation rules out no node */
 };
+
+static inline bool node_info_is_manager(const struct node_info *n)
+{
+	return n->node->role == PB__NODE_ROLE__MANAGER;
+}
 
 void task_group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
 		     const Pb__Task *t);
@@ -235,3 +241,8 @@ uint32_t sched_find_used_port(const struct node_info *n, const Pb__PortConfig *p
  */
 void sched_account_for_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
 				      int sign);
+
+struct companions;
+/** Whether the members' constraints or data leave no node for all of them. */
+bool sched_companions_conflict(const struct sched *s, const struct store_tx *tx,
+			       const struct companions *c);

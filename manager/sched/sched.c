@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/companions.h"
+#include "proto/compose_container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -165,6 +166,7 @@ struct pass {
 	Pb__Task **placed; /* the tasks are owned by the transaction */
 	size_t n_placed, cap_placed;
 	size_t n_new_wait_reasons; /* tasks that were given a new reason for waiting */
+	bool is_managers_only;     /* tree_build leaves out the workers */
 };
 
 /*
@@ -230,6 +232,8 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 		int refusing_filter = first_failing_filter(p->sched, g, n);
 		struct rank r = {.info = n};
 
+		if (p->is_managers_only && !node_info_is_manager(n))
+			continue;
 		for (size_t i = 0; refusing_filter < 0 && i < n_others; i++)
 			refusing_filter = first_failing_filter(p->sched, &others[i], n);
 		if (refusing_filter >= 0) {
@@ -254,7 +258,7 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 static struct branch *tree_build_for_companions(struct pass *p, const struct task_group *g,
 						const struct companions *c, size_t n_tasks)
 {
-	sw_autofree struct task_group *others = sw_new_n(struct task_group, c->n - 1);
+	sw_autofree struct task_group *others = sw_new_n(struct task_group, c->n);
 	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
 	struct branch *root;
 
@@ -267,6 +271,25 @@ static struct branch *tree_build_for_companions(struct pass *p, const struct tas
 		return root;
 	branch_free(root);
 	return NULL;
+}
+
+/*
+ * Returns the tree of the nodes that the group prefers, or NULL if none can take a task. Only a
+ * manager's Docker socket shows other nodes' containers, but a worker is better than no node.
+ */
+static struct branch *tree_build_preferred(struct pass *p, const struct task_group *g,
+					   const struct companions *all, size_t n_tasks)
+{
+	struct companions c = *all; /* borrows */
+	struct branch *root = NULL;
+
+	if (c.n > 1 && sched_service_needs_several_nodes(g->service->spec))
+		c.n = 1;
+	p->is_managers_only = companions_read_cluster(&c);
+	if (p->is_managers_only)
+		root = tree_build_for_companions(p, g, &c, n_tasks);
+	p->is_managers_only = false;
+	return root == NULL && c.n > 1 ? tree_build_for_companions(p, g, &c, n_tasks) : root;
 }
 
 static void assign_task(struct pass *p, const struct task_group *g, Pb__Task *t)
@@ -442,8 +465,10 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			root = NULL;
 			continue;
 		}
-		if (root == NULL && colocate && !sched_service_needs_several_nodes(g.service->spec))
-			root = tree_build_for_companions(p, &g, &companions, n - i);
+		if (root != NULL && root->n_available == 0 && companions_read_cluster(&companions))
+			branch_free(take_ptr(&root)); /* the managers are full */
+		if (root == NULL)
+			root = tree_build_preferred(p, &g, &companions, n - i);
 		if (root == NULL)
 			root = tree_build(p, &g, NULL, 0, n - i, refusal_counts);
 		if (root->n_available > 0) {
@@ -575,7 +600,9 @@ bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_
 	if (n == NULL || sched_node_is_faulty(s, revision_id, node_id, now_ms))
 		return false;
 	task_group_init(&g, s, NULL, &t);
-	fits = first_failing_filter(s, &g, n) < 0;
+	fits = first_failing_filter(s, &g, n) < 0 &&
+	       (node_info_is_manager(n) || g.service == NULL ||
+		!spec_reads_cluster(g.service->spec));
 	task_group_fini(&g);
 	return fits;
 }

@@ -22,6 +22,7 @@
 #pragma once
 
 #include "manager/store/tx.h"
+#include "proto/control.pb-c.h"
 
 struct sched;
 
@@ -81,6 +82,13 @@ bool sched_service_is_tied(const struct store *s, const Pb__Service *service);
 void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
 			     const uint64_t *service_ids, size_t n_services, char ***warnings,
 			     size_t *n_warnings);
+/**
+ * Says where a project's services go, if that would surprise a user of Compose: a note for each group
+ * that runs on one node, and warnings about what will not work across nodes.
+ */
+void sched_review_project(const struct sched *s, const struct store_tx *tx,
+			  const uint64_t *service_ids, size_t n_services,
+			  Pb__StackApplyReply *reply);
 
 /** Whether tasks of this spec are bin-packed rather than spread. */
 bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);

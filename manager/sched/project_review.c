@@ -1,0 +1,203 @@
+/* Tells the user of a Compose project what several nodes mean for it. */
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/sched/companions.h"
+#include "manager/sched/internal.h"
+#include "proto/compose_container.h"
+#include "proto/msg.h"
+#include "proto/project_mount.h"
+#include "proto/service_state.h"
+#include "proto/task_state.h"
+
+enum { LISTED_MAX = 6, TEXT_MAX_BYTES = 8192 };
+
+struct review {
+	const struct sched *sched;
+	const struct store_tx *tx;
+	Pb__StackApplyReply *reply;
+};
+
+static void add_warning(struct review *r, char *owned_text)
+{
+	msg_add_str(&r->reply->warnings, &r->reply->n_warnings, owned_text);
+	free(owned_text);
+}
+
+/* Returns the node of the next task that this deploy leaves running, or NULL. */
+static const struct node_info *next_kept_node(const struct review *r, const Pb__Service *service,
+					      struct store_iter *it)
+{
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(r->sched->store, service->id, it)) != NULL;)
+		if (t->revision_id == service->revision_id && task_counts_as_replica(t) &&
+		    node_info_get(r->sched, t->node_id) != NULL)
+			return node_info_get(r->sched, t->node_id);
+	return NULL;
+}
+
+/* ---- services that run together ---- */
+
+static int compare_texts(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* Sorts the items, and returns "a, b and c". */
+static char *join_items(char **items)
+{
+	struct sw_buf b = SW_BUF_INIT(TEXT_MAX_BYTES);
+	size_t n = sw_strv_len(items), n_listed = n > LISTED_MAX ? LISTED_MAX - 1 : n;
+
+	qsort(items, n, sizeof *items, compare_texts);
+	for (size_t i = 0; i < n_listed; i++) {
+		if (i > 0)
+			sw_buf_add_str(&b, i + 1 < n ? ", " : " and ");
+		sw_buf_add_str(&b, items[i]);
+	}
+	if (n_listed < n)
+		sw_buf_addf(&b, " and %zu more", n - n_listed);
+	return sw_buf_take(&b);
+}
+
+static char *describe_link(const struct companion *member)
+{
+	const struct tie *tie = member->link;
+	const Pb__Mount *m =
+		tie->kind == TIE_DIRECTORY
+			? member->service->spec->task->container->mounts[tie->mount_index]
+			: NULL;
+	sw_autofree char *name = m != NULL && m->project != NULL ? project_mount_name(m) : NULL;
+
+	return name != NULL ? sw_asprintf("%s (add :ro where it is only read)", name)
+			    : tie_describe(tie);
+}
+
+static bool are_on_several_nodes(const struct review *r, const struct companions *c)
+{
+	const struct node_info *first = NULL, *n;
+
+	for (size_t i = 0; i < c->n; i++)
+		for (struct store_iter it = {0};
+		     (n = next_kept_node(r, c->members[i].service, &it)) != NULL; first = n)
+			if (first != NULL && first != n)
+				return true;
+	return false;
+}
+
+/* If their constraints or data keep the members apart, sched_add_data_warnings says so. */
+static void describe_group(struct review *r, const struct companions *c)
+{
+	sw_autostrv char **names = NULL, **links = NULL;
+	sw_autofree char *name_list = NULL, *link_list = NULL, *note = NULL;
+	bool shares_host = false;
+
+	for (size_t i = 0; i < c->n; i++) {
+		const struct companion *m = &c->members[i];
+		sw_autofree char *link = i > 0 ? describe_link(m) : NULL;
+
+		if (sched_service_needs_several_nodes(m->service->spec))
+			return;
+		if (!m->service->one_off)
+			names = sw_strv_add(names, m->service->spec->name);
+		if (link != NULL && !sw_strv_has(links, link))
+			links = sw_strv_add(links, link);
+		shares_host |= i > 0 && m->link->kind >= TIE_HOST_NETWORK;
+	}
+	if (sw_strv_len(names) < 2 || sched_companions_conflict(r->sched, r->tx, c))
+		return;
+	name_list = join_items(names);
+	link_list = join_items(links);
+	if (!are_on_several_nodes(r, c))
+		note = sw_asprintf("%s run on one node, because they share %s", name_list,
+				   link_list);
+	else if (shares_host) /* releases before 0.3 spread these */
+		add_warning(r, sw_asprintf("%s share %s, but run on different nodes: to bring them "
+					   "together, use \"swarmctl up --force-recreate\"",
+					   name_list, link_list));
+	if (note != NULL && r->reply->changed)
+		msg_add_str(&r->reply->notes, &r->reply->n_notes, note);
+}
+
+/* ---- services that read the Docker socket ---- */
+
+static bool a_manager_suits(const struct review *r, const struct companions *c)
+{
+	struct ordered_map_iter it = ordered_map_begin(&r->sched->nodes);
+
+	for (const struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
+		bool suits = node_info_is_manager(n);
+
+		for (size_t i = 0; suits && i < c->n; i++)
+			suits = sched_node_is_eligible_for_spec(c->members[i].service->spec->task,
+								n->node);
+		if (suits)
+			return true;
+	}
+	return false;
+}
+
+/* Returns a worker on which the service runs, or to which its data draws it, or NULL. */
+static const struct node_info *find_worker(const struct review *r, const Pb__Service *service)
+{
+	const Pb__Task first = {
+		.service_id = service->id, .revision_id = service->revision_id, .slot = 1};
+	const struct node_info *n;
+	struct task_group g;
+
+	for (struct store_iter it = {0}; (n = next_kept_node(r, service, &it)) != NULL;)
+		if (!node_info_is_manager(n))
+			return n;
+	task_group_init_for_service(&g, r->sched, r->tx, service);
+	sw_auto(home_node) struct home_node home =
+		sched_find_home_node(r->sched, r->tx, &g, &first, NULL, 0);
+
+	n = node_info_get(r->sched, home.node_id);
+	if (n != NULL && (node_info_is_manager(n) || is_excluded_by_constraints(r->sched, &g, n)))
+		n = NULL;
+	task_group_fini(&g);
+	return n;
+}
+
+static void check_socket_reader(struct review *r, const struct companions *c)
+{
+	const Pb__Service *service = c->members[0].service;
+	const struct node_info *worker;
+
+	if (!a_manager_suits(r, c))
+		add_warning(r, sw_asprintf("service %s: on a worker, the Docker socket shows only "
+					   "that node's containers, and no manager is both active "
+					   "and allowed by the constraints",
+					   service->spec->name));
+	else if ((worker = find_worker(r, service)) != NULL)
+		add_warning(r, sw_asprintf("service %s: on the worker %s, the Docker socket shows "
+					   "only that node's containers; to see all, add the "
+					   "placement constraint \"node.role == manager\"",
+					   service->spec->name, node_info_hostname(worker)));
+}
+
+void sched_review_project(const struct sched *s, const struct store_tx *tx,
+			  const uint64_t *service_ids, size_t n_services,
+			  Pb__StackApplyReply *reply)
+{
+	struct review r = {s, tx, reply};
+	sw_auto(ordered_map) struct ordered_map described = {0}; /* the values are unused */
+
+	for (size_t i = 0; ordered_map_count(&s->nodes) > 1 && i < n_services; i++) {
+		const Pb__Service *service =
+			store_tx_get(tx, PB__KIND__KIND_SERVICE, service_ids[i]);
+		bool is_described = ordered_map_has(&described, ordered_map_id_key(service->id));
+		sw_auto(companions) struct companions c = {0};
+
+		if (!spec_follows_compose(service->spec) || service->spec->replicas == 0 ||
+		    (is_described && !spec_reads_cluster(service->spec)))
+			continue;
+		c = companions_find(tx, service, service->spec->task, &(Pb__Task){.slot = 1});
+		if (spec_reads_cluster(service->spec))
+			check_socket_reader(&r, &c);
+		if (!is_described)
+			describe_group(&r, &c);
+		for (size_t k = 0; k < c.n; k++)
+			ordered_map_set(&described, ordered_map_id_key(c.members[k].service->id),
+					&r);
+	}
+}
