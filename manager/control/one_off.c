@@ -10,6 +10,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/compose_checks.h"
 #include "proto/compose_container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -91,7 +92,8 @@ int ctl_check_attachable(const struct store_tx *tx, const Pb__ServiceSpec *s, st
 		const Pb__Network *n =
 			store_tx_get(tx, PB__KIND__KIND_NETWORK, s->task->networks[i]->network_id);
 
-		if (n != NULL && !n->spec->attachable && sw_streq(n->spec->driver, "overlay"))
+		if (n != NULL && !n->spec->attachable && sw_streq(n->spec->driver, "overlay") &&
+		    !stack_follows_compose(store_tx_get_store(tx), n->stack_id))
 			return sw_fail(
 				err, SW_EPRECOND,
 				"network %s is for services only: set \"attachable: true\" in the "
@@ -135,6 +137,16 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx, const Pb__S
 	return rc == 0 && stack == NULL ? ctl_check_attachable(tx, *ret, err) : rc;
 }
 
+/* A standalone container has one node, so it is refused rather than left to wait for another. */
+static int check_grants(const struct control *c, const struct store_tx *tx, uint64_t service_id,
+			struct sw_error *err)
+{
+	sw_autofree char *text =
+		sched_describe_missing_grants(leader_get_scheduler(c->env.leader), tx, service_id);
+
+	return text != NULL ? sw_fail(err, SW_EPRECOND, "%s", text) : 0;
+}
+
 int control_add_one_off(struct control *c, struct store_tx *tx, const Pb__ServiceRunRequest *r,
 			uint64_t *ret_id, struct sw_error *err)
 {
@@ -144,15 +156,19 @@ int control_add_one_off(struct control *c, struct store_tx *tx, const Pb__Servic
 				 : one_off_from_service(c, r, &spec, &stack_id, err);
 
 	if (rc == 0)
-		rc = ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name, err);
+		rc = compose_check_container(c->env.store, spec, err)
+			     ?: ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name,
+							 err);
 	if (rc != 0) {
 		msg_free(spec != NULL ? &spec->base : NULL);
 		return rc;
 	}
+	if (spec_follows_compose(spec))
+		msg_kv_set(&spec->labels, &spec->n_labels, ONE_OFF_LABEL, "true");
 	id = ctl_create_service(c, tx, spec, stack_id);
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, id))->one_off = true;
 	*ret_id = id;
-	return 0;
+	return spec->task->standalone != NULL ? check_grants(c, tx, id, err) : 0;
 }
 
 int ctl_tx_for_service_run(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

@@ -1,7 +1,6 @@
 /*
  * Deploys, rolls back and removes stacks. One call creates and updates everything in a stack file
- * as a single transaction. As in Docker, existing networks are left unchanged. A secret or config
- * whose content has changed is replaced by a new object, and only the services that use it are
+ * as a single transaction. As in Docker, a stack's existing networks are left unchanged. A secret or config whose content has changed is replaced by a new object, and only the services that use it are
  * updated. Each deployment that changes something is saved as a new generation of the stack.
  */
 #include "manager/control/internal.h"
@@ -10,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/certs/requests.h"
+#include "manager/control/compose_checks.h"
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/service_action.h"
@@ -24,6 +24,8 @@ struct deployment {
 	Pb__StackApplyReply *reply;
 	uint64_t stack_id;
 	bool renew_anonymous_volumes;
+	bool follows_compose;
+	bool is_rollback;
 	bool prune;          /* remove what the stack file no longer declares */
 	struct replacement { /* secrets and configs with new content */
 		Pb__Kind kind;
@@ -65,7 +67,15 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_NETWORK, spec->name, &id) == 0) {
 		old = store_tx_get(d->tx, PB__KIND__KIND_NETWORK, id);
 		rc = check_owner(d, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
-		if (rc == 0 && !msg_equal(&old->spec->base, &spec->base)) {
+		bool was_retired = old->retired;
+		bool has_changed = rc == 0 && !msg_equal(&old->spec->base, &spec->base);
+
+		/* An earlier generation may hold a definition that was never applied. */
+		if (has_changed && d->follows_compose && !d->is_rollback) {
+			rc = compose_change_network(d->tx, old, spec, err);
+			add_reply_line(&d->reply->updated, &d->reply->n_updated, "network",
+				       spec->name);
+		} else if (has_changed) {
 			sw_autofree char *warning = sw_asprintf(
 				"network %s already exists with a different definition: to apply "
 				"the new one, remove the stack and deploy it again",
@@ -73,7 +83,7 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 			msg_add_str(&d->reply->warnings, &d->reply->n_warnings, warning);
 		}
 		/* A retired network awaits removal. Declaring it again cancels the removal. */
-		if (rc == 0 && old->retired)
+		if (rc == 0 && was_retired)
 			((Pb__Network *)store_tx_edit(d->tx, PB__KIND__KIND_NETWORK, id))->retired =
 				false;
 		return rc;
@@ -378,6 +388,10 @@ static void warn_about_services(struct deployment *d)
 	sched_add_data_warnings(leader_get_scheduler(d->control->env.leader), d->tx, ids, n,
 				&d->reply->warnings, &d->reply->n_warnings);
 	http_add_warnings(d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
+	if (!d->follows_compose)
+		return;
+	sched_review_project(leader_get_scheduler(d->control->env.leader), d->tx, ids, n, d->reply);
+	compose_add_warnings(d->control->env.store, d->spec, d->reply);
 }
 
 /* A stack may be deployed before its nodes are prepared, so only Compose's rules refuse it. */
@@ -470,6 +484,11 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	old = (const Pb__Stack *)store_find_by_name(c->env.store, PB__KIND__KIND_STACK, spec->name);
 	if (old != NULL && old->removing)
 		return sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", old->name);
+	d.follows_compose = stack_spec_follows_compose(spec);
+	d.is_rollback = is_rollback;
+	if (old == NULL && d.follows_compose &&
+	    compose_check_new_stack(c->env.store, spec, err) != 0)
+		return err->code;
 	d.stack_id = old != NULL ? old->id : ctl_new_id(c);
 	d.prune = r->prune && old != NULL;
 	d.renew_anonymous_volumes = r->renew_anonymous_volumes;
@@ -486,8 +505,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	if (rc != 0)
 		return rc;
 	redeploy_order_updates(c, tx, spec, is_rollback, reply);
-	warn_about_services(&d);
 	reply->stack_id = d.stack_id;
+	warn_about_services(&d);
 	if (is_rollback)
 		ctl_list_sent_mounts(spec, reply);
 	if (old != NULL && changes_volume_policies(tx, spec, old)) {
