@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/deploy_selection.h"
+#include "cli/deploy/grants_check.h"
 #include "cli/image/registry_share.h"
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
@@ -82,6 +83,8 @@ void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, c
 	print_names("Updating", r->updated, r->n_updated);
 	print_names("Removing", r->removed, r->n_removed);
 	print_names("Starting", r->started, r->n_started);
+	for (size_t i = 0; i < r->n_notes; i++)
+		puts(r->notes[i]);
 	if (!r->changed && r->n_started == 0)
 		printf("No changes: the stack matches %s (generation %llu)\n", source,
 		       (unsigned long long)r->generation);
@@ -120,6 +123,8 @@ void deploy_print_plan(const struct cli *cli, const Pb__StackApplyReply *r, cons
 			print_change(p->changes[k], cli_flag_is_on(cli, "show-env"));
 		n_affected_tasks += p->replaced_tasks;
 	}
+	for (size_t i = 0; i < r->n_notes; i++)
+		puts(r->notes[i]);
 	if (r->n_plan == 0)
 		printf("No changes: the stack matches %s (generation %llu)\n", source,
 		       (unsigned long long)r->generation);
@@ -200,6 +205,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
 	if (rc == 0)
 		rc = project_send(cli, ret, options->dry_run, &project, err);
+	if (rc == 0 && load.compose_rules)
+		rc = grants_check(c, ret, project_get_record(project), err);
 	if (rc == 0)
 		rc = build_stack_images(cli, ret, options->build, err);
 	if (rc == 0)
