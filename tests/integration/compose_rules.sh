@@ -1,10 +1,11 @@
 #!/bin/bash
-# Tests Compose's rules at run time: services that complete, migrations, hooks and names.
+# Tests Compose's rules at run time: services that complete, migrations, hooks, names and the Docker socket.
 set -uo pipefail
 LAB=${LAB:-comrules}
 here=$(dirname "$(readlink -f "$0")")
 # shellcheck source=tests/integration/lib.sh
 . "$here/lib.sh"
+"$repo_dir/deploy/install-deps" clients || { echo "skipped: Docker's CLI can't be installed"; exit 77; }
 
 deploy() { ctl n1 stack deploy --rules compose --timeout 2m -c "$work_dir/compose.yml" p; }
 edit() { sed -i "$1" "$work_dir/compose.yml"; }
@@ -12,6 +13,8 @@ run_in() { ctl n1 exec "p_$1" sh -c "$2"; } # SERVICE SCRIPT
 task_of() { ctl n1 service ps -q --filter desired-state=running "p_$1"; }
 journal() { run_in web 'xargs </j/log'; }
 fails_with() { ! deploy >"$work_dir/log" 2>&1 && grep -q "$1" "$work_dir/log" || ! cat "$work_dir/log"; }
+docker_on() { timeout 60 docker -H "unix://$run_dir/$1/run/docker.sock" "${@:2}"; } # NODE ARGUMENT...
+seen_by() { ctl n1 exec "$1" /docker ps -f name=far --format '{{.Names}} {{.Ports}}'; } # TASK
 
 cat >"$work_dir/compose.yml" <<'YML'
 x-base: &base { image: busybox, init: true, deploy: { update_config: { monitor: 0s }, rollback_config: { monitor: 0s } } }
@@ -37,7 +40,7 @@ services:
 volumes: { journal: }
 networks: { back: }
 YML
-start_lab 1 1
+start_lab 2 1
 check "a project with services that exit is deployed" deploy
 check "they don't count as missing" output_matches 'Both tasks' ctl n1 status
 check "they are listed as completed" output_matches 'p_once .*1 completed' ctl n1 service ls
@@ -61,4 +64,29 @@ check "the running version is untouched" output_is "$db_task" task_of app.db
 
 edit 's/restart: "no"/privileged: true/'
 check "a missing grant is named" fails_with 'add "allow = privileged" to .* on n1'
+edit 's/^  once: .*/  once: { build: { dockerfile_inline: "FROM busybox\\nRUN false" }, pid: host }/'
+check "all are named, before a build" output_matches 'pid-host.*2 services need privileges' \
+	eval 'not ctl n1 up -d -p p -f "$work_dir/compose.yml" 2>&1 | xargs -d "\n"'
+
+cat >"$work_dir/socket.yml" <<YML
+x-client: &client
+  image: nginx # only supplies the C library
+  entrypoint: sleep 100000
+  stop_signal: SIGKILL
+  volumes: [/var/run/docker.sock:/var/run/docker.sock, "$(readlink -f "$(command -v docker)"):/docker:ro"]
+services:
+  tool: *client
+  agent: { <<: *client, deploy: { mode: global, placement: { constraints: [node.hostname == n1] } } }
+  far:
+    build: { dockerfile_inline: "FROM busybox\nEXPOSE 80" }
+    command: sleep 100000
+    stop_signal: SIGKILL
+    deploy: { placement: { constraints: [node.hostname == n2] } }
+YML
+check "a project that reads the Docker socket is deployed" ctl n1 up -d -p s -f "$work_dir/socket.yml"
+check "its tool sees another node's container, with the image's port" output_is 's-far-1 80/tcp' seen_by s_tool
+check "a global service does not" output_is '' seen_by s_agent.n1
+check "a worker finds its container by Compose's name" docker_on n2 exec s-far-1 true
+check "a container takes a service's mounts, joins its network, and needs no grant for SELinux" docker_on n1 \
+	run --rm --volumes-from s-tool-1 --network s_default --security-opt label=disable busybox test -f /docker
 finish_test
