@@ -67,10 +67,10 @@ char *compose_container_name(const Pb__TaskAssignment *a)
 	if (!is_compose_container(a))
 		return NULL;
 	key = service_key(a);
-	if (is_one_off(a))
-		return sw_asprintf("%s-%s-run-%.12s", project, key, container_id(a->task->id).text);
 	if (*own_name != 0 && a->task->slot <= 1)
 		return sw_strdup(own_name);
+	if (is_one_off(a))
+		return sw_asprintf("%s-%s-run-%.12s", project, key, container_id(a->task->id).text);
 	/* The tasks of a global service have no numbers. */
 	return a->task->slot > 0 ? sw_asprintf("%s-%s-%u", project, key, a->task->slot) : NULL;
 }

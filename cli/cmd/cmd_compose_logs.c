@@ -89,7 +89,8 @@ static char *lead_with_container(struct log_printer *printer, const Pb__LogLine 
 	struct sw_buf lead = SW_BUF_INIT(4096);
 	char timestamp[32];
 
-	if (name == NULL || line->time_ms > l->until_ms || is_repeated(l, line->task_id))
+	if (name == NULL || line->time_ms > l->until_ms || is_repeated(l, line->task_id) ||
+	    l->is_skipping)
 		return NULL;
 	if (strlen(name) > l->width)
 		l->width = strlen(name);
@@ -102,10 +103,10 @@ static char *lead_with_container(struct log_printer *printer, const Pb__LogLine 
 
 void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v)
 {
-	*l = (struct compose_logs){
-		.printer = {.cli = cli, .lead = lead_with_container, .only_stdout = true},
-		.view = v,
-		.until_ms = INT64_MAX};
+	l->printer =
+		(struct log_printer){.cli = cli, .lead = lead_with_container, .only_stdout = true};
+	l->view = v;
+	l->until_ms = INT64_MAX;
 	for (size_t i = 0; i < v->n_containers; i++)
 		if (strlen(v->containers[i].key) + strlen("-1") > l->width)
 			l->width = strlen(v->containers[i].key) + strlen("-1");
@@ -116,10 +117,19 @@ static Pb__LogsRequest make_request(const struct compose_logs *l)
 {
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 
-	request.is_stack = l->printer.cli->n_args != 1 || l->view->n_containers == 0;
+	request.is_stack = l->printer.cli->n_args != 1 || l->view->n_containers == 0 ||
+			   !sw_streq(l->view->containers[0].key, l->printer.cli->args[0]);
 	request.ref = request.is_stack ? (char *)l->view->name
 				       : l->view->containers[0].service->spec->name;
 	return request;
+}
+
+static void rewind_counts(struct compose_logs *l)
+{
+	struct ordered_map_iter it = ordered_map_begin(&l->counts);
+
+	for (struct line_count *count; (count = ordered_map_next(&it)) != NULL;)
+		count->n_read = 0;
 }
 
 static void background_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -147,6 +157,7 @@ int compose_logs_follow_in_background(struct compose_logs *l, struct sw_error *e
 
 	if (rc != 0)
 		return rc;
+	rewind_counts(l);
 	request.follow = true;
 	request.tail = -1;
 	l->stream = rpc_call(channel, &cli_methods[METHOD_ServiceLogs], 0, &ops, l);
@@ -165,13 +176,21 @@ static void end_background(struct compose_logs *l)
 
 int compose_logs_print(struct compose_logs *l, struct sw_error *err)
 {
-	struct ordered_map_iter it = ordered_map_begin(&l->counts);
 	Pb__LogsRequest request = make_request(l);
 
 	end_background(l);
-	for (struct line_count *count; (count = ordered_map_next(&it)) != NULL;)
-		count->n_read = 0;
+	rewind_counts(l);
 	return log_printer_run(&l->printer, &request, err);
+}
+
+int compose_logs_skip(struct compose_logs *l, struct sw_error *err)
+{
+	int rc;
+
+	l->is_skipping = true;
+	rc = l->view->n_containers > 0 ? compose_logs_print(l, err) : 0;
+	l->is_skipping = false;
+	return rc;
 }
 
 void compose_logs_fini(struct compose_logs *l)

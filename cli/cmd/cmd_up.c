@@ -41,6 +41,7 @@ struct attached_up {
 	struct compose_watch watch;
 	struct cli *cli;
 	struct compose_view view;
+	struct compose_logs logs;
 	const char *exit_code_key; /* --exit-code-from */
 	char *exited_key;          /* of the container that ended the run */
 	int exit_code;
@@ -110,7 +111,8 @@ static int note_state_before_deploy(void *arg, struct compose_result *project, s
 	rc = compose_view_refresh(up->cli, NULL, 0, &up->view, err);
 	rerun_finished_services(&up->view, project->spec);
 	compose_watch_begin(&up->watch, up->cli, &up->view);
-	return rc;
+	compose_logs_init(&up->logs, up->cli, &up->view);
+	return rc ?: compose_logs_skip(&up->logs, err);
 }
 
 /* If another container ended the run, the named one has been stopped, with a code of its own. */
@@ -126,14 +128,13 @@ static int final_exit_code(const struct attached_up *up)
 
 static int run_until_exit(struct attached_up *up, struct sw_error *err)
 {
-	sw_auto(compose_logs) struct compose_logs logs = {0};
 	struct compose_view *v = &up->view;
 	struct cli *cli = up->cli;
 	int rc = compose_view_refresh(cli, cli->args, 0, v, err);
 
-	compose_logs_init(&logs, cli, v);
+	compose_logs_init(&up->logs, cli, v);
 	if (rc == 0)
-		rc = compose_logs_follow_in_background(&logs, err)
+		rc = compose_logs_follow_in_background(&up->logs, err)
 			     ?: compose_watch_run(&up->watch, v->stack_id, err);
 	if (rc != 0 || cli->exit_status != 0)
 		return rc;
@@ -142,7 +143,7 @@ static int run_until_exit(struct attached_up *up, struct sw_error *err)
 		     ?: compose_stop_selection(cli, v, err);
 	if (rc == 0)
 		rc = compose_view_refresh(cli, NULL, VIEW_ACTIVE_ONLY, v, err)
-			     ?: compose_logs_print(&logs, err);
+			     ?: compose_logs_print(&up->logs, err);
 	if (rc == 0 && cli->exit_status == 0)
 		cli->exit_status = final_exit_code(up) & 255;
 	return rc;
@@ -212,6 +213,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && !options.dry_run)
 		rc = aborts_on_exit(cli) ? run_until_exit(&up, err)
 					 : wait_and_report(cli, &up.view, err);
+	compose_logs_fini(&up.logs);
 	compose_watch_fini(&up.watch);
 	compose_view_fini(&up.view);
 	free(up.exited_key);

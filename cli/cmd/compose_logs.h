@@ -12,13 +12,19 @@ struct compose_logs {
 	uint32_t index;            /* the only replica to show, or 0 */
 	size_t width;              /* of the widest name so far */
 	struct ordered_map counts; /* task ID -> struct line_count */
+	bool is_skipping;
 	struct rpc_stream *stream; /* while the logs are followed in the background */
 };
 
-/** The options no-log-prefix and timestamps apply, and the arguments are the services' keys. */
+/**
+ * `l` is zeroed at first; call this again after a refresh of the view. The options no-log-prefix and
+ * timestamps apply, and the arguments are the services' keys.
+ */
 void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v);
 /** Runs as log_printer_run does, but leaves out what has been printed in the background. */
 int compose_logs_print(struct compose_logs *l, struct sw_error *err) SW_MUST_CHECK;
+/** Reads the logs without printing them, so that only later lines are printed. */
+int compose_logs_skip(struct compose_logs *l, struct sw_error *err) SW_MUST_CHECK;
 /** Follows the logs during the client's other calls, until compose_logs_print or compose_logs_fini. */
 int compose_logs_follow_in_background(struct compose_logs *l, struct sw_error *err) SW_MUST_CHECK;
 void compose_logs_fini(struct compose_logs *l);
