@@ -7,7 +7,7 @@ import re
 import subprocess
 import sys
 
-from engines import DockerCompose, DockerStack, Failure, Swarm, wait_for
+from engines import DockerCompose, DockerStack, Failure, Life, Swarm, wait_for
 
 HERE = pathlib.Path(__file__).parent
 INDENT = "    "
@@ -94,6 +94,8 @@ def run_step(project, step):
         service, *options = prefix.split() or ["app"]
         if service == "host":
             result = project.run("sh", "-c", script)
+        elif isinstance(project, Life):
+            result = project.execute(service, options, script)
         else:
             result = project.execute(service, options, "exec 2>&1; /bin/ready; " + script)
         return result.stdout + (f"\nstatus {result.returncode}" if result.returncode != 0 else "")
@@ -104,7 +106,7 @@ def run_case(case, engine, directory):
     case.write_files(directory)
     project = engine(case.name, directory)
     answers = []
-    is_up = False
+    is_up = engine is Life
     for step, _ in case.steps:
         answers.append([line.rstrip() for line in run_step(project, step).splitlines() if line.strip()])
         is_up = step == "up" or (is_up and step != "down")
@@ -129,27 +131,32 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("work_dir", type=pathlib.Path)
     parser.add_argument("--record", action="store_true")
+    parser.add_argument("--life", action="store_true")
     parser.add_argument("names", nargs="*")
     args = parser.parse_intermixed_args()
-    cases = {path.stem: Case(path) for path in sorted(HERE.glob("cases/*.txt"))}
+    cases = {path.stem: Case(path) for path in sorted([*HERE.glob("cases/*.txt"), *HERE.glob("life/*.txt")])}
     differences = {} if args.record else load_differences(cases)
+    cases = {name: case for name, case in cases.items() if (case.path.parent.name == "life") == args.life}
     if unknown := set(args.names) - set(cases):
         sys.exit("no such case: " + " ".join(sorted(unknown)))
 
     def check(name):
         case = cases[name]
         docker = DockerStack if "stack.yml" in case.files else DockerCompose
+        directory = args.work_dir / "cases" / name
         for command in case.needs:
             if subprocess.run(command, shell=True, capture_output=True).returncode != 0:
                 print(f"skip {name}: it needs \"{command}\"\n", end="", flush=True)
                 return None
         try:
-            answers = run_case(case, docker if args.record else Swarm, args.work_dir / "cases" / name)
+            answers = run_case(case, Life if args.life else docker if args.record else Swarm, directory)
             if args.record:
                 case.record(answers)
             problems = [] if args.record else list(find_problems(case, answers, differences))
         except Failure as failure:
             problems = [str(failure)]
+        if problems and args.life:
+            problems += ["standard error:", *(directory / "stderr.log").read_text("utf-8").splitlines()[-20:]]
         report = "\n".join([("FAIL " if problems else "ok   ") + name] + problems)
         print(report.replace("\n", "\n     ") + "\n", end="", flush=True)
         return not problems

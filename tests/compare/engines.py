@@ -1,5 +1,6 @@
 """Runs a case's project on Swarm or on Docker. Each class has the same operations."""
 import os
+import pathlib
 import shlex
 import subprocess
 import time
@@ -116,3 +117,18 @@ class DockerStack(Docker):
 
     def running(self, service):
         return self.containers(f"com.docker.swarm.service.name={self.name}_{service}")
+
+
+class Life(Project):
+    """Runs each step as a script, with the commands of base/life.sh. They lead to Docker or to Swarm."""
+
+    def __init__(self, name, directory):
+        super().__init__(name, directory)
+        self.env.update({k: os.environ[k] for k in ("COMPOSE", "REBOOT", "LAB")})
+
+    def execute(self, _service, _options, script):
+        prelude = pathlib.Path(__file__).parent / "base" / "life.sh"
+        return self.run("sh", "-c", f". {shlex.quote(str(prelude))}; {script}")
+
+    def down(self):
+        self.must("sh", "-c", "$COMPOSE --profile '*' down -v -t 0 --remove-orphans")

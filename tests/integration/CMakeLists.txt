@@ -41,8 +41,9 @@ add_test(NAME integration.apps COMMAND ${PROJECT_SOURCE_DIR}/tests/apps/run stor
 set_tests_properties(integration.apps PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 list(APPEND integration_tests integration.apps)
 add_test(NAME integration.compare COMMAND ${PROJECT_SOURCE_DIR}/tests/compare/run)
-set_tests_properties(integration.compare PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
-list(APPEND integration_tests integration.compare)
+add_test(NAME integration.compare_life COMMAND ${PROJECT_SOURCE_DIR}/tests/compare/run --life)
+set_tests_properties(integration.compare integration.compare_life PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
+list(APPEND integration_tests integration.compare integration.compare_life)
 add_test(NAME integration.combinations COMMAND ${PROJECT_SOURCE_DIR}/tests/combinations/run --from 2 --steps 20)
 set_tests_properties(integration.combinations PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 list(APPEND integration_tests integration.combinations)
@@ -54,7 +55,7 @@ set_tests_properties(integration.daily PROPERTIES ENVIRONMENT SWARM_BIN=${bin_di
 list(APPEND integration_tests integration.daily)
 set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integration SKIP_RETURN_CODE 77)
 # These tests take minutes each. CI runs them, but `tests/run` skips them by default.
-set(long_tests acme api_changes api_cluster api_host apps autolock chaos clones clouds combinations compare
+set(long_tests acme api_changes api_cluster api_host apps autolock chaos clones clouds combinations compare compare_life
 	compose_rules containers daily dashboard devices docker downgrade faults firewall hostile http http_faults
 	image_kills ingress installer interruptions members monitoring names node_limits old_release old_release_0_2
 	operations_docs ports ports_upgrade project_data project_files reboots registries release sidecars ssh task_access
