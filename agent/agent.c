@@ -623,6 +623,11 @@ static void configure_registries(struct agent *a)
 	a->pull_options.registries.credential_helpers = a->options.credential_helpers;
 }
 
+static void agent_on_image_event(void *arg, const char *action, const char *actor, const char *name)
+{
+	event_history_add_image_event(((struct agent *)arg)->event_history, action, actor, name);
+}
+
 static void create_image_modules(struct agent *a)
 {
 	const struct image_gc_env gc_env = {
@@ -656,6 +661,8 @@ static void create_image_modules(struct agent *a)
 		.runtime = a->options.runtime,
 		.shim = a->options.shim,
 		.cgroup_parent = a->cgroup_parent,
+		.on_event = agent_on_image_event,
+		.arg = a,
 	};
 }
 

@@ -143,6 +143,7 @@ struct action {
 	struct call call;
 	struct event_history_watch watch;
 	enum task_event awaited_event; /* the event that completes the action */
+	bool is_restart;
 };
 
 static void action_close(struct action *a)
@@ -155,6 +156,8 @@ static void action_succeed(struct action *a, const Pb__Container *c)
 {
 	Pb__ContainerActionReply reply = PB__CONTAINER_ACTION_REPLY__INIT;
 
+	if (a->is_restart)
+		event_history_record(a->call.env->event_history, c, TASK_EVENT_RESTART, NULL);
 	reply.done = true;
 	reply.exit_code = c->status->exit_code;
 	call_reply(&a->call, &reply.base);
@@ -240,6 +243,7 @@ static int action_begin(struct action *a, const Pb__ContainerActionRequest *requ
 		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
 					    false, err);
 	case PB__CONTAINER_ACTION__ACTION_RESTART:
+		a->is_restart = true;
 		/* A stack's task may be replaced instead, so wait only for its exit. */
 		if (tasks_is_started_by_user(tasks, request->task_id))
 			a->awaited_event = TASK_EVENT_START;

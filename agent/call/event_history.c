@@ -1,11 +1,12 @@
 /*
- * Keeps a history of recent container events, and delivers new events to two kinds of listener. A
+ * Keeps a history of recent events of containers, their networks and images, and delivers new events to two kinds of listener. A
  * "watch" is a callback inside the agent. A "reader" is a client's RPC call.
  */
 #include "agent/call/event_history.h"
 
 #include "agent/call/call.h"
 #include "base/clock.h"
+#include "base/id.h"
 #include "base/mem.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -53,6 +54,7 @@ static const char *const docker_event_names[] = {
 	[TASK_EVENT_EXEC_CREATE] = "exec_create",
 	[TASK_EVENT_EXEC_START] = "exec_start",
 	[TASK_EVENT_EXEC_DIE] = "exec_die",
+	[TASK_EVENT_RESTART] = "restart",
 };
 
 struct event_history *event_history_new(const struct tasks *tasks)
@@ -99,21 +101,6 @@ static bool reader_send(struct reader *r, const struct entry *entry)
 	return false;
 }
 
-static struct entry *entry_new(const Pb__Container *c, enum task_event event, const char *detail)
-{
-	sw_automsg Pb__Event *e = container_event_new(c, sw_wall_ms());
-	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
-	struct entry *entry = sw_new(struct entry);
-
-	e->action = detail != NULL && event != TASK_EVENT_EXEC_DIE
-			    ? sw_asprintf("%s: %.200s", docker_event_names[event], detail)
-			    : sw_strdup(docker_event_names[event]);
-	if (event == TASK_EVENT_DIE || event == TASK_EVENT_EXEC_DIE)
-		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", detail ?: exit_code);
-	entry->packed.len = msg_pack(&e->base, &entry->packed.data);
-	return entry;
-}
-
 static void add_to_history(struct event_history *history, struct entry *owned_entry)
 {
 	sw_list_append(&history->entries, &owned_entry->link);
@@ -128,6 +115,95 @@ static void add_to_history(struct event_history *history, struct entry *owned_en
 	}
 }
 
+static void publish(struct event_history *history, const Pb__Event *e)
+{
+	struct entry *entry = sw_new(struct entry);
+
+	entry->packed.len = msg_pack(&e->base, &entry->packed.data);
+	sw_list_each_safe (l, &history->readers)
+		reader_send(sw_list_entry(l, struct reader, link), entry);
+	add_to_history(history, entry);
+}
+
+/* ---- images and networks ---- */
+
+static Pb__Event *event_new(const char *kind, const char *action, const char *actor,
+			    const char *name)
+{
+	Pb__Event *e = msg_new(&pb__event__descriptor);
+
+	e->created_ms = sw_wall_ms();
+	msg_set_str(&e->kind, kind);
+	msg_set_str(&e->action, action);
+	msg_set_str(&e->message, actor);
+	msg_set_str(&e->name, name);
+	return e;
+}
+
+void event_history_add_image_event(struct event_history *history, const char *action,
+				   const char *actor, const char *name)
+{
+	sw_automsg Pb__Event *e = event_new("image", action, actor, name);
+
+	publish(history, e);
+}
+
+static void publish_network_event(struct event_history *history, uint64_t task_id,
+				  const char *action, const char *network_id, const char *name)
+{
+	sw_automsg Pb__Event *e = event_new("network", action, network_id, name);
+
+	msg_kv_set(&e->attributes, &e->n_attributes, "container", container_id(task_id).text);
+	publish(history, e);
+}
+
+static bool is_on_network(const Pb__TaskSpec *spec, uint64_t network_id)
+{
+	for (size_t i = 0; spec != NULL && i < spec->n_networks; i++)
+		if (spec->networks[i]->network_id == network_id)
+			return true;
+	return false;
+}
+
+/* Publishes an event for each network that `spec` has and `other` lacks. */
+static void publish_missing_networks(struct event_history *history, uint64_t task_id,
+				     const char *action, const Pb__TaskSpec *spec,
+				     const Pb__TaskSpec *other)
+{
+	if (spec == NULL)
+		return;
+	if (spec_is_on_default_bridge(spec) && (other == NULL || !spec_is_on_default_bridge(other)))
+		publish_network_event(history, task_id, action, "bridge", "bridge");
+	for (size_t i = 0; i < spec->n_networks; i++)
+		if (!is_on_network(other, spec->networks[i]->network_id))
+			publish_network_event(history, task_id, action,
+					      sw_id_format(spec->networks[i]->network_id).text,
+					      spec->networks[i]->name);
+}
+
+void event_history_add_network_changes(struct event_history *history, uint64_t task_id,
+				       const Pb__TaskSpec *before, const Pb__TaskSpec *after)
+{
+	publish_missing_networks(history, task_id, "disconnect", before, after);
+	publish_missing_networks(history, task_id, "connect", after, before);
+}
+
+/* ---- containers ---- */
+
+void event_history_record(struct event_history *history, const Pb__Container *c,
+			  enum task_event event, const char *detail)
+{
+	sw_automsg Pb__Event *e = container_event_new(c, sw_wall_ms());
+	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
+
+	e->action = detail != NULL && event != TASK_EVENT_EXEC_DIE
+			    ? sw_asprintf("%s: %.200s", docker_event_names[event], detail)
+			    : sw_strdup(docker_event_names[event]);
+	if (event == TASK_EVENT_DIE || event == TASK_EVENT_EXEC_DIE)
+		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", detail ?: exit_code);
+	publish(history, e);
+}
+
 void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event)
 {
 	event_history_add_detailed(history, task_id, event, NULL);
@@ -136,23 +212,22 @@ void event_history_add(struct event_history *history, uint64_t task_id, enum tas
 void event_history_add_detailed(struct event_history *history, uint64_t task_id,
 				enum task_event event, const char *detail)
 {
-	struct entry *entry;
 	Pb__Container c;
 
 	if (tasks_describe(history->tasks, task_id, &c, NULL) != 0)
 		return;
+	if (event == TASK_EVENT_START)
+		event_history_add_network_changes(history, task_id, NULL, c.revision->task);
+	if (docker_event_names[event] != NULL)
+		event_history_record(history, &c, event, detail);
+	if (event == TASK_EVENT_DIE)
+		event_history_add_network_changes(history, task_id, c.revision->task, NULL);
 	sw_list_each_safe (l, &history->watches) {
 		struct event_history_watch *w = sw_list_entry(l, struct event_history_watch, link);
 
 		if (w->task_id == task_id)
 			w->on_event(w, &c, event);
 	}
-	if (docker_event_names[event] == NULL)
-		return;
-	entry = entry_new(&c, event, detail);
-	sw_list_each_safe (l, &history->readers)
-		reader_send(sw_list_entry(l, struct reader, link), entry);
-	add_to_history(history, entry);
 }
 
 static void reader_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

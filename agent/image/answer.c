@@ -22,6 +22,8 @@ static void send_reply(void *arg)
 {
 	struct answer_job *a = arg;
 
+	if (a->err.code == 0 && a->on_success != NULL)
+		a->on_success(a);
 	if (a->stream != NULL) {
 		rpc_stream_set_ops(a->stream, NULL, NULL);
 		if (a->err.code == 0)
@@ -30,6 +32,7 @@ static void send_reply(void *arg)
 			rpc_stream_finish(a->stream, &a->err);
 	}
 	n_removals -= a->is_removal;
+	free(a->subject);
 	msg_free(a->request);
 	msg_free(a->reply);
 	free(a);

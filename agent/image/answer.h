@@ -19,6 +19,9 @@ struct answer_job {
 	 * sent, so that the client can use the images at once.
 	 */
 	struct peers *report_images_via;
+	/** If `make_reply` sets this, it is called on the event loop before a successful reply. */
+	void (*on_success)(struct answer_job *);
+	char *subject; /* for on_success; freed with the job */
 	/* for answer.c only */
 	struct sw_job job;
 	struct rpc_stream *stream;

@@ -26,6 +26,7 @@ struct fetch { /* the state of one pull or load call */
 	struct sw_timer progress_timer; /* sends a pull's progress at intervals */
 	struct sw_refcount refcount;    /* delays freeing this struct until the timer has closed */
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
+	char *reference;  /* what is pulled; NULL for a load */
 	int archive_fd;   /* an unnamed temporary file for the archive being loaded */
 	bool receiving;   /* the archive is still arriving */
 	char **image_ids; /* IDs of the new images */
@@ -51,14 +52,25 @@ static void fetch_free(struct fetch *f)
 		msg_free(&f->images[--f->n_images]->base);
 	free(f->images);
 	free(f->import_as);
+	free(f->reference);
 	sw_strv_free(f->image_ids);
 	sw_refcount_call_when_zero(&f->refcount, fetch_on_closed);
+}
+
+static void emit_event(const struct fetch *f, const char *id)
+{
+	if (f->reference != NULL)
+		images_emit_event(f->env, "pull", f->reference, f->reference);
+	else
+		images_emit_event(f->env, f->import_as != NULL ? "import" : "load", id, id);
 }
 
 static void fetch_finish(struct fetch *f)
 {
 	Pb__ImageProgress progress = PB__IMAGE_PROGRESS__INIT;
 
+	for (size_t i = 0; i < f->n_images; i++)
+		emit_event(f, f->images[i]->id);
 	for (size_t i = 0; f->stream != NULL && i < f->n_images; i++) {
 		progress.image = f->images[i];
 		(void)!rpc_stream_send(f->stream, &progress.base);
@@ -140,6 +152,7 @@ void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	f->env = env;
 	f->stream = s;
 	f->archive_fd = -1;
+	f->reference = sw_strdup(request->reference);
 	rpc_stream_set_ops(s, &ops, f);
 	if (img_pull(env->puller, request->reference, *request->auth != 0 ? request->auth : NULL,
 		     pull_on_done, f, &f->err) != 0) {

@@ -130,6 +130,12 @@ void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, read_history);
 }
 
+static void tag_on_success(struct answer_job *job)
+{
+	images_emit_event(env_of(job), "tag", job->subject,
+			  ((const Pb__ImageTagRequest *)job->request)->target);
+}
+
 static void tag_image(struct answer_job *job)
 {
 	const Pb__ImageTagRequest *request = (const Pb__ImageTagRequest *)job->request;
@@ -143,8 +149,11 @@ static void tag_image(struct answer_job *job)
 		rc = sw_fail(&job->err, SW_EINVAL,
 			     "refusing to create a tag with a digest reference: %.200s",
 			     request->target);
-	if (rc == 0)
+	if (rc == 0) {
 		(void)!img_store_tag(env_of(job)->store, image->id, request->target, &job->err);
+		job->subject = sw_strdup(image->id);
+		job->on_success = tag_on_success;
+	}
 	img_image_free(image);
 	/* On success, report this node's images to the managers before replying. */
 	job->report_images_via = job->err.code == 0 ? env_of(job)->peers : NULL;
@@ -163,6 +172,15 @@ static bool is_id_prefix(const char *ref, const char *id)
 	return strlen(ref) >= IMG_ID_PREFIX_MIN_LEN &&
 	       (sw_skip_prefix(id, ref) != NULL ||
 		sw_skip_prefix(id + strlen("sha256:"), ref) != NULL);
+}
+
+static void remove_on_success(struct answer_job *job)
+{
+	const Pb__ImageRemoveReply *r = (const Pb__ImageRemoveReply *)job->reply;
+
+	for (size_t i = 0; i < r->n_untagged + r->n_deleted; i++)
+		images_emit_event(env_of(job), i < r->n_untagged ? "untag" : "delete", job->subject,
+				  job->subject);
 }
 
 static void remove_one_image(struct answer_job *job)
@@ -187,6 +205,8 @@ static void remove_one_image(struct answer_job *job)
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
 	job->report_images_via = env_of(job)->peers;
+	job->subject = sw_strdup(image->id);
+	job->on_success = remove_on_success;
 	job->reply = &r->base;
 	img_image_free(image);
 	img_image_free(still_stored);

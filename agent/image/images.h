@@ -20,6 +20,9 @@ struct images_env {
 	struct peers *peers;
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;
+	/** Reports a change, with the action, actor and name that Docker gives it. May be NULL. */
+	void (*on_event)(void *arg, const char *action, const char *actor, const char *name);
+	void *arg;
 	/* The remaining members are used only by builds. */
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *runtime;                /* the OCI runtime's executable */
@@ -41,6 +44,13 @@ void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
  * result. This function blocks.
  */
 Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id);
+
+static inline void images_emit_event(const struct images_env *env, const char *action,
+				     const char *actor, const char *name)
+{
+	if (env->on_event != NULL)
+		env->on_event(env->arg, action, actor, name);
+}
 
 /* fetch.c */
 /** Pulls an image. */

@@ -43,6 +43,7 @@ enum task_event {
 	TASK_EVENT_EXEC_CREATE,
 	TASK_EVENT_EXEC_START,
 	TASK_EVENT_EXEC_DIE,
+	TASK_EVENT_RESTART, /* a client's request to restart has been carried out */
 };
 
 /** This module's dependencies. All of them must outlive `struct tasks`. */

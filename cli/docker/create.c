@@ -148,6 +148,32 @@ static void add_volumes_from(struct request *r, Pb__ContainerSpec *c)
 	}
 }
 
+/* "--network container:NAME" makes the container a sidecar (Anchor in proto/types.proto). */
+static void add_network_anchor(struct request *r, const Pb__ServiceSpec *spec)
+{
+	const char *ref =
+		sw_skip_prefix(json_text_at_path(r->body, "HostConfig.NetworkMode"), "container:");
+	const Pb__Container *other = ref != NULL ? find_local_container_named(r, ref) : NULL;
+	Pb__Anchor *anchor;
+
+	if (r->err.code == SW_ENOTFOUND) /* a 404 would make the client pull the image */
+		r->err.code = SW_EINVAL;
+	if (other == NULL)
+		return;
+	if (other->revision->task->standalone == NULL)
+		sw_fail(&r->err, SW_EUNSUPP,
+			"container %.100s belongs to a service: to share its network, use "
+			"\"network_mode: service:NAME\" in the same stack",
+			ref);
+	else if (other->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
+		sw_fail(&r->err, SW_EPRECOND,
+			"cannot join network namespace of a non running container: %.100s", ref);
+	anchor = msg_new(&pb__anchor__descriptor);
+	anchor->service = sw_strdup(other->assignment->service_name);
+	anchor->network = true;
+	msg_add(&spec->task->anchors, &spec->task->n_anchors, anchor);
+}
+
 static bool is_port_published(const Pb__Container *const *containers, const Pb__PortConfig *p)
 {
 	for (; *containers != NULL; containers++)
@@ -210,6 +236,7 @@ void containers_create(struct request *r)
 				   &req->spec, &r->err) != 0)
 		return;
 	add_volumes_from(r, req->spec->task->container);
+	add_network_anchor(r, req->spec);
 	choose_ports_from_ranges(r, req->spec);
 	if (optional_settings_present(req->spec->task))
 		drop_unsupported_settings(r, req->spec->task, has_new_format, warnings);

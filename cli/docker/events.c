@@ -69,8 +69,12 @@ static bool matches_filters(const struct request *r, const json_t *event)
 	sw_autofree char *base_action = sw_strndup(action, strcspn(action, ":"));
 	bool matches_image = filters_value(r->filters, "image", 0) == NULL;
 
+	bool is_image = sw_streq(json_text_at_path(event, "Type"), "image");
+	const char *image_name =
+		json_text_at_path(event, is_image ? "Actor.Attributes.name" : "from");
+
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
-		matches_image |= image_matches(json_text_at_path(event, "from"), image);
+		matches_image |= image_matches(image_name, image);
 	return matches_image && passes_field_filters(r, event) && matches_actor(r, event) &&
 	       (filters_match(r->filters, "event", FILTER_EQUAL, action) ||
 		filters_match(r->filters, "event", FILTER_EQUAL, base_action));

@@ -125,6 +125,10 @@ void networks_list(struct request *r)
 void networks_inspect(struct request *r)
 {
 	sw_autojson json_t *network = find_network(r);
+	const char *scope = request_param(r, "scope");
+
+	if (network != NULL && *scope != 0 && !sw_streq(scope, json_text_at_path(network, "Scope")))
+		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name_from_url);
 	sw_auto(container_list) struct container_list containers = list_visible_containers(r);
 
 	for (size_t i = 0; request_can_continue(r) && containers.items[i] != NULL; i++)

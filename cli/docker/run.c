@@ -44,8 +44,26 @@ static void act_on_container(struct request *r, Pb__ContainerAction action)
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
 
+/* The agent would wait for the other container, as it does for a service's sidecar. */
+static void require_network_owner(struct request *r)
+{
+	const Pb__Container *c = find_local_container(r), *owner;
+
+	if (c == NULL || c->revision->task->standalone == NULL ||
+	    c->assignment->task->n_anchor_task_ids == 0)
+		return;
+	owner = find_local_container_named(
+		r, container_id(c->assignment->task->anchor_task_ids[0]).text);
+	if (r->err.code == SW_ENOTFOUND ||
+	    (owner != NULL && owner->state != PB__CONTAINER_STATE__CONTAINER_RUNNING))
+		sw_fail(&r->err, SW_EPRECOND,
+			"cannot join network namespace of a non running container: %s",
+			c->revision->task->anchors[0]->service);
+}
+
 void containers_start(struct request *r)
 {
+	require_network_owner(r);
 	act_on_container(r, PB__CONTAINER_ACTION__ACTION_START);
 }
 
@@ -56,6 +74,7 @@ void containers_stop(struct request *r)
 
 void containers_restart(struct request *r)
 {
+	require_network_owner(r);
 	act_on_container(r, PB__CONTAINER_ACTION__ACTION_RESTART);
 }
 

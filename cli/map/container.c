@@ -287,6 +287,8 @@ static json_t *networks_json(const Pb__Container *c, const struct docker_json_co
 	const char *mode = *spec->network_mode != 0 ? spec->network_mode : "bridge";
 	json_t *j = json_object();
 
+	if (spec->standalone != NULL && spec->n_anchors > 0) /* --network container:NAME */
+		return j;
 	for (size_t i = 0; i < spec->n_networks; i++)
 		json_object_set_new(
 			j, spec->networks[i]->name,
@@ -380,6 +382,9 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 		write_address(json_at_path(j, "NetworkSettings"), c->bridge_address,
 			      json_context->bridge);
 	set_json_at_path(j, "NetworkSettings.Networks", networks_json(c, json_context));
+	if (c->revision->task->standalone != NULL)
+		written_restore_endpoints(json_at_path(j, "NetworkSettings.Networks"),
+					  c->revision->task->standalone->written);
 	return j;
 }
 

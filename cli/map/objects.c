@@ -280,11 +280,17 @@ json_t *docker_image_json(const char *inspect_json)
 static const struct {
 	const char *kind, *action, *docker_action;
 } visible_events[] = {
-	{"container"},      {"service"},
-	{"network"},        {"secret"},
-	{"config"},         {"volume", "remove", "destroy"},
-	{"volume"},         {"node", "create"},
-	{"node", "remove"}, {"node", NULL, "update"},
+	{"container"},
+	{"service"},
+	{"network"},
+	{"secret"},
+	{"config"},
+	{"volume", "remove", "destroy"},
+	{"image"},
+	{"volume"},
+	{"node", "create"},
+	{"node", "remove"},
+	{"node", NULL, "update"},
 };
 
 static const char *docker_action_for(const Pb__Event *e)
@@ -300,28 +306,38 @@ static const char *docker_action_for(const Pb__Event *e)
 	return NULL;
 }
 
+/* An agent's events about images and networks name their actor in `message`. */
+static json_t *actor_id_json(const Pb__Event *e)
+{
+	if (sw_streq(e->kind, "container"))
+		return json_string(container_id(e->object_id).text);
+	if (sw_streq(e->kind, "volume"))
+		return sanitized_json_string(e->name);
+	return e->object_id != 0 || *e->message == 0 ? json_string(sw_id_format(e->object_id).text)
+						     : sanitized_json_string(e->message);
+}
+
 json_t *docker_event_json(const Pb__Event *e)
 {
 	const char *action = docker_action_for(e);
-	bool is_container = sw_streq(e->kind, "container");
+	bool is_container = sw_streq(e->kind, "container"), is_image = sw_streq(e->kind, "image");
+	bool is_local = is_container || is_image || sw_ends_with(e->action, "connect");
 	json_t *j;
 
 	if (action == NULL)
 		return NULL;
 	j = json_pack("{sssssssIsI}", "Type", e->kind, "Action", action, "scope",
-		      is_container ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
+		      is_local ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
 		      "timeNano", (json_int_t)e->created_ms * 1000000);
-	set_json_text_at_path(j, "Actor.ID",
-			      is_container                  ? container_id(e->object_id).text
-			      : sw_streq(e->kind, "volume") ? e->name
-							    : sw_id_format(e->object_id).text);
+	set_json_at_path(j, "Actor.ID", actor_id_json(e));
 	set_json_at_path(j, "Actor.Attributes", cli_labels_to_json(e->attributes, e->n_attributes));
 	set_json_text_at_path(j, "Actor.Attributes.name", e->name);
-	if (is_container) { /* for clients older than API 1.22 */
+	if (is_container || is_image) { /* for clients older than API 1.22 */
 		set_json_text_at_path(j, "status", action);
 		set_json_text_at_path(j, "id", json_text_at_path(j, "Actor.ID"));
-		set_json_text_at_path(j, "from", json_text_at_path(j, "Actor.Attributes.image"));
 	}
+	if (is_container)
+		set_json_text_at_path(j, "from", json_text_at_path(j, "Actor.Attributes.image"));
 	return j;
 }
 

@@ -165,7 +165,7 @@ static char **unread_paths(const json_t *json)
 
 static int check_fields(const json_t *json, struct sw_error *err)
 {
-	static const char *const namespace_fields[] = {"NetworkMode", "PidMode", "IpcMode"};
+	static const char *const namespace_fields[] = {"PidMode", "IpcMode"};
 	const json_t *host_config = json_at_path(json, "HostConfig");
 
 	for (size_t i = 0; i < SW_COUNT(directly_read_fields); i++) {
@@ -183,8 +183,7 @@ static int check_fields(const json_t *json, struct sw_error *err)
 				   "container:") != NULL)
 			return sw_fail(
 				err, SW_EUNSUPP,
-				"%s: containers can't share a namespace; use \"docker exec\", "
-				"or put them on the same network",
+				"%s: containers can't share this namespace; use \"docker exec\"",
 				namespace_fields[i]);
 	return 0;
 }
@@ -357,6 +356,11 @@ static int read_networks(const json_t *json, const struct docker_create_context 
 	json_t *endpoints = json_at_path(json, "NetworkingConfig.EndpointsConfig"), *settings;
 	const char *name, *mode = json_text_at_path(json, "HostConfig.NetworkMode");
 
+	/* For a shared namespace, the caller adds the other container as an anchor. */
+	if (sw_skip_prefix(mode, "container:") != NULL) {
+		msg_set_str(&s->task->network_mode, "none");
+		return 0;
+	}
 	if (is_set_at_path(json, "NetworkDisabled"))
 		return add_network(s, "none", NULL, warnings, err);
 	json_object_foreach (endpoints, name, settings) {

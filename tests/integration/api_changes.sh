@@ -63,7 +63,19 @@ check "a container on it publishes a port" serve e --network "$long" -p 8097:80
 for gateway in $(docker_cli network inspect -f '{{(index .IPAM.Config 0).Gateway}}' "$long" bridge); do
 	check "the gateway $gateway leads to the host" within 10 output_is hello fetch e "$gateway:8097"
 done
+check "a container shares its network" output_is hello docker_cli run --network container:e --name f busybox wget -qO- localhost
 check "the container is removed" docker_cli rm -f e
+check "the other one can't start without it" fails_with "non running container: e" docker_cli start f
+check "and can be removed" docker_cli rm f
+check "a network is not found in another scope" output_is 404 http_status "/networks/$long?scope=swarm"
+events_of() { docker_cli events --since 1h --until 0s --format '{{.Action}}' "${@/#/--filter=}" | xargs; } # FILTER...
+check "the start and the exit are events of the network" \
+	within 10 output_is "connect disconnect" events_of "network=$long" event=connect event=disconnect
+check "an image is tagged" docker_cli tag busybox other:1
+check "the tag is removed" docker_cli rmi other:1
+check "images have events" within 10 output_is "pull tag untag" events_of type=image
+check "a container restarts" docker_cli restart -t 0 d
+check "that is an event" within 10 output_matches "start restart$" events_of container=d
 
 echo "== pause and update"
 check "'pause' succeeds" docker_cli pause web

@@ -109,6 +109,8 @@ FAKE_THAT_RECORDS(duties_serve_volumes, const struct duties *d, const Pb__Volume
 FAKE_THAT_RECORDS(image_gc_run_now, struct image_gc *gc)
 FAKE_THAT_RECORDS(event_history_add, struct event_history *h, uint64_t task_id,
 		  enum task_event event)
+FAKE_THAT_RECORDS(event_history_add_image_event, struct event_history *h, const char *action,
+		  const char *actor, const char *name)
 FAKE_THAT_RECORDS(managerd_mark_outdated, const struct managerd *m)
 FAKE_THAT_RECORDS(managerd_reload, struct managerd *m)
 FAKE_THAT_RECORDS(managerd_restart, struct managerd *m)
