@@ -15,17 +15,23 @@
 
 enum { MAX_CHANGES_PER_ITEM = 100 };
 
-static Pb__PlanItem *add_item(Pb__StackApplyReply *r, Pb__Kind kind, const char *name,
-			      const char *action)
+static Pb__PlanItem *add_named_item(Pb__StackApplyReply *r, const char *object, const char *action)
 {
 	Pb__PlanItem *item = sw_new(Pb__PlanItem);
-	sw_autofree char *kind_and_name = sw_asprintf("%s %s", store_kinds[kind].name, name);
 
 	pb__plan_item__init(item);
-	msg_set_str(&item->object, kind_and_name);
+	msg_set_str(&item->object, object);
 	msg_set_str(&item->action, action);
 	msg_add(&r->plan, &r->n_plan, item);
 	return item;
+}
+
+static Pb__PlanItem *add_item(Pb__StackApplyReply *r, Pb__Kind kind, const char *name,
+			      const char *action)
+{
+	sw_autofree char *kind_and_name = sw_asprintf("%s %s", store_kinds[kind].name, name);
+
+	return add_named_item(r, kind_and_name, action);
 }
 
 static void add_change(void *arg, const char *line)
@@ -204,5 +210,8 @@ void ctl_describe_changes(const struct store_tx *tx, Pb__StackApplyReply *reply)
 	plan_secrets_or_configs(tx, PB__KIND__KIND_SECRET, reply);
 	plan_secrets_or_configs(tx, PB__KIND__KIND_CONFIG, reply);
 	plan_services(tx, reply);
+	for (size_t i = 0; i < reply->n_removed; i++)
+		if (sw_skip_prefix(reply->removed[i], "route ") != NULL)
+			add_named_item(reply, reply->removed[i], "remove");
 	plan_volume_policies(tx, reply);
 }

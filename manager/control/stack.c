@@ -377,6 +377,14 @@ static void prune_stack(struct deployment *d)
 	prune_objects(d, PB__KIND__KIND_NETWORK);
 }
 
+static void report_removed_routes(struct deployment *d)
+{
+	sw_autostrv char **routes = http_list_removed_routes(d->tx);
+
+	for (size_t i = 0; routes != NULL && routes[i] != NULL; i++)
+		add_reply_line(&d->reply->removed, &d->reply->n_removed, "route", routes[i]);
+}
+
 static void warn_about_services(struct deployment *d)
 {
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, d->spec->n_services + 1);
@@ -505,6 +513,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	if (rc != 0)
 		return rc;
 	redeploy_order_updates(c, tx, spec, is_rollback, reply);
+	report_removed_routes(&d);
 	reply->stack_id = d.stack_id;
 	warn_about_services(&d);
 	if (is_rollback)

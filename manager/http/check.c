@@ -278,3 +278,38 @@ void http_add_warnings(const struct store_tx *tx, const uint64_t *service_ids, s
 		}
 	}
 }
+
+/* ---- removed routes ---- */
+
+char **http_list_removed_routes(const struct store_tx *tx)
+{
+	sw_auto(site_context) struct site_context context = {.tx = tx,
+							     .cluster = cluster_after(tx)};
+	struct service_iter all = {0}, changed = {.only_changed = true};
+	struct sw_strmap places = {0};
+	struct store_iter it = {0};
+	const struct store_object *unused;
+	char **removed = NULL;
+	uint64_t id;
+
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &unused)) {
+		const Pb__HttpSite *site = store_http_site(store_tx_get_store(tx), id);
+
+		for (size_t i = 0; site != NULL && i < site->n_rules; i++)
+			sw_strmap_set(&places, http_rule_place(site->rules[i]).text, &places);
+	}
+	if (places.n_entries == 0)
+		return NULL;
+	for (const Pb__Service *s; (s = next_service(tx, &all)) != NULL;)
+		site_context_add(&context, s);
+	for (const Pb__Service *s; (s = next_service(tx, &changed)) != NULL;) {
+		sw_automsg Pb__HttpSite *site = site_new(&context, s->spec);
+
+		for (size_t i = 0; i < site->n_rules; i++)
+			sw_strmap_remove(&places, http_rule_place(site->rules[i]).text);
+	}
+	for (size_t i = 0; i < places.n_entries; i++)
+		removed = sw_strv_add(removed, places.entries[i].key);
+	sw_strmap_fini(&places, NULL);
+	return removed;
+}
