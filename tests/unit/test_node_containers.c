@@ -39,6 +39,14 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 		       : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
+bool tasks_is_started_by_user(const struct tasks *tasks, uint64_t task_id)
+{
+	Pb__Container c;
+
+	return tasks_describe(tasks, task_id, &c, NULL) == 0 &&
+	       c.revision->task->standalone != NULL;
+}
+
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id)
 {
 	static Pb__Network network = PB__NETWORK__INIT;
@@ -122,7 +130,9 @@ static void trace_event(const Pb__WatchEvent *m)
 	sw_automsg Pb__Event *e = msg_unpack(&pb__event__descriptor, m->object.data, m->object.len);
 
 	assert_int_equal(m->kind, PB__KIND__KIND_EVENT);
-	if (m->object.len > 0) {
+	if (sw_streq(e->kind, "network")) {
+		assert_non_null(msg_kv_get(e->attributes, e->n_attributes, "container"));
+	} else if (m->object.len > 0) {
 		assert_string_equal(e->kind, "container");
 		assert_in_range(e->object_id, SERVICE_TASK, STANDALONE_TASK);
 		assert_true(e->created_ms > 0);
@@ -309,14 +319,15 @@ static void clients_get_new_events_and_can_ask_for_recent_ones(void **state)
 	event_history_add(env.event_history, N_TASKS + 1, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DIE);
-	run_until(w, &w->n_client_messages, 3);
-	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
+	run_until(w, &w->n_client_messages, 5);
+	assert_string_equal(sw_buf_str(&trace),
+			    "sync;bridge connect -;00 start -;00 die 0;bridge disconnect -;");
 	call_method(w, EVENTS, "include_past: true");
 	while (!sw_ends_with(sw_buf_str(&trace), "sync;"))
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));
-	/* The history has kept only some of the 1000 earlier events. */
-	assert_in_range(w->n_client_messages, 100, 500);
+	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;bridge disconnect -;sync;"));
+	/* The history has kept only some of the 2000 earlier events. */
+	assert_in_range(w->n_client_messages, 100, 1000);
 }
 
 static void finished_requests_do_not_count_toward_the_open_request_limit(void **state)
@@ -370,11 +381,12 @@ static void events_have_the_same_names_as_in_docker(void **state)
 	call_method(w, EVENTS, "");
 	for (enum task_event e = TASK_EVENT_CREATE; e <= TASK_EVENT_DESTROY; e++)
 		event_history_add(env.event_history, STANDALONE_TASK, e);
-	run_until(w, &w->n_client_messages, 10);
-	assert_string_equal(sw_buf_str(&trace),
-			    "sync;00 create -;00 start -;00 health_status: healthy -;"
-			    "00 health_status: unhealthy -;00 kill -;00 stop -;00 oom -;"
-			    "00 die 0;00 destroy -;");
+	run_until(w, &w->n_client_messages, 12);
+	assert_string_equal(
+		sw_buf_str(&trace),
+		"sync;00 create -;bridge connect -;00 start -;00 health_status: healthy -;"
+		"00 health_status: unhealthy -;00 kill -;00 stop -;00 oom -;"
+		"00 die 0;bridge disconnect -;00 destroy -;");
 }
 
 int main(void)

@@ -97,7 +97,19 @@ bool tasks_is_task_finished(const struct tasks *t, uint64_t task_id)
 	return container->state == PB__CONTAINER_STATE__CONTAINER_EXITED;
 }
 
+void tasks_note_attachment(struct tasks *t, uint64_t task_id)
+{
+	(void)t, (void)task_id;
+}
+
 /* ---- the runtime ---- */
+
+int rt_attach_resize_terminal(const struct rt_container *c, unsigned rows, unsigned columns,
+			      struct sw_error *err)
+{
+	(void)c, (void)rows, (void)columns, (void)err;
+	return 0;
+}
 
 const char *rt_log_path(const struct rt_container *c)
 {
