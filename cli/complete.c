@@ -151,7 +151,7 @@ static const struct cli_option *option_awaiting_value(const struct command *c, c
 static void complete_command(char **words, const char *prefix, struct sw_buf *out)
 {
 	sw_autostrv char **typed = NULL;
-	char word[64], previous[64] = "";
+	char word[64] = "", previous[64] = "";
 
 	for (char **w = words; w != NULL && *w != NULL; w++)
 		typed = sw_strv_add(typed, *w);
@@ -161,7 +161,7 @@ static void complete_command(char **words, const char *prefix, struct sw_buf *ou
 		    sw_streq(word, previous))
 			continue;
 		sw_buf_addf(out, "%s\n", word);
-		strcpy(previous, word);
+		memcpy(previous, word, sizeof previous);
 	}
 }
 

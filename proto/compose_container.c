@@ -46,7 +46,7 @@ static bool is_one_off(const Pb__TaskAssignment *a)
 	return *service_label(a, ONE_OFF_LABEL) != 0;
 }
 
-/* Returns "web" for "shop_web", and for its one-off "shop_web_run_k3x9q1". */
+/* Returns "web" for "shop_web", and for its one-off, whose name adds "_run_" and a suffix. */
 static char *service_key(const Pb__TaskAssignment *a)
 {
 	const char *rest = sw_skip_prefix(a->service_name, service_label(a, STACK_LABEL));

@@ -118,7 +118,6 @@ static int read_request(const struct cli *cli, Pb__TaskAction action, Pb__Servic
 	if (text != NULL && !sw_parse_i64(text, -1, INT32_MAX, &seconds))
 		return sw_fail(err, SW_EINVAL,
 			       "--timeout: expected a number of seconds, not \"%s\"", text);
-	pb__service_action_request__init(ret);
 	ret->action = action;
 	ret->signal = (char *)(cli_option_value(cli, "signal") ?: "");
 	/* To Docker, -1 means no limit. To the managers, it means the container's own period. */
@@ -207,7 +206,7 @@ static int await_conditions(struct cli *cli, const struct batch *level, const st
 static int act_in_order(struct cli *cli, const struct compose_view *v, struct batch *rest,
 			Pb__TaskAction action, struct sw_error *err)
 {
-	Pb__ServiceActionRequest model;
+	Pb__ServiceActionRequest model = PB__SERVICE_ACTION_REQUEST__INIT;
 	int rc = read_request(cli, action, &model, err);
 
 	if (rc == 0 && rest->n > 0 && action == PB__TASK_ACTION__TASK_ACTION_KILL)

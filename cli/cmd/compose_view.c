@@ -90,6 +90,14 @@ struct compose_container compose_container_of(const Pb__Service *s, const Pb__Ta
 					  state_of(t)};
 }
 
+const Pb__ContainerSpec *compose_container_settings(const struct compose_container *c,
+						    const struct object_list *revisions)
+{
+	const Pb__Revision *r = cli_find_by_id(revisions, c->task->revision_id);
+
+	return (r != NULL ? r->task : c->service->spec->task)->container;
+}
+
 void compose_container_fini(struct compose_container *c)
 {
 	free(c->key);

@@ -64,6 +64,9 @@ int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struc
 /** Describes a task of service `s`. The result borrows both; free it with compose_container_fini. */
 struct compose_container compose_container_of(const Pb__Service *s, const Pb__Task *t);
 void compose_container_fini(struct compose_container *c);
+/** Returns the task's own settings, which differ from its service's while an update is under way. */
+const Pb__ContainerSpec *compose_container_settings(const struct compose_container *c,
+						    const struct object_list *revisions);
 /** Returns Docker's word for the state, such as "exited". */
 const char *compose_state_name(enum compose_state state);
 

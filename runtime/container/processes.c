@@ -11,6 +11,8 @@
 
 /* A container can make its process list arbitrarily large, and the list must fit in one message. */
 enum { PROC_FILE_BYTES_MAX = 16 << 10, LIST_BYTES_MAX = 3 << 20, BYTES_PER_ENTRY = 32 };
+/* Positions in /proc/PID/stat, counted from the end of the name. */
+enum { STAT_PARENT = 2, STAT_USER_TICKS = 12, STAT_SYSTEM_TICKS = 13 };
 
 /*
  * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to
@@ -42,14 +44,16 @@ static Pb__TaskProcess *describe_process(uint64_t pid)
 	sw_autofree char *stat_line = read_proc_file(pid, "stat"),
 			 *command = read_proc_file(pid, "cmdline"),
 			 *dir = sw_asprintf("/proc/%u", (unsigned)pid);
-	const char *stat_fields = strrchr(stat_line ?: "", ')');
-	unsigned long parent_pid, user_ticks, system_ticks;
+	/* The process's name, which may hold anything, ends with the last ")". */
+	sw_autostrv char **fields = sw_strv_split(strrchr(stat_line ?: "", ')') ?: "", ' ');
+	uint64_t parent_pid, user_ticks, system_ticks;
 	Pb__TaskProcess *p;
 	struct stat st;
 
-	if (stat_fields == NULL || command == NULL || stat(dir, &st) != 0 ||
-	    sscanf(stat_fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu",
-		   &parent_pid, &user_ticks, &system_ticks) != 3)
+	if (command == NULL || stat(dir, &st) != 0 || sw_strv_len(fields) <= STAT_SYSTEM_TICKS ||
+	    !sw_parse_u64(fields[STAT_PARENT], INT32_MAX, &parent_pid) ||
+	    !sw_parse_u64(fields[STAT_USER_TICKS], INT64_MAX, &user_ticks) ||
+	    !sw_parse_u64(fields[STAT_SYSTEM_TICKS], INT64_MAX, &system_ticks))
 		return NULL;
 	p = msg_new(&pb__task_process__descriptor);
 	p->uid = st.st_uid;

@@ -141,6 +141,8 @@ services:
     volumes: ["./index.html:/www/index.html:ro"]
 YML
 check "up builds, and sends project files" client up -d -f app/compose.yaml
+check "compose run passes input" output_matches '^typed$' client compose -f app/compose.yaml run --rm --entrypoint cat web <<<typed
+check "compose ps" output_is running client compose -f app/compose.yaml ps --format '{{.State}}' web
 check "logs" within 30 output_matches built client service logs app_web
 head -c 3000000 /dev/urandom >blob
 round_trip() { client exec -i app_web cat <blob >echoed && cmp blob echoed; }

@@ -61,4 +61,32 @@ check "the volume was kept" in_web test -e /data/row
 check "down -v" laptop down -v
 check "the volumes are gone" output_is "" laptop volume ls -q
 check "bound directories are not" on_node n2 ls /srv/bound/row /srv/made/row
+
+echo "== Compose's commands, where tests/compare/life can't follow"
+mkdir ../tools
+cd ../tools || exit 1
+cat >compose.yaml <<'END'
+services:
+  app: {build: ., image: "192.168.77.250:5000/tools/app:1", init: true, command: sleep 1000}
+  base: {image: busybox, init: true, command: sleep 1000}
+END
+echo 'FROM busybox' >Dockerfile
+tags() { on_node n1 curl -s --noproxy '*' http://192.168.77.250:5000/v2/tools/app/tags/list; }
+one_offs() { laptop service ls --format '{{.Name}}' | grep -c _run_; }
+check "a push needs a build" output_matches "no node that is up has the image" not laptop compose push
+check "build and push" laptop compose build --push
+check "the registry has the image" output_matches '"tags":."1"' tags
+check "up" laptop compose up -d
+check "pull goes to the service's node" output_matches "busybox:latest Pulled to $(nodes_of_service tools_base)" laptop compose pull base
+check "a released command takes the short name" output_is short laptop exec base echo short
+"$lab_script" laptop compose run base sh -c 'echo attached; exec sleep 1000' >run.out 2>&1 &
+background_pids+=($!)
+check "run shows output as it comes" within 30 grep -q attached run.out
+kill $!
+wait $!
+check "SIGTERM ends it" output_is 130 echo $?
+check "and removes its task" within 30 output_is 0 one_offs
+ctl n1 operator create --read-only -o "$PWD/viewer.ctx" viewer >/dev/null
+check "a read-only context can look" output_is "tools-base-1" laptop --context ./viewer.ctx compose ps --format '{{.Name}}' base
+check "but not at processes" output_matches "read-only context may not" not laptop --context ./viewer.ctx compose top
 finish_test
