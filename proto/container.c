@@ -130,7 +130,7 @@ bool mount_is_docker_socket(const Pb__Mount *m)
 
 bool container_mounts_docker_socket(const Pb__ContainerSpec *c)
 {
-	for (size_t i = 0; i < c->n_mounts; i++)
+	for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
 		if (mount_is_docker_socket(c->mounts[i]))
 			return true;
 	return false;

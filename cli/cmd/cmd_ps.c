@@ -8,6 +8,7 @@
 #include "cli/map/map.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -58,6 +59,8 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	sw_autofree char *ports =
 		cli_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 				 c->assignment->task);
+	sw_autofree char *task_name =
+		is_compose_container(c->assignment) ? container_task_name(c->assignment) : NULL;
 	bool no_trunc = cli_flag_is_on(cli, "no-trunc");
 	sw_autofree char *command = quote_command(json_text_at_path(summary, "Command"), no_trunc);
 	json_t *row = json_object();
@@ -78,7 +81,7 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	/* The last two fields are used by --filter. */
 	set_json_at_path(row, "LabelMap", json_incref(json_at_path(summary, "Labels")));
 	set_json_at_path(row, "FilterOnly",
-			 json_pack("{s[s]ssssss}", "Name", name, "ID",
+			 json_pack("{s[ss*]ssssss}", "Name", name, task_name, "ID",
 				   json_text_at_path(summary, "Id"), "Status",
 				   json_text_at_path(summary, "State"), "Health",
 				   json_text_at_path(summary, "Health.Status")));

@@ -163,7 +163,7 @@ void report_unsupported_service_settings(struct converter *c, const struct yaml_
 	    sw_streq(yaml_get_text(service, "network_mode") ?: "", "host"))
 		diag_report(
 			c->loader->diag, DIAG_WARNING, ports, &ports_path,
-			"these lead nowhere: with \"network_mode: host\", the container listens "
+			"these have no effect: with \"network_mode: host\", the container listens "
 			"on its node's own ports");
 }
 

@@ -238,6 +238,19 @@ static bool filter_allows_either(const struct request *r, const char *key, const
 	       filters_match(r->filters, key, FILTER_EQUAL, b);
 }
 
+/* A script that selects a project's containers by their service's name still finds them. */
+static bool matches_task_name(const struct request *r, const Pb__Container *c)
+{
+	sw_autofree char *name = NULL, *path = NULL;
+
+	if (!is_compose_container(c->assignment))
+		return false;
+	name = container_task_name(c->assignment);
+	path = sw_asprintf("/%s", name);
+	return filters_match(r->filters, "name", FILTER_PATTERN, name) ||
+	       filters_match(r->filters, "name", FILTER_PATTERN, path);
+}
+
 static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *summary)
 {
 	const char *name = json_string_value(json_array_get(json_at_path(summary, "Names"), 0)),
@@ -270,7 +283,8 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	       filters_match(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&
 	       (filters_match(r->filters, "name", FILTER_PATTERN, name) ||
-		filters_match(r->filters, "name", FILTER_PATTERN, name + 1 /* skip the "/" */));
+		filters_match(r->filters, "name", FILTER_PATTERN, name + 1 /* skip the "/" */) ||
+		matches_task_name(r, c));
 }
 
 void containers_list(struct request *r)

@@ -50,6 +50,11 @@ static bool matches_actor(const struct request *r, const json_t *event)
 {
 	static const char *const types[] = {"container", "service", "node",  "network",
 					    "volume",    "secret",  "config"};
+	/* Under Compose's rules, this is a container's second name. */
+	const char *task_name =
+		json_string_value(json_object_get(json_at_path(event, "Actor.Attributes"),
+						  "com.docker.swarm.task.name"))
+			?: "";
 
 	for (size_t i = 0; i < SW_COUNT(types); i++)
 		if (filters_value(r->filters, types[i], 0) != NULL &&
@@ -57,7 +62,8 @@ static bool matches_actor(const struct request *r, const json_t *event)
 		     (!filters_match(r->filters, types[i], FILTER_PREFIX,
 				     json_text_at_path(event, "Actor.ID")) &&
 		      !filters_match(r->filters, types[i], FILTER_PREFIX,
-				     json_text_at_path(event, "Actor.Attributes.name")))))
+				     json_text_at_path(event, "Actor.Attributes.name")) &&
+		      !filters_match(r->filters, types[i], FILTER_PREFIX, task_name))))
 			return false;
 	return true;
 }

@@ -38,7 +38,7 @@ static void add_host_network(struct ties *ties, const Pb__ServiceSpec *service,
 {
 	bool is_on_host = sw_streq(spec->network_mode, "host"), uses_gateway = false;
 
-	for (size_t i = 0; i < spec->container->n_extra_hosts; i++)
+	for (size_t i = 0; spec->container != NULL && i < spec->container->n_extra_hosts; i++)
 		uses_gateway |= sw_ends_with(spec->container->extra_hosts[i], ":host-gateway");
 	if (is_on_host ? service->replicas <= 1 : uses_gateway)
 		ties_add(ties, (struct tie){sw_strdup("the host's network"),

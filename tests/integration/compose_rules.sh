@@ -87,6 +87,7 @@ check "a project that reads the Docker socket is deployed" ctl n1 up -d -p s -f 
 check "its tool sees another node's container, with the image's port" output_is 's-far-1 80/tcp' seen_by s_tool
 check "a global service does not" output_is '' seen_by s_agent.n1
 check "a worker finds its container by Compose's name" docker_on n2 exec s-far-1 true
+check "filters still know the task's name" output_is s-far-1 ctl n2 ps -f name=s_far --format '{{.Names}}'
 check "a container takes a service's mounts, joins its network, and needs no grant for SELinux" docker_on n1 \
 	run --rm --volumes-from s-tool-1 --network s_default --security-opt label=disable busybox test -f /docker
 finish_test

@@ -241,6 +241,37 @@ static void containers_are_selected_by_name_or_by_id_prefix(void **state)
 	}
 }
 
+static void a_compose_name_means_the_container_that_runs_or_ran_last(void **state)
+{
+	/* Each row has the second container's state and service, a name, and the result. */
+	static const char *const rows[][4] = {
+		{"EXITED", "a", "ref: db", "1"},
+		{"RUNNING", "a", "ref: db", "2"},
+		{"RUNNING", "a", "ref: p_db.1.0000000000001", "1"},
+		{"RUNNING", "b", "ref: db", "SW_EINVAL"},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		for (int k = 0; k < N_TASKS; k++) {
+			sw_autofree char *text = sw_asprintf(
+				"state: CONTAINER_%s status { } revision { task { container { } } "
+				"} "
+				"assignment { service_name: p_db "
+				"task { id: %d created_ms: %d service_id: %s slot: 1 } "
+				"service_labels { key: swarm.rules value: compose } "
+				"service_labels { key: com.docker.stack.namespace value: p } "
+				"service_labels { key: swarm.container_name value: db } }",
+				k > 0 ? rows[i][0] : "RUNNING", k + 1, k + 1,
+				k > 0 ? rows[i][1] : "a");
+
+			msg_free(&containers[k]->base);
+			containers[k] = msg_text_read(&pb__container__descriptor, text);
+		}
+		call_method(*state, LIST, rows[i][2]);
+		assert_string_equal(wait_for_outcome(*state), rows[i][3]);
+	}
+}
+
 static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
@@ -406,6 +437,9 @@ int main(void)
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_number_of_targets_in_a_probe_request_is_limited,
 						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_compose_name_means_the_container_that_runs_or_ran_last, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_container_is_found_by_its_hostname, fixture_setup,
