@@ -137,6 +137,10 @@ struct net_sandbox_spec {
 	 * addresses when the sandbox is removed.
 	 */
 	bool is_standalone;
+	/* The task's service name and aliases resolve to the task itself, as under Compose. */
+	bool owns_service_names;
+	/* The task has a sandbox with other addresses, which no process uses. It is discarded. */
+	bool replaces_sandbox;
 	/* The egress interface is on the default bridge, whose members can reach each other. */
 	bool on_default_bridge;
 };

@@ -56,9 +56,9 @@ struct sandbox {
 	Pb__TaskNetwork *networks;  /* shallow copies of net_sandbox_spec.networks */
 	bool wants_route;           /* see net_sandbox_spec.default_route_on_eth0 */
 	const Pb__TaskNetwork
-		*route;         /* the one of `networks` whose router carries egress, or NULL */
-	bool owns_routes;       /* as in net_sandbox_spec */
-	char **interface_names; /* one for each of `networks`; "" = the default */
+		*route; /* the one of `networks` whose router carries egress, or NULL */
+	bool owns_routes, owns_service_names;  /* as in net_sandbox_spec */
+	char **interface_names;                /* one for each of `networks`; "" = the default */
 	bool is_standalone, on_default_bridge; /* as in net_sandbox_spec */
 	bool may_have_stale_links;             /* its networks have changed */
 	bool update_is_in_batch;               /* the batch in progress answers `on_created` */

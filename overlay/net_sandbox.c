@@ -97,6 +97,7 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
 				    requested_name(spec, spec->networks[i]->network_id));
 	}
 	sandbox->owns_routes = spec->owns_routes;
+	sandbox->owns_service_names = spec->owns_service_names;
 	sandbox->is_standalone = spec->is_standalone;
 	sandbox->on_default_bridge = spec->on_default_bridge;
 	sandbox->n_networks = spec->n_networks;
@@ -217,7 +218,7 @@ void net_sandbox_create(struct host_networking *net, const struct net_sandbox_sp
 	struct sw_error err = {0};
 	int rc = 0;
 
-	if (sandbox != NULL && sandbox->state == SANDBOX_LEFTOVER) {
+	if (sandbox != NULL && (sandbox->state == SANDBOX_LEFTOVER || spec->replaces_sandbox)) {
 		sandbox_discard(net, sandbox);
 		sandbox = NULL;
 	}
@@ -608,6 +609,7 @@ void sandbox_record_result(struct host_networking *net, struct sync_sandbox *res
 		sandbox->resolver =
 			dns_sandbox_open(net->dns, sandbox->task_id, result->resolver_fd,
 					 sandbox->dns_servers, sandbox->has_egress);
+		dns_sandbox_set_owns_names(sandbox->resolver, sandbox->owns_service_names);
 		dns_sandbox_listen(sandbox->resolver, result->resolver_tcp_fd);
 	}
 	if (result->rules_changed_externally)

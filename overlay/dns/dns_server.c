@@ -382,6 +382,11 @@ void dns_sandbox_set_starting(struct dns_sandbox *sandbox, bool is_starting)
 	sandbox->task.is_starting = is_starting;
 }
 
+void dns_sandbox_set_owns_names(struct dns_sandbox *sandbox, bool owns_names)
+{
+	sandbox->task.owns_names = owns_names;
+}
+
 static void sandbox_on_close(uv_handle_t *h)
 {
 	struct dns_sandbox *sandbox = container_of((uv_udp_t *)h, struct dns_sandbox, udp);

@@ -42,4 +42,6 @@ struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id
 void dns_sandbox_listen(struct dns_sandbox *sandbox, int owned_tcp_fd);
 /** Says whether the sandbox's task has yet to pass its health check. */
 void dns_sandbox_set_starting(struct dns_sandbox *sandbox, bool is_starting);
+/** Sets zone_client.owns_names. */
+void dns_sandbox_set_owns_names(struct dns_sandbox *sandbox, bool owns_names);
 void dns_sandbox_close(struct dns_sandbox *sandbox);

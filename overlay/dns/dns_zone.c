@@ -18,7 +18,9 @@ struct address_search {
 	enum match_quality starting_quality; /* what a starting task is worth for this name */
 	const struct view *view;             /* the network being searched */
 	const Pb__Endpoint *self;            /* the client in that network, or NULL */
+	bool is_own_name; /* the name is one of that endpoint's, and `owns_names` is set */
 	const struct view *best_view;
+	bool is_best_own_name; /* is_own_name, for that network */
 	unsigned best_rank;
 	struct zone_result *result;
 	bool found_unreachable_address; /* such addresses are left out of the result */
@@ -54,6 +56,7 @@ static void add_match(struct address_search *s, uint64_t service_id, enum match_
 	if (s->best_view == NULL || rank > s->best_rank) {
 		s->best_view = s->view;
 		s->best_rank = rank;
+		s->is_best_own_name = s->is_own_name;
 		s->found_unreachable_address = false;
 		result->n_addresses = 0;
 	}
@@ -90,20 +93,36 @@ static void collect_endpoint(void *arg, const Pb__Endpoint *e)
 
 static void collect_vip(void *arg, const Pb__ServiceView *service)
 {
+	const struct address_search *s = arg;
+
+	if (s->is_own_name && service->service_id == s->self->service_id)
+		return;
 	add_match(arg, service->service_id, service->vip != 0 ? MATCH_READY : MATCH_NO_ADDRESS,
 		  service->vip);
 }
 
-/* A health check that calls its own service must test this task, not a healthy sibling. */
+static bool has_service_name(const Pb__Endpoint *e, const char *name)
+{
+	for (size_t i = 0; i <= e->n_aliases; i++)
+		if (strcasecmp(name, i == 0 ? e->service : e->aliases[i - 1]) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * A health check that calls its own service must test this task, not a healthy sibling. A task that
+ * owns its names still finds the others that share one, since it may be looking for its peers.
+ */
 static void collect_self(struct address_search *s, const char *name)
 {
 	const Pb__Endpoint *e = s->self;
+	bool is_named = e != NULL && has_service_name(e, name);
 
-	if (e == NULL || !is_starting(s, e))
-		return;
-	for (size_t i = 0; i <= e->n_aliases; i++)
-		if (strcasecmp(name, i == 0 ? e->service : e->aliases[i - 1]) == 0)
-			add_match(s, e->service_id, MATCH_SELF, e->address);
+	s->is_own_name = is_named && s->client->owns_names;
+	if (is_named && is_starting(s, e))
+		add_match(s, e->service_id, MATCH_SELF, e->address);
+	else if (s->is_own_name)
+		add_match(s, e->service_id, MATCH_READY, e->address);
 }
 
 static void reserve_name(void *arg, const Pb__ServiceView *service)
@@ -151,10 +170,11 @@ static size_t search_network(struct address_search *s, const struct view *v, con
 	return n_services + view_find_endpoints(v, name, collect_endpoint, s);
 }
 
-static void shuffle(struct zone_result *result, struct sw_rand *rand)
+/* Leaves the first `n_fixed` addresses in place. */
+static void shuffle(struct zone_result *result, size_t n_fixed, struct sw_rand *rand)
 {
-	for (size_t i = result->n_addresses; i > 1; i--) {
-		size_t k = (size_t)sw_rand_below(rand, i);
+	for (size_t i = result->n_addresses; i > n_fixed + 1; i--) {
+		size_t k = n_fixed + (size_t)sw_rand_below(rand, i - n_fixed);
 		uint32_t tmp = result->addresses[i - 1];
 
 		result->addresses[i - 1] = result->addresses[k];
@@ -259,6 +279,6 @@ enum zone_verdict zone_lookup(const struct view *const *views, size_t n_views,
 		ret->n_addresses = 0;
 	else if (ret->n_addresses == 0 && s.found_unreachable_address)
 		return ZONE_NOT_YET_REACHABLE;
-	shuffle(ret, rand);
+	shuffle(ret, s.is_best_own_name, rand); /* a program listens on the first address */
 	return ZONE_ANSWER;
 }

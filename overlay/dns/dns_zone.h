@@ -20,6 +20,8 @@ enum zone_verdict {
 struct zone_client {
 	uint64_t task_id;
 	bool is_starting; /* this node knows so, whether or not the views say so yet */
+	/* Its service's name and aliases yield its own address first, and never the virtual IP. */
+	bool owns_names;
 };
 
 struct zone_result {

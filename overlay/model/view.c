@@ -95,9 +95,13 @@ static bool visit_names(const Pb__Endpoint *e, bool with_service_names,
 		return false;
 	/*
 	 * The host name must resolve too, because the container may advertise it to other
-	 * containers. By default, it is the first 12 characters of the task's ID.
+	 * containers. By default, it is the first 12 digits of the container's ID, which are the task
+	 * ID's first 48 bits. Before release 0.3, it was the first 12 characters of the task's ID.
 	 */
 	if (e->hostname[0] == 0) {
+		snprintf(name, sizeof name, "%012llx", (unsigned long long)(e->task_id >> 16));
+		if (is_task_specific_hostname(e, name) && !visit(arg, name))
+			return false;
 		snprintf(name, sizeof name, "%.12s", sw_id_format(e->task_id).text);
 		return visit(arg, name);
 	}

@@ -43,7 +43,7 @@ static struct view *make_view(const char *network, unsigned own_address, const c
 	return v;
 }
 
-static void check_lookup(const struct lookup_case *c, bool is_starting)
+static void check_lookup(const struct lookup_case *c, struct zone_client client)
 {
 	struct view *proxy = make_view("spec { name: proxy }", 1, c->proxy);
 	struct view *own = make_view("spec { name: own } stack_id: shop", 2, c->own);
@@ -54,9 +54,8 @@ static void check_lookup(const struct lookup_case *c, bool is_starting)
 
 	sw_rand_init(&rand, 1);
 	(void)snprintf(query.name, sizeof query.name, "%s", c->name);
-	if (zone_lookup((const struct view *[]){proxy, own}, 2,
-			&(struct zone_client){1, is_starting}, &query, &rand,
-			&result) == ZONE_FORWARD)
+	if (zone_lookup((const struct view *[]){proxy, own}, 2, &client, &query, &rand, &result) ==
+	    ZONE_FORWARD)
 		sw_buf_add_str(&found, "forwarded");
 	for (uint32_t address = 1; address <= 9; address++)
 		for (size_t i = 0; i < result.n_addresses; i++)
@@ -65,6 +64,8 @@ static void check_lookup(const struct lookup_case *c, bool is_starting)
 	if (!sw_streq(sw_buf_str(&found), c->expected))
 		fail_msg("%s is \"%s\", not \"%s\", with %s| %s", c->name, sw_buf_str(&found),
 			 c->expected, c->proxy, c->own);
+	if (client.owns_names && strchr("12", *c->expected) != NULL) /* its own address */
+		assert_int_equal(result.addresses[0], *c->expected - '0');
 	view_free(proxy);
 	view_free(own);
 }
@@ -93,7 +94,7 @@ static void a_name_means_the_service_of_the_clients_own_stack(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
-		check_lookup(&cases[i], /* is_starting */ false);
+		check_lookup(&cases[i], (struct zone_client){.task_id = 1});
 }
 
 static const char none_healthy[] = SERVICE(shop, db, 0) TASK(shop, db, 3, STARTING "hostname: one")
@@ -119,7 +120,7 @@ static void healthy_tasks_hide_starting_tasks_of_the_same_name(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
-		check_lookup(&cases[i], /* is_starting */ false);
+		check_lookup(&cases[i], (struct zone_client){.task_id = 1});
 }
 
 static void a_starting_task_finds_itself_and_its_peers(void **state)
@@ -136,7 +137,25 @@ static void a_starting_task_finds_itself_and_its_peers(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
-		check_lookup(&cases[i], /* is_starting */ true);
+		check_lookup(&cases[i], (struct zone_client){.task_id = 1, .is_starting = true});
+}
+
+static void a_task_that_owns_its_names_comes_first_in_their_answers(void **state)
+{
+	static const char sharers[] = SERVICE(shop, db, 0) TASK(shop, db, 3, READY "aliases: app")
+		TASK(shop, db, 4, READY "aliases: app") TASK(shop, db, 5, READY "aliases: app");
+	static const struct lookup_case cases[] = {
+		{"", TASK(shop, app, 3, READY), "app", "2"},
+		{"", "", "shop_app", "2"},
+		{"", "", "app.proxy", "1"},
+		{"", sharers, "app", "2345"},
+		{"", TASK(shop, app, 3, READY), "tasks.app", "3"},
+		{"", SERVICE(shop, db, 5), "db", "5"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++)
+		check_lookup(&cases[i], (struct zone_client){.task_id = 1, .owns_names = true});
 }
 
 static void resolv_conf_gives_servers_and_the_last_search_list(void **state)
@@ -165,6 +184,7 @@ int main(void)
 		cmocka_unit_test(a_name_means_the_service_of_the_clients_own_stack),
 		cmocka_unit_test(healthy_tasks_hide_starting_tasks_of_the_same_name),
 		cmocka_unit_test(a_starting_task_finds_itself_and_its_peers),
+		cmocka_unit_test(a_task_that_owns_its_names_comes_first_in_their_answers),
 		cmocka_unit_test(resolv_conf_gives_servers_and_the_last_search_list),
 	};
 

@@ -139,6 +139,7 @@ static void the_hostname_of_a_container_resolves_to_its_address(void **state)
 	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	snprintf(name, sizeof name, "%.12s", sw_id_format(task_id).text);
 	assert_int_equal(lookup(f, name, DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
+	assert_int_equal(lookup(f, "123456789abc", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
 static void a_name_can_be_qualified_by_its_network(void **state)
