@@ -53,6 +53,15 @@ const char *task_state_name(const Pb__Task *t)
 	return t->restarting ? "restarting" : task_state_info(t->state)->name;
 }
 
+bool task_has_same_addresses(const Pb__Task *a, const Pb__Task *b)
+{
+	for (size_t i = 0; a->n_networks == b->n_networks && i < a->n_networks; i++)
+		if (a->networks[i]->network_id != b->networks[i]->network_id ||
+		    a->networks[i]->address != b->networks[i]->address)
+			return false;
+	return a->n_networks == b->n_networks;
+}
+
 bool task_was_ended_by_reboot(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_SHUTDOWN &&

@@ -57,6 +57,8 @@ static inline bool task_has_ended(const Pb__Task *t)
 	return !task_state_info(t->state)->live;
 }
 
+bool task_has_same_addresses(const Pb__Task *a, const Pb__Task *b);
+
 static inline uint64_t task_request_serial(const Pb__Task *t)
 {
 	return t->request != NULL ? t->request->serial : 0;

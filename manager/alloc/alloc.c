@@ -63,7 +63,7 @@ static bool needs_allocation(const Pb__Task *t)
 	return t->state == PB__TASK_STATE__TASK_NEW && t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void set_addresses_used(struct allocator *a, const Pb__Task *t, bool used)
+void allocator_set_addresses_used(struct allocator *a, const Pb__Task *t, bool used)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		struct address_map *map = address_map_get_or_add(a, t->networks[i]->network_id);
@@ -100,13 +100,15 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 	bool had_addresses = old != NULL && !task_has_ended(old) && old->n_networks > 0;
 	bool has_addresses = new != NULL && !task_has_ended(new) && new->n_networks > 0;
 
-	if (had_addresses && (!has_addresses || old->revision_id != new->revision_id)) {
-		set_addresses_used(a, old, false);
+	if (had_addresses && (!has_addresses || old->revision_id != new->revision_id ||
+			      !task_has_same_addresses(old, new))) {
+		allocator_set_addresses_used(a, old, false);
 		keep_shared_addresses(a, old);
+		succession_keep_addresses(a, old);
 		a->should_retry_tasks = true;
 	}
 	if (has_addresses)
-		set_addresses_used(a, new, true);
+		allocator_set_addresses_used(a, new, true);
 	if (new != NULL && (old == NULL || old->n_networks == 0))
 		advance_past_addresses(a, new);
 	if (old != NULL && needs_allocation(old))
@@ -422,7 +424,7 @@ static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 
 static void release_addresses(struct allocator *a, Pb__Task *t)
 {
-	set_addresses_used(a, t, false);
+	allocator_set_addresses_used(a, t, false);
 	keep_shared_addresses(a, t);
 	for (size_t i = 0; i < t->n_networks; i++)
 		msg_free(&t->networks[i]->base);
@@ -517,6 +519,7 @@ bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_change
 			steps[k].allocate(a, tx, ids[i]);
 		}
 	}
+	succession_run(a, tx);
 	a->should_retry_tasks = has_more;
 	return has_more;
 }

@@ -103,7 +103,14 @@ bool containers_share_address(const struct allocator *a, const Pb__TaskSpec *spe
 /** Marks the address as taken again if it was released by one of several containers. */
 void containers_keep_shared_address(struct allocator *a, struct address_map *map, uint32_t address);
 
+/* succession.c */
+/** Gives tasks that have yet to start the addresses of their predecessors, once those have ended. */
+void succession_run(struct allocator *a, struct store_tx *tx);
+/** Marks the addresses that a task has released as taken again, if its successor has them. */
+void succession_keep_addresses(struct allocator *a, const Pb__Task *ended);
+
 /* alloc.c */
+void allocator_set_addresses_used(struct allocator *a, const Pb__Task *t, bool used);
 /** Allocates an address for slot `slot` of a task with this spec. Returns 0 on failure. */
 uint32_t allocate_task_address(struct allocator *a, const Pb__Network *network,
 			       const Pb__TaskSpec *spec, const Pb__NetworkAttachment *attachment,

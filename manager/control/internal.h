@@ -268,8 +268,6 @@ int ctl_check_ports_available(const struct control *c, const struct store_tx *tx
 			      struct sw_error *err) SW_MUST_CHECK;
 /** The part of ctl_check_service that concerns ports. */
 int ctl_check_ports(const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
-/** Has the stopped services among those of `spec` started, once their dependencies are met. */
-void ctl_start_stopped_services(struct store_tx *tx, const Pb__StackSpec *spec);
 /** Gives valid ports their stored form: ranges, if the cluster's format version has them. */
 void ctl_normalize_ports(const struct store *store, Pb__ServiceSpec *spec);
 /** Adds a warning for each of the cluster's own ports that the spec publishes. */

@@ -181,13 +181,13 @@ static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
 
 /*
  * The agent needs an update when a task is assigned or removed, or when its desired state, its
- * revision or its request changes. Other changes are not sent; the agent reported most of them itself.
+ * revision, its addresses or its request change. Other changes are not sent; the agent reported most of them itself.
  */
 static bool agent_needs_update(const struct store *store, const Pb__Task *old,
 			       const Pb__Task *updated)
 {
 	return old == NULL || updated == NULL || !is_assigned(old) ||
-	       old->revision_id != updated->revision_id ||
+	       old->revision_id != updated->revision_id || !task_has_same_addresses(old, updated) ||
 	       task_request_serial(old) != task_request_serial(updated) ||
 	       desired_state_for_agent(old) != desired_state_for_agent(updated) ||
 	       announces_pending_stop(store, old) != announces_pending_stop(store, updated);

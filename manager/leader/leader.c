@@ -583,6 +583,8 @@ uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint
 	due_wall_ms = upgrade_wall_ms < due_wall_ms ? upgrade_wall_ms : due_wall_ms;
 	if (groups_next_due_ms(l->groups) < due_wall_ms)
 		due_wall_ms = groups_next_due_ms(l->groups);
+	if (sched_next_due_ms(l->sched) < due_wall_ms)
+		due_wall_ms = sched_next_due_ms(l->sched);
 	if (due_wall_ms != INT64_MAX) {
 		uint64_t remaining_ms =
 			due_wall_ms > wall_ms ? (uint64_t)(due_wall_ms - wall_ms) : 0;

@@ -159,7 +159,8 @@ static void apply_run_again(struct store_tx *tx, const struct report *report)
 
 	if (report->status->run_again && t != NULL && t->node_id == report->node_id &&
 	    task_has_ended(t) && !task_has_start_request(t) && stoppable_service(tx, t) != NULL)
-		task_requests_put_start(tx, stoppable_service(tx, t), t);
+		task_requests_put_action(tx, stoppable_service(tx, t), t,
+					 PB__TASK_ACTION__TASK_ACTION_START);
 }
 
 /* Copies a reported status to its task, unless the status is outdated or contains nothing new. */

@@ -2,6 +2,7 @@
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
+#include "manager/store/task_requests.h"
 #include "proto/cluster.h"
 #include "proto/task_state.h"
 
@@ -220,6 +221,29 @@ static void start_stopped_tasks(struct service_view *v)
 		service_view_edit_service(v)->must_start = false;
 }
 
+/*
+ * A pass may have created a task just as its service was stopped. Such a task has never had a
+ * request. If one that has is no longer stopped, a user has started it, and the service with it.
+ */
+static void keep_service_stopped(struct service_view *v)
+{
+	for (size_t i = 0; i < v->n_slots; i++) {
+		const Pb__Task *newest = v->slots[i].tasks[v->slots[i].n_tasks - 1];
+
+		if (task_has_start_request(newest) ||
+		    (newest->request != NULL && task_counts_as_replica(newest) &&
+		     !task_is_stopped(newest))) {
+			service_view_edit_service(v)->stopped = false;
+			return;
+		}
+	}
+	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++)
+		if (task_counts_as_replica(v->tasks[i]) && v->tasks[i]->request == NULL)
+			task_requests_put_action(v->tx, v->service,
+						 service_view_edit_task(v, v->tasks[i]),
+						 PB__TASK_ACTION__TASK_ACTION_STOP);
+}
+
 static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t id)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
@@ -228,6 +252,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	if (s == NULL)
 		return;
 	service_view_init(&v, o, tx, rng, s);
+	if (s->stopped && !s->removing)
+		keep_service_stopped(&v);
 	if (s->removing) {
 		dependencies_set_watch(&v, false);
 		remove_service(&v);

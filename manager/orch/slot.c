@@ -123,8 +123,9 @@ void slot_start_stopped(struct service_view *v, const struct slot *s)
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
 		if (is_stopped_container(s, i))
-			task_requests_put_start(v->tx, v->service,
-						service_view_edit_task(v, s->tasks[i]));
+			task_requests_put_action(v->tx, v->service,
+						 service_view_edit_task(v, s->tasks[i]),
+						 PB__TASK_ACTION__TASK_ACTION_START);
 }
 
 void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)

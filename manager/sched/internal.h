@@ -58,6 +58,7 @@ struct sched {
 	uint64_t next_turn;       /* the service ID at which the next pass begins */
 	bool has_undecided_tasks; /* see home_node.is_undecided */
 	bool has_waiting_sidecars;
+	int64_t retry_at_ms; /* when a task gives up waiting for its last node (returns.h), or 0 */
 };
 
 /* The failures of one revision's tasks on one node. */

@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/companions.h"
+#include "manager/sched/returns.h"
 #include "proto/compose_container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -161,6 +162,7 @@ static void tree_heapify(struct branch *b)
 /* ---- one group ---- */
 
 struct pass {
+	struct ordered_map returns; /* returns_find, for the group that is being placed */
 	struct sched *sched;
 	struct store_tx *tx;
 	Pb__Task **placed; /* the tasks are owned by the transaction */
@@ -410,6 +412,39 @@ static void place_sidecar(struct pass *p, const struct task_group *g, const Pb__
 	p->sched->has_waiting_sidecars = true;
 }
 
+/* Places the task on the node that has its last container's files, if that node can take it. */
+static bool place_on_last_node(struct pass *p, const struct task_group *g, const Pb__Task *t)
+{
+	const struct node_info *n = node_info_get(p->sched, returns_node_of(p->tx, &p->returns, t));
+
+	if (n == NULL || first_failing_filter(p->sched, g, n) >= 0)
+		return false;
+	place_on_node(p, g, t->id, n->id);
+	return true;
+}
+
+/*
+ * When all nodes reboot, the first one that is back must not get everybody's tasks. So a task that
+ * has had nowhere to go waits a little longer for its last node. Its `updated_ms` is when that began.
+ */
+static bool wait_for_last_node(struct pass *p, const Pb__Task *t)
+{
+	const Pb__Node *n =
+		store_tx_get(p->tx, PB__KIND__KIND_NODE, returns_node_of(p->tx, &p->returns, t));
+	int64_t now_ms = store_tx_now(p->tx);
+	int64_t until_ms = (sw_streq(t->message, RETURNS_WAIT_MESSAGE) ? t->updated_ms : now_ms) +
+			   RETURNS_WAIT_MS;
+
+	if (n == NULL || *t->message == 0 || now_ms >= until_ms ||
+	    (n->state == PB__NODE_STATE__NODE_READY &&
+	     (n->description == NULL || !n->description->shutting_down)))
+		return false;
+	set_wait_reason(p, t->id, RETURNS_WAIT_MESSAGE);
+	if (p->sched->retry_at_ms == 0 || until_ms < p->sched->retry_at_ms)
+		p->sched->retry_at_ms = until_ms;
+	return true;
+}
+
 /*
  * Places the tasks that are tied to one node. These go first, so that other tasks can't use up that
  * node's resources. Moves the IDs of the remaining tasks to the front of `ids`, and returns how
@@ -428,7 +463,8 @@ static size_t place_pinned_tasks(struct pass *p, const struct task_group *g, uin
 			place_sidecar(p, g, t);
 		else if (t->node_id != 0)
 			place_preassigned(p, g, t);
-		else if (!may_have_home || !place_on_home_node(p, g, t))
+		else if ((!may_have_home || !place_on_home_node(p, g, t)) &&
+			 !place_on_last_node(p, g, t))
 			ids[n_unpinned++] = ids[i];
 	}
 	return n_unpinned;
@@ -456,6 +492,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	if (g.service != NULL && g.revision != NULL && first->node_id == 0)
 		companions = companions_find(p->tx, g.service, g.revision->task, first);
 	colocate = companions.n > 1;
+	p->returns = returns_find(p->tx, g.service);
 	n = place_pinned_tasks(p, &g, ids, n, colocate || may_keep_data(&companions));
 	for (size_t i = 0; i < n; i++) {
 		if (i > 0 && colocate &&
@@ -471,6 +508,9 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			root = tree_build_preferred(p, &g, &companions, n - i);
 		if (root == NULL)
 			root = tree_build(p, &g, NULL, 0, n - i, refusal_counts);
+		if (root->n_available > 0 &&
+		    wait_for_last_node(p, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i])))
+			continue;
 		if (root->n_available > 0) {
 			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
@@ -494,6 +534,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	}
 	if (root != NULL)
 		branch_free(root);
+	ordered_map_fini(&p->returns);
 	task_group_fini(&g);
 }
 
@@ -562,6 +603,11 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 {
 	struct pass p = {.sched = s, .tx = tx};
 	size_t n, next = 0;
+
+	if (s->retry_at_ms != 0 && store_tx_now(tx) >= s->retry_at_ms) {
+		s->retry_at_ms = 0;
+		s->must_retry_waiting_tasks = true;
+	}
 	sw_autofree struct waiting_task *waiting = collect_waiting_tasks(s, tx, &n);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 
@@ -586,6 +632,11 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 			store_tx_get(tx, PB__KIND__KIND_REVISION, p.placed[i]->revision_id), -1);
 	free(p.placed);
 	return next < n;
+}
+
+int64_t sched_next_due_ms(const struct sched *s)
+{
+	return s->retry_at_ms != 0 ? s->retry_at_ms : INT64_MAX;
 }
 
 bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_id,

@@ -52,6 +52,8 @@ void sched_retry_waiting_tasks(struct sched *s);
  * do.
  */
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
+/** The wall-clock time at which sched_run must be called even without a change, or INT64_MAX. */
+int64_t sched_next_due_ms(const struct sched *s);
 
 /**
  * Whether a task may stay on its node: the node still meets the spec's constraints and is not being

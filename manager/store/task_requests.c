@@ -67,7 +67,8 @@ static bool is_needed(const Pb__Service *s, const Pb__Task *t, Pb__TaskAction ac
 	case PB__TASK_ACTION__TASK_ACTION_STOP:
 		if (t->state == PB__TASK_STATE__TASK_COMPLETE && service_may_complete(s))
 			return task_has_start_request(t);
-		return !task_is_stopped(t) || task_has_request(t);
+		/* One that was stopped on its node gets a request too; see keep_service_stopped. */
+		return !task_is_stopped(t) || task_has_request(t) || t->request == NULL;
 	default:
 		return !is_down && has_started;
 	}
@@ -100,11 +101,12 @@ bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task
 	return !lacks_node;
 }
 
-void task_requests_put_start(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t)
+void task_requests_put_action(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t,
+			      Pb__TaskAction action)
 {
 	Pb__TaskRequest request = PB__TASK_REQUEST__INIT;
 
-	request.action = PB__TASK_ACTION__TASK_ACTION_START;
+	request.action = action;
 	request.grace_ms = -1;
 	task_requests_put(tx, s, t, &request);
 }

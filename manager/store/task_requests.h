@@ -13,5 +13,6 @@ int task_requests_check_service(const struct store *store, const Pb__Service *s,
  */
 bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t,
 		       const Pb__TaskRequest *request);
-/** Calls task_requests_put with a request to start. */
-void task_requests_put_start(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t);
+/** Calls task_requests_put with the container's own signal and grace period. */
+void task_requests_put_action(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t,
+			      Pb__TaskAction action);

@@ -1,0 +1,48 @@
+/*
+ * Under Compose's rules, a container's files outlast a reboot if its successor runs on the same node
+ * (agent/task/inherit.h). They tie no task to a node, so the node is only preferred.
+ */
+#include "manager/sched/returns.h"
+
+#include "proto/service_state.h"
+#include "proto/task_state.h"
+
+static uint64_t family_of(const struct store *store, uint64_t revision_id)
+{
+	const Pb__Revision *r = store_revision(store, revision_id);
+
+	return r != NULL && r->family_id != 0 ? r->family_id : revision_id;
+}
+
+struct ordered_map returns_find(const struct store_tx *tx, const Pb__Service *s)
+{
+	struct ordered_map last_by_slot = {0};
+	struct store_iter it = {0};
+
+	if (s == NULL || service_is_job(s) || service_is_global(s) ||
+	    !spec_follows_compose(s->spec))
+		return last_by_slot;
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;) {
+		t = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
+		if (t != NULL && (t->running_ms != 0 || t->state == PB__TASK_STATE__TASK_COMPLETE))
+			newest_tasks_add(&last_by_slot, t);
+	}
+	return last_by_slot;
+}
+
+uint64_t returns_node_of(const struct store_tx *tx, const struct ordered_map *returns,
+			 const Pb__Task *t)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__Task *last = ordered_map_get(returns, ordered_map_id_key(t->slot));
+
+	if (last == NULL || last->moving || task_counts_as_replica(last) ||
+	    family_of(store, last->revision_id) != family_of(store, t->revision_id))
+		return 0;
+	/* A task that failed by itself may do better elsewhere. */
+	if (task_has_ended(last) && !task_was_ended_by_reboot(last) &&
+	    !task_has_start_request(last))
+		return 0;
+	return last->node_id;
+}
