@@ -54,6 +54,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->failing_streak = t->probe.health.failing_streak;
 	c->probes = t->probe.log;
 	c->n_probes = t->probe.n_log;
+	c->hostname_is_id = t->hostname_is_id;
 	c->bridge_address = task_bridge_address(t);
 	c->changing = t->standalone.must_update_networks || t->standalone.must_update_limits ||
 		      t->standalone.is_updating;

@@ -58,6 +58,8 @@ bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)
 		.attachments = revision->task->networks,
 		.n_attachments = revision->task->n_networks,
 		.ports = ports,
+		.owns_service_names = task_has_compose_label(t),
+		.replaces_sandbox = t->must_rejoin,
 		.is_standalone = task_is_standalone(t),
 		.on_default_bridge = spec_is_on_default_bridge(revision->task),
 		.dns_servers = revision->task->container->dns,

@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 enum { EXIT_CANNOT_RUN = 126, EXIT_NOT_FOUND = 127, EXIT_NOT_STARTED = 128 };
 
@@ -72,14 +73,6 @@ bool standalone_survive_failure(struct task *t, const struct sw_error *err)
 
 /* ---- changes ---- */
 
-static bool has_same_networks(const Pb__Task *a, const Pb__Task *b)
-{
-	for (size_t i = 0; a->n_networks == b->n_networks && i < a->n_networks; i++)
-		if (!msg_equal(&a->networks[i]->base, &b->networks[i]->base))
-			return false;
-	return a->n_networks == b->n_networks;
-}
-
 static bool is_same(const void *a, const void *b)
 {
 	return a == NULL || b == NULL ? a == b : msg_equal(a, b);
@@ -95,7 +88,7 @@ void standalone_take_revision(struct task *t, const Pb__TaskAssignment *assignme
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
 	t->revision = msg_clone_of(Pb__Revision, revision);
 	free(take_ptr(&t->standalone.change_error));
-	if (!has_same_networks(old_assignment->task, assignment->task) ||
+	if (!task_has_same_addresses(old_assignment->task, assignment->task) ||
 	    spec_is_on_default_bridge(old) != spec_is_on_default_bridge(spec)) {
 		t->standalone.must_update_networks = t->step < STEP_ENDED;
 		t->has_egress = task_is_egress_allowed(t);

@@ -17,7 +17,9 @@ static const struct {
 	[STEP_IDLE] = {TO(PULLING) | TO(ENDED) | TO(CLEANING_UP)},
 	[STEP_PULLING] = {TO(IDLE) /* for the next image */ | TO(JOINING_NETWORKS) | TO(ENDED)},
 	[STEP_JOINING_NETWORKS] = {TO(CREATING) | TO_REST | TO(CLEANING_UP), .holds_permit = true},
-	[STEP_CREATING] = {TO(CREATED) | TO_REST | TO(CLEANING_UP), .holds_permit = true},
+	[STEP_CREATING] = {TO(CREATED) | TO(JOINING_NETWORKS) /* with other addresses */ | TO_REST |
+				   TO(CLEANING_UP),
+			   .holds_permit = true},
 	[STEP_CREATED] = {TO(STARTING) | TO_REST | TO(CLEANING_UP), .can_be_restored = true,
 			  .holds_permit = true},
 	[STEP_STARTING] = {TO(RUNNING) | TO_REST, .holds_permit = true},

@@ -146,6 +146,8 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 		return;
 	case RT_CREATED:
 		task_restore_step(t, STEP_CREATED);
+		/* Its addresses may have changed just before the last agent exited. */
+		t->must_rejoin = task_can_stay_stopped(t) && t->assignment->task->n_networks > 0;
 		t->status.state = PB__TASK_STATE__TASK_READY;
 		return;
 	default:

@@ -25,6 +25,7 @@
 
 #include "agent/task/data.h"
 #include "agent/task/hooks.h"
+#include "agent/task/inherit.h"
 #include "agent/task/project.h"
 #include "agent/task/sidecars.h"
 #include "agent/task/stopped.h"
@@ -337,6 +338,7 @@ static void begin_joining_networks(struct task *t)
 		return;
 	}
 	t->busy = t->holds_sandbox = true;
+	t->must_rejoin = false;
 	report_state(t, PB__TASK_STATE__TASK_PREPARING, "joining networks");
 	tasks_save_if_needed(t->tasks, t);
 	net_sandbox_create(*t->env->net, &sandbox, task_on_networks_joined, t);
@@ -394,9 +396,13 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	sw_autostrv char **devices = task_cdi_devices(t);
 	uint64_t predecessor = task_data_predecessor(t);
 	struct sw_id_text predecessor_id = sw_id_format(predecessor);
+	uint64_t donor = task_inherits_files_from(t);
+	struct sw_id_text donor_id = sw_id_format(donor);
+	struct container_id long_id = container_id(t->id);
 	sw_auto(shared_network) struct shared_network shared = {0};
 	struct rt_spec spec = {
 		.id = id.text,
+		.long_id = t->hostname_is_id ? long_id.text : NULL,
 		.image = container_spec->image,
 		.task = task_spec,
 		.hostname = hostname,
@@ -414,6 +420,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 		.slot = task_data_slot(t),
 		.predecessor =
 			predecessor != 0 && predecessor != t->id ? predecessor_id.text : NULL,
+		.files_from = donor != 0 ? donor_id.text : NULL,
 		.reset_files = t->restart.reset_files,
 	};
 
@@ -803,7 +810,7 @@ static void advance_creation(struct task *t)
 		task_restart(t);
 		return;
 	}
-	if (task_must_wait(t, WAIT_SECRETS) ||
+	if (task_must_wait(t, WAIT_SECRETS) || task_must_wait(t, WAIT_INHERITANCE) ||
 	    task_must_wait(t, WAIT_PROJECT_FILES | WAIT_PROJECT_TURN))
 		return;
 	if (task_project_prepare(t) == PROJECT_HAS_FAILED) {
@@ -814,9 +821,24 @@ static void advance_creation(struct task *t)
 	}
 }
 
+/* Makes the sandbox and the container again, because both contain the task's addresses. */
+static bool begin_rejoin(struct task *t)
+{
+	if (!t->must_rejoin || (t->step != STEP_CREATING && t->step != STEP_CREATED))
+		return false;
+	free(take_ptr(&t->netns));
+	if (t->step == STEP_CREATING) {
+		task_set_step(t, STEP_JOINING_NETWORKS);
+		return false;
+	}
+	task_set_step(t, STEP_AWAITING_RESTART);
+	task_restart(t);
+	return true;
+}
+
 static void advance_startup(struct task *t)
 {
-	if (standalone_begin_update(t))
+	if (standalone_begin_update(t) || begin_rejoin(t))
 		return;
 	switch (t->step) {
 	case STEP_IDLE:

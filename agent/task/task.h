@@ -43,6 +43,7 @@ enum task_wait {
 	WAIT_DATA = 1 << 7,
 	WAIT_DEVICE = 1 << 8,
 	WAIT_GO_AHEAD = 1 << 9,
+	WAIT_INHERITANCE = 1 << 10,
 };
 
 /* The news after which a waiting task looks again. These are bits. */
@@ -69,6 +70,8 @@ struct task {
 	/* The path of the task's network namespace; "" = the host's; "none" = no network. */
 	char *netns;
 	bool holds_sandbox;      /* its sandbox (network namespace) exists or is being created */
+	bool must_rejoin;        /* its addresses have changed since, before its first start */
+	bool hostname_is_id;     /* as in Pb__Container; its cgroup then has that ID too */
 	bool has_egress;         /* it may reach addresses outside its networks */
 	int64_t started_wall_ms; /* wall clock: when the container was last started */
 	uint64_t record_digest;  /* digest of the task's record on disk; 0 = none saved */

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/registry_login.h"
 #include "proto/task_state.h"
@@ -198,6 +199,7 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.post_start_done = t->hooks.n_post_start_done;
 	record.stopped = t->stop.stays_down;
 	record.request_done = t->status.request_done;
+	record.hostname_is_id = t->hostname_is_id;
 	record.interrupted = t->reboot.interrupted;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
@@ -253,6 +255,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	t->assignment = owned_record->assignment;
 	t->revision = owned_record->revision;
 	t->has_egress = owned_record->egress;
+	t->hostname_is_id = owned_record->hostname_is_id;
 	t->standalone.should_run = owned_record->should_run && task_is_standalone(t);
 	t->restart.is_owed = owned_record->should_run && !task_is_standalone(t);
 	t->started_wall_ms = owned_record->started_ms;
@@ -418,14 +421,22 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 			return;
 		}
 		t = task_new(tasks, &tasks->env, task->id);
+		/* An earlier release could not resolve that name, nor find that cgroup. */
+		t->hostname_is_id = assignment->format_version >= FORMAT_VERSION(0, 3);
 		ordered_map_set(&tasks->tasks, ordered_map_id_key(task->id), t);
 	}
 	if (t->revision != NULL && task_is_standalone(t) && revision != NULL &&
 	    revision->id != t->revision->id && revision->task != NULL &&
 	    revision->task->standalone != NULL && revision->task->container != NULL)
 		standalone_take_revision(t, assignment, revision);
+	/* The task has taken over its predecessor's addresses (manager/alloc/succession.c). */
+	bool has_new_addresses = t->assignment != NULL && !task_is_standalone(t) &&
+				 t->step < STEP_STARTING &&
+				 !task_has_same_addresses(t->assignment->task, task);
+
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
+	t->must_rejoin |= has_new_addresses && t->holds_sandbox;
 	if (t->revision == NULL) {
 		t->revision = msg_clone_of(Pb__Revision, revision);
 		task_end_if_forgotten(t);
@@ -435,7 +446,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	 * not started again, and its replacement still waits for it to stop.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
-	    task->desired > PB__TASK_STATE__TASK_RUNNING)
+	    (task->desired > PB__TASK_STATE__TASK_RUNNING || has_new_addresses))
 		tasks_save_record(tasks, t);
 	ordered_map_set(changed_tasks, ordered_map_id_key(t->id), t);
 }

@@ -1,5 +1,6 @@
 /* Everything that a task can wait for before it starts, and what its status says meanwhile. */
 #include "agent/task/data.h"
+#include "agent/task/inherit.h"
 #include "agent/task/project.h"
 #include "agent/task/sidecars.h"
 #include "base/str.h"
@@ -64,6 +65,7 @@ static const struct wait {
 	{WAIT_SECRETS, wait_for_secrets, SILENT, WAKE_BY_CALL},
 	{WAIT_PROJECT_FILES, wait_for_project_files, AS_PREPARING, WAKE_BY_CALL},
 	{WAIT_PROJECT_TURN, wait_for_project_turn, AS_READY, WAKE_BY_SLOT},
+	{WAIT_INHERITANCE, task_inheritance_wait_reason, AS_READY, WAKE_BY_SLOT | WAKE_BY_POLL},
 	{WAIT_PERMIT, wait_for_permit, SILENT, WAKE_BY_CALL},
 	{WAIT_SLOT, wait_for_slot, AS_READY, WAKE_BY_SLOT},
 	{WAIT_DATA, task_data_wait_reason, AS_READY, WAKE_BY_POLL},

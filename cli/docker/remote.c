@@ -37,6 +37,7 @@ static void remote_container_init(struct remote_container *c, const Pb__Service 
 	c->info.assignment = &c->assignment;
 	c->info.revision = (Pb__Revision *)revision;
 	c->info.status = &c->status;
+	c->info.hostname_is_id = true; /* only its node knows of an earlier release's name */
 	c->info.state = state_from_task(t);
 	c->info.started_ms = t->running_ms;
 	c->info.finished_ms = task_has_ended(t) ? t->state_ms : 0;

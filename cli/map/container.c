@@ -79,8 +79,12 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 			 cli_labels_to_json(scratch_spec->labels, scratch_spec->n_labels));
 	set_json_text_at_path(config, "Image", container_image_name(c));
 	if (*spec->container->hostname == 0)
-		set_json_at_path(config, "Hostname",
-				 json_sprintf("%.12s", sw_id_format(c->assignment->task->id).text));
+		set_json_at_path(
+			config, "Hostname",
+			json_sprintf("%.12s",
+				     c->hostname_is_id
+					     ? container_id(c->assignment->task->id).text
+					     : sw_id_format(c->assignment->task->id).text));
 	set_json_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
 	set_json_at_path(config, "AttachStdout", json_true());
 	set_json_at_path(config, "AttachStderr", json_true());

@@ -11,9 +11,11 @@
 
 #include "base/assert.h"
 #include "base/fs.h"
+#include "base/id.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 #include "runtime/container/driver.h"
@@ -116,6 +118,20 @@ static void track_main_process(struct rt_container *c, pid_t pid)
 {
 	c->pid = pid;
 	c->pid_fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
+}
+
+char *rt_own_cgroup(const char *id, pid_t pid, const char *controller)
+{
+	sw_autofree char *dir = rt_cgroup_path(pid, controller);
+	char *name = dir != NULL ? strstr(dir, id) : NULL;
+	uint64_t task_id;
+
+	if (name == NULL && dir != NULL && sw_id_parse(id, &task_id))
+		name = strstr(dir, container_id(task_id).text);
+	if (name == NULL)
+		return NULL;
+	name[strcspn(name, "/")] = 0; /* the process may be in a cgroup below the container's */
+	return take_ptr(&dir);
 }
 
 /* ---- operations ---- */
@@ -317,7 +333,7 @@ int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_erro
 /* Cleans up the container, but keeps its writable layer and its log for the next rt_create. */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
-	if (c->state != RT_EXITED)
+	if (c->state != RT_EXITED && c->state != RT_CREATED)
 		return fail_wrong_state(c, "reset", err);
 	c->state = RT_REMOVING;
 	begin_op(c, RT_OP_RESET, done, ctx);

@@ -64,7 +64,12 @@ struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-
 
 /** Describes a container to create. rt_create copies the spec, so the caller need not keep it. */
 struct rt_spec {
-	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
+	const char *id; /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
+	/*
+	 * The ID that Docker clients see, or NULL. If given, it names the cgroup and the directory
+	 * of /etc/hostname, where programs look for it.
+	 */
+	const char *long_id;
 	const char *image;               /* a reference or ID in the image store */
 	const struct Pb__TaskSpec *task; /* with placeholders such as {{.Node.ID}} expanded */
 	/*
@@ -87,8 +92,10 @@ struct rt_spec {
 	size_t n_files;
 	struct volume_slot slot; /* owns the anonymous volumes, unless its service_id is 0 */
 	const char *predecessor; /* the container whose volumes the slot takes over, or NULL */
-	bool reset_files;        /* discard the writable layer that rt_reset has kept */
-	bool files_only; /* create only the files and volumes; the container is then EXITED */
+	/* An EXITED container whose writable layer this one takes, unless it has its own; or NULL. */
+	const char *files_from;
+	bool reset_files; /* discard the writable layer that rt_reset has kept */
+	bool files_only;  /* create only the files and volumes; the container is then EXITED */
 };
 
 /**
@@ -145,7 +152,7 @@ void rt_thaw(struct rt_container *c);
 /** Sends a signal to the container's main process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cleans up an EXITED container, but keeps its writable layer and its log for the next rt_create
+ * Cleans up a CREATED or EXITED container, but keeps its writable layer and its log for the next rt_create
  * with the same ID. On success, the container is freed and the callback's `c` is NULL.
  */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx,

@@ -20,13 +20,11 @@
 static int write_freezer(const struct rt_container *c, bool frozen, struct sw_error *err)
 {
 	static const char *const words[2][2] = {{"THAWED", "FROZEN"}, {"0", "1"}};
-	sw_autofree char *dir = rt_cgroup_path(c->pid, "freezer");
-	char *id = dir != NULL ? strstr(dir, c->record.id) : NULL;
+	sw_autofree char *dir = rt_own_cgroup(c->record.id, c->pid, "freezer");
 	bool is_v2 = rt_has_cgroup_v2();
 
-	if (id == NULL)
+	if (dir == NULL)
 		return sw_fail(err, SW_EUNSUPP, "the container has no cgroup that can be frozen");
-	id[strcspn(id, "/")] = 0; /* the process may be in a cgroup below the container's */
 	sw_autofree char *path =
 		sw_asprintf("%s/%s", dir, is_v2 ? "cgroup.freeze" : "freezer.state");
 	sw_autoclose int fd = open(path, O_WRONLY | O_CLOEXEC);

@@ -126,17 +126,10 @@ static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_e
 	return rc;
 }
 
-/* Returns NULL unless the container has a cgroup of its own for the controller. */
-static char *own_cgroup(const struct rt_op *op, const char *controller)
-{
-	sw_autofree char *dir = rt_cgroup_path(op->pid, controller);
-
-	return dir != NULL && strstr(dir, op->spec.id) != NULL ? take_ptr(&dir) : NULL;
-}
-
 static int write_limits(struct rt_op *op)
 {
-	sw_autofree char *memory = own_cgroup(op, "memory"), *io = own_cgroup(op, "blkio");
+	sw_autofree char *memory = rt_own_cgroup(op->spec.id, op->pid, "memory"),
+			 *io = rt_own_cgroup(op->spec.id, op->pid, "blkio");
 	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(NOTICE_MAX_BYTES);
 	int rc = rt_limits_write(op->spec.task->limits,
 				 &(struct rt_cgroups){rt_has_cgroup_v2(), memory, io}, &warnings,
@@ -155,8 +148,9 @@ static int write_limits(struct rt_op *op)
 
 static int update_limits(struct rt_op *op)
 {
-	sw_autofree char *memory = own_cgroup(op, "memory"), *io = own_cgroup(op, "blkio");
-	sw_autofree char *pids = own_cgroup(op, "pids");
+	sw_autofree char *memory = rt_own_cgroup(op->spec.id, op->pid, "memory"),
+			 *io = rt_own_cgroup(op->spec.id, op->pid, "blkio");
+	sw_autofree char *pids = rt_own_cgroup(op->spec.id, op->pid, "pids");
 	sw_autofree char *path = rt_container_path(op->container, "limits.json");
 	sw_autofree char *option = sw_asprintf("--resources=%s", path);
 	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(NOTICE_MAX_BYTES);
@@ -269,6 +263,22 @@ static int take_over_predecessors_volumes(struct rt_op *op)
 				       &op->err);
 }
 
+/* The other container gets an empty layer, so that it can still be inspected. */
+static int take_over_files(struct rt_op *op, const char *writable_layer)
+{
+	const struct rt_container *c = op->container;
+	sw_autofree char *from =
+		sw_asprintf("%s/containers/%s/upper", c->rt->state_dir, op->spec.files_from);
+
+	if (sw_path_exists(writable_layer) || !sw_path_exists(from))
+		return 0;
+	if (sw_mkdir_p(c->dir, 0700, &op->err) != 0)
+		return op->err.code;
+	if (rename(from, writable_layer) != 0)
+		return sw_fail_sys(&op->err, errno, "can't move %s", from);
+	return sw_mkdir_p(from, 0755, &op->err);
+}
+
 /* The files are read anew for each run, because a driver upgrade changes the libraries' paths. */
 static int find_devices(struct rt_op *op)
 {
@@ -283,8 +293,12 @@ static int mount_volumes(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
 	sw_autofree char *writable_layer = rt_container_path(c, "upper");
-	int rc = rt_mount_volumes(c->rt->volumes, &op->spec, &op->err) ?: rt_hidden_carry_own(op);
+	/* This comes first, so that the next container finds the files here even after a failure. */
+	int rc = op->spec.files_from != NULL ? take_over_files(op, writable_layer) : 0;
 
+	if (rc == 0)
+		rc = rt_mount_volumes(c->rt->volumes, &op->spec, &op->err)
+			     ?: rt_hidden_carry_own(op);
 	if (rc == 0 && op->spec.devices != NULL)
 		rc = find_devices(op);
 	if (rc == 0 && op->spec.predecessor != NULL)
@@ -486,7 +500,9 @@ void rt_op_queues_init(struct rt *rt)
 static void free_spec(struct rt_spec *s)
 {
 	free((char *)s->id);
+	free((char *)s->long_id);
 	free((char *)s->image);
+	free((char *)s->files_from);
 	free((char *)s->predecessor);
 	msg_free((ProtobufCMessage *)s->task);
 	free((char *)s->hostname);
@@ -515,7 +531,9 @@ static void copy_spec(struct rt_spec *to, const struct rt_spec *from)
 		files[i].data = sw_memdup(from->files[i].data, from->files[i].size);
 	}
 	*to = (struct rt_spec){.id = sw_strdup(from->id),
+			       .long_id = sw_strdup(from->long_id),
 			       .image = sw_strdup(from->image),
+			       .files_from = sw_strdup(from->files_from),
 			       .task = msg_clone_of(Pb__TaskSpec, from->task),
 			       .hostname = sw_strdup(from->hostname),
 			       .netns = sw_strdup(from->netns),
@@ -565,7 +583,7 @@ void rt_op_enqueue(struct rt_op op)
 		/* Skip stage 0 (mount_volumes) if it has nothing to do. */
 		queued->stage = has_named_volumes_or_binds(spec.task->container) ||
 						spec.predecessor != NULL || spec.reset_files ||
-						spec.devices != NULL
+						spec.files_from != NULL || spec.devices != NULL
 					? 0
 					: 1;
 	} else if (op.kind == RT_OP_UPDATE) {

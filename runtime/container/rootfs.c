@@ -146,6 +146,23 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 	return 0;
 }
 
+/* Makes "etc" a link to containers/LONG_ID, because programs look for that path in mountinfo. */
+static int link_etc_dir(const struct rt_bundle_args *args, struct sw_error *err)
+{
+	sw_autofree char *link = sw_asprintf("%s/etc", args->dir);
+
+	if (args->spec->long_id == NULL || sw_path_exists(link))
+		return 0;
+	sw_autofree char *target = sw_asprintf("containers/%s", args->spec->long_id);
+	sw_autofree char *dir = sw_asprintf("%s/%s", args->dir, target);
+
+	if (sw_mkdir_p(args->dir, 0700, err) != 0 || sw_mkdir_p(dir, 0755, err) != 0)
+		return err->code;
+	return symlink(target, link) == 0 || errno == EEXIST
+		       ? 0
+		       : sw_fail_sys(err, errno, "can't create %s", link);
+}
+
 /*
  * Creates the bundle's directories. The directory "merged" is the overlay's mount point. The
  * directory "init" is a layer on top of the image's (layers.h).
@@ -158,7 +175,7 @@ static int make_dirs(const struct rt_bundle_args *args, struct sw_error *err)
 	} dirs[] = {{"", 0700},      {"/upper", 0755}, {"/work", 0700}, {"/merged", 0700},
 		    {"/init", 0755}, {"/etc", 0755},   {"/log", 0750}};
 	sw_autofree char *init_dir = sw_asprintf("%s/init", args->dir);
-	int rc = 0;
+	int rc = link_etc_dir(args, err);
 
 	for (size_t i = 0; rc == 0 && i < SW_COUNT(dirs); i++) {
 		sw_autofree char *path = sw_asprintf("%s%s", args->dir, dirs[i].name);
@@ -537,7 +554,8 @@ static int write_runtime_config(const struct rt_bundle_args *args, const char *e
 				struct sw_error *err)
 {
 	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", args->dir);
-	sw_autofree char *cgroup = sw_asprintf("%s/%s", args->cgroup_parent, args->spec->id);
+	sw_autofree char *cgroup =
+		sw_asprintf("%s/%s", args->cgroup_parent, args->spec->long_id ?: args->spec->id);
 	sw_autofree char *json = NULL;
 	struct rt_user user = {0};
 	struct rt_config_input input = {.id = args->spec->id,

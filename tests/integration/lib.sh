@@ -164,22 +164,27 @@ task_netns() {
 	ls -d "$run_dir/$1/run/net/netns/s-$id"-* 2>/dev/null | head -n 1
 }
 
-# list_containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It avoids forking
+# list_containers [NODE]: prints "TASK-ID INIT-PID" for each live container in the nodes' cgroups. It avoids forking
 # once per container, because a thousand forks would steal CPU time from the processes being measured.
 list_containers() {
-	local node prefix cgroup init_pid pid member
+	local node prefix cgroup init_pid pid member containers_dir dir id
+	local -A task_ids=() # by the container's ID, which names its cgroup from release 0.3 on
 	for node in ${1:-$(cd "$run_dir" && ls -d n[0-9]*)}; do
 		prefix=$(cat "$run_dir/$node/run/cgroup" 2>/dev/null) || continue
+		containers_dir=/var/lib/swarm-lab/$LAB/$node/containers/containers
+		for dir in "$containers_dir"/*/containers/*; do
+			id=${dir#"$containers_dir"/}
+			task_ids[${dir##*/}]=${id%%/*}
+		done
 		for cgroup in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
 			[ -d "$cgroup" ] || continue
 			# Use the recorded init pid if that process is in the cgroup, or else the first pid listed.
-			pid='' init_pid=''
-			read -r init_pid 2>/dev/null \
-				<"/var/lib/swarm-lab/$LAB/$node/containers/containers/${cgroup##*/}/pid"
+			pid='' init_pid='' id=${task_ids[${cgroup##*/}]-${cgroup##*/}}
+			read -r init_pid 2>/dev/null <"$containers_dir/$id/pid"
 			while read -r member; do
 				if [ -z "$pid" ] || [ "$member" = "$init_pid" ]; then pid=$member; fi
 			done 2>/dev/null <"$cgroup/cgroup.procs"
-			[ -n "$pid" ] && echo "${cgroup##*/} $pid"
+			[ -n "$pid" ] && echo "$id $pid"
 		done
 	done | sort
 }

@@ -21,7 +21,7 @@ services:
   app:
     <<: *defaults
     restart: always
-    command: sh -c 'echo run >>/runs; exec sleep 100000'
+    command: sh -c 'echo run >>/runs; exec httpd -f -p $$(nslookup -type=a app 127.0.0.11 | sed -n "s/^Address. //p"):80 -h /'
     environment: [V]
   once: { <<: *defaults, command: "sh -c 'echo run >>/runs; wc -l </runs'" }
 YML
@@ -52,9 +52,27 @@ check "it runs a third time" within 10 output_is 3 fetch_runs
 check "kill" docker kill "$db"
 check "a finished container is started again" docker start "$(container_of once)"
 
+check "it has the files of its first run" within 10 output_matches '\| 2$' ctl n1 service logs p_once
+
+echo "== identity"
+app=$(container_of app) address=$(ctl n1 exec p_app hostname -i)
+check "the host name is the start of the ID" output_is "${app:0:12}" ctl n1 exec p_app hostname
+check "inspect says so" output_is "${app:0:12}" docker inspect -f '{{.Config.Hostname}}' "$app"
+check "mountinfo has the ID" output_matches "/containers/$app/hostname /etc/hostname " ctl n1 exec p_app cat /proc/self/mountinfo
+check "so has the cgroup" output_matches "/$app\$" cat "/proc/$(docker inspect -f '{{.State.Pid}}' "$app")/cgroup"
+check "it can be paused" docker pause "$app"
+check "and resumed" docker unpause "$app"
+check "the service's name is the task's own address" output_matches "tcp .* $address:80 " ctl n1 exec p_app netstat -ltn
+export V=2
+check "an edit" ctl n1 up -d app
+check "makes a new container" not output_is "$app" container_of app
+check "which has the old address" output_is "$address" ctl n1 exec p_app hostname -i
+check "and answers there, with new files" within 10 output_is run ctl n1 exec p_app wget -qO- "http://$address/runs"
+
 echo "== a reboot"
 "$lab_script" reboot n2
-check "the other service is back" within 60 ctl n1 exec p_app true
+check "the other service is back with its address and its files" \
+	within 60 output_is $'run\nrun' ctl n1 exec p_app wget -qO- "http://$address/runs"
 check "the killed container is not" output_is "exited 137" state_of "$db"
 check "an unchanged up" output_matches "^Starting service p_db" ctl n1 up -d
 check "starts it" output_matches '^running' state_of "$db"

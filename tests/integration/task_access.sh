@@ -72,9 +72,13 @@ done
 check "'exec' accepts a service name" output_is "red" ctl n1 exec s_web sh -c 'echo $COLOR'
 check "'exec' accepts a task ID" \
 	output_is "red" ctl n1 exec "$(ctl n1 service ps s_web -q | head -n 1)" sh -c 'echo $COLOR'
+global_hostname_on() { # NODE: the first 12 digits of a container's ID are those of its task's ID, in hexadecimal
+	ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk -v n="$1" '$1 == n { print $2; exit }' |
+		python3 -c 'print(f"{int(input(), 36):016x}"[:12])'
+}
 for n in n1 n2 n3 n4; do
 	check "'exec' reaches a global service's task on $n" \
-		output_matches "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk -v n=$n '$1 == n { print $2 }' | cut -c1-6)" ctl n2 exec s_all.$n hostname
+		output_is "$(global_hostname_on $n)" ctl n2 exec s_all.$n hostname
 done
 check "the command's exit status is passed on" exits_with 7 ctl n1 exec s_web.1 sh -c 'exit 7'
 check "a command killed by signal N gives status 128 + N" exits_with 143 ctl n1 exec s_web.1 sh -c 'kill -TERM $$'
@@ -331,8 +335,7 @@ check "the demoted manager's old certificate can't request logs" \
 	output_is 7 call_method n3 Peer/Logs empty_request
 check "the demoted manager is still accepted as a node" output_is 5 call_method n3 Peer/Image image_request
 check "'exec' still reaches tasks on that node" \
-	output_matches "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
-	awk '$1 == "n3" { print $2 }' | cut -c1-6)" ctl n2 exec s_all.n3 hostname
+	output_is "$(global_hostname_on n3)" ctl n2 exec s_all.n3 hostname
 "$lab_script" kill n4 all
 check "a node is removed" ctl n1 node rm --force n4
 check "the removed node's certificate is refused" \

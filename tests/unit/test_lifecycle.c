@@ -181,6 +181,8 @@ void img_pull_cancel(struct img_puller *p, const void *ctx)
 static void print_sandbox(const struct net_sandbox_spec *s)
 {
 	sw_buf_add_str(&line_results, s->has_egress ? "" : "(internal)");
+	if (s->replaces_sandbox)
+		sw_buf_addf(&line_results, "(now at %u)", s->networks[0]->address);
 	if (s->n_networks > 1)
 		sw_buf_addf(&line_results, "(%zu networks)", s->n_networks);
 	for (size_t i = 0; i < s->n_dns_servers; i++)
@@ -322,6 +324,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	assert_int_not_equal(sw_strv_len(spec->labels), 0);
 	if (begin_op(c, "create", ctx, err) != 0)
 		return err->code;
+	if (spec->files_from != NULL)
+		sw_buf_addf(&line_results, "(files from %c)", spec->files_from[SW_ID_LEN - 1]);
 	if (host.verbose)
 		print_spec(spec);
 	c->exists = true;

@@ -23,6 +23,7 @@
 #include "runtime/container/process.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -219,6 +220,12 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
 	(void)c, (void)signal, (void)grace_ms;
 	record_request("stop");
+}
+
+int rt_stop_signal(const struct rt_container *c)
+{
+	(void)c;
+	return SIGTERM;
 }
 
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)

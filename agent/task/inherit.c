@@ -1,0 +1,54 @@
+#include "agent/task/inherit.h"
+
+#include "base/str.h"
+
+static uint64_t family_of(const struct task *t)
+{
+	return t->revision->family_id ?: t->revision->id;
+}
+
+static int64_t created_ms(const struct task *t)
+{
+	return t->assignment->task->created_ms;
+}
+
+/* Returns the slot's last task on this node that has a container, if it is unchanged. */
+static const struct task *find_donor(const struct task *t)
+{
+	const struct task *last = NULL;
+
+	if (!task_follows_compose(t) || task_is_standalone(t) ||
+	    t->status.state > PB__TASK_STATE__TASK_READY)
+		return NULL;
+	for (const struct task *other = tasks_next_task(t->tasks, 0); other != NULL;
+	     other = tasks_next_task(t->tasks, other->id))
+		if (tasks_share_slot(t, other) && other->container != NULL &&
+		    created_ms(other) < created_ms(t) &&
+		    (last == NULL || created_ms(other) > created_ms(last)))
+			last = other;
+	if (last == NULL || last->unassigned || family_of(last) != family_of(t) ||
+	    last->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE)
+		return NULL;
+	return last;
+}
+
+char *task_inheritance_wait_reason(struct task *t)
+{
+	const struct task *donor = find_donor(t);
+
+	if (donor != NULL && t->assignment->task->desired < PB__TASK_STATE__TASK_RUNNING)
+		return sw_strdup("");
+	if (donor != NULL && donor->step < STEP_ENDED && task_should_stop(donor))
+		return sw_strdup("the previous task in its slot is being stopped");
+	return NULL;
+}
+
+uint64_t task_inherits_files_from(const struct task *t)
+{
+	const struct task *donor = find_donor(t);
+
+	if (donor == NULL || donor->step != STEP_ENDED ||
+	    rt_state_of(donor->container) != RT_EXITED)
+		return 0;
+	return donor->id;
+}
