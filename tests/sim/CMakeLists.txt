@@ -5,7 +5,7 @@ target_link_libraries(raft_sim PRIVATE sw_flags sw_consensus)
 set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_secrets.c
 	cluster_stacks.c cluster_volumes.c cluster_services.c cluster_nodes.c cluster_releases.c cluster_sidecars.c
 	cluster_reboots.c cluster_recovery.c cluster_check.c cluster_devices.c cluster_indexes.c cluster_overview.c
-	cluster_health.c)
+	cluster_health.c cluster_stops.c)
 add_executable(cluster_sim ${cluster_sources} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_jobs.c
 	sim_host.c sim_loop.c)
 target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dispatch sw_control sw_agent_task)

@@ -304,6 +304,11 @@ void slow_starters_tick(struct world *w, struct manager *leader);
 void slow_starters_check_change(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void slow_starters_check_final_state(struct manager *m);
 
+/* cluster_stops.c */
+void stops_tick(struct world *w, struct manager *leader);
+void stops_check_change(struct manager *m, const Pb__Task *before, const Pb__Task *after);
+void stops_check_final_state(struct manager *m);
+
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);
 /** Returns the agent that currently has this node ID, or NULL. */

@@ -121,7 +121,7 @@ void check_task_may_start(void *arg, uint64_t task_id)
 
 	if (t != NULL && task_has_ended(t))
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
-	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
+	for (int i = 0; w->calm && t != NULL && !task_has_request(t) && i < N_AGENTS; i++)
 		if (!w->agents[i].is_network_stuck &&
 		    has_endpoint_visible_to_clients(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a node sends connections to a task that is starting",
@@ -143,6 +143,9 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 	const Pb__TaskRecord *record =
 		ordered_map_get(&a->host.records, ordered_map_id_key(task_id));
 
+	/* As in Docker, a user's stop does not wait for connections to end. */
+	if (record != NULL && task_has_request(record->assignment->task))
+		return;
 	/* A shutdown gives up on the managers in the end, and the next agent finishes the stop. */
 	if (record != NULL && record->interrupted &&
 	    (a->shutdown_since_ms == 0 ||
@@ -221,6 +224,7 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 					       (const Pb__Task *)c->new);
 		sidecars_check_placement(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		slow_starters_check_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		stops_check_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		check_dependency_order(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	if (index > m->world->max_applied_index && c->kind == PB__KIND__KIND_TASK &&
@@ -294,7 +298,7 @@ void check_store(struct manager *m)
 					    m) != NULL)
 				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
-		if (task_counts_as_replica(t) && !t->moving &&
+		if (task_counts_as_replica(t) && !t->moving && !task_is_stopped(t) &&
 		    !is_updating_or_gone(store_service(m->store, t->service_id)) &&
 		    t->job_run == 0 &&
 		    ordered_map_set(&slots,
@@ -464,6 +468,7 @@ void check_final_state(struct world *w)
 	check_local_volumes_at_end(leader);
 	sidecars_check_final_state(leader);
 	slow_starters_check_final_state(leader);
+	stops_check_final_state(leader);
 	check_special_case_services_at_end(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);

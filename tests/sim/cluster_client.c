@@ -344,6 +344,8 @@ void client_tick(struct world *w)
 		sidecars_tick(w, leader);
 	if (sw_rand_below(&w->sim.rand, 1000) == 0)
 		slow_starters_tick(w, leader);
+	if (sw_rand_below(&w->sim.rand, 300) == 0)
+		stops_tick(w, leader);
 	if (sw_rand_below(&w->sim.rand, 300) != 0)
 		return;
 	if (w->n_services < MAX_SERVICES && sim_chance(&w->sim, 40))

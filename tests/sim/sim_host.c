@@ -548,8 +548,9 @@ int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_erro
 
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
-	return c->state == RT_EXITED ? begin_op(c, RESET, RT_REMOVING, done, ctx)
-				     : fail_wrong_state(c, err);
+	return c->state == RT_EXITED || c->state == RT_CREATED
+		       ? begin_op(c, RESET, RT_REMOVING, done, ctx)
+		       : fail_wrong_state(c, err);
 }
 
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
