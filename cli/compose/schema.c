@@ -259,7 +259,7 @@ SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, 
 	 WARN_IN_STACK_DEPLOY("containers are named after their service and task; "
 			      "under Compose's rules, the name is kept")},
 	{"expose", TYPE_TEXT_LIST,
-	 NOTE("for proxies; services on one network can reach all of each other's ports")},
+	 SILENT("all ports are reachable on a network; under Compose's rules, proxies read it")},
 	{"external_links", TYPE_TEXT_LIST, WARN("services reach each other by name on a network")},
 	{"links", TYPE_TEXT_LIST,
 	 WARN_IN_STACK_DEPLOY("services reach each other by name on a network")},

@@ -59,8 +59,10 @@ int grants_check(struct client *c, const struct compose_result *project, Pb__Pro
 		if (strstr(text, NEEDS_GRANTS_INFIX) != NULL)
 			lines = sw_strv_add(lines, line);
 	}
-	if (sw_strv_len(lines) < 2)
-		return lines != NULL ? sw_fail(err, SW_EPRECOND, "%s", lines[0]) : 0;
+	if (lines == NULL)
+		return 0;
+	if (lines[1] == NULL)
+		return sw_fail(err, SW_EPRECOND, "%s", lines[0]);
 	for (char **line = lines; *line != NULL; line++)
 		fprintf(stderr, "%s\n", *line);
 	return sw_fail(err, SW_EPRECOND, "%zu services need privileges: nothing was changed",

@@ -50,6 +50,14 @@ static bool labels_match(const json_t *labels, const char *pattern)
 	       (pattern[key_len] == 0 || sw_streq(json_string_value(value), pattern + key_len + 1));
 }
 
+static bool any_item_contains(const json_t *list, const char *pattern)
+{
+	for (size_t i = 0; i < json_array_size(list); i++)
+		if (strstr(json_string_value(json_array_get(list, i)) ?: "", pattern) != NULL)
+			return true;
+	return false;
+}
+
 static bool row_matches_one_filter(const json_t *row, const char *filter)
 {
 	size_t key_len = strcspn(filter, "=");
@@ -64,8 +72,7 @@ static bool row_matches_one_filter(const json_t *row, const char *filter)
 		if (json_is_object(value))
 			return labels_match(value, pattern);
 		if (json_is_array(value))
-			return strstr(json_string_value(json_array_get(value, 0)) ?: "", pattern) !=
-			       NULL;
+			return any_item_contains(value, pattern);
 		if (json_is_string(value))
 			return strncasecmp(json_string_value(value), pattern, strlen(pattern)) == 0;
 	}

@@ -103,7 +103,8 @@ static void describe_group(struct review *r, const struct companions *c)
 			links = sw_strv_add(links, link);
 		shares_host |= i > 0 && m->link->kind >= TIE_HOST_NETWORK;
 	}
-	if (sw_strv_len(names) < 2 || sched_companions_conflict(r->sched, r->tx, c))
+	if (links == NULL || names == NULL || names[1] == NULL ||
+	    sched_companions_conflict(r->sched, r->tx, c))
 		return;
 	name_list = join_items(names);
 	link_list = join_items(links);

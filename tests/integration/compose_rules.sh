@@ -13,6 +13,7 @@ run_in() { ctl n1 exec "p_$1" sh -c "$2"; } # SERVICE SCRIPT
 task_of() { ctl n1 service ps -q --filter desired-state=running "p_$1"; }
 journal() { run_in web 'xargs </j/log'; }
 fails_with() { ! deploy >"$work_dir/log" 2>&1 && grep -q "$1" "$work_dir/log" || ! cat "$work_dir/log"; }
+up_on_one_line() { ctl n1 up -d -p p -f "$work_dir/compose.yml" 2>&1 | tr '\n' ' '; }
 docker_on() { timeout 60 docker -H "unix://$run_dir/$1/run/docker.sock" "${@:2}"; } # NODE ARGUMENT...
 seen_by() { ctl n1 exec "$1" /docker ps -f name=far --format '{{.Names}} {{.Ports}}'; } # TASK
 
@@ -65,8 +66,7 @@ check "the running version is untouched" output_is "$db_task" task_of app.db
 edit 's/restart: "no"/privileged: true/'
 check "a missing grant is named" fails_with 'add "allow = privileged" to .* on n1'
 edit 's/^  once: .*/  once: { build: { dockerfile_inline: "FROM busybox\\nRUN false" }, pid: host }/'
-check "all are named, before a build" output_matches 'pid-host.*2 services need privileges' \
-	eval 'not ctl n1 up -d -p p -f "$work_dir/compose.yml" 2>&1 | xargs -d "\n"'
+check "all are named, before a build" output_matches 'pid-host.*2 services need privileges' not up_on_one_line
 
 cat >"$work_dir/socket.yml" <<YML
 x-client: &client
