@@ -730,7 +730,14 @@ static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event eve
 	event_history_add(((struct agent *)arg)->event_history, task_id, event);
 }
 
-static void agent_on_docker_socket_mount(void *arg, Pb__Mount *m)
+static void agent_on_task_networks_changed(void *arg, uint64_t task_id, const Pb__TaskSpec *before,
+					   const Pb__TaskSpec *after)
+{
+	event_history_add_network_changes(((struct agent *)arg)->event_history, task_id, before,
+					  after);
+}
+
+static void agent_on_docker_path_mount(void *arg, Pb__Mount *m)
 {
 	docker_socket_prepare_mount(((struct agent *)arg)->docker_sockets, m);
 }
@@ -768,8 +775,9 @@ static void create_task_modules(struct agent *a)
 		.on_status = agent_on_task_status,
 		.on_pulled = agent_on_image_pulled,
 		.on_event = agent_on_task_event,
-		.on_docker_socket_mount =
-			a->options.serve_docker_api ? agent_on_docker_socket_mount : NULL,
+		.on_networks_changed = agent_on_task_networks_changed,
+		.on_docker_path_mount =
+			a->options.serve_docker_api ? agent_on_docker_path_mount : NULL,
 		.volume_wait_reason = find_volume_wait_reason,
 		.arg = a,
 	};

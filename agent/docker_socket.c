@@ -1,5 +1,6 @@
 #include "agent/docker_socket.h"
 
+#include "agent/task/tasks.h"
 #include "base/fs.h"
 #include "base/listen.h"
 #include "base/log.h"
@@ -187,6 +188,11 @@ void docker_socket_prepare_mount(struct docker_sockets *d, Pb__Mount *m)
 	     sw_path_equal(m->source, "/run/docker.sock")) &&
 	    !daemon_answers_at(m->source))
 		msg_set_str(&m->source, d->paths[0]);
+	if (sw_path_equal(m->source, DOCKER_VOLUMES_DIR) && !sw_path_exists(m->source)) {
+		sw_autofree char *ours = sw_asprintf("%s/volumes", d->options->state_dir);
+
+		msg_set_str(&m->source, ours);
+	}
 	if (sw_path_equal(m->source, d->paths[0]) || sw_path_equal(m->source, d->paths[1]))
 		start_dockerd(d);
 }

@@ -23,6 +23,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 /**
  * Before creating a container, call this for each mount of a Docker API socket. If the source is
  * Docker's default socket path and no daemon answers there, the mount is changed to use our socket. If
- * the mount then refers to one of our sockets, swarm-dockerd is started.
+ * the mount then refers to one of our sockets, swarm-dockerd is started. Call it for
+ * DOCKER_VOLUMES_DIR too, which becomes our directory of volumes if it does not exist.
  */
 void docker_socket_prepare_mount(struct docker_sockets *d, Pb__Mount *m);

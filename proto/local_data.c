@@ -46,6 +46,7 @@ static bool is_system_path(const char *path)
 					    "/usr",
 					    "/var",
 					    "/var/lib/docker",
+					    "/var/lib/docker/volumes",
 					    "/etc/localtime",
 					    "/etc/timezone",
 					    "/etc/hosts",

@@ -13,6 +13,7 @@
 #include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/id.h"
+#include "base/path.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 
@@ -155,6 +156,17 @@ struct rt_container *tasks_get_container_with_files(const struct tasks *tasks, u
 	return NULL;
 }
 
+void task_replace_docker_paths(const struct task *t, const Pb__ContainerSpec *spec)
+{
+	for (size_t i = 0; t->env->on_docker_path_mount != NULL && i < spec->n_mounts; i++) {
+		Pb__Mount *m = spec->mounts[i];
+
+		if (mount_is_docker_socket(m) || (m->type == PB__MOUNT_TYPE__MOUNT_BIND &&
+						  sw_path_equal(m->source, DOCKER_VOLUMES_DIR)))
+			t->env->on_docker_path_mount(t->env->arg, m);
+	}
+}
+
 Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id)
 {
 	struct task *t = lookup_task(tasks, task_id, NULL);
@@ -168,10 +180,7 @@ Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id)
 	msg_free(&spec->container->base);
 	spec->container = task_expanded_spec(t);
 	task_project_set_sources(t, spec->container);
-	for (size_t i = 0; t->env->on_docker_socket_mount != NULL && i < spec->container->n_mounts;
-	     i++)
-		if (mount_is_docker_socket(spec->container->mounts[i]))
-			t->env->on_docker_socket_mount(t->env->arg, spec->container->mounts[i]);
+	task_replace_docker_paths(t, spec->container);
 	t->standalone.n_file_users++;
 	return spec;
 }

@@ -92,6 +92,8 @@ void standalone_take_revision(struct task *t, const Pb__TaskAssignment *assignme
 	    spec_is_on_default_bridge(old) != spec_is_on_default_bridge(spec)) {
 		t->standalone.must_update_networks = t->step < STEP_ENDED;
 		t->has_egress = task_is_egress_allowed(t);
+		if (t->step == STEP_RUNNING && t->env->on_networks_changed != NULL)
+			t->env->on_networks_changed(t->env->arg, t->id, old, spec);
 	}
 	t->standalone.must_update_limits |=
 		t->step < STEP_ENDED && !is_same(old->limits, spec->limits);

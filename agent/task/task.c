@@ -385,10 +385,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	if (rc == 0)
 		rc = task_load_secrets_and_configs(t, container_spec, template_data, &files,
 						   &n_files, err);
-	for (size_t i = 0; t->env->on_docker_socket_mount != NULL && i < container_spec->n_mounts;
-	     i++)
-		if (mount_is_docker_socket(container_spec->mounts[i]))
-			t->env->on_docker_socket_mount(t->env->arg, container_spec->mounts[i]);
+	task_replace_docker_paths(t, container_spec);
 	sw_autofree char *hostname = task_hostname(t, container_spec->hostname);
 	sw_autofree char *hosts = task_hosts_file(t, hostname);
 	sw_autofree char *resolv_conf = task_resolv_conf(t);

@@ -447,3 +447,5 @@ int task_load_secrets_and_configs(const struct task *t, const Pb__ContainerSpec 
 				  const json_t *template_values, struct rt_file **ret,
 				  size_t *ret_n, struct sw_error *err);
 void task_files_free(struct rt_file *files, size_t n);
+/** Passes the mounts of Docker's socket and volumes to env->on_docker_path_mount. */
+void task_replace_docker_paths(const struct task *t, const Pb__ContainerSpec *spec);

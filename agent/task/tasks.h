@@ -46,6 +46,9 @@ enum task_event {
 	TASK_EVENT_RESTART, /* a client's request to restart has been carried out */
 };
 
+/** Where tools such as Portainer's agent look for volumes. */
+#define DOCKER_VOLUMES_DIR "/var/lib/docker/volumes"
+
 /** This module's dependencies. All of them must outlive `struct tasks`. */
 struct tasks_env {
 	uv_loop_t *loop;
@@ -69,11 +72,14 @@ struct tasks_env {
 	void (*on_pulled)(void *arg);
 	/** Reports a container event. The callback must not change the task. May be NULL. */
 	void (*on_event)(void *arg, uint64_t task_id, enum task_event event);
+	/** Called when the networks of a running container are changed. May be NULL. */
+	void (*on_networks_changed)(void *arg, uint64_t task_id, const Pb__TaskSpec *before,
+				    const Pb__TaskSpec *after);
 	/**
-	 * Called before a container mounts a Docker API socket. The callback may replace the
-	 * mount's source. May be NULL.
+	 * Called before a container mounts a Docker API socket or DOCKER_VOLUMES_DIR. The callback
+	 * may replace the mount's source. May be NULL.
 	 */
-	void (*on_docker_socket_mount)(void *arg, Pb__Mount *m);
+	void (*on_docker_path_mount)(void *arg, Pb__Mount *m);
 	/**
 	 * Returns why a container with these mounts may not be created or started now, or NULL. The
 	 * caller frees the result. May be NULL.

@@ -34,6 +34,9 @@ for name in web site "${id:0:12}"; do check "$name is found on the network" with
 check "a network that is missing is refused" fails_with "not found|no such" docker_cli network connect nothing web
 check "'network disconnect' succeeds" docker_cli network disconnect net web
 check "the name is gone" within 10 not fetch b site
+events_of() { docker_cli events --since 1h --until 0s --format '{{.Action}}' "${@/#/--filter=}" | xargs; } # FILTER...
+check "these are events of the network" \
+	within 10 output_is "connect connect disconnect" events_of network=net event=connect event=disconnect
 check "the process is still the same" output_is "$pid" field web .State.Pid
 race_connect_and_rm() { # NETWORK DELAY: prints both status codes, and the container's networks
 	local connect_status
@@ -68,9 +71,13 @@ check "the container is removed" docker_cli rm -f e
 check "the other one can't start without it" fails_with "non running container: e" docker_cli start f
 check "and can be removed" docker_cli rm f
 check "a network is not found in another scope" output_is 404 http_status "/networks/$long?scope=swarm"
-events_of() { docker_cli events --since 1h --until 0s --format '{{.Action}}' "${@/#/--filter=}" | xargs; } # FILTER...
 check "the start and the exit are events of the network" \
 	within 10 output_is "connect disconnect" events_of "network=$long" event=connect event=disconnect
+check "a volume gets a file" docker_cli run --rm -v seen:/v busybox touch /v/file
+if [ ! -e /var/lib/docker/volumes ]; then
+	check "Docker's directory of volumes stands for ours" \
+		output_is file docker_cli run --rm -v /var/lib/docker/volumes:/all busybox ls /all/seen/_data
+fi
 check "an image is tagged" docker_cli tag busybox other:1
 check "the tag is removed" docker_cli rmi other:1
 check "images have events" within 10 output_is "pull tag untag" events_of type=image

@@ -111,6 +111,8 @@ FAKE_THAT_RECORDS(event_history_add, struct event_history *h, uint64_t task_id,
 		  enum task_event event)
 FAKE_THAT_RECORDS(event_history_add_image_event, struct event_history *h, const char *action,
 		  const char *actor, const char *name)
+FAKE_THAT_RECORDS(event_history_add_network_changes, struct event_history *h, uint64_t task_id,
+		  const Pb__TaskSpec *before, const Pb__TaskSpec *after)
 FAKE_THAT_RECORDS(managerd_mark_outdated, const struct managerd *m)
 FAKE_THAT_RECORDS(managerd_reload, struct managerd *m)
 FAKE_THAT_RECORDS(managerd_restart, struct managerd *m)
@@ -492,7 +494,7 @@ static void do_check_wiring(char *args)
 			if (rows[i].references[k] != rows[i].object)
 				script_print("reference %zu in row %zu is wrong", k, i);
 	script_print("hostname %s, manager user %s, mount_docker=%d", tasks.hostname,
-		     local_env->join->manager_user, tasks.on_docker_socket_mount != NULL);
+		     local_env->join->manager_user, tasks.on_docker_path_mount != NULL);
 }
 
 static void do_print_state(char *args)
@@ -575,7 +577,7 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
-	TRACE_CALL(tasks.on_docker_socket_mount(tasks.arg, NULL));
+	TRACE_CALL(tasks.on_docker_path_mount(tasks.arg, NULL));
 	TRACE_CALL(rt_options.on_exit(NULL, NULL, rt_options.ctx));
 	TRACE_CALL(on_runtime_found(*newest_agent));
 	TRACE_CALL(net_options.on_mtu_change(net_options.arg));

@@ -161,6 +161,12 @@ static void the_agent_substitutes_its_socket_only_if_the_host_has_no_docker_sock
 	expect_mount_source(sockets, "/run/docker.sock", socket_paths[0]);
 	assert_int_equal(rmdir("/run/docker.sock") ?: mknod("/run/docker.sock", S_IFSOCK, 0), 0);
 	expect_mount_source(sockets, "/run/docker.sock", socket_paths[0]);
+
+	assert_int_equal(mount("tmpfs", "/var/lib", "tmpfs", 0, NULL), 0);
+	expect_mount_source(sockets, "/var/lib/docker/volumes/", "state/volumes");
+	assert_int_equal(sw_mkdir_p("/var/lib/docker/volumes", 0755, NULL), 0);
+	expect_mount_source(sockets, "/var/lib/docker/volumes", "/var/lib/docker/volumes");
+	assert_int_equal(umount("/var/lib"), 0);
 }
 
 static int setup(void **state)

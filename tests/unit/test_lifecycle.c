@@ -580,7 +580,7 @@ static void tasks_on_drained(void *arg)
 	print_result(NULL, "!drained");
 }
 
-static void tasks_on_docker_socket_mount(void *arg, Pb__Mount *m)
+static void tasks_on_docker_path_mount(void *arg, Pb__Mount *m)
 {
 	(void)arg;
 	msg_set_str(&m->source, "/ours.sock");
@@ -611,19 +611,19 @@ static void do_restart_agent(char *args)
 	}
 	*host.held_op = 0;
 	sim_process_init(&agent->process, &sim);
-	agent->tasks = tasks_new(
-		&(struct tasks_env){.loop = &agent->process.loop,
-				    .rand = &sim.rand,
-				    .records_dir = records_dir,
-				    .hostname = "n1",
-				    .arch = "x86_64",
-				    .allowed_privileges = privileges,
-				    .net = &net,
-				    .address = &address,
-				    .on_status = tasks_on_status,
-				    .on_pulled = tasks_on_pulled,
-				    .on_event = tasks_on_event,
-				    .on_docker_socket_mount = tasks_on_docker_socket_mount});
+	agent->tasks =
+		tasks_new(&(struct tasks_env){.loop = &agent->process.loop,
+					      .rand = &sim.rand,
+					      .records_dir = records_dir,
+					      .hostname = "n1",
+					      .arch = "x86_64",
+					      .allowed_privileges = privileges,
+					      .net = &net,
+					      .address = &address,
+					      .on_status = tasks_on_status,
+					      .on_pulled = tasks_on_pulled,
+					      .on_event = tasks_on_event,
+					      .on_docker_path_mount = tasks_on_docker_path_mount});
 	assert_int_equal(tasks_load(agent->tasks, &err), 0);
 	tasks_report_all(agent->tasks);
 	for (struct rt_container *c = NULL; (c = rt_next_container(NULL, c)) != NULL;)
