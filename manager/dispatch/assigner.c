@@ -12,7 +12,9 @@
 #include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/msg_merge.h"
 #include "proto/registry_login.h"
+#include "proto/service_state.h"
 #include "proto/task_state.h"
 
 enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_VIEW_BYTES = 64 << 10 };
@@ -280,6 +282,29 @@ static void resend_all_tasks(struct assigner *a)
 	}
 }
 
+/* Under Compose's rules, a container's name and exposed ports come from its service's labels. */
+static void resend_if_relabeled(struct assigner *a, const Pb__Service *old,
+				const Pb__Service *updated)
+{
+	struct store_iter it = {0};
+
+	if (old == NULL || updated == NULL ||
+	    (!spec_follows_compose(old->spec) && !spec_follows_compose(updated->spec)) ||
+	    msg_lists_equal_unordered(
+		    (ProtobufCMessage *const *)old->spec->labels, old->spec->n_labels,
+		    (ProtobufCMessage *const *)updated->spec->labels, updated->spec->n_labels))
+		return;
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(a->store, updated->id, &it)) != NULL;) {
+		struct agent_session *s = is_assigned(t) ? session_of(a, t->node_id) : NULL;
+
+		if (s == NULL)
+			continue;
+		ordered_map_set(&s->dirty_tasks, ordered_map_id_key(t->id), s);
+		session_wake(s);
+	}
+}
+
 static void assigner_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct assigner *a = arg;
@@ -295,6 +320,7 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 		views_on_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
 		return;
 	case PB__KIND__KIND_SERVICE:
+		resend_if_relabeled(a, (const Pb__Service *)c->old, (const Pb__Service *)c->new);
 		views_on_service_changed(a, (const Pb__Service *)c->old,
 					 (const Pb__Service *)c->new);
 		return;
