@@ -47,6 +47,18 @@ static bool has_failed_to_start(const Pb__Task *t)
 			     sw_skip_prefix(t->message, TASK_START_FAILED) != NULL);
 }
 
+int action_check(const char *service, const Pb__Task *asked, const struct object_list *tasks,
+		 bool *ret_is_done, struct sw_error *err)
+{
+	const Pb__Task *t = find_current(tasks, asked);
+
+	*ret_is_done = is_done(asked, t);
+	if (*ret_is_done && task_has_start_request(asked) && has_failed_to_start(t))
+		return sw_fail(err, SW_EPRECOND, "service %s could not start: %s", service,
+			       t->message);
+	return 0;
+}
+
 static int await_reply(struct cli *cli, const Pb__ServiceActionRequest *request,
 		       const Pb__ServiceActionReply *reply, struct sw_error *err)
 {
@@ -57,22 +69,16 @@ static int await_reply(struct cli *cli, const Pb__ServiceActionRequest *request,
 
 	while (n_done < reply->n_tasks) {
 		sw_auto(object_list) struct object_list tasks = {0};
-		const Pb__Task *t = NULL;
 
 		client_backoff_sleep(&backoff);
 		if (cli_fetch_filtered(cli, PB__KIND__KIND_TASK, 0, reply->service_id, 0, &tasks,
 				       err) != 0)
 			return err->code;
-		for (; n_done < reply->n_tasks; n_done++) {
-			const Pb__Task *asked = reply->tasks[n_done];
-
-			t = find_current(&tasks, asked);
-			if (!is_done(asked, t))
-				break;
-			if (task_has_start_request(asked) && has_failed_to_start(t))
-				return sw_fail(err, SW_EPRECOND, "service %s could not start: %s",
-					       request->ref, t->message);
-		}
+		for (bool has_ended = true; has_ended && n_done < reply->n_tasks;
+		     n_done += has_ended)
+			if (action_check(request->ref, reply->tasks[n_done], &tasks, &has_ended,
+					 err) != 0)
+				return err->code;
 		if (n_done < reply->n_tasks && sw_mono_ms() >= deadline_ms)
 			return sw_fail(
 				err, SW_ETIMEOUT,

@@ -10,3 +10,9 @@
  */
 int action_run(struct cli *cli, Pb__ServiceActionRequest *const *requests, size_t n,
 	       struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Says whether the request in `asked`, a task from a ServiceActionReply, has been carried out.
+ * `tasks` are the service's present ones. Fails if the container could not be started.
+ */
+int action_check(const char *service, const Pb__Task *asked, const struct object_list *tasks,
+		 bool *ret_is_done, struct sw_error *err) SW_MUST_CHECK;

@@ -102,19 +102,23 @@ char *await_node_name(struct request *r, uint64_t node_id)
 						   : sw_id_format(node_id).text);
 }
 
-const Pb__Container *find_local_container(struct request *r)
+const Pb__Container *require_local(struct request *r, const struct found_container *found)
 {
-	struct found_container found;
 	sw_autofree char *node = NULL;
 
-	if (!find_container(r, &found))
-		return NULL;
-	if (found.is_local)
-		return found.info;
-	if ((node = await_node_name(r, found.location.node_id)) != NULL)
+	if (found->is_local)
+		return found->info;
+	if ((node = await_node_name(r, found->location.node_id)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
 			r->name_from_url, node);
 	return NULL;
+}
+
+const Pb__Container *find_local_container(struct request *r)
+{
+	struct found_container found;
+
+	return find_container(r, &found) ? require_local(r, &found) : NULL;
 }
 
 const Pb__Container *find_local_container_named(struct request *r, const char *ref)

@@ -40,6 +40,8 @@ const Pb__ContainerChangesReply *await_changes(struct request *r, const Pb__Cont
 					       bool size_only);
 /** Returns the node's host name, or else its ID. The caller frees the result, which may be NULL. */
 char *await_node_name(struct request *r, uint64_t node_id);
+/** Returns the container, or fails the request if it is on another node. */
+const Pb__Container *require_local(struct request *r, const struct found_container *found);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
 /**

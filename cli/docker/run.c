@@ -8,8 +8,10 @@
  * handler runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
+#include "cli/deploy/action.h"
 #include "cli/docker/find.h"
 #include "cli/output/output.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/volume_name.h"
 
@@ -25,18 +27,23 @@ static Pb__ContainerActionRequest make_action_request(const Pb__Container *c,
 	return req;
 }
 
-static void act_on_container(struct request *r, Pb__ContainerAction action)
+/*
+ * The parameter `t` overrides the container's grace period, and a negative `t` means no limit.
+ * Without `t`, this returns -1, which selects the container's own grace period.
+ */
+static int64_t requested_grace_ms(struct request *r)
 {
-	Pb__ContainerActionRequest req = make_action_request(find_local_container(r), action);
 	int64_t grace_s = request_int_param(r, "t", 0);
 
+	return *request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
+}
+
+static void ask_agent(struct request *r, const Pb__Container *c, Pb__ContainerAction action)
+{
+	Pb__ContainerActionRequest req = make_action_request(c, action);
+
 	req.signal = request_param(r, "signal");
-	/*
-	 * The parameter `t` overrides the container's grace period, and a negative `t` means no
-	 * limit. Without `t`, we send -1, which selects the container's own grace period.
-	 */
-	req.grace_ms =
-		*request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
+	req.grace_ms = requested_grace_ms(r);
 	await_rpc_with_timeout(r, METHOD_ContainerAction, &req, 0 /* no timeout */);
 	if (r->err.code == SW_EPRECOND)
 		report_container_failure(r, r->err.msg);
@@ -44,13 +51,43 @@ static void act_on_container(struct request *r, Pb__ContainerAction action)
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
 
-/* The agent would wait for the other container, as it does for a service's sidecar. */
-static void require_network_owner(struct request *r)
+static void ask_managers(struct request *r, const Pb__Container *c, Pb__TaskAction action)
 {
-	const Pb__Container *c = find_local_container(r), *owner;
+	const Pb__Task *t = c->assignment->task;
+	struct sw_id_text service_id = sw_id_format(t->service_id);
+	Pb__ServiceActionRequest req = PB__SERVICE_ACTION_REQUEST__INIT;
+	const Pb__ServiceActionReply *reply;
+	bool is_done;
 
-	if (c == NULL || c->revision->task->standalone == NULL ||
-	    c->assignment->task->n_anchor_task_ids == 0)
+	req.ref = service_id.text;
+	req.task_id = t->id;
+	req.action = action;
+	req.signal = request_param(r, "signal");
+	req.grace_ms = requested_grace_ms(r);
+	if ((reply = await_rpc(r, METHOD_ServiceAction, &req)) == NULL)
+		return;
+	if (reply->n_tasks == 0) {
+		if (action == PB__TASK_ACTION__TASK_ACTION_KILL)
+			sw_fail(&r->err, SW_EPRECOND, "the container is not running");
+		reply_empty(r, 304);
+		return;
+	}
+	struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, t->service_id);
+
+	if (request_can_continue(r) &&
+	    action_check(c->assignment->service_name, reply->tasks[0], &tasks, &is_done, &r->err) ==
+		    0 &&
+	    !is_done)
+		request_poll_for(r, "the container's node, but the request stands");
+	reply_empty(r, 204);
+}
+
+/* The agent would wait for the other container, as it does for a service's sidecar. */
+static void require_network_owner(struct request *r, const Pb__Container *c)
+{
+	const Pb__Container *owner;
+
+	if (c->revision->task->standalone == NULL || c->assignment->task->n_anchor_task_ids == 0)
 		return;
 	owner = find_local_container_named(
 		r, container_id(c->assignment->task->anchor_task_ids[0]).text);
@@ -61,36 +98,54 @@ static void require_network_owner(struct request *r)
 			c->revision->task->anchors[0]->service);
 }
 
+/* A project's container on another node gets `remote_action`, through the managers. */
+static void change_state(struct request *r, Pb__ContainerAction action,
+			 Pb__TaskAction remote_action)
+{
+	struct found_container found;
+
+	if (!find_container(r, &found))
+		return;
+	if (!found.is_local && is_compose_container(found.info->assignment)) {
+		ask_managers(r, found.info, remote_action);
+		return;
+	}
+	if (require_local(r, &found) == NULL)
+		return;
+	if (action == PB__CONTAINER_ACTION__ACTION_START ||
+	    action == PB__CONTAINER_ACTION__ACTION_RESTART)
+		require_network_owner(r, found.info);
+	ask_agent(r, found.info, action);
+}
+
 void containers_start(struct request *r)
 {
-	require_network_owner(r);
-	act_on_container(r, PB__CONTAINER_ACTION__ACTION_START);
+	change_state(r, PB__CONTAINER_ACTION__ACTION_START, PB__TASK_ACTION__TASK_ACTION_START);
 }
 
 void containers_stop(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_ACTION__ACTION_STOP);
+	change_state(r, PB__CONTAINER_ACTION__ACTION_STOP, PB__TASK_ACTION__TASK_ACTION_STOP);
 }
 
 void containers_restart(struct request *r)
 {
-	require_network_owner(r);
-	act_on_container(r, PB__CONTAINER_ACTION__ACTION_RESTART);
+	change_state(r, PB__CONTAINER_ACTION__ACTION_RESTART, PB__TASK_ACTION__TASK_ACTION_RESTART);
 }
 
 void containers_kill(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_ACTION__ACTION_KILL);
+	change_state(r, PB__CONTAINER_ACTION__ACTION_KILL, PB__TASK_ACTION__TASK_ACTION_KILL);
 }
 
 void containers_pause(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_ACTION__ACTION_PAUSE);
+	ask_agent(r, find_local_container(r), PB__CONTAINER_ACTION__ACTION_PAUSE);
 }
 
 void containers_unpause(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_ACTION__ACTION_UNPAUSE);
+	ask_agent(r, find_local_container(r), PB__CONTAINER_ACTION__ACTION_UNPAUSE);
 }
 
 void containers_resize(struct request *r)

@@ -88,6 +88,8 @@ check "its tool sees another node's container, with the image's port" output_is 
 check "a global service does not" output_is '' seen_by s_agent.n1
 check "a worker finds its container by Compose's name" docker_on n2 exec s-far-1 true
 check "filters still know the task's name" output_is s-far-1 ctl n2 ps -f name=s_far --format '{{.Names}}'
+check "the manager's socket stops it" docker_on n1 stop s-far-1
+check "it has exited when that returns" output_is exited docker_on n2 inspect -f '{{.State.Status}}' s-far-1
 check "a container takes a service's mounts, joins its network, and needs no grant for SELinux" docker_on n1 \
 	run --rm --volumes-from s-tool-1 --network s_default --security-opt label=disable busybox test -f /docker
 finish_test
