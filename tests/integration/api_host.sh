@@ -125,7 +125,7 @@ check "'run' forwards a change of terminal size" \
 	exits_with 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
 check "a missing command gives exit status 127" exits_with 127 docker_cli run --rm busybox nothing
 check "--privileged is refused, because the node does not allow it" \
-	fails_with "not allowed by .*agent.conf" docker_cli run --rm --privileged busybox true
+	fails_with 'add "allow = privileged" to .*agent.conf' docker_cli run --rm --privileged busybox true
 check "a network that is not attachable is refused" fails_with attachable docker_cli run --rm --network net busybox true
 # Internally, each standalone container is a service.
 check "these 'docker run' commands leave no service behind" \
