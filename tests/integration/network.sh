@@ -58,7 +58,7 @@ check "a service's short name resolves" within 10 in_task n3 shop_client nslooku
 check "the service's full name resolves" within 5 in_task n3 shop_client nslookup shop_server 127.0.0.11
 check "an alias resolves" within 5 in_task n3 shop_client nslookup shop 127.0.0.11
 check "tasks.server resolves to both tasks" within 5 output_is 2 \
-	sh -c "$(declare -f in_task ctl list_containers); lab_script=$lab_script run_dir=$run_dir
+	bash -c "$(declare -f in_task ctl list_containers); lab_script=$lab_script run_dir=$run_dir
 	in_task n3 shop_client nslookup tasks.server 127.0.0.11 | grep -c 'Address.*10\\.'"
 check "a task's host name resolves" \
 	sh -c "'$lab_script' ctl n1 exec shop_client nslookup \$('$lab_script' ctl n1 exec shop_server.1 hostname | tr -d '\r') 127.0.0.11"
