@@ -147,20 +147,17 @@ int pause_wait_for_stop(struct pause *p, struct sw_error *err)
 	return rc;
 }
 
-/* The process may be in a cgroup below the container's. Adds nothing if it has exited. */
+/* Adds nothing if the process has exited. */
 static int add_cgroup(const struct writer *writer, char ***argv, struct sw_error *err)
 {
-	sw_autofree char *dir = rt_cgroup_path(writer->pid, "freezer");
+	sw_autofree char *dir = rt_own_cgroup(writer->id, writer->pid, "freezer");
 	sw_autofree char *proc = sw_asprintf("/proc/%d/cwd", writer->pid);
-	char *id = dir != NULL ? strstr(dir, writer->id) : NULL;
 
-	if (id == NULL && access(proc, F_OK) == 0)
+	if (dir == NULL && access(proc, F_OK) == 0)
 		return sw_fail(err, SW_EUNSUPP, "container %s has no cgroup that can be frozen",
 			       writer->id);
-	if (id != NULL) {
-		id[strcspn(id, "/")] = 0;
+	if (dir != NULL)
 		*argv = sw_strv_add(*argv, dir);
-	}
 	return 0;
 }
 

@@ -11,11 +11,9 @@
 
 #include "base/assert.h"
 #include "base/fs.h"
-#include "base/id.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 #include "runtime/container/driver.h"
@@ -118,20 +116,6 @@ static void track_main_process(struct rt_container *c, pid_t pid)
 {
 	c->pid = pid;
 	c->pid_fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
-}
-
-char *rt_own_cgroup(const char *id, pid_t pid, const char *controller)
-{
-	sw_autofree char *dir = rt_cgroup_path(pid, controller);
-	char *name = dir != NULL ? strstr(dir, id) : NULL;
-	uint64_t task_id;
-
-	if (name == NULL && dir != NULL && sw_id_parse(id, &task_id))
-		name = strstr(dir, container_id(task_id).text);
-	if (name == NULL)
-		return NULL;
-	name[strcspn(name, "/")] = 0; /* the process may be in a cgroup below the container's */
-	return take_ptr(&dir);
 }
 
 /* ---- operations ---- */

@@ -85,12 +85,6 @@ struct rt_container {
 /** The path of a file in the container's directory. The caller frees the result. */
 char *rt_container_path(const struct rt_container *c, const char *name);
 
-/**
- * The directory of the container's cgroup for the controller, or NULL if it has none of its own.
- * `pid` is a process in the container. The caller frees the result.
- */
-char *rt_own_cgroup(const char *id, pid_t pid, const char *controller);
-
 enum {
 	RT_KILL_TIMEOUT_MS = 10000, /* how long to wait for killed processes to exit */
 	RT_POLL_MIN_MS = 20,        /* the shortest interval between checks for those processes */

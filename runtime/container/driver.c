@@ -7,9 +7,11 @@
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/fs.h"
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/process.h"
 #include "base/str.h"
+#include "proto/container.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -199,6 +201,20 @@ char *rt_cgroup_path(pid_t pid, const char *controller)
 	if (sw_read_file(path, 65536, &text, NULL, &ignored_err) < 0)
 		return NULL;
 	return rt_cgroup_parse_path(text, rt_has_cgroup_v2(), controller);
+}
+
+char *rt_own_cgroup(const char *id, pid_t pid, const char *controller)
+{
+	sw_autofree char *dir = rt_cgroup_path(pid, controller);
+	char *name = dir != NULL ? strstr(dir, id) : NULL;
+	uint64_t task_id;
+
+	if (name == NULL && dir != NULL && sw_id_parse(id, &task_id))
+		name = strstr(dir, container_id(task_id).text);
+	if (name == NULL)
+		return NULL;
+	name[strcspn(name, "/")] = 0; /* the process may be in a cgroup below the container's */
+	return take_ptr(&dir);
 }
 
 static bool kill_cgroup_procs(const char *cgroup_dir)

@@ -42,6 +42,11 @@ bool rt_has_cgroup_v2(void);
  * none. The caller frees the result.
  */
 char *rt_cgroup_path(pid_t pid, const char *controller);
+/**
+ * The directory of the container's cgroup for the controller, or NULL if it has none of its own.
+ * `pid` is a process in the container. The caller frees the result.
+ */
+char *rt_own_cgroup(const char *id, pid_t pid, const char *controller);
 /** Like rt_cgroup_path, but takes the contents of /proc/PID/cgroup in `text`, which it modifies. */
 char *rt_cgroup_parse_path(char *text, bool is_v2, const char *controller);
 /**
