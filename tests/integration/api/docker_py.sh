@@ -5,7 +5,9 @@
 # Some tests fail on Docker too, so compare the lines that begin with PASSED (docs/operate/docker.md).
 set -uo pipefail
 LAB=${LAB:-dockerpy}
+# shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
+# shellcheck source=tests/integration/api/lib.sh
 . "$integration_dir/api/lib.sh"
 registry=192.168.77.250:5000
 engine=swarm
