@@ -75,6 +75,14 @@ const char *cli_option_value(const struct cli *cli, const char *name)
 	return strcmp(name, "timeout") == 0 ? fake.timeout : NULL;
 }
 
+int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
+		      struct sw_error *err)
+{
+	(void)cli, (void)name, (void)max, (void)err;
+	*ret = 0; /* the option is absent */
+	return 0;
+}
+
 bool cli_flag_is_on(const struct cli *cli, const char *name)
 {
 	(void)cli;
