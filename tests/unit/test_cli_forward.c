@@ -96,6 +96,12 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return !s->is_full;
 }
 
+/* No command under test calls this, but the linker needs it. */
+void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, void *arg)
+{
+	abort();
+}
+
 void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	s->paused = paused;

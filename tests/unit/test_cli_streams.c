@@ -132,6 +132,12 @@ size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 	return 0;
 }
 
+/* No command under test calls this, but the linker needs it. */
+void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, void *arg)
+{
+	abort();
+}
+
 void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	s->paused = paused;

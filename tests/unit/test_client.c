@@ -145,6 +145,12 @@ size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 	return (size_t)s->n_sent * MESSAGE_SIZE;
 }
 
+/* No command under test calls this, but the linker needs it. */
+void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, void *arg)
+{
+	abort();
+}
+
 void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 }

@@ -404,81 +404,25 @@ static void the_oom_killer_picks_the_server_before_any_container(void **state)
 	assert_true(atoi(text) >= 500);
 }
 
-static void docker_top_lists_the_processes_in_the_container_cgroup(void **state)
+static void docker_top_shows_the_processes_that_the_agent_lists(void **state)
 {
-	sw_autofree char *answer_line = sw_asprintf(
-		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
-	sw_autofree char *expected_row =
-		sw_asprintf("[\"%u\",\"%d\",\"%d\",\"00:", geteuid(), dockerd_pid, getpid());
-	sw_autofree char *command = sw_asprintf("swarm-dockerd --run-dir %s ", temp_dir);
-
 	(void)state;
-	set_answers(answer_line);
-	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", expected_row);
-	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", command);
+	set_answers("answer Containers containers { assignment { task { } } }\n"
+		    "answer TaskUsage tasks { process_list { uid: 70 pid: 9 parent_pid: 8 "
+		    "cpu_seconds: 61 command: \"db -x\" } }\n");
+	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n",
+			"[\"70\",\"9\",\"8\",\"00:01:01\",\"db -x\"]");
 	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", "\"TIME\",\"CMD\"]");
 	assert_response("GET /containers/c/top?ps_args=-ef HTTP/1.0\r\n\r\n", "\"TIME\",\"CMD\"]");
 	assert_response("GET /containers/c/top?ps_args=aux HTTP/1.0\r\n\r\n",
 			"\"TIME\",\"COMMAND\"]");
 }
 
-static void docker_top_truncates_long_command_lines(void **state)
-{
-	enum { ARGUMENT_BYTES = 100000 };
-	sw_autofree char *answer_line = sw_asprintf(
-		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
-	sw_autofree char *argument = sw_alloc(ARGUMENT_BYTES + 1), *response = NULL;
-	char *argv[] = {(char *)"/bin/sh", (char *)"-c", (char *)"echo; read line", argument, NULL};
-	int fds[2];
-	pid_t pid;
-
-	(void)state;
-	memset(argument, 'x', ARGUMENT_BYTES);
-	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
-	assert_int_equal(sw_spawn(argv, (const int[]){fds[1], fds[1], -1}, 3, &pid, NULL), 0);
-	close(fds[1]);
-	assert_int_equal(read(fds[0], &(char){0}, 1), 1); /* waits until the shell is running */
-	set_answers(answer_line);
-	response =
-		send_request(false, "GET /containers/c/top HTTP/1.0\r\n\r\n", &(struct sw_buf){0});
-	close(fds[0]);
-	(void)sw_child_wait(pid);
-	assert_non_null(strstr(response, "read line xxx"));
-	assert_null(strstr(response, argument));
-}
-
-static void docker_top_omits_the_processes_of_other_cgroups(void **state)
-{
-	static const char request[] = "GET /containers/c/top HTTP/1.0\r\n\r\n";
-	sw_autofree char *fake_cgroup_file = sw_asprintf("%s/cgroup", temp_dir);
-	sw_autofree char *own_cgroup_file = sw_asprintf("/proc/%d/cgroup", getpid());
-	sw_autofree char *expected_row = sw_asprintf("[\"%u\",\"%d\",", geteuid(), getpid());
-	sw_autofree char *answer_line = NULL, *response = NULL;
-
-	(void)state;
-	if (unshare(CLONE_NEWNS) != 0)
-		skip();
-	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
-	start_dockerd("1h");
-	answer_line = sw_asprintf(
-		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
-	set_answers(answer_line);
-	assert_response(request, expected_row);
-
-	/* Make this process appear to be in another cgroup. */
-	assert_int_equal(sw_write_file_nosync(fake_cgroup_file, "0::/other\n", 10, 0644, NULL), 0);
-	assert_int_equal(mount(fake_cgroup_file, own_cgroup_file, NULL, MS_BIND, NULL), 0);
-	response = send_request(false, request, &(struct sw_buf){0});
-	assert_int_equal(umount(own_cgroup_file), 0);
-	assert_non_null(strstr(response, "swarm-dockerd --run-dir"));
-	assert_null(strstr(response, expected_row));
-}
-
 static void cpu_time_is_divided_evenly_among_the_processors(void **state)
 {
 	long n_cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	sw_autofree char *expected =
-		sw_asprintf("%ld]},\"system_cpu_usage\":%ld,\"online_cpus\":%ld}", 6000 / n_cpus,
+		sw_asprintf("%ld]},\"system_cpu_usage\":%ld,\"online_cpus\":%ld,", 6000 / n_cpus,
 			    7 * n_cpus, n_cpus);
 
 	(void)state;
@@ -599,9 +543,7 @@ int main(void)
 		cmocka_unit_test(each_socket_has_its_own_connection_limit),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
-		cmocka_unit_test(docker_top_lists_the_processes_in_the_container_cgroup),
-		cmocka_unit_test(docker_top_truncates_long_command_lines),
-		cmocka_unit_test(docker_top_omits_the_processes_of_other_cgroups),
+		cmocka_unit_test(docker_top_shows_the_processes_that_the_agent_lists),
 		cmocka_unit_test(cpu_time_is_divided_evenly_among_the_processors),
 		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
 		cmocka_unit_test(an_idle_server_exits_if_the_agent_cannot_list_the_containers),

@@ -110,7 +110,7 @@ static void the_command_name_is_found_after_any_leading_options(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autostrv char **argv = sw_strv_split(rows[i].line, ' ');
 
-		assert_int_equal(cli_count_args_before_command((int)sw_strv_len(argv), argv),
+		assert_int_equal(cli_count_leading_options(NULL, (int)sw_strv_len(argv), argv),
 				 rows[i].n_words_before);
 	}
 }
