@@ -102,7 +102,7 @@ static const Pb__StackGeneration *find_generation(const struct store *s, const P
 }
 
 int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_t generation,
-			Pb__StackSpec **ret, struct sw_error *err)
+			Pb__StackSpec **ret, int64_t *ret_deployed_ms, struct sw_error *err)
 {
 	const struct store *store = c->env.store;
 	const Pb__StackGeneration *g = find_generation(store, stack, generation);
@@ -124,5 +124,6 @@ int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_
 		restore_data(store, PB__KIND__KIND_CONFIG, g->config_ids[i],
 			     &spec->configs[i]->data);
 	*ret = spec;
+	*ret_deployed_ms = g->created_ms;
 	return 0;
 }

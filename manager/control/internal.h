@@ -355,7 +355,8 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
  * `generation` is 0, loads the newest one that precedes the current generation and did not fail.
  */
 int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t generation,
-			Pb__StackSpec **ret, struct sw_error *err) SW_MUST_CHECK;
+			Pb__StackSpec **ret, int64_t *ret_deployed_ms,
+			struct sw_error *err) SW_MUST_CHECK;
 
 /* service.c */
 /**

@@ -26,8 +26,9 @@ struct deployment {
 	bool renew_anonymous_volumes;
 	bool follows_compose;
 	bool is_rollback;
-	bool prune;          /* remove what the stack file no longer declares */
-	struct replacement { /* secrets and configs with new content */
+	int64_t keep_before_ms; /* what was created earlier is not pruned */
+	bool prune;             /* remove what the stack file no longer declares */
+	struct replacement {    /* secrets and configs with new content */
 		Pb__Kind kind;
 		uint64_t id; /* ID of the new object */
 	} * replacements;
@@ -348,7 +349,7 @@ static void prune_objects(struct deployment *d, Pb__Kind kind)
 
 		/* A secret or config with '~' in its name is already retired. */
 		if (owner_id != d->stack_id || strchr(name, '~') != NULL ||
-		    spec_declares(d->spec, kind, name) ||
+		    spec_declares(d->spec, kind, name) || object->created_ms < d->keep_before_ms ||
 		    (is_network && ((const Pb__Network *)object)->retired))
 			continue;
 		add_reply_line(&d->reply->removed, &d->reply->n_removed, store_kinds[kind].name,
@@ -366,7 +367,8 @@ static void prune_stack(struct deployment *d)
 
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(d->control->env.store, d->stack_id, &it)) != NULL;) {
-		if (s->removing || s->one_off || find_service_spec(d->spec, s->spec->name) != NULL)
+		if (s->removing || s->one_off || s->created_ms < d->keep_before_ms ||
+		    find_service_spec(d->spec, s->spec->name) != NULL)
 			continue;
 		((Pb__Service *)store_tx_edit(d->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
 			true;
@@ -479,9 +481,11 @@ static void put_stack(struct deployment *d, const Pb__Stack *old)
 	ctl_save_generation(d->control, d->tx, d->stack_id, stack->generation, d->spec);
 }
 
+/* For a rollback, `target_ms` is the time when its target was deployed. Otherwise it is NULL. */
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
-		       bool is_rollback, Pb__StackApplyReply *reply, struct sw_error *err)
+		       const int64_t *target_ms, Pb__StackApplyReply *reply, struct sw_error *err)
 {
+	const bool is_rollback = target_ms != NULL;
 	const Pb__StackSpec *spec = r->spec;
 	struct deployment d = {.control = c, .tx = tx, .spec = spec, .reply = reply};
 	const Pb__Stack *old;
@@ -494,6 +498,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 		return sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", old->name);
 	d.follows_compose = stack_spec_follows_compose(spec);
 	d.is_rollback = is_rollback;
+	d.keep_before_ms = is_rollback ? *target_ms : 0;
 	if (old == NULL && d.follows_compose &&
 	    compose_check_new_stack(c->env.store, spec, err) != 0)
 		return err->code;
@@ -563,7 +568,7 @@ static uint64_t stack_digest(const struct store *store, const char *name)
  * is the digest that came with the plan. Otherwise it is 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
-			 bool is_rollback, Pb__StackApplyReply *reply, struct sw_error *err)
+			 const int64_t *target_ms, Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	const Pb__StackSpec *spec = r->spec;
 	struct store_tx *draft_tx;
@@ -574,10 +579,10 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 			       "stack %s has changed since the plan was made: review a new plan",
 			       spec->name);
 	if (!r->dry_run)
-		return apply_stack(c, tx, r, is_rollback, reply, err);
+		return apply_stack(c, tx, r, target_ms, reply, err);
 	reply->stack_digest = stack_digest(c->env.store, spec->name);
 	draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
-	rc = apply_stack(c, draft_tx, r, is_rollback, reply, err)
+	rc = apply_stack(c, draft_tx, r, target_ms, reply, err)
 		     ?: http_check_tx(draft_tx, err) ?: store_tx_check_format_version(draft_tx, err);
 	if (rc == 0)
 		ctl_describe_changes(draft_tx, reply);
@@ -592,12 +597,12 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no stack spec");
-	return apply_or_plan(c, tx, r, /* is_rollback */ false, (Pb__StackApplyReply *)reply, err);
+	return apply_or_plan(c, tx, r, /* target_ms */ NULL, (Pb__StackApplyReply *)reply, err);
 }
 
 /*
  * A rollback deploys the spec of an earlier generation as a new generation. It removes the objects
- * that have been added to the stack since then.
+ * that have been added to the stack since then. Older ones that the spec lacks ran beside it, and stay.
  */
 int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
@@ -605,10 +610,12 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
 	const struct store_object *stack;
 	Pb__StackSpec *spec;
+	int64_t target_ms;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_STACK, r->ref, &stack, err);
 
 	if (rc == 0)
-		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec, err);
+		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec,
+					 &target_ms, err);
 	if (rc != 0)
 		return rc;
 	rc = apply_or_plan(c, tx,
@@ -616,7 +623,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 						    .prune = true,
 						    .dry_run = r->dry_run,
 						    .expected_digest = r->expected_digest},
-			   /* is_rollback */ true, (Pb__StackApplyReply *)reply, err);
+			   &target_ms, (Pb__StackApplyReply *)reply, err);
 	for (size_t i = 0; i < spec->n_secrets; i++)
 		explicit_bzero(spec->secrets[i]->data.data, spec->secrets[i]->data.len);
 	msg_free(&spec->base);
