@@ -201,10 +201,11 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 {
 	struct tasks *tasks = c->call.env->tasks;
 	uint64_t task_id = start->location->task_id;
-	sw_automsg Pb__TaskSpec *stopped =
-		start->without_mounts ? NULL : tasks_hold_files(tasks, task_id);
+	sw_automsg Pb__TaskSpec *stopped = NULL;
 	struct rt_container *container;
 
+	if (!start->without_mounts && tasks_hold_files(tasks, task_id, &stopped, err) != 0)
+		return err->code;
 	if (stopped == NULL && !start->without_mounts) {
 		container = tasks_get_created_or_running_container(tasks, task_id, err);
 		if (container == NULL || rt_container_open_root(container, &c->root_fd, err) != 0)

@@ -167,22 +167,55 @@ void task_replace_docker_paths(const struct task *t, const Pb__ContainerSpec *sp
 	}
 }
 
-Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id)
+/* A slot's anonymous volumes are not named after the container, so only its record finds them. */
+static void name_anonymous_volumes(const struct rt_data *data, Pb__ContainerSpec *spec)
+{
+	for (size_t i = 0; i < data->n_volumes; i++) {
+		size_t k = 0;
+
+		while (k < spec->n_mounts &&
+		       !sw_path_equal(spec->mounts[k]->target, data->volumes[i]->target))
+			k++;
+		if (k == spec->n_mounts) /* the image declares it */
+			msg_add(&spec->mounts, &spec->n_mounts, msg_clone(&data->volumes[i]->base));
+		else if (*spec->mounts[k]->source == 0)
+			msg_set_str(&spec->mounts[k]->source, data->volumes[i]->source);
+	}
+}
+
+static bool can_lend_files(const struct task *t)
+{
+	if (t->busy || t->container == NULL || (!task_is_between_runs(t) && t->step != STEP_ENDED))
+		return false;
+	return task_is_standalone(t) ||
+	       (rt_data_of(t->container) != NULL &&
+		(t->status.stopped || (task_has_compose_label(t) && t->step == STEP_ENDED)));
+}
+
+int tasks_hold_files(struct tasks *tasks, uint64_t task_id, Pb__TaskSpec **ret,
+		     struct sw_error *err)
 {
 	struct task *t = lookup_task(tasks, task_id, NULL);
+	sw_autofree char *obstacle = NULL;
 
-	if (t == NULL || t->busy || t->container == NULL ||
-	    (!task_is_standalone(t) && !t->status.stopped) ||
-	    (!task_is_between_runs(t) && t->step != STEP_ENDED))
-		return NULL;
+	*ret = NULL;
+	if (t == NULL || !can_lend_files(t))
+		return 0;
+	/* A service's data may be on its way to another node. */
+	if (!task_is_standalone(t) && (obstacle = task_volume_wait_reason(t)) != NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "the container's data is not available on this node (%s)", obstacle);
 	Pb__TaskSpec *spec = msg_clone_of(Pb__TaskSpec, t->revision->task);
 
 	msg_free(&spec->container->base);
 	spec->container = task_expanded_spec(t);
 	task_project_set_sources(t, spec->container);
+	if (!task_is_standalone(t))
+		name_anonymous_volumes(rt_data_of(t->container), spec->container);
 	task_replace_docker_paths(t, spec->container);
 	t->standalone.n_file_users++;
-	return spec;
+	*ret = spec;
+	return 0;
 }
 
 void tasks_release_files(struct tasks *tasks, uint64_t task_id)

@@ -159,10 +159,12 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 struct rt_container *tasks_get_container_with_files(const struct tasks *tasks, uint64_t task_id,
 						    struct sw_error *err);
 /**
- * If the task is stopped, or a standalone container without a process, keeps it from starting until
- * tasks_release_files is called, and returns its spec, which the caller frees. Otherwise returns NULL.
+ * If the task is stopped, has ended under Compose's rules, or is a standalone container without a
+ * process, keeps it from starting until tasks_release_files is called, and sets *ret to its spec,
+ * which the caller frees. Otherwise *ret is NULL. Fails if such a task's volumes are being moved.
  */
-Pb__TaskSpec *tasks_hold_files(struct tasks *tasks, uint64_t task_id);
+int tasks_hold_files(struct tasks *tasks, uint64_t task_id, Pb__TaskSpec **ret,
+		     struct sw_error *err) SW_MUST_CHECK;
 void tasks_release_files(struct tasks *tasks, uint64_t task_id);
 
 /*

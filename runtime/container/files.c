@@ -10,6 +10,7 @@
 #include "base/overlayfs.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "runtime/container/container_internal.h"
 #include "runtime/container/rootfs.h"
@@ -163,6 +164,27 @@ static int attach_mount(const struct detached_mount *m, struct sw_error *err)
 	return 0;
 }
 
+/* A service's data may have moved since its container stopped. An empty stand-in would be a lie. */
+static int check_data_is_here(const struct rt_files *f, struct sw_error *err)
+{
+	const Pb__ContainerSpec *c = f->spec->container;
+
+	for (size_t i = 0; f->spec->standalone == NULL && i < c->n_mounts; i++) {
+		const Pb__Mount *m = c->mounts[i];
+		const char *path = mount_host_path(m);
+
+		if ((path != NULL && !sw_path_exists(path)) ||
+		    (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME &&
+		     !vol_exists(f->rt->volumes, m->source)))
+			return sw_fail(
+				err, SW_EPRECOND,
+				"the data at %s is no longer on this container's node: start the "
+				"container first",
+				m->target);
+	}
+	return 0;
+}
+
 int rt_files_open_root(const struct rt_files *f, int *ret_fd, struct sw_error *err)
 {
 	sw_auto(detached_mounts) struct detached_mounts mounts = {0};
@@ -171,7 +193,8 @@ int rt_files_open_root(const struct rt_files *f, int *ret_fd, struct sw_error *e
 
 	if (f->spec == NULL)
 		return rt_files_open_layers(f, /* with_upper */ true, ret_fd, err);
-	if (img_store_get(f->images, f->image_id, &image, err) != 0)
+	if (check_data_is_here(f, err) != 0 ||
+	    img_store_get(f->images, f->image_id, &image, err) != 0)
 		return err->code;
 	const struct rt_bundle_args args = {.spec = &(struct rt_spec){.id = f->id, .task = f->spec},
 					    .dir = f->dir,

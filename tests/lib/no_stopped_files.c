@@ -4,10 +4,11 @@
 
 #include <stdlib.h>
 
-Pb__TaskSpec *tasks_hold_files(struct tasks *t, uint64_t task_id)
+int tasks_hold_files(struct tasks *t, uint64_t task_id, Pb__TaskSpec **ret, struct sw_error *err)
 {
-	(void)t, (void)task_id;
-	return NULL;
+	(void)t, (void)task_id, (void)err;
+	*ret = NULL;
+	return 0;
 }
 
 void tasks_release_files(struct tasks *t, uint64_t task_id)
