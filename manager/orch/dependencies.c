@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/completion.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -120,6 +121,14 @@ static const Pb__Service *find_service(const struct service_view *v, const char 
 	return object != NULL ? store_tx_get(v->tx, PB__KIND__KIND_SERVICE, object->id) : NULL;
 }
 
+/* Nothing will start it, so waiting would never end. A deploy that wants it has set `must_start`. */
+static bool is_left_stopped(const struct service_view *v, const Pb__Service *s)
+{
+	uint64_t n_stopped = s->must_start ? 0 : store_count_stopped_slots(v->orch->store, s);
+
+	return n_stopped > 0 && n_stopped >= s->spec->replicas;
+}
+
 /* Returns NULL if the condition is met, or else a description of what is still missing. */
 static char *describe_unmet_condition(const struct service_view *v, const Pb__Dependency *d)
 {
@@ -127,7 +136,7 @@ static char *describe_unmet_condition(const struct service_view *v, const Pb__De
 					      "to complete successfully"};
 	const Pb__Service *s = find_service(v, d->service);
 
-	if (s != NULL && is_condition_met(v, s, d))
+	if (s != NULL && (is_condition_met(v, s, d) || is_left_stopped(v, s)))
 		return NULL;
 	if (s == NULL)
 		return sw_asprintf(SERVICE_WAITS_FOR "%s, which does not exist", d->service);

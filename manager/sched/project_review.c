@@ -167,7 +167,8 @@ static void check_socket_reader(struct review *r, const struct companions *c)
 	if (!a_manager_suits(r, c))
 		add_warning(r, sw_asprintf("service %s: on a worker, the Docker socket shows only "
 					   "that node's containers, and no manager is both active "
-					   "and allowed by the constraints",
+					   "and allowed by the constraints on it or on the "
+					   "services that it runs with",
 					   service->spec->name));
 	else if ((worker = find_worker(r, service)) != NULL)
 		add_warning(r, sw_asprintf("service %s: on the worker %s, the Docker socket shows "
