@@ -81,14 +81,15 @@ static char *find_key(const struct compose_result *project, const char *arg)
 static char **begin_line(struct cli *cli, const struct compose_result *project)
 {
 	sw_autofree char *context = NULL;
-	struct sw_error ignored;
+	struct sw_error err;
 	char **words;
+	int rc = cli_pin_context(cli, project->context, &err);
 
-	if (cli_pin_context(cli, project->context, &ignored) != 0)
-		return NULL;
 	client_free(take_ptr(&cli->client)); /* it may lead to another cluster */
-	if (project_check_claim(cli, project, &ignored) != 0)
+	if (rc != 0 || project_check_claim(cli, project, &err) != 0) {
+		cli_warn("the project in this directory is not used: %s", err.msg);
 		return NULL;
+	}
 	words = sw_strv_split(cli->command->name, ' ');
 	for (size_t i = 0; i < cli->n_options; i++) {
 		sw_autofree char *word =

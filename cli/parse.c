@@ -223,7 +223,9 @@ int cli_parse_line(struct cli *cli, int argc, char **argv, char ***ret_words, st
 	argv += n_leading;
 	/* Translate Docker's command names, such as "swarm init", to ours. */
 	*ret_words = synonyms_translate_command(argc - n_leading, argv);
-	if (cli_match_words("compose", argc - n_leading, argv) > 0 &&
+	/* A line such as "compose -v" has been replaced, and has no project options. */
+	if (argc - n_leading > 1 && sw_streq(argv[0], "compose") &&
+	    sw_streq(argv[1], (*ret_words)[1]) &&
 	    (rc = parse_project_options(cli, argv, *ret_words, err)) != 0)
 		return rc;
 	argc = (int)sw_strv_len(*ret_words);

@@ -104,6 +104,14 @@ static inline int64_t task_up_since_ms(const Pb__Task *t)
 	return t->restarts > 0 ? t->updated_ms : t->running_ms;
 }
 
+/** For display: like task_up_since_ms, but a start by the task's user counts too. */
+static inline int64_t task_started_ms(const Pb__Task *t)
+{
+	bool has_restarted = t->restarts > 0 || t->request != NULL || t->state_ms > t->running_ms;
+
+	return has_restarted && t->updated_ms > t->running_ms ? t->updated_ms : t->running_ms;
+}
+
 /**
  * Whether the task has been restarted at least three times. This counts both the restarts of its
  * container (`restarts`) and the failed tasks that came before it (`attempt`). One or two restarts

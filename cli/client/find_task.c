@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/host.h"
+#include "proto/compose_container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -42,6 +43,32 @@ static const Pb__Service *find_referenced_service(const struct object_list *serv
 		}
 	}
 	return best;
+}
+
+/* Finds the service of a container that Compose would call `ref`, such as "shop-web-2". */
+static const Pb__Service *find_by_compose_name(const struct object_list *services, const char *ref,
+					       const char **ret_suffix)
+{
+	const char *dash = strrchr(ref, '-');
+	Pb__Task task = PB__TASK__INIT;
+	uint64_t slot;
+
+	for (size_t i = 0; i < services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services->items[i];
+		const Pb__TaskAssignment a = assignment_of_task(s->spec, &task);
+		bool is_numbered = dash != NULL && sw_parse_u64(dash + 1, UINT32_MAX, &slot);
+		const char *own =
+			msg_kv_get(s->spec->labels, s->spec->n_labels, CONTAINER_NAME_LABEL);
+
+		task.slot = is_numbered && !sw_streq(own ?: "", ref) ? (uint32_t)slot : 1;
+		sw_autofree char *name = compose_container_name(&a);
+
+		if (name != NULL && sw_streq(name, ref)) {
+			*ret_suffix = task.slot > 1 ? dash + 1 : "1";
+			return s;
+		}
+	}
+	return NULL;
 }
 
 /*
@@ -142,7 +169,8 @@ int cli_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 	if (rc != 0)
 		return rc;
-	s = find_referenced_service(&services, ref, &suffix);
+	s = find_referenced_service(&services, ref, &suffix)
+		    ?: find_by_compose_name(&services, ref, &suffix);
 	if (host_find_task_of_container(cli, ref, &task_id))
 		rc = find_task_by_id(c, sw_id_format(task_id).text, ret, err);
 	else

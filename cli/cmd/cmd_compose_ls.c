@@ -12,6 +12,9 @@
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
+/* The release whose commands these are. Scripts compare it with 2, so our own number would not do. */
+#define COMPOSE_VERSION "5.5.1"
+
 enum { SHORT_ID_LEN = 12 };
 
 /* Prints one JSON array, as `images` and `ls` do in Compose, or else a table. */
@@ -236,6 +239,8 @@ int cmd_compose_ls(struct cli *cli, struct sw_error *err)
 int cmd_compose_version(struct cli *cli, struct sw_error *err)
 {
 	(void)err;
-	puts(cli_flag_is_on(cli, "short") ? SW_VERSION : "swarmctl compose version " SW_VERSION);
+	puts(cli_flag_is_on(cli, "short") ? COMPOSE_VERSION
+					  : "swarmctl " SW_VERSION
+					    ", for Docker Compose version v" COMPOSE_VERSION);
 	return 0;
 }

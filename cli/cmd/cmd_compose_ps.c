@@ -3,7 +3,6 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "base/id.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -29,12 +28,14 @@ static const char *health_of(const struct compose_container *c)
 	return c->state == COMPOSE_RUNNING ? names[c->task->health % SW_COUNT(names)] : "";
 }
 
-static json_t *status_text(const struct compose_container *c)
+static json_t *status_text(const struct compose_container *c, const Pb__Node *node)
 {
 	const Pb__Task *t = c->task;
 	const char *health = health_of(c);
 	char age[48];
 
+	if (compose_container_is_up(c) && node != NULL && node->state == PB__NODE_STATE__NODE_DOWN)
+		return json_string("Unknown (its node is down)");
 	human_time_ago(task_has_ended(t) ? t->state_ms : t->updated_ms, sw_wall_ms(), age);
 	if (c->state == COMPOSE_EXITED || c->state == COMPOSE_RESTARTING)
 		return json_sprintf("%s (%d) %s",
@@ -43,7 +44,7 @@ static json_t *status_text(const struct compose_container *c)
 	if (c->state == COMPOSE_CREATED)
 		return *t->message != 0 ? json_sprintf("Created (%s)", t->message)
 					: json_string("Created");
-	human_duration((sw_wall_ms() - (task_up_since_ms(t) ?: t->state_ms)) / 1000, age);
+	human_duration((sw_wall_ms() - task_started_ms(t)) / 1000, age);
 	if (*health == 0)
 		return json_sprintf("Up %s", age);
 	return json_sprintf("Up %s (%s%s)", age, sw_streq(health, "starting") ? "health: " : "",
@@ -108,12 +109,24 @@ static void add_ports(json_t *row, const struct compose_container *c)
 	json_object_set_new(row, "Publishers", publishers);
 }
 
+static json_t *labels_text(const struct compose_container *c, const Pb__ContainerSpec *spec)
+{
+	const Pb__TaskAssignment a = assignment_of_task(c->service->spec, c->task);
+	sw_automsg Pb__ContainerSpec *all = msg_clone_of(Pb__ContainerSpec, spec);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_BYTES_MAX);
+
+	compose_container_add_labels(&a, &all->labels, &all->n_labels);
+	for (size_t i = 0; i < all->n_labels; i++)
+		sw_buf_addf(&text, "%s%s=%s", i > 0 ? "," : "", all->labels[i]->key,
+			    all->labels[i]->value);
+	return json_string(sw_buf_str(&text));
+}
+
 static json_t *container_row(const struct cli *cli, const struct compose_view *v,
-			     const struct compose_container *c, const struct object_list *revisions,
-			     const struct object_list *nodes)
+			     const struct compose_container *c, const struct object_list *revisions)
 {
 	const Pb__ContainerSpec *spec = compose_container_settings(c, revisions);
-	const Pb__Node *node = cli_find_by_id(nodes, c->task->node_id);
+	const Pb__Node *node = cli_find_by_id(&v->nodes, c->task->node_id);
 	bool wants_full_id = cli_flag_is_on(cli, "no-trunc") || cli_flag_is_on(cli, "quiet");
 	sw_autofree char *image = image_display_name(spec->image);
 	char ago[48], created[32];
@@ -125,11 +138,13 @@ static json_t *container_row(const struct cli *cli, const struct compose_view *v
 		image, "Command", command_text(cli, spec), "CreatedAt",
 		sw_time_rfc3339(c->task->created_ms, created), "RunningFor",
 		human_time_ago(c->task->created_ms, sw_wall_ms(), ago), "State",
-		compose_state_name(c->state), "Status", status_text(c), "Health", health_of(c),
-		"ExitCode", c->state == COMPOSE_RUNNING ? 0 : c->task->exit_code, "Node",
+		compose_state_name(c->state), "Status", status_text(c, node), "Health",
+		health_of(c), "ExitCode", c->state == COMPOSE_RUNNING ? 0 : c->task->exit_code,
+		"Node",
 		node != NULL && node->description != NULL ? node->description->hostname : "");
 
 	add_ports(row, c);
+	json_object_set_new(row, "Labels", labels_text(c, spec));
 	return row;
 }
 
@@ -165,7 +180,7 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 	const char *format =
 		cli_flag_is_on(cli, "quiet") ? "{{.ID}}" : cli_option_value(cli, "format");
 	sw_auto(compose_view) struct compose_view v = {0};
-	sw_auto(object_list) struct object_list revisions = {0}, nodes = {0};
+	sw_auto(object_list) struct object_list revisions = {0};
 	sw_autostrv char **states = NULL, **keys = NULL;
 	sw_autojson json_t *rows = json_array();
 	int rc = read_wanted_states(cli, &states, err)
@@ -174,10 +189,11 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 						      (hides_orphans ? VIEW_ACTIVE_ONLY : 0),
 					      &v, err);
 
+	if (format != NULL && sw_streq(format, "pretty")) /* an earlier name of "table" */
+		format = NULL;
 	if (rc == 0 && v.n_containers > 0)
 		rc = cli_fetch_filtered(cli, PB__KIND__KIND_REVISION, v.stack_id, 0, 0, &revisions,
-					err)
-			     ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+					err);
 	for (size_t i = 0; rc == 0 && i < v.n_containers; i++) {
 		const struct compose_container *c = &v.containers[i];
 
@@ -185,7 +201,7 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 				   : !all && !compose_container_is_up(c))
 			continue;
 		if (!cli_flag_is_on(cli, "services")) {
-			json_array_append_new(rows, container_row(cli, &v, c, &revisions, &nodes));
+			json_array_append_new(rows, container_row(cli, &v, c, &revisions));
 		} else if (!sw_strv_has(keys, c->key)) {
 			keys = sw_strv_add(keys, c->key);
 			puts(c->key);
@@ -207,22 +223,14 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 /* ---- port ---- */
 
 /* From another machine, only a node's address leads to the port. */
-static int print_address(struct cli *cli, const struct compose_container *c, const char *host_ip,
-			 uint32_t port, struct sw_error *err)
+static void print_address(struct cli *cli, const Pb__Node *node, const char *host_ip, uint32_t port)
 {
 	const char *address = *host_ip != 0 ? host_ip : "0.0.0.0";
-	sw_automsg Pb__Node *node = NULL;
-	struct client *client;
-	int rc = cli_get_client(cli, &client, err);
 
-	if (rc == 0 && sw_streq(address, "0.0.0.0") && cli_is_remote(cli))
-		rc = client_get(client, PB__KIND__KIND_NODE, sw_id_format(c->task->node_id).text,
-				&node, err);
-	if (node != NULL && node->description != NULL)
+	if (sw_streq(address, "0.0.0.0") && cli_is_remote(cli) && node != NULL &&
+	    node->description != NULL)
 		address = node->description->address;
-	if (rc == 0)
-		printf(strchr(address, ':') != NULL ? "[%s]:%u\n" : "%s:%u\n", address, port);
-	return rc;
+	printf(strchr(address, ':') != NULL ? "[%s]:%u\n" : "%s:%u\n", address, port);
 }
 
 int cmd_compose_port(struct cli *cli, struct sw_error *err)
@@ -244,10 +252,11 @@ int cmd_compose_port(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; i < c->service->n_ports; i++) {
 		const Pb__PortConfig *p = c->service->ports[i];
 
-		if (p->protocol == protocol && target >= p->target && target <= port_last_target(p))
-			return print_address(cli, c, p->host_ip,
-					     published_port(c, i) + (uint32_t)target - p->target,
-					     err);
+		if (p->protocol != protocol || target < p->target || target > port_last_target(p))
+			continue;
+		print_address(cli, cli_find_by_id(&v.nodes, c->task->node_id), p->host_ip,
+			      published_port(c, i) + (uint32_t)target - p->target);
+		return 0;
 	}
 	return sw_fail(err, SW_EPRECOND, "no port %s/%s is published for container %s",
 		       cli->args[1], protocol_name, c->name);

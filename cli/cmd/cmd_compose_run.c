@@ -128,6 +128,62 @@ static int check_format(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
+static bool plan_has(const Pb__StackApplyReply *reply, const char *prefix, const char *name,
+		     const char *action)
+{
+	for (size_t i = 0; i < reply->n_plan; i++) {
+		const char *rest = sw_skip_prefix(reply->plan[i]->object, prefix);
+
+		if (rest != NULL && (name == NULL || sw_streq(rest, name)) &&
+		    sw_streq(reply->plan[i]->action, action))
+			return true;
+	}
+	return false;
+}
+
+/* Renames a secret or config whose content would be replaced, and the task's references to it. */
+static void make_own_copy(const Pb__StackApplyReply *plan, const char *prefix, char **name,
+			  Pb__FileRef **refs, size_t n_refs)
+{
+	sw_autofree char *copy = sw_asprintf("%s-run", *name);
+
+	if (!plan_has(plan, prefix, *name, "replace"))
+		return;
+	cli_warn("%s%s has changed here; the services keep their version until \"up\"", prefix,
+		 *name);
+	for (size_t i = 0; i < n_refs; i++)
+		if (sw_streq(refs[i]->name, *name))
+			msg_set_str(&refs[i]->name, copy);
+	msg_set_str(name, copy);
+}
+
+/*
+ * New content in a secret or config replaces every container that has it. A command such as
+ * `nginx -t` is to try that content before the services get it, so it is given a copy.
+ */
+static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw_error *err)
+{
+	Pb__ContainerSpec *c = r->spec->task->container;
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__StackSpec files_only = *stack;
+	sw_automsg Pb__StackApplyReply *plan = NULL;
+	int rc;
+
+	if (stack->n_secrets + stack->n_configs == 0)
+		return 0;
+	files_only.n_services = 0;
+	request.spec = &files_only;
+	request.dry_run = true;
+	rc = cli_call_rpc(r->cli, METHOD_StackApply, &request.base, &plan, err);
+	if (rc != 0 || !plan_has(plan, "service ", NULL, "update"))
+		return rc;
+	for (size_t i = 0; i < stack->n_secrets; i++)
+		make_own_copy(plan, "secret ", &stack->secrets[i]->name, c->secrets, c->n_secrets);
+	for (size_t i = 0; i < stack->n_configs; i++)
+		make_own_copy(plan, "config ", &stack->configs[i]->name, c->configs, c->n_configs);
+	return 0;
+}
+
 /* The service has got its image and files by now. If it is deployed, it stays as it is. */
 static int take_service_out(void *arg, struct compose_result *project, struct sw_error *err)
 {
@@ -147,7 +203,9 @@ static int take_service_out(void *arg, struct compose_result *project, struct sw
 	assert(r->spec != NULL); /* the loader refuses an unknown key */
 	stack->n_services = n_kept;
 	project->omitted_services = sw_strv_add(project->omitted_services, name);
-	return check_format(r->cli, err) ?: apply_options(r->cli, project, r->spec, err);
+	if (check_format(r->cli, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0)
+		return err->code;
+	return spare_running_services(r, stack, err);
 }
 
 static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_error *err)
@@ -174,7 +232,6 @@ static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_erro
 	if (rc == 0 && r->dependencies != NULL)
 		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, *ret_stack_id, 0, 0, &services,
 					err);
-	cli_add_option(cli, "quiet", "true");
 	for (size_t i = 0; rc == 0 && cli->exit_status == 0 && i < services.n_items; i++) {
 		const Pb__Service *s = (const Pb__Service *)services.items[i];
 
@@ -182,7 +239,21 @@ static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_erro
 		    (rc = wait_until_converged(cli, 0, s->id, /* rollback */ false, err)) != 0)
 			sw_wrap(err, "dependency %s", s->spec->name);
 	}
+	cli_add_option(cli, "quiet", "true");
 	return rc;
+}
+
+/* Under Compose, such files appear in the user's own directory. */
+static void say_where_writes_go(struct cli *cli, const Pb__ContainerSpec *c)
+{
+	for (size_t i = 0; cli_is_remote(cli) && i < c->n_mounts; i++) {
+		const Pb__Mount *m = c->mounts[i];
+
+		if (m->project != NULL && !m->read_only && !m->project->is_file)
+			cli_warn("what the command writes in %s stays in the cluster; to fetch it, "
+				 "leave out --rm, then: swarmctl compose cp --all %s:%s/. DIR",
+				 m->target, cli->args[0], m->target);
+	}
 }
 
 int cmd_compose_run(struct cli *cli, struct sw_error *err)
@@ -190,6 +261,7 @@ int cmd_compose_run(struct cli *cli, struct sw_error *err)
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	struct session_mode mode = session_mode_of_compose(cli);
 	sw_autoclose int real_stdout = dup(STDOUT_FILENO);
+	bool is_quiet = cli_flag_is_on(cli, "quiet");
 	struct run r = {cli};
 	int rc;
 
@@ -202,6 +274,8 @@ int cmd_compose_run(struct cli *cli, struct sw_error *err)
 	(void)dup2(real_stdout, STDOUT_FILENO);
 	request.spec = r.spec;
 	cli_add_option(cli, "keep", cli_flag_is_on(cli, "rm") ? "false" : "true");
+	if (rc == 0 && !is_quiet)
+		say_where_writes_go(cli, r.spec->task->container);
 	if (rc == 0 && cli->exit_status == 0)
 		rc = run_one_off(cli, &request, mode, err);
 	msg_cleanup(&r.spec);

@@ -6,9 +6,12 @@
 #include "base/str.h"
 #include "cli/cmd/compose_state.h"
 #include "cli/deploy/action.h"
+#include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
+#include "cli/project/project.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
+#include "proto/task_state.h"
 
 /* The deployed services that a command acts on. */
 struct batch {
@@ -96,15 +99,24 @@ static struct batch take_next_level(struct batch *rest, bool dependents_first)
 	return level;
 }
 
+/* The view is from before the action. */
 static void report(const struct compose_view *v, const Pb__Service *s, const char *outcome)
 {
-	size_t n_named = 0;
+	for (size_t i = 0; i < v->n_containers; i++) {
+		const struct compose_container *c = &v->containers[i];
+		const Pb__Node *node = cli_find_by_id(&v->nodes, c->task->node_id);
+		const char *text = outcome;
 
-	for (size_t i = 0; i < v->n_containers; i++)
-		if (v->containers[i].service == s && ++n_named > 0)
-			fprintf(stderr, " Container %s %s\n", v->containers[i].name, outcome);
-	if (n_named == 0)
-		fprintf(stderr, " Service %s %s\n", s->spec->name, outcome);
+		if (sw_streq(outcome, "Started") && compose_container_is_up(c))
+			text = "was not stopped";
+		else if (sw_streq(outcome, "Killed") && c->state == COMPOSE_EXITED)
+			text = "was not running";
+		else if (s->spec->mode == PB__SERVICE_MODE__GLOBAL && node != NULL &&
+			 node->state != PB__NODE_STATE__NODE_READY)
+			text = "is on a node that is down";
+		if (c->service == s)
+			fprintf(stderr, " Container %s %s\n", c->name, text);
+	}
 }
 
 /* ---- acting on containers ---- */
@@ -229,6 +241,21 @@ int compose_stop_selection(struct cli *cli, const struct compose_view *v, struct
 	return act_in_order(cli, v, &b, PB__TASK_ACTION__TASK_ACTION_STOP, err);
 }
 
+/* Under Compose a mounted file is live, so people edit one and restart its reader. */
+static void warn_about_edits(struct cli *cli, const struct compose_view *v)
+{
+	const struct compose_options options = {.name = v->name,
+						.compose_rules = true,
+						.is_silent = true,
+						.services = cli->args,
+						.no_dependencies = true};
+	sw_auto(compose_result) struct compose_result project = {0};
+	struct sw_error ignored;
+
+	if (v->files.name != NULL && deploy_load_files(cli, &options, &project, &ignored) == 0)
+		project_warn_about_unsent_files(cli, &project);
+}
+
 static int act(struct cli *cli, Pb__TaskAction action, const char *verb, struct sw_error *err)
 {
 	bool is_start = action == PB__TASK_ACTION__TASK_ACTION_START,
@@ -246,11 +273,17 @@ static int act(struct cli *cli, Pb__TaskAction action, const char *verb, struct 
 			err, SW_EPRECOND,
 			"there is no container to start: \"swarmctl compose up\" creates them");
 	cli_name_context(cli, verb, v.name);
+	if (v.n_containers == 0)
+		cli_warn("project %s has no such container here", v.name);
 	cli_add_option(cli, "quiet", "true"); /* waiting for a dependency shows no progress */
 	b = batch_of_selection(&v);
 	if (is_start || (is_restart && !cli_flag_is_on(cli, "no-deps")))
 		batch_add_related(&b, &v, is_restart);
-	return act_in_order(cli, &v, &b, action, err);
+	compose_view_select(&v, NULL, 0); /* the batch may have grown */
+	rc = act_in_order(cli, &v, &b, action, err);
+	if (rc == 0 && (is_start || is_restart))
+		warn_about_edits(cli, &v);
+	return rc;
 }
 
 int cmd_compose_stop(struct cli *cli, struct sw_error *err)
@@ -302,10 +335,18 @@ static int remove_batch(struct cli *cli, const struct compose_view *v, const str
 	return compose_remove_volumes(cli, &volumes, b->services, b->n, err);
 }
 
-int compose_remove_selection(struct cli *cli, const struct compose_view *v, struct sw_error *err)
+int compose_remove_services(struct cli *cli, const struct compose_view *v, char *const *keys,
+			    struct sw_error *err)
 {
-	sw_auto(batch) struct batch b = batch_of_selection(v);
+	sw_auto(batch) struct batch b = {0};
 
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
+		sw_autofree char *key = compose_key_of_service(s);
+
+		if (!s->removing && sw_strv_has(keys, key))
+			batch_add(&b, s);
+	}
 	return remove_batch(cli, v, &b, err);
 }
 
@@ -355,6 +396,7 @@ int cmd_compose_rm(struct cli *cli, struct sw_error *err)
 int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
+	sw_auto(batch) struct batch stopped = {0};
 	sw_autostrv char **keys = NULL, **words = sw_strv_split("service scale --", ' ');
 	int rc;
 
@@ -373,6 +415,14 @@ int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 
 		words = sw_strv_add(words, word);
 	}
-	rc = cli_run_nested(cli, (const char *const *)words, err);
+	/* As in Compose, the number is that of the replicas that run afterward. */
+	for (size_t i = 0; i < v.n_containers; i++) {
+		sw_autofree char *to_zero = sw_asprintf("%s=0", v.containers[i].key);
+
+		if (task_is_stopped(v.containers[i].task) && !sw_strv_has(cli->args, to_zero))
+			batch_add(&stopped, v.containers[i].service);
+	}
+	rc = act_in_order(cli, &v, &stopped, PB__TASK_ACTION__TASK_ACTION_START, err)
+		     ?: cli_run_nested(cli, (const char *const *)words, err);
 	return rc == SW_ENOTFOUND ? sw_wrap(err, "to deploy a service, use \"up --scale\"") : rc;
 }

@@ -83,10 +83,41 @@ int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct s
 	return 0;
 }
 
+/*
+ * Two files may share a project's name, as compose.yaml and compose.test.yaml do. Like Compose,
+ * `compose down` leaves the other file's services alone. Returns whether there are such orphans, and
+ * adds the keys of the remaining services to *keys.
+ */
+static bool spare_orphans(const struct cli *cli, const struct compose_view *v, char ***keys)
+{
+	bool has_orphans = false;
+
+	if (!sw_streq(cli->command->name, "compose down") || v->files.name == NULL ||
+	    cli_flag_is_on(cli, "remove-orphans"))
+		return false;
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
+		sw_autofree char *key = compose_key_of_service(s);
+
+		if (compose_has_service(&v->files, key)) {
+			*keys = sw_strv_add(*keys, key);
+		} else if (!s->removing && !s->one_off) {
+			has_orphans = true;
+			cli_warn(
+				"service %s stays, because these files do not define it; to remove "
+				"it, use --remove-orphans",
+				s->spec->name);
+		}
+	}
+	return has_orphans;
+}
+
 int cmd_down(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
-	sw_autostrv char **volumes = NULL;
+	sw_autostrv char **volumes = NULL, **own_keys = NULL;
+	char *const *keys = cli->args; /* NULL if the whole stack goes */
+	char *const no_keys[] = {NULL};
 	int rc = compose_find_project(cli, &v.files, &v.name, err);
 
 	if (rc != 0)
@@ -96,21 +127,25 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 		cli_warn(
 			"--rmi has no effect: a node removes unused images when it needs the room");
 	rc = project_check_claim(cli, &v.files, err)
-		     ?: compose_view_refresh(cli, cli->args, VIEW_ONE_OFFS, &v, err);
+		     ?: compose_view_refresh(cli, keys, VIEW_ONE_OFFS, &v, err);
+	if (rc == 0 && keys == NULL && spare_orphans(cli, &v, &own_keys)) {
+		keys = own_keys ?: no_keys;
+		compose_view_select(&v, keys, VIEW_ONE_OFFS);
+	}
 	/* A removal gives each container its own grace period, so another one needs a stop. */
 	if (rc == 0 && cli_option_value(cli, "stop-timeout") != NULL)
 		rc = compose_stop_selection(cli, &v, err);
-	if (rc == 0 && cli->n_args > 0) {
-		if (cli_flag_is_on(cli, "volumes"))
-			cli_warn("named volumes are kept, because other services may need them");
-		return compose_remove_selection(cli, &v, err);
-	}
 	if (rc == 0)
-		rc = compose_remove_stack(cli, &v, err);
+		rc = keys != NULL ? compose_remove_services(cli, &v, keys, err)
+				  : compose_remove_stack(cli, &v, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
+	if (cli->n_args > 0) {
+		cli_warn("named volumes are kept, because other services may need them");
+		return 0;
+	}
 	return find_named_volumes(cli, v.name, &v.files, &volumes, err)
 		       ?: compose_remove_volumes(cli, &volumes,
 						 (const Pb__Service *const *)v.services.items,
-						 v.services.n_items, err);
+						 keys == NULL ? v.services.n_items : 0, err);
 }

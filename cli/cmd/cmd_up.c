@@ -23,11 +23,6 @@ static int read_options(struct cli *cli, struct deploy_options *o, struct sw_err
 	if (cli_flag_is_on(cli, "force-recreate") && cli_flag_is_on(cli, "no-recreate"))
 		return sw_fail(err, SW_EINVAL,
 			       "--force-recreate and --no-recreate are incompatible");
-	/* The managers renew the volumes of a whole stack, so other services would lose theirs. */
-	if (cli->n_args > 0 && cli_flag_is_on(cli, "renew-anon-volumes"))
-		return sw_fail(err, SW_EINVAL,
-			       "--renew-anon-volumes applies to the whole project, so it takes no "
-			       "service names");
 	if (cli_option_value(cli, "stop-timeout") != NULL && o->before_apply == NULL)
 		cli_warn("a container that is replaced gets its stop_grace_period, not --timeout");
 	o->build = no_build || o->dry_run ? BUILD_NONE : build ? BUILD_ALL : BUILD_MISSING;

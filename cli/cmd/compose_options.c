@@ -61,6 +61,9 @@
 	}
 
 static const struct cli_option project_options[] = {
+	{"no-ansi", 0, NULL, "Accepted for compatibility; output follows the terminal"},
+	{"verbose", 0, NULL, "Accepted for compatibility; there is no further output"},
+	{"log-level", 0, "LEVEL", "Accepted for compatibility; there is no further output"},
 	PROJECT_OPTIONS,
 	PROFILE,
 	{"dry-run", 0, NULL, "For \"up\": only show what would change"},
@@ -75,6 +78,9 @@ const struct command compose_command = {
 	.name = "compose", .usage = "[OPTIONS] COMMAND", .options = project_options};
 
 const struct cli_option up_options[] = {
+	{"menu", 0, NULL, "Accepted for compatibility; there is no menu"},
+	{"always-recreate-deps", 0, NULL,
+	 "With --force-recreate, replace the dependencies' tasks too"},
 	PROJECT_OPTIONS,
 	PROFILE,
 	{"detach", 'd', NULL, "Exit once the services are up, instead of following their logs"},
@@ -113,8 +119,9 @@ const struct cli_option up_options[] = {
 const struct cli_option down_options[] = {
 	PROJECT_OPTIONS,
 	{"volumes", 'v', NULL, "Also delete the project's named and anonymous volumes"},
-	{"profile", 0, "NAME", "Accepted for compatibility; every service is removed"},
-	{"remove-orphans", 0, NULL, "Accepted for compatibility; every service is removed"},
+	{"profile", 0, "NAME", "Accepted for compatibility; services of all profiles are removed"},
+	{"remove-orphans", 0, NULL,
+	 "With \"compose down\", also remove services that the files lack"},
 	{"rmi", 0, "WHICH", "Accepted for compatibility; nodes remove unused images by themselves"},
 	STOP_TIMEOUT,
 	TIMEOUT,
@@ -122,6 +129,8 @@ const struct cli_option down_options[] = {
 };
 
 const struct cli_option compose_build_options[] = {
+	{"compress", 0, NULL, "Accepted for compatibility; only missing files are sent"},
+	{"no-rm", 0, NULL, "Accepted for compatibility; steps are cached anyway"},
 	{"build-arg", 0, "NAME[=VALUE]", "Set a build-time variable (can be repeated)"},
 	{"no-cache", 0, NULL, "Do not use the cache"},
 	{"pull", 0, NULL, "Always attempt to pull newer base images"},
@@ -148,6 +157,7 @@ const struct cli_option compose_config_options[] = {
 };
 
 const struct cli_option compose_cp_options[] = {
+	{"all", 0, NULL, "Also consider the containers of \"run\""},
 	{"archive", 'a', NULL, "Preserve owner and group (requires root)"},
 	{"follow-link", 'L', NULL, "Follow a symbolic link in the source path"},
 	INDEX,
@@ -218,6 +228,8 @@ const struct cli_option compose_ps_options[] = {
 };
 
 const struct cli_option compose_pull_options[] = {
+	{"parallel", 0, NULL, "Accepted for compatibility; images are pulled one by one"},
+	{"no-parallel", 0, NULL, "Accepted for compatibility; images are pulled one by one"},
 	{"ignore-buildable", 0, NULL, "Leave out images that can be built"},
 	{"ignore-pull-failures", 0, NULL, "Go on after a failure"},
 	INCLUDE_DEPS,

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/deploy.h"
+#include "cli/in_project.h"
 #include "cli/output/human.h"
 #include "cli/project/project.h"
 #include "proto/compose_container.h"
@@ -22,8 +23,13 @@ int compose_find_project(struct cli *cli, struct compose_result *ret, const char
 		.name = name, .compose_rules = true, .skip_stack_spec = true};
 
 	*ret_name = name;
-	if (name != NULL && cli_option_value(cli, "file") == NULL)
-		return 0;
+	if (name != NULL && cli_option_value(cli, "file") == NULL) {
+		sw_auto(compose_result) struct compose_result nearby = {0};
+
+		/* `up -p` goes to the pinned cluster, so the other commands must too. */
+		return in_project_load(cli, &nearby) ? cli_pin_context(cli, nearby.context, err)
+						     : 0;
+	}
 	if (deploy_load_files(cli, &options, ret, err) != 0)
 		return sw_fail(err, SW_EINVAL,
 			       "can't read the project; to go without its files, use \"swarmctl "
@@ -61,8 +67,8 @@ static enum compose_state state_of(const Pb__Task *t)
 {
 	if (task_has_ended(t) || (task_is_stopped(t) && !task_has_request(t)))
 		return COMPOSE_EXITED;
-	/* After a restart, a task is `restarting` until it has passed its health check again. */
-	if (t->restarting && !task_awaits_health(t))
+	/* A task is also `restarting` while it is being stopped, and until it is healthy again. */
+	if (t->restarting && !task_awaits_health(t) && !task_is_stopped(t))
 		return COMPOSE_RESTARTING;
 	return t->state >= PB__TASK_STATE__TASK_STARTING ? COMPOSE_RUNNING : COMPOSE_CREATED;
 }
@@ -79,6 +85,14 @@ static char *key_of(const Pb__TaskAssignment *a)
 	if (key == NULL)
 		key = rest != NULL && *rest == '_' ? rest + 1 : a->service_name;
 	return sw_strdup(key);
+}
+
+char *compose_key_of_service(const Pb__Service *s)
+{
+	const Pb__Task any_task = PB__TASK__INIT;
+	const Pb__TaskAssignment a = assignment_of_task(s->spec, &any_task);
+
+	return key_of(&a);
 }
 
 struct compose_container compose_container_of(const Pb__Service *s, const Pb__Task *t)
@@ -143,18 +157,25 @@ static int by_name(const void *a, const void *b)
 				   ((const struct compose_container *)b)->name);
 }
 
-static void select_containers(struct compose_view *v, const struct object_list *nodes,
-			      char *const *keys, unsigned flags)
+static void clear_selection(struct compose_view *v)
+{
+	while (v->n_containers > 0)
+		compose_container_fini(&v->containers[--v->n_containers]);
+	free(take_ptr(&v->containers));
+}
+
+void compose_view_select(struct compose_view *v, char *const *keys, unsigned flags)
 {
 	sw_auto(ordered_map) struct ordered_map replicas = {0};
 	struct ordered_map_iter it;
 
+	clear_selection(v);
 	for (size_t i = 0; i < v->tasks.n_items; i++) {
 		Pb__Task *t = (Pb__Task *)v->tasks.items[i];
 		const struct ordered_map_key key = {t->service_id, t->slot ?: t->node_id};
 		const Pb__Task *other = ordered_map_get(&replicas, key);
 
-		if (!is_gone(t, nodes) && (other == NULL || stands_before(t, other)))
+		if (!is_gone(t, &v->nodes) && (other == NULL || stands_before(t, other)))
 			ordered_map_set(&replicas, key, t);
 	}
 	v->containers = sw_new_n(struct compose_container, ordered_map_count(&replicas) + 1);
@@ -188,18 +209,16 @@ static int check_key(const struct compose_view *v, const char *key, struct sw_er
 
 static void clear_cluster_state(struct compose_view *v)
 {
-	while (v->n_containers > 0)
-		compose_container_fini(&v->containers[--v->n_containers]);
-	free(take_ptr(&v->containers));
+	clear_selection(v);
+	object_list_fini(&v->nodes);
 	object_list_fini(&v->services);
 	object_list_fini(&v->tasks);
-	v->services = v->tasks = (struct object_list){0};
+	v->services = v->tasks = v->nodes = (struct object_list){0};
 }
 
 int compose_view_refresh(struct cli *cli, char *const *keys, unsigned flags, struct compose_view *v,
 			 struct sw_error *err)
 {
-	sw_auto(object_list) struct object_list nodes = {0};
 	int rc = v->stack_id != 0 ? 0 : compose_find_stack(cli, v->name, &v->stack_id, err);
 
 	clear_cluster_state(v);
@@ -209,11 +228,11 @@ int compose_view_refresh(struct cli *cli, char *const *keys, unsigned flags, str
 			     ?: cli_fetch_filtered(cli, PB__KIND__KIND_TASK, v->stack_id, 0, 0,
 						   &v->tasks, err);
 	if (rc == 0 && v->tasks.n_items > 0)
-		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &v->nodes, err);
 	for (char *const *key = keys; rc == 0 && key != NULL && *key != NULL; key++)
 		rc = check_key(v, *key, err);
 	if (rc == 0)
-		select_containers(v, &nodes, keys, flags);
+		compose_view_select(v, keys, flags);
 	return rc;
 }
 
@@ -236,7 +255,9 @@ int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struc
 {
 	uint32_t index;
 	int rc = cli_option_number(cli, "index", UINT32_MAX, &index, err)
-			 ?: compose_view_open(cli, (char *[]){(char *)key, NULL}, 0, v, err);
+			 ?: compose_view_open(cli, (char *[]){(char *)key, NULL},
+					      cli_flag_is_on(cli, "all") ? VIEW_ONE_OFFS : 0, v,
+					      err);
 
 	*ret = NULL;
 	for (size_t i = 0; rc == 0 && i < v->n_containers; i++) {
@@ -254,6 +275,8 @@ int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struc
 	}
 	if (rc != 0 || *ret != NULL)
 		return rc;
+	if (v->n_containers == 0)
+		return sw_fail(err, SW_EPRECOND, "service \"%s\" has no container", key);
 	if (index != 0)
 		return sw_fail(err, SW_EPRECOND, "service \"%s\" is not running container #%u", key,
 			       index);

@@ -21,8 +21,9 @@ struct compose_container {
 struct compose_view {
 	struct compose_result files; /* empty if the project was named with -p, and without -f */
 	const char *name;
-	uint64_t stack_id;                    /* 0 if the project is not deployed */
-	struct object_list services, tasks;   /* all of the stack's */
+	uint64_t stack_id;                  /* 0 if the project is not deployed */
+	struct object_list services, tasks; /* all of the stack's */
+	struct object_list nodes;
 	struct compose_container *containers; /* the selected ones, by name */
 	size_t n_containers;
 };
@@ -53,6 +54,8 @@ int compose_view_open(struct cli *cli, char *const *keys, unsigned flags, struct
 /** Reads the project again, and makes a new selection. Earlier containers become invalid. */
 int compose_view_refresh(struct cli *cli, char *const *keys, unsigned flags, struct compose_view *v,
 			 struct sw_error *err) SW_MUST_CHECK;
+/** Makes a new selection from what has been read. Earlier containers become invalid. */
+void compose_view_select(struct compose_view *v, char *const *keys, unsigned flags);
 void compose_view_fini(struct compose_view *v);
 /**
  * Opens the view for one service, and finds the container that --index names, or else its first one
@@ -61,6 +64,8 @@ void compose_view_fini(struct compose_view *v);
 int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struct compose_view *v,
 			  const struct compose_container **ret, struct sw_error *err) SW_MUST_CHECK;
 
+/** Returns the service's key in the file, such as "web". The caller frees it. */
+char *compose_key_of_service(const Pb__Service *s);
 /** Describes a task of service `s`. The result borrows both; free it with compose_container_fini. */
 struct compose_container compose_container_of(const Pb__Service *s, const Pb__Task *t);
 void compose_container_fini(struct compose_container *c);

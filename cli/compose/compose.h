@@ -57,6 +57,7 @@ struct compose_options {
 	compose_getenv_fn getenv; /* if NULL, the process's environment is used */
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
 	void *arg;                /* passed to `getenv` and `read` */
+	bool is_silent;           /* for deploy_load_files: print no diagnostics */
 	bool no_interpolation;    /* leave variables unexpanded */
 	bool build_images;        /* --build: parse the `build:` sections in full */
 	/* Follow Compose in everything, whatever the file's `version`: for `up` and --rules. */

@@ -1,12 +1,13 @@
 #include "cli/deploy/action.h"
 
 #include "base/clock.h"
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-enum { TIMEOUT_MS = 10 * 60 * 1000 };
+enum { TIMEOUT_MS = 10 * 60 * 1000, EXPLAIN_INTERVAL_MS = 1000 };
 
 /* Returns the task that now stands for `asked`: itself, or the successor that starts in its place. */
 static const Pb__Task *find_current(const struct object_list *tasks, const Pb__Task *asked)
@@ -59,12 +60,36 @@ int action_check(const char *service, const Pb__Task *asked, const struct object
 	return 0;
 }
 
+/* Says once why a task waits. Fails if its node is down and nothing can take its place. */
+static int explain_delay(struct cli *cli, const char *service, const Pb__Task *t,
+			 uint64_t *told_hash, struct sw_error *err)
+{
+	sw_automsg Pb__Node *node = NULL;
+	int rc = 0;
+
+	if (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0 &&
+	    sw_hash_str(t->message) != *told_hash) {
+		*told_hash = sw_hash_str(t->message);
+		cli_warn("service %s waits: %s", service, t->message);
+	}
+	if (t->node_id != 0 && !task_has_start_request(t))
+		rc = client_get(cli->client, PB__KIND__KIND_NODE, sw_id_format(t->node_id).text,
+				&node, err);
+	if (rc != 0 || node == NULL || node->state != PB__NODE_STATE__NODE_DOWN ||
+	    node->description == NULL)
+		return rc == SW_ENOTFOUND ? 0 : rc;
+	return sw_fail(err, SW_EPRECOND,
+		       "node %s is down, so service %s may still run there; the request stands",
+		       node->description->hostname, service);
+}
+
 static int await_reply(struct cli *cli, const Pb__ServiceActionRequest *request,
 		       const Pb__ServiceActionReply *reply, struct sw_error *err)
 {
 	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS +
 			       (request->grace_ms > 0 ? (uint64_t)request->grace_ms : 0);
 	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 250};
+	uint64_t explain_at_ms = sw_mono_ms() + EXPLAIN_INTERVAL_MS, told_hash = 0;
 	size_t n_done = 0;
 
 	while (n_done < reply->n_tasks) {
@@ -79,6 +104,13 @@ static int await_reply(struct cli *cli, const Pb__ServiceActionRequest *request,
 			if (action_check(request->ref, reply->tasks[n_done], &tasks, &has_ended,
 					 err) != 0)
 				return err->code;
+		if (n_done < reply->n_tasks && sw_mono_ms() >= explain_at_ms) {
+			explain_at_ms = sw_mono_ms() + EXPLAIN_INTERVAL_MS;
+			if (explain_delay(cli, request->ref,
+					  find_current(&tasks, reply->tasks[n_done]), &told_hash,
+					  err) != 0)
+				return err->code;
+		}
 		if (n_done < reply->n_tasks && sw_mono_ms() >= deadline_ms)
 			return sw_fail(
 				err, SW_ETIMEOUT,

@@ -42,7 +42,7 @@ int deploy_load_files(struct cli *cli, const struct compose_options *base,
 	options.project_dir = cli_option_value(cli, "project-directory");
 	rc = compose_load(&options, ret);
 	/* Warnings are about deploying, so they don't concern a caller that wants only names. */
-	if (rc != 0 || ret->spec != NULL || ret->config != NULL)
+	if (!base->is_silent && (rc != 0 || ret->spec != NULL || ret->config != NULL))
 		fputs(ret->diagnostics, stderr);
 	if (rc == 0)
 		return 0;
@@ -226,14 +226,22 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	request.n_unselected = sw_strv_len(ret->omitted_services);
 	request.prune = options->prune;
 	request.dry_run = options->dry_run;
-	request.renew_anonymous_volumes = cli_flag_is_on(cli, "renew-anon-volumes");
+	/* This is about the whole stack. Named services have got new volumes in their specs. */
+	request.renew_anonymous_volumes =
+		cli_flag_is_on(cli, "renew-anon-volumes") && load.services == NULL;
 	rc = check_before_changing_files(cli, c, request, ret, err) ?: project_prepare_nodes(project, err) ?: apply_stack(c, &request, ret, &reply, err);
 	if (rc != 0)
 		return rc;
-	if (options->dry_run && load.compose_rules && options->build == BUILD_NONE)
+	bool is_unbuilt = load.compose_rules && options->build == BUILD_NONE && ret->n_builds > 0;
+	bool is_partial = is_unbuilt || (project_is_read_only(project) &&
+					 (ret->project_paths != NULL || ret->spec->n_secrets > 0));
+
+	if (options->dry_run && is_unbuilt)
 		warn_about_unbuilt_images(ret);
 	if (options->dry_run)
-		deploy_print_plan(cli, reply, "the file");
+		deploy_print_plan(cli, reply,
+				  is_partial ? "what could be compared; see the warnings"
+					     : "the file");
 	else if (!options->is_for_one_off ||
 		 reply->n_created + reply->n_updated + reply->n_started > 0)
 		deploy_print_changes(cli, reply, "the file");

@@ -105,6 +105,11 @@ static int keep_used_networks(struct cli *cli, uint64_t stack_id, Pb__StackSpec 
 	return rc;
 }
 
+static bool is_named(const struct cli *cli, const Pb__StackSpec *spec, const Pb__ServiceSpec *s)
+{
+	return sw_strv_has(cli->args, s->name + strlen(spec->name) + 1);
+}
+
 /* As in Compose, the dependencies of the named services are not recreated. */
 static bool must_recreate(const struct cli *cli, const Pb__StackSpec *spec,
 			  const Pb__ServiceSpec *s)
@@ -112,7 +117,8 @@ static bool must_recreate(const struct cli *cli, const Pb__StackSpec *spec,
 	if (s->task->force_update != 0) /* the command has asked for it */
 		return true;
 	return cli_flag_is_on(cli, "force-recreate") &&
-	       (cli->n_args == 0 || sw_strv_has(cli->args, s->name + strlen(spec->name) + 1));
+	       (cli->n_args == 0 || is_named(cli, spec, s) ||
+		cli_flag_is_on(cli, "always-recreate-deps"));
 }
 
 /* With --no-recreate, a deployed service keeps everything but its number of replicas. */
@@ -149,6 +155,10 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 
 		if (old->removing || old->one_off)
 			continue;
+		if (s != NULL && cli_flag_is_on(cli, "renew-anon-volumes") &&
+		    is_named(cli, spec, s))
+			s->task->anonymous_volume_generation =
+				old->version; /* no earlier one had it */
 		if (s != NULL && cli_flag_is_on(cli, "no-recreate"))
 			keep_deployed_spec(s, old->spec);
 		else if (s != NULL)

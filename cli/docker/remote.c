@@ -15,7 +15,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 	/* Its node may be lost, and never report the end. */
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return PB__CONTAINER_STATE__CONTAINER_REMOVING;
-	if (t->restarting) /* waiting to be restarted */
+	if (t->restarting && !task_awaits_health(t)) /* waiting to be restarted */
 		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 	return t->state >= PB__TASK_STATE__TASK_STARTING ? PB__CONTAINER_STATE__CONTAINER_RUNNING
 							 : PB__CONTAINER_STATE__CONTAINER_CREATED;
@@ -39,8 +39,10 @@ static void remote_container_init(struct remote_container *c, const Pb__Service 
 	c->info.status = &c->status;
 	c->info.hostname_is_id = true; /* only its node knows of an earlier release's name */
 	c->info.state = state_from_task(t);
-	c->info.started_ms = t->running_ms;
-	c->info.finished_ms = task_has_ended(t) ? t->state_ms : 0;
+	c->info.started_ms = state_from_task(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING
+				     ? task_started_ms(t)
+				     : t->running_ms;
+	c->info.finished_ms = task_has_ended(t) || t->stopped ? t->state_ms : 0;
 }
 
 bool remote_container_init_listed(struct remote_container *c, const Pb__Service *s,

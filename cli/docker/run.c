@@ -263,16 +263,25 @@ static void remove_anonymous_volumes(struct request *r, const Pb__Container *c)
 
 void containers_remove(struct request *r)
 {
-	const Pb__Container *c = find_local_container(r);
+	struct found_container found;
+	const Pb__Container *c = find_container(r, &found) ? found.info : NULL;
 
 	if (c == NULL)
 		return;
-	if (c->revision->task->standalone == NULL)
+	/* Compose takes a conflict for a removal that is under way, and would report success. */
+	if (is_compose_container(c->assignment))
+		sw_fail(&r->err, SW_EDENIED,
+			"cannot remove container \"%s\": its project was deployed by swarmctl. "
+			"Use \"swarmctl compose rm\" or \"swarmctl compose down\"",
+			r->name_from_url);
+	else if (c->revision->task->standalone == NULL)
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": it belongs to service %s. "
 			"Use \"docker service update --force\" to replace it; "
 			"old tasks are removed automatically",
 			r->name_from_url, c->assignment->service_name);
+	else if (require_local(r, &found) == NULL)
+		return;
 	else if (container_is_up(c) && !request_bool_param(r, "force"))
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": container is running: "

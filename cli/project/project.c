@@ -246,6 +246,57 @@ int project_send(struct cli *cli, const struct compose_result *stack, bool dry_r
 	return rc;
 }
 
+static void warn_if_changed(const struct sending *s, const Pb__ServiceSpec *now,
+			    const Pb__ServiceSpec *deployed)
+{
+	const Pb__ContainerSpec *c = now->task->container, *old = deployed->task->container;
+
+	for (size_t i = 0; i < c->n_mounts; i++)
+		for (size_t k = 0; c->mounts[i]->project != NULL && k < old->n_mounts; k++) {
+			const Pb__Mount *m = c->mounts[i], *was = old->mounts[k];
+			const char *key = now->name + strlen(s->stack->name) + 1;
+
+			if (was->project != NULL && sw_streq(was->target, m->target) &&
+			    !sw_streq(was->project->tree, m->project->tree))
+				cli_warn("what %s mounts at %s has changed here, but it still has "
+					 "the old files: to "
+					 "send the new ones, run \"swarmctl compose up -d %s\"",
+					 key, m->target, key);
+		}
+}
+
+void project_warn_about_unsent_files(struct cli *cli, const struct compose_result *stack)
+{
+	sw_autofree char *ignored_text = NULL;
+	struct sending *s = NULL;
+	struct sw_error ignored;
+	size_t n_ignored;
+	FILE *ignored_warnings =
+		stack->project_paths != NULL ? open_memstream(&ignored_text, &n_ignored) : NULL;
+	int rc;
+
+	if (ignored_warnings == NULL)
+		return;
+	cli_redirect_warnings(ignored_warnings); /* they are about a deploy */
+	rc = project_send(cli, stack, /* dry_run */ true, &s, &ignored);
+	cli_redirect_warnings(NULL);
+	fclose(ignored_warnings);
+	for (size_t i = 0; rc == 0 && i < stack->spec->n_services; i++)
+		for (size_t k = 0; k < s->services.n_items; k++) {
+			const Pb__ServiceSpec *deployed =
+				((const Pb__Service *)s->services.items[k])->spec;
+
+			if (sw_streq(deployed->name, stack->spec->services[i]->name))
+				warn_if_changed(s, stack->spec->services[i], deployed);
+		}
+	project_free(s);
+}
+
+bool project_is_read_only(const struct sending *s)
+{
+	return s->cluster != NULL && is_viewer(s);
+}
+
 Pb__Project *project_get_record(const struct sending *s)
 {
 	return s->record;

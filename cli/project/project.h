@@ -15,6 +15,10 @@ struct sending;
  */
 int project_send(struct cli *cli, const struct compose_result *stack, bool dry_run,
 		 struct sending **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Warns about each of the stack's services that runs with other files than the project has now. */
+void project_warn_about_unsent_files(struct cli *cli, const struct compose_result *stack);
+/** Whether the context can only plan, so that no file's content was compared. */
+bool project_is_read_only(const struct sending *s);
 /** Belongs in the StackApplyRequest. May be NULL. */
 Pb__Project *project_get_record(const struct sending *s);
 /**

@@ -90,6 +90,8 @@ check "a worker finds its container by Compose's name" docker_on n2 exec s-far-1
 check "filters still know the task's name" output_is s-far-1 ctl n2 ps -f name=s_far --format '{{.Names}}'
 check "the manager's socket stops it" docker_on n1 stop s-far-1
 check "it has exited when that returns" output_is exited docker_on n2 inspect -f '{{.State.Status}}' s-far-1
+check "its removal is forbidden, which Compose does not take for success" output_matches '^403$' \
+	on_node n1 curl -so /dev/null -w '%{http_code}' -X DELETE --unix-socket "$run_dir/n1/run/docker.sock" http://d/containers/s-far-1
 check "a container takes a service's mounts, joins its network, and needs no grant for SELinux" docker_on n1 \
 	run --rm --volumes-from s-tool-1 --network s_default --security-opt label=disable busybox test -f /docker
 finish_test

@@ -96,7 +96,8 @@ stdin_is_blocking_after_exec() { ctl n2 exec -i s_web.2 true && python3 -c 'impo
 check "'exec' leaves standard input in blocking mode" output_is True eval 'echo | stdin_is_blocking_after_exec'
 check "input from a file reaches EOF" \
 	output_is "3000000" sh -c "LAB=$LAB $lab_script ctl n2 exec -i s_web.2 wc -c <$work_dir/data"
-check "input is ignored without -i" output_is "" sh -c "echo no | LAB=$LAB $lab_script ctl n2 exec s_web.2 cat"
+check "input is ignored without -i, with a warning" \
+	output_is "warning: standard input was not passed to the command; for that, use -i" ctl n2 exec s_web.2 cat <"$work_dir/data"
 check "a missing command gives status 127" exits_with 127 ctl n1 exec s_web.1 nosuch
 check "the error names the command" output_matches 'nosuch.* not found' ctl n1 exec s_web.1 nosuch
 check "an unknown task is reported" output_matches 'no such task: nosuch' ctl n1 exec nosuch true

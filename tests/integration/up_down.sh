@@ -86,6 +86,41 @@ kill $!
 wait $!
 check "SIGTERM ends it" output_is 130 echo $?
 check "and removes its task" within 30 output_is 0 one_offs
+cat >data.yaml <<'END'
+services:
+  db:
+    build: {dockerfile_inline: "FROM busybox\nVOLUME /implied"}
+    init: true
+    command: sleep 1000
+    volumes: [data:/data, /anonymous, ./conf:/conf:ro]
+volumes: {data: }
+END
+mkdir conf
+echo one >conf/a
+with_data() { laptop compose -p data -f data.yaml "$@"; }
+copied() { with_data cp "db:$1" - | tar xO; } # PATH
+check "a project with data" with_data up -d
+check "is written to" with_data exec db sh -c 'echo row | tee /data/row /anonymous/row /implied/row'
+echo two >conf/a
+check "restart says that an edit has not arrived" output_matches "/conf has changed here.*compose up -d db" with_data restart
+check "stop" with_data stop
+for place in data anonymous implied; do check "cp reads /$place of the stopped container" output_is row copied /$place/row; done
+home=$(nodes_of_service data_db)
+check "its volume moves away" laptop volume move --leave-other-data data_data "n$((3 - ${home#n}))"
+check "cp then refuses" output_matches "data .*(no longer on|not available on) this" not with_data cp db:/data backup
+check "and has made no empty volume" output_matches "^data_data n.$" laptop volume ls --format '{{.Name}} {{.Nodes}}'
+echo 'services: {app: {image: busybox, init: true, command: sleep 1000, secrets: [key]}}
+secrets: {key: {file: ./key}}' >key.yaml
+with_key() { laptop compose -p key -f key.yaml "$@"; }
+echo old >key
+check "a project with a secret" with_key up -d
+before=$(with_key ps -q)
+echo new >key
+check "run gets the edited secret" output_matches "^new" with_key run --rm app cat /run/secrets/key
+check "and leaves the service as it was" output_is "$before" with_key ps -q
+check "with the old one" output_is old with_key exec app cat /run/secrets/key
+check "until up" with_key up -d
+check "sends the new one" output_is new with_key exec app cat /run/secrets/key
 ctl n1 operator create --read-only -o "$PWD/viewer.ctx" viewer >/dev/null
 check "a read-only context can look" output_is "tools-base-1" laptop --context ./viewer.ctx compose ps --format '{{.Name}}' base
 check "but not at processes" output_matches "read-only context may not" not laptop --context ./viewer.ctx compose top

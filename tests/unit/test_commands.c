@@ -545,11 +545,13 @@ static const char *const tested_elsewhere[] = {
 	"dial-stdio --check",        /* see ssh.sh */
 	"cluster upgrade --timeout", /* waits for minutes without it */
 	"top --no-stream",           /* needs a terminal */
+	"down --remove-orphans",     /* affects only `compose down`; see tests/compare/life */
 	"stack plan --prune-files",  /* its requests vary by host; see project_files.txt */
 	"compose stats --no-stream", /* the same */
 	"compose exec --no-tty",     /* needs two terminals; see tests/compare/life */
 	"compose run --no-tty",      /* the same */
 	"compose run --build",       /* the same */
+	"compose cp --all",          /* see tests/compare/life */
 	"compose cp --archive",      /* as for cp */
 	"compose events --until",    /* never exits without it */
 	"cp --archive",              /* affects only files; see test_copy */
