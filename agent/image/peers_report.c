@@ -35,7 +35,8 @@ static uint64_t fingerprint_of(const struct img_image *image)
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	uint64_t hash;
 
-	sw_buf_addf(&b, "%s %d", image->digest, image->built_or_loaded);
+	sw_buf_addf(&b, "%s %d %d", image->digest, image->built_or_loaded,
+		    image->has_borrowed_names);
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		sw_buf_addf(&b, " %s", *name);
 	for (char **digest = image->index_digests; digest != NULL && *digest != NULL; digest++)
@@ -68,6 +69,9 @@ static Pb__ImageChange *new_image_change(const struct img_image *image)
 	msg_set_str(&change->platform, platform != NULL ? platform : "");
 	for (char **digest = image->index_digests; digest != NULL && *digest != NULL; digest++)
 		msg_add_str(&change->index_digests, &change->n_index_digests, *digest);
+	/* A task of an older build must not take the tag back from a newer one. */
+	if (image->has_borrowed_names)
+		return change;
 	for (char **name = image->names; name != NULL && *name != NULL; name++) {
 		change->names =
 			sw_realloc(change->names, sizeof *change->names * (change->n_names + 1));

@@ -183,6 +183,7 @@ static int fetch_layers_and_add_image(struct img_pull *pull, const struct img_do
 	sw_autofree char *full_name = img_ref_format_full(&pull->ref);
 	char *names[] = {full_name, pull->tagged_name, NULL};
 	size_t first_name = needs_no_digest_name(pull);
+	bool is_copy = pull->peers_only && pull->location.built_or_loaded;
 	int rc;
 
 	/* Protect the layers from removal until the image that uses them has been added. */
@@ -190,9 +191,9 @@ static int fetch_layers_and_add_image(struct img_pull *pull, const struct img_do
 		img_store_hold_layer(pull->puller->store, pull->config.diff_ids[i]);
 	rc = fetch_layers(pull, err);
 	if (rc == 0)
-		rc = img_store_add_image(pull->puller->store, docs->config, docs->config_len,
-					 docs->manifest, docs->manifest_len, names + first_name,
-					 &pull->image_id, err);
+		rc = (is_copy ? img_store_add_copy : img_store_add_image)(
+			pull->puller->store, docs->config, docs->config_len, docs->manifest,
+			docs->manifest_len, names + first_name, &pull->image_id, err);
 	if (rc == 0 && docs->index != NULL)
 		rc = img_store_add_index(pull->puller->store, pull->image_id, docs, err);
 	for (size_t i = 0; i < n_layers(pull); i++)

@@ -39,10 +39,11 @@ struct img_store {
 	char *dir;
 	char *retired_dir; /* "retired/BOOT_ID": damaged layers that may still be mounted */
 	struct img_db *db;
-	pthread_mutex_t lock; /* protects the database and `damaged_layers` */
+	pthread_mutex_t lock; /* protects the database, `damaged_layers` and `copies` */
 	int lock_fd;          /* the lock file, which keeps other processes out */
 	atomic_uint_fast64_t change_count;
 	struct sw_strmap damaged_layers; /* diff IDs of layers that failed verification */
+	struct sw_strmap copies;         /* IDs of the images that have `has_borrowed_names` set */
 	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
 	struct sw_strmap pins;           /* image ID -> count, cast to a pointer */
 	struct sw_strmap holds;          /* diff ID -> count, cast to a pointer */
@@ -187,6 +188,7 @@ void img_store_close(struct img_store *s)
 	img_db_close(s->db);
 	sw_close_fd(&s->lock_fd);
 	sw_strmap_fini(&s->damaged_layers, NULL);
+	sw_strmap_fini(&s->copies, NULL);
 	sw_strmap_fini(&s->pins, NULL);
 	sw_strmap_fini(&s->holds, NULL);
 	pthread_mutex_destroy(&s->use_counts_lock);
@@ -294,7 +296,8 @@ static int load_images(struct img_store *s, char *const *ids, struct img_image *
 
 	for (char *const *id = ids; rc == 0 && id != NULL && *id != NULL; id++) {
 		rc = img_db_load_image(s->db, s->dir, *id, &images[n], err);
-		n += rc == 0;
+		if (rc == 0)
+			images[n++]->has_borrowed_names = sw_strmap_has(&s->copies, *id);
 		if (rc == SW_ENOTFOUND && missing_ids != NULL) {
 			*missing_ids = sw_strv_add(*missing_ids, *id);
 			rc = 0;
@@ -355,6 +358,7 @@ int img_store_tag(struct img_store *s, const char *id, const char *name, struct 
 		return rc;
 	lock_store(s);
 	rc = img_db_set_name(s->db, full_name, id, err);
+	sw_strmap_remove(&s->copies, id);
 	unlock_store(s);
 	atomic_fetch_add(&s->change_count, 1);
 	return rc;
@@ -468,6 +472,7 @@ static int remove_image(struct img_store *s, const char *id, char ***trash, stru
 	rc = collect_unused_layers(s, &already_unused, err);
 	if (rc == 0)
 		rc = img_db_drop_image(s->db, id, err);
+	sw_strmap_remove(&s->copies, id);
 	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0)
 		rc = trash_unused_layers(s, INT64_MAX, &already_unused, trash, err);
@@ -731,9 +736,9 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	return rc;
 }
 
-int img_store_add_image(struct img_store *s, const void *config, size_t config_len,
-			const void *manifest, size_t manifest_len, char *const *names,
-			char **ret_id, struct sw_error *err)
+static int add_image(struct img_store *s, const void *config, size_t config_len,
+		     const void *manifest, size_t manifest_len, char *const *names, bool is_copy,
+		     char **ret_id, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, config_len, hex));
@@ -759,12 +764,30 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
 	if (rc == 0)
 		rc = img_db_add_image(s->db, id, digest, config, config_len, manifest, manifest_len,
 				      parsed.diff_ids, names, last_synced_layer, err);
+	if (rc == 0 && is_copy)
+		sw_strmap_set(&s->copies, id, s);
+	else if (rc == 0)
+		sw_strmap_remove(&s->copies, id);
 	unlock_store(s);
 	img_config_fini(&parsed);
 	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0 && ret_id != NULL)
 		*ret_id = take_ptr(&id);
 	return rc;
+}
+
+int img_store_add_image(struct img_store *s, const void *config, size_t config_len,
+			const void *manifest, size_t manifest_len, char *const *names,
+			char **ret_id, struct sw_error *err)
+{
+	return add_image(s, config, config_len, manifest, manifest_len, names, false, ret_id, err);
+}
+
+int img_store_add_copy(struct img_store *s, const void *config, size_t config_len,
+		       const void *manifest, size_t manifest_len, char *const *names, char **ret_id,
+		       struct sw_error *err)
+{
+	return add_image(s, config, config_len, manifest, manifest_len, names, true, ret_id, err);
 }
 
 int img_store_get_config_and_manifest(struct img_store *s, const char *id, char **ret_config,

@@ -40,7 +40,9 @@ struct img_image {
 	char **layer_dirs;
 	uint64_t size;        /* bytes in the layers, uncompressed */
 	bool built_or_loaded; /* false if it was pulled from a registry */
-	int64_t added_ms;     /* wall-clock time when it entered the store */
+	/* It was fetched from a peer since the store was opened, maybe under a tag that has moved. */
+	bool has_borrowed_names;
+	int64_t added_ms; /* wall-clock time when it entered the store */
 	struct img_config config;
 };
 
@@ -161,6 +163,10 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 int img_store_add_image(struct img_store *s, const void *config, size_t config_len,
 			const void *manifest, size_t manifest_len, char *const *names,
 			char **ret_id, struct sw_error *err) SW_MUST_CHECK;
+/** Like img_store_add_image, but sets `has_borrowed_names` until the image is tagged or added again. */
+int img_store_add_copy(struct img_store *s, const void *config, size_t config_len,
+		       const void *manifest, size_t manifest_len, char *const *names, char **ret_id,
+		       struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Returns the image's configuration and manifest, which the caller frees. *ret_manifest is NULL if

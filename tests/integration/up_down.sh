@@ -62,6 +62,17 @@ check "down -v" laptop down -v
 check "the volumes are gone" output_is "" laptop volume ls -q
 check "bound directories are not" on_node n2 ls /srv/bound/row /srv/made/row
 
+echo "== a tag stays with the newest build"
+build_version() { mkdir -p tagged && printf 'FROM busybox\nRUN echo %s >/version\n' "$1" >tagged/Dockerfile && ctl n1 build -q -t tagged tagged; }
+run_on() { ctl n1 service create -q --init --name "$2" --constraint "node.hostname==$1" tagged sleep 1000; } # NODE NAME
+check "a first build" build_version 1
+check "runs" run_on n1 first
+check "a second build" build_version 2
+check "the first moves to another manager" ctl n1 service update -q --constraint-rm node.hostname==n1 --constraint-add node.hostname==n2 first
+check "a new service" run_on n1 second
+check "has the second build" output_is 2 ctl n1 exec second cat /version
+check "both are removed" ctl n1 service rm first second
+
 echo "== Compose's commands, where tests/compare/life can't follow"
 mkdir ../tools
 cd ../tools || exit 1
