@@ -37,9 +37,10 @@ check "a target is created" laptop backup-target create far "$work_dir/repositor
 echo "== a disk changes a file"
 sync -f "$live"
 printf 'a BAD! photo' | dd of="$work_dir/disk" bs=4096 conv=notrunc status=none \
-	seek="$(debugfs -R "bmap /volumes/shop_data/_data/z/photo 0" "$work_dir/disk" 2>/dev/null)"
-dd if="$live/z/photo" iflag=nocache count=0 status=none
-check "the task reads the damage" output_is "a BAD! photo" in_db 'cat /data/z/photo'
+	seek="$(filefrag -v -b4096 "$live/z/photo" | awk '$1 == "0:" { print $4 + 0 }')"
+# The kernel keeps a page that is busy, although it is asked to drop it.
+read_from_disk() { dd if="$live/z/photo" iflag=nocache count=0 status=none && in_db 'cat /data/z/photo'; }
+check "the task reads the damage" within 10 output_is "a BAD! photo" read_from_disk
 # The weekly comparison becomes due if CopyState.compared_ms is 1. An update that is under way overwrites that.
 compare() { printf '\x40\x01' >>"$mirror/state" && within 2 grep -q BAD "$mirror/_data/z/photo"; }
 check "the comparison finds it" within 20 compare
