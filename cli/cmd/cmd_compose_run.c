@@ -147,6 +147,7 @@ static void make_own_copy(const Pb__StackApplyReply *plan, const char *prefix, c
 {
 	sw_autofree char *copy = sw_asprintf("%s-run", *name);
 
+	assert(*name != NULL);
 	if (!plan_has(plan, prefix, *name, "replace"))
 		return;
 	cli_warn("%s%s has changed here; the services keep their version until \"up\"", prefix,

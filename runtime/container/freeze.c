@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "runtime/container/driver.h"
 
 #include <errno.h>
@@ -37,13 +38,16 @@ static int write_freezer(const struct rt_container *c, bool frozen, struct sw_er
 /* A process leaves its cgroup before its shim can report the exit. */
 static bool is_exiting(pid_t pid)
 {
-	enum { PF_EXITING = 0x4, STAT_MAX_BYTES = 4096 };
+	enum { PF_EXITING = 0x4, STAT_MAX_BYTES = 4096, FLAGS_AFTER_NAME = 7 };
 	sw_autofree char *path = sw_asprintf("/proc/%d/stat", (int)pid), *text = NULL;
-	unsigned flags;
+	sw_autostrv char **fields = NULL;
+	uint64_t flags;
 
 	if (sw_read_file(path, STAT_MAX_BYTES, &text, NULL, NULL) != 0)
 		return true;
-	return sscanf(strrchr(text, ')') ?: "", ") %*c %*s %*s %*s %*s %*s %u", &flags) != 1 ||
+	fields = sw_strv_split(strrchr(text, ')') ?: "", ' ');
+	return sw_strv_len(fields) <= FLAGS_AFTER_NAME ||
+	       !sw_parse_u64(fields[FLAGS_AFTER_NAME], UINT32_MAX, &flags) ||
 	       (flags & PF_EXITING) != 0;
 }
 

@@ -116,7 +116,7 @@ static void what_compose_warns_of_is_warned_of(void **state)
 		{SERVICE("env_file: f"), "A='$U'\nB=${U:-b}$X$A\n", ""},
 	};
 	static const char *const files[] = {"compose.yml",
-					    SERVICE("network_mode: host, ports: [80]"),
+					    (SERVICE("network_mode: host, ports: [80]")),
 					    "docker-compose.yml",
 					    "",
 					    ".env",
