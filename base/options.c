@@ -62,6 +62,24 @@ static char *trim_spaces(char *s)
 	return s;
 }
 
+/* Cuts off a comment that follows a space, and takes a value out of its quotes. */
+static char *clean_value(char *text)
+{
+	char *value = trim_spaces(text);
+	char *quote_end = *value == '"' || *value == '\'' ? strchr(value + 1, *value) : NULL;
+
+	for (char *p = quote_end ?: text; *p != 0; p++)
+		if (isspace((unsigned char)p[0]) && p[1] == '#') {
+			*p = 0;
+			value = p < value ? p : trim_spaces(value);
+			break;
+		}
+	if (quote_end == NULL || quote_end[1] != 0)
+		return value;
+	*quote_end = 0;
+	return value + 1;
+}
+
 /*
  * Reads the --config file. Flags and strings that were given on the command line take precedence
  * over the file. `command_line_options` is the set of options seen on the command line; each key is
@@ -99,7 +117,7 @@ static int read_config(const struct sw_option *table, const char *path,
 		    ordered_map_has(command_line_options,
 				    ordered_map_id_key((uint64_t)(option - table))))
 			continue;
-		value = equals != NULL ? trim_spaces(equals + 1) : "true";
+		value = equals != NULL ? clean_value(equals + 1) : "true";
 		if (!set_option(option, value, /* keep_existing */ true))
 			return sw_fail(err, SW_EINVAL,
 				       "%s: line %d: %s = %s: expected true or false", path,

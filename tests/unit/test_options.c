@@ -86,6 +86,21 @@ static void the_command_line_overrides_the_file_and_both_override_the_defaults(v
 	assert_string_equal(f->labels[1], "y=2");
 }
 
+static void quotes_and_comments_are_not_part_of_a_value(void **state)
+{
+	struct fixture *f = *state;
+	const char *const expected[] = {"disk=ssd", "zone=a", "a # b", "c#d", "", "\"x\"=y", "'z"};
+
+	assert_int_equal(parse(f,
+			       "label = disk=ssd # fast\nlabel = \"zone=a\"\nlabel='a # b'\t# c\n"
+			       "label = c#d\nlabel = # none\nlabel = \"x\"=y\nlabel = 'z\n",
+			       (const char *[]){NULL}),
+			 0);
+	assert_int_equal(sw_strv_len(f->labels), SW_COUNT(expected));
+	for (size_t i = 0; i < SW_COUNT(expected); i++)
+		assert_string_equal(f->labels[i], expected[i]);
+}
+
 static void unknown_and_malformed_options_are_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -187,6 +202,8 @@ static void a_flag_accepts_only_boolean_values(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(quotes_and_comments_are_not_part_of_a_value, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			the_command_line_overrides_the_file_and_both_override_the_defaults, setup,
 			teardown),
