@@ -5,6 +5,7 @@
 #include "base/cidr.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/process.h"
 #include "base/str.h"
 #include "overlay/apply/kernel_check.h"
 #include "overlay/kernel/rtnetlink.h"
@@ -15,6 +16,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
@@ -306,6 +308,29 @@ static void check_disk(const char *state_dir, struct host_facts *facts)
 	(void)!sw_remove_tree(dir, &err);
 }
 
+/* ---- the rest of the system ---- */
+
+/* Outside a user namespace, the first line of the map covers all IDs. */
+static bool has_few_ids(void)
+{
+	sw_autofree char *map = NULL;
+	char *rest;
+
+	if (sw_read_file("/proc/self/gid_map", MAX_FILE_BYTES, &map, NULL, NULL) != 0)
+		return false;
+	rest = map;
+	(void)strtoull(rest, &rest, 10); /* the first ID inside */
+	(void)strtoull(rest, &rest, 10); /* and outside */
+	return strtoull(rest, NULL, 10) <= INT32_MAX;
+}
+
+static bool lacks_program(const char *name)
+{
+	sw_autofree char *path = sw_find_program(name);
+
+	return path == NULL;
+}
+
 /* ---- collecting all facts ---- */
 
 struct collector {
@@ -315,6 +340,8 @@ struct collector {
 
 static void read_all_facts(void *arg)
 {
+	static pthread_mutex_t disk_lock =
+		PTHREAD_MUTEX_INITIALIZER; /* all checks use one directory */
 	const struct host_query *query = ((struct collector *)arg)->query;
 	struct host_facts *facts = ((struct collector *)arg)->facts;
 	struct timex clock_status = {0};
@@ -329,12 +356,18 @@ static void read_all_facts(void *arg)
 	read_resolvers(facts);
 	read_releases(facts);
 	find_missing_controllers(facts);
+	facts->is_in_user_namespace = has_few_ids();
+	facts->lacks_haproxy = lacks_program("haproxy") && lacks_program("/usr/sbin/haproxy");
+	facts->lacks_uacme = lacks_program("uacme");
+	facts->lacks_restic = lacks_program("restic");
 	facts->clock_unsynchronized = adjtimex(&clock_status) == TIME_ERROR;
 	if (wireguard_check_support(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
 	net_check_kernel(&facts->chains_that_drop_packets, &missing_features);
 	/* This comes second, so that swarm-nft does not inherit its mount namespace. */
+	pthread_mutex_lock(&disk_lock);
 	check_disk(query->state_dir, facts);
+	pthread_mutex_unlock(&disk_lock);
 	for (char **feature = missing_features; feature != NULL && *feature != NULL; feature++)
 		facts->missing_features = sw_strv_add(facts->missing_features, *feature);
 	sw_strv_free(missing_features);

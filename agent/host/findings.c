@@ -112,6 +112,13 @@ static void check_kernel(const struct host_facts *facts, const struct checklist_
 	bool is_old = facts->kernel_release != NULL &&
 		      !sw_version_at_least(facts->kernel_release, KERNEL_MIN);
 
+	/* Some probes fail there too, but their advice would mislead. */
+	if (facts->is_in_user_namespace) {
+		FAIL("tasks can't run in a user namespace, such as an unprivileged LXC guest; use "
+		     "a "
+		     "virtual machine");
+		return;
+	}
 	for (char *const *feature = facts->missing_features; feature != NULL && *feature != NULL;
 	     feature++)
 		if (is_old && sw_skip_prefix(*feature, NET_FEATURE_EGRESS_HOOK) != NULL)
@@ -337,6 +344,17 @@ static void check_file_system(const struct host_facts *facts, const struct check
 		     facts->state_dir, (double)facts->free_bytes / GIB, MIN_FREE_DISK_GIB);
 }
 
+static void check_programs(const struct host_facts *facts, const struct checklist_item *item,
+			   Pb__HostCheckReply *reply)
+{
+	if (facts->lacks_haproxy)
+		WARN("haproxy is not installed, so this node will not answer HTTP routes");
+	if (facts->lacks_uacme)
+		WARN("uacme is not installed, so a manager here can't order public certificates");
+	if (facts->lacks_restic)
+		WARN("restic is not installed, so volumes here can't be backed up");
+}
+
 static const struct checklist_item checklist[] = {
 	{"kernel", check_kernel},
 	{"encryption", check_encryption},
@@ -347,6 +365,7 @@ static const struct checklist_item checklist[] = {
 	{"managers", check_manager_access},
 	{"pools", check_pools},
 	{"disk", check_file_system},
+	{"programs", check_programs},
 };
 
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret)

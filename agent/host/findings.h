@@ -44,6 +44,8 @@ struct host_facts {
 	char **chains_that_drop_packets; /* firewall chains that drop forwarded packets */
 	char *firewall_error;            /* why the firewall may block container traffic */
 	bool clock_unsynchronized;
+	bool is_in_user_namespace; /* one with a limited range of IDs */
+	bool lacks_haproxy, lacks_uacme, lacks_restic;
 	char *address_error;   /* why this host has no address to advertise */
 	char *dhcp_interface;  /* the advertised address's interface, if it uses DHCP */
 	char *private_address; /* set if no interface has the advertised address */

@@ -84,6 +84,19 @@ static void missing_kernel_features_and_tools_are_reported(void **state)
 	f = good_host();
 	f.encryption_error = (char *)"wg is not installed";
 	expect_finding(&f, "encryption", WARNING, "wg is not installed");
+	f = good_host();
+	f.lacks_haproxy = true;
+	expect_finding(&f, "programs", WARNING, "haproxy is not installed");
+	f = good_host();
+	f.lacks_uacme = true;
+	expect_finding(&f, "programs", WARNING, "uacme is not installed");
+	f = good_host();
+	f.lacks_restic = true;
+	expect_finding(&f, "programs", WARNING, "restic is not installed");
+	f = good_host();
+	f.is_in_user_namespace = true;
+	f.missing_features = LIST("nf_tables for bridges");
+	expect_finding(&f, "kernel", ERROR, "unprivileged LXC guest");
 }
 
 static void an_old_kernel_is_named_with_its_remedy(void **state)
