@@ -156,10 +156,24 @@ apt_get() {
 		-o DPkg::Options::=--force-confold "$@"
 }
 
+# That timeout does not cover the lock on the package lists, which a daily job may hold.
+apt_update() {
+	tries=0
+	until said=$(apt_get update 2>&1); do
+		case $((tries += 1)):$said in
+		60:*) ;;
+		*/lists/lock*) sleep 5 && continue ;;
+		esac
+		printf '%s\n' "$said" >&2
+		return 1
+	done
+	printf '%s\n' "$said"
+}
+
 install_with_apt() { # PACKAGE...
 	if [ -z "$from" ]; then
 		source_entry | as_root tee /etc/apt/sources.list.d/swarm.sources >/dev/null
-		apt_get update
+		apt_update
 	else
 		fetch swarmctl_ "_$arch.deb"
 		set -- --reinstall --allow-downgrades "$file"
@@ -167,7 +181,7 @@ install_with_apt() { # PACKAGE...
 			fetch "swarm-node_${version}_" "$arch.deb"
 			set -- "$@" "$file"
 		fi
-		apt_get update || warn "continuing with the package lists that apt already has"
+		apt_update || warn "continuing with the package lists that apt already has"
 	fi
 	# apt refuses to work after an interrupted dpkg. What this leaves broken, apt repairs or reports.
 	as_root env DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure -a || true
