@@ -74,6 +74,7 @@ int ssh_init(struct ssh *s, const char *destination, const char *program, struct
 		add_option(s, "-o", "ConnectTimeout=30");
 		add_option(s, "-o", "ServerAliveInterval=10");
 		add_option(s, "-o", "RequestTTY=no");
+		add_option(s, "-o", "RemoteCommand=none");
 		share_login(s, program);
 	}
 	if (s->destination.port[0] != 0)
@@ -125,8 +126,10 @@ static int explain_status(const struct ssh_destination *d, int status, struct sw
 			       "try again",
 			       d->port[0] != 0 ? d->url : d->login);
 	case NO_SUDO_STATUS:
-		return sw_fail(err, SW_EDENIED,
-			       "log in as root, or as a user who may run sudo without a password");
+		return sw_fail(
+			err, SW_EDENIED,
+			"log in as root, or as a user who may run sudo without a password and "
+			"without a terminal");
 	default:
 		return sw_fail(err, SW_EPRECOND, "fix the error above, and try again");
 	}
@@ -157,7 +160,11 @@ int ssh_run(const struct ssh *s, const char *command, int input_fd, struct sw_bu
 		return sw_fail(err, SW_ETOOBIG, "the host printed more than %zu bytes",
 			       output->max);
 	}
-	return explain_status(&s->destination, sw_child_wait(pid), err);
+	rc = explain_status(&s->destination, sw_child_wait(pid), err);
+	/* A cloud image refuses root with advice on standard output. */
+	if (rc == SW_EPRECOND && output != NULL)
+		fputs(sw_buf_str(output), stderr);
+	return rc;
 }
 
 int ssh_start(const struct ssh *s, const char *command, int fd, pid_t *ret_pid,

@@ -88,6 +88,10 @@ echo "* $(<user_key.pub)" >known_hosts
 check "a wrong host key" output_matches "Host key verification failed" not init --release first root@n1
 echo "* $(<host_key.pub)" >known_hosts
 check "no sudo" output_matches "sudo without a password" not init --release first guest@n1
+printf '#!/bin/sh\necho "Please log in as debian"\nexit 142\n' >refusing-ssh
+chmod +x refusing-ssh
+check "a cloud image's advice is shown" output_matches "log in as debian" not init --release first --ssh ./refusing-ssh root@cloud
+printf 'Host n3\n\tRemoteCommand tmux\n' >>ssh_config # must not get in the way when n3 is added
 check "a host name that looks like an option" not init --release first -- '-oProxyCommand=touch ran'
 check "a host name with shell characters" not init --release first 'n1;touch ran'
 check "neither name was run" not test -e ran
