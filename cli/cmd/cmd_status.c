@@ -1,9 +1,11 @@
 /* `status`: prints the same summary and list of problems as the web dashboard. */
 #include "base/id.h"
+#include "base/json.h"
 #include "base/mem.h"
 #include "cli/cmd/cmd.h"
 #include "cli/output/board.h"
 #include "cli/output/human.h"
+#include "cli/output/output.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -57,6 +59,44 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 		print_line("  Next step: ", problem->command);
 }
 
+static void print_overview(struct client *c, const Pb__OverviewReply *overview)
+{
+	print_line("", overview->headline);
+	print_line("", overview->summary);
+	for (size_t i = 0; i < overview->n_problems; i++)
+		print_problem(c, overview->problems[i], overview->time_ms);
+	if (overview->total_problems > overview->n_problems)
+		printf("\n… and %zu more\n", overview->total_problems - overview->n_problems);
+}
+
+static json_t *problem_to_json(const Pb__Problem *p)
+{
+	static const char *const kinds[] = {"outage",  "quorum",    "update", "node",
+					    "failing", "placement", "notice"};
+	json_t *details = json_array();
+
+	for (size_t i = 0; i < p->n_details; i++)
+		json_array_append_new(details, json_string(p->details[i]));
+	return json_pack("{ss ss ss so sI ss}", "Kind",
+			 (size_t)p->kind < SW_COUNT(kinds) ? kinds[p->kind] : "other", "Name",
+			 p->name, "Title", p->title, "Details", details, "Since",
+			 (json_int_t)(p->since_ms / 1000), "NextStep", p->command);
+}
+
+static int print_formatted(struct cli *cli, const Pb__OverviewReply *overview, struct sw_error *err)
+{
+	sw_autojson json_t *rows = json_array();
+	json_t *problems = json_array();
+
+	for (size_t i = 0; i < overview->n_problems; i++)
+		json_array_append_new(problems, problem_to_json(overview->problems[i]));
+	json_array_append_new(rows, json_pack("{ss ss sI so}", "Headline", overview->headline,
+					      "Summary", overview->summary, "TotalProblems",
+					      (json_int_t)overview->total_problems, "Problems",
+					      problems));
+	return cli_print_rows(cli, rows, "table {{.Headline}}\t{{.Summary}}", NULL, err);
+}
+
 int cmd_status(struct cli *cli, struct sw_error *err)
 {
 	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
@@ -69,13 +109,11 @@ int cmd_status(struct cli *cli, struct sw_error *err)
 		rc = client_call(c, METHOD_Overview, &request.base, &overview, err);
 	if (rc != 0)
 		return rc;
-	print_line("", overview->headline);
-	print_line("", overview->summary);
-	for (size_t i = 0; i < overview->n_problems; i++)
-		print_problem(c, overview->problems[i], overview->time_ms);
-	if (overview->total_problems > overview->n_problems)
-		printf("\n… and %zu more\n", overview->total_problems - overview->n_problems);
+	if (cli_option_value(cli, "format") != NULL)
+		rc = print_formatted(cli, overview, err);
+	else
+		print_overview(c, overview);
 	if (overview->total_problems > 0)
 		cli->exit_status = EXIT_FAILED;
-	return 0;
+	return rc;
 }

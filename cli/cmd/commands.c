@@ -839,7 +839,7 @@ const struct command cli_commands[] = {
 	{"dashboard", "[OPTIONS]", "Serve a live view of the cluster to your browser",
 	 dashboard_options, cmd_dashboard, 0, 0, false},
 	{"status", "", "List problems in the cluster, and exit with status 1 if there are any",
-	 NULL, cmd_status, 0, 0, false},
+	 OPTIONS(FORMAT), cmd_status, 0, 0, false},
 	{"explain", "TASK|SERVICE|NODE", "Explain the state of a task, service or node", NULL,
 	 cmd_explain, 1, 1, false},
 	{"events", "[OPTIONS]", "Stream cluster events", events_options, cmd_events, 0, 0, false},
