@@ -27,7 +27,7 @@ int http_check_host(const char *host, struct sw_error *err)
 			return sw_fail(
 				err, SW_EINVAL,
 				"host \"%s\": expected an ASCII name such as app.example.com "
-				"or *.example.com",
+				"or *.example.com; write other letters in punycode (xn--…)",
 				host);
 		label += n;
 		if (*label == 0)

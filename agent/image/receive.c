@@ -207,7 +207,8 @@ static int check_disk_space(const struct receiver *r, uint64_t bytes, struct sw_
 		       "not enough disk space on the builder: the context needs another %llu MiB, "
 		       "but only %llu MiB are free; exclude files with .dockerignore, or "
 		       "prune images",
-		       (unsigned long long)(bytes >> 20), (unsigned long long)(free_bytes >> 20));
+		       (unsigned long long)((bytes - 1) >> 20) + 1,
+		       (unsigned long long)(free_bytes >> 20));
 }
 
 static void find_missing_files_in_thread(struct sw_job *j)

@@ -51,7 +51,8 @@ int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const Protobu
 	if (r->spec->role == PB__NODE_ROLE__WORKER && old->raft_id != 0 &&
 	    old->spec->role == PB__NODE_ROLE__MANAGER && count_managers(c->env.store) <= 1)
 		return sw_fail(err, SW_EPRECOND,
-			       "node %s is the last manager: promote another node first",
+			       "node %s is the last manager: promote another node first, and wait "
+			       "until \"swarmctl node ls\" shows it as reachable",
 			       store_object_name(PB__KIND__KIND_NODE, object));
 	/*
 	 * A node can't be promoted while it is still being demoted. The demotion is complete once
