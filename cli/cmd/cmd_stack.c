@@ -172,17 +172,72 @@ static int by_generation_descending(const void *a, const void *b)
 	return (x->generation < y->generation) - (x->generation > y->generation);
 }
 
-static json_t *generation_row(const Pb__StackGeneration *g, const Pb__Stack *s)
+static const Pb__ServiceSpec *find_service_spec(const Pb__StackSpec *stack, const char *name)
 {
-	const char *note = g->generation == s->generation ? "current" : g->failed ? "failed" : "";
+	for (size_t i = 0; i < stack->n_services; i++)
+		if (sw_streq(stack->services[i]->name, name))
+			return stack->services[i];
+	return NULL;
+}
+
+static bool has_id(const uint64_t *ids, size_t n, uint64_t id)
+{
+	for (size_t i = 0; i < n; i++)
+		if (ids[i] == id)
+			return true;
+	return false;
+}
+
+static void add_change(struct sw_buf *out, const char *stack, const char *verb, const char *name)
+{
+	const char *rest = sw_skip_prefix(name, stack);
+
+	sw_buf_addf(out, "%s%s %s", out->len > 0 ? ", " : "", verb,
+		    rest != NULL && *rest == '_' ? rest + 1 : name);
+}
+
+/* A secret or config with new content is a new object, so its ID shows the change. */
+static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
+			     const char *stack, struct sw_buf *out)
+{
+	const Pb__StackSpec *spec = g->spec;
+
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ServiceSpec *s = spec->services[i];
+		const Pb__ServiceSpec *old = find_service_spec(before->spec, s->name);
+
+		if (old == NULL || !msg_equal(&old->base, &s->base))
+			add_change(out, stack, old == NULL ? "added" : "changed", s->name);
+	}
+	for (size_t i = 0; i < before->spec->n_services; i++)
+		if (find_service_spec(spec, before->spec->services[i]->name) == NULL)
+			add_change(out, stack, "left out", before->spec->services[i]->name);
+	for (size_t i = 0; i < spec->n_secrets && i < g->n_secret_ids; i++)
+		if (!has_id(before->secret_ids, before->n_secret_ids, g->secret_ids[i]))
+			add_change(out, stack, "new secret", spec->secrets[i]->name);
+	for (size_t i = 0; i < spec->n_configs && i < g->n_config_ids; i++)
+		if (!has_id(before->config_ids, before->n_config_ids, g->config_ids[i]))
+			add_change(out, stack, "new config", spec->configs[i]->name);
+}
+
+/* `before` is the next older generation that is still kept, or NULL. */
+static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
+			      const Pb__Stack *s)
+{
+	sw_auto(sw_buf) struct sw_buf changes = SW_BUF_INIT(1 << 20);
+	const char *note = g->failed ? "failed" : "";
 	char generation_text[24], n_services_text[24], created_ago[48];
 
+	if (g->generation == s->generation)
+		note = g->failed ? "current, failed" : "current";
+	if (before != NULL && before->generation + 1 == g->generation)
+		describe_changes(g, before, s->name, &changes);
 	snprintf(generation_text, sizeof generation_text, "%llu",
 		 (unsigned long long)g->generation);
 	snprintf(n_services_text, sizeof n_services_text, "%zu", g->spec->n_services);
-	return json_pack("{ssssssss}", "ID", generation_text, "Services", n_services_text,
+	return json_pack("{ssssssssssss}", "ID", generation_text, "Services", n_services_text,
 			 "Created", human_time_ago(g->created_ms, sw_wall_ms(), created_ago),
-			 "Note", note);
+			 "Note", note, "By", g->actor, "Changes", sw_buf_str(&changes));
 }
 
 int cmd_stack_history(struct cli *cli, struct sw_error *err)
@@ -200,13 +255,19 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	if (generations.n_items > 0)
 		qsort(generations.items, generations.n_items, sizeof *generations.items,
 		      by_generation_descending);
-	for (size_t i = 0; rc == 0 && i < generations.n_items; i++)
+	for (size_t i = 0; rc == 0 && i < generations.n_items; i++) {
+		const Pb__StackGeneration *const *g =
+			(const Pb__StackGeneration *const *)generations.items + i;
+
 		json_array_append_new(
-			rows, generation_row((const Pb__StackGeneration *)generations.items[i], s));
+			rows, generation_row(g[0], i + 1 < generations.n_items ? g[1] : NULL, s));
+	}
 	if (rc == 0)
-		rc = cli_print_rows(cli, rows,
-				    "table {{.ID}}\t{{.Services}}\t{{.Created}}\t{{.Note}}",
-				    headers, err);
+		rc = cli_print_rows(
+			cli, rows,
+			"table {{.ID}}\t{{.Services}}\t{{.Created}}\t{{.Note}}\t{{.By}}\t"
+			"{{.Changes}}",
+			headers, err);
 	return rc;
 }
 

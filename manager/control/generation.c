@@ -13,13 +13,20 @@
 
 enum { GENERATIONS_KEPT = 10 };
 
+/* The last good generation stays, however many failed ones follow it. */
 static void prune_generations(const struct store *s, struct store_tx *tx, uint64_t stack_id,
 			      uint64_t newest_generation)
 {
 	struct store_iter it = {0};
+	uint64_t last_good = 0;
 
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
-		if (g->generation + GENERATIONS_KEPT <= newest_generation)
+		if (!g->failed && g->generation > last_good)
+			last_good = g->generation;
+	it = (struct store_iter){0};
+	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
+		if (g->generation + GENERATIONS_KEPT <= newest_generation &&
+		    g->generation != last_good)
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
