@@ -69,6 +69,7 @@ int cli_run_nested(struct cli *cli, const char *const *words, struct sw_error *e
 			 ?: cli_parse(&nested, c, argc - n_command_words, argv + n_command_words,
 				      err);
 
+	nested.began_ms = cli->began_ms;
 	if (rc == 0)
 		rc = c->run(&nested, err);
 	cli->exit_status = nested.exit_status;

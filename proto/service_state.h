@@ -55,3 +55,9 @@ struct service_progress {
  * `s`.
  */
 const char *service_state_label(const Pb__Service *s, const struct service_progress *p);
+
+/** Whether the service gets the defaults of "A bad release" in docs/lifecycle.md. */
+static inline bool spec_updates_safely(const Pb__ServiceSpec *spec)
+{
+	return spec->update == NULL && spec_follows_compose(spec);
+}

@@ -82,6 +82,13 @@ bool task_is_left_unhealthy(const Pb__Task *t)
 	       !task_is_stopped(t) && sw_skip_prefix(t->message, TASK_LEFT_RUNNING) != NULL;
 }
 
+const char *task_closed_port(const Pb__Task *t)
+{
+	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting || !task_counts_as_replica(t))
+		return NULL;
+	return strstr(t->message, TASK_PORT_CLOSED);
+}
+
 bool task_awaits_health(const Pb__Task *t)
 {
 	if (t->health != PB__TASK_HEALTH__HEALTH_STARTING || task_has_ended(t))

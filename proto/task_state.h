@@ -24,6 +24,10 @@
 #define TASK_AWAITS_PROBE "waiting for its health check"
 #define TASK_PROBE_FAILED "health check failed"
 #define TASK_LEFT_RUNNING "left running until it passes its health check"
+/** This text, followed by the port of a route, is in the message of a task that does not listen there. */
+#define TASK_PORT_CLOSED "nothing accepts connections on port "
+/** How long a new program may take to listen on its routes' ports before that counts as a fault. */
+enum { TASK_LISTEN_GRACE_MS = 30000 };
 /** The part of a pending task's message about nodes that lack an `allow =` line. */
 #define TASK_LACKS_GRANT "privileges not allowed by agent.conf"
 
@@ -92,6 +96,8 @@ bool task_was_ended_by_reboot(const Pb__Task *t);
  * on because of Compose's rules.
  */
 bool task_is_left_unhealthy(const Pb__Task *t);
+/** For a running replica, returns the part of its message from TASK_PORT_CLOSED on, or NULL. */
+const char *task_closed_port(const Pb__Task *t);
 /** Whether the container runs, and has not passed its health check since it last started. */
 bool task_awaits_health(const Pb__Task *t);
 

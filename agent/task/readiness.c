@@ -1,4 +1,5 @@
-/* Reports whether a started container is ready, as its health check decides. */
+/* Reports whether a started container is ready, as its health check or its open ports decide. */
+#include "agent/task/listening.h"
 #include "agent/task/sidecars.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -30,6 +31,8 @@ void task_finish_start(struct task *t)
 		begin_health_checks(t);
 		return;
 	}
+	if (listening_begin(t))
+		return;
 	t->status.restarting = false;
 	t->restart.up_since_ms = sw_mono_ms();
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
@@ -45,6 +48,7 @@ static void mark_healthy(struct task *t)
 		task_emit_event(t, TASK_EVENT_HEALTHY);
 		t->restart.up_since_ms = sw_mono_ms();
 		tasks_save_record(t->tasks, t);
+		(void)listening_begin(t); /* a healthy task is never held back */
 	}
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 }

@@ -1,5 +1,6 @@
 /* Restores a task from its record and its container, after the agent has restarted. */
 #include "agent/task/hooks.h"
+#include "agent/task/listening.h"
 #include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/str.h"
@@ -29,6 +30,11 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 	if (hooks_are_pending(t)) {
 		hooks_take_over(t, record);
 		return;
+	}
+	listening_recheck(t);
+	if (listening_holds_back(t)) {
+		t->status.state = PB__TASK_STATE__TASK_STARTING;
+		msg_set_str(&t->status.message, t->listening.problem);
 	}
 	if (rt_health_config_of(c) == NULL)
 		return;

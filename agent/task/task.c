@@ -74,6 +74,7 @@ void task_free(struct task *t)
 	msg_free((ProtobufCMessage *)t->status.data);
 	free(t->netns);
 	free(t->probe.error);
+	free(t->listening.problem);
 	free(t->hooks.post_start_error);
 	free(t->hooks.pre_stop_error);
 	free(t);
@@ -103,6 +104,15 @@ static bool set_accepting(struct task *t, bool accepting)
 	       accepting;
 }
 
+static char *running_notice(const struct task *t)
+{
+	sw_autofree char *notice = task_data_notice(t);
+
+	if (t->listening.problem == NULL || t->status.restarting)
+		return take_ptr(&notice);
+	return sw_asprintf("%s%s%s", notice, *notice != 0 ? "; " : "", t->listening.problem);
+}
+
 /*
  * Updates the status and sends it to the managers. The state never moves backwards, so a task that
  * is being restarted stays RUNNING, with `status.restarting` set.
@@ -112,7 +122,7 @@ void report_state(struct task *t, Pb__TaskState state, const char *message)
 	sw_autofree char *notice = NULL;
 
 	if (state == PB__TASK_STATE__TASK_RUNNING && *message == 0)
-		message = notice = task_data_notice(t);
+		message = notice = running_notice(t);
 	task_data_learn(t);
 	if (!task_state_info(state)->live)
 		task_project_on_end(t);

@@ -134,6 +134,11 @@ struct task {
 		char *error; /* why the task is being stopped as unhealthy, or NULL */
 	} probe;
 
+	struct {                 /* listening.c */
+		uint64_t due_ms; /* monotonic: when to look at the program's ports, or 0 */
+		char *problem;   /* what the last look found, or NULL */
+	} listening;
+
 	struct {                      /* standalone.c and containers.c */
 		bool should_run;      /* the user wants it to run */
 		bool start_requested; /* a client waits for the start in progress */

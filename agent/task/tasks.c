@@ -7,6 +7,7 @@
  * `key.first` is the ID.
  */
 #include "agent/task/data.h"
+#include "agent/task/listening.h"
 #include "agent/task/project.h"
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -57,6 +58,8 @@ static uint64_t next_due_ms(const struct task *t)
 {
 	if (t->step == STEP_STOPPING && t->stop.delay.next_poll_ms != 0)
 		return t->stop.delay.next_poll_ms;
+	if (t->step == STEP_RUNNING && t->listening.due_ms != 0)
+		return t->listening.due_ms;
 	return task_restart_due_ms(t);
 }
 
@@ -90,6 +93,8 @@ static void tasks_on_due_timer(struct sw_timer *timer)
 	for (struct task *t; n_left_in_batch-- > 0 && (t = ordered_map_next(&it)) != NULL;) {
 		if (t->step == STEP_STOPPING)
 			task_stop_when_idle(t);
+		else if (t->step == STEP_RUNNING)
+			listening_poll(t);
 		else
 			task_restart(t);
 	}
@@ -441,6 +446,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 		t->revision = msg_clone_of(Pb__Revision, revision);
 		task_end_if_forgotten(t);
 	}
+	listening_recheck(t);
 	/*
 	 * Record on disk that the task must stop. That way, even if the agent crashes, the task is
 	 * not started again, and its replacement still waits for it to stop.

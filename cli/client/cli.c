@@ -1,5 +1,6 @@
 #include "cli/client/cli.h"
 
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -123,6 +124,7 @@ int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	run_dir = !sw_is_empty(run_dir) ? run_dir : getenv("SWARM_RUN_DIR");
 	cli->client_options.run_dir = !sw_is_empty(run_dir) ? run_dir : "/run/swarm";
 	cli->client_options.context = cli_selected_context(cli);
+	cli->began_ms = cli->began_ms ?: sw_mono_ms();
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	/*
 	 * Here, SW_ENOTFOUND means that the selected context does not exist. We return a different

@@ -63,6 +63,13 @@ static bool task_is_up(const Pb__Task *t)
 	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 }
 
+/* After the grace period, the closed port is only warned about: the task may have other uses. */
+static bool is_yet_to_listen(const struct observed_state *observed, const Pb__Task *t)
+{
+	return task_closed_port(t) != NULL &&
+	       observed->now_ms - task_up_since_ms(t) < TASK_LISTEN_GRACE_MS;
+}
+
 /*
  * Whether a task of the current revision had already been up for the whole monitor period when this
  * command started. If so, the revision is stable, and its other tasks need no monitoring.
@@ -124,8 +131,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING &&
 		    t->state_ms < observed->watch_start_ms)
 			continue; /* the task was stopped before we began watching */
-		if (t->message[0] != 0 &&
-		    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
+		if (t->message[0] != 0 && (!task_is_up(t) || is_yet_to_listen(observed, t)) &&
 		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))
 			tally.problem_task = t;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||
@@ -133,7 +139,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 			continue;
 		tally.n_desired += service_is_global(s);
 		tally.n_running += task_is_up(t);
-		tally.n_ready += task_is_up(t) && t->reachable &&
+		tally.n_ready += task_is_up(t) && t->reachable && !is_yet_to_listen(observed, t) &&
 				 (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
 				  observed->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
@@ -159,7 +165,8 @@ bool outcome_has_converged(const struct observed_state *observed, const Pb__Serv
 bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Service *s)
 {
 	return !observed->rollback_requested && s->update != NULL &&
-	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
+	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
+	       s->update->completed_ms >= observed->command_start_ms;
 }
 
 /*

@@ -16,6 +16,7 @@ struct observed_state {
 	struct ordered_map tasks;    /* task ID -> Pb__Task */
 	int64_t now_ms;              /* the current time, by the managers' clock */
 	int64_t watch_start_ms;      /* when we began watching, by the managers' clock */
+	int64_t command_start_ms;    /* a time before this command's change, by the same clock */
 	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */
 	/* The user requested a rollback, so completing it counts as success. */
 	bool rollback_requested;
@@ -37,7 +38,7 @@ bool outcome_has_converged(const struct observed_state *observed, const Pb__Serv
 bool outcome_has_failed(const struct observed_state *observed, const Pb__Service *s);
 /** Whether a task is pending only because its nodes lack an `allow =` line. */
 bool outcome_lacks_grant(const struct observed_state *observed, const Pb__Service *s);
-/** Whether the update was rolled back automatically, rather than at the user's request. */
+/** Whether the update was rolled back during this command, and not at its request. */
 bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
 const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed,

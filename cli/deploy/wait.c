@@ -15,6 +15,7 @@
 #include "cli/output/human.h"
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -51,7 +52,7 @@ struct waiter {
 	bool snapshot_complete; /* the whole snapshot has arrived */
 	bool needs_redraw;
 	bool done, timed_out, interrupted;
-	bool stdout_is_terminal, quiet;
+	bool stdout_is_terminal, quiet, is_for_stack;
 	char *last_printed; /* the progress table as it was last printed */
 };
 
@@ -246,6 +247,24 @@ static void print_log_line(const ProtobufCMessage *m, void *arg)
 		fprintf(stderr, "    %.*s\n", (int)line->line.len, (const char *)line->line.data);
 }
 
+/* A rollback has stopped the task that caused it, and with that cleared its message. */
+static const Pb__Task *find_rolled_back_task(const struct waiter *w, const Pb__Service *s)
+{
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.tasks);
+	const Pb__Task *found = NULL;
+
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		if (t->service_id != s->id || t->revision_id == s->revision_id ||
+		    t->created_ms < w->observed.command_start_ms)
+			continue;
+		if (t->restarts > 0 || t->state == PB__TASK_STATE__TASK_FAILED)
+			return t;
+		if (found == NULL || t->created_ms > found->created_ms)
+			found = t;
+	}
+	return found;
+}
+
 /* Prints the last log lines of failing tasks, which usually explain why they exited. */
 static void print_logs_of_failing_tasks(struct waiter *w)
 {
@@ -261,17 +280,16 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 		struct sw_id_text id;
 		struct sw_error ignored;
 
-		/*
-		 * By default, show the log of a task that keeps crashing. The task with the most
-		 * recent problem takes priority if it has ever run and has no health check.
-		 */
-		if (problem_task != NULL && problem_task->running_ms != 0 &&
-		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
+		/* With a health check, a task can run and fail without ever counting as running. */
+		if (problem_task != NULL &&
+		    (problem_task->running_ms != 0 || problem_task->restarting ||
+		     problem_task->state == PB__TASK_STATE__TASK_FAILED ||
+		     task_is_left_unhealthy(problem_task)))
 			t = problem_task;
-		/* Its log shows whether it is still at work, or its check is wrong. */
-		if (problem_task != NULL && task_is_left_unhealthy(problem_task))
-			t = problem_task;
-		else if (t == NULL || t->running_ms == 0)
+		if (outcome_was_rolled_back(&w->observed, s))
+			t = find_rolled_back_task(w, s) ?: t;
+		if (t == NULL || (outcome_has_converged(&w->observed, s) &&
+				  !outcome_has_failed(&w->observed, s)))
 			continue;
 		id = sw_id_format(t->id);
 		req.ref = id.text;
@@ -280,6 +298,48 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops,
 					     &(struct log_tail){.task_name = task_name}, &ignored);
 	}
+}
+
+/* Says what runs after an update that has failed, and how to undo one that is paused. */
+static void print_what_runs(const struct waiter *w, const Pb__Service *s)
+{
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.tasks);
+	const char *stack = msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL);
+	bool is_paused = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED;
+	size_t n_old = 0, n_new = 0;
+
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		if (t->service_id != s->id || t->state != PB__TASK_STATE__TASK_RUNNING ||
+		    t->desired > PB__TASK_STATE__TASK_RUNNING || t->restarting)
+			continue;
+		/* A rollback has made the previous revision the current one. */
+		if ((t->revision_id == s->revision_id) == is_paused)
+			n_new++;
+		else
+			n_old++;
+	}
+	if (n_old + n_new == 0)
+		fprintf(stderr, "%s is down: none of its tasks is running\n", s->spec->name);
+	else
+		fprintf(stderr,
+			"%s now runs %zu task%s of the previous version, and %zu of the new\n",
+			s->spec->name, n_old, n_old == 1 ? "" : "s", n_new);
+	if (is_paused && w->is_for_stack && stack != NULL)
+		fprintf(stderr, "To go back, run: swarmctl stack rollback %s\n", stack);
+	else if (is_paused)
+		fprintf(stderr, "To go back, run: swarmctl service rollback %s\n", s->spec->name);
+}
+
+static void print_failure(struct waiter *w)
+{
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
+
+	print_why_not_converged(w);
+	print_logs_of_failing_tasks(w);
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
+		if (!service_is_job(s) && outcome_count_tasks(&w->observed, s).n_desired > 0 &&
+		    (service_update_is_paused(s) || outcome_was_rolled_back(&w->observed, s)))
+			print_what_runs(w, s);
 }
 
 /* ---- the watch ---- */
@@ -299,8 +359,10 @@ static void watch_on_snapshot_complete(struct waiter *w, int64_t manager_now_ms)
 {
 	w->snapshot_complete = true;
 	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
-	if (w->observed.watch_start_ms == 0)
-		w->observed.watch_start_ms = manager_now_ms;
+	if (w->observed.watch_start_ms != 0)
+		return;
+	w->observed.watch_start_ms = manager_now_ms;
+	w->observed.command_start_ms = manager_now_ms - (int64_t)(sw_mono_ms() - w->cli->began_ms);
 }
 
 static void watch_on_event(const ProtobufCMessage *m, void *arg)
@@ -437,7 +499,8 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 {
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct waiter w = {.observed.rollback_requested = rollback_requested};
+	struct waiter w = {.observed.rollback_requested = rollback_requested,
+			   .is_for_stack = stack_id != 0};
 	int rc = wait_init(&w, cli, err);
 
 	req.kinds = kinds;
@@ -454,8 +517,7 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 				"check its progress with: swarmctl service ls\n");
 		cli->exit_status = EXIT_INTERRUPTED;
 	} else if (rc == 0 && (w.timed_out || w.any_service_failed)) {
-		print_why_not_converged(&w);
-		print_logs_of_failing_tasks(&w);
+		print_failure(&w);
 		rc = fail_not_converged(&w, err);
 	} else if (rc == 0) {
 		rc = ports_warn_if_kept(cli, &w.observed.services, err)

@@ -19,6 +19,8 @@ void project_print_notices(const struct observed_state *state)
 					     ?: strstr(t->message, NOT_APPLIED_PREFIX);
 		sw_autofree char *name = NULL;
 
+		if (notice == NULL)
+			notice = task_closed_port(t);
 		if (notice == NULL || s == NULL || sw_strv_has(printed, notice) ||
 		    (task_has_ended(t) && t->revision_id != s->revision_id))
 			continue;

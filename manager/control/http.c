@@ -6,6 +6,7 @@
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 enum { ADDRESSES_MAX = 5000, EXPLAINED_MAX = 20 };
 
@@ -138,6 +139,18 @@ static void add_line(Pb__ExplainReply *reply, char *owned_line)
 	msg_add(&reply->http, &reply->n_http, owned_line);
 }
 
+/* Returns what a task says of the port if it does not listen there, or else NULL. */
+static const char *find_closed_port(const struct store *store, uint64_t service_id, uint32_t port)
+{
+	sw_autofree char *prefix = sw_asprintf(TASK_PORT_CLOSED "%u;", port);
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;)
+		if (sw_skip_prefix(task_closed_port(t) ?: "", prefix) != NULL)
+			return task_closed_port(t);
+	return NULL;
+}
+
 void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainReply *reply)
 {
 	const Pb__HttpSite *site = store_http_site(c->env.store, service_id);
@@ -152,8 +165,10 @@ void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainR
 		const Pb__HttpAddress *a = list->addresses[i];
 		sw_autofree char *certificate = http_describe_certificate(
 			a->certificate, c->env.proposer.wall_ms(c->env.proposer.arg));
+		const char *closed = find_closed_port(c->env.store, service_id, a->port);
 
-		add_line(reply, sw_asprintf("%s → port %u: answers on %s", a->url, a->port, nodes));
+		add_line(reply, sw_asprintf("%s → port %u: %s%s", a->url, a->port,
+					    closed != NULL ? "" : "answers on ", closed ?: nodes));
 		if (a->secure)
 			add_line(reply, sw_asprintf("  %s", certificate));
 	}

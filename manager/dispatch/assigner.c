@@ -282,20 +282,11 @@ static void resend_all_tasks(struct assigner *a)
 	}
 }
 
-/* Under Compose's rules, a container's name and exposed ports come from its service's labels. */
-static void resend_if_relabeled(struct assigner *a, const Pb__Service *old,
-				const Pb__Service *updated)
+static void resend_service_tasks(struct assigner *a, uint64_t service_id)
 {
 	struct store_iter it = {0};
 
-	if (old == NULL || updated == NULL ||
-	    (!spec_follows_compose(old->spec) && !spec_follows_compose(updated->spec)) ||
-	    msg_lists_equal_unordered(
-		    (ProtobufCMessage *const *)old->spec->labels, old->spec->n_labels,
-		    (ProtobufCMessage *const *)updated->spec->labels, updated->spec->n_labels))
-		return;
-	for (const Pb__Task *t;
-	     (t = store_next_service_task(a->store, updated->id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(a->store, service_id, &it)) != NULL;) {
 		struct agent_session *s = is_assigned(t) ? session_of(a, t->node_id) : NULL;
 
 		if (s == NULL)
@@ -303,6 +294,46 @@ static void resend_if_relabeled(struct assigner *a, const Pb__Service *old,
 		ordered_map_set(&s->dirty_tasks, ordered_map_id_key(t->id), s);
 		session_wake(s);
 	}
+}
+
+/* Lists each port once. `site` may be NULL. */
+static void add_route_ports(const Pb__HttpSite *site, Pb__TaskAssignment *a)
+{
+	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
+		const Pb__HttpRule *rule = site->rules[i];
+		size_t k = 0;
+
+		while (k < a->n_route_ports && a->route_ports[k] != rule->port)
+			k++;
+		if (rule->action != PB__HTTP_ACTION__ACTION_FORWARD || k < a->n_route_ports)
+			continue;
+		a->route_ports = sw_realloc(a->route_ports, (k + 1) * sizeof *a->route_ports);
+		a->route_ports[a->n_route_ports++] = rule->port;
+	}
+}
+
+static void resend_if_rerouted(struct assigner *a, const struct store_change *c)
+{
+	sw_automsg Pb__TaskAssignment *before = msg_new(&pb__task_assignment__descriptor);
+	sw_automsg Pb__TaskAssignment *after = msg_new(&pb__task_assignment__descriptor);
+
+	add_route_ports((const Pb__HttpSite *)c->old, before);
+	add_route_ports((const Pb__HttpSite *)c->new, after);
+	if (!msg_equal(&before->base, &after->base))
+		resend_service_tasks(a, c->id);
+}
+
+/* Under Compose's rules, a container's name and exposed ports come from its service's labels. */
+static void resend_if_relabeled(struct assigner *a, const Pb__Service *old,
+				const Pb__Service *updated)
+{
+	if (old == NULL || updated == NULL ||
+	    (!spec_follows_compose(old->spec) && !spec_follows_compose(updated->spec)) ||
+	    msg_lists_equal_unordered(
+		    (ProtobufCMessage *const *)old->spec->labels, old->spec->n_labels,
+		    (ProtobufCMessage *const *)updated->spec->labels, updated->spec->n_labels))
+		return;
+	resend_service_tasks(a, updated->id);
 }
 
 static void assigner_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -332,6 +363,9 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 		if (http_settings((const Pb__Cluster *)c->old)->encrypt_ingress !=
 		    http_settings((const Pb__Cluster *)c->new)->encrypt_ingress)
 			views_on_network_changed(a, PB__NETWORK_ID__NETWORK_INGRESS);
+		return;
+	case PB__KIND__KIND_HTTP_SITE:
+		resend_if_rerouted(a, c);
 		return;
 	case PB__KIND__KIND_REGISTRY:
 		assigner_on_registry_changed(a, c->id, (const Pb__Registry *)c->new);
@@ -467,6 +501,22 @@ static void unref_revision(struct agent_session *s, uint64_t id)
 		ordered_map_remove(&s->revision_refs, ordered_map_id_key(id));
 }
 
+/* Only such a task waits for its ports, because holding back any other would keep nothing up. */
+static bool replaces_serving_task(const struct store *store, const Pb__Service *s,
+				  const Pb__Task *t)
+{
+	struct store_iter it = {0};
+
+	if (!spec_updates_safely(s->spec) || !service_is_updating(s) ||
+	    t->state >= PB__TASK_STATE__TASK_RUNNING || t->desired != PB__TASK_STATE__TASK_RUNNING)
+		return false;
+	for (const Pb__Task *old; (old = store_next_service_task(store, s->id, &it)) != NULL;)
+		if (t->slot != 0 && old->slot == t->slot && task_counts_as_replica(old) &&
+		    old->state == PB__TASK_STATE__TASK_RUNNING)
+			return true;
+	return false;
+}
+
 /*
  * Adds a task to the message. A task is sent even if it has already ended, so that the agent does
  * not delete the data that the task left on the node.
@@ -485,6 +535,9 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	assignment->format_version = format_version_of_cluster(store_cluster(store));
 	if (service != NULL) {
 		msg_set_str(&assignment->service_name, service->spec->name);
+		add_route_ports(store_http_site(store, service->id), assignment);
+		assignment->awaits_route_ports =
+			assignment->n_route_ports > 0 && replaces_serving_task(store, service, t);
 		for (size_t i = 0; i < service->spec->n_depends_on; i++)
 			msg_add_str(&assignment->depends_on, &assignment->n_depends_on,
 				    service->spec->depends_on[i]->service);

@@ -78,6 +78,7 @@ static bool can_overlap(const struct service_view *v)
 		service_is_global(v->service) || s->has_sidecars || t->n_anchors > 0 ||
 		sw_streq(t->network_mode, "host") || t->reservations != NULL ||
 		t->container->n_devices > 0 || t->container->privileged ||
+		(t->placement != NULL && t->placement->max_replicas_per_node > 0) ||
 		store_next_volume_copy(v->orch->store, anonymous, &(struct store_iter){0}) != NULL;
 
 	for (size_t i = 0; i < t->container->n_mounts; i++)
@@ -90,10 +91,21 @@ static bool can_overlap(const struct service_view *v)
 	return !competes;
 }
 
+/* Any other service may be a queue's only worker, which must not run twice. */
+static bool has_visitors(const struct service_view *v)
+{
+	return v->service->spec->n_ports > 0 ||
+	       store_http_site(v->orch->store, v->service->id) != NULL;
+}
+
 bool update_uses_start_first(const struct service_view *v)
 {
-	return effective_update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST ||
-	       (guards_against_hooks(v->service) && can_overlap(v));
+	const Pb__Service *s = v->service;
+
+	if (effective_update_config(s)->order == PB__UPDATE_ORDER__START_FIRST)
+		return true;
+	return (guards_against_hooks(s) || (spec_updates_safely(s->spec) && has_visitors(v))) &&
+	       can_overlap(v);
 }
 
 static size_t parallelism_of(const Pb__UpdateConfig *c, size_t n_slots)
@@ -267,9 +279,15 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 	if (failed_task == NULL && current == NULL && old == NULL &&
 	    slot_has_stopped_permanently(v, s))
 		return;
-	/* Skip the slot while its task is waiting for the node that holds its data. */
-	if (current != NULL && current->home_node_id != 0)
+	/*
+	 * Skip the slot while its task is waiting for the node that holds its data. The wait may be
+	 * for no more than that node's next report, so the update stays open to watch the start.
+	 */
+	if (current != NULL && current->home_node_id != 0) {
+		if (current->created_ms > tally->latest_start_ms)
+			tally->latest_start_ms = current->created_ms;
 		return;
+	}
 	tally->n_slots++;
 	if (updating && holds_up_rollback(v, old)) {
 		tally->n_old++;
@@ -407,7 +425,7 @@ static Pb__UpdateStatus *edit_update_status(struct service_view *v)
 
 /*
  * Marks the stack's newest generation (deployed version) as failed, so that a later rollback does
- * not restore that generation by accident.
+ * not restore that generation by accident. A generation from before the update did not cause it.
  */
 static void mark_generation_failed(struct service_view *v)
 {
@@ -418,7 +436,8 @@ static void mark_generation_failed(struct service_view *v)
 	     (g = store_next_generation(v->orch->store, v->service->stack_id, &it)) != NULL;)
 		if (newest == NULL || g->generation > newest->generation)
 			newest = g;
-	if (newest != NULL && v->service->stack_id != 0 && !newest->failed)
+	if (newest != NULL && v->service->stack_id != 0 && !newest->failed &&
+	    newest->created_ms >= v->service->update->started_ms)
 		((Pb__StackGeneration *)store_tx_edit(v->tx, PB__KIND__KIND_STACK_GENERATION,
 						      newest->id))
 			->failed = true;
@@ -449,14 +468,43 @@ static const char *describe_failure(const Pb__Task *t)
 		return "a task did not start before the progress deadline";
 	if (t->message[0] != 0)
 		return t->message;
-	return t->state == PB__TASK_STATE__TASK_RUNNING ? "a container had to be restarted"
-							: "a task ended unexpectedly";
+	return !task_has_ended(t) ? "a container had to be restarted" : "a task ended unexpectedly";
 }
 
 static char *format_failure_count(const struct slot_tally *tally)
 {
 	return sw_asprintf("%zu of %zu new task%s failed", tally->n_failed, tally->n_slots,
 			   tally->n_slots == 1 ? "" : "s");
+}
+
+/* Whether the task was at work until the update began, as opposed to done, broken or stopped. */
+static bool was_serving(const struct service_view *v, const Pb__Task *t)
+{
+	if (t->running_ms == 0 || t->restarting || task_is_stopped(t) ||
+	    service_view_task_in_current_family(v, t))
+		return false;
+	return !task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
+				      t->state_ms >= v->service->update->started_ms);
+}
+
+/*
+ * The new version may have converted local data, which the old one would then misread. And going
+ * back is no use if the old version was not running: it would repeat a finished command.
+ */
+static bool rolls_back_by_default(const struct service_view *v)
+{
+	bool has_served = false;
+
+	if (guards_against_hooks(v->service))
+		return true;
+	if (!spec_updates_safely(v->service->spec))
+		return false;
+	for (size_t i = 0; i < v->n_tasks; i++) {
+		if (has_local_data(v->orch->store, v->service, v->tasks[i]))
+			return false;
+		has_served |= was_serving(v, v->tasks[i]);
+	}
+	return has_served;
 }
 
 static void fail_update(struct service_view *v, const struct slot_tally *tally)
@@ -468,13 +516,15 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
 
 	if ((effective_update_config(v->service)->failure_action ==
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK ||
-	     guards_against_hooks(v->service)) &&
+	     rolls_back_by_default(v)) &&
 	    !is_rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
 		update_roll_back(v, reason);
 		return;
 	}
 	sw_autofree char *status_message =
 		sw_asprintf("%s paused: %s", is_rollback ? "rollback" : "update", reason);
+	if (!is_rollback)
+		mark_generation_failed(v);
 	edit_update_status(v)->state =
 		is_rollback ? PB__UPDATE_STATE__ROLLBACK_PAUSED : PB__UPDATE_STATE__UPDATE_PAUSED;
 	msg_set_str(&edit_update_status(v)->message, status_message);

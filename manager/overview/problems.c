@@ -15,6 +15,7 @@
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/service_state.h"
+#include "proto/task_state.h"
 #include "proto/volume_group.h"
 
 #include <ctype.h>
@@ -261,6 +262,17 @@ static void add_problem_for_stalled_task(struct reply_builder *b, const struct s
 	problem_add_running_count(problem, v);
 }
 
+static void add_problem_for_closed_port(struct reply_builder *b, const struct service_verdict *v)
+{
+	const Pb__Task *t = v->closed_task;
+	Pb__Problem *problem =
+		insert_service_problem(b, v->service, PB__PROBLEM_KIND__PROBLEM_FAILING,
+				       task_up_since_ms(t), "does not answer", "explain");
+
+	problem->task_id = t->id;
+	problem_add_sentence(problem, task_closed_port(t));
+}
+
 static void add_notice(struct reply_builder *b, const Pb__Service *s, int64_t occurred_ms,
 		       const char *phrase, const char *detail)
 {
@@ -319,6 +331,8 @@ static void add_service_problems(struct reply_builder *b, const struct service_v
 		add_problem_for_waiting_tasks(b, v);
 	else if (v->stalled_task != NULL)
 		add_problem_for_stalled_task(b, v);
+	else if (v->closed_task != NULL)
+		add_problem_for_closed_port(b, v);
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
 		add_notice(b, s, s->update->completed_ms, "was rolled back", s->update->message);

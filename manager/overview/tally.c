@@ -83,7 +83,8 @@ static void add_or_subtract_task(struct tally *t, const Pb__Task *task, int sign
 		update_unstarted_tasks(t, task, sign);
 	if (class == TALLY_DEGRADED ||
 	    (class == TALLY_ENDED && task_state_info(task->state)->failed) ||
-	    (class == TALLY_RUNNING && task_is_crash_looping(task)))
+	    (class == TALLY_RUNNING &&
+	     (task_is_crash_looping(task) || task_closed_port(task) != NULL)))
 		update_task_set(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
 

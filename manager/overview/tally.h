@@ -37,7 +37,7 @@ struct tally_cell {
 struct tally {
 	const struct store *store;
 	struct ordered_map cells; /* (revision, column) -> struct tally_cell */
-	/* (revision, task): tasks that are unhealthy, have failed or have crashed often */
+	/* (revision, task): tasks that are unhealthy, failed, crashed often, or keep a port closed */
 	struct ordered_map troubled_tasks;
 	struct ordered_map waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
 	/* (revision, time of the last change) -> Pb__Task whose node has yet to start it */

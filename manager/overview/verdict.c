@@ -61,6 +61,11 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 
 	if (class == TALLY_ENDED && !failure_matters(tally, v->service, task))
 		return;
+	if (task_closed_port(task) != NULL &&
+	    now_ms - task_up_since_ms(task) >= TASK_LISTEN_GRACE_MS)
+		v->closed_task = task;
+	if (class == TALLY_RUNNING && !task_is_crash_looping(task))
+		return;
 	if (class == TALLY_RUNNING) {
 		/*
 		 * The task has crashed often, but is running now. Its failure counts as persistent
@@ -147,6 +152,6 @@ void verdict_fini(struct service_verdict *v)
 bool verdict_has_problem(const struct service_verdict *v)
 {
 	return v->n_failing_tasks > 0 || v->persistently_failing_task != NULL ||
-	       v->waiting_task != NULL || v->stalled_task != NULL ||
+	       v->waiting_task != NULL || v->stalled_task != NULL || v->closed_task != NULL ||
 	       service_update_is_paused(v->service);
 }

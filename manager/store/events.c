@@ -14,6 +14,7 @@
 enum {
 	TRIM_SLACK = 200, /* how many events beyond EVENTS_TO_KEEP may exist before trimming */
 	MESSAGE_MAX_BYTES = 300,
+	QUICK_EXIT_MS = 60 * 1000,
 	/* An event ID has the time in ms in its high bits. This many low bits are random. */
 	ID_RANDOM_BITS = 20,
 };
@@ -21,6 +22,7 @@ enum {
 /* The event for one change, before it is added to the transaction. */
 struct draft {
 	const struct store_object *old, *new;
+	int64_t now_ms;
 	const char *action;    /* NULL if there is nothing to report */
 	const char *message;   /* may point into `old` or `new` */
 	char message_buf[160]; /* used as the message if `message` is NULL */
@@ -86,6 +88,14 @@ static void draft_service_update(const struct store_object *old, const struct st
 	}
 }
 
+/* Of exits in quick succession, only the 1st, 2nd, 4th, 8th and so on are reported. */
+static bool reports_exit(const Pb__Task *before, const Pb__Task *after, int64_t now_ms)
+{
+	return after->restarts > before->restarts &&
+	       (now_ms - before->updated_ms >= QUICK_EXIT_MS ||
+		(after->restarts ^ before->restarts) > before->restarts);
+}
+
 static void draft_task_update(const struct store_object *old, const struct store_object *new,
 			      struct draft *draft)
 {
@@ -96,6 +106,8 @@ static void draft_task_update(const struct store_object *old, const struct store
 	else if (before->health != after->health &&
 		 after->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
 		draft->action = "unhealthy";
+	else if (reports_exit(before, after, draft->now_ms))
+		draft->action = "exit";
 	draft->message = after->message;
 }
 
@@ -213,7 +225,8 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 		struct store_change c;
 
 		while (store_tx_next_change(tx, tracked_kinds[i].kind, &it, &c)) {
-			struct draft draft = {.old = c.old, .new = c.new};
+			struct draft draft = {
+				.old = c.old, .new = c.new, .now_ms = store_tx_now(tx)};
 			sw_autofree char *name = NULL;
 
 			draft_event(i, c.old, c.new, &draft);

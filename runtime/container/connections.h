@@ -1,6 +1,6 @@
 /**
  * Counts a container's incoming TCP connections: how many are waiting for accept(), and how many
- * have arrived in total.
+ * have arrived in total. Also tells on which ports it listens.
  */
 #pragma once
 
@@ -26,3 +26,13 @@ unsigned rt_parse_accept_queue_length(FILE *tcp);
 
 /** Like rt_total_connection_count, but reads `snmp`, a stream in the format of /proc/net/snmp. */
 uint64_t rt_parse_total_connection_count(FILE *snmp);
+
+/**
+ * Returns NULL if the network namespace of process `pid` has a listener on each of the TCP ports that
+ * others can reach. Otherwise returns text such as "8000; the task listens on 127.0.0.1:3000", which
+ * the caller frees.
+ */
+char *rt_describe_closed_port(pid_t pid, const uint32_t *ports, size_t n_ports);
+
+/** Like rt_describe_closed_port, but reads the streams of /proc/net/tcp and tcp6, which may be NULL. */
+char *rt_parse_closed_port(FILE *tcp, FILE *tcp6, const uint32_t *ports, size_t n_ports);

@@ -61,6 +61,38 @@ static void unexpected_text_counts_as_zero(void **state)
 	assert_int_equal(parse_queue_length(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
 }
 
+#define LISTENER(address) "   0: " address " 00000000:0000 0A 00000000:00000000\n"
+#define V6_ANY            "00000000000000000000000000000000"
+#define V6_LOOPBACK       "00000000000000000000000001000000"
+
+static void a_closed_port_is_named_along_with_the_open_ones(void **state)
+{
+	static const uint32_t ports[] = {80, 8000};
+	static const struct {
+		const char *tcp, *tcp6, *expected;
+	} rows[] = {
+		{HEADER LISTENER("00000000:0050"), HEADER LISTENER(V6_ANY ":1F40"), "open"},
+		{HEADER LISTENER("0B00007F:A1B2"), HEADER, "80; the task listens on no port"},
+		{HEADER LISTENER("00000000:0050") LISTENER("00000000:0050")
+			 LISTENER("0100007F:1F40"),
+		 HEADER LISTENER(V6_LOOPBACK ":1F40"),
+		 "8000; the task listens on port 80, 127.0.0.1:8000, [::1]:8000"},
+		{HEADER "   0: 0200000A:0050 0300000A:9999 01 00000000:00000000\n", "garbage\n:\n",
+		 "80; the task listens on no port"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		FILE *tcp = fmemopen((char *)rows[i].tcp, strlen(rows[i].tcp), "r");
+		FILE *tcp6 = fmemopen((char *)rows[i].tcp6, strlen(rows[i].tcp6), "r");
+		sw_autofree char *text = rt_parse_closed_port(tcp, tcp6, ports, SW_COUNT(ports));
+
+		assert_string_equal(text ?: "open", rows[i].expected);
+		fclose(tcp);
+		fclose(tcp6);
+	}
+}
+
 static uint64_t parse_connection_count(const char *text)
 {
 	FILE *f = fmemopen((char *)text, strlen(text), "r");
@@ -114,6 +146,7 @@ static void connections_to_ipv4_and_ipv6_listeners_are_counted(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_closed_port_is_named_along_with_the_open_ones),
 		cmocka_unit_test(the_lengths_of_all_accept_queues_are_summed),
 		cmocka_unit_test(bytes_waiting_in_open_connections_do_not_count),
 		cmocka_unit_test(unexpected_text_counts_as_zero),

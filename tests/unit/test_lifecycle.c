@@ -534,6 +534,12 @@ uint64_t rt_total_connection_count(pid_t pid)
 	return host.n_connections;
 }
 
+char *rt_describe_closed_port(pid_t pid, const uint32_t *ports, size_t n_ports)
+{
+	(void)pid, (void)ports, (void)n_ports;
+	return NULL;
+}
+
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);

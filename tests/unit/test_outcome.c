@@ -233,6 +233,8 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{CONVERGED, 2, ""},
 		{WAITING, 1, "", {"restarting: true"}},
 		{WAITING, 2, "", {"-reachable"}},
+		{WAITING, 2, "", {"running_ms: 990000 message: \"" TASK_PORT_CLOSED "80\""}},
+		{CONVERGED, 2, "", {"running_ms: 970000 message: \"" TASK_PORT_CLOSED "80\""}},
 		{WAITING, 1, "", {"service_id: other"}},
 		{WAITING, 1, "", {"desired: TASK_SHUTDOWN state_ms: 1000000"}},
 		{WAITING, 2, "spec { replicas: 1 }"},
@@ -246,7 +248,8 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{CONVERGED, 2, "update { state: UPDATE_COMPLETED }", {"revision_id: old"}},
 		{FAILED, 2, "update { state: UPDATE_PAUSED }"},
 		{FAILED, 2, "update { state: ROLLBACK_PAUSED }"},
-		{FAILED, 2, "update { state: ROLLBACK_COMPLETED }"},
+		{FAILED, 2, "update { state: ROLLBACK_COMPLETED completed_ms: 1000000 }"},
+		{CONVERGED, 2, "update { state: ROLLBACK_COMPLETED completed_ms: 999999 }"},
 		{WAITING, 1, "spec { task { restart { } } }", {FAILED_TASK}},
 		{FAILED, 1, NEVER_RESTART, {FAILED_TASK}},
 		{WAITING, 1, NEVER_RESTART, {FAILED_TASK "revision_id: old"}},
@@ -308,8 +311,10 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct observed_state observed = {
-			.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1};
+		struct observed_state observed = {.now_ms = START_MS,
+						  .watch_start_ms = START_MS,
+						  .command_start_ms = START_MS,
+						  .monitor_ms = -1};
 		sw_automsg Pb__Service *s = msg_text_read(
 			&pb__service__descriptor, "id: s revision_id: r spec { replicas: 2 }");
 		Pb__Task *tasks[2];

@@ -439,8 +439,10 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 	} rows[] = {
 		{true, PB__TASK_HEALTH__HEALTH_NONE,
 		 "web.1: failed: oops\nLast output of web.1:\n    panic\n"},
-		{true, PB__TASK_HEALTH__HEALTH_UNHEALTHY, "web.1: failed: oops\n"},
-		{false, PB__TASK_HEALTH__HEALTH_NONE, "web.1: failed: oops\n"},
+		{true, PB__TASK_HEALTH__HEALTH_UNHEALTHY,
+		 "web.1: failed: oops\nLast output of web.1:\n    panic\n"},
+		{false, PB__TASK_HEALTH__HEALTH_STARTING,
+		 "web.1: failed: oops\nLast output of web.1:\n    panic\n"},
 	};
 	struct test_service web, db;
 	Pb__Task failed_db_task;

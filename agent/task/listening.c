@@ -1,0 +1,103 @@
+#include "agent/task/listening.h"
+
+#include "base/clock.h"
+#include "base/str.h"
+#include "proto/task_state.h"
+#include "runtime/container/connections.h"
+
+enum {
+	/* Most programs listen by then, and so cause no status report. `up` watches for longer. */
+	FIRST_LOOK_MS = 3000,
+	QUICK_POLL_MS = 100,
+	SLOW_POLL_MS = 5000,
+	POLLS_PER_AGE = 50, /* the interval grows with the time since the start */
+};
+
+/* A container that may change its routes may also redirect a port on which nothing listens. */
+static bool is_watched(const struct task *t)
+{
+	return t->assignment->n_route_ports > 0 && !task_can_reroute(t);
+}
+
+static void look(struct task *t)
+{
+	sw_autofree char *closed = NULL;
+
+	if (is_watched(t))
+		closed = rt_describe_closed_port(rt_container_pid(t->container),
+						 t->assignment->route_ports,
+						 t->assignment->n_route_ports);
+	free(t->listening.problem);
+	t->listening.problem = closed != NULL ? sw_asprintf(TASK_PORT_CLOSED "%s", closed) : NULL;
+}
+
+static void look_again_in(struct task *t, uint64_t delay_ms)
+{
+	t->listening.due_ms = sw_mono_ms() + delay_ms;
+	tasks_rearm_timer(t->tasks);
+}
+
+static void keep_looking(struct task *t)
+{
+	int64_t delay_ms = (sw_wall_ms() - t->started_wall_ms) / POLLS_PER_AGE;
+
+	if (delay_ms < QUICK_POLL_MS)
+		delay_ms = QUICK_POLL_MS;
+	if (t->listening.problem != NULL)
+		look_again_in(t, delay_ms < SLOW_POLL_MS ? (uint64_t)delay_ms : SLOW_POLL_MS);
+}
+
+bool listening_holds_back(struct task *t)
+{
+	if (!t->assignment->awaits_route_ports || rt_health_config_of(t->container) != NULL)
+		return false;
+	look(t);
+	return t->listening.problem != NULL;
+}
+
+bool listening_begin(struct task *t)
+{
+	free(take_ptr(&t->listening.problem));
+	t->listening.due_ms = 0;
+	if (!is_watched(t))
+		return false;
+	if (t->status.state < PB__TASK_STATE__TASK_RUNNING && listening_holds_back(t)) {
+		report_state(t, PB__TASK_STATE__TASK_STARTING, t->listening.problem);
+		keep_looking(t);
+		return true;
+	}
+	/* A deploy ends as soon as its tasks are healthy, so it must learn of a closed port now. */
+	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY) {
+		look(t);
+		keep_looking(t);
+	} else {
+		look_again_in(t, FIRST_LOOK_MS);
+	}
+	return false;
+}
+
+void listening_recheck(struct task *t)
+{
+	if (t->step == STEP_RUNNING && t->listening.due_ms == 0 &&
+	    (is_watched(t) || t->listening.problem != NULL))
+		look_again_in(t, QUICK_POLL_MS);
+}
+
+void listening_poll(struct task *t)
+{
+	bool is_up = t->status.state == PB__TASK_STATE__TASK_RUNNING && !t->status.restarting;
+	bool is_held = t->status.state == PB__TASK_STATE__TASK_STARTING &&
+		       t->listening.problem != NULL && rt_health_config_of(t->container) == NULL;
+
+	t->listening.due_ms = 0;
+	if (t->stop.is_requested || rt_state_of(t->container) != RT_RUNNING)
+		return;
+	if (is_held) {
+		task_finish_start(t);
+	} else if (is_up) {
+		look(t);
+		if (!t->probe.is_failing) /* which has a message of its own */
+			report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
+		keep_looking(t);
+	}
+}

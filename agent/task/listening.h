@@ -1,0 +1,20 @@
+/**
+ * Finds out whether a started program accepts connections on the ports of its routes. Until it does,
+ * the task's status says so, and a task that is to replace a serving one is not reported as running.
+ * A port that has been seen open is not checked again before the program's next start.
+ */
+#pragma once
+
+#include "agent/task/task.h"
+
+/**
+ * Begins to watch a program that has just started, or turned healthy. Returns true if the task must
+ * stay STARTING for now; task_finish_start is then called again when it may go on.
+ */
+bool listening_begin(struct task *t);
+/** Looks again soon, because the agent has restarted or the task's routes may have changed. */
+void listening_recheck(struct task *t);
+/** Call this at t->listening.due_ms. */
+void listening_poll(struct task *t);
+/** Whether the task is to replace a serving one, and its program does not accept connections yet. */
+bool listening_holds_back(struct task *t);

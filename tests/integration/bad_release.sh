@@ -1,0 +1,83 @@
+#!/bin/bash
+# Under Compose's rules, a release that crashes or does not listen costs no request, and `up` says why it failed.
+set -uo pipefail
+LAB=${LAB:-badrel}
+# shellcheck source=tests/integration/lib.sh
+. "$(dirname "$(readlink -f "$0")")/lib.sh"
+
+cd "$work_dir" || exit
+cat >compose.yml <<'YML'
+name: p
+services:
+  web:
+    image: busybox
+    init: true
+    command: [sh, -c, 'mkdir /www; echo "$$VERSION" >/www/index.html; ${START}']
+    environment: [VERSION]
+    x-http: { host: web.test, port: "${PORT:-80}", certificate: none }
+YML
+cat >db.yml <<'YML'
+name: d
+services:
+  db: { image: busybox, init: true, command: [sh, -c, '${START}'], volumes: [data:/data] }
+volumes: { data: }
+YML
+serve='exec httpd -f -h /www'
+release() { VERSION=$1 START=$2 ctl n1 up -d "${@:3}"; } # VERSION COMMAND [OPTION...]
+visit() { nsenter --net="/run/netns/swl-$LAB" curl -fsS -m 1 -H 'Host: web.test' http://192.168.77.1/; }
+keep_visiting() { until [ -e enough ]; do visit || echo failed; sleep 0.05; done >visits 2>&1; }
+fails_with() { # STATUS COMMAND...: leaves the output in the file "said"
+	"${@:2}" >said 2>&1
+	[ $? = "$1" ] || { cat said && false; }
+}
+last_said() { check "$1" output_matches "$2" cat said; }
+
+start_lab 2 1
+check "the first release" release 1 "$serve"
+check "answers" within 20 output_is 1 visit
+keep_visiting &
+visitor=$!
+
+echo "== a crash at the start"
+check "is rolled back" fails_with 6 release 2 'echo FATAL: no database; exit 3'
+last_said "up shows the output" "^    FATAL: no database"
+last_said "and the exit status" "exit \(3\)"
+last_said "and what serves" "p_web now runs 1 task of the previous version, and 0 of the new"
+check "the exit is an event" output_matches "task exit .* p_web.1: .*exit \(3\)" ctl n1 events --since 10m --until 0s
+check "the history has the attempt" output_matches "^2 .* current, failed .* changed web" ctl n1 stack history p
+check "the old release can be deployed again" release 1 "$serve"
+
+echo "== a program that listens in the wrong place"
+check "up does not succeed" fails_with 3 release 3 "$serve -p 127.0.0.1:80" --timeout 3s
+last_said "and says why" "nothing accepts connections on port 80; the task listens on 127.0.0.1:80"
+home=$(ctl n1 service ps p_web --format '{{.Node}} {{.CurrentState}}' | awk '/Starting/ { print $1 }')
+if [ "$home" != n1 ]; then # the visitor's node keeps its agent
+	"$lab_script" kill "$home" agent
+	"$lab_script" start "$home"
+fi
+check "the old release serves on" throughout 2 output_is 1 visit
+
+echo "== a good release that is slow to start"
+check "takes over" release 4 "sleep 2; $serve"
+check "and answers" within 10 output_is 4 visit
+touch enough
+wait $visitor
+check "every request got one of the two good releases, within a second" output_is "1 4" xargs <<<"$(sort -u visits)"
+
+echo "== a route to the wrong port"
+misroute() { PORT=8000 release 4 "sleep 2; $serve"; }
+check "is deployed" misroute
+closed="othing accepts connections on port 8000; the task listens on port 80"
+check "explain names it" within 10 output_matches "port 8000: n$closed" ctl n1 explain p_web
+check "so does up" output_matches "warning: p_web.1: n$closed" misroute
+check "and status" within 10 output_matches "N$closed" not ctl n1 status
+check "the route is corrected" release 4 "sleep 2; $serve"
+check "and the alert ends" within 20 ctl n1 status
+
+echo "== a service with local data"
+check "runs" release 1 'exec sleep 1000' -f db.yml
+check "is not rolled back" fails_with 5 release 2 'exit 1' -f db.yml
+last_said "up says how to go back" "To go back, run: swarmctl stack rollback d"
+check "which works" ctl n1 stack rollback d
+cd /
+finish_test
