@@ -27,7 +27,7 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 start_lab 3 3 --empty
 host_check_args=()
 check "a clean host passes the check" ctl n2 host check
-check "the output lists every item" output_is "address clock disk encryption firewall kernel managers pools ports " \
+check "the output lists every item" output_is "address clock disk encryption firewall kernel managers pools ports programs " \
 	bash -c "'$lab_script' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
 check "the check leaves nothing behind" not ls "/var/lib/swarm-lab/$LAB/n2/check"
 check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.168.77.1
