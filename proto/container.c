@@ -26,6 +26,16 @@ struct container_id container_id(uint64_t task_id)
 	return id;
 }
 
+uint64_t container_task_id_from(uint64_t random_id)
+{
+	enum { LAST_SHORT_DIGIT_SHIFT = 4 * (TASK_ID_DIGITS - SHORT_ID_DIGITS) };
+
+	for (int shift = LAST_SHORT_DIGIT_SHIFT; shift < 64; shift += 4)
+		if ((random_id >> shift & 0xf) > 9)
+			return random_id;
+	return random_id | UINT64_C(0xa) << LAST_SHORT_DIGIT_SHIFT;
+}
+
 bool container_id_has_prefix(uint64_t task_id, const char *prefix)
 {
 	return *prefix != 0 && sw_skip_prefix(container_id(task_id).text, prefix) != NULL;

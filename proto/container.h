@@ -15,6 +15,11 @@ struct container_id {
 	char text[65];
 };
 struct container_id container_id(uint64_t task_id);
+/**
+ * Turns a random ID into a task's, so that the short container ID has a letter. That is the default
+ * host name, and the C library takes a name of digits alone for an address.
+ */
+uint64_t container_task_id_from(uint64_t random_id);
 /** Whether the ID of the task's container begins with `prefix`. An empty prefix never matches. */
 bool container_id_has_prefix(uint64_t task_id, const char *prefix);
 /** Extracts the task's ID from a container ID, or from a prefix of at least 16 digits. */

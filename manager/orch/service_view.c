@@ -8,6 +8,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "manager/store/anchors.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -225,7 +226,7 @@ Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t
 	Pb__Task *t = sw_new(Pb__Task);
 
 	pb__task__init(t);
-	t->id = sw_id_new(v->rand);
+	t->id = container_task_id_from(sw_id_new(v->rand));
 	t->service_id = v->service->id;
 	t->revision_id = v->service->revision_id;
 	t->job_run = v->run_number;

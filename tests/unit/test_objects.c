@@ -379,9 +379,18 @@ static void templates_are_expanded_in_every_list_item(void **state)
 	json_decref(data);
 }
 
+static void a_short_container_id_is_never_a_number(void **state)
+{
+	(void)state;
+	assert_int_equal(container_task_id_from(0x892139659301abcd), 0x89213965930babcd);
+	assert_int_equal(container_task_id_from(0xa921396593010000), 0xa921396593010000);
+	assert_int_equal(container_task_id_from(0x89213965930f0000), 0x89213965930f0000);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_short_container_id_is_never_a_number),
 		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
 		cmocka_unit_test(only_a_scheduled_job_keeps_its_last_run_after_an_update),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
