@@ -1,5 +1,6 @@
 #include "agent/task/listening.h"
 
+#include "agent/task/hooks.h"
 #include "base/clock.h"
 #include "base/str.h"
 #include "proto/task_state.h"
@@ -90,7 +91,7 @@ void listening_poll(struct task *t)
 		       t->listening.problem != NULL && rt_health_config_of(t->container) == NULL;
 
 	t->listening.due_ms = 0;
-	if (t->stop.is_requested || rt_state_of(t->container) != RT_RUNNING)
+	if (t->stop.is_requested || rt_state_of(t->container) == RT_EXITED || hooks_are_pending(t))
 		return;
 	if (is_held) {
 		task_finish_start(t);

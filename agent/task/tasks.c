@@ -58,7 +58,7 @@ static uint64_t next_due_ms(const struct task *t)
 {
 	if (t->step == STEP_STOPPING && t->stop.delay.next_poll_ms != 0)
 		return t->stop.delay.next_poll_ms;
-	if (t->step == STEP_RUNNING && t->listening.due_ms != 0)
+	if (t->step == STEP_RUNNING && t->listening.due_ms != 0 && !t->busy)
 		return t->listening.due_ms;
 	return task_restart_due_ms(t);
 }
