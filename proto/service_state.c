@@ -150,3 +150,11 @@ const char *service_state_label(const Pb__Service *s, const struct service_progr
 		return "stopping";
 	return p->running == p->desired && p->desired > 0 ? "running" : "starting";
 }
+
+Pb__ServiceSpec *stack_spec_find_service(const Pb__StackSpec *spec, const char *name)
+{
+	for (size_t i = 0; i < spec->n_services; i++)
+		if (sw_streq(spec->services[i]->name, name))
+			return spec->services[i];
+	return NULL;
+}

@@ -61,3 +61,6 @@ static inline bool spec_updates_safely(const Pb__ServiceSpec *spec)
 {
 	return spec->update == NULL && spec_follows_compose(spec);
 }
+
+/** Returns the stack's service with this full name, or NULL. */
+Pb__ServiceSpec *stack_spec_find_service(const Pb__StackSpec *spec, const char *name);

@@ -13,6 +13,7 @@
 #include "cli/output/human.h"
 #include "cli/project/project.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -172,14 +173,6 @@ static int by_generation_descending(const void *a, const void *b)
 	return (x->generation < y->generation) - (x->generation > y->generation);
 }
 
-static const Pb__ServiceSpec *find_service_spec(const Pb__StackSpec *stack, const char *name)
-{
-	for (size_t i = 0; i < stack->n_services; i++)
-		if (sw_streq(stack->services[i]->name, name))
-			return stack->services[i];
-	return NULL;
-}
-
 static bool has_id(const uint64_t *ids, size_t n, uint64_t id)
 {
 	for (size_t i = 0; i < n; i++)
@@ -204,13 +197,13 @@ static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGenera
 
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__ServiceSpec *s = spec->services[i];
-		const Pb__ServiceSpec *old = find_service_spec(before->spec, s->name);
+		const Pb__ServiceSpec *old = stack_spec_find_service(before->spec, s->name);
 
 		if (old == NULL || !msg_equal(&old->base, &s->base))
 			add_change(out, stack, old == NULL ? "added" : "changed", s->name);
 	}
 	for (size_t i = 0; i < before->spec->n_services; i++)
-		if (find_service_spec(spec, before->spec->services[i]->name) == NULL)
+		if (stack_spec_find_service(spec, before->spec->services[i]->name) == NULL)
 			add_change(out, stack, "left out", before->spec->services[i]->name);
 	for (size_t i = 0; i < spec->n_secrets && i < g->n_secret_ids; i++)
 		if (!has_id(before->secret_ids, before->n_secret_ids, g->secret_ids[i]))

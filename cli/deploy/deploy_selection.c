@@ -4,16 +4,9 @@
 #include "base/str.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 enum { REPLICAS_MAX = 1000000 };
-
-static Pb__ServiceSpec *find_service(const Pb__StackSpec *spec, const char *name)
-{
-	for (size_t i = 0; i < spec->n_services; i++)
-		if (sw_streq(spec->services[i]->name, name))
-			return spec->services[i];
-	return NULL;
-}
 
 int selection_scale(const struct cli *cli, Pb__StackSpec *spec, struct sw_error *err)
 {
@@ -22,7 +15,7 @@ int selection_scale(const struct cli *cli, Pb__StackSpec *spec, struct sw_error 
 	for (size_t i = 0; (text = cli_option_nth_value(cli, "scale", i)) != NULL; i++) {
 		size_t key_len = strcspn(text, "=");
 		sw_autofree char *name = sw_asprintf("%s_%.*s", spec->name, (int)key_len, text);
-		Pb__ServiceSpec *s = find_service(spec, name);
+		Pb__ServiceSpec *s = stack_spec_find_service(spec, name);
 		uint64_t replicas;
 
 		if (text[key_len] == 0 ||
@@ -151,7 +144,7 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 	rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &services, err);
 	for (size_t i = 0; rc == 0 && i < services.n_items; i++) {
 		const Pb__Service *old = (const Pb__Service *)services.items[i];
-		Pb__ServiceSpec *s = find_service(spec, old->spec->name);
+		Pb__ServiceSpec *s = stack_spec_find_service(spec, old->spec->name);
 
 		if (old->removing || old->one_off)
 			continue;
@@ -182,7 +175,7 @@ static void drop_absent_dependencies(const Pb__StackSpec *spec, Pb__ServiceSpec 
 	size_t n_kept = 0;
 
 	for (size_t i = 0; i < s->n_depends_on; i++)
-		if (find_service(spec, s->depends_on[i]->service) != NULL)
+		if (stack_spec_find_service(spec, s->depends_on[i]->service) != NULL)
 			s->depends_on[n_kept++] = s->depends_on[i];
 		else
 			msg_free(&s->depends_on[i]->base);

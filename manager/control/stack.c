@@ -242,14 +242,6 @@ static int check_external_objects(struct deployment *d, struct sw_error *err)
 
 /* ---- dependencies ---- */
 
-static const Pb__ServiceSpec *find_service_spec(const Pb__StackSpec *spec, const char *name)
-{
-	for (size_t i = 0; i < spec->n_services; i++)
-		if (sw_streq(spec->services[i]->name, name))
-			return spec->services[i];
-	return NULL;
-}
-
 /*
  * Returns a service that is part of a dependency cycle, or NULL. The search removes services from
  * the dependency graph one by one, each after all of its dependencies. Only cycles, and the
@@ -304,7 +296,7 @@ static int check_dependencies(const Pb__StackSpec *spec, struct sw_error *err)
 		const Pb__ServiceSpec *s = spec->services[i];
 
 		for (size_t k = 0; k < s->n_depends_on; k++)
-			if (find_service_spec(spec, s->depends_on[k]->service) == NULL)
+			if (stack_spec_find_service(spec, s->depends_on[k]->service) == NULL)
 				return sw_fail(
 					err, SW_ENOTFOUND,
 					"service %s depends on %s, which is not in the stack",
@@ -368,7 +360,7 @@ static void prune_stack(struct deployment *d)
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(d->control->env.store, d->stack_id, &it)) != NULL;) {
 		if (s->removing || s->one_off || s->created_ms < d->keep_before_ms ||
-		    find_service_spec(d->spec, s->spec->name) != NULL)
+		    stack_spec_find_service(d->spec, s->spec->name) != NULL)
 			continue;
 		((Pb__Service *)store_tx_edit(d->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
 			true;
