@@ -228,14 +228,15 @@ static void call_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	struct rpc_blocking *c = arg;
 
 	(void)s;
+	/* This comes first, so that a thread whose sends begin to fail is already canceled. */
+	if (c->on_end != NULL)
+		c->on_end(c);
 	lock(c->bridge);
 	sw_list_remove(&c->link);
 	c->stream = NULL;
 	if (c->status.code == 0)
 		c->status = *status;
 	unlock_and_wake_threads(c->bridge);
-	if (c->on_end != NULL)
-		c->on_end(c);
 }
 
 static const struct rpc_stream_ops call_ops = {call_on_message, call_on_half_close,
