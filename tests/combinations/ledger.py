@@ -11,6 +11,7 @@ trap exit TERM
 read -r run </proc/sys/kernel/random/uuid
 run=${run%%-*} n=0 name=$1
 shift
+echo "$run" >/run-name
 while :; do
 	n=$((n + 1))
 	for place; do echo "$run.$n" >>"$place/log" || exit; done
@@ -88,14 +89,14 @@ class Application:
         self.acks.touch()
         self.n_acks_read = 0
         self.runs = set()  # one for each start of the writer
-        self.last_ack_time = 0
+        self.last_ack_time, self.last_run = 0, None
 
     def read_acks(self):
         lines = self.acks.read_text().split("\n")[self.n_acks_read:-1]
         self.n_acks_read += len(lines)
         for write, when in map(str.split, lines):
-            self.runs.add(write.split(".")[0])
-            self.last_ack_time = float(when)
+            self.last_ack_time, self.last_run = float(when), write.split(".")[0]
+            self.runs.add(self.last_run)
             for place in self.places:
                 place.acknowledge(write, float(when))
 
@@ -106,13 +107,16 @@ class Application:
         return rows[0].split()[0] if len(rows) == 1 and " Running" in rows[0] else None
 
     def check_if_writing(self, since):
-        """Returns False unless the service has written since that time. Fails if it then lacks a write."""
+        """Returns False unless the running task has written since that time. Fails if it then lacks a write."""
         self.read_acks()  # first, so that the service is asked only about writes that it has made already
         if self.last_ack_time <= since:
             return False
-        script = "".join(f"cat {place.target}/*; echo ==; " for place in self.places)
+        script = "".join(f"cat {place.target}/*; echo ==; " for place in self.places) + "cat /run-name"
         parts = self.lab.query("exec", self.service, "sh", "-c", script).split("==")
         if len(parts) != len(self.places) + 1:
+            return False
+        if parts[-1].strip() != self.last_run:  # the last write was by a task that has been replaced since
+            self.lab.log(f"{self.service} has started again, and has yet to write")
             return False
         for place, text in zip(self.places, parts):
             try:
