@@ -1,0 +1,36 @@
+/**
+ * The list of what this process knows to be wrong now. An agent sends it to the managers, where
+ * each entry becomes an alert (docs/operate/monitoring.md). Like the log, the list belongs to the
+ * process, and any thread may use it. Modules that do no I/O must not.
+ *
+ * A trouble is known by its phrase, a string constant that completes a sentence about a node:
+ *
+ *	sw_trouble_set("cannot serve metrics", err.msg);
+ *
+ * The detail says what was seen and what to do. It must not contain secrets. A trouble is logged
+ * when it begins and ends, so the caller need not log it.
+ */
+#pragma once
+
+#include "base/error.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+enum { SW_TROUBLES_MAX = 16, SW_TROUBLE_DETAIL_SIZE = 400 };
+
+struct sw_trouble {
+	const char *phrase;
+	char detail[SW_TROUBLE_DETAIL_SIZE];
+};
+
+/** Begins or updates a trouble. A `detail` that is NULL or empty ends it. */
+void sw_trouble_set(const char *phrase, const char *detail);
+/** Records the outcome of work that is repeated: an error begins the trouble, and 0 ends it. */
+void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *err);
+/** Records an incident, which has no end that could be seen. It is listed for `duration_ms`. */
+void sw_trouble_note(const char *phrase, const char *detail, uint64_t duration_ms);
+/** Copies the current troubles, oldest first, and returns their number. */
+size_t sw_trouble_list(struct sw_trouble ret[SW_TROUBLES_MAX]);
+/** Returns a number that changes whenever the result of sw_trouble_list does. */
+uint64_t sw_trouble_version(void);
