@@ -2,6 +2,7 @@
 
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/overview.pb-c.h"
 
 #include <stdio.h>
 
@@ -84,6 +85,9 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 3), &pb__service_spec__descriptor, "written"},
 	{FORMAT_VERSION(0, 3), &pb__cluster__descriptor, "written"},
 	{FORMAT_VERSION(0, 3), &pb__operator__descriptor, "expires_ms"},
+	{FORMAT_VERSION(0, 3), &pb__alert__descriptor, NULL},
+	{FORMAT_VERSION(0, 3), &pb__webhook__descriptor, "error"},
+	{FORMAT_VERSION(0, 3), &pb__webhook__descriptor, "is_testing"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 4), &pb__cluster__descriptor, "placement"},
 #endif

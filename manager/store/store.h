@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "base/ordered_map.h"
 #include "proto/control.pb-c.h"
+#include "proto/overview.pb-c.h"
 #include "proto/store.pb-c.h"
 #include "proto/types.pb-c.h"
 
@@ -47,9 +48,10 @@
 	X(CERTIFICATE, certificate, Pb__Certificate)               \
 	X(HTTP_ACCOUNT, http_account, Pb__HttpAccount)             \
 	X(VOLUME_GROUP, volume_group, Pb__VolumeGroup)             \
-	X(BACKUP_TARGET, backup_target, Pb__BackupTarget)
+	X(BACKUP_TARGET, backup_target, Pb__BackupTarget)          \
+	X(ALERT, alert, Pb__Alert)
 
-#define STORE_KIND_COUNT (PB__KIND__KIND_BACKUP_TARGET + 1)
+#define STORE_KIND_COUNT (PB__KIND__KIND_ALERT + 1)
 
 /**
  * The first fields of every object (checked against each type at compile time). `version` is the
