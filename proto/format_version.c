@@ -85,6 +85,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 3), &pb__service_spec__descriptor, "written"},
 	{FORMAT_VERSION(0, 3), &pb__cluster__descriptor, "written"},
 	{FORMAT_VERSION(0, 3), &pb__operator__descriptor, "expires_ms"},
+	{FORMAT_VERSION(0, 3), &pb__stack_generation__descriptor, "commit"},
 	{FORMAT_VERSION(0, 3), &pb__alert__descriptor, NULL},
 	{FORMAT_VERSION(0, 3), &pb__webhook__descriptor, "error"},
 	{FORMAT_VERSION(0, 3), &pb__webhook__descriptor, "is_testing"},
