@@ -89,6 +89,9 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 3), &pb__alert__descriptor, NULL},
 	{FORMAT_VERSION(0, 3), &pb__webhook__descriptor, "error"},
 	{FORMAT_VERSION(0, 3), &pb__webhook__descriptor, "is_testing"},
+	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "exits"},
+	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "last_exit_ms"},
+	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "last_exit"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 4), &pb__cluster__descriptor, "placement"},
 #endif
