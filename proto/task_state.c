@@ -5,6 +5,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 
+#include <ctype.h>
+
 static const struct task_state states[] = {
 	/* state, name, live, holds_resources, started, failed */
 	{PB__TASK_STATE__TASK_NEW, "new", true, false, false, false},
@@ -87,6 +89,18 @@ const char *task_closed_port(const Pb__Task *t)
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting || !task_counts_as_replica(t))
 		return NULL;
 	return strstr(t->message, TASK_PORT_CLOSED);
+}
+
+char *task_describe_exits(const Pb__Task *t, const char *when)
+{
+	if (t->exits > 0)
+		return sw_asprintf("%u exit%s %c%s: %s", t->exits,
+				   t->exits > 1 ? "s, the last" : ",", tolower(*when), when + 1,
+				   t->last_exit);
+	/* Before format 0.3, only the restarts are recorded. */
+	if (t->restarts > 0)
+		return sw_asprintf("%u exit%s", t->restarts, t->restarts > 1 ? "s" : "");
+	return sw_strdup("");
 }
 
 bool task_awaits_health(const Pb__Task *t)

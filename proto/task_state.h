@@ -98,6 +98,11 @@ bool task_was_ended_by_reboot(const Pb__Task *t);
 bool task_is_left_unhealthy(const Pb__Task *t);
 /** For a running replica, returns the part of its message from TASK_PORT_CLOSED on, or NULL. */
 const char *task_closed_port(const Pb__Task *t);
+/**
+ * Returns text such as "3 exits, the last WHEN: exit status 1", or "" if there was none. `when` is
+ * the caller's wording of `last_exit_ms`, and is not empty. The caller frees the result.
+ */
+char *task_describe_exits(const Pb__Task *t, const char *when);
 /** Whether the container runs, and has not passed its health check since it last started. */
 bool task_awaits_health(const Pb__Task *t);
 

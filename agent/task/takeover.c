@@ -91,6 +91,9 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 	const Pb__TaskStatus *final_status = record->status;
 
 	t->status.restarts = record->restarts;
+	t->status.exits = record->exits;
+	t->status.last_exit_ms = record->last_exit_ms;
+	msg_set_str(&t->status.last_exit, record->last_exit);
 	t->hooks.n_post_start_done = record->post_start_done;
 	t->reboot.interrupted = record->interrupted;
 	t->stop.stays_down = record->stopped;

@@ -71,6 +71,7 @@ void task_free(struct task *t)
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	msg_free(t->revision != NULL ? &t->revision->base : NULL);
 	msg_set_str(&t->status.message, "");
+	msg_set_str(&t->status.last_exit, "");
 	msg_free((ProtobufCMessage *)t->status.data);
 	free(t->netns);
 	free(t->probe.error);
@@ -528,6 +529,33 @@ static void begin_container_start(struct task *t)
 
 /* ---- termination ---- */
 
+/* `culprit` is what made the agent stop the container, or NULL. */
+static char *describe_exit(const struct rt_exit *e, const char *culprit)
+{
+	if (culprit != NULL)
+		return sw_strdup(culprit);
+	if (e->status_lost)
+		return sw_strdup("unknown exit status");
+	if (e->oom_killed)
+		return sw_asprintf("out of memory (exit status %d)", e->code);
+	if (e->signal != 0)
+		return sw_asprintf("killed by signal %d (exit status %d)", e->signal, e->code);
+	return sw_asprintf("exit status %d", e->code);
+}
+
+static void count_exit(struct task *t, const struct rt_exit *e, const char *culprit)
+{
+	/* An agent that starts while the container awaits its restart sees the same exit again. */
+	if (t->stop.is_manual ||
+	    (e->exited_at_ms != 0 && e->exited_at_ms == t->status.last_exit_ms))
+		return;
+	sw_autofree char *cause = describe_exit(e, culprit);
+
+	t->status.exits++;
+	t->status.last_exit_ms = e->exited_at_ms ?: sw_wall_ms();
+	msg_set_str(&t->status.last_exit, cause);
+}
+
 /*
  * Schedules an in-place restart: the task keeps its volumes, log and addresses. The task is
  * reported as `restarting` until it runs again. Returns false if the task must not be restarted.
@@ -538,9 +566,13 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 
 	if (task_should_stop(t) || !task_schedule_restart_if_allowed(t, e, &delay_ms))
 		return false;
+	if (e->code == 0) /* the caller has counted a failure */
+		count_exit(t, e, NULL);
+	/* The cause comes first, because a table may cut the message short. */
 	sw_autofree char *message =
-		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
-			    t->status.restarts, reason[0] != 0 ? ": " : "", reason);
+		sw_asprintf("%s; restart %u has a delay of %.1f s",
+			    *reason != 0 ? sw_skip_prefix(reason, "task: ") ?: reason : "exited",
+			    t->status.restarts, (double)delay_ms / 1000);
 	task_set_step(t, STEP_AWAITING_RESTART);
 	t->status.restarting = true;
 	/*
@@ -648,6 +680,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 						       t->assignment->task->job_run == 0);
 	bool hook_failed = t->hooks.post_start_error != NULL;
 	bool unhealthy = t->probe.error != NULL || hook_failed;
+	const char *culprit = hook_failed ? "failed post_start hook" : "failed health check";
 	struct rt_exit effective_exit = *e;
 
 	if (task_is_between_runs(t) || (task_is_standalone(t) && t->step < STEP_CREATED))
@@ -681,6 +714,8 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	if (task_handle_reboot_exit(t, &effective_exit) ||
 	    (!unhealthy && sidecar_handle_exit(t, e)))
 		return;
+	if (!stop_requested && effective_exit.code != 0)
+		count_exit(t, e, unhealthy ? culprit : NULL);
 	if (!stop_requested && !hook_failed &&
 	    (try_restart_in_place(t, &effective_exit, reason) ||
 	     keep_exited_standalone_container(t)))

@@ -207,6 +207,9 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.hostname_is_id = t->hostname_is_id;
 	record.interrupted = t->reboot.interrupted;
 	record.restarts = t->status.restarts;
+	record.exits = t->status.exits;
+	record.last_exit_ms = t->status.last_exit_ms;
+	record.last_exit = t->status.last_exit;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
 	record.started_ms = t->started_wall_ms;
 	if (t->probe.error != NULL || t->hooks.post_start_error != NULL)

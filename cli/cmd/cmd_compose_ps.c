@@ -143,7 +143,11 @@ static json_t *container_row(const struct cli *cli, const struct compose_view *v
 		"Node",
 		node != NULL && node->description != NULL ? node->description->hostname : "");
 
+	sw_autofree char *exits = task_describe_exits(
+		c->task, human_time_ago(c->task->last_exit_ms, sw_wall_ms(), ago));
+
 	add_ports(row, c);
+	json_object_set_new(row, "Exits", json_string(exits));
 	json_object_set_new(row, "Labels", labels_text(c, spec));
 	return row;
 }
@@ -172,10 +176,15 @@ static int read_wanted_states(const struct cli *cli, char ***ret, struct sw_erro
 	return 0;
 }
 
+#define PS_TABLE                                                                     \
+	"table {{.Name}}\t{{.Image}}\t{{.Command}}\t{{.Service}}\t{{.RunningFor}}\t" \
+	"{{.Status}}\t{{.Ports}}"
+
 int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 {
 	static const char *const headers[] = {"RunningFor", "CREATED", "ID", "CONTAINER ID", NULL};
 	bool all = cli_flag_is_on(cli, "all");
+	bool has_restarts = false;
 	bool hides_orphans = sw_streq(cli_option_value(cli, "orphans") ?: "", "false");
 	const char *format =
 		cli_flag_is_on(cli, "quiet") ? "{{.ID}}" : cli_option_value(cli, "format");
@@ -201,6 +210,7 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 				   : !all && !compose_container_is_up(c))
 			continue;
 		if (!cli_flag_is_on(cli, "services")) {
+			has_restarts |= c->task->restarts > 0;
 			json_array_append_new(rows, container_row(cli, &v, c, &revisions));
 		} else if (!sw_strv_has(keys, c->key)) {
 			keys = sw_strv_add(keys, c->key);
@@ -211,11 +221,8 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 		return rc;
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(TEXT_BYTES_MAX);
 
-	rc = table_render(
-		rows, format,
-		"table {{.Name}}\t{{.Image}}\t{{.Command}}\t{{.Service}}\t{{.RunningFor}}\t"
-		"{{.Status}}\t{{.Ports}}",
-		headers, &out, err);
+	rc = table_render(rows, format, has_restarts ? PS_TABLE "\t{{.Exits}}" : PS_TABLE, headers,
+			  &out, err);
 	fputs(rc == 0 ? sw_buf_str(&out) : "", stdout);
 	return rc;
 }

@@ -117,7 +117,10 @@ static char *state_text(const Pb__Task *t)
 static json_t *task_row(const struct cli *cli, const struct named_task *named_task,
 			bool was_replaced, const Pb__Revision *revision, const Pb__Node *node)
 {
-	char id[16];
+	char id[16], ago[48];
+	sw_autofree char *exits =
+		task_describe_exits(named_task->task, human_time_ago(named_task->task->last_exit_ms,
+								     sw_wall_ms(), ago));
 	sw_autofree char *name = sw_asprintf("%s%s", was_replaced ? " \\_ " : "", named_task->name);
 	sw_autofree char *desired_state =
 		capitalize(task_state_info(named_task->task->desired)->name);
@@ -137,14 +140,18 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 			? cli_format_ports(revision->ports, revision->n_ports, named_task->task)
 			: sw_strdup("");
 
-	return json_pack("{sssssssssssssssssssss{ssssss}}", "ID",
+	return json_pack("{sssssssssssssssssssssss{ssssss}}", "ID",
 			 cli_format_id_untruncated_if_quiet(cli, named_task->task->id, id), "Name",
 			 name, "Image", image, "Node", node_text, "DesiredState", desired_state,
 			 "CurrentState", current_state, "Error", error, "Ports", ports, "Health",
-			 health_text(named_task->task), "Devices", devices, "FilterOnly", "ID",
-			 sw_id_format(named_task->task->id).text, "Name", named_task->name, "Node",
-			 node_id.text);
+			 health_text(named_task->task), "Devices", devices, "Exits", exits,
+			 "FilterOnly", "ID", sw_id_format(named_task->task->id).text, "Name",
+			 named_task->name, "Node", node_id.text);
 }
+
+#define TASK_TABLE                                          \
+	"table {{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t" \
+	"{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}"
 
 int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_error *err)
 {
@@ -152,6 +159,7 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n_items + 1);
 	sw_autojson json_t *rows = json_array();
 	bool is_table = sw_skip_prefix(cli_option_value(cli, "format") ?: "table", "table") != NULL;
+	bool has_restarts = false;
 	size_t n_tasks = 0;
 	int rc;
 
@@ -161,6 +169,7 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 	for (size_t i = 0; rc == 0 && i < tasks->n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
+		has_restarts |= t->restarts > 0;
 		sorted_tasks[n_tasks++] = (struct named_task){
 			t, task_short_name(t, cli_find_by_id(&services, t->service_id))};
 	}
@@ -176,9 +185,8 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 	}
 	if (rc == 0)
 		rc = cli_print_rows(cli, rows,
-				    "table {{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t"
-				    "{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
-				    NULL, err);
+				    has_restarts ? TASK_TABLE "\t{{.Exits}}" : TASK_TABLE, NULL,
+				    err);
 	for (size_t i = 0; i < n_tasks; i++)
 		free(sorted_tasks[i].name);
 	free(sorted_tasks);

@@ -20,7 +20,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { TASK_GROUPS_MAX = 20, LISTED_NODES_MAX = 4, LISTED_TASKS_MAX = 100 };
+enum { TASK_GROUPS_MAX = 20, LISTED_NODES_MAX = 4, LISTED_TASKS_MAX = 100, LISTED_EXITS_MAX = 5 };
 
 static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -237,6 +237,56 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 			 explanation->similar_tasks == 1 ? "" : "s");
 }
 
+/* ---- exits ---- */
+
+/* The tasks whose containers have exited most recently, latest first. */
+struct latest_exits {
+	const Pb__Task *tasks[LISTED_EXITS_MAX + 1];
+	size_t n_listed, n_total;
+};
+
+static void note_exits(struct latest_exits *latest, const Pb__Task *t)
+{
+	size_t i = latest->n_listed;
+
+	/* A task that ended at its only exit has it as its state and message. */
+	if (t->restarts == 0)
+		return;
+	for (; i > 0 && latest->tasks[i - 1]->last_exit_ms < t->last_exit_ms; i--)
+		latest->tasks[i] = latest->tasks[i - 1];
+	latest->tasks[i] = t;
+	latest->n_listed += latest->n_listed < LISTED_EXITS_MAX;
+	latest->n_total++;
+}
+
+static void add_exit_line(Pb__ExplainReply *reply, char *owned_line)
+{
+	add_line(reply, "  %s", owned_line);
+	msg_add(&reply->exits, &reply->n_exits, owned_line);
+}
+
+static void add_exit_lines(const struct store *store, Pb__ExplainReply *reply,
+			   const struct latest_exits *latest)
+{
+	size_t n_more = latest->n_total - latest->n_listed;
+
+	for (size_t i = 0; i < latest->n_listed; i++) {
+		const Pb__Task *t = latest->tasks[i];
+		char time_text[32];
+		sw_autofree char *name = task_short_name(t, store_service(store, t->service_id));
+		sw_autofree char *when =
+			sw_asprintf("at %s", sw_time_rfc3339(t->last_exit_ms, time_text));
+		sw_autofree char *exits = task_describe_exits(t, when);
+
+		add_exit_line(reply, sw_asprintf("%s on %s%s: %s", name,
+						 node_name(store_node(store, t->node_id)),
+						 task_has_ended(t) ? " (ended)" : "", exits));
+	}
+	if (n_more > 0)
+		add_exit_line(reply, sw_asprintf("and exits of %zu more task%s", n_more,
+						 n_more == 1 ? "" : "s"));
+}
+
 /* ---- services and nodes ---- */
 
 static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
@@ -304,12 +354,14 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 {
 	struct store_iter it = {0};
 	struct ordered_map running_by_slot = {0}; /* slot_key -> its running task */
+	struct latest_exits latest = {0};
 	size_t n_running = 0, n_replicas = 0;
 	size_t n_completed = store_count_completed_slots(c->env.store, s);
 	size_t n_stopped = store_count_stopped_slots(c->env.store, s);
 
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
 		n_replicas += task_counts_as_replica(t);
+		note_exits(&latest, t);
 		if (is_running(t)) {
 			if (n_running++ < LISTED_TASKS_MAX)
 				msg_add(&reply->running, &reply->n_running,
@@ -329,6 +381,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 		add_line(reply, "  %s", s->blocked_reason);
 	if (s->update != NULL && s->update->message[0] != 0)
 		add_line(reply, "  %s", s->update->message);
+	add_exit_lines(c->env.store, reply, &latest);
 	explain_job(reply, s);
 	volumes_explain(c->env.store, s, sw_wall_ms(), &reply->lines, &reply->n_lines);
 	list_disputed_data(c, reply, s);
@@ -403,6 +456,7 @@ void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	sw_automsg Pb__ExplainReply *reply = msg_new(&pb__explain_reply__descriptor);
 	const struct store_object *object;
+	struct latest_exits latest = {0};
 	struct sw_error err;
 
 	if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, NULL) ==
@@ -411,6 +465,7 @@ void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	} else if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_TASK, ref, &object,
 					    NULL) == 0) {
 		add_task(c, reply, (const Pb__Task *)object);
+		note_exits(&latest, (const Pb__Task *)object);
 	} else if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_NODE, ref, &object,
 					    NULL) == 0) {
 		explain_node(c->env.store, reply, (const Pb__Node *)object);
@@ -421,6 +476,7 @@ void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	}
 	for (size_t i = 0; i < reply->n_tasks; i++)
 		add_task_lines(c->env.store, reply, reply->tasks[i]);
+	add_exit_lines(c->env.store, reply, &latest);
 	if (reply->omitted > 0)
 		add_line(reply, "and %u more task%s", reply->omitted,
 			 reply->omitted == 1 ? "" : "s");

@@ -6,6 +6,7 @@
 #include "manager/sched/holders.h"
 #include "manager/store/events.h"
 #include "manager/store/task_requests.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -163,6 +164,24 @@ static void apply_run_again(struct store_tx *tx, const struct report *report)
 					 PB__TASK_ACTION__TASK_ACTION_START);
 }
 
+/* Like apply_stop, this does not depend on the reported state. */
+static void apply_exits(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	int64_t now_ms = store_tx_now(tx);
+
+	if (s->exits <= old->exits ||
+	    format_version_of_cluster(store_cluster(store_tx_get_store(tx))) < FORMAT_VERSION(0, 3))
+		return;
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
+
+	t->exits = s->exits;
+	/* The node's clock may be wrong, but only the node can date an exit that is reported late. */
+	t->last_exit_ms = s->last_exit_ms >= t->created_ms && s->last_exit_ms < now_ms
+				  ? s->last_exit_ms
+				  : now_ms;
+	msg_set_str(&t->last_exit, s->last_exit);
+}
+
 /* Copies a reported status to its task, unless the status is outdated or contains nothing new. */
 static void apply_status(struct store_tx *tx, const struct report *report)
 {
@@ -177,6 +196,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_has_ended(old))
 		return;
 	apply_stop(tx, old, s);
+	apply_exits(tx, old, s);
 	if (s->state < old->state)
 		return;
 	copies_record_status(tx, old, s);

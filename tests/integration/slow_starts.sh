@@ -48,6 +48,6 @@ check "with the same task" output_is "$task healthy" task_state
 check "and the same process" output_is "$containers" list_containers n2
 ctl n1 exec p_web rm /ready
 check "now that it has been healthy, failing restarts it" \
-	within 30 output_matches 'restart count 1|Restarts.: 1' ctl n1 inspect "$task"
+	within 30 output_matches 'restart 1 has|Restarts.: 1' ctl n1 inspect "$task"
 cd /
 finish_test

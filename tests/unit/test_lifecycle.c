@@ -557,7 +557,7 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	(void)arg;
-	msg_text_edit(status_details, "-task_id -state -time_ms -pid");
+	msg_text_edit(status_details, "-task_id -state -time_ms -pid -last_exit_ms");
 	msg_text_append(status_details, &b);
 	print_result(&host.containers[s->task_id], state_text);
 	if (b.len > 0)

@@ -742,8 +742,7 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 	exited_ms = uv_now(&fixture->loop);
 	exit_container(c, 3);
 	assert_true(fixture->awaiting_restart);
-	assert_string_equal(fixture->message,
-			    "restarting in 0.3 s (restart count 1): task: non-zero exit (3)");
+	assert_string_equal(fixture->message, "non-zero exit (3); restart 1 has a delay of 0.3 s");
 	expect_requests("reset");
 	assert_true(uv_now(&fixture->loop) - exited_ms >= DELAY_MS);
 	complete_request(c, NULL);

@@ -127,7 +127,9 @@ export async function explanationPane(pane, { id, name }, signal) {
 	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version];
 
 	setChildren(pane, html('div.why', html('div', versionsBox, actions), html('div', reasons, factsBox)));
-	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, { tasks, http, omitted: omittedCount }) => {
+	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, explanation) => {
+		const { tasks, exits, http, omitted: omittedCount } = explanation;
+
 		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
 			setChildren(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
@@ -138,8 +140,9 @@ export async function explanationPane(pane, { id, name }, signal) {
 				omittedCount > 0 &&
 					html('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
 				tasks.length === 0 && html('h3', 'No task is waiting or failing'));
-		if (dataChanged(factsBox, [serviceFacts(service), http]))
-			setChildren(factsBox, factList([...serviceFacts(service),
+		if (dataChanged(factsBox, [serviceFacts(service), exits, http]))
+			setChildren(factsBox, factList([['Exits', exits.length > 0 && exits.map(line => html('div', line))],
+				...serviceFacts(service),
 				['Routes', http.length > 0 && http.map(line => html('div', line))]]));
 	});
 }
