@@ -8,6 +8,7 @@
 #include "agent/cluster/egress.h"
 #include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
+#include "agent/cluster/troubles.h"
 #include "agent/docker_socket.h"
 #include "agent/http/entry.h"
 #include "agent/join.h"
@@ -449,6 +450,7 @@ static Pb__NodeDescription *build_node_description(void *arg)
 	};
 	Pb__NodeDescription *description = describe_node(&input);
 
+	troubles_describe(description);
 	http_entry_describe(a->http, description);
 	device_monitor_describe(a->devices, description);
 	duties_describe(a->duties, description);
@@ -568,6 +570,7 @@ static void create_cluster_modules(struct agent *a)
 
 	a->autolock = autolock_new(&autolock_env);
 	a->session = session_new(&session_env);
+	troubles_watch(a->loop, send_node_description, a);
 	a->managerd = managerd_new(&managerd_env);
 	a->restarter = restarter_new(a->loop, a->session, a->managerd);
 

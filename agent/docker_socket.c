@@ -9,6 +9,7 @@
 #include "base/path.h"
 #include "base/process.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/msg.h"
 
 #include <errno.h>
@@ -85,9 +86,9 @@ static void start_dockerd(struct docker_sockets *d)
 		uv_poll_stop(&d->polls[i]);
 	d->dockerd_running = sw_spawn(argv, child_fds, SW_COUNT(child_fds), &pid, &err) == 0 &&
 			     sw_child_watch(&d->dockerd, d->loop, NULL, pid, dockerd_on_exit);
+	sw_trouble_set("cannot serve Docker's API", d->dockerd_running ? NULL : err.msg);
 	if (d->dockerd_running)
 		return;
-	sw_warn("failed to start swarm-dockerd", SW_ERR(&err));
 	/* Drop any pending connection, so that its client does not wait forever. */
 	for (int i = 0; i < N_SOCKETS; i++)
 		close(accept4(d->fds[i], NULL, NULL, SOCK_CLOEXEC));

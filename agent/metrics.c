@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/metrics.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/format_version.h"
 #include "proto/http/server.h"
 #include "proto/methods.h"
@@ -23,11 +24,12 @@ enum { DETACHED_GRACE_MS = 30000 };
 
 static const struct rpc_method metrics_method = {RPC_Dispatch_Metrics};
 
+#define CANNOT_LISTEN "cannot serve metrics"
+
 struct metrics {
 	struct metrics_env env;
 	struct http_server *server;
 	struct sw_timer listen_retry_timer;
-	bool listen_failure_logged;
 	/*
 	 * The number of scrapes that are waiting for this node's manager to answer. A scrape is
 	 * counted even if its HTTP client has disconnected.
@@ -198,11 +200,11 @@ static void metrics_try_listen(struct sw_timer *t)
 	if (open_listener(m->env.address, &fd, &err) == 0) {
 		m->server = http_server_new(m->env.loop, &o);
 		http_server_listen(m->server, fd);
+		sw_trouble_set(CANNOT_LISTEN, NULL);
 		return;
 	}
-	if (!m->listen_failure_logged)
-		sw_warn("can't serve metrics: check metrics-addr in agent.conf", SW_ERR(&err));
-	m->listen_failure_logged = true;
+	sw_wrap(&err, "metrics-addr in agent.conf");
+	sw_trouble_set(CANNOT_LISTEN, err.msg);
 	sw_timer_set(&m->listen_retry_timer, LISTEN_RETRY_DELAY_MS);
 }
 

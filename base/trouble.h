@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 enum { SW_TROUBLES_MAX = 16, SW_TROUBLE_DETAIL_SIZE = 400 };
+enum { SW_TROUBLE_INCIDENT_MS = 10 * 60 * 1000 }; /* how long most incidents are listed */
 
 struct sw_trouble {
 	const char *phrase;

@@ -9,10 +9,13 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
+#include "base/trouble.h"
 #include "manager/store/events.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+
+#define DIVERGED "has found a manager whose state differs from its own"
 
 static void divergence_on_recorded(void *arg, int rc, const struct sw_error *err)
 {
@@ -33,6 +36,8 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 		 index);
 	sw_err("a manager's state differs from the leader's", SW_ID("node", node_id),
 	       SW_INT("entry", index));
+	sw_trouble_set(DIVERGED, "\"swarmctl events --since 24h\" names it: demote that node, then "
+				 "promote it again");
 	events_add(tx, &m->rand,
 		   &(struct event){"node", "diverged", node_id,
 				   n != NULL ? store_object_name(PB__KIND__KIND_NODE, n) : "",
@@ -47,6 +52,8 @@ void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusB
 	if (batch->index == store_applied_index(m->store) &&
 	    batch->digest == store_digest(m->store))
 		ordered_map_remove(&m->diverged_managers, ordered_map_id_key(node_id));
+	if (ordered_map_count(&m->diverged_managers) == 0)
+		sw_trouble_set(DIVERGED, NULL);
 	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
 	    ordered_map_has(&m->diverged_managers, ordered_map_id_key(node_id)))
 		return;
@@ -58,4 +65,5 @@ void forget_diverged_managers(struct manager *m)
 {
 	ordered_map_fini(&m->diverged_managers);
 	m->diverged_managers = (struct ordered_map){0};
+	sw_trouble_set(DIVERGED, NULL);
 }

@@ -19,6 +19,8 @@
 #include "manager/manager.h"
 #include "manager/monitor/cluster_metrics.h"
 #include "manager/monitor/webhooks.h"
+#include "manager/overview/alerts.h"
+#include "manager/overview/overview.h"
 #include "proto/cluster.h"
 #include "proto/local.pb-c.h"
 #include "proto/pki/pki.h"
@@ -73,6 +75,12 @@ struct manager {
 	struct issuer *issuer;
 	struct cluster_metrics cluster_metrics; /* leader only: task counters for the metrics */
 	struct sw_histogram proposal_latency;   /* covers only our own proposals */
+	struct {
+		struct sw_timer timer;
+		struct overview *overview; /* NULL unless this manager leads */
+		struct alert_candidates candidates;
+		bool is_proposing, is_closed;
+	} alerts;
 
 	struct store_watcher watcher;
 	struct sw_deferred next_pass;               /* runs the leader's next pass */
@@ -243,3 +251,9 @@ extern const struct rpc_method metrics_methods[]; /* the handlers take a struct 
  */
 const struct sw_zone *time_zone_cache_get(void *arg, const char *name);
 void time_zone_cache_close(struct manager *m);
+
+/* alerts.c */
+void alerts_init(struct manager *m);
+/** Starts announcing alerts. That ends by itself when this manager no longer leads. */
+void alerts_begin_term(struct manager *m);
+void alerts_close(struct manager *m);

@@ -10,6 +10,7 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "manager/raft_id.h"
 #include "manager/store/access.h"
 #include "proto/format_version.h"
@@ -177,10 +178,14 @@ static void run_pass(struct manager *m)
 	/* If a node's heartbeats are late, check whether its host is still up. */
 	hosts_probe_overdue_nodes(m);
 	hosts_probe_live_nodes(m);
-	if (leader_last_rule_violation(m->leader) != NULL)
+	if (leader_last_rule_violation(m->leader) != NULL) {
 		sw_err("the leader's changes were discarded: they would violate an invariant",
 		       SW_STR("rule", leader_last_rule_violation(m->leader)->rule),
 		       SW_ID("object", leader_last_rule_violation(m->leader)->id));
+		sw_trouble_note("has discarded its own decisions",
+				"this is a bug in Swarm: please report it, with the leader's log",
+				SW_TROUBLE_INCIDENT_MS);
+	}
 	if (tx == NULL) {
 		schedule_pass_if_needed(m);
 		manager_set_pass_timer(m);
@@ -342,6 +347,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		/* After an upgrade, the managers take turns restarting. */
 		restart_turns_begin_term(&m->restart_turns, sw_mono_ms());
 		forget_diverged_managers(m);
+		alerts_begin_term(m);
 		if (m->had_long_leaderless_period)
 			leader_allow_time_to_reconnect(m->leader);
 	} else if (!is_leader && m->is_leader) {
@@ -675,6 +681,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 		return rc; /* no cleanup is needed, because the process exits */
 	membership_init(m);
 	certificate_init(m);
+	alerts_init(m);
 	create_components(m);
 	if ((rc = open_consensus(m, err)) != 0)
 		return rc;
@@ -765,6 +772,7 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 	control_end_log_streams(m->control);
 	control_end_overview_streams(m->control);
 	hosts_cancel_probes(m);
+	alerts_close(m);
 	webhooks_close(m->webhooks);
 	issuer_close(m->issuer);
 	rpc_server_close(m->server, SERVER_CLOSE_GRACE_MS, server_on_closed, m);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/net_internal.h"
 
 #include <unistd.h>
@@ -121,9 +122,11 @@ static void gate_save(struct host_networking *net)
 	for (Pb__NodePeer *peer; (peer = ordered_map_next(&it)) != NULL;)
 		saved.peers[saved.n_peers++] = peer;
 	packed = sw_alloc(protobuf_c_message_get_packed_size(&saved.base) + 1);
-	if (sw_write_file_nosync(path, packed, protobuf_c_message_pack(&saved.base, packed), 0600,
-				 &err) != 0)
-		sw_warn("failed to save the published ports", SW_ERR(&err));
+	sw_trouble_set_result("cannot save its published ports",
+			      sw_write_file_nosync(path, packed,
+						   protobuf_c_message_pack(&saved.base, packed),
+						   0600, &err),
+			      &err);
 	free(saved.services);
 	free(saved.peers);
 }

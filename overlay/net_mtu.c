@@ -4,6 +4,7 @@
  */
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/net_internal.h"
 
 void net_set_smallest_mtu(struct host_networking *net, uint32_t mtu)
@@ -31,6 +32,11 @@ void net_update_cluster_mtu(struct host_networking *net, const struct view *ingr
 			"networks; large packets to that node will be lost until its MTU is raised",
 			SW_ID("node", low_mtu_node_id));
 	net->low_mtu_node_id = low_mtu_node_id;
+	sw_trouble_set(
+		"has an MTU that is too small for overlay networks",
+		net->underlay_mtu != 0 && net->underlay_mtu < 1330
+			? "large packets to its containers are lost: raise it to 1330 or more"
+			: NULL);
 	if (mtu == net->smallest_mtu)
 		return;
 	sw_info("overlay MTU adjusted to the smallest underlay MTU", SW_INT("mtu", mtu),

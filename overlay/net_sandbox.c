@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/net_internal.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -637,8 +638,8 @@ void sandbox_record_result(struct host_networking *net, struct sync_sandbox *res
 		gate_update_task(net, sandbox->task_id);
 	sandbox->state = SANDBOX_READY;
 	if (result->err.code != 0)
-		sw_warn("failed to repair a sandbox", SW_ID("task", sandbox->task_id),
-			SW_ERR(&result->err));
+		sw_trouble_note("cannot repair the network of a container", result->err.msg,
+				SW_TROUBLE_INCIDENT_MS);
 	if (on_created != NULL)
 		on_created(arg, sandbox->path, result->err.code != 0 ? &result->err : NULL);
 }

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/net_internal.h"
 
 #include <unistd.h>
@@ -27,8 +28,8 @@ void net_save_view(const struct host_networking *net, struct network *network,
 
 	if (v->network_id != PB__NETWORK_ID__NETWORK_INGRESS && view_needs_bridge(v) &&
 	    saved_view_write(&network->saved, path, v, change, &err) != 0)
-		sw_warn("failed to save a network's view", SW_ID("network", v->network_id),
-			SW_ERR(&err));
+		sw_trouble_note("cannot save the state of a network", err.msg,
+				SW_TROUBLE_INCIDENT_MS);
 }
 
 void net_remove_saved_view(const struct host_networking *net, uint64_t network_id)

@@ -15,6 +15,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -106,6 +107,17 @@ static void wipe_in_thread(struct sw_job *j)
 	(void)!sw_remove_tree(m->env.manager_dir, &m->wipe_err);
 }
 
+/* The restart is too quick for the other managers to notice, so the crash would leave no trace. */
+static void report_crash(int exit_status)
+{
+	sw_autofree char *detail = sw_asprintf(
+		"it exited with status %d, and was restarted; the agent's log may say why",
+		exit_status);
+
+	if (exit_status > 128) /* a signal; other statuses come with a message, or are intended */
+		sw_trouble_note("has had a crash of its manager", detail, SW_TROUBLE_INCIDENT_MS);
+}
+
 static void managerd_on_wiped(struct sw_job *j);
 
 /*
@@ -141,6 +153,7 @@ static void handle_exit(struct managerd *m)
 		 * privileges, and 127 means that it could not execute the program.
 		 */
 		sw_warn("manager exited and will be restarted", SW_INT("status", m->exit_status));
+		report_crash(m->exit_status);
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 	}
 	m->stopping = false;

@@ -3,6 +3,7 @@
 #include "base/buf.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/http_route.h"
 #include "proto/pki/pki.h"
 
@@ -96,7 +97,8 @@ static char *hash_bcrypt(const char *password, const char *hash)
 		crypt_function = library != NULL ? dlsym(library, "crypt") : NULL;
 	}
 	if (crypt_function == NULL) {
-		sw_warn("can't check a bcrypt password: libcrypt is missing");
+		sw_trouble_note("cannot check the passwords of a route",
+				"libcrypt is missing, and bcrypt needs it", SW_TROUBLE_INCIDENT_MS);
 		return NULL;
 	}
 	if (strlen(hash) < strlen("$2y$00") ||

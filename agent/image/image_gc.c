@@ -28,6 +28,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "base/trouble.h"
 #include "proto/methods.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/builder/caches.h"
@@ -183,8 +184,8 @@ static void image_gc_on_collected(struct sw_job *j)
 			SW_INT("cache directories removed", gc->n_dirs_removed),
 			SW_INT("percent now", gc->used_percent_after),
 			SW_STR("error", gc->err.msg));
-	else if (gc->err.code != 0)
-		sw_warn("leftovers or build cache entries could not be removed", SW_ERR(&gc->err));
+	sw_trouble_set_result("cannot remove unused images or build caches", gc->err.code,
+			      &gc->err);
 	sw_timer_set(&gc->timer, INTERVAL_MS);
 }
 

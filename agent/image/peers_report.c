@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 
@@ -226,12 +227,14 @@ static void image_listing_on_done(struct sw_job *j)
 		sw_job_start(j, p->env.loop, NULL, list_images_in_thread, image_listing_on_done);
 		return;
 	}
-	if (r->full && p->n_images > CHANGES_PER_REPORT_MAX)
-		sw_warn("too many images to report: other nodes won't be able to fetch some of "
-			"them",
-			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_PER_REPORT_MAX));
+	if (r->full || p->n_images <= CHANGES_PER_REPORT_MAX)
+		sw_trouble_set("has too many images to report",
+			       p->n_images > CHANGES_PER_REPORT_MAX
+				       ? "other nodes can't fetch some of them: run \"swarmctl "
+					 "image prune\""
+				       : NULL);
+	sw_trouble_set_result("cannot list its images", p->listing_error.code, &p->listing_error);
 	if (p->listing_error.code != 0) {
-		sw_warn("failed to list images", SW_ERR(&p->listing_error));
 		report_call_on_reply(NULL, &p->listing_error, p);
 	} else if (manager_channel == NULL) {
 		sw_fail(&status, SW_EUNAVAIL, "not connected to a manager");

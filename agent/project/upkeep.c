@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
@@ -20,12 +21,14 @@ struct round {
 	struct projects *projects;
 	char **mounted, **idle, **incomplete; /* trees */
 	size_t n_fetched;
+	struct sw_error err; /* the last failure of this round */
 	Pb__ProjectTreesReply *reply;
 };
 
 static void finish(struct round *r)
 {
 	sw_timer_set(&r->projects->upkeep_timer, INTERVAL_MS);
+	sw_trouble_set_result("cannot copy or delete the files of a project", r->err.code, &r->err);
 	sw_strv_free(r->mounted);
 	sw_strv_free(r->idle);
 	sw_strv_free(r->incomplete);
@@ -40,7 +43,7 @@ static void upkeep_on_fetched(void *arg, const Pb__ProjectLocateReply *located,
 {
 	(void)located;
 	if (err != NULL)
-		sw_warn("can't copy a project's files", SW_ERR(err));
+		((struct round *)arg)->err = *err;
 	fetch_next(arg);
 }
 
@@ -64,7 +67,7 @@ static void review_in_thread(void *arg)
 	if (r->reply->n_unused > 0 &&
 	    blobs_remove_trees(blobs, r->reply->unused, r->reply->n_unused, sw_wall_ms() - GRACE_MS,
 			       &err) != 0)
-		sw_warn("can't delete unused project files", SW_ERR(&err));
+		r->err = err;
 	for (size_t i = 0; i < r->reply->n_wanted; i++)
 		if (project_tree_is_valid(r->reply->wanted[i]) &&
 		    !blobs_has_tree(blobs, r->reply->wanted[i]))

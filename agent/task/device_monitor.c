@@ -4,6 +4,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/generic_resources.h"
 #include "proto/msg.h"
 #include "runtime/device/cdi.h"
@@ -35,10 +36,9 @@ static Pb__NodeDescription *read_offer(char *const *dirs)
 	return offer;
 }
 
-static void log_problem(const Pb__NodeDescription *offer)
+static void report_problem(const Pb__NodeDescription *offer)
 {
-	if (*offer->device_error != 0)
-		sw_warn("some devices are not offered", SW_STR("error", offer->device_error));
+	sw_trouble_set("does not offer some of its devices", offer->device_error);
 }
 
 static void read_in_thread(struct sw_job *job)
@@ -57,7 +57,7 @@ static void monitor_on_read(struct sw_job *job)
 	sw_timer_set(&m->timer, INTERVAL_MS);
 	if (msg_equal(&previous->base, &m->offer->base))
 		return;
-	log_problem(m->offer);
+	report_problem(m->offer);
 	m->on_change(m->arg);
 }
 
@@ -74,7 +74,7 @@ struct device_monitor *device_monitor_new(uv_loop_t *loop, char *const *dirs,
 	struct device_monitor *m = sw_new(struct device_monitor);
 
 	*m = (struct device_monitor){loop, dirs, on_change, arg, .offer = read_offer(dirs)};
-	log_problem(m->offer);
+	report_problem(m->offer);
 	if (dirs != NULL) {
 		sw_timer_init(&m->timer, loop, NULL, monitor_on_timer);
 		sw_timer_set(&m->timer, INTERVAL_MS);

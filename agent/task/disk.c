@@ -1,5 +1,5 @@
 /*
- * Watches the free space in the node's state directory. When space runs out, a thread searches for
+ * Watches the free space in the node's state directory. When space runs low, a thread searches for
  * the container or volume that uses the most space. The search is limited to one second. That is
  * enough in practice, because a disk that fills up quickly is usually filled by a few large files.
  */
@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "base/trouble.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -21,21 +22,29 @@ enum {
 	SEARCH_TIMEOUT_MS = 1000, /* time limit for the whole search */
 };
 
+enum disk_level { DISK_FINE, DISK_LOW, DISK_FULL };
+
 /*
- * The disk counts as full once its free space drops below FULL_THRESHOLD_BYTES. It continues to
- * count as full until the free space reaches RECOVERY_THRESHOLD_BYTES.
- *
- * Small disks get lower thresholds: at most 1/32 and 1/16 of the disk's size, respectively.
+ * A level begins when the free space drops below `begin_bytes`, and lasts until it reaches
+ * `end_bytes`. On a small disk, each threshold is at most the given fraction of the disk's size.
  */
-#define FULL_THRESHOLD_BYTES     ((uint64_t)32 << 20)
-#define RECOVERY_THRESHOLD_BYTES ((uint64_t)64 << 20)
-enum { FULL_THRESHOLD_DIVISOR = 32, RECOVERY_THRESHOLD_DIVISOR = 16 };
+static const struct {
+	uint64_t begin_bytes, begin_divisor, end_bytes, end_divisor;
+} levels[] = {
+	[DISK_LOW] = {(uint64_t)20 << 30, 10, (uint64_t)24 << 30, 8},
+	[DISK_FULL] = {(uint64_t)32 << 20, 32, (uint64_t)64 << 20, 16},
+};
+
+#define RUNNING_OUT "is running out of disk space"
 
 struct disk_monitor {
 	struct disk_monitor_env env;
 	struct sw_timer timer;
-	bool full, searching;
-	char *full_message; /* NULL unless the disk is full */
+	enum disk_level level;
+	bool searching;
+	uint64_t free_bytes, total_bytes;
+	uint64_t reported_free_bytes; /* `free_bytes` when the last search began */
+	char *full_message;           /* NULL unless the disk is full */
 	/* state of the search */
 	struct sw_job job;
 	struct sw_strmap task_names; /* container ID -> its task's name */
@@ -44,19 +53,23 @@ struct disk_monitor {
 	uint64_t largest_consumer_bytes;
 };
 
-static bool is_full(const struct disk_monitor *d)
+static enum disk_level measure_level(struct disk_monitor *d)
 {
 	struct statvfs fs;
-	uint64_t free_bytes, relative_threshold,
-		absolute_threshold = d->full ? RECOVERY_THRESHOLD_BYTES : FULL_THRESHOLD_BYTES;
 
 	if (statvfs(d->env.state_dir, &fs) != 0 || fs.f_blocks == 0)
-		return false;
-	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-	relative_threshold = (uint64_t)fs.f_blocks * fs.f_frsize /
-			     (d->full ? RECOVERY_THRESHOLD_DIVISOR : FULL_THRESHOLD_DIVISOR);
-	return free_bytes <
-	       (relative_threshold < absolute_threshold ? relative_threshold : absolute_threshold);
+		return DISK_FINE;
+	d->free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
+	d->total_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
+	for (enum disk_level l = DISK_FULL; l != DISK_FINE; l--) {
+		bool has_begun = d->level >= l;
+
+		if (d->free_bytes < (has_begun ? levels[l].end_bytes : levels[l].begin_bytes) &&
+		    d->free_bytes < d->total_bytes / (has_begun ? levels[l].end_divisor
+								: levels[l].begin_divisor))
+			return l;
+	}
+	return DISK_FINE;
 }
 
 /* ---- the search ---- */
@@ -119,6 +132,19 @@ static void search_in_thread(struct sw_job *j)
 	sw_strv_free(volumes);
 }
 
+static void warn_of_low_space(const struct disk_monitor *d)
+{
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(SW_TROUBLE_DETAIL_SIZE);
+
+	sw_buf_addf(&text, "%s has %.2f of %.1f GB free", d->env.state_dir,
+		    (double)d->reported_free_bytes / 1e9, (double)d->total_bytes / 1e9);
+	if (d->largest_consumer != NULL)
+		sw_buf_addf(&text, ", and %s takes up %.2f GB", d->largest_consumer,
+			    (double)d->largest_consumer_bytes / 1e9);
+	sw_buf_add_str(&text, ". \"swarmctl system df\" shows what can be removed");
+	sw_trouble_set(RUNNING_OUT, sw_buf_str(&text));
+}
+
 static void disk_on_search_done(struct sw_job *j)
 {
 	struct disk_monitor *d = container_of(j, struct disk_monitor, job);
@@ -126,8 +152,11 @@ static void disk_on_search_done(struct sw_job *j)
 	d->searching = false;
 	sw_strmap_fini(&d->task_names, free);
 	d->task_names = (struct sw_strmap){0};
-	if (!d->full)
+	if (d->level == DISK_LOW) {
+		warn_of_low_space(d);
 		return;
+	}
+	sw_trouble_set(RUNNING_OUT, NULL); /* a full disk has an alert of its own */
 	free(d->full_message);
 	d->full_message = d->largest_consumer != NULL
 				  ? sw_asprintf("the disk on node %s is full: %s takes up %.1f GB",
@@ -148,6 +177,7 @@ static void record_task_name(const Pb__TaskAssignment *a, const struct rt_contai
 static void start_search(struct disk_monitor *d)
 {
 	d->searching = true;
+	d->reported_free_bytes = d->free_bytes;
 	d->largest_consumer_bytes = 0;
 	free(take_ptr(&d->largest_consumer));
 	tasks_for_each_container(d->env.tasks, record_task_name, d);
@@ -160,16 +190,22 @@ static void start_search(struct disk_monitor *d)
 static void disk_on_poll(struct sw_timer *t)
 {
 	struct disk_monitor *d = container_of(t, struct disk_monitor, timer);
-	bool full = is_full(d);
+	enum disk_level before = d->level;
 
 	sw_timer_set(t, sw_ms_until_next_period(POLL_INTERVAL_MS));
-	if (full == d->full || d->searching)
+	if (d->searching)
 		return;
-	d->full = full;
-	if (full) {
+	d->level = measure_level(d);
+	/* The warning gets new figures each time that the free space has halved. */
+	if (d->level == before &&
+	    (d->level != DISK_LOW || d->free_bytes >= d->reported_free_bytes / 2))
+		return;
+	if (d->level != DISK_FINE)
 		start_search(d);
+	else
+		sw_trouble_set(RUNNING_OUT, NULL);
+	if (before != DISK_FULL)
 		return;
-	}
 	free(take_ptr(&d->full_message));
 	sw_info("disk no longer full");
 	d->env.on_change(d->env.arg, /* full */ false);

@@ -1,6 +1,7 @@
 /**
- * The disk monitor watches the disk that holds this node's state. When the disk is full, the
- * monitor searches for the task or volume that filled it.
+ * The disk monitor watches the disk that holds this node's state. When the disk is full or
+ * nearly so, the monitor searches for the task or volume that filled it. A disk that is nearly full
+ * is reported as a trouble (base/trouble.h).
  *
  * The search runs on its own thread; the callback runs on the event loop. There is only one
  * `struct disk_monitor`, which is never freed.

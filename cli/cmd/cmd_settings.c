@@ -1,6 +1,7 @@
 /* `swarmctl update` changes the cluster-wide settings, and `cluster inspect` shows them. */
 #include "cli/cmd/settings.h"
 
+#include "base/clock.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -16,6 +17,8 @@
 #include <string.h>
 
 enum { MAX_UPDATE_ATTEMPTS = 8 };
+/* The leader gives a post 30 s, and may have to finish another one first. */
+enum { TEST_POST_TIMEOUT_MS = 70000 };
 
 static int set_history_limit(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
@@ -157,16 +160,37 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return remove_webhook(c, url, err);
 }
 
+static int check_format_has_alerts(const Pb__Cluster *c, struct sw_error *err)
+{
+	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 3))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "this needs format version 0.3: see \"swarmctl cluster inspect\"");
+}
+
 /* Handles --webhook-only, which selects the events to post to the URL given with --webhook-add. */
 static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	Pb__Webhook *w = c->webhooks[c->n_webhooks - 1];
 	sw_autostrv char **events = sw_strv_split(value, ',');
 
-	(void)err;
-	for (char **e = events; *e != NULL; e++)
+	for (char **e = events; *e != NULL; e++) {
+		if (sw_skip_prefix(*e, "alert") != NULL && check_format_has_alerts(c, err) != 0)
+			return err->code;
 		msg_add_str(&w->events, &w->n_events, *e);
+	}
 	return 0;
+}
+
+static int request_test_posts(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	if (sw_streq(value, "false"))
+		return 0;
+	if (c->n_webhooks == 0)
+		return sw_fail(err, SW_EPRECOND, "the cluster has no webhook: use --webhook-add");
+	for (size_t i = 0; i < c->n_webhooks; i++)
+		c->webhooks[i]->is_testing = true;
+	return check_format_has_alerts(c, err);
 }
 
 static Pb__HttpSettings *edit_http(Pb__Cluster *c)
@@ -244,6 +268,7 @@ static const struct {
 	{"webhook-rm", remove_webhook},
 	{"webhook-add", add_webhook},
 	{"webhook-only", set_webhook_filter},
+	{"webhook-test", request_test_posts},
 };
 
 bool settings_any_option_given(const struct cli *cli)
@@ -325,6 +350,44 @@ int settings_check_options(const struct cli *cli, struct sw_error *err)
 	return rc != 0 ? rc : cluster_check(&c, err);
 }
 
+static bool is_any_webhook_testing(const Pb__Cluster *c)
+{
+	for (size_t i = 0; i < c->n_webhooks; i++)
+		if (c->webhooks[i]->is_testing)
+			return true;
+	return false;
+}
+
+/* Waits for the leader to make its test posts. A URL is cut after the host, to hide its token. */
+static int report_test_posts(struct cli *cli, struct sw_error *err)
+{
+	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
+	uint64_t deadline_ms = sw_mono_ms() + TEST_POST_TIMEOUT_MS;
+	sw_automsg Pb__ClusterReply *r = NULL;
+	struct client *client;
+
+	do {
+		client_backoff_sleep(&backoff);
+		msg_cleanup(&r);
+		if (get_cluster(cli, &client, &r, err) != 0)
+			return err->code;
+	} while (is_any_webhook_testing(r->cluster) && sw_mono_ms() < deadline_ms);
+	for (size_t i = 0; i < r->cluster->n_webhooks; i++) {
+		const Pb__Webhook *w = r->cluster->webhooks[i];
+		const char *host = strstr(w->url, "//") != NULL ? strstr(w->url, "//") + 2 : "",
+			   *problem = w->is_testing ? "the leader has not posted yet" : w->error;
+
+		for (const char *p = host; *p != 0 && *p != '/' && *p != '?'; p++)
+			if (*p == '@')
+				host = p + 1;
+		printf("Webhook %zu (%.*s): %s\n", i + 1, (int)strcspn(host, "/?"), host,
+		       *problem != 0 ? problem : "accepted the test post");
+		if (*problem != 0)
+			cli->exit_status = EXIT_FAILED;
+	}
+	return 0;
+}
+
 int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 {
 	int rc;
@@ -339,6 +402,8 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 	if ((rc = settings_apply_options(cli, err)) != 0)
 		return rc;
 	printf("Swarm updated.\n");
+	if (cli_flag_is_on(cli, "webhook-test") && (rc = report_test_posts(cli, err)) != 0)
+		return rc;
 	return cli_flag_is_on(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
 }
 

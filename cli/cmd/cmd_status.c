@@ -7,6 +7,7 @@
 #include "cli/output/human.h"
 #include "cli/output/output.h"
 #include "proto/msg.h"
+#include "proto/problem.h"
 
 #include <stdio.h>
 
@@ -71,15 +72,12 @@ static void print_overview(struct client *c, const Pb__OverviewReply *overview)
 
 static json_t *problem_to_json(const Pb__Problem *p)
 {
-	static const char *const kinds[] = {"outage",  "quorum",    "update", "node",
-					    "failing", "placement", "notice"};
 	json_t *details = json_array();
 
 	for (size_t i = 0; i < p->n_details; i++)
 		json_array_append_new(details, json_string(p->details[i]));
-	return json_pack("{ss ss ss so sI ss}", "Kind",
-			 (size_t)p->kind < SW_COUNT(kinds) ? kinds[p->kind] : "other", "Name",
-			 p->name, "Title", p->title, "Details", details, "Since",
+	return json_pack("{ss ss ss so sI ss}", "Kind", problem_kind_name(p->kind), "Name", p->name,
+			 "Title", p->title, "Details", details, "Since",
 			 (json_int_t)(p->since_ms / 1000), "NextStep", p->command);
 }
 

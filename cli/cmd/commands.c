@@ -174,8 +174,9 @@ static const struct cli_option cluster_update_options[] = {
 	{"http-ports", 0, "HTTP,HTTPS", "The ports on which routes answer (default 80,443)"},
 	{"webhook-add", 0, "URL", "Post the cluster's events to this URL"},
 	{"webhook-only", 0, "EVENTS",
-	 "With --webhook-add, post only these events, such as node.down,task.fail"},
+	 "With --webhook-add, post only these events, such as alert or node.down,task.fail"},
 	{"webhook-rm", 0, "URL", "Stop posting events to this URL"},
+	{"webhook-test", 0, NULL, "Post a test message to every webhook, and show the results"},
 	{0},
 };
 

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/loop.h"
 #include "base/mem.h"
+#include "base/trouble.h"
 #include "manager/consensus/codec.h"
 #include "manager/consensus/disk.h"
 #include "manager/consensus/snapshot.h"
@@ -150,8 +151,8 @@ static void snapshot_on_done(struct sw_job *j)
 
 	c->options.fsm.snapshot_end(c->snapshot.handle);
 	c->snapshot.running = false;
-	if (!c->snapshot.succeeded)
-		sw_warn("can't write a snapshot, will retry", SW_ERR(&c->snapshot.err));
+	sw_trouble_set("cannot write a snapshot",
+		       c->snapshot.succeeded ? NULL : c->snapshot.err.msg);
 	if (!c->closing && !c->had_fatal_error)
 		consensus_core_snapshot_taken(c->core, sw_mono_ms(), c->snapshot.succeeded,
 					      c->snapshot.size);

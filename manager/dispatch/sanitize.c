@@ -3,6 +3,7 @@
 #include "base/escape.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/generic_resources.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
@@ -72,6 +73,10 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 	    (reported->data->n_items > HELD_DATA_MAX || reported->data->is_outdated))
 		return sw_fail(err, SW_EINVAL,
 			       "this host's list of volumes is too long or outdated");
+	if (reported->n_troubles > SW_TROUBLES_MAX)
+		return sw_fail(err, SW_ETOOBIG,
+			       "this host reports %zu troubles; at most %d are allowed",
+			       reported->n_troubles, SW_TROUBLES_MAX);
 	/*
 	 * The size check below would let thousands of empty list entries through, because they take
 	 * almost no space when serialized. Decoding the description later would then exceed

@@ -4,11 +4,13 @@
  */
 #include "manager/monitor/cluster_metrics.h"
 
+#include "base/id.h"
 #include "base/metrics.h"
 #include "manager/monitor/http_metrics.h"
 #include "manager/sched/sched.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
+#include "proto/problem.h"
 #include "proto/task_state.h"
 
 enum failure_reason { FAILED, REJECTED, RESTARTED, N_FAILURE_REASONS };
@@ -175,6 +177,27 @@ static void write_failures(const struct cluster_metrics *c, const struct store *
 	}
 }
 
+/* Writes a count for every kind, and a series for each alert. */
+static void write_alerts(const struct store *s, struct sw_buf *out)
+{
+	unsigned counts[PB__PROBLEM_KIND__PROBLEM_NOTICE + 1] = {0};
+	struct sw_metric m = sw_metric_begin(out, "swarm_alert", "gauge",
+					     "1 for each alert that has begun and not ended.");
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_ALERT, &it)) != NULL;) {
+		const Pb__Problem *p = ((const Pb__Alert *)o)->problem;
+
+		counts[p->kind % SW_COUNT(counts)]++;
+		sw_metric_add(m, 1, "id", sw_id_format(o->id).text, "kind",
+			      problem_kind_name(p->kind), "title", p->title, NULL);
+	}
+	m = sw_metric_begin(out, "swarm_alerts", "gauge", "Alerts by kind.");
+	for (size_t i = 0; i < SW_COUNT(counts); i++)
+		sw_metric_add(m, counts[i], "kind", problem_kind_name((Pb__ProblemKind)i), NULL);
+}
+
 void cluster_metrics_write(const struct cluster_metrics *c, const struct store *s,
 			   struct sw_buf *out)
 {
@@ -197,6 +220,7 @@ void cluster_metrics_write(const struct cluster_metrics *c, const struct store *
 	write_replicas(s, out);
 	write_paused_updates(s, out);
 	write_failures(c, s, out);
+	write_alerts(s, out);
 	http_metrics_write(s, out);
 	volumes_write_metrics(s, out);
 	sw_metric_write_gauge(out, "swarm_backup_timestamp_seconds",

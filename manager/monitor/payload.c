@@ -65,10 +65,32 @@ static bool is_worth_posting(const struct ordered_map *events)
 	return false;
 }
 
+static char *format_body(const char *text, json_t *events)
+{
+	/* Slack reads "text", and Discord reads "content". */
+	sw_autojson json_t *body =
+		json_pack("{s:o, s:o, s:O}", "text", to_json_string_lossy(text), "content",
+			  to_json_string_lossy(text), "events", events);
+
+	return json_dumps(body, JSON_COMPACT);
+}
+
+char *payload_build_test(int64_t now_ms)
+{
+	Pb__Event e = PB__EVENT__INIT;
+	sw_autojson json_t *events = json_array();
+
+	e.id = (uint64_t)(e.created_ms = now_ms);
+	e.kind = (char *)PAYLOAD_WEBHOOK_KIND;
+	e.action = (char *)"test";
+	json_array_append_new(events, event_to_json(&e));
+	return format_body("webhook test: Swarm can post here\n", events);
+}
+
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_last_index)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT_BYTES);
-	sw_autojson json_t *events = json_array(), *body = NULL;
+	sw_autojson json_t *events = json_array();
 	sw_auto(ordered_map) struct ordered_map undelivered = {0};
 	struct store_iter store_it = {0};
 	struct ordered_map_iter it;
@@ -99,8 +121,5 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	}
 	if (n_omitted > 0)
 		sw_buf_addf(&text, "and %zu more\n", n_omitted);
-	/* Slack reads "text", and Discord reads "content". */
-	body = json_pack("{s:o, s:o, s:O}", "text", to_json_string_lossy(sw_buf_str(&text)),
-			 "content", to_json_string_lossy(sw_buf_str(&text)), "events", events);
-	return json_dumps(body, JSON_COMPACT);
+	return format_body(sw_buf_str(&text), events);
 }

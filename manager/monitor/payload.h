@@ -17,6 +17,8 @@ enum {
  * hook->delivered_index.
  */
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_last_index);
+/** Builds a payload with the one event "webhook.test". The caller frees it. */
+char *payload_build_test(int64_t now_ms);
 
 /**
  * Events of this kind report skipped batches. They are posted only along with other events.

@@ -9,6 +9,8 @@
 #include "manager/monitor/payload.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
+#include "proto/format_version.h"
+#include "proto/msg.h"
 
 enum {
 	BATCH_DELAY_MS = 2000, /* how long events are collected, to be sent together */
@@ -29,7 +31,7 @@ struct sender {
 	/* The members below describe the latest post. While `job` runs, its thread owns them. */
 	struct sw_job job;
 	char *url, *body;
-	uint64_t last_event_index; /* Raft index of the newest event in the post */
+	uint64_t last_event_index; /* Raft index of the newest event in the post; 0 for a test */
 	struct sw_error err;       /* SW_EINVAL if the server would never accept this post */
 };
 
@@ -65,40 +67,67 @@ static void sender_reschedule(struct sender *s, uint64_t delay_ms)
 		sw_timer_set(&s->timer, delay_ms);
 }
 
-/* ---- recording a delivery in the store ---- */
+/* ---- recording a post's result in the store ---- */
 
-static void record_delivery(struct sender *s);
+static void record_result(struct sender *s);
+
+static void sender_go_on(struct sender *s)
+{
+	const Pb__Webhook *hook = sender_webhook(s);
+	bool must_back_off = s->failing && hook != NULL && !hook->is_testing;
+
+	sender_reschedule(s, must_back_off ? sw_backoff_next(&s->backoff, s->owner->proposer.rand)
+					   : BATCH_DELAY_MS);
+}
 
 static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 {
 	(void)err;
 	if (rc == SW_ECONFLICT)
-		record_delivery(arg);
+		record_result(arg);
 	else
-		sender_reschedule(arg, BATCH_DELAY_MS);
+		sender_go_on(arg);
+}
+
+/* Of a series of failures only the first is recorded, so that retries cost no Raft entries. */
+static void apply_result(const struct sender *s, const Pb__Cluster *c, Pb__Webhook *hook)
+{
+	bool is_test = s->last_event_index == 0;
+
+	if (is_test)
+		hook->is_testing = false;
+	if (!s->failing && hook->delivered_index < s->last_event_index)
+		hook->delivered_index = s->last_event_index;
+	if (s->err.code == 0)
+		msg_set_str(&hook->error, "");
+	else if ((is_test || *hook->error == 0) &&
+		 format_version_of_cluster(c) >= FORMAT_VERSION(0, 3))
+		msg_set_str(&hook->error, s->err.msg);
 }
 
 /*
- * Records which events have been delivered. The webhook is looked up by URL, because it may have
- * been removed from the list, or moved within it, during the post.
+ * The webhook is looked up by URL, because it may have been removed from the list, or moved within
+ * it, during the post.
  */
-static void record_delivery(struct sender *s)
+static void record_result(struct sender *s)
 {
 	const struct webhooks *w = s->owner;
 	const Pb__Cluster *c = store_cluster(w->store);
+	const Pb__Webhook *old;
+	Pb__Webhook *hook;
 	struct store_tx *tx;
-	Pb__Cluster *edited;
 	size_t position;
 
-	if (!may_deliver(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
-	    c->webhooks[position]->delivered_index >= s->last_event_index) {
+	if (!may_deliver(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks) {
 		sender_reschedule(s, BATCH_DELAY_MS);
 		return;
 	}
 	tx = store_tx_new(w->store, w->proposer.wall_ms(w->proposer.arg));
-	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	edited->webhooks[position]->delivered_index = s->last_event_index;
-	if (s->err.code != 0) {
+	old = c->webhooks[position];
+	hook = ((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id))
+		       ->webhooks[position];
+	apply_result(s, c, hook);
+	if (s->err.code != 0 && hook->delivered_index != old->delivered_index) {
 		sw_autofree char *number = sw_asprintf("%zu", position + 1);
 		sw_autofree char *message =
 			sw_asprintf("a batch of events was not delivered: %s", s->err.msg);
@@ -106,7 +135,10 @@ static void record_delivery(struct sender *s)
 		events_add(tx, w->proposer.rand,
 			   &(struct event){PAYLOAD_WEBHOOK_KIND, "skip", 0, number, message});
 	}
-	w->proposer.propose(w->proposer.arg, tx, sender_on_recorded, s);
+	if (msg_equal(&hook->base, &old->base))
+		sender_go_on(s);
+	else
+		w->proposer.propose(w->proposer.arg, tx, sender_on_recorded, s);
 	store_tx_free(tx);
 }
 
@@ -157,15 +189,12 @@ static void post_on_done(struct sw_job *j)
 
 	free(take_ptr(&s->body));
 	s->failing = s->err.code != 0 && s->err.code != SW_EINVAL;
-	if (s->failing) {
-		/* The URL is not logged, because it may contain a secret token. */
+	if (s->failing) /* The URL is not logged, because it may contain a secret token. */
 		sw_warn("webhook failed, retrying", SW_INT("webhook", s - s->owner->senders + 1),
 			SW_ERR(&s->err));
-		sender_reschedule(s, sw_backoff_next(&s->backoff, s->owner->proposer.rand));
-		return;
-	}
-	sw_backoff_reset(&s->backoff);
-	record_delivery(s);
+	else
+		sw_backoff_reset(&s->backoff);
+	record_result(s);
 }
 
 static void sender_on_timer(struct sw_timer *t)
@@ -173,8 +202,11 @@ static void sender_on_timer(struct sw_timer *t)
 	struct sender *s = container_of(t, struct sender, timer);
 	const Pb__Webhook *hook = sender_webhook(s);
 
-	s->body = hook != NULL ? payload_build_next(s->owner->store, hook, &s->last_event_index)
-			       : NULL;
+	s->last_event_index = 0;
+	if (hook != NULL && hook->is_testing)
+		s->body = payload_build_test(s->owner->proposer.wall_ms(s->owner->proposer.arg));
+	else if (hook != NULL)
+		s->body = payload_build_next(s->owner->store, hook, &s->last_event_index);
 	if (s->body == NULL) {
 		s->failing = false;
 		return;
@@ -204,7 +236,9 @@ static void wake_senders(void *arg)
 			sw_backoff_reset(&s->backoff);
 			sw_timer_stop(&s->timer);
 		}
-		if (!sw_timer_is_set(&s->timer))
+		if (hook->is_testing)
+			sw_timer_set(&s->timer, 0);
+		else if (!sw_timer_is_set(&s->timer))
 			sw_timer_set(&s->timer, BATCH_DELAY_MS);
 	}
 }

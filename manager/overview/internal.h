@@ -10,7 +10,9 @@
 #include "manager/overview/tally.h"
 #include "proto/cluster.h"
 
-enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
+enum { TEXT_BYTES_MAX = 400 };       /* maximum length of a message or an image name */
+enum { PROBLEM_NAMES_MAX = 5 };      /* how many names a problem may list */
+#define PROBLEM_LEADER_NAME "leader" /* Problem.name of the leader's own troubles */
 
 /**
  * When no node has room for a task, the node that comes closest is called the "closest fit". This
@@ -93,6 +95,11 @@ static inline bool node_has_problem(const Pb__Node *n)
 	return !node_is_down(n) && n->description != NULL && n->description->problem[0] != 0;
 }
 
+static inline bool node_has_troubles(const Pb__Node *n)
+{
+	return !node_is_down(n) && n->description != NULL && n->description->n_troubles > 0;
+}
+
 /* verdict.c */
 void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Service *s,
 		  int64_t now_ms);
@@ -109,3 +116,16 @@ void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revisi
 void reply_builder_add_grid(struct reply_builder *b);
 /** Adds the problems that need attention, and the summary. */
 void reply_builder_add_problems(struct reply_builder *b);
+/**
+ * Inserts a new problem after all problems that are at least as urgent, and takes ownership of
+ * `title`. The problem's key is made from the title; the caller sets another if that can change.
+ */
+Pb__Problem *problem_insert(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
+			    char *title);
+/** Returns a value for Problem.key, which is never 0. */
+uint64_t problem_key(const char *topic, const char *subject);
+/** Adds a status message as a detail, with a capital letter and a final period. */
+void problem_add_sentence(Pb__Problem *problem, const char *message);
+
+/* troubles.c */
+void reply_builder_add_troubles(struct reply_builder *b);

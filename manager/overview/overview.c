@@ -183,7 +183,7 @@ static void arrange_nodes(struct overview *o, const struct ordered_map *nodes_wi
 			o, item,
 			node_is_down(n) || node_has_problem(n) || node_has_clone(n) ||
 				node_is_unreachable(n) || node_has_network_error(n) ||
-				node_has_http_error(n),
+				node_has_http_error(n) || node_has_troubles(n),
 			ordered_map_has(nodes_with_failing_tasks, ordered_map_id_key(n->id)) ||
 				n->spec->availability == PB__AVAILABILITY__DRAIN);
 	}

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "base/trouble.h"
 #include "manager/sched/sched.h"
 
 struct overview;
@@ -19,6 +20,10 @@ struct overview_context {
 	const Pb__ManagerStatus *managers;
 	size_t n_managers;
 	const struct sched *sched; /* provides the nodes' free resources; may be NULL */
+	size_t max_problems;       /* how many problems a reply may list; 0 for a screenful */
+	/* The leader's own troubles. If this is NULL, they are taken from the stored alerts. */
+	const struct sw_trouble *troubles;
+	size_t n_troubles;
 };
 
 /**

@@ -25,7 +25,6 @@
 
 enum {
 	PROBLEMS_MAX = 24,
-	NAMES_MAX = 5,              /* how many node names a problem may list */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
 	CLOSEST_FIT_TTL_MS = 10000, /* how long describe_closest_fit caches a result */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
@@ -59,13 +58,22 @@ static char *format_count_with_verb(uint64_t count, uint64_t total, const char *
 			   noun, total == 1 ? "" : "s", count == 1 ? "is" : "are");
 }
 
+static size_t max_problems(const struct reply_builder *b)
+{
+	return b->context->max_problems != 0 ? b->context->max_problems : PROBLEMS_MAX;
+}
+
+uint64_t problem_key(const char *topic, const char *subject)
+{
+	return (sw_hash_str(topic) * 31 + sw_hash_str(subject)) | 1;
+}
+
 /*
- * Inserts a new problem after all problems that are at least as urgent, and takes ownership of
- * `title`. The list has room for PROBLEMS_MAX + 1 entries, so the caller always gets a problem to
- * fill in. The extra problem, which is the least urgent one, is dropped later.
+ * The list has room for one more entry than a reply may have, so the caller always gets a problem
+ * to fill in. The extra problem, which is the least urgent one, is dropped later.
  */
-static Pb__Problem *insert_problem(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
-				   char *title)
+Pb__Problem *problem_insert(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
+			    char *title)
 {
 	Pb__OverviewReply *r = b->reply;
 	Pb__Problem *problem = msg_new(&pb__problem__descriptor);
@@ -74,7 +82,8 @@ static Pb__Problem *insert_problem(struct reply_builder *b, Pb__ProblemKind kind
 	problem->kind = kind;
 	problem->since_ms = since_ms;
 	problem->title = title;
-	if (r->n_problems > PROBLEMS_MAX)
+	problem->key = problem_key("title", title);
+	if (r->n_problems > max_problems(b))
 		msg_free(&r->problems[--r->n_problems]->base);
 	for (position = r->n_problems++; position > 0 && r->problems[position - 1]->kind > kind;
 	     position--)
@@ -97,8 +106,7 @@ __attribute__((format(printf, 2, 3))) static void problem_add_detail(Pb__Problem
 		msg_add(&problem->details, &problem->n_details, sw_shorten(text, TEXT_BYTES_MAX));
 }
 
-/* Adds a status message as a detail, with a capital letter and a final period. */
-static void problem_add_sentence(Pb__Problem *problem, const char *message)
+void problem_add_sentence(Pb__Problem *problem, const char *message)
 {
 	if (message[0] != 0)
 		problem_add_detail(problem, "%c%s%s", toupper((unsigned char)message[0]),
@@ -116,11 +124,22 @@ static Pb__Problem *insert_service_problem(struct reply_builder *b, const Pb__Se
 					   const char *phrase, const char *subcommand)
 {
 	Pb__Problem *problem =
-		insert_problem(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, phrase));
+		problem_insert(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, phrase));
 
 	problem->service_id = s->id;
 	problem->name = sw_strdup(s->spec->name);
 	problem->command = sw_asprintf("swarmctl %s %s", subcommand, s->spec->name);
+	return problem;
+}
+
+/* Adds the one problem that says how the service's tasks are doing. It has many titles. */
+static Pb__Problem *insert_state_problem(struct reply_builder *b, const Pb__Service *s,
+					 Pb__ProblemKind kind, int64_t since_ms, const char *phrase,
+					 const char *subcommand)
+{
+	Pb__Problem *problem = insert_service_problem(b, s, kind, since_ms, phrase, subcommand);
+
+	problem->key = problem_key("service", s->spec->name);
 	return problem;
 }
 
@@ -142,7 +161,7 @@ static void add_problem_for_paused_update(struct reply_builder *b, const struct 
 	const Pb__Service *s = v->service;
 	bool is_update = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
 	     can_roll_back = is_update && s->prev_spec != NULL;
-	Pb__Problem *problem = insert_service_problem(
+	Pb__Problem *problem = insert_state_problem(
 		b, s,
 		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
 				: PB__PROBLEM_KIND__PROBLEM_UPDATE,
@@ -161,7 +180,7 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 {
 	const Pb__Task *t = v->persistently_failing_task;
 	uint32_t n_restarts = t->restarts + t->attempt;
-	Pb__Problem *problem = insert_service_problem(
+	Pb__Problem *problem = insert_state_problem(
 		b, v->service,
 		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
 				: PB__PROBLEM_KIND__PROBLEM_FAILING,
@@ -231,10 +250,10 @@ static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct 
 		sw_asprintf("has no suitable node for %s task%s",
 			    format_number(v->total.waiting).text, v->total.waiting == 1 ? "" : "s");
 	Pb__Problem *problem =
-		insert_service_problem(b, v->service,
-				       v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-						       : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
-				       v->waiting_task->created_ms, phrase, "explain");
+		insert_state_problem(b, v->service,
+				     v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+						     : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
+				     v->waiting_task->created_ms, phrase, "explain");
 
 	if (closest_fit[0] != 0)
 		problem_add_detail(problem, "%s", closest_fit);
@@ -249,10 +268,10 @@ static void add_problem_for_stalled_task(struct reply_builder *b, const struct s
 	const struct store_object *node =
 		store_get(b->overview->store, PB__KIND__KIND_NODE, t->node_id);
 	Pb__Problem *problem =
-		insert_service_problem(b, v->service,
-				       v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-						       : PB__PROBLEM_KIND__PROBLEM_FAILING,
-				       t->updated_ms, "is slow to start", "explain");
+		insert_state_problem(b, v->service,
+				     v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
+						     : PB__PROBLEM_KIND__PROBLEM_FAILING,
+				     t->updated_ms, "is slow to start", "explain");
 
 	problem_add_detail(
 		problem, "A task on %s has been at the same step for %" PRId64 " minutes.",
@@ -266,8 +285,8 @@ static void add_problem_for_closed_port(struct reply_builder *b, const struct se
 {
 	const Pb__Task *t = v->closed_task;
 	Pb__Problem *problem =
-		insert_service_problem(b, v->service, PB__PROBLEM_KIND__PROBLEM_FAILING,
-				       task_up_since_ms(t), "does not answer", "explain");
+		insert_state_problem(b, v->service, PB__PROBLEM_KIND__PROBLEM_FAILING,
+				     task_up_since_ms(t), "does not answer", "explain");
 
 	problem->task_id = t->id;
 	problem_add_sentence(problem, task_closed_port(t));
@@ -277,8 +296,8 @@ static void add_notice(struct reply_builder *b, const Pb__Service *s, int64_t oc
 		       const char *phrase, const char *detail)
 {
 	if (occurred_ms != 0 && b->context->now_ms - occurred_ms < NOTICE_TTL_MS)
-		problem_add_sentence(insert_service_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
-							    occurred_ms, phrase, "service ps"),
+		problem_add_sentence(insert_state_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
+							  occurred_ms, phrase, "service ps"),
 				     detail);
 }
 
@@ -301,7 +320,7 @@ static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
 		if (problem == NULL)
 			problem = insert_service_problem(b, s, PB__PROBLEM_KIND__PROBLEM_FAILING, 0,
 							 "needs a certificate", "explain");
-		if (problem->n_details < NAMES_MAX)
+		if (problem->n_details < PROBLEM_NAMES_MAX)
 			problem_add_detail(problem, "%s: %s.", c->name, text);
 	}
 	/* A service that is served in part is listed only for a while. */
@@ -310,7 +329,7 @@ static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
 		return;
 	problem = insert_service_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE, site->updated_ms,
 					 "is not served as it asks", "explain");
-	for (size_t i = 0; i < site->n_problems && i < NAMES_MAX; i++)
+	for (size_t i = 0; i < site->n_problems && i < PROBLEM_NAMES_MAX; i++)
 		problem_add_sentence(problem, site->problems[i]);
 }
 
@@ -384,9 +403,13 @@ static void add_notice_for_rival(void *builder, const Pb__Service *s, const Pb__
 static void add_volume_problem(void *builder, const struct volume_alert *alert)
 {
 	Pb__Problem *problem =
-		insert_problem(builder, PB__PROBLEM_KIND__PROBLEM_FAILING, alert->since_ms,
+		problem_insert(builder, PB__PROBLEM_KIND__PROBLEM_FAILING, alert->since_ms,
 			       sw_asprintf("%s %s", alert->name, alert->phrase));
 
+	/* The phrase may end with an age, which must not make a new problem as it grows. */
+	sw_autofree char *topic = sw_strndup(alert->phrase, strcspn(alert->phrase, "0123456789"));
+
+	problem->key = problem_key(topic, alert->name);
 	problem->name = sw_strdup(alert->name);
 	problem->command = sw_strdup(alert->command);
 	problem_add_sentence(problem, alert->detail);
@@ -408,7 +431,7 @@ static void add_notice_for_kept_ports(struct reply_builder *b)
 			const Pb__Service *s = store_service(store, d->kept_ports[i]->service_id);
 
 			if (s == NULL || s->removing || node_is_down((const Pb__Node *)object) ||
-			    n_kept++ >= NAMES_MAX)
+			    n_kept++ >= PROBLEM_NAMES_MAX)
 				continue;
 			sw_autofree char *text = kept_port_describe(d->kept_ports[i], d->hostname);
 
@@ -420,8 +443,8 @@ static void add_notice_for_kept_ports(struct reply_builder *b)
 			problem_add_detail(problem, "%s: %s.", s->spec->name, text);
 		}
 	}
-	if (n_kept > NAMES_MAX)
-		problem_add_detail(problem, "And %zu more.", n_kept - NAMES_MAX);
+	if (n_kept > PROBLEM_NAMES_MAX)
+		problem_add_detail(problem, "And %zu more.", n_kept - PROBLEM_NAMES_MAX);
 	if (problem != NULL)
 		problem_add_detail(problem,
 				   "Stop the program, or publish another port or address.");
@@ -475,18 +498,19 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 		    !is_affected(store_node(o->store, item->id)))
 			continue;
 		first = first ?: item;
-		if (n_affected++ < NAMES_MAX)
+		if (n_affected++ < PROBLEM_NAMES_MAX)
 			sw_buf_addf(&names, "%s%s", n_affected > 1 ? ", " : "", item->name);
 	}
 	if (first == NULL)
 		return;
 	const Pb__Node *n = store_node(o->store, first->id);
-	Pb__Problem *problem = insert_problem(
+	Pb__Problem *problem = problem_insert(
 		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
 		n_affected == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
 				: sw_asprintf("%s nodes %s", format_number(n_affected).text,
 					      plural_phrase));
 
+	problem->key = problem_key("nodes", singular_phrase);
 	problem->node_id = n->id;
 	problem->name = sw_strdup(first->name);
 	/*
@@ -498,7 +522,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 				   : sw_strdup("swarmctl node ls");
 	if (n_affected > 1)
 		problem_add_detail(problem, "%s%s", sw_buf_str(&names),
-				   n_affected > NAMES_MAX ? " and others" : "");
+				   n_affected > PROBLEM_NAMES_MAX ? " and others" : "");
 	problem_add_sentence(problem,
 			     is_affected == node_has_problem         ? n->description->problem
 			     : is_affected == node_has_network_error ? n->description->network_error
@@ -537,7 +561,7 @@ static void add_quorum_problem(struct reply_builder *b)
 			    leader_name != NULL ? "led by " : "no leader", leader_name ?: "");
 	if (leader_name != NULL && n_unreachable == 0)
 		return;
-	problem = insert_problem(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
+	problem = problem_insert(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
 				 leader_name == NULL
 					 ? sw_strdup("No leader: nothing can be changed now")
 					 : sw_asprintf("%zu of %zu managers %s unreachable",
@@ -622,7 +646,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 			 *node_summary = summarize_nodes(b->overview->store);
 	Pb__OverviewReply *r = b->reply;
 
-	r->problems = sw_new_n(Pb__Problem *, PROBLEMS_MAX + 1);
+	r->problems = sw_new_n(Pb__Problem *, max_problems(b) + 1);
 	add_quorum_problem(b);
 	add_node_problem(b, node_is_unexpectedly_down, "is down", "are down");
 	add_node_problem(b, node_has_problem, "cannot run tasks", "cannot run tasks");
@@ -637,8 +661,15 @@ void reply_builder_add_problems(struct reply_builder *b)
 	holders_list_rivals(b->overview->store, add_notice_for_rival, b);
 	volumes_list_alerts(b->overview->store, b->context->now_ms, add_volume_problem, b);
 	add_notice_for_kept_ports(b);
-	if (r->n_problems > PROBLEMS_MAX)
+	reply_builder_add_troubles(b);
+	if (r->n_problems > max_problems(b))
 		msg_free(&r->problems[--r->n_problems]->base);
+	for (size_t i = 0; i < r->n_problems; i++) {
+		const Pb__Alert *alert = store_alert(b->overview->store, r->problems[i]->key);
+
+		if (r->problems[i]->since_ms == 0 && alert != NULL)
+			r->problems[i]->since_ms = alert->created_ms;
+	}
 	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", task_summary, node_summary)
 					   : take_ptr(&node_summary);
 	r->headline = r->total_problems > 0 ? format_headline(r->total_problems)

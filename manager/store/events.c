@@ -14,6 +14,7 @@
 enum {
 	TRIM_SLACK = 200, /* how many events beyond EVENTS_TO_KEEP may exist before trimming */
 	MESSAGE_MAX_BYTES = 300,
+	ALERT_MAX_BYTES = 900, /* the message of an alert has the remedy at its end */
 	QUICK_EXIT_MS = 60 * 1000,
 	/* An event ID has the time in ms in its high bits. This many low bits are random. */
 	ID_RANDOM_BITS = 20,
@@ -169,7 +170,9 @@ static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event)
 {
 	Pb__Event *e = sw_new(Pb__Event);
-	sw_autofree char *message = sw_strndup(event->message, MESSAGE_MAX_BYTES);
+	sw_autofree char *message = sw_streq(event->kind, "alert")
+					    ? sw_shorten(event->message, ALERT_MAX_BYTES)
+					    : sw_strndup(event->message, MESSAGE_MAX_BYTES);
 
 	pb__event__init(e);
 	do
@@ -305,7 +308,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 			 "promote demote diverged"},
 		{"stack", "create remove update"},
 		{"service", "create remove update"},
-		{"task", "fail reject unhealthy reset"},
+		{"task", "fail reject unhealthy reset exit"},
 		{"network", "create remove"},
 		{"secret", "create remove"},
 		{"config", "create remove"},
@@ -313,6 +316,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 			   "restore_failed keep backup backup_failed"},
 		{"registry", "create remove"},
 		{"cluster", "upgrade recover"},
+		{"alert", "begin change end"},
 		{"webhook", "skip"},
 		{"event", "more"},
 	};

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "runtime/container/driver.h"
 
 #include <errno.h>
@@ -91,9 +92,10 @@ const char *rt_apparmor_profile(void)
 	/* The first call replaces an earlier release's profile. aa-remove-unknown unloads ours. */
 	if (state == UNTRIED || (state == LOADED && !is_loaded(PROFILE))) {
 		state = load_profile(&err) == 0 ? LOADED : FAILED;
-		if (state == FAILED)
-			sw_warn("can't load the AppArmor profile for containers", SW_ERR(&err),
-				SW_STR("advice", "install apparmor, then restart the agent"));
+		if (state == FAILED) {
+			sw_wrap(&err, "install apparmor, then restart the agent");
+			sw_trouble_set("cannot load the AppArmor profile for containers", err.msg);
+		}
 	}
 	pthread_mutex_unlock(&lock);
 	if (is_loaded(PROFILE))
