@@ -53,6 +53,7 @@ struct service_verdict {
 	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
 	const Pb__Task *stalled_task; /* a task that its node is slow to start, or NULL */
 	const Pb__Task *closed_task;  /* a task that does not listen on a route's port, or NULL */
+	const Pb__Task *killed_task;  /* the latest task to have run out of memory, or NULL */
 };
 
 /** Holds an OverviewReply while it is being built. */

@@ -180,6 +180,7 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 {
 	const Pb__Task *t = v->persistently_failing_task;
 	uint32_t n_restarts = t->restarts + t->attempt;
+	const char *cause = t->message[0] != 0 ? t->message : t->last_exit;
 	Pb__Problem *problem = insert_state_problem(
 		b, v->service,
 		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
@@ -190,8 +191,8 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 	problem->task_id = task_id_for_logs(t);
 	if (n_restarts > 0)
 		problem_add_detail(problem, "%u restart%s so far%s%s%s", n_restarts,
-				   n_restarts == 1 ? "" : "s", t->message[0] != 0 ? ": " : "",
-				   t->message, sw_ends_with(t->message, ".") ? "" : ".");
+				   n_restarts == 1 ? "" : "s", cause[0] != 0 ? ": " : "",
+				   cause, sw_ends_with(cause, ".") ? "" : ".");
 	else
 		problem_add_sentence(problem, t->message);
 	problem_add_running_count(problem, v);
@@ -333,6 +334,18 @@ static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
 		problem_add_sentence(problem, site->problems[i]);
 }
 
+/* Returns the last run that has ended, if it failed. A run that is under way repairs nothing yet. */
+static const Pb__JobRun *last_failed_run(const Pb__Service *s)
+{
+	for (size_t i = s->job != NULL ? s->job->n_history : 0; i-- > 0;) {
+		const Pb__JobRun *run = s->job->history[i];
+
+		if (run->state != PB__JOB_STATE__JOB_ACTIVE)
+			return run->state == PB__JOB_STATE__JOB_FAILED ? run : NULL;
+	}
+	return NULL;
+}
+
 static void add_service_problems(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
@@ -352,11 +365,15 @@ static void add_service_problems(struct reply_builder *b, const struct service_v
 		add_problem_for_stalled_task(b, v);
 	else if (v->closed_task != NULL)
 		add_problem_for_closed_port(b, v);
+	else if (v->killed_task != NULL &&
+		 b->context->now_ms - v->killed_task->last_exit_ms < NOTICE_TTL_MS)
+		add_notice(b, s, v->killed_task->last_exit_ms, "ran out of memory",
+			   "the kernel killed a container: raise its memory limit, or look for a leak");
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
 		add_notice(b, s, s->update->completed_ms, "was rolled back", s->update->message);
-	else if (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED))
-		add_notice(b, s, service_last_run(s)->ended_ms, "failed in its last run", "");
+	else if (last_failed_run(s) != NULL)
+		add_notice(b, s, last_failed_run(s)->ended_ms, "failed in its last run", "");
 	else if (s->job != NULL)
 		add_notice(b, s, s->job->missed_ms, "missed a run", s->job->message);
 }

@@ -23,6 +23,11 @@ enum tally_class tally_class_of(const Pb__Task *task)
 	return task->desired < PB__TASK_STATE__TASK_RUNNING ? TALLY_STANDBY : TALLY_STARTING;
 }
 
+bool tally_task_ran_out_of_memory(const Pb__Task *task)
+{
+	return sw_skip_prefix(task->last_exit, "out of memory") != NULL;
+}
+
 /*
  * Returns a hash that identifies the task's slot (replica). Tasks of global services all have slot
  * number 0, so the node ID tells them apart.
@@ -84,7 +89,8 @@ static void add_or_subtract_task(struct tally *t, const Pb__Task *task, int sign
 	if (class == TALLY_DEGRADED ||
 	    (class == TALLY_ENDED && task_state_info(task->state)->failed) ||
 	    (class == TALLY_RUNNING &&
-	     (task_is_crash_looping(task) || task_closed_port(task) != NULL)))
+	     (task_is_crash_looping(task) || task_closed_port(task) != NULL ||
+	      tally_task_ran_out_of_memory(task))))
 		update_task_set(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
 

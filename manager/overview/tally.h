@@ -37,7 +37,7 @@ struct tally_cell {
 struct tally {
 	const struct store *store;
 	struct ordered_map cells; /* (revision, column) -> struct tally_cell */
-	/* (revision, task): tasks that are unhealthy, failed, crashed often, or keep a port closed */
+	/* (revision, task): tasks that are unhealthy, have failed or crashed, or keep a port closed */
 	struct ordered_map troubled_tasks;
 	struct ordered_map waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
 	/* (revision, time of the last change) -> Pb__Task whose node has yet to start it */
@@ -61,3 +61,5 @@ uint64_t tally_column_of(const struct tally *t, uint64_t node_id);
 bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task);
 
 enum tally_class tally_class_of(const Pb__Task *task);
+/** Whether that was the cause of its last exit. */
+bool tally_task_ran_out_of_memory(const Pb__Task *task);

@@ -13,6 +13,8 @@
  * recovered once it has been running for this long.
  */
 enum { STEADY_STATE_MS = 10000 };
+/* Exits that are further apart than this, on average, are no loop. */
+enum { LOOP_PERIOD_MAX_MS = 10 * 60 * 1000 };
 /* A task counts as stalled if it has come no closer to starting for this long. */
 enum { STALLED_AFTER_MS = 2 * 60 * 1000 };
 
@@ -49,6 +51,17 @@ static bool failure_matters(const struct tally *tally, const Pb__Service *s, con
 	return !tally_task_is_superseded(tally, task);
 }
 
+/* A task that crashes once a minute has not recovered by staying up for half a minute. */
+static int64_t time_to_recover_ms(const Pb__Task *task)
+{
+	int64_t period_ms =
+		task->exits > 0 ? (task->last_exit_ms - task->created_ms) / task->exits : 0;
+
+	if (period_ms > LOOP_PERIOD_MAX_MS || 2 * period_ms < STEADY_STATE_MS)
+		return STEADY_STATE_MS;
+	return 2 * period_ms;
+}
+
 /*
  * A task is "troubled" if it is unhealthy, has failed or has crashed often. This function records
  * whether such a task is failing now, and whether its failure is persistent.
@@ -59,6 +72,9 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 	enum tally_class class = tally_class_of(task);
 	bool persistent;
 
+	if (tally_task_ran_out_of_memory(task) && task->revision_id == v->service->revision_id &&
+	    (v->killed_task == NULL || v->killed_task->last_exit_ms < task->last_exit_ms))
+		v->killed_task = task;
 	if (class == TALLY_ENDED && !failure_matters(tally, v->service, task))
 		return;
 	if (task_closed_port(task) != NULL &&
@@ -71,7 +87,7 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 		 * The task has crashed often, but is running now. Its failure counts as persistent
 		 * until the task has stayed up for a while.
 		 */
-		persistent = now_ms - task_up_since_ms(task) < STEADY_STATE_MS;
+		persistent = now_ms - task_up_since_ms(task) < time_to_recover_ms(task);
 	} else {
 		persistent =
 			task_is_crash_looping(task) || now_ms - task->updated_ms >= STEADY_STATE_MS;
