@@ -19,6 +19,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A manager is unreachable, and losing another would break the quorum. Run "swarmctl node ls".
+      # Everything that "swarmctl status" lists. Use either this rule or the more specific ones, to be told only once.
+      - alert: SwarmNeedsAttention
+        expr: max by (job, title) (swarm_alert) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.title }}. Run "swarmctl status".'
       - alert: SwarmNodeDown
         expr: max by (job) (swarm_manager_nodes{state="down"}) > 0
         for: 2m

@@ -91,7 +91,10 @@ static void consider_end(struct round *r, const Pb__Alert *alert)
 		return;
 	/* A notice may have grown old, with its cause not repaired. */
 	text = sw_asprintf("%s after %s",
-			   alert->problem->kind == PB__PROBLEM_KIND__PROBLEM_NOTICE ? "no longer listed" : "over", age_text(store_tx_now(r->tx) - alert->created_ms).text);
+			   alert->problem->kind == PB__PROBLEM_KIND__PROBLEM_NOTICE
+				   ? "no longer listed"
+				   : "over",
+			   age_text(store_tx_now(r->tx) - alert->created_ms).text);
 	add_event(r, "end", alert->problem, text);
 	store_tx_remove(r->tx, PB__KIND__KIND_ALERT, alert->id);
 }

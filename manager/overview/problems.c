@@ -191,8 +191,8 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 	problem->task_id = task_id_for_logs(t);
 	if (n_restarts > 0)
 		problem_add_detail(problem, "%u restart%s so far%s%s%s", n_restarts,
-				   n_restarts == 1 ? "" : "s", cause[0] != 0 ? ": " : "",
-				   cause, sw_ends_with(cause, ".") ? "" : ".");
+				   n_restarts == 1 ? "" : "s", cause[0] != 0 ? ": " : "", cause,
+				   sw_ends_with(cause, ".") ? "" : ".");
 	else
 		problem_add_sentence(problem, t->message);
 	problem_add_running_count(problem, v);
@@ -346,6 +346,25 @@ static const Pb__JobRun *last_failed_run(const Pb__Service *s)
 	return NULL;
 }
 
+static void add_notice_for_failed_run(struct reply_builder *b, const Pb__Service *s,
+				      const Pb__JobRun *run)
+{
+	struct store_iter it = {0};
+	Pb__Problem *problem;
+	const Pb__Task *t;
+
+	if (run->ended_ms == 0 || b->context->now_ms - run->ended_ms >= NOTICE_TTL_MS)
+		return;
+	problem = insert_state_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE, run->ended_ms,
+				       "failed in its last run", "service ps");
+	while ((t = store_next_service_task(b->overview->store, s->id, &it)) != NULL)
+		if (t->job_run == run->number && task_state_info(t->state)->failed) {
+			problem->task_id = task_id_for_logs(t);
+			problem_add_sentence(problem, t->message);
+			break;
+		}
+}
+
 static void add_service_problems(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
@@ -368,12 +387,13 @@ static void add_service_problems(struct reply_builder *b, const struct service_v
 	else if (v->killed_task != NULL &&
 		 b->context->now_ms - v->killed_task->last_exit_ms < NOTICE_TTL_MS)
 		add_notice(b, s, v->killed_task->last_exit_ms, "ran out of memory",
-			   "the kernel killed a container: raise its memory limit, or look for a leak");
+			   "the kernel killed a container: raise its memory limit, or look for a "
+			   "leak");
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
 		add_notice(b, s, s->update->completed_ms, "was rolled back", s->update->message);
 	else if (last_failed_run(s) != NULL)
-		add_notice(b, s, last_failed_run(s)->ended_ms, "failed in its last run", "");
+		add_notice_for_failed_run(b, s, last_failed_run(s));
 	else if (s->job != NULL)
 		add_notice(b, s, s->job->missed_ms, "missed a run", s->job->message);
 }

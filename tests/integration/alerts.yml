@@ -8,6 +8,7 @@ tests:
       - { series: 'swarm_raft_members{state="reachable"}', values: 4+0x15 3+0x15 }
       - { series: 'swarm_raft_members{state="unreachable"}', values: 1+0x15 2+0x15 }
       - { series: 'swarm_manager_nodes{state="down"}', values: 0+0x15 1+0x15 }
+      - { series: 'swarm_alert{id="1",kind="node",title="n3 is down"}', values: _x16 1+0x15 }
       - { series: 'swarm_node_locked', values: 0+0x15 1+0x15 }
       - { series: 'swarm_service_replicas{service="web",kind="desired"}', values: 3+0x15 3+0x15 }
       - { series: 'swarm_service_replicas{service="web",kind="running"}', values: 3+0x15 2+0x15 }
@@ -32,6 +33,7 @@ tests:
           - { labels: '{alertname="SwarmNoLeader"}', value: 1 }
           - { labels: '{alertname="SwarmQuorumAtRisk"}', value: 1 }
           - { labels: '{alertname="SwarmNodeDown"}', value: 1 }
+          - { labels: '{alertname="SwarmNeedsAttention"}', value: 1 }
           - { labels: '{alertname="SwarmNodeLocked"}', value: 1 }
           - { labels: '{alertname="SwarmReplicasMissing"}', value: 1 }
           - { labels: '{alertname="SwarmUpdatePaused"}', value: 1 }

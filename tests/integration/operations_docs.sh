@@ -55,7 +55,9 @@ check "'update --data-format-upgrade now' fails, because the cluster already use
 check_doc_example n1 'swarmctl update --data-format-upgrade auto'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/metrics'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/healthz'
-check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only node.down,task.fail'
+check "the test post reports that nothing listens at the webhook's address" output_matches "Webhook 1 .*connect" \
+	not run_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert --webhook-test'
+check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert,stack.update'
 check_doc_example n1 'swarmctl update --webhook-rm WEBHOOK'
 
 echo "== data.md"
