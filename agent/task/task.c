@@ -33,6 +33,7 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/container.h"
 #include "proto/grant.h"
 #include "proto/image_name.h"
@@ -738,6 +739,8 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	t->busy = false;
 	if (err != NULL)
 		sw_warn("can't remove a container", SW_ID("task", t->id), SW_ERR(err));
+	if (err != NULL && t->stop.n_failed_cleanups > 0)
+		sw_trouble_note("could not remove a container", err->msg, SW_TROUBLE_INCIDENT_MS);
 	/*
 	 * The container's processes may be blocked on a file server that is temporarily down.
 	 * Return to STEP_ENDED, so that task_check_for_stall triggers another attempt.

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/registry_login.h"
@@ -217,7 +218,8 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	if (!task_state_info(t->status.state)->live)
 		record.status = (Pb__TaskStatus *)&t->status;
 	if (records_save(tasks->env.records_dir, &record, &t->record_digest, &err) != 0)
-		sw_warn("failed to save a task record", SW_ID("task", t->id), SW_ERR(&err));
+		sw_trouble_note("could not save the record of a task", err.msg,
+				SW_TROUBLE_INCIDENT_MS);
 }
 
 /*
@@ -307,7 +309,9 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	if (n_damaged > 0)
-		sw_warn("discarded damaged task records", SW_INT("count", n_damaged));
+		sw_trouble_note("has discarded damaged records of tasks",
+				"their containers are replaced; check the disk",
+				SW_TROUBLE_INCIDENT_MS);
 	/* Remove stray containers, which belong to no task. */
 	for (struct rt_container *c = rt_next_container(tasks->env.rt, NULL); c != NULL; c = next) {
 		struct sw_error remove_err;

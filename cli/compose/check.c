@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/strmap.h"
 #include "base/units.h"
 
 #include <ctype.h>
@@ -367,14 +368,38 @@ static bool asks_for_nothing(const struct schema_key *k, const struct yaml_node 
 	       sw_streq(n->text, sw_streq(k->name, "enable_ipv4") ? "true" : "false");
 }
 
+static void add_extension(void *places, const char *path, const struct schema_key *k)
+{
+	if (sw_skip_prefix(k->name, "x-") != NULL && sw_strmap_get(places, k->name) == NULL)
+		sw_strmap_set(places, k->name, sw_strdup(path));
+}
+
+/* Any x- key is allowed, but one of ours in the wrong place is a mistake. The top holds anchors. */
+static void warn_if_misplaced(struct schema_checker *c, const struct schema_section *section,
+			      const struct yaml_pair *pair, const struct compose_path *path)
+{
+	static struct sw_strmap places; /* each of our x- keys -> a path where it belongs */
+	const char *place;
+
+	if (places.n_entries == 0)
+		schema_walk(&schema_top_level, add_extension, &places);
+	place = sw_strmap_get(&places, pair->key->text);
+	if (place != NULL && section != &schema_top_level)
+		diag_report(c->diag, DIAG_WARNING, pair->key, path,
+			    "has no effect here: its place is %s", place);
+}
+
 static bool check_entry(struct schema_checker *c, const struct schema_section *section,
 			struct yaml_pair *pair, const struct compose_path *path)
 {
 	const struct schema_key *k = schema_find(section, pair->key->text);
 	struct yaml_node *n;
 
-	if (k == NULL && (section->unknown_keys == SECTION_ALLOWS_ANY_KEY ||
-			  sw_skip_prefix(pair->key->text, "x-")))
+	if (k == NULL && sw_skip_prefix(pair->key->text, "x-")) {
+		warn_if_misplaced(c, section, pair, path);
+		return true;
+	}
+	if (k == NULL && section->unknown_keys == SECTION_ALLOWS_ANY_KEY)
 		return true;
 	if (!check_key(c, section, k, pair, path))
 		return false;

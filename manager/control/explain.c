@@ -430,6 +430,16 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 	}
 }
 
+static void explain_troubles(Pb__ExplainReply *reply, const Pb__NodeDescription *d)
+{
+	if (*d->network_error != 0)
+		add_line(reply, "  it cannot set up its network: %s", d->network_error);
+	if (*d->http_error != 0)
+		add_line(reply, "  it does not answer HTTP: %s", d->http_error);
+	for (size_t i = 0; i < d->n_troubles; i++)
+		add_line(reply, "  it %s: %s", d->troubles[i]->phrase, d->troubles[i]->detail);
+}
+
 static void explain_node(const struct store *store, Pb__ExplainReply *reply, const Pb__Node *n)
 {
 	struct store_iter it = {0};
@@ -441,6 +451,8 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		add_line(reply, "  %s", n->message);
 	if (n->description != NULL && n->description->problem[0] != 0)
 		add_line(reply, "  %s", n->description->problem);
+	if (n->description != NULL && n->state == PB__NODE_STATE__NODE_READY)
+		explain_troubles(reply, n->description);
 	/* Tasks that are still stopping are included. */
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
 		if (!task_has_ended(t) && reply->n_tasks < LISTED_TASKS_MAX)
