@@ -329,7 +329,7 @@ static void schedule_renewal(struct renewer *r)
 {
 	r->renew_at_ms = identity_renewal_time_ms(r->env.identity, sw_rand_u64(r->env.rand));
 	if (cert_has_wrong_role(r) || stored_roots_are_outdated(r) ||
-	    cert_is_signed_by_old_root(r)) {
+	    cert_is_signed_by_old_root(r) || cert_is_unusable(r)) {
 		retry_later(r);
 		return;
 	}

@@ -331,7 +331,8 @@ static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_
 void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t n_ca_rotations)
 {
 	n->cert_signed_ms = cert->issued_ms;
-	if (sw_streq(cert->ou, PKI_OU_MANAGER))
+	/* After the clock was set back, an earlier certificate must not pass for a later one. */
+	if (sw_streq(cert->ou, PKI_OU_MANAGER) && cert->issued_ms > n->manager_cert_signed_ms)
 		n->manager_cert_signed_ms = cert->issued_ms;
 	n->cert_expires_ms = cert->not_after_ms;
 	n->ca_version = n_ca_rotations;

@@ -257,3 +257,7 @@ void reaper_reconcile(struct service_view *v);
 void reaper_remove_unused_revisions(struct service_view *v);
 /** Stops and removes all tasks of the service; returns true when nothing is left. */
 bool reaper_remove_all_tasks(struct service_view *v);
+
+/* future_times.c */
+/** Moves the times of the service's tasks and update back to the present, if they lie ahead. */
+void future_times_correct(struct service_view *v);

@@ -252,6 +252,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	if (s == NULL)
 		return;
 	service_view_init(&v, o, tx, rng, s);
+	future_times_correct(&v);
 	if (s->stopped && !s->removing)
 		keep_service_stopped(&v);
 	if (s->removing) {

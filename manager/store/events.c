@@ -167,6 +167,28 @@ static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 		       : NULL;
 }
 
+/*
+ * Events are listed and trimmed in the order of their IDs. So if the clock has been set back,
+ * the IDs go on from the newest one, until the clock has caught up.
+ */
+static uint64_t lowest_new_id(const struct store_tx *tx)
+{
+	const struct store *s = store_tx_get_store(tx);
+	uint64_t low = (uint64_t)store_tx_now(tx) << ID_RANDOM_BITS, high = UINT64_MAX;
+
+	if (store_next_after(s, PB__KIND__KIND_EVENT, low + (1U << ID_RANDOM_BITS) - 1) == NULL)
+		return low;
+	while (low < high) { /* a binary search for the highest ID */
+		uint64_t middle = low + (high - low) / 2;
+
+		if (store_next_after(s, PB__KIND__KIND_EVENT, middle) != NULL)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low + 1;
+}
+
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event)
 {
 	Pb__Event *e = sw_new(Pb__Event);
@@ -176,8 +198,7 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 
 	pb__event__init(e);
 	do
-		e->id = (uint64_t)store_tx_now(tx) << ID_RANDOM_BITS |
-			sw_rand_below(rand, 1U << ID_RANDOM_BITS);
+		e->id = lowest_new_id(tx) + sw_rand_below(rand, 1U << ID_RANDOM_BITS);
 	while (store_tx_get(tx, PB__KIND__KIND_EVENT, e->id) != NULL);
 	e->object_id = event->object_id;
 	msg_set_str(&e->actor, who_requested_removal(tx, event->object_id) ?: "");

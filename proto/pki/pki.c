@@ -24,6 +24,8 @@ enum {
 	HOUR_S = 3600 /* certificates are backdated by an hour to allow for clock skew */
 };
 #define ROOT_LIFETIME_S (20LL * 365 * 24 * HOUR_S)
+/* A root outlives the correction of a clock that was far ahead when the root was made. */
+#define ROOT_BACKDATE_S (10LL * 365 * 24 * HOUR_S)
 
 /* ---- PEM ---- */
 
@@ -199,7 +201,7 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	ERR_clear_error();
 	if (key == NULL || x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
 	    !pki_set_random_serial(x509) || !set_subject(x509, "swarm-ca", PKI_OU_CA, cluster_id) ||
-	    !set_validity(x509, now_s - HOUR_S, now_s + ROOT_LIFETIME_S) ||
+	    !set_validity(x509, now_s - ROOT_BACKDATE_S, now_s + ROOT_LIFETIME_S) ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(x509)) != 1 ||
 	    X509_set_pubkey(x509, key) != 1 || !pki_add_extensions(x509, x509, root_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
@@ -455,6 +457,33 @@ STACK_OF(X509) * pki_read_certs(const char *pem, struct sw_error *err)
 	return take_ptr(&certs);
 }
 
+int pki_excuse_early_root(int ok, X509_STORE_CTX *ctx)
+{
+	if (ok || X509_STORE_CTX_get_error(ctx) != X509_V_ERR_CERT_NOT_YET_VALID ||
+	    X509_STORE_CTX_get_error_depth(ctx) == 0)
+		return ok;
+	X509_STORE_CTX_set_error(ctx, X509_V_OK);
+	return 1;
+}
+
+int pki_verification_error(X509_STORE_CTX *ctx, const char *what, struct sw_error *err)
+{
+	int code = X509_STORE_CTX_get_error(ctx);
+	const char *reason = X509_verify_cert_error_string(code);
+	const X509 *x509 = X509_STORE_CTX_get_current_cert(ctx);
+	bool is_early = code == X509_V_ERR_CERT_NOT_YET_VALID;
+	const ASN1_TIME *limit;
+	char limit_text[32], now_text[32];
+
+	if (!is_early && code != X509_V_ERR_CERT_HAS_EXPIRED)
+		return sw_fail(err, SW_EAUTH, "%s: %s", what, reason);
+	limit = is_early ? X509_get0_notBefore(x509) : X509_get0_notAfter(x509);
+	return sw_fail(err, SW_EAUTH, "%s: %s (valid %s %.19sZ, and the time here is %.19sZ): %s",
+		       what, reason, is_early ? "from" : "until",
+		       sw_time_rfc3339(pki_unix_seconds(limit) * 1000, limit_text),
+		       sw_time_rfc3339(sw_wall_ms(), now_text), PKI_CLOCK_ADVICE);
+}
+
 int pki_verify(X509_STORE *roots, X509 *x509, STACK_OF(X509) * chain, unsigned long flags,
 	       struct sw_error *err)
 {
@@ -465,10 +494,11 @@ int pki_verify(X509_STORE *roots, X509 *x509, STACK_OF(X509) * chain, unsigned l
 		rc = pki_openssl_error(err, SW_EINTERNAL, "cannot check a certificate");
 	} else {
 		X509_STORE_CTX_set_flags(ctx, flags);
+		X509_STORE_CTX_set_verify_cb(ctx, pki_excuse_early_root);
 		if (X509_verify_cert(ctx) != 1)
-			rc = pki_openssl_error(
-				err, SW_EAUTH, "the certificate failed verification: %s",
-				X509_verify_cert_error_string(X509_STORE_CTX_get_error(ctx)));
+			rc = pki_verification_error(ctx, "the certificate failed verification",
+						    err);
+		ERR_clear_error();
 	}
 	X509_STORE_CTX_free(ctx);
 	return rc;

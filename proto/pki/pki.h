@@ -106,3 +106,6 @@ int pki_check_received_root(const char *received, const char digest[51], char **
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Compares two secrets in constant time. */
 bool pki_secret_equal(const char *a, const char *b);
+
+/** Ends every message about a certificate that is refused because of the time. */
+#define PKI_CLOCK_ADVICE "check the hosts' clocks"

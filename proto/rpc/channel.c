@@ -98,7 +98,7 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 		if (!s->fail_fast)
 			continue;
 		sw_fail(&err,
-			conn->peer_distrusts_our_ca         ? SW_EAUTH
+			conn->peer_rejects_our_cert         ? SW_EAUTH
 			: c->last_error.code == SW_EREVOKED ? SW_EREVOKED
 							    : SW_EUNAVAIL,
 			"no connection to %s: %s", c->address, c->last_error.msg);

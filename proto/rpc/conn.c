@@ -11,6 +11,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "proto/pki/pki.h"
 #include "proto/pki/ssl.h"
 #include "proto/rpc/internal.h"
 
@@ -99,10 +100,16 @@ static void fail_with_ssl_error(struct conn *c, const char *operation)
 
 	if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_TLSV1_ALERT_UNKNOWN_CA) {
 		ERR_clear_error();
-		c->peer_distrusts_our_ca = true;
+		c->peer_rejects_our_cert = true;
 		sw_fail(&err, SW_EAUTH,
 			"the other end does not trust our certificate, which is from another "
 			"cluster or was issued before the root CA was rotated");
+	} else if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED) {
+		ERR_clear_error();
+		c->peer_rejects_our_cert = true;
+		sw_fail(&err, SW_EAUTH,
+			"by the other end's clock, our certificate has expired or is not yet "
+			"valid: " PKI_CLOCK_ADVICE);
 	} else {
 		pki_openssl_error(&err, SW_EUNAVAIL, "%s", operation);
 	}

@@ -254,7 +254,7 @@ struct rpc_channel_options {
 	/**
 	 * If set, calls fail as soon as an attempt to connect fails, and report the reason. The
 	 * error code is SW_EREVOKED if the server no longer accepts our certificate, and SW_EAUTH
-	 * if the server does not trust our root CA.
+	 * if the server does not trust our root CA, or finds our certificate out of date.
 	 */
 	bool fail_fast;
 	/** If set, the server may be any node in the cluster, not just a manager. */

@@ -246,11 +246,13 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	struct pki_cert_info subject;
 	enum rpc_role role;
 
-	if (!ok) {
+	if (!pki_excuse_early_root(ok, store)) {
 		if (c->refusal_reason.code == 0)
-			sw_fail(&c->refusal_reason, SW_EAUTH,
-				"cannot verify the other end's certificate: %s",
-				X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
+			pki_verification_error(store, "cannot verify the other end's certificate",
+					       &c->refusal_reason);
+		/* Only with this error does OpenSSL send the alert that points to the time. */
+		if (X509_STORE_CTX_get_error(store) == X509_V_ERR_CERT_NOT_YET_VALID)
+			X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_HAS_EXPIRED);
 		return 0;
 	}
 	if (X509_STORE_CTX_get_error_depth(store) > 0) /* a CA's certificate, not the peer's own */

@@ -99,6 +99,20 @@ static void creations_and_removals_produce_events(void **state)
 	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 2);
 }
 
+static void events_keep_their_order_when_the_clock_is_set_back(void **state)
+{
+	struct fixture *f = *state;
+
+	for (uint64_t id = 1; id <= 5; id++) {
+		struct store_tx *tx = store_tx_new(f->store, f->now_ms);
+
+		add_secret(tx, id);
+		commit(f, tx);
+		assert_int_equal(last_event(f)->object_id, id);
+		f->now_ms -= 3600 * 1000;
+	}
+}
+
 static void an_event_gives_the_state_and_message_of_a_service_update(void **state)
 {
 	struct fixture *f = *state;
@@ -239,6 +253,8 @@ static void editing_a_stack_generation_keeps_its_original_actor(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(events_keep_their_order_when_the_clock_is_set_back,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(creations_and_removals_produce_events, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(

@@ -133,6 +133,31 @@ static void an_expired_certificate_is_rejected(void **state)
 	pki_free_secret(key);
 }
 
+static void only_a_root_may_be_from_the_future(void **state)
+{
+	sw_autofree char *root = NULL, *csr = NULL, *early = NULL, *renewed = NULL;
+	struct sw_error err;
+	char *root_key, *key;
+
+	(void)state;
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
+	clock_offset_s = 11LL * 365 * 24 * 3600; /* more than a root is backdated by */
+	assert_int_equal(pki_new_root("cluster1", &root, &root_key, &err), 0);
+	assert_int_equal(pki_sign(root, root_key, csr, "x", PKI_OU_WORKER, "cluster1", HOUR_MS,
+				  &early, &err),
+			 0);
+	clock_offset_s = 0;
+	assert_int_equal(pki_sign(root, root_key, csr, "x", PKI_OU_WORKER, "cluster1", HOUR_MS,
+				  &renewed, &err),
+			 0);
+	assert_int_equal(pki_check_cert(renewed, key, root, &err), 0);
+	assert_int_equal(pki_check_cert(early, key, root, &err), SW_EAUTH);
+	assert_non_null(strstr(err.msg, "not yet valid (valid from 20"));
+	assert_non_null(strstr(err.msg, "clocks"));
+	pki_free_secret(root_key);
+	pki_free_secret(key);
+}
+
 /*
  * A manager that has been switched off for months has to extend the validity of its own expired
  * certificate.
@@ -545,16 +570,19 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **state)
 {
 	struct ca_pair *ca = *state;
-	struct pki_cert_info before, after;
+	sw_autofree char *csr = NULL, *cert = NULL;
+	struct pki_cert_info before, after = {0};
 
-	assert_int_equal(pki_cert_info_from_pem(ca->cert, &before, NULL), 0);
+	assert_int_equal(pki_csr_for_key(ca->other_key, &csr, NULL), 0);
+	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "n", "u", "c", HOUR_MS, &cert, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &before, NULL), 0);
 	/* Repeat several times, because the new serial number is random. */
 	for (int i = 0; i < 16; i++) {
 		sw_autofree char *extended = NULL;
 		int rc;
 
 		clock_offset_s = -48 * 3600;
-		rc = pki_extend_validity(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
+		rc = pki_extend_validity(ca->cert, ca->key, cert, HOUR_MS, &extended, NULL);
 		clock_offset_s = 0;
 		assert_int_equal(rc ?: pki_cert_info_from_pem(extended, &after, NULL), 0);
 		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
@@ -622,7 +650,7 @@ static void certificates_have_the_expected_properties(void **state)
 	assert_memory_not_equal(leaf.key_digest, root.key_digest, sizeof leaf.key_digest);
 	assert_memory_equal(leaf.key_digest, extended_leaf.key_digest, sizeof leaf.key_digest);
 	assert_int_equal((extended_leaf.not_after_ms - leaf.not_after_ms) / HOUR_MS, 2);
-	assert_int_equal(root.not_after_ms - root.not_before_ms, (20 * 365 * 24 + 1) * HOUR_MS);
+	assert_int_equal(root.not_after_ms - root.not_before_ms, (20 + 10) * 365 * 24 * HOUR_MS);
 }
 
 static void a_cross_signed_root_expires_with_the_old_root(void **state)
@@ -704,6 +732,7 @@ static void the_largest_digest_fits_in_50_base36_digits(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(only_a_root_may_be_from_the_future),
 		cmocka_unit_test(a_signed_certificate_has_the_given_subject),
 		cmocka_unit_test(no_certificate_outlives_its_root),
 		cmocka_unit_test(an_expired_certificate_is_rejected),
