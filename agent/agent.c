@@ -21,6 +21,7 @@
 #include "agent/task/records.h"
 #include "agent/volume/duties.h"
 #include "base/blocking.h"
+#include "base/clock.h"
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -44,6 +45,7 @@ struct agent {
 	char *identity_dir, *records_dir, *manager_dir, *cgroup_parent;
 	char *interface_prefix; /* for the names of this agent's network interfaces */
 	char hostname[256];     /* this node's name in logs and messages */
+	struct sw_timer hostname_timer;
 	uid_t manager_uid;
 	gid_t manager_gid;
 
@@ -461,6 +463,20 @@ static Pb__NodeDescription *build_node_description(void *arg)
 	return description;
 }
 
+static void agent_on_hostname_timer(struct sw_timer *t)
+{
+	enum { CHECK_INTERVAL_MS = 5000 };
+	struct agent *a = container_of(t, struct agent, hostname_timer);
+	char hostname[sizeof a->hostname] = "";
+
+	sw_timer_set(t, sw_ms_until_next_period(CHECK_INTERVAL_MS));
+	if (gethostname(hostname, sizeof hostname - 1) != 0 || sw_streq(hostname, a->hostname))
+		return;
+	sw_info("host name changed", SW_STR("name", hostname), SW_STR("previous", a->hostname));
+	memcpy(a->hostname, hostname, sizeof hostname);
+	session_send_description(a->session);
+}
+
 /* Called each time a session with a manager is established. */
 static void agent_on_session_attached(void *arg)
 {
@@ -809,6 +825,7 @@ static void create_server(struct agent *a)
 		.identity_dir = a->identity_dir,
 		.port = a->options.peer_port,
 		.tls = &a->tls,
+		.session = a->session,
 		.peers = a->peers,
 		.projects = a->projects,
 		.duties = a->duties,
@@ -936,6 +953,9 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	create_task_modules(a);
 	create_server(a);
 	create_metrics(a);
+	sw_timer_init(&a->hostname_timer, loop, NULL, agent_on_hostname_timer);
+	if (o->hostname == NULL)
+		sw_timer_set(&a->hostname_timer, 0);
 	rc = resume_node(a, NULL, err);
 	if (rc == 0)
 		rc = open_local_socket(a, err);

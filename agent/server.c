@@ -32,6 +32,12 @@ static const struct rpc_method peer_methods[] = {
 	{0},
 };
 
+/* The handler's `arg` is a `struct session`. */
+static const struct rpc_method session_methods[] = {
+	{RPC_Peer_Recall, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, session_on_recall},
+	{0},
+};
+
 /* The handlers' `arg` is a `struct call_env`. */
 static const struct rpc_method task_methods[] = {
 	/* Managers make these calls on their own behalf. */
@@ -52,6 +58,8 @@ static const struct rpc_method task_methods[] = {
 static const struct rpc_method image_methods[] = {
 	{RPC_Peer_Resolve, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
 	{RPC_Peer_Pull, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, image_pull_on_call},
+	{RPC_Peer_ImageList, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, images_on_list},
+	{RPC_Peer_ImagePrune, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, images_on_prune},
 	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, build_on_call},
 	{RPC_Control_NodePull, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 image_pull_on_call},
@@ -166,6 +174,7 @@ void server_on_root_certs_changed(struct server *s)
 void server_start(struct server *s)
 {
 	const struct rpc_method_table tables[] = {{peer_methods, s->env.peers},
+						  {session_methods, s->env.session},
 						  {project_methods, s->env.projects},
 						  {duty_methods, s->env.duties},
 						  {task_methods, (void *)s->env.call_env},

@@ -10,6 +10,7 @@
 
 #include "agent/call/call.h"
 #include "agent/cluster/identity.h"
+#include "agent/cluster/session.h"
 #include "agent/image/images.h"
 #include "agent/project/projects.h"
 #include "agent/volume/duties.h"
@@ -24,6 +25,7 @@ struct server_env {
 	unsigned port; /* 0 disables the server */
 	struct rpc_tls *const *tls;
 	/* The remaining members are passed to the method handlers. */
+	struct session *session;
 	struct projects *projects;
 	struct duties *duties;
 	struct peers *peers;

@@ -54,6 +54,15 @@ struct deferred_callback {
 	int rc;
 };
 
+/** The leader's calls to nodes whose heartbeats are missing (recall.c). */
+struct recalls {
+	struct sw_timer timer;
+	struct ordered_map nodes; /* node ID -> struct recall */
+	uint64_t n_ticks;
+	unsigned n_calls; /* in progress */
+	bool is_closed;
+};
+
 struct manager {
 	uv_loop_t *loop;
 	struct manager_options options;
@@ -109,6 +118,7 @@ struct manager {
 	struct restart_turns restart_turns;
 	/* node IDs of managers whose state differs from ours */
 	struct ordered_map diverged_managers;
+	struct recalls recalls;
 	struct sw_list probes;       /* connections that hosts.c is attempting */
 	struct sw_strmap time_zones; /* name -> struct sw_zone */
 	void (*close_cb)(void *);
@@ -216,6 +226,12 @@ void hosts_probe_overdue_nodes(struct manager *m);
 void hosts_probe_live_nodes(struct manager *m);
 void hosts_cancel_probes(struct manager *m);
 extern const struct rpc_method host_methods[];
+
+/* recall.c */
+void recalls_init(struct manager *m);
+/** Starts calling silent nodes, which goes on for as long as this manager is the leader. */
+void recalls_begin_term(struct manager *m);
+void recalls_close(struct manager *m);
 
 /* batches.c */
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */

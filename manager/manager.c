@@ -346,6 +346,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		leader_begin_term(m->leader, sw_mono_ms());
 		/* After an upgrade, the managers take turns restarting. */
 		restart_turns_begin_term(&m->restart_turns, sw_mono_ms());
+		recalls_begin_term(m);
 		forget_diverged_managers(m);
 		alerts_begin_term(m);
 		if (m->had_long_leaderless_period)
@@ -681,6 +682,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 		return rc; /* no cleanup is needed, because the process exits */
 	membership_init(m);
 	certificate_init(m);
+	recalls_init(m);
 	alerts_init(m);
 	create_components(m);
 	if ((rc = open_consensus(m, err)) != 0)
@@ -772,6 +774,7 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 	control_end_log_streams(m->control);
 	control_end_overview_streams(m->control);
 	hosts_cancel_probes(m);
+	recalls_close(m);
 	alerts_close(m);
 	webhooks_close(m->webhooks);
 	issuer_close(m->issuer);

@@ -14,9 +14,12 @@
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/cluster.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
+#include "proto/peer.pb-c.h"
+#include "proto/pki/pki.h"
 
 /*
  * The maximum size of an Assignments message, which lists the tasks that the managers give to this
@@ -46,13 +49,15 @@ struct session {
 	struct rpc_stream *stream;
 	char *manager_address; /* the address that `channel` connects to */
 	struct manager_choice manager_choice;
-	unsigned n_failures;     /* of streams, since the node was last attached */
-	bool running;            /* between session_start and session_stop */
-	bool attached;           /* the manager has answered */
-	bool statuses_changed;   /* a status has been queued since the first hello */
-	bool was_refused;        /* a manager has taken this host for a clone */
-	uint64_t detached_at_ms; /* when the node last detached, or 0 if it never has */
-	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
+	char *announced_manager;  /* from Peer.Recall: the address to try next, or NULL */
+	struct sw_error obstacle; /* why the last attempt to attach has failed */
+	unsigned n_failures;      /* of streams, since the node was last attached */
+	bool running;             /* between session_start and session_stop */
+	bool attached;            /* the manager has answered */
+	bool statuses_changed;    /* a status has been queued since the first hello */
+	bool was_refused;         /* a manager has taken this host for a clone */
+	uint64_t detached_at_ms;  /* when the node last detached, or 0 if it never has */
+	uint64_t heartbeat_ms;    /* the heartbeat period, which the managers set */
 	/*
 	 * The version of the newest assignments that this node has received. It is sent in the
 	 * hello message, so that a lagging manager does not answer with older assignments. After
@@ -299,6 +304,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		manager_choice_reset(&s->manager_choice);
 		sw_backoff_reset(&s->backoff);
 		s->n_failures = 0;
+		s->obstacle = (struct sw_error){0};
 		sw_info("attached", SW_STR("manager", s->manager_address));
 		dequeue_statuses_of_hello(s);
 		s->env.on_attached(s->env.arg);
@@ -355,6 +361,8 @@ static void session_on_stream_end(struct rpc_stream *stream, const struct sw_err
 	(void)stream;
 	s->stream = NULL;
 	s->n_failures++;
+	if (!s->attached && status->code != SW_ECANCELED)
+		s->obstacle = *status;
 	manager_choice_mark_failed(&s->manager_choice, s->manager_address);
 	if (s->running)
 		sw_warn("detached", SW_STR("manager", s->manager_address), SW_ERR(status));
@@ -404,16 +412,38 @@ static bool send_hello(struct session *s)
 	return ok;
 }
 
+/* The renewer replaces a certificate that fails this check, if the managers' clocks agree. */
+static bool check_own_certificate(struct session *s)
+{
+	const struct identity *identity = s->env.identity;
+	bool is_valid = identity_is_valid_at(identity, sw_wall_ms());
+	bool is_early = sw_wall_ms() < identity->not_before_ms;
+	char limit[32];
+
+	if (!is_valid)
+		sw_fail(&s->obstacle, SW_EAUTH,
+			"by its clock, its certificate %s %.19sZ: if it is not renewed soon, %s",
+			is_early ? "is not valid before" : "expired at",
+			sw_time_rfc3339(is_early ? identity->not_before_ms : identity->not_after_ms,
+					limit),
+			PKI_CLOCK_ADVICE);
+	sw_trouble_set("has no valid certificate", is_valid ? NULL : s->obstacle.msg);
+	return is_valid;
+}
+
 static void connect_to_manager(struct session *s)
 {
+	sw_autofree char *announced = NULL;
 	const char *manager;
 
 	if (!s->running || s->stream != NULL)
 		return;
-	manager = manager_choice_next(&s->manager_choice, s->env.identity->managers,
-				      s->env.identity->fallback_managers, s->env.rand);
-	if (manager == NULL || *s->env.tls == NULL ||
-	    !identity_is_valid_at(s->env.identity, sw_wall_ms())) {
+	announced = take_ptr(&s->announced_manager);
+	manager = announced;
+	if (manager == NULL)
+		manager = manager_choice_next(&s->manager_choice, s->env.identity->managers,
+					      s->env.identity->fallback_managers, s->env.rand);
+	if (manager == NULL || *s->env.tls == NULL || !check_own_certificate(s)) {
 		retry_later(s);
 		return;
 	}
@@ -449,6 +479,32 @@ static void session_on_retry(struct sw_timer *t)
 	connect_to_manager(container_of(t, struct session, retry_timer));
 }
 
+/*
+ * The address is tried once, and is not stored. A manager that answers there sends the addresses of
+ * all managers, as in any session.
+ */
+void session_on_recall(struct rpc_stream *stream, const ProtobufCMessage *msg, void *arg)
+{
+	const char *manager = ((const Pb__RecallRequest *)msg)->manager;
+	Pb__RecallReply reply = PB__RECALL_REPLY__INIT;
+	struct session *s = arg;
+	bool is_news = !sw_strv_has(s->env.identity->managers, manager);
+
+	if (s->running && is_news && *manager != 0) {
+		sw_info("a manager has announced its address", SW_STR("manager", manager));
+		free(s->announced_manager);
+		s->announced_manager = sw_strdup(manager);
+		sw_backoff_reset(&s->backoff);
+		if (s->stream == NULL)
+			sw_timer_set(&s->retry_timer, 0);
+		else if (!s->attached && !sw_streq(s->manager_address, manager))
+			rpc_stream_cancel(s->stream);
+	}
+	if (s->running && !s->attached)
+		reply.obstacle = s->obstacle.msg;
+	rpc_stream_reply(stream, &reply.base);
+}
+
 void session_start(struct session *s)
 {
 	if (s->running)
@@ -462,6 +518,8 @@ void session_stop(struct session *s)
 	s->running = false;
 	s->was_refused = false;
 	s->seen_version = 0; /* the node may join a different cluster next */
+	free(take_ptr(&s->announced_manager));
+	s->obstacle = (struct sw_error){0};
 	sw_timer_stop(&s->retry_timer);
 	if (s->stream != NULL)
 		rpc_stream_cancel(s->stream);

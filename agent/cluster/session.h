@@ -81,3 +81,5 @@ const char *session_manager_address(const struct session *s); /* NULL while deta
 struct rpc_channel *session_channel(const struct session *s);
 /** Whether the session is attached, or was attached in the last `within_ms`. */
 bool session_was_attached_within(const struct session *s, uint64_t within_ms);
+/** Serves Peer.Recall, which only a manager may call. `arg` is the session. */
+void session_on_recall(struct rpc_stream *stream, const ProtobufCMessage *msg, void *arg);

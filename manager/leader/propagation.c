@@ -95,7 +95,7 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 static bool is_silent(const Pb__Node *n)
 {
 	return n != NULL && n->state == PB__NODE_STATE__NODE_DOWN &&
-	       sw_streq(n->message, LIVENESS_SILENT_MESSAGE);
+	       sw_skip_prefix(n->message, LIVENESS_SILENT_MESSAGE) != NULL;
 }
 
 /* Whether the task's fate is decided only when its node `n` returns. */
