@@ -213,13 +213,19 @@ static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGenera
 			add_change(out, stack, "new config", spec->configs[i]->name);
 }
 
+static const char *format_commit(const char *commit, char buf[32])
+{
+	snprintf(buf, 32, "%.12s%s", commit, sw_ends_with(commit, "-dirty") ? "-dirty" : "");
+	return buf;
+}
+
 /* `before` is the next older generation that is still kept, or NULL. */
 static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
 			      const Pb__Stack *s)
 {
 	sw_auto(sw_buf) struct sw_buf changes = SW_BUF_INIT(1 << 20);
 	const char *note = g->failed ? "failed" : "";
-	char generation_text[24], n_services_text[24], created_ago[48];
+	char generation_text[24], n_services_text[24], created_ago[48], commit[32];
 
 	if (g->generation == s->generation)
 		note = g->failed ? "current, failed" : "current";
@@ -228,9 +234,10 @@ static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGener
 	snprintf(generation_text, sizeof generation_text, "%llu",
 		 (unsigned long long)g->generation);
 	snprintf(n_services_text, sizeof n_services_text, "%zu", g->spec->n_services);
-	return json_pack("{ssssssssssss}", "ID", generation_text, "Services", n_services_text,
+	return json_pack("{ssssssssssssss}", "ID", generation_text, "Services", n_services_text,
 			 "Created", human_time_ago(g->created_ms, sw_wall_ms(), created_ago),
-			 "Note", note, "By", g->actor, "Changes", sw_buf_str(&changes));
+			 "Note", note, "By", g->actor, "Commit", format_commit(g->commit, commit),
+			 "Changes", sw_buf_str(&changes));
 }
 
 int cmd_stack_history(struct cli *cli, struct sw_error *err)
@@ -259,7 +266,7 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 		rc = cli_print_rows(
 			cli, rows,
 			"table {{.ID}}\t{{.Services}}\t{{.Created}}\t{{.Note}}\t{{.By}}\t"
-			"{{.Changes}}",
+			"{{.Commit}}\t{{.Changes}}",
 			headers, err);
 	return rc;
 }

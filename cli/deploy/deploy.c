@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/deploy_selection.h"
+#include "cli/deploy/git_commit.h"
 #include "cli/deploy/grants_check.h"
 #include "cli/image/registry_share.h"
 #include "cli/output/ports.h"
@@ -182,6 +183,7 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	sw_automsg Pb__StackApplyReply *reply = NULL;
 	__attribute__((cleanup(free_project))) struct sending *project = NULL;
+	sw_autofree char *commit = NULL;
 	struct rpc_channel *unused_channel;
 	uv_loop_t *unused_loop;
 	struct client *c;
@@ -203,6 +205,10 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
+	/* This comes before the builds, during which the user may go on working. */
+	if (rc == 0 && !options->dry_run && ret->project_dir != NULL &&
+	    (commit = git_commit_of(ret->project_dir)) != NULL)
+		request.commit = commit;
 	if (rc == 0)
 		rc = project_send(cli, ret, options->dry_run, &project, err);
 	if (rc == 0 && load.compose_rules)

@@ -6,6 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
@@ -59,7 +60,7 @@ static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration
 }
 
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
-			 uint64_t generation, const Pb__StackSpec *spec)
+			 uint64_t generation, const Pb__StackSpec *spec, const char *commit)
 {
 	Pb__StackGeneration *g = sw_new(Pb__StackGeneration);
 
@@ -67,6 +68,10 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	g->id = ctl_new_id(c);
 	g->stack_id = stack_id;
 	g->generation = generation;
+	/* The commit is only a note, so an older format loses it instead of refusing the deploy. */
+	if (commit != NULL &&
+	    format_version_of_cluster(store_cluster(c->env.store)) >= FORMAT_VERSION(0, 3))
+		msg_set_str(&g->commit, commit);
 	g->spec = msg_clone_of(Pb__StackSpec, spec);
 	for (size_t i = 0; i < g->spec->n_services; i++)
 		ctl_normalize_ports(c->env.store, g->spec->services[i]);
@@ -109,7 +114,8 @@ static const Pb__StackGeneration *find_generation(const struct store *s, const P
 }
 
 int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_t generation,
-			Pb__StackSpec **ret, int64_t *ret_deployed_ms, struct sw_error *err)
+			Pb__StackSpec **ret, const Pb__StackGeneration **ret_stored,
+			struct sw_error *err)
 {
 	const struct store *store = c->env.store;
 	const Pb__StackGeneration *g = find_generation(store, stack, generation);
@@ -131,6 +137,6 @@ int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_
 		restore_data(store, PB__KIND__KIND_CONFIG, g->config_ids[i],
 			     &spec->configs[i]->data);
 	*ret = spec;
-	*ret_deployed_ms = g->created_ms;
+	*ret_stored = g;
 	return 0;
 }

@@ -188,6 +188,9 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
  */
 uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c);
 
+/* node_images.c */
+void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+
 /* usage.c */
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -349,13 +352,13 @@ void ctl_describe_changes(const struct store_tx *tx, Pb__StackApplyReply *reply)
 
 /* generation.c: each deployed version of a stack is called a generation. */
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
-			 uint64_t generation, const Pb__StackSpec *spec);
+			 uint64_t generation, const Pb__StackSpec *spec, const char *commit);
 /**
  * Loads the spec of a saved generation, including the data of its secrets and configs. If
  * `generation` is 0, loads the newest one that precedes the current generation and did not fail.
  */
 int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t generation,
-			Pb__StackSpec **ret, int64_t *ret_deployed_ms,
+			Pb__StackSpec **ret, const Pb__StackGeneration **ret_stored,
 			struct sw_error *err) SW_MUST_CHECK;
 
 /* service.c */

@@ -455,7 +455,7 @@ static bool changes_volume_policies(const struct store_tx *tx, const Pb__StackSp
 }
 
 /* Creates or updates the stack object itself, and saves the new generation. */
-static void put_stack(struct deployment *d, const Pb__Stack *old)
+static void put_stack(struct deployment *d, const Pb__Stack *old, const char *commit)
 {
 	Pb__Stack *stack;
 
@@ -470,7 +470,7 @@ static void put_stack(struct deployment *d, const Pb__Stack *old)
 	}
 	ctl_put_volume_policies(d->tx, d->spec, stack);
 	d->reply->generation = ++stack->generation;
-	ctl_save_generation(d->control, d->tx, d->stack_id, stack->generation, d->spec);
+	ctl_save_generation(d->control, d->tx, d->stack_id, stack->generation, d->spec, commit);
 }
 
 /* For a rollback, `target_ms` is the time when its target was deployed. Otherwise it is NULL. */
@@ -522,7 +522,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	}
 	reply->generation = old != NULL ? old->generation : 1;
 	if (reply->changed)
-		put_stack(&d, old);
+		put_stack(&d, old, r->commit);
 	if (!r->dry_run && !is_rollback)
 		service_action_start_selected(tx, r, reply);
 	for (size_t i = 0; !r->dry_run && i < spec->n_services; i++)
@@ -582,6 +582,14 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 	return rc;
 }
 
+static bool is_commit_or_empty(const char *text)
+{
+	size_t n_digits = strspn(text, "0123456789abcdef");
+
+	return *text == 0 || ((n_digits == 40 || n_digits == 64) &&
+			      (text[n_digits] == 0 || sw_streq(text + n_digits, "-dirty")));
+}
+
 int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			   ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -589,6 +597,10 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no stack spec");
+	if (!is_commit_or_empty(r->commit))
+		return sw_fail(
+			err, SW_EINVAL,
+			"commit: expected 40 or 64 hexadecimal digits, and optionally -dirty");
 	return apply_or_plan(c, tx, r, /* target_ms */ NULL, (Pb__StackApplyReply *)reply, err);
 }
 
@@ -602,20 +614,21 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
 	const struct store_object *stack;
 	Pb__StackSpec *spec;
-	int64_t target_ms;
+	const Pb__StackGeneration *target;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_STACK, r->ref, &stack, err);
 
 	if (rc == 0)
-		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec,
-					 &target_ms, err);
+		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec, &target,
+					 err);
 	if (rc != 0)
 		return rc;
 	rc = apply_or_plan(c, tx,
 			   &(Pb__StackApplyRequest){.spec = spec,
+						    .commit = target->commit,
 						    .prune = true,
 						    .dry_run = r->dry_run,
 						    .expected_digest = r->expected_digest},
-			   &target_ms, (Pb__StackApplyReply *)reply, err);
+			   &target->created_ms, (Pb__StackApplyReply *)reply, err);
 	for (size_t i = 0; i < spec->n_secrets; i++)
 		explicit_bzero(spec->secrets[i]->data.data, spec->secrets[i]->data.len);
 	msg_free(&spec->base);
