@@ -177,6 +177,8 @@ static int run_line(int argc, char **argv, bool may_use_project)
 		write_and_free(&out, stdout);
 		return 0;
 	}
+	if (may_use_project && (other_line = in_project_before_command(&cli, argc, argv)) != NULL)
+		return run_line((int)sw_strv_len(other_line), other_line, false);
 	/* An invalid --timeout must be refused before the command changes anything. */
 	rc = wait_parse_timeout(&cli, &(uint64_t){0}, &err) ?: run_command(cli.command, &cli, &err);
 	if (may_use_project && rc != 0)

@@ -147,6 +147,15 @@ char **in_project_after_usage_error(struct cli *cli, int argc, char **argv)
 	return aimed != NULL ? sw_strv_add(aimed, project.name) : NULL;
 }
 
+char **in_project_before_command(struct cli *cli, int argc, char **argv)
+{
+	sw_autostrv char **line =
+		sw_streq(cli->command->name, "image ls") ? as_compose_line(argc, argv) : NULL;
+
+	return line != NULL && cli_is_remote(cli) && !client_has_host(cli->client) ? take_ptr(&line)
+										   : NULL;
+}
+
 /* What was not found may be something else, such as a file in a service that has this very name. */
 static bool is_cluster_service(struct cli *cli, const char *name)
 {

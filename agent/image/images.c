@@ -6,6 +6,7 @@
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
+#include "agent/image/image_gc.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/image_name.h"
@@ -217,6 +218,35 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	answer_removal_call_in_own_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
+/* The images that the request wants to keep are pinned for as long as this takes. */
+static int prune_store(struct img_store *store, const Pb__ImagePruneRequest *request,
+		       size_t *ret_n_removed, uint64_t *ret_bytes, struct sw_error *err)
+{
+	struct sw_strmap keep = {0}; /* a set: the values are unused */
+	sw_autostrv char **pinned = NULL;
+	struct img_image **images = NULL;
+	size_t n_images = 0;
+	int rc = request->n_keep > 0 ? img_store_list(store, &images, &n_images, err) : 0;
+
+	if (rc != 0)
+		return rc;
+	for (size_t i = 0; i < request->n_keep; i++)
+		sw_strmap_set(&keep, request->keep[i], store);
+	for (size_t i = 0; i < n_images; i++) {
+		if (image_is_among(images[i], &keep)) {
+			img_store_pin(store, images[i]->id);
+			pinned = sw_strv_add(pinned, images[i]->id);
+		}
+		img_image_free(images[i]);
+	}
+	free(images);
+	sw_strmap_fini(&keep, NULL);
+	rc = img_store_prune(store, request->all, ret_n_removed, ret_bytes, err);
+	for (char **id = pinned; id != NULL && *id != NULL; id++)
+		img_store_unpin(store, *id);
+	return rc;
+}
+
 static void prune_images(struct answer_job *job)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)job->request;
@@ -236,8 +266,7 @@ static void prune_images(struct answer_job *job)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
 				      &n_cache_dirs, &cache_bytes, &job->err);
 	if (!request->keep_images && rc == 0)
-		(void)!img_store_prune(env_of(job)->store, request->all, &n_images, &image_bytes,
-				       &job->err);
+		(void)!prune_store(env_of(job)->store, request, &n_images, &image_bytes, &job->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
 	r->caches = (uint32_t)n_cache_dirs;

@@ -200,6 +200,11 @@ static int open_unix_channel(struct client *c, const char *path, bool fail_fast,
 	return 0;
 }
 
+bool client_has_host(const struct client *c)
+{
+	return !c->is_remote || context_uses_ssh(&c->context);
+}
+
 static int connect_agent(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/agent.sock", c->run_dir);
@@ -641,11 +646,11 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err)
 {
-	bool is_long_call = m == METHOD_ImagePrune || m == METHOD_ImageRemove ||
-			    m == METHOD_HostStop || m == METHOD_HostStopTasks ||
-			    m == METHOD_ClusterInit || m == METHOD_ClusterJoin ||
-			    m == METHOD_ClusterLeave || m == METHOD_ProjectPut ||
-			    m == METHOD_BackupTargetTest || m == METHOD_VolumeBackups;
+	bool is_long_call =
+		m == METHOD_ImagePrune || m == METHOD_NodeImages || m == METHOD_ImageRemove ||
+		m == METHOD_HostStop || m == METHOD_HostStopTasks || m == METHOD_ClusterInit ||
+		m == METHOD_ClusterJoin || m == METHOD_ClusterLeave || m == METHOD_ProjectPut ||
+		m == METHOD_BackupTargetTest || m == METHOD_VolumeBackups;
 	const struct client_stream_ops ops = {.on_message = save_first_reply,
 					      .timeout_ms = is_long_call ? LONG_CALL_TIMEOUT_MS
 									 : CALL_TIMEOUT_MS};

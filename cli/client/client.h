@@ -104,6 +104,8 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct object_
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void object_list_fini(struct object_list *list);
+/** Whether calls to a host's agent are possible. With a certificate, only managers can be called. */
+bool client_has_host(const struct client *c);
 /**
  * Appends the objects in `page` to `list`, whose allocated capacity is *cap. Returns
  * false if an object can't be decoded or the list grows too long.

@@ -1,6 +1,6 @@
 /*
- * Implements the commands `image build`, `image save`, `image push`, `image tag`, `image history`,
- * `image prune` and `builder prune`.
+ * Implements the commands `image build`, `image save`, `image push`, `image tag` and
+ * `image history`.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -473,48 +473,4 @@ int cmd_image_history(struct cli *cli, struct sw_error *err)
 				    headers, err);
 	json_decref(rows);
 	return rc;
-}
-
-/* Sends the request, and prints what was removed. */
-static int run_prune(struct cli *cli, const Pb__ImagePruneRequest *request, struct sw_error *err)
-{
-	sw_automsg Pb__ImagePruneReply *r = NULL;
-	struct client *c;
-	char size[32];
-	int rc = cli_get_client(cli, &c, err);
-
-	if (rc != 0 || (rc = client_call(c, METHOD_ImagePrune, &request->base, &r, err)) != 0)
-		return rc;
-	if (request->build_cache)
-		printf("Removed %u build step%s and %u cache %s\n", r->steps,
-		       r->steps == 1 ? "" : "s", r->caches,
-		       r->caches == 1 ? "directory" : "directories");
-	if (!request->keep_images)
-		printf("Removed %u image%s\n", r->images, r->images == 1 ? "" : "s");
-	printf("Total reclaimed space: %s\n", human_size(r->bytes, size));
-	return 0;
-}
-
-int cmd_image_prune(struct cli *cli, struct sw_error *err)
-{
-	Pb__ImagePruneRequest request = PB__IMAGE_PRUNE_REQUEST__INIT;
-
-	request.all = cli_flag_is_on(cli, "all");
-	request.build_cache = cli_flag_is_on(cli, "build-cache");
-	return run_prune(cli, &request, err);
-}
-
-int cmd_builder_prune(struct cli *cli, struct sw_error *err)
-{
-	Pb__ImagePruneRequest request = PB__IMAGE_PRUNE_REQUEST__INIT;
-	const char *keep_storage = cli_option_value(cli, "keep-storage");
-	int64_t keep_bytes = 0;
-
-	if (keep_storage != NULL && !unit_parse_bytes(keep_storage, 1024, &keep_bytes))
-		return sw_fail(err, SW_EINVAL, "--keep-storage %s: expected a size, such as 512m",
-			       keep_storage);
-	request.build_cache = true;
-	request.keep_bytes = (uint64_t)keep_bytes;
-	request.keep_images = true;
-	return run_prune(cli, &request, err);
 }

@@ -1,6 +1,7 @@
 /*
- * The commands `image ls`, `image pull`, `image load`, `image import` and `image rm`. They manage
- * this host's images through its agent.
+ * The commands `image ls`, `image pull`, `image load`, `image import`, `image rm`, `image prune` and
+ * `builder prune`. They manage this host's images through its agent. Listing and pruning can also
+ * reach other nodes, through a manager.
  */
 #include "cli/cmd/cmd.h"
 
@@ -8,6 +9,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/units.h"
 #include "cli/image/registry_auth.h"
 #include "cli/output/human.h"
 #include "cli/output/table.h"
@@ -106,19 +108,67 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 			 name[repo_len] == ':' ? "false" : "true");
 }
 
-int cmd_image_ls(struct cli *cli, struct sw_error *err)
+static int by_node_name(const void *a, const void *b)
 {
-	/* Each field name is followed by its column header. */
-	static const char *const headers[] = {"ID", "IMAGE ID", "CreatedSince", "CREATED", NULL};
-	Pb__ImageListRequest request = PB__IMAGE_LIST_REQUEST__INIT;
-	sw_automsg Pb__ImageListReply *r = NULL;
-	sw_autojson json_t *rows = json_array();
+	return strcmp((*(Pb__NodeImages *const *)a)->node, (*(Pb__NodeImages *const *)b)->node);
+}
+
+/*
+ * Lists the images, or prunes them if `prune` is set, on the nodes that the command is about. Leaves
+ * *ret NULL if the command is about the host instead.
+ */
+static int ask_nodes(struct cli *cli, Pb__ImagePruneRequest *prune, Pb__NodeImagesReply **ret,
+		     struct sw_error *err)
+{
+	Pb__NodeImagesRequest request = PB__NODE_IMAGES_REQUEST__INIT;
+	sw_autofree uint64_t *ids = NULL;
+	size_t cap = 0;
+	const char *ref;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
-	if (rc == 0)
-		rc = client_call(c, METHOD_ImageList, &request.base, &r, err);
-	for (size_t i = 0; rc == 0 && i < r->n_images; i++) {
+	while (rc == 0 && (ref = cli_option_nth_value(cli, "node", request.n_nodes)) != NULL) {
+		sw_automsg Pb__Node *node = NULL;
+
+		sw_grow(ids, cap, request.n_nodes + 1);
+		rc = client_get(c, PB__KIND__KIND_NODE, ref, &node, err);
+		if (rc == 0)
+			ids[request.n_nodes++] = node->id;
+	}
+	if (rc != 0 || (request.n_nodes == 0 && client_has_host(c)))
+		return rc;
+	request.nodes = ids;
+	request.prune = prune;
+	rc = client_call(c, METHOD_NodeImages, &request.base, ret, err);
+	if (rc == 0 && (*ret)->n_nodes > 0)
+		qsort((*ret)->nodes, (*ret)->n_nodes, sizeof *(*ret)->nodes, by_node_name);
+	return rc;
+}
+
+/* Call this after printing what the other nodes have answered. */
+static int check_all_answered(const Pb__NodeImagesReply *r, struct sw_error *err)
+{
+	size_t n_failed = 0;
+
+	fflush(stdout);
+	for (size_t i = 0; i < r->n_nodes; i++) {
+		if (*r->nodes[i]->error == 0)
+			continue;
+		cli_warn("node %s %s", r->nodes[i]->node, r->nodes[i]->error);
+		n_failed++;
+	}
+	return n_failed == 0 ? 0
+			     : sw_fail(err, SW_EIO, "no result from %zu of %zu node%s", n_failed,
+				       r->n_nodes, r->n_nodes == 1 ? "" : "s");
+}
+
+/* `node` is NULL for the images of the host. */
+static void add_image_rows(const struct cli *cli, const Pb__ImageListReply *r, const char *node,
+			   json_t *rows)
+{
+	size_t first = json_array_size(rows);
+
+	for (size_t i = 0; r != NULL && i < r->n_images; i++) {
 		const Pb__ImageSummary *image = r->images[i];
 
 		if (image->n_names == 0 && matches_name_argument(cli, ""))
@@ -128,12 +178,100 @@ int cmd_image_ls(struct cli *cli, struct sw_error *err)
 			    matches_name_argument(cli, image->names[k]))
 				json_array_append_new(rows, image_row(cli, image, image->names[k]));
 	}
-	if (rc == 0)
-		rc = cli_print_rows(cli, rows,
-				    "table {{.Repository}}\t{{.Tag}}\t{{.ID}}\t{{.CreatedSince}}\t"
-				    "{{.Size}}",
-				    headers, err);
-	return rc;
+	for (size_t i = first; node != NULL && i < json_array_size(rows); i++)
+		json_object_set_new(json_array_get(rows, i), "Node", json_string(node));
+}
+
+#define IMAGE_TABLE "table {{.Repository}}\t{{.Tag}}\t{{.ID}}\t{{.CreatedSince}}\t{{.Size}}"
+
+int cmd_image_ls(struct cli *cli, struct sw_error *err)
+{
+	/* Each field name is followed by its column header. */
+	static const char *const headers[] = {"ID", "IMAGE ID", "CreatedSince", "CREATED", NULL};
+	Pb__ImageListRequest request = PB__IMAGE_LIST_REQUEST__INIT;
+	sw_automsg Pb__NodeImagesReply *nodes = NULL;
+	sw_automsg Pb__ImageListReply *host = NULL;
+	sw_autojson json_t *rows = json_array();
+	int rc = ask_nodes(cli, NULL, &nodes, err);
+
+	if (rc == 0 && nodes == NULL)
+		rc = cli_call_rpc(cli, METHOD_ImageList, &request.base, &host, err);
+	if (rc != 0)
+		return rc;
+	if (nodes == NULL) {
+		add_image_rows(cli, host, NULL, rows);
+		return cli_print_rows(cli, rows, IMAGE_TABLE, headers, err);
+	}
+	for (size_t i = 0; i < nodes->n_nodes; i++)
+		add_image_rows(cli, nodes->nodes[i]->list, nodes->nodes[i]->node, rows);
+	return cli_print_rows(cli, rows, IMAGE_TABLE "\t{{.Node}}", headers, err)
+		       ?: check_all_answered(nodes, err);
+}
+
+/* ---- prune ---- */
+
+static void print_pruned(const char *prefix, const Pb__ImagePruneRequest *request,
+			 const Pb__ImagePruneReply *r)
+{
+	if (request->build_cache)
+		printf("%sRemoved %u build step%s and %u cache %s\n", prefix, r->steps,
+		       r->steps == 1 ? "" : "s", r->caches,
+		       r->caches == 1 ? "directory" : "directories");
+	if (!request->keep_images)
+		printf("%sRemoved %u image%s\n", prefix, r->images, r->images == 1 ? "" : "s");
+}
+
+static int run_prune(struct cli *cli, Pb__ImagePruneRequest *request, struct sw_error *err)
+{
+	sw_automsg Pb__NodeImagesReply *nodes = NULL;
+	sw_automsg Pb__ImagePruneReply *host = NULL;
+	uint64_t bytes = 0;
+	char size[32];
+	int rc = ask_nodes(cli, request, &nodes, err);
+
+	if (rc == 0 && nodes == NULL)
+		rc = cli_call_rpc(cli, METHOD_ImagePrune, &request->base, &host, err);
+	if (rc != 0)
+		return rc;
+	if (host != NULL) {
+		print_pruned("", request, host);
+		bytes = host->bytes;
+	}
+	for (size_t i = 0; nodes != NULL && i < nodes->n_nodes; i++) {
+		const Pb__NodeImages *n = nodes->nodes[i];
+		sw_autofree char *prefix = sw_asprintf("%s: ", n->node);
+
+		if (n->pruned == NULL)
+			continue;
+		print_pruned(prefix, request, n->pruned);
+		bytes += n->pruned->bytes;
+	}
+	printf("Total reclaimed space: %s\n", human_size(bytes, size));
+	return nodes != NULL ? check_all_answered(nodes, err) : 0;
+}
+
+int cmd_image_prune(struct cli *cli, struct sw_error *err)
+{
+	Pb__ImagePruneRequest request = PB__IMAGE_PRUNE_REQUEST__INIT;
+
+	request.all = cli_flag_is_on(cli, "all");
+	request.build_cache = cli_flag_is_on(cli, "build-cache");
+	return run_prune(cli, &request, err);
+}
+
+int cmd_builder_prune(struct cli *cli, struct sw_error *err)
+{
+	Pb__ImagePruneRequest request = PB__IMAGE_PRUNE_REQUEST__INIT;
+	const char *keep_storage = cli_option_value(cli, "keep-storage");
+	int64_t keep_bytes = 0;
+
+	if (keep_storage != NULL && !unit_parse_bytes(keep_storage, 1024, &keep_bytes))
+		return sw_fail(err, SW_EINVAL, "--keep-storage %s: expected a size, such as 512m",
+			       keep_storage);
+	request.build_cache = true;
+	request.keep_bytes = (uint64_t)keep_bytes;
+	request.keep_images = true;
+	return run_prune(cli, &request, err);
 }
 
 /* ---- load, import ---- */

@@ -312,9 +312,16 @@ static const struct cli_option image_save_options[] = {
 	{0},
 };
 
+#define IMAGES_OF_NODE                                                                         \
+	{                                                                                      \
+		"node", 0, "NODE",                                                             \
+			"Act on this node (default: this host; with a certificate, all nodes)" \
+	}
+
 static const struct cli_option image_prune_options[] = {
 	{"all", 'a', NULL, "Also remove unused tagged images, as well as incomplete pulls"},
 	{"build-cache", 0, NULL, "Also remove the whole build cache"},
+	IMAGES_OF_NODE,
 	IGNORED_FORCE,
 	{0},
 };
@@ -323,6 +330,7 @@ static const struct cli_option builder_prune_options[] = {
 	{"all", 'a', NULL, "Accepted for compatibility; the whole cache is removed by default"},
 	{"keep-storage", 0, "BYTES",
 	 "Maximum size to keep in each of the two caches (build steps and cache mounts)"},
+	IMAGES_OF_NODE,
 	IGNORED_FORCE,
 	{0},
 };
@@ -771,9 +779,9 @@ const struct command cli_commands[] = {
 	{"builder prune", "[OPTIONS]", "Remove the build cache", builder_prune_options,
 	 cmd_builder_prune, 0, 0, false},
 
-	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host",
-	 OPTIONS(FILTER_SUCH_AS("dangling=true"), FORMAT, QUIET_IDS_ONLY, NO_TRUNC), cmd_image_ls,
-	 0, 1, false},
+	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host, or on nodes",
+	 OPTIONS(FILTER_SUCH_AS("dangling=true"), FORMAT, QUIET_IDS_ONLY, NO_TRUNC, IMAGES_OF_NODE),
+	 cmd_image_ls, 0, 1, false},
 	{"image build", "[OPTIONS] CONTEXT|-", "Build an image from a Dockerfile", build_options,
 	 cmd_image_build, 1, 1, false},
 	{"image push", "[OPTIONS] IMAGE", "Upload an image to a registry",

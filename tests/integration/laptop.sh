@@ -55,8 +55,59 @@ check "the secret's value is not shown, even in base64" \
 	output_lacks "s3cret|$(printf s3cret | base64)" laptop_ctl secret inspect s
 check "'secret rm' succeeds" laptop_ctl secret rm s
 check "'swarmctl events' shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
+
+echo "== git commits in the history"
+repo=$work_dir/repo
+mkdir "$repo"
+in_repo() { git -C "$repo" -c user.name=Ann -c user.email=ann@example.org "$@"; }
+deploy_repo() { laptop_ctl stack deploy -c "$repo/stack.yml" shop; }
+newest_commit() { laptop_ctl stack history --format '{{.Commit}}' shop | sed -n 1p; }
+check "a deploy from outside a repository has none" output_is "" newest_commit
+sed 's/replicas: 3/replicas: 2/' "$work_dir/stack.yml" >"$repo/stack.yml"
+echo '* filter=mark' >"$repo/.gitattributes"
+in_repo init -q && in_repo add . && in_repo commit -qm first
+first=$(in_repo rev-parse --short=12 HEAD)
+check "a commit is deployed" deploy_repo
+check "the history names it" output_is "$first" newest_commit
+in_repo commit -q --allow-empty -m second
+check "a new commit with the same files is no change" output_matches "No changes" deploy_repo
+printf '#!/bin/sh\ntouch %s/ran\n' "$work_dir" >"$repo/.git/hooks/post-index-change"
+chmod +x "$repo/.git/hooks/post-index-change"
+for key in core.fsmonitor filter.mark.clean; do in_repo config $key "$repo/.git/hooks/post-index-change"; done
+in_repo config filter.mark.required true
+sed -i 's/replicas: 2/replicas: 3/' "$repo/stack.yml"
+check "an edited file is deployed" deploy_repo
+check "the history marks it" output_is "$(in_repo rev-parse --short=12 HEAD)-dirty" newest_commit
+check "no program from the repository's configuration has run" not test -e "$work_dir/ran"
+check "the stack is rolled back" laptop_ctl stack rollback shop
+check "the history names the commit that it returned to" output_is "$first" newest_commit
+
+echo "== the nodes' images"
+images_named() { laptop_ctl image ls --format '{{.Node}} {{.Repository}}' "$@"; }
+ctl n1 service create -q --name idle --replicas 0 idle:1 >/dev/null 2>&1
+for name in idle spare; do
+	echo $name >"$work_dir/s"
+	tar -C "$work_dir" -cf "$work_dir/$name.tar" s
+	for node in n1 n2; do ctl $node image import "$work_dir/$name.tar" $name:1 >/dev/null; done
+done
+check "all nodes are listed" output_is $'n1 spare\nn2 spare' images_named spare
+check "one node is listed" output_is "n2 spare" images_named --node n2 spare
+ctl n1 operator create --read-only wall -o "$work_dir/wall.ctx" >/dev/null
+laptop_ctl context import "$work_dir/wall.ctx" >/dev/null
+check "a read-only context may list" output_matches "spare .* n2" laptop_ctl --context wall image ls
+check "but not prune" output_matches "may list images, but not prune" laptop_ctl --context wall image prune -a
+check "one node is pruned" output_matches "^n2: Removed 1 image$" laptop_ctl image prune -a --node n2
+check "the other keeps its image" output_is "n1 spare" images_named spare
+check "the image of a service without tasks stays" output_is $'n1 idle\nn2 idle' images_named idle
+check "the build caches are pruned" output_matches "^n2: Removed 0 build steps" laptop_ctl builder prune
 check "the stack is removed" laptop_ctl stack rm shop
 check "no containers are left" output_is 0 count_containers
+"$lab_script" kill n2 all
+check "a node that can't be asked fails the command" not laptop_ctl image prune -a
+cp "$work_dir/out" "$work_dir/said"
+check "it is named" output_matches "node n2 (is down|did not answer)" cat "$work_dir/said"
+check "the other node is pruned" output_matches "^n1: Removed [1-9]" cat "$work_dir/said"
+"$lab_script" start n2
 
 echo "== the laptop is stolen"
 laptop_ctl events --since 10m >"$work_dir/events" 2>&1 &
