@@ -122,4 +122,25 @@ check "identity and configuration are kept" in_root ls /var/lib/swarm/identity/c
 check "the node is installed again" installer --from file:/release --method archive
 check "it is purged" in_root $program_dir/setup purge
 check "none of our files are left" output_is "" in_root find /etc /usr /var -name '*swarm*'
+
+echo "== apt's lists are locked"
+touch "$root"/release/swarm{ctl,-node}_1.9_amd64.deb
+print_checksums "$root/release" >"$root/release/SHA256SUMS"
+fake sleep :
+fake dpkg 'echo amd64'
+fake_apt() { # FAILURES MESSAGE: makes the first calls of `apt-get update` fail
+	: >"$root/calls"
+	fake apt-get "case \$* in *update) echo update ;; *) echo install ;; esac >>/calls
+		case \$* in *update) [ \$(grep -c . /calls) -gt $1 ] || { echo 'E: $2' >&2; exit 100; } ;; esac"
+}
+install_with_apt() { installer --from /release --method apt; }
+fake_apt 2 'Could not get lock /var/lib/apt/lists/lock'
+check "the installation waits for the lock" output_lacks 'continuing|E: ' install_with_apt
+check "it has tried three times" output_matches '^update,update,update,install' take_calls
+fake_apt 99 'Could not get lock /var/lib/apt/lists/lock'
+check "a lock that stays is reported" output_matches 'E: Could not get lock' install_with_apt
+check "the wait has a limit" output_is 60 grep -c update "$root/calls"
+fake_apt 99 'no such repository'
+check "another error is reported" output_matches 'E: no such repository' install_with_apt
+check "it is not retried" output_matches '^update,install' take_calls
 finish_test
