@@ -2,10 +2,10 @@
 # Set `repo_dir` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
-# make_base_system DIR APT-URL: builds a minimal Debian 12 system with systemd and sshd, unless DIR already
+# make_base_system DIR APT-URL SUITE: builds a minimal Debian system with systemd and sshd, unless DIR already
 # contains one. Writes the files `disk`, `kernel`, `status` (dpkg's package list) and `key` (root's ssh key) to DIR.
 make_base_system() {
-	local directory=$1 url=$2 root=$1/root
+	local directory=$1 url=$2 suite=$3 root=$1/root
 	[ ! -e "$directory/disk" ] || return 0
 	say "building the machines' disk image (first run only)"
 	rm -rf "$directory"
@@ -13,7 +13,7 @@ make_base_system() {
 	chmod 700 "$directory"
 	unshare --mount mmdebstrap --quiet --variant=minbase \
 		--include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,tiny-initramfs,openssh-server,ca-certificates,curl,iproute2,procps \
-		bookworm "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"}
+		"$suite" "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"}
 	ssh-keygen -q -t ed25519 -N '' -f "$directory/key"
 	install -D -m 600 "$directory/key.pub" "$root/root/.ssh/authorized_keys"
 	install -m 600 "$directory/key" "$root/root/.ssh/id_ed25519"
@@ -33,16 +33,21 @@ make_base_system() {
 	mv "$directory/disk.new" "$directory/disk"
 }
 
-# mirror_debian DIR PACKAGE...: creates an apt repository in DIR/debian with the packages and any dependencies
+# mirror_debian DIR SUITE PACKAGE...: creates an apt repository in DIR/debian with the packages and any dependencies
 # that the base system lacks. Run make_base_system on DIR first. Each PACKAGE is a name or a .deb file.
 mirror_debian() {
-	local directory=$1
-	shift
-	mkdir -p "$directory/debian/partial"
-	apt-get -qq update
-	apt-get -qq -o Dir::State::status="$directory/status" -o Dir::Cache::archives="$directory/debian" \
-		-o Dir::Cache::pkgcache= \
-		-o APT::Sandbox::User=root --download-only --no-install-recommends install "$@"
+	local directory=$1 suite=$2 mirror=${DEBIAN_MIRROR:-http://deb.debian.org/debian}
+	local prefix='deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]'
+	# The sources are those of the machines' release, which need not be this host's.
+	local apt=(apt-get -qq -o Dir::Etc::SourceList="$directory/sources.list" -o Dir::Etc::SourceParts=-
+		-o Dir::State::lists="$directory/lists" -o Dir::State::status="$directory/status"
+		-o Dir::Cache::archives="$directory/debian" -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache=
+		-o APT::Sandbox::User=root)
+	mkdir -p "$directory"/{debian,lists}/partial
+	printf '%s\n' "$prefix $mirror $suite"{,-updates}" main" \
+		"$prefix ${DEBIAN_SECURITY_MIRROR:-${mirror%/}-security} $suite-security main" >"$directory/sources.list"
+	"${apt[@]}" update
+	"${apt[@]}" --download-only --no-install-recommends install "${@:3}"
 	(cd "$directory/debian" && apt-ftparchive packages . >Packages)
 }
 
