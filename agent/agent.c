@@ -10,6 +10,7 @@
 #include "agent/cluster/restarter.h"
 #include "agent/cluster/troubles.h"
 #include "agent/docker_socket.h"
+#include "agent/host/facts.h"
 #include "agent/http/entry.h"
 #include "agent/join.h"
 #include "agent/local.h"
@@ -722,6 +723,7 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 	if (oci_runtime_problem(a->oci) != NULL)
 		sw_err("no OCI runtime", SW_STR("error", oci_runtime_problem(a->oci)));
 	images_remove_build_leftovers(a->options.run_dir, a->options.runtime);
+	host_facts_remove_leftovers(a->options.state_dir);
 	if ((rc = img_store_open(images_dir, &a->images, err)) != 0 ||
 	    (rc = vol_store_open(volumes_dir, &a->volumes, err)) != 0)
 		return rc;
@@ -900,6 +902,10 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.advertise_addr = a->options.advertise,
 		.listen_addr = a->options.listen,
 		.state_dir = a->options.state_dir,
+		.interface_prefix = a->interface_prefix,
+		.runtime = a->options.runtime,
+		.shim = a->options.shim,
+		.cgroup_parent = a->cgroup_parent,
 		.peer_port = a->options.peer_port,
 	};
 	a->local_env = (struct local_env){
@@ -946,7 +952,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 		return rc;
 	a->projects = projects_new(&(struct projects_env){loop, o->state_dir, a->session, &a->tls});
 	a->http = http_entry_new(
-		&(struct http_entry_env){loop, o->run_dir, a->session, o->serve_http});
+		&(struct http_entry_env){loop, o->run_dir, a->session, o->serve_http, &a->net});
 	a->duties = duties_new(&(struct duties_env){loop, o->state_dir, o->run_dir, o->shim,
 						    &a->identity, a->session, &a->tls, a->volumes,
 						    a->images, a->puller, &a->tasks});

@@ -126,6 +126,10 @@ static void read_facts_in_thread(struct sw_job *job)
 		.advertise = check->env->advertise_addr,
 		.listen = check->env->listen_addr,
 		.state_dir = check->env->state_dir,
+		.interface_prefix = check->env->interface_prefix,
+		.runtime = check->env->runtime,
+		.shim = check->env->shim,
+		.cgroup_parent = check->env->cgroup_parent,
 		.peer_port = check->env->peer_port,
 	};
 
@@ -141,8 +145,10 @@ static void host_check_on_facts_read(struct sw_job *job)
 
 	if (*check->env->net != NULL)
 		check->facts.mtu = net_underlay_mtu(*check->env->net);
-	if (*firewall_error != 0)
+	if (*firewall_error != 0) { /* this also covers the proxy's ports */
+		free(check->facts.firewall_error);
 		check->facts.firewall_error = sw_strdup(firewall_error);
+	}
 	for (size_t i = 0; i < check->request->n_managers; i++)
 		check->managers = manager_list_add(check->managers, check->request->managers[i]);
 	check->facts.managers = sw_new_n(struct host_manager_probe, check->request->n_managers + 1);

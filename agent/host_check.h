@@ -19,6 +19,8 @@ struct host_check_env {
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *advertise_addr, *listen_addr; /* from agent.conf; may be NULL */
 	const char *state_dir;
+	const char *interface_prefix;
+	const char *runtime, *shim, *cgroup_parent; /* as in rt_options */
 	unsigned peer_port; /* the agent's port for calls from other nodes */
 };
 

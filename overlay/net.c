@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/kernel/ns.h"
 #include "overlay/kernel/rules.h"
 #include "overlay/net_internal.h"
@@ -232,6 +233,7 @@ static void maybe_submit_batch(struct host_networking *net)
 	net->dirty = false;
 	batch = sync_batch_new(net->run_dir, net->name_prefix);
 	batch->host = net->host;
+	batch->proxy_ports = net->proxy_ports;
 	batch->should_verify_host_setup = net->should_verify_host_setup;
 	net->should_verify_host_setup = false;
 	batch_add_sandboxes(net, batch);
@@ -302,7 +304,18 @@ const char *net_firewall_error(const struct host_networking *net)
 	return net->firewall_error;
 }
 
-/* Stores the batch's firewall error, and logs it unless it is the same as the previous one. */
+void net_set_proxy_ports(struct host_networking *net, uint16_t plain, uint16_t tls)
+{
+	if (net->proxy_ports.are_known && net->proxy_ports.plain == plain &&
+	    net->proxy_ports.tls == tls)
+		return;
+	net->proxy_ports = (struct sync_proxy_ports){true, plain, tls};
+	net->should_verify_host_setup = true;
+	net_schedule_batch(net);
+}
+
+static const char firewall_trouble[] = "has a firewall that may block traffic";
+
 static void record_firewall_result(struct host_networking *net, const struct sync_batch *batch)
 {
 	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
@@ -310,9 +323,7 @@ static void record_firewall_result(struct host_networking *net, const struct syn
 	if (!batch->should_verify_host_setup || batch->err.code != 0)
 		return;
 	net->has_legacy_iptables = batch->has_legacy_iptables;
-	if (*reason != 0 && !sw_streq(reason, net->firewall_error))
-		sw_warn("the host's firewall may block container traffic",
-			SW_ERR(&batch->firewall_err));
+	sw_trouble_set(firewall_trouble, reason);
 	free(net->firewall_error);
 	net->firewall_error = sw_strdup(reason);
 }
@@ -564,6 +575,7 @@ static void net_free(struct host_networking *net)
 	net_kept_fini(&net->kept);
 	explicit_bzero(&net->wireguard_key, sizeof net->wireguard_key);
 	free(net->wireguard_error);
+	sw_trouble_set(firewall_trouble, NULL);
 	free(net->firewall_error);
 	free(net->run_dir);
 	free(net->name_prefix);

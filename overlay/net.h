@@ -89,7 +89,12 @@ const char *net_wireguard_public_key(const struct host_networking *net, const ch
 
 /** Adds the published ports that programs on this host keep. */
 void net_describe_kept_ports(const struct host_networking *net, Pb__NodeDescription *d);
-/** Why the host's firewall may block container traffic, or "" if no problem was found. */
+/**
+ * Opens the host's firewall to the ports on which the HTTP proxy listens, or closes it again if they
+ * are 0. Until the first call, the rules of an earlier agent stay.
+ */
+void net_set_proxy_ports(struct host_networking *net, uint16_t plain, uint16_t tls);
+/** What the host's firewall may block and what to do, or "" if no problem was found. */
 const char *net_firewall_error(const struct host_networking *net);
 /** Why the rules of the host, the gate or a router could not be updated, or "". */
 const char *net_setup_error(const struct host_networking *net);

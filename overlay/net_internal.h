@@ -122,9 +122,10 @@ struct host_networking {
 	uint32_t host_nft_generation;  /* as of the last time that `tick_timer` fired */
 	bool has_legacy_iptables;      /* the host also has iptables-legacy rules */
 	uint32_t iptables_fingerprint; /* for detecting changes to the iptables-legacy rules */
-	char *firewall_error;          /* why the host's firewall may block our traffic, or empty */
-	char setup_error[256];         /* see net_setup_error */
-	uint32_t last_egress_offset;   /* the most recently allocated egress offset */
+	struct sync_proxy_ports proxy_ports;
+	char *firewall_error;        /* why the host's firewall may block our traffic, or empty */
+	char setup_error[256];       /* see net_setup_error */
+	uint32_t last_egress_offset; /* the most recently allocated egress offset */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	void (*on_mtu_change)(void *arg);

@@ -1,6 +1,7 @@
 #include "agent/host/facts.h"
 
 #include "agent/cluster/address.h"
+#include "agent/host/trial.h"
 #include "base/blocking.h"
 #include "base/cidr.h"
 #include "base/fs.h"
@@ -10,6 +11,7 @@
 #include "overlay/apply/kernel_check.h"
 #include "overlay/kernel/rtnetlink.h"
 #include "overlay/kernel/wireguard.h"
+#include "overlay/net.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -262,50 +264,68 @@ static void read_releases(struct host_facts *facts)
 	(void)!sw_read_file("/etc/os-release", MAX_FILE_BYTES, &facts->os_release, NULL, NULL);
 }
 
-static int try_overlayfs_mount(const char *dir, struct sw_error *err)
+static bool lacks_program(const char *name)
 {
-	static const char *const directories[] = {"lower", "upper", "work", "merged"};
-	sw_autofree char *options =
-		sw_asprintf("lowerdir=%s/lower,upperdir=%s/upper,workdir=%s/work", dir, dir, dir);
-	sw_autofree char *merged = sw_asprintf("%s/merged", dir);
-	int rc = 0;
+	sw_autofree char *path = sw_find_program(name);
 
-	for (size_t i = 0; i < SW_COUNT(directories) && rc == 0; i++) {
-		sw_autofree char *path = sw_asprintf("%s/%s", dir, directories[i]);
+	return path == NULL;
+}
 
-		rc = sw_mkdir_p(path, 0700, err);
-	}
-	if (rc != 0)
-		return rc;
-	if (mount("overlay", merged, "overlay", 0, options) < 0)
-		return sw_fail_sys(err, errno, "mount");
-	umount2(merged, MNT_DETACH);
-	return 0;
+static char *check_dir(const char *state_dir)
+{
+	return sw_asprintf("%s/check", state_dir);
+}
+
+void host_facts_remove_leftovers(const char *state_dir)
+{
+	sw_autofree char *dir = check_dir(state_dir);
+	struct sw_error ignored;
+
+	(void)!sw_remove_tree(dir, &ignored);
+}
+
+static void record_overlayfs_error(const struct sw_error *err, struct host_facts *facts)
+{
+	sw_autofree char *filesystems = NULL;
+
+	if (sw_read_file("/proc/filesystems", MAX_FILE_BYTES, &filesystems, NULL, NULL) == 0 &&
+	    strstr(filesystems, "\toverlay\n") == NULL)
+		facts->missing_features = sw_strv_add(facts->missing_features, "overlayfs");
+	else
+		facts->overlayfs_error = sw_strdup(err->msg);
 }
 
 /*
- * Measures the free disk space, and tests whether overlayfs can be mounted. Uses a private mount
- * namespace, so that nobody else sees the mount.
+ * Measures the free disk space, mounts an overlayfs, and runs a container on it. Uses a private
+ * mount namespace, so that nobody else sees the mounts, and they end with this thread.
  */
-static void check_disk(const char *state_dir, struct host_facts *facts)
+static void check_disk_and_container(const struct host_query *query, struct host_facts *facts)
 {
-	sw_autofree char *dir = sw_asprintf("%s/check", state_dir), *filesystems = NULL;
+	sw_autofree char *dir = check_dir(query->state_dir);
+	const struct trial trial = {dir, query->runtime ?: "crun", query->shim,
+				    query->cgroup_parent};
 	struct sw_error err;
 	struct statvfs fs;
 
-	facts->state_dir = state_dir;
-	facts->free_bytes = statvfs(state_dir, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
-	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
+	facts->state_dir = query->state_dir;
+	facts->free_bytes =
+		statvfs(query->state_dir, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
+	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0) {
+		(void)sw_fail_sys(&err, errno, "can't create a mount namespace");
+		facts->container_error = sw_strdup(err.msg);
 		return;
-	if (try_overlayfs_mount(dir, &err) < 0) {
-		if (sw_read_file("/proc/filesystems", MAX_FILE_BYTES, &filesystems, NULL, NULL) ==
-			    0 &&
-		    strstr(filesystems, "\toverlay\n") == NULL)
-			facts->missing_features = sw_strv_add(facts->missing_features, "overlayfs");
-		else
-			facts->overlayfs_error = sw_strdup(err.msg);
 	}
-	(void)!sw_remove_tree(dir, &err);
+	if (trial_mount_root(&trial, &err) < 0) {
+		record_overlayfs_error(&err, facts);
+	} else if (lacks_program(trial.runtime)) {
+		facts->missing_runtime = sw_strdup(trial.runtime);
+	} else if (!facts->is_in_user_namespace) {
+		facts->tried_container = true;
+		if (trial_run(&trial, &err) < 0)
+			facts->container_error = sw_strdup(err.msg);
+	}
+	trial_unmount(&trial);
+	host_facts_remove_leftovers(query->state_dir);
 }
 
 /* ---- the rest of the system ---- */
@@ -324,11 +344,15 @@ static bool has_few_ids(void)
 	return strtoull(rest, NULL, 10) <= INT32_MAX;
 }
 
-static bool lacks_program(const char *name)
+static void read_firewall(const char *interface_prefix, struct host_facts *facts)
 {
-	sw_autofree char *path = sw_find_program(name);
+	sw_autofree char *interface_to_gate = net_uplink_interface_name(interface_prefix);
+	struct sw_error problem;
 
-	return path == NULL;
+	facts->chains_that_drop_packets =
+		net_check_firewall(interface_prefix, interface_to_gate, &problem);
+	if (problem.code != 0)
+		facts->firewall_error = sw_strdup(problem.msg);
 }
 
 /* ---- collecting all facts ---- */
@@ -341,7 +365,7 @@ struct collector {
 static void read_all_facts(void *arg)
 {
 	static pthread_mutex_t disk_lock =
-		PTHREAD_MUTEX_INITIALIZER; /* all checks use one directory */
+		PTHREAD_MUTEX_INITIALIZER; /* all checks use one directory and cgroup */
 	const struct host_query *query = ((struct collector *)arg)->query;
 	struct host_facts *facts = ((struct collector *)arg)->facts;
 	struct timex clock_status = {0};
@@ -363,10 +387,11 @@ static void read_all_facts(void *arg)
 	facts->clock_unsynchronized = adjtimex(&clock_status) == TIME_ERROR;
 	if (wireguard_check_support(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
-	net_check_kernel(&facts->chains_that_drop_packets, &missing_features);
+	read_firewall(query->interface_prefix, facts);
+	net_check_kernel(&missing_features);
 	/* This comes second, so that swarm-nft does not inherit its mount namespace. */
 	pthread_mutex_lock(&disk_lock);
-	check_disk(query->state_dir, facts);
+	check_disk_and_container(query, facts);
 	pthread_mutex_unlock(&disk_lock);
 	for (char **feature = missing_features; feature != NULL && *feature != NULL; feature++)
 		facts->missing_features = sw_strv_add(facts->missing_features, *feature);

@@ -47,6 +47,8 @@ void host_facts_fini(struct host_facts *facts)
 	free(facts->dhcp_interface);
 	free(facts->private_address);
 	free(facts->overlayfs_error);
+	free(facts->container_error);
+	free(facts->missing_runtime);
 	free(facts->routes);
 	free(facts->read_error);
 }
@@ -115,8 +117,7 @@ static void check_kernel(const struct host_facts *facts, const struct checklist_
 	/* Some probes fail there too, but their advice would mislead. */
 	if (facts->is_in_user_namespace) {
 		FAIL("tasks can't run in a user namespace, such as an unprivileged LXC guest; use "
-		     "a "
-		     "virtual machine");
+		     "a virtual machine");
 		return;
 	}
 	for (char *const *feature = facts->missing_features; feature != NULL && *feature != NULL;
@@ -185,9 +186,7 @@ static void check_firewall(const struct host_facts *facts, const struct checklis
 		chains = extended;
 	}
 	if (facts->firewall_error != NULL)
-		WARN("published ports may be unreachable, and containers may have no outbound "
-		     "access: %s",
-		     facts->firewall_error);
+		WARN("%s", facts->firewall_error);
 	else if (*chains != 0)
 		NOTE("a rule that accepts container traffic will be added to %s", chains);
 }
@@ -344,6 +343,17 @@ static void check_file_system(const struct host_facts *facts, const struct check
 		     facts->state_dir, (double)facts->free_bytes / GIB, MIN_FREE_DISK_GIB);
 }
 
+static void check_container(const struct host_facts *facts, const struct checklist_item *item,
+			    Pb__HostCheckReply *reply)
+{
+	if (facts->container_error != NULL)
+		FAIL("tasks can't run here: %s", facts->container_error);
+	else if (facts->missing_runtime != NULL) /* the managers place no tasks here until it is */
+		WARN("%s is not installed, so tasks can't run here", facts->missing_runtime);
+	else if (!facts->tried_container)
+		WARN("no container was started, because of the errors above");
+}
+
 static void check_programs(const struct host_facts *facts, const struct checklist_item *item,
 			   Pb__HostCheckReply *reply)
 {
@@ -365,6 +375,7 @@ static const struct checklist_item checklist[] = {
 	{"managers", check_manager_access},
 	{"pools", check_pools},
 	{"disk", check_file_system},
+	{"container", check_container},
 	{"programs", check_programs},
 };
 

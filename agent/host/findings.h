@@ -42,7 +42,7 @@ struct host_facts {
 	struct host_port_status ports[HOST_PORT_COUNT];
 	bool user_chose_manager_port;    /* if so, the fallback port is never used */
 	char **chains_that_drop_packets; /* firewall chains that drop forwarded packets */
-	char *firewall_error;            /* why the firewall may block container traffic */
+	char *firewall_error;            /* what the firewall may block, and what to do */
 	bool clock_unsynchronized;
 	bool is_in_user_namespace; /* one with a limited range of IDs */
 	bool lacks_haproxy, lacks_uacme, lacks_restic;
@@ -51,6 +51,9 @@ struct host_facts {
 	char *private_address; /* set if no interface has the advertised address */
 	uint32_t mtu;          /* of the interface that leads to other nodes; 0 if unknown */
 	char *overlayfs_error; /* why overlayfs does not work in the state directory */
+	char *missing_runtime; /* the OCI runtime's name, if it is not installed */
+	bool tried_container;
+	char *container_error; /* why the trial container failed */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state directory */
 	char **pools;                /* address pools, if a cluster is being created */

@@ -53,9 +53,21 @@ static void run_job(struct sw_job *job)
 		e->result = (struct sw_error){0};
 }
 
+/* Only ports that the proxy holds are opened: another program may have taken the configured ones. */
+static void update_firewall(const struct http_entry *e)
+{
+	uint16_t ports[2] = {0};
+
+	if (e->proxy != NULL)
+		proxy_get_ports(e->proxy, ports);
+	if (*e->env.net != NULL)
+		net_set_proxy_ports(*e->env.net, ports[0], ports[1]);
+}
+
 /* A failure is acknowledged too: it is reported in the description, and must not hold up tasks. */
 static void finish(struct http_entry *e, struct work work)
 {
+	update_firewall(e);
 	if (work.view_version != 0)
 		session_send_network_ack(e->env.session, PB__NETWORK_ID__NETWORK_HTTP,
 					 work.view_version, NULL);

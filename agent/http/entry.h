@@ -7,6 +7,7 @@
 #pragma once
 
 #include "agent/cluster/session.h"
+#include "overlay/net.h"
 
 struct http_entry;
 
@@ -15,6 +16,7 @@ struct http_entry_env {
 	const char *run_dir;
 	struct session *session;
 	bool enabled;
+	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 };
 
 /** Takes over a proxy that is running already. */

@@ -183,6 +183,15 @@ static int open_sockets(struct proxy *p, struct sw_error *err)
 	return rc;
 }
 
+void proxy_get_ports(const struct proxy *p, uint16_t ret[2])
+{
+	int plain = sw_socket_port(p->sockets[0]), tls = sw_socket_port(p->sockets[1]);
+	bool are_open = plain > 0 && tls > 0;
+
+	ret[0] = are_open ? (uint16_t)plain : 0;
+	ret[1] = are_open ? (uint16_t)tls : 0;
+}
+
 /* ---- starting ---- */
 
 static int write_start_files(const struct proxy *p, const char *dir, struct sw_error *err)

@@ -104,11 +104,10 @@ static void try_router(char ***missing_features)
 		add_missing_feature(missing_features, "nf_tables for bridges", &err);
 }
 
-void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_features)
+void net_check_kernel(char ***ret_missing_features)
 {
 	struct sw_error err;
 
-	*ret_default_deny_chains = list_default_deny_chains();
 	*ret_missing_features = NULL;
 	if (unshare(CLONE_NEWNET) < 0) {
 		(void)sw_fail_sys(&err, errno, "unshare");

@@ -97,11 +97,18 @@ struct sync_removal {
 	bool is_sandbox;        /* true for a sandbox, false for a network */
 };
 
+/** The ports on which the HTTP proxy listens. Both are 0 if it does not. */
+struct sync_proxy_ports {
+	bool are_known;
+	uint16_t plain, tls;
+};
+
 /** A batch of work for an applier, and its results. */
 struct sync_batch {
 	struct host_net_config host; /* the batch owns host.peers */
 	struct sync_gate_update gate;
 	struct sync_kept kept;
+	struct sync_proxy_ports proxy_ports;
 	struct sync_wireguard wireguard;
 	struct ingress_port *ingress_ports; /* ports published on every node; owned */
 	size_t n_ingress_ports;

@@ -43,8 +43,6 @@ void sync_context_fini_nat(struct sync_context *ctx);
  */
 int apply_firewall(struct sync_context *ctx, struct sync_batch *batch, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Lists the nftables chains in this thread's namespace that drop forwarded packets by default. */
-char **list_default_deny_chains(void);
 /** Creates the WireGuard interface if necessary, and configures it. */
 int apply_wireguard(struct sync_context *ctx, const struct host_net_config *host_config,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;

@@ -17,11 +17,20 @@ enum verdict {
 	VERDICT_GOTO, /* a jump that does not return */
 };
 
+enum { RULE_PORT_RANGES_MAX = 16 };
+
+struct port_range {
+	uint16_t first, last;
+};
+
 struct rule {
 	enum verdict verdict;
 	/* The interfaces that the rule matches. An empty name matches any interface. */
 	char in_interface[IF_NAMESIZE], out_interface[IF_NAMESIZE];
-	bool has_other_matches; /* conditions other than the interfaces */
+	struct port_range
+		tcp_ports[RULE_PORT_RANGES_MAX]; /* the destination ports that it matches */
+	size_t n_tcp_ports;                      /* 0 if it names none */
+	bool has_other_matches; /* conditions other than the interfaces and ports */
 	char *target;           /* the chain that the rule jumps to, or NULL */
 	uint64_t handle;        /* the rule's nftables handle */
 };
@@ -29,7 +38,8 @@ struct rule {
 struct chain {
 	char family[8];
 	char *table, *name;
-	bool has_forward_hook, has_drop_policy;
+	enum firewall_hook hook;
+	bool has_drop_policy;
 	struct rule *rules;
 	size_t n_rules, cap_rules;
 };

@@ -6,6 +6,7 @@
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 static const struct {
 	const char *name;
@@ -27,6 +28,23 @@ static bool parse_verdict(const char *name, enum verdict *ret)
 	return false;
 }
 
+static void add_ports(struct rule *r, long long first, long long last)
+{
+	if (first < 1 || last < first || last > UINT16_MAX ||
+	    r->n_tcp_ports == RULE_PORT_RANGES_MAX)
+		r->has_other_matches = true;
+	else
+		r->tcp_ports[r->n_tcp_ports++] =
+			(struct port_range){(uint16_t)first, (uint16_t)last};
+}
+
+static enum firewall_hook parse_hook(const char *name)
+{
+	if (strcasecmp(name, "forward") == 0)
+		return FIREWALL_FORWARD;
+	return strcasecmp(name, "input") == 0 ? FIREWALL_INPUT : FIREWALL_NO_HOOK;
+}
+
 /* ---- nft -j ---- */
 
 static const char *get_string(const json_t *object, const char *key)
@@ -36,7 +54,32 @@ static const char *get_string(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
-/* Records a match on an interface name. Any other kind of match only sets has_other_matches. */
+static void read_port_range(struct rule *r, const json_t *value)
+{
+	const json_t *range = json_object_get(value, "range");
+
+	add_ports(r, json_integer_value(range != NULL ? json_array_get(range, 0) : value),
+		  json_integer_value(range != NULL ? json_array_get(range, 1) : value));
+}
+
+/* Returns false if the match is not on the TCP destination port. */
+static bool read_port_match(struct rule *r, const json_t *match)
+{
+	const json_t *payload = json_object_get(json_object_get(match, "left"), "payload");
+	const json_t *right = json_object_get(match, "right"), *set = json_object_get(right, "set");
+
+	if (!sw_streq(get_string(payload, "protocol"), "tcp") ||
+	    !sw_streq(get_string(payload, "field"), "dport") ||
+	    !sw_streq(get_string(match, "op"), "=="))
+		return false;
+	for (size_t i = 0; i < json_array_size(set); i++)
+		read_port_range(r, json_array_get(set, i));
+	if (json_array_size(set) == 0)
+		read_port_range(r, right);
+	return true;
+}
+
+/* Records a match on an interface name or a port. Any other match only sets has_other_matches. */
 static void read_match(struct rule *r, const json_t *match)
 {
 	const json_t *meta = json_object_get(json_object_get(match, "left"), "meta");
@@ -45,6 +88,8 @@ static void read_match(struct rule *r, const json_t *match)
 			  : sw_streq(key, "oifname") ? r->out_interface
 						     : NULL;
 
+	if (read_port_match(r, match))
+		return;
 	if (interface == NULL || *interface != 0 || *name == 0 ||
 	    !sw_streq(get_string(match, "op"), "==") || strlen(name) >= IF_NAMESIZE)
 		r->has_other_matches = true;
@@ -102,9 +147,8 @@ static void read_chain(struct firewall *f, const json_t *object)
 	struct chain *c = firewall_ensure_chain(f, family, get_string(object, "table"),
 						get_string(object, "name"));
 
-	c->has_forward_hook =
-		sw_streq(get_string(object, "hook"), "forward") &&
-		(sw_streq(family, "ip") || sw_streq(family, "ip6") || sw_streq(family, "inet"));
+	if (sw_streq(family, "ip") || sw_streq(family, "ip6") || sw_streq(family, "inet"))
+		c->hook = parse_hook(get_string(object, "hook"));
 	c->has_drop_policy = sw_streq(get_string(object, "policy"), "drop");
 }
 
@@ -147,12 +191,25 @@ static const char *next_token(char **cursor)
 	return s;
 }
 
+/* Skips a match on one TCP port or range, if the options begin with one. */
+static void read_port_option(struct rule *r, char **cursor)
+{
+	const char *first = sw_skip_prefix(*cursor, "-p tcp -m tcp --dport ");
+	long long port;
+
+	if (first == NULL)
+		return;
+	port = strtoll(first, cursor, 10);
+	add_ports(r, port, **cursor == ':' ? strtoll(*cursor + 1, cursor, 10) : port);
+}
+
 /*
  * Parses the options that follow "-A CHAIN", for example:
  *   -o eth0 -m comment --comment "a b" -j ACCEPT
  */
 static void read_options(struct rule *r, char *cursor)
 {
+	read_port_option(r, &cursor);
 	for (const char *token; *(token = next_token(&cursor)) != 0;) {
 		char *interface = sw_streq(token, "-i")   ? r->in_interface
 				  : sw_streq(token, "-o") ? r->out_interface
@@ -194,7 +251,7 @@ void firewall_read_iptables(struct firewall *f, const char *family, const char *
 			continue;
 		c = firewall_ensure_chain(f, family, "filter", name);
 		if (sw_streq(command, "-P")) {
-			c->has_forward_hook = sw_streq(name, "FORWARD");
+			c->hook = parse_hook(name);
 			c->has_drop_policy = sw_streq(next_token(&cursor), "DROP");
 		} else if (sw_streq(command, "-A")) {
 			read_options(firewall_add_rule(c), cursor);

@@ -575,6 +575,8 @@ int main(int argc, char **argv)
 
 	if (argc > 3 && strcmp(argv[1], "init") == 0)
 		return container_init_main(argv + 3);
+	if (argc == 2 && strcmp(argv[1], "trial") == 0)
+		return trial_main();
 	if (argc > 2 && strcmp(argv[1], "freeze") == 0)
 		return freeze_main(argv[2], argv + 3);
 	if (argc > 1 && strcmp(argv[1], "thaw") == 0)

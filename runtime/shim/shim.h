@@ -101,6 +101,11 @@ void attach_server_write(struct attach_server *a, bool is_stderr, const char *p,
 /** Runs argv, forwards signals, reaps orphans, and returns the command's exit code. */
 int container_init_main(char **argv);
 
+/* ---- trial.c: the program of the host check's container (runtime/shim/trial.h) ---- */
+
+/** Returns 0 on success. Otherwise prints what failed, and returns 1. */
+int trial_main(void);
+
 /* ---- freeze.c: pausing containers while their volumes are read ---- */
 
 /**

@@ -1,11 +1,13 @@
 #!/bin/bash
 # Tests the agent on hosts where ufw, dockerd or an administrator has set the firewall to drop traffic by default.
 # Published ports and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain.
+# The HTTP proxy's ports get a rule in the input chain.
 # Other programs' rules and containers must be left alone. All our rules must be gone once the node leaves the cluster.
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 outside_ip=192.168.77.254 # the address of a host outside the cluster
+client_ip=198.51.100.1 # a second address of that host, outside the nodes' subnet
 
 run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 query_from_outside() { run_outside_cluster python3 "$integration_dir/echo.py" ask "$@"; } # tcp|udp HOST PORT
@@ -25,6 +27,8 @@ add_docker_rules() { # IPTABLES-PROGRAM NODE: adds the rules that dockerd 20.10 
 		$1 -A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
 		$1 -A FORWARD -o docker0 -j DOCKER
 		$1 -A FORWARD -i docker0 ! -o docker0 -j ACCEPT
+		$1 -P INPUT DROP
+		$1 -A INPUT ! -s $client_ip -j ACCEPT
 		$1 -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE"
 }
 add_nft_rules() { # NODE: adds typical hand-written rules
@@ -39,6 +43,11 @@ table inet filter {
 NFT
 }
 has_iptables_legacy() { on_node n3 iptables-legacy -S >/dev/null 2>&1; }
+route_answers() { # NODE: tries both of the proxy's ports
+	local curl=(run_outside_cluster curl -fsSk -m 2 --interface "$client_ip" --connect-to "::192.168.77.${1#n}:")
+	"${curl[@]}" -o /dev/null http://app.lan/ && output_matches '^root:' "${curl[@]}" https://app.lan/passwd
+}
+firewall_finding() { ctl "$1" host check | grep '^firewall'; } # NODE
 # Imitates a Docker container: a namespace on Docker's bridge, with a server on port 7000.
 start_docker_container() { # NODE
 	ip netns add "swl-$LAB-docker"
@@ -96,6 +105,8 @@ run_documented_commands() { # PREFIX
 }
 
 start_lab 3 3
+run_outside_cluster ip addr add $client_ip/32 dev lo
+for n in 1 2 3; do on_node n$n ip route add $client_ip via $outside_ip; done
 start_docker_container n1
 add_docker_rules iptables-nft n1
 on_node n1 ip6tables-nft -P FORWARD DROP
@@ -109,6 +120,7 @@ cat >"$work_dir/stack.yml" <<'YML'
 services:
   web: { image: busybox, command: sleep 100000, ports: [ "9000:9000", "9000:9000/udp" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
   all: { image: busybox, command: sleep 100000, ports: [ { target: 9000, published: 9100, mode: host } ], deploy: { mode: global } }
+  site: { image: busybox, command: httpd -f -h /etc, x-http: { host: app.lan, port: 80, certificate: internal }, stop_grace_period: 0s }
 YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_web web 9000
@@ -128,6 +140,7 @@ traffic_passes() { # NODE: tries the ingress-mode port (TCP and UDP), the host-m
 }
 echo "== published ports and egress"
 for n in n1 n2 n3; do check "$n lets our traffic through" within 5 traffic_passes $n; done
+for n in n1 n3; do check "$n lets requests through to the proxy" within 20 route_answers $n; done
 
 echo "== the firewall is reloaded"
 check "n1: FORWARD is flushed, which removes our rule" on_node n1 iptables-nft -F FORWARD
@@ -154,6 +167,9 @@ check "egress is blocked" within 5 not egress_works n1
 check "the administrator allows egress again" \
 	on_node n1 iptables-nft -D FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
+check "an administrator closes the proxy's port" on_node n1 iptables-nft -A INPUT -p tcp --dport 443 -j REJECT
+check "the port is closed" within 5 output_matches 'connect to .* port 443' not route_answers n1
+check "iptables can display the rules for the proxy" output_matches '-http -p tcp -m tcp --dport 443 -j ACCEPT' on_node n1 iptables-nft -S
 query_docker_container() {
 	on_node n1 nsenter --net="$(task_netns n1 t_all)" python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
 }
@@ -178,8 +194,10 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "ufw denies routed traffic" output_matches 'deny \(routed\)' in_firewall_ns ufw status verbose
 	check "n2 lets our traffic through" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 other_nodes_reach_n2
+	check "the route answers" within 5 route_answers n2
 	check "ufw is reloaded" in_firewall_ns ufw reload
 	check "traffic still passes" within 5 traffic_passes n2
+	check "the route still answers" within 5 route_answers n2
 	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
 	check "ufw is disabled" in_firewall_ns ufw disable
@@ -207,7 +225,12 @@ if unpack_firewalls && mount_firewall_files n2; then
 	in_firewall_ns /usr/sbin/firewalld --nofork >"$work_dir/firewalld" 2>&1 &
 	background_pids+=($!)
 	check "firewalld starts" within 20 in_firewall_ns firewall-cmd --state
+	check "firewalld is named as blocking the proxy" \
+		within 5 output_matches 'warning +firewalld blocks the HTTP proxy; run: .*=80/tcp .*=443/tcp' firewall_finding n2
+	check "it does block the proxy" output_matches 'connect to .* port 80' not route_answers n2
 	check "the documented firewalld rules are applied" run_documented_commands 'firewall-cmd'
+	check "the route answers" within 5 route_answers n2
+	check "the warning ends" within 5 output_matches '^firewall +ok' firewall_finding n2
 	check "n2 lets our traffic through" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 other_nodes_reach_n2
 	check "our rule is in firewalld's table" within 5 output_matches 'swarm-' on_node n2 nft list table inet firewalld
@@ -236,6 +259,11 @@ check "three nftables rules are documented" test "$(documented_commands 'ip sadd
 # If the rules blocked n3's heartbeats, the node would be marked as down after 4 s.
 check "n3 stays ready with these rules" throughout 5 node_is n3 ready
 check "'swarmctl net check' finds no problems" ctl n1 net check
+check "the route answers" route_answers n3
+
+echo "== the last route is removed"
+check "the service is removed" ctl n1 service rm t_site
+check "the proxy's ports are closed again" within 10 output_lacks 'dport (80|443)|-http' on_node n3 nft list table inet host
 
 echo "== cleanup"
 our_rules() { # NODE: prints our rules on the node

@@ -27,9 +27,51 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 start_lab 3 3 --empty
 host_check_args=()
 check "a clean host passes the check" ctl n2 host check
-check "the output lists every item" output_is "address clock disk encryption firewall kernel managers pools ports programs " \
+check "the output lists every item" output_is "address clock container disk encryption firewall kernel managers pools ports programs " \
 	bash -c "'$lab_script' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
-check "the check leaves nothing behind" not ls "/var/lib/swarm-lab/$LAB/n2/check"
+check "a container has run" host_check_says container ok ''
+checks_at_once() { seq 4 | xargs -P 4 -I {} "$lab_script" ctl n2 host check; }
+check "four checks at once pass" checks_at_once
+leftovers() { # NODE
+	local cgroup
+	cgroup=$(<"$run_dir/$1/run/cgroup")/host-check
+	ls -d "/var/lib/swarm-lab/$LAB/$1/check" /sys/fs/cgroup/{,*/}"$cgroup" 2>/dev/null
+	on_node "$1" grep -F "$LAB/$1/check" /proc/mounts
+	pgrep -af "$LAB/$1/check"
+}
+check "the checks leave nothing behind" output_is "" leftovers n2
+
+echo "== the container"
+restart_n3() { "$lab_script" kill n3 agent && SWARM_AGENT_OPTIONS=$1 "$lab_script" start n3; } # OPTIONS
+cat >"$work_dir/runtime" <<SH
+#!/bin/sh
+[ "\$3" != run ] || . $work_dir/fault
+exec crun "\$@"
+SH
+chmod +x "$work_dir/runtime"
+restart_n3 "--runtime $work_dir/runtime"
+echo 'sed -i "s/0 2147483647/x/" $5/config.json' >"$work_dir/fault"
+check "a container that can't start stops 'init', with the runtime's message" \
+	fails_with "ERROR: container: tasks can't run here: .*ping_group_range" ctl n3 init --advertise-addr 192.168.77.3
+echo 'ip addr flush dev peer' >"$work_dir/fault" # the runtime starts at the far end of the container's link
+check "a container without a working network is an error" \
+	fails_with "container +error .*packet from a test container did not arrive" ctl n3 host check
+echo "sed -i 's|/proc/[0-9]*/fd/[0-9]*|/proc/'\$\$'/ns/net|' \$5/config.json; kill -9 \$PPID" >"$work_dir/fault"
+check "the agent is killed during a check" not ctl n3 host check
+check "its files are still there" output_matches /check leftovers n3
+restart_n3 "--runtime $work_dir/none"
+check "the next agent finds nothing, or removes it" within 5 output_is "" leftovers n3
+check "a missing runtime causes a warning" output_matches 'container +warning .*none is not installed' ctl n3 host check
+
+# An agent in a user namespace, as in an unprivileged LXC guest.
+bin_dir=$(dirname "$(readlink "/proc/$(<"$run_dir/n3/agent.pid")/exe")")
+unshare --map-root-user --net --mount "$bin_dir/swarm-agentd" --state-dir "$work_dir/guest" --run-dir "$work_dir/guest-run" \
+	--manager-user root >"$work_dir/guest.log" 2>&1 &
+background_pids+=($!)
+check "a user namespace is refused by name" within 10 fails_with 'kernel +error .*user namespace, such as an unprivileged LXC guest' \
+	"$bin_dir/swarmctl" --run-dir "$work_dir/guest-run" host check
+
+echo "== a cluster"
 check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.168.77.1
 token=$(ctl n1 join-token -q manager)
 
@@ -78,7 +120,15 @@ on_node n1 sh -c "(
 background_pids+=($!)
 check "an nftables table owned by another program causes a warning" within 10 output_matches \
 	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
-check "'net check' reports that table too" output_matches 'n1 +table inet own can.t be changed' ctl n1 net check
+check "'net check' reports that table too" within 5 output_matches 'n1 +table inet own can.t be changed' ctl n1 net check
+on_node n3 sh -c "(
+	echo 'add table inet firewalld { flags owner; }'
+	echo 'add chain inet firewalld f { type filter hook forward priority 0; policy drop; }'
+	exec sleep 1000
+) | nft -i" >/dev/null 2>&1 &
+background_pids+=($!)
+check "outside a cluster, no rule is promised for such a table" within 10 output_matches \
+	'firewall +warning +firewalld blocks .*--zone=trusted --add-interface=[a-z0-9]+up' ctl n3 host check
 on_node n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy passes the check" host_check_says firewall ok 'ip filter FORWARD'
 "$lab_script" kill n3 agent

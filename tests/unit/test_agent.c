@@ -14,6 +14,7 @@
 #include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
 #include "agent/docker_socket.h"
+#include "agent/host/facts.h"
 #include "agent/http/entry.h"
 #include "agent/local.h"
 #include "agent/metrics.h"
@@ -96,6 +97,7 @@ FAKE_PART(tasks)
 FAKE_THAT_RECORDS(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
 FAKE_THAT_RECORDS(autolock_discard_secrets, struct autolock *a)
 FAKE_THAT_RECORDS(images_remove_build_leftovers, const char *run_dir, const char *program)
+FAKE_THAT_RECORDS(host_facts_remove_leftovers, const char *state_dir)
 FAKE_THAT_RECORDS(docker_socket_prepare_mount, struct docker_sockets *d, Pb__Mount *m)
 FAKE_THAT_RECORDS(duties_start, struct duties *d)
 FAKE_THAT_RECORDS(duties_forget_cluster, struct duties *d)

@@ -22,8 +22,8 @@ enum { TEXT_MAX = 1 << 16 };
  * The gate is the namespace that routes our containers' traffic. The interface "abcup" connects the
  * host to the gate.
  */
-static const struct firewall_config our_config = {.interface_to_gate = "abcup",
-						  .chain_name = "swarm-abc"};
+static const struct firewall_config our_config = {
+	.hook = FIREWALL_FORWARD, .interface_to_gate = "abcup", .chain_name = "swarm-abc"};
 
 /* Returns the changes that are needed, given a listing (the output of `iptables -S`). */
 static char *changes_for(const char *listing, const struct firewall_config *config)
@@ -225,6 +225,56 @@ static void only_rules_that_differ_are_changed(void **state)
 	expect_change("-P FORWARD ACCEPT\n" OUR_JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
 }
 
+#define PORT_RULE(chain, port) "-A " chain " -p tcp -m tcp --dport " port " -j ACCEPT\n"
+#define HTTP_RULES             PORT_RULE("http", "80") PORT_RULE("http", "443")
+#define ZONE \
+	"-P INPUT ACCEPT\n-A INPUT -j zone\n-A INPUT -j REJECT\n-A zone -s 192.0.2.1/32 -j DROP\n"
+
+static void the_proxys_ports_are_opened_after_the_administrators_rules_or_not_at_all(void **state)
+{
+	static const struct firewall_config config = {.hook = FIREWALL_INPUT,
+						      .chain_name = "http",
+						      .tcp_ports = {80, 443},
+						      .n_tcp_ports = 2};
+	static const struct {
+		const char *listing, *change;
+		bool has_no_place;
+	} rows[] = {
+		{"-P INPUT ACCEPT\n-P FORWARD DROP\n", NULL, false},
+		{"-P INPUT DROP\n", HTTP_RULES "-I INPUT 1 ", false},
+		{"-P INPUT DROP\n-A INPUT -p tcp -m tcp --dport 80 -j DROP\n", "-I INPUT 2 ",
+		 false},
+		{"-P INPUT DROP\n-A INPUT -j http\n" HTTP_RULES, NULL, false},
+		{"-P INPUT DROP\n-A INPUT -j http\n" PORT_RULE("http", "80")
+			 PORT_RULE("http", "8443"),
+		 HTTP_RULES "COMMIT", false},
+		{"-P INPUT DROP\n-A INPUT -j no\n-A no -j REJECT\n", "-I INPUT 1 ", false},
+		{"-P INPUT DROP\n-A INPUT -j local\n-A local -m addrtype --dst-type LOCAL -j "
+		 "RETURN\n-A local -j DROP\n",
+		 "-I INPUT 2 ", false},
+		{ZONE "-A zone -j ACCEPT\n", NULL, false},
+		{ZONE "-A zone -j REJECT\n", NULL, true},
+		{ZONE PORT_RULE("zone", "80") "-A zone -j REJECT\n", NULL, true},
+		{ZONE "-A zone -s 192.0.2.2/32 -j nodes\n" PORT_RULE(
+			 "nodes", "80:443") "-A zone -j REJECT\n",
+		 NULL, true},
+		{ZONE PORT_RULE("zone", "80:443") "-A zone -j REJECT\n", NULL, false},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *text = changes_for(rows[i].listing, &config);
+		struct firewall *firewall = firewall_new();
+
+		firewall_read_iptables(firewall, "ip", rows[i].listing);
+		if (firewall_has_no_place_for_jump(firewall, &config) != rows[i].has_no_place ||
+		    (rows[i].change == NULL ? !sw_is_empty(text)
+					    : text == NULL || strstr(text, rows[i].change) == NULL))
+			fail_msg("for\n%s\ngot\n%s", rows[i].listing, text);
+		firewall_free(firewall);
+	}
+}
+
 static void each_table_with_a_forward_chain_is_listed_once(void **state)
 {
 	static const struct {
@@ -239,8 +289,8 @@ static void each_table_with_a_forward_chain_is_listed_once(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(chains); i++)
 		firewall_ensure_chain(firewall, chains[i].family, chains[i].table, chains[i].name)
-			->has_forward_hook = chains[i].has_forward_hook;
-	for (size_t cursor = 0; firewall_next_table(firewall, &cursor, &table);)
+			->hook = chains[i].has_forward_hook ? FIREWALL_FORWARD : FIREWALL_INPUT;
+	for (size_t cursor = 0; firewall_next_table(firewall, FIREWALL_FORWARD, &cursor, &table);)
 		sw_buf_addf(&text, "%s %s;", table.family, table.name);
 	assert_string_equal(sw_buf_str(&text), "ip t;ip6 t;ip u;");
 	firewall_free(firewall);
@@ -257,10 +307,11 @@ static void tables_do_not_affect_each_other(void **state)
 		struct chain *other_chain;
 
 		firewall_ensure_chain(firewall, "ip", "t", "swarm-abc");
-		firewall_ensure_chain(firewall, "ip", "t", "c")->has_forward_hook = true;
+		firewall_ensure_chain(firewall, "ip", "t", "c")->hook = FIREWALL_FORWARD;
 		other_chain = firewall_ensure_chain(firewall, other_tables[i][0],
 						    other_tables[i][1], "c");
-		other_chain->has_forward_hook = other_chain->has_drop_policy = true;
+		other_chain->hook = FIREWALL_FORWARD;
+		other_chain->has_drop_policy = true;
 		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
@@ -308,10 +359,10 @@ static void an_nftables_listing_is_read_and_our_rules_are_added(void **state)
 
 	(void)state;
 	assert_int_equal(firewall_read_nft(firewall, nft_listing, &err), 0);
-	assert_true(firewall_next_table(firewall, &cursor, &table));
+	assert_true(firewall_next_table(firewall, FIREWALL_FORWARD, &cursor, &table));
 	assert_string_equal(table.family, "ip");
 	assert_string_equal(table.name, "filter");
-	assert_false(firewall_next_table(firewall, &cursor, &table));
+	assert_false(firewall_next_table(firewall, FIREWALL_FORWARD, &cursor, &table));
 	firewall_append_nft_commands(firewall, &our_config, &text);
 	assert_string_equal(sw_buf_str(&text),
 			    "add chain ip filter swarm-abc\nflush chain ip filter swarm-abc\n"
@@ -319,7 +370,7 @@ static void an_nftables_listing_is_read_and_our_rules_are_added(void **state)
 			    "add rule ip filter swarm-abc iifname \"abcup\" counter accept\n"
 			    "insert rule ip filter FORWARD handle 6 counter jump swarm-abc comment "
 			    "\"swarm: published ports and container egress\"\n");
-	sw_autostrv char **names = firewall_list_default_deny_chains(firewall);
+	sw_autostrv char **names = firewall_list_blocking_chains(firewall, &our_config);
 	assert_int_equal(sw_strv_len(names), 1);
 	assert_string_equal(names[0], "ip filter FORWARD");
 	assert_int_equal(firewall_read_nft(firewall, "{", &err), SW_EIO);
@@ -457,7 +508,7 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_listed_as_default_deny
 		sw_autostrv char **names = NULL;
 
 		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
-		names = firewall_list_default_deny_chains(firewall);
+		names = firewall_list_blocking_chains(firewall, &our_config);
 		assert_int_equal(sw_strv_len(names), rows[i].n_default_deny_chains);
 		firewall_free(firewall);
 	}
@@ -472,6 +523,8 @@ int main(void)
 		cmocka_unit_test(docker_containers_are_reachable_only_through_published_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
 		cmocka_unit_test(only_rules_that_differ_are_changed),
+		cmocka_unit_test(
+			the_proxys_ports_are_opened_after_the_administrators_rules_or_not_at_all),
 		cmocka_unit_test(each_table_with_a_forward_chain_is_listed_once),
 		cmocka_unit_test(tables_do_not_affect_each_other),
 		cmocka_unit_test(an_nftables_listing_is_read_and_our_rules_are_added),

@@ -45,10 +45,21 @@ int wireguard_check_support(struct sw_error *err)
 	return sw_fail(err, SW_EUNSUPP, "no WireGuard");
 }
 
-/* Reports a firewall chain that drops packets, and two missing kernel features. */
-void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_features)
+char *net_uplink_interface_name(const char *prefix)
 {
-	*ret_default_deny_chains = sw_strv_add(NULL, "FORWARD");
+	(void)prefix;
+	return sw_strdup("up");
+}
+
+char **net_check_firewall(const char *prefix, const char *interface, struct sw_error *ret_problem)
+{
+	(void)prefix, (void)interface;
+	*ret_problem = (struct sw_error){0};
+	return sw_strv_add(NULL, "FORWARD");
+}
+
+void net_check_kernel(char ***ret_missing_features)
+{
 	*ret_missing_features = sw_strv_split("vxlan bridge", ' ');
 }
 
@@ -116,6 +127,7 @@ static const struct host_facts *read_facts(const char *request, bool is_in_clust
 					     .advertise = "10.1.0.1",
 					     .listen = ":2000",
 					     .state_dir = temp_dir,
+					     .runtime = "/none",
 					     .peer_port = 2001},
 			&facts);
 	return &facts;
@@ -250,9 +262,11 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 	struct host_facts facts = {0};
 
 	(void)state;
-	host_facts_read(
-		&(struct host_query){.request = &request, .state_dir = temp_dir, .peer_port = 2001},
-		&facts);
+	host_facts_read(&(struct host_query){.request = &request,
+					     .state_dir = temp_dir,
+					     .runtime = "/none",
+					     .peer_port = 2001},
+			&facts);
 	assert_false(facts.user_chose_manager_port);
 	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
 	assert_non_null(strstr(facts.address_error, "several addresses"));

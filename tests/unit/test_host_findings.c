@@ -29,6 +29,7 @@ static struct host_facts good_host(void)
 {
 	return (struct host_facts){.state_dir = "/var/lib/swarm",
 				   .free_bytes = 100ULL << 30,
+				   .tried_container = true,
 				   .ports[HOST_PORT_MANAGER_FALLBACK].number = 2387};
 }
 

@@ -140,7 +140,7 @@ static void netlink_failures_are_retried_or_reported(void **state)
 
 static void a_lack_of_privileges_is_reported(void **state)
 {
-	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
+	sw_autostrv char **missing_features = NULL;
 	char path[] = "/tmp/net-errors-XXXXXX";
 	struct sw_error err;
 	int rc, fd;
@@ -150,7 +150,7 @@ static void a_lack_of_privileges_is_reported(void **state)
 		skip();
 	close(mkstemp(path));
 	rc = ns_create(path, -1, false, &fd, &err);
-	net_check_kernel(&default_deny_chains, &missing_features);
+	net_check_kernel(&missing_features);
 	assert_int_equal(setresuid(0, 0, 0), 0);
 	assert_int_equal(unlink(path), -1); /* ns_create has removed it */
 	expect_error(rc, &err, "can't create a network namespace");

@@ -426,13 +426,25 @@ static void do_check_kernel(char *args)
 {
 	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
 	sw_autoclose int original_ns_fd = ns_open_current();
+	struct sw_error problem;
 
 	(void)args;
-	net_check_kernel(&default_deny_chains, &missing_features);
+	default_deny_chains = net_check_firewall("sw0", "sw0up", &problem);
+	if (problem.code != 0)
+		PRINT("%s\n", problem.msg);
+	net_check_kernel(&missing_features);
 	ns_switch_back(original_ns_fd);
 	assert_null(missing_features);
 	for (size_t i = 0; i < sw_strv_len(default_deny_chains); i++)
 		PRINT("default-deny chain: %s\n", default_deny_chains[i]);
+}
+
+/* PLAIN TLS: announces the HTTP proxy's ports. */
+static void do_set_proxy_ports(char *args)
+{
+	uint16_t plain = (uint16_t)strtoul(args, &args, 10);
+
+	net_set_proxy_ports(fixture.net, plain, (uint16_t)strtoul(args, NULL, 10));
 }
 
 /* DIRS: sets the search path for programs. */
@@ -640,6 +652,7 @@ static const struct transcript_command commands[] = {
 	{"report", do_report},
 	{"check-kernel", do_check_kernel},
 	{"path", do_set_path},
+	{"proxy-ports", do_set_proxy_ports},
 	{"view", do_send_view},
 	{"network", do_send_network},
 	{"node", do_send_node},
