@@ -98,27 +98,22 @@ static unsigned target_usage_percent(const struct image_gc_env *env)
 
 /* ---- the collection, which runs on a thread ---- */
 
-bool image_is_among(const struct img_image *image, const struct sw_strmap *references)
-{
-	for (char **name = image->names; name != NULL && *name != NULL; name++)
-		if (sw_strmap_has(references, *name))
-			return true;
-	for (size_t i = 0; i < references->n_entries; i++) {
-		const char *at_sign = strchr(references->entries[i].key, '@');
-
-		if (at_sign != NULL && sw_streq(at_sign + 1, image->digest))
-			return true;
-	}
-	return sw_strmap_has(references, image->id);
-}
-
 /*
  * An image must be kept if a service needs it, or if this node may have the only copy. If the image
  * was built or loaded in the cluster, we can't rely on pulling it again from a registry.
  */
 static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
-	return image_is_among(image, &gc->needed_images) ||
+	for (char **name = image->names; name != NULL && *name != NULL; name++)
+		if (sw_strmap_has(&gc->needed_images, *name))
+			return true;
+	for (size_t i = 0; i < gc->needed_images.n_entries; i++) {
+		const char *at_sign = strchr(gc->needed_images.entries[i].key, '@');
+
+		if (at_sign != NULL && sw_streq(at_sign + 1, image->digest))
+			return true;
+	}
+	return sw_strmap_has(&gc->needed_images, image->id) ||
 	       (image->built_or_loaded && image->names != NULL &&
 		!sw_strmap_has(&gc->kept_elsewhere, image->id));
 }

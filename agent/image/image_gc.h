@@ -6,7 +6,6 @@
 #pragma once
 
 #include "agent/cluster/session.h"
-#include "base/strmap.h"
 #include "runtime/image/store.h"
 
 struct image_gc;
@@ -25,5 +24,3 @@ struct image_gc_env {
 struct image_gc *image_gc_new(const struct image_gc_env *env);
 /** Starts garbage collection unless it is already running. Call this after a pull or a build. */
 void image_gc_run_now(struct image_gc *gc);
-/** Whether a key of `references`, which are as in services' specs, stands for the image. */
-bool image_is_among(const struct img_image *image, const struct sw_strmap *references);

@@ -6,7 +6,6 @@
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
-#include "agent/image/image_gc.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/image_name.h"
@@ -222,26 +221,23 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 static int prune_store(struct img_store *store, const Pb__ImagePruneRequest *request,
 		       size_t *ret_n_removed, uint64_t *ret_bytes, struct sw_error *err)
 {
-	struct sw_strmap keep = {0}; /* a set: the values are unused */
 	sw_autostrv char **pinned = NULL;
-	struct img_image **images = NULL;
-	size_t n_images = 0;
-	int rc = request->n_keep > 0 ? img_store_list(store, &images, &n_images, err) : 0;
+	int rc = 0;
 
-	if (rc != 0)
-		return rc;
-	for (size_t i = 0; i < request->n_keep; i++)
-		sw_strmap_set(&keep, request->keep[i], store);
-	for (size_t i = 0; i < n_images; i++) {
-		if (image_is_among(images[i], &keep)) {
-			img_store_pin(store, images[i]->id);
-			pinned = sw_strv_add(pinned, images[i]->id);
-		}
-		img_image_free(images[i]);
+	for (size_t i = 0; i < request->n_keep; i++) {
+		struct img_image *image = NULL;
+
+		rc = img_store_get_and_pin(store, request->keep[i], &image, err);
+		if (rc == 0)
+			pinned = sw_strv_add(pinned, image->id);
+		img_image_free(image);
+		if (rc != 0 && rc != SW_ENOTFOUND && rc != SW_EINVAL)
+			break;
+		*err = (struct sw_error){0};
+		rc = 0;
 	}
-	free(images);
-	sw_strmap_fini(&keep, NULL);
-	rc = img_store_prune(store, request->all, ret_n_removed, ret_bytes, err);
+	if (rc == 0)
+		rc = img_store_prune(store, request->all, ret_n_removed, ret_bytes, err);
 	for (char **id = pinned; id != NULL && *id != NULL; id++)
 		img_store_unpin(store, *id);
 	return rc;

@@ -84,12 +84,12 @@ check "the history names the commit that it returned to" output_is "$first" newe
 
 echo "== the nodes' images"
 images_named() { laptop_ctl image ls --format '{{.Node}} {{.Repository}}' "$@"; }
-ctl n1 service create -q --name idle --replicas 0 idle:1 >/dev/null 2>&1
 for name in idle spare; do
 	echo $name >"$work_dir/s"
 	tar -C "$work_dir" -cf "$work_dir/$name.tar" s
 	for node in n1 n2; do ctl $node image import "$work_dir/$name.tar" $name:1 >/dev/null; done
 done
+check "a service without tasks is created" ctl n1 service create -q --name idle --replicas 0 --no-resolve-image idle:1 true
 check "all nodes are listed" output_is $'n1 spare\nn2 spare' images_named spare
 check "one node is listed" output_is "n2 spare" images_named --node n2 spare
 ctl n1 operator create --read-only wall -o "$work_dir/wall.ctx" >/dev/null
