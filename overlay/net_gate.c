@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "overlay/net_ingress.h"
 #include "overlay/net_internal.h"
 
 #include <unistd.h>
@@ -248,4 +249,12 @@ void gate_record_result(struct host_networking *net, const struct sync_batch *ba
 	net->gate_reported_version = err == NULL ? batch->gate.ingress_version : 0;
 	net->on_applied(net->arg, PB__NETWORK_ID__NETWORK_INGRESS, batch->gate.ingress_version,
 			err);
+}
+
+const struct view *net_ingress_view(const struct host_networking *net, uint64_t *ret_node_id)
+{
+	const struct network *ingress = network_get(net, PB__NETWORK_ID__NETWORK_INGRESS);
+
+	*ret_node_id = net->node_id;
+	return ingress != NULL ? ingress->view : NULL;
 }

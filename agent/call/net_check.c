@@ -4,7 +4,7 @@
  * thread, and are canceled if the caller disconnects.
  */
 #include "agent/call/call.h"
-#include "agent/call/port_probe.h"
+#include "overlay/kernel/port_probe.h"
 
 #include "base/clock.h"
 #include "base/mem.h"

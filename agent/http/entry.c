@@ -1,5 +1,6 @@
 #include "agent/http/entry.h"
 
+#include "agent/http/prober.h"
 #include "agent/http/proxy.h"
 #include "agent/http/route_map.h"
 #include "base/assert.h"
@@ -30,6 +31,7 @@ struct http_entry {
 	int epoll_fd;   /* reports the end of the proxy's processes */
 	uv_poll_t poll;
 	struct sw_timer timer;
+	struct prober *prober;
 	struct work next;
 	bool is_busy, is_due;
 	/* The job's thread uses these while `is_busy` is set. */
@@ -68,6 +70,9 @@ static void update_firewall(const struct http_entry *e)
 static void finish(struct http_entry *e, struct work work)
 {
 	update_firewall(e);
+	if (work.ingress_version != 0)
+		prober_on_ingress_changed(e->prober);
+	prober_set_has_proxy(e->prober, http_view_is_served(e->view) && *e->error == 0);
 	if (work.view_version != 0)
 		session_send_network_ack(e->env.session, PB__NETWORK_ID__NETWORK_HTTP,
 					 work.view_version, NULL);
@@ -141,6 +146,7 @@ struct http_entry *http_entry_new(const struct http_entry_env *env)
 	e->dir = sw_asprintf("%s/http", env->run_dir);
 	e->view = msg_new(&pb__http_view__descriptor);
 	e->error = sw_strdup("");
+	e->prober = prober_new(&(struct prober_env){env->loop, env->session, env->net});
 	e->epoch = sw_rand_new_seed();
 	e->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	SW_ASSERT(uv_poll_init(env->loop, &e->poll, e->epoll_fd) == 0);
@@ -156,6 +162,7 @@ void http_entry_describe(const struct http_entry *e, Pb__NodeDescription *d)
 {
 	d->serves_http = e->env.enabled;
 	msg_set_str(&d->http_error, e->error);
+	prober_describe(e->prober, d);
 }
 
 static void set_view(struct http_entry *e, const Pb__HttpView *update)

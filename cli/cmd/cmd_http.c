@@ -35,11 +35,10 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 
 	if (rc != 0 || (rc = cli_call_rpc(cli, METHOD_HttpList, &request.base, &list, err)) != 0)
 		return rc;
-	sw_autofree char *nodes = http_describe_nodes(list);
-
 	for (size_t i = 0; i < list->n_addresses; i++) {
 		const Pb__HttpAddress *a = list->addresses[i];
 		sw_autofree char *text = http_describe_certificate(a->certificate, sw_wall_ms());
+		sw_autofree char *nodes = http_describe_nodes(list, a);
 		json_t *row = json_object();
 
 		json_object_set_new(row, "Address", json_string(a->url));

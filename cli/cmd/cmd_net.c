@@ -122,18 +122,24 @@ static void collect_and_sort_probes(struct report *r, const Pb__NetCheckReply *r
 
 /* ---- rows ---- */
 
+static char *port_text(const Pb__NetCheckPort *p)
+{
+	static const char *const protocols[] = {"tcp", "udp", "sctp"};
+
+	if (p == NULL)
+		return sw_strdup("-");
+	if (*p->route != 0)
+		return sw_asprintf("%s->%u", p->route, p->port);
+	return sw_asprintf(strchr(p->address, ':') != NULL ? "[%s]%s%u/%s" : "%s%s%u/%s",
+			   p->address, *p->address != 0 ? ":" : "", p->port,
+			   (size_t)p->protocol < SW_COUNT(protocols) ? protocols[p->protocol]
+								     : "?");
+}
+
 static void add_row(struct report *r, const Pb__NetCheckPort *p, const char *from, const char *to,
 		    const char *result)
 {
-	static const char *const protocols[] = {"tcp", "udp", "sctp"};
-	sw_autofree char *port =
-		p == NULL
-			? sw_strdup("-")
-			: sw_asprintf(strchr(p->address, ':') != NULL ? "[%s]%s%u/%s" : "%s%s%u/%s",
-				      p->address, *p->address != 0 ? ":" : "", p->port,
-				      (size_t)p->protocol < SW_COUNT(protocols)
-					      ? protocols[p->protocol]
-					      : "?");
+	sw_autofree char *port = port_text(p);
 
 	json_array_append_new(r->rows,
 			      json_pack("{ssssssssss}", "Service", p != NULL ? p->service : "-",
@@ -154,7 +160,7 @@ static void add_probe_row(struct report *r, const struct probe *p)
 			   : p->outcome->passed     ? ok_text
 						    : p->result->error;
 
-	add_row(r, p->port, p->from->name, p->to->name, text);
+	add_row(r, p->port, p->from->name, *p->port->route != 0 ? "a task" : p->to->name, text);
 }
 
 /* Adds a row such as "ok on 3 nodes, slowest 0.62 ms". */

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 #include <stdio.h>
 #include <strings.h>
@@ -34,6 +35,25 @@ static bool may_have_routes(const struct ordered_map *services)
 	return false;
 }
 
+/* The tasks' own states already tell of tasks that don't run or don't listen. */
+static void warn_about_dead_ends(const Pb__HttpListReply *list)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < list->n_addresses; i++) {
+		const Pb__HttpAddress *a = list->addresses[i];
+
+		for (size_t k = 0; k < a->n_dead_ends; k++)
+			if (!sw_streq(a->dead_ends[k], HTTP_NO_TASK_TEXT) &&
+			    sw_skip_prefix(a->dead_ends[k], TASK_PORT_CLOSED) == NULL &&
+			    n++ < WARNINGS_MAX)
+				cli_warn("%s: %s", a->url, a->dead_ends[k]);
+	}
+	if (n > WARNINGS_MAX)
+		cli_warn("there are %zu more such warnings: see \"swarmctl net check\"",
+			 n - WARNINGS_MAX);
+}
+
 void warn_about_http_nodes(const Pb__HttpListReply *list)
 {
 	size_t n_failing = 0, n_off = 0;
@@ -48,6 +68,7 @@ void warn_about_http_nodes(const Pb__HttpListReply *list)
 		cli_warn("%zu more nodes don't answer HTTP", n_failing - WARNINGS_MAX);
 	if (n_off > 0 && n_off == list->n_nodes)
 		cli_warn("no node answers HTTP: on each, " HTTP_OFF_TEXT);
+	warn_about_dead_ends(list);
 }
 
 static void print_addresses(const Pb__HttpListReply *list)

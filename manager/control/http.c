@@ -3,10 +3,10 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/http_answers.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 enum { ADDRESSES_MAX = 5000, EXPLAINED_MAX = 20 };
 
@@ -45,41 +45,9 @@ static void add_site(const struct store *store, const Pb__Service *s, const Pb__
 			sw_asprintf("service %s: %s", s->spec->name, site->problems[i]));
 }
 
-/* `index` is the Raft index of the newest site in the list. */
-static void add_nodes(const struct control *c, uint64_t index, Pb__HttpListReply *list)
-{
-	struct store_iter it = {0};
-
-	for (const struct store_object *o;
-	     (o = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__NodeDescription *d = ((const Pb__Node *)o)->description;
-		Pb__HttpNode *node = msg_new(&pb__http_node__descriptor);
-
-		msg_set_str(&node->name, store_object_name(PB__KIND__KIND_NODE, o));
-		if (d == NULL || ((const Pb__Node *)o)->state != PB__NODE_STATE__NODE_READY) {
-			msg_set_str(&node->problem, "it is down");
-		} else if (*d->http_error != 0 || !d->serves_http) {
-			msg_set_str(&node->problem,
-				    *d->http_error != 0 ? d->http_error : HTTP_OFF_TEXT);
-		} else if (*d->wireguard_key == 0 &&
-			   http_settings(store_cluster(c->env.store))->encrypt_ingress) {
-			node->problem = sw_asprintf("it can't encrypt: %s", d->wireguard_error);
-		} else if (leader_network_applied_index(c->env.leader, o->id) < index) {
-			msg_set_str(&node->problem, "it has yet to confirm the latest change");
-			list->pending = true;
-		}
-		msg_add(&list->nodes, &list->n_nodes, node);
-	}
-}
-
 static int compare_addresses(const void *a, const void *b)
 {
 	return strverscmp((*(Pb__HttpAddress *const *)a)->url, (*(Pb__HttpAddress *const *)b)->url);
-}
-
-static int compare_nodes(const void *a, const void *b)
-{
-	return strverscmp((*(Pb__HttpNode *const *)a)->name, (*(Pb__HttpNode *const *)b)->name);
 }
 
 static const Pb__Service *next_selected(const struct store *store, const Pb__HttpListRequest *r,
@@ -114,10 +82,8 @@ static Pb__HttpListReply *new_list(const struct control *c, const Pb__HttpListRe
 	}
 	if (list->n_addresses == 0)
 		return list;
-	add_nodes(c, index, list);
+	http_answers_add(c, index, list);
 	qsort(list->addresses, list->n_addresses, sizeof(Pb__HttpAddress *), compare_addresses);
-	if (list->n_nodes > 1)
-		qsort(list->nodes, list->n_nodes, sizeof(Pb__HttpNode *), compare_nodes);
 	return list;
 }
 
@@ -139,18 +105,6 @@ static void add_line(Pb__ExplainReply *reply, char *owned_line)
 	msg_add(&reply->http, &reply->n_http, owned_line);
 }
 
-/* Returns what a task says of the port if it does not listen there, or else NULL. */
-static const char *find_closed_port(const struct store *store, uint64_t service_id, uint32_t port)
-{
-	sw_autofree char *prefix = sw_asprintf(TASK_PORT_CLOSED "%u;", port);
-	struct store_iter it = {0};
-
-	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;)
-		if (sw_skip_prefix(task_closed_port(t) ?: "", prefix) != NULL)
-			return task_closed_port(t);
-	return NULL;
-}
-
 void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainReply *reply)
 {
 	const Pb__HttpSite *site = store_http_site(c->env.store, service_id);
@@ -159,16 +113,20 @@ void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainR
 		return;
 	sw_automsg Pb__HttpListReply *list =
 		new_list(c, &(Pb__HttpListRequest){.service_id = service_id});
-	sw_autofree char *nodes = http_describe_nodes(list);
 
 	for (size_t i = 0; i < list->n_addresses && i < EXPLAINED_MAX; i++) {
 		const Pb__HttpAddress *a = list->addresses[i];
 		sw_autofree char *certificate = http_describe_certificate(
 			a->certificate, c->env.proposer.wall_ms(c->env.proposer.arg));
-		const char *closed = find_closed_port(c->env.store, service_id, a->port);
+		sw_autofree char *nodes = http_describe_nodes(list, a);
+		/* If it answers nowhere, the first dead end takes the place of the nodes. */
+		size_t n_told = *a->answers_on == 0 && a->n_dead_ends > 0;
 
 		add_line(reply, sw_asprintf("%s → port %u: %s%s", a->url, a->port,
-					    closed != NULL ? "" : "answers on ", closed ?: nodes));
+					    n_told > 0 ? "" : "answers on ",
+					    n_told > 0 ? a->dead_ends[0] : nodes));
+		for (; n_told < a->n_dead_ends; n_told++)
+			add_line(reply, sw_asprintf("  %s", a->dead_ends[n_told]));
 		if (a->secure)
 			add_line(reply, sw_asprintf("  %s", certificate));
 	}

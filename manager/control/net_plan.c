@@ -2,12 +2,16 @@
  * Plans the probes for `swarmctl net check`. The nodes are arranged in a ring, sorted by ID. Each
  * node probes its own published ports and those of the next node. Every port on every node is thus
  * probed both locally and over the network. No matter how large the cluster is, each node makes
- * only two probes per port. Nodes that are down are left out.
+ * only two probes per port. Nodes that are down are left out. The proxy's ports are probed in the
+ * same way, and each proxy also probes the way to the tasks of each route.
  */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/http_answers.h"
+#include "proto/http_route.h"
+#include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/probe.h"
@@ -23,6 +27,7 @@ struct net_check_plan {
 	size_t *successor;      /* per node: the next node that is up, possibly itself */
 	bool *has_task;         /* per node: whether it runs a task of the service being added */
 	size_t ports_left;      /* how many more ports can be probed within the limits */
+	bool has_routes;
 };
 
 /* ---- nodes ---- */
@@ -228,6 +233,77 @@ static void plan_add_port(struct net_check_plan *p, const struct candidate *c)
 	msg_add(&p->reply->ports, &p->reply->n_ports, port);
 }
 
+/* ---- routes ---- */
+
+static bool has_proxy(const Pb__Node *n)
+{
+	return is_up(n) && n->description->serves_http;
+}
+
+static Pb__NetCheckPort *plan_add_tcp_port(struct net_check_plan *p, const char *service,
+					   uint32_t number)
+{
+	Pb__NetCheckPort *port = msg_new(&pb__net_check_port__descriptor);
+
+	msg_set_str(&port->service, service);
+	port->port = number;
+	msg_add(&p->reply->ports, &p->reply->n_ports, port);
+	return port;
+}
+
+static void plan_add_route(struct net_check_plan *p, struct candidate c, const Pb__HttpRule *rule)
+{
+	Pb__NetCheckPort *port = plan_add_tcp_port(p, c.service->spec->name, rule->port);
+	const char *closed = http_answers_scan_tasks(p->store, c.service->id, rule->port).closed;
+	Pb__PortConfig inside = PB__PORT_CONFIG__INIT;
+	const struct skip_reason *reason;
+
+	inside.published = port->inside_port = rule->inside_port;
+	port->route = sw_asprintf("%s%s", rule->host, rule->path);
+	/* This keeps it apart from a published port for a swarmctl that knows no routes. */
+	msg_set_str(&port->address, "task");
+	c.port = &inside;
+	c.within_probe_budget = p->ports_left > 0;
+	reason = find_skip_reason(&c);
+	p->has_routes = true;
+	if (reason != NULL || closed != NULL) {
+		msg_set_str(&port->skip_reason, closed ?: reason->text);
+		port->fail_if_skipped = closed != NULL || reason->is_failure;
+		return;
+	}
+	p->ports_left--;
+	for (size_t i = 0; i < p->reply->n_nodes; i++)
+		if (has_proxy(p->nodes[i]) && http_node_probes(p->nodes[i]))
+			plan_add_probe(p, i, i);
+}
+
+/* Rules with the same port share the way to the tasks, so the first one stands for all. */
+static void plan_add_routes(struct net_check_plan *p, const struct candidate *c,
+			    const Pb__HttpSite *site)
+{
+	sw_auto(ordered_map) struct ordered_map seen = {0};
+
+	for (size_t i = 0; i < site->n_rules && p->reply->n_ports <= PORTS_MAX; i++)
+		if (site->rules[i]->action == PB__HTTP_ACTION__ACTION_FORWARD &&
+		    ordered_map_set(&seen, ordered_map_id_key(site->rules[i]->port), p) == NULL)
+			plan_add_route(p, *c, site->rules[i]);
+}
+
+static void plan_add_proxy_port(struct net_check_plan *p, bool secure)
+{
+	plan_add_tcp_port(p, "(proxy)", http_entry_port(store_cluster(p->store), secure))
+		->is_proxy = true;
+	for (size_t i = 0; i < p->reply->n_nodes; i++) {
+		size_t next_index = p->successor[i];
+
+		if (has_proxy(p->nodes[i]))
+			plan_add_probe(p, i, i);
+		if (is_up(p->nodes[i]) && next_index != i && has_proxy(p->nodes[next_index]) &&
+		    !http_node_forbids_probes(p->nodes[next_index]))
+			plan_add_probe(p, i, next_index);
+	}
+}
+
 /* ---- services ---- */
 
 static void scan_tasks(struct net_check_plan *p, struct candidate *c)
@@ -258,11 +334,14 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 
 static void plan_add_service(struct net_check_plan *p, const Pb__Service *s)
 {
+	const Pb__HttpSite *site = store_http_site(p->store, s->id);
 	struct candidate c = {.service = s};
 
-	if (s->removing || s->n_ports == 0)
+	if (s->removing || (s->n_ports == 0 && site == NULL))
 		return;
 	scan_tasks(p, &c);
+	if (site != NULL)
+		plan_add_routes(p, &c, site);
 	for (size_t i = 0; i < s->n_ports && p->reply->n_ports <= PORTS_MAX; i++) {
 		c.port = s->ports[i];
 		c.within_probe_budget = p->ports_left > 0;
@@ -312,6 +391,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	p.ports_left = n_nodes * PROBE_TARGETS_PER_NODE_MAX <= CTL_TOTAL_PROBES_MAX
 			       ? PROBE_TARGETS_PER_NODE_MAX / 2
 			       : CTL_TOTAL_PROBES_MAX / n_nodes / 2;
+	if (store_count(p.store, PB__KIND__KIND_HTTP_SITE) >
+	    0) /* keep room for the proxy's ports */
+		p.ports_left -= p.ports_left < 2 ? p.ports_left : 2;
 	for (const struct store_object *object;
 	     (object = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		plan_add_node(&p, (const Pb__Node *)object);
@@ -320,6 +402,8 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 		rc = plan_add_named_services(c, &p, r, err);
 	else
 		plan_add_all_services(&p);
+	for (int secure = 0; p.has_routes && secure <= 1; secure++)
+		plan_add_proxy_port(&p, secure);
 	free(p.nodes);
 	free(p.successor);
 	free(p.has_task);
@@ -356,6 +440,14 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 		Pb__ProbeTarget *t = sw_new(Pb__ProbeTarget);
 
 		pb__probe_target__init(t);
+		msg_add(&r->targets, &r->n_targets, t);
+		t->as_proxy = port->inside_port != 0;
+		t->unseen = t->as_proxy || port->is_proxy;
+		if (t->as_proxy) {
+			msg_set_str(&t->address, HTTP_LANE_PROBED);
+			t->port = port->inside_port;
+			continue;
+		}
 		/*
 		 * With `only_if_local` set, the agent skips the probe unless the address belongs to
 		 * its own host.
@@ -367,7 +459,6 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 			prober->probes[i]->node_index == node_index && is_dual_stack(s, port);
 		t->port = port->port;
 		t->protocol = port->protocol;
-		msg_add(&r->targets, &r->n_targets, t);
 	}
 	return r;
 }

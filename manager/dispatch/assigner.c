@@ -336,6 +336,12 @@ static void resend_if_relabeled(struct assigner *a, const Pb__Service *old,
 	resend_service_tasks(a, updated->id);
 }
 
+static bool changes_ingress(const Pb__HttpSettings *old, const Pb__HttpSettings *new)
+{
+	return old->encrypt_ingress != new->encrypt_ingress || old->port != new->port ||
+	       old->tls_port != new->tls_port;
+}
+
 static void assigner_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct assigner *a = arg;
@@ -360,8 +366,8 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 		if (format_version_of_cluster((const Pb__Cluster *)c->old) <
 		    format_version_of_cluster((const Pb__Cluster *)c->new))
 			resend_all_tasks(a);
-		if (http_settings((const Pb__Cluster *)c->old)->encrypt_ingress !=
-		    http_settings((const Pb__Cluster *)c->new)->encrypt_ingress)
+		if (changes_ingress(http_settings((const Pb__Cluster *)c->old),
+				    http_settings((const Pb__Cluster *)c->new)))
 			views_on_network_changed(a, PB__NETWORK_ID__NETWORK_INGRESS);
 		return;
 	case PB__KIND__KIND_HTTP_SITE:

@@ -6,10 +6,12 @@
 #include "base/trouble.h"
 #include "proto/generic_resources.h"
 #include "proto/held_data.h"
+#include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
 
 enum { UNBOUND_MOUNTS_MAX = 256 }; /* any further mounts are taken to be local */
+enum { LAST_EXIT_TEXT_MAX = 100 };
 
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported)
@@ -17,12 +19,15 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	const Pb__Task *t = store_task(s, reported->task_id);
 	sw_autofree char *escaped = sw_escape_controls(reported->message);
 	sw_autofree char *text = sw_strndup(escaped, AGENT_STATUS_TEXT_MAX);
+	sw_autofree char *escaped_exit = sw_escape_controls(reported->last_exit);
+	sw_autofree char *last_exit = sw_shorten(escaped_exit, LAST_EXIT_TEXT_MAX);
 	Pb__TaskStatus copy = *reported;
 	Pb__TaskData data;
 
 	if (t != NULL && t->node_id != node_id)
 		return NULL;
 	copy.message = text;
+	copy.last_exit = last_exit;
 	if (copy.data != NULL) {
 		data = *copy.data;
 		if (data.n_unbound_mounts > UNBOUND_MOUNTS_MAX)
@@ -73,6 +78,9 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 	    (reported->data->n_items > HELD_DATA_MAX || reported->data->is_outdated))
 		return sw_fail(err, SW_EINVAL,
 			       "this host's list of volumes is too long or outdated");
+	if (reported->http_reach != NULL && (reported->http_reach->n_reached > HTTP_REACHED_MAX ||
+					     reported->http_reach->n_misses > HTTP_MISSES_MAX))
+		return sw_fail(err, SW_ETOOBIG, "this host reports on too many routes");
 	if (reported->n_troubles > SW_TROUBLES_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "this host reports %zu troubles; at most %d are allowed",

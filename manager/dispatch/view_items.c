@@ -6,6 +6,7 @@
 #include "proto/container.h"
 #include "proto/expand.h"
 #include "proto/http_route.h"
+#include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 
@@ -195,6 +196,14 @@ static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, ui
 	if (store_cluster(a->store) != NULL && store_cluster(a->store)->wireguard_port != 0)
 		p->wireguard_port = store_cluster(a->store)->wireguard_port;
 	p->mtu = n->description->mtu;
+	p->probes = view->network_id == INGRESS && http_node_probes(n);
+	if (p->probes && http_node_is_probed(n)) {
+		msg_set_str(&p->name, n->description->hostname);
+		p->proxy_ports = sw_new_n(uint32_t, 2);
+		p->proxy_ports[p->n_proxy_ports++] =
+			http_entry_port(store_cluster(a->store), false);
+		p->proxy_ports[p->n_proxy_ports++] = http_entry_port(store_cluster(a->store), true);
+	}
 	msg_add(&view->peers, &view->n_peers, p);
 }
 

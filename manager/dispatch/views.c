@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/http_route.h"
+#include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/task_state.h"
@@ -376,6 +377,9 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 	    (!sw_streq(old->description->hostname, n->description->hostname) ||
 	     old->description->wireguard_port != n->description->wireguard_port))
 		assigner_drop_cache(a);
+	if (http_node_probes(old) != http_node_probes(updated) ||
+	    http_node_is_probed(old) != http_node_is_probed(updated))
+		views_mark_dirty(a, INGRESS, PEER, n->id);
 	if (same_address_and_mtu && old->number == updated->number &&
 	    node_is_down(old) == node_is_down(updated) &&
 	    sw_streq(wireguard_key_of(old), wireguard_key_of(updated)))

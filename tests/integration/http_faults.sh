@@ -69,6 +69,36 @@ rm "$work_dir/chatting"
 check "the WebSocket has outlived all that" wait $chat_pid
 check "the old proxy then ends" within 20 not test -e "/proc/$pid/fd/0"
 
+echo "== firewalls"
+explains() { output_matches "$2" ctl n1 explain "$1"; }                             # SERVICE PATTERN
+drop() { on_node "$1" nft "add table inet t; add chain inet t c { type filter hook prerouting priority -300; }; add rule inet t c $2 drop"; }
+logged() { grep -h "$1" "$run_dir"/n?/agent.log; }
+status_lines() { ctl n1 status --format json | grep -o "$1" | sort -u | wc -l; }
+count_troubles() { logged "\"event\":\"cannot \(pass requests\|reach another node\)" | wc -l; }
+check "every proxy has been reached, and has reached a task" within 15 explains s_chat 'port 82: answers on n1, n2, n3$'
+check "net check passes" ctl n1 net check
+check "updates and restarts have caused no trouble" output_is 0 count_troubles
+drop n2 "iifname != lo tcp dport { 80, 443 }"
+drop n3 "udp dport 4789"
+ctl n1 net check >"$work_dir/net" 2>&1
+check "net check exits with 1" test $? = 1
+check "it names the closed port" grep -E '^\(proxy\) +443/tcp +n[13] +n2 +no answer' "$work_dir/net"
+check "and the broken way to a task" grep -E '^s_chat +chat.test->82 +n3 +a task +no answer' "$work_dir/net"
+check "a neighbor reports the closed ports" within 30 logged "can't connect to the proxy on n2"
+check "n3 reports its route" within 30 logged "its proxy reaches no task of .*s_chat"
+check "status shows both" within 5 output_is 2 status_lines "can't connect to the proxy\|reaches no task"
+check "explain counts neither node" explains s_chat 'port 82: answers on n1$'
+check "and says why not n2" explains s_chat "not on n2: n[13] can't connect to it .port 80: no answer, port 443"
+check "and why not n3" explains s_chat 'the proxy on n3 reaches no task: no answer'
+ctl n1 node update --label-add swarm.http.probe=off n2 >/dev/null
+on_node n3 nft delete table inet t
+check "a label and a repair end both" within 15 explains s_chat 'port 82: answers on n1, n2, n3$'
+check "and their alerts" within 10 output_is 0 status_lines "can't connect to the proxy\|reaches no task"
+check "net check passes again" ctl n1 net check
+on_node n2 nft delete table inet t
+ctl n1 node update --label-rm swarm.http.probe n2 >/dev/null
+troubles=$(count_troubles)
+
 echo "== failures"
 check "requests succeed after kill -9 of the proxy, the agent, or both" survives_kills n2
 # A task on the node that is lost has kept connections from the others.
@@ -87,4 +117,5 @@ lose n1 n2 n3 kill n1 all
 check "n1 answers again" within 30 answers n1
 check "and is a manager" within 30 output_matches 'reachable|leader' manager_state n1
 lose n3 n1 n2 cut n3
+check "dead nodes have caused no trouble" output_is "$troubles" count_troubles
 finish_test

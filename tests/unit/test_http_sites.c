@@ -8,6 +8,8 @@
  *	rm STACK
  *	settings TEXT        replaces the HttpSettings
  *	describe NODE TEXT   edits the node's description
+ *	tasks SERVICE TEXT   edits the service's tasks; "|" stands for a semicolon
+ *	probed NODE SERVICE [CAUSE]  what the node has seen of the service's port 80
  *	certificate TEXT     stores a Certificate
  *	ingress on|off       whether to show n2's view of the ingress network
  *	explain SERVICE, metrics, elect
@@ -19,6 +21,7 @@
 #include "manager/dispatch/assigner.h"
 #include "manager/monitor/http_metrics.h"
 #include "proto/http_route.h"
+#include "proto/http_status.h"
 #include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
@@ -205,6 +208,31 @@ static void do_describe(char *args)
 	commit_and_free(tx);
 }
 
+static void do_tasks(char *args)
+{
+	uint64_t id = find_service(world, transcript_next_word(&args))->id;
+	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
+	struct store_iter it = {0};
+
+	for (char *p = args; (p = strchr(p, '|')) != NULL;)
+		*p = ';';
+	for (const Pb__Task *t; (t = store_next_service_task(world->store, id, &it)) != NULL;)
+		msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_TASK, t->id), args);
+	commit_and_free(tx);
+}
+
+static void do_probed(char *args)
+{
+	const char *node = transcript_next_word(&args);
+	uint32_t key = http_route_key(find_service(world, transcript_next_word(&args))->id, 80);
+	sw_autofree char *text =
+		*args == 0 ? sw_asprintf("%s http_reach { reached: %u }", node, key)
+			   : sw_asprintf("%s http_reach { misses { route: %u cause: \"%s\" } }",
+					 node, key, args);
+
+	do_describe(text);
+}
+
 static void do_certificate(char *args)
 {
 	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
@@ -258,15 +286,10 @@ static void do_elect(char *args)
 static void run(struct transcript *t, const char *line)
 {
 	static const struct transcript_command commands[] = {
-		{"deploy", do_deploy},
-		{"rm", do_rm},
-		{"settings", do_settings},
-		{"describe", do_describe},
-		{"certificate", do_certificate},
-		{"explain", do_explain},
-		{"metrics", do_metrics},
-		{"ingress", do_ingress},
-		{"elect", do_elect},
+		{"deploy", do_deploy},           {"rm", do_rm},           {"settings", do_settings},
+		{"describe", do_describe},       {"tasks", do_tasks},     {"probed", do_probed},
+		{"certificate", do_certificate}, {"explain", do_explain}, {"metrics", do_metrics},
+		{"ingress", do_ingress},         {"elect", do_elect},
 	};
 
 	transcript = t;

@@ -1,9 +1,9 @@
-// links: agent_call
+// links: overlay
 /*
  * Tests how a port probe interprets each kind of response. Most of the targets are this process's
  * own sockets.
  */
-#include "agent/call/port_probe.h"
+#include "overlay/kernel/port_probe.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -104,6 +104,25 @@ static void each_kind_of_response_has_the_expected_outcome(void **state)
 	assert_string_equal(b->results[4]->error, "invalid address or port");
 	assert_int_equal(b->results[5]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
 	assert_string_equal(b->results[6]->error, "unsupported protocol");
+	batch_free(b);
+}
+
+static void the_server_accepts_no_connection_from_an_unseen_probe(void **state)
+{
+	struct batch *b = batch_new();
+	unsigned port;
+	sw_autoclose int fd = bind_loopback(SOCK_STREAM | SOCK_NONBLOCK, &port);
+
+	(void)state;
+	assert_int_equal(listen(fd, 4), 0);
+	add_probe(b, "127.0.0.1", port, PB__PROTOCOL__TCP);
+	add_probe(b, "127.0.0.1", port, PB__PROTOCOL__TCP);
+	b->targets[0].unseen = true;
+	port_probe_run(b->target_ptrs, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
+	assert_int_equal(close(accept(fd, NULL, NULL)), 0); /* the ordinary probe */
+	assert_int_equal(accept(fd, NULL, NULL), -1);
+	assert_int_equal(errno, EAGAIN);
 	batch_free(b);
 }
 
@@ -340,6 +359,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_kind_of_response_has_the_expected_outcome),
+		cmocka_unit_test(the_server_accepts_no_connection_from_an_unseen_probe),
 		cmocka_unit_test(a_silent_port_times_out),
 		cmocka_unit_test(probes_that_would_miss_the_deadline_are_skipped),
 		cmocka_unit_test(a_canceled_probe_returns_at_once),

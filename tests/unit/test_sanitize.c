@@ -26,10 +26,11 @@ static void statuses_are_truncated_and_must_come_from_the_assigned_node(void **s
 	commit_to_store(s, &log_index, tx);
 	memset(text, 'x', sizeof text - 1);
 	reported_status.task_id = TASK_ID;
-	reported_status.message = text;
+	reported_status.message = reported_status.last_exit = text;
 	assert_null(sanitize_status(s, OTHER_NODE, &reported_status));
 	sanitized_status = sanitize_status(s, ASSIGNED_NODE, &reported_status);
 	assert_int_equal(strlen(sanitized_status->message), AGENT_STATUS_TEXT_MAX);
+	assert_in_range(strlen(sanitized_status->last_exit), 100, 103);
 	msg_free(&sanitized_status->base);
 	/* A status for a task that this manager does not know yet is accepted from any node. */
 	reported_status.task_id = TASK_ID + 1000;

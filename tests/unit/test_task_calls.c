@@ -8,9 +8,9 @@
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
-#include "agent/call/port_probe.h"
 #include "base/clock.h"
 #include "base/process.h"
+#include "overlay/kernel/port_probe.h"
 #include "proto/task_access.pb-c.h"
 #include "runtime/container/access.h"
 #include "runtime/container/attach.h"

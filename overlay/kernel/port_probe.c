@@ -3,21 +3,26 @@
  * non-blocking socket, and lasts until poll reports a result or the attempt times out. At most
  * PROBE_OPEN_SOCKETS_MAX attempts run at once; when one ends, the next target is tried.
  */
-#include "agent/call/port_probe.h"
+#include "overlay/kernel/port_probe.h"
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "overlay/model/addr.h"
 #include "proto/msg.h"
+#include "proto/ports.h"
 #include "proto/probe.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
+#include <pthread.h>
 #include <string.h>
+#include <sys/fsuid.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 
 static const struct transport {
@@ -148,6 +153,41 @@ static void record_result(struct port_probe *probe, struct attempt *attempt, uin
 
 /* ---- attempts ---- */
 
+/*
+ * The host's rules know the proxy by the file system user of the thread that made a socket. When
+ * that user changes, the kernel turns off the whole process's core dumps.
+ */
+static int open_socket_as_proxy(int family, int type)
+{
+	static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+	int dumpable, own_uid, fd, errnum;
+
+	pthread_mutex_lock(&lock);
+	dumpable = prctl(PR_GET_DUMPABLE);
+	own_uid = setfsuid(HTTP_PROXY_UID);
+	fd = socket(family, type, 0);
+	errnum = errno;
+	setfsuid((uid_t)own_uid);
+	prctl(PR_SET_DUMPABLE, dumpable);
+	pthread_mutex_unlock(&lock);
+	errno = errnum;
+	return fd;
+}
+
+static int open_socket(const Pb__ProbeTarget *t, int family)
+{
+	int type = transports[t->protocol].socket_type | SOCK_CLOEXEC | SOCK_NONBLOCK;
+	int fd = t->as_proxy ? open_socket_as_proxy(family, type) : socket(family, type, 0);
+
+	/* The kernel holds back the handshake's last packet, and `close` sends a reset instead. */
+	if (fd >= 0 && t->unseen && t->protocol == PB__PROTOCOL__TCP) {
+		setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &(int){0}, sizeof(int));
+		setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
+			   sizeof(struct linger));
+	}
+	return fd;
+}
+
 /* Returns 0 or an errno value. If the probe was sent, poll reports its result later. */
 static int send_probe(int fd, const Pb__ProbeTarget *t, const union address *a, socklen_t addr_len)
 {
@@ -177,8 +217,7 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 		result->outcome = PB__PROBE_OUTCOME__PROBE_NOT_LOCAL;
 		return;
 	}
-	fd = socket(addr.any.sa_family,
-		    transports[t->protocol].socket_type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	fd = open_socket(t, addr.any.sa_family);
 	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, addr_len);
 	if (errnum != 0) {
 		set_result_from_errno(result, errnum);
