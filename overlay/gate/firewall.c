@@ -357,7 +357,9 @@ char **firewall_foreign_bridges(const struct netns_state *host)
 
 /*
  * Gets the rule that our chain should have at index `i`. Returns false if `i` is past the last
- * rule. For input, there is one rule for each port.
+ * rule. For input, there is one rule for each port, after a "return" rule for port 0. That rule is
+ * for iptables 1.8.7 (Ubuntu 22.04), whose iptables-save leaves out the ports of rules that nft
+ * wrote. Restoring such a copy then opens no port, instead of all.
  *
  * For forwarding, the first rule accepts traffic to the gate, and the last accepts traffic from the gate. The
  * rules in between are exceptions to the last rule: each is a "return" rule for traffic from the
@@ -370,10 +372,11 @@ static bool get_desired_rule(const struct firewall_config *config, size_t i, str
 
 	*ret = (struct rule){.verdict = VERDICT_ACCEPT};
 	if (config->hook == FIREWALL_INPUT) {
-		if (i < config->n_tcp_ports)
-			ret->tcp_ports[ret->n_tcp_ports++] =
-				(struct port_range){config->tcp_ports[i], config->tcp_ports[i]};
-		return i < config->n_tcp_ports;
+		uint16_t port = i > 0 && i <= config->n_tcp_ports ? config->tcp_ports[i - 1] : 0;
+
+		ret->verdict = i == 0 ? VERDICT_RETURN : VERDICT_ACCEPT;
+		ret->tcp_ports[ret->n_tcp_ports++] = (struct port_range){port, port};
+		return i <= config->n_tcp_ports;
 	}
 	snprintf(i == 0 ? ret->out_interface : ret->in_interface, IF_NAMESIZE, "%s",
 		 config->interface_to_gate);
@@ -393,6 +396,7 @@ static bool has_desired_rules(const struct chain *our_chain, const struct firewa
 		if (our_chain == NULL || i == our_chain->n_rules ||
 		    our_chain->rules[i].has_other_matches ||
 		    our_chain->rules[i].verdict != r.verdict ||
+		    our_chain->rules[i].n_tcp_ports != r.n_tcp_ports ||
 		    memcmp(our_chain->rules[i].tcp_ports, r.tcp_ports, sizeof r.tcp_ports) != 0 ||
 		    !sw_streq(our_chain->rules[i].in_interface, r.in_interface) ||
 		    !sw_streq(our_chain->rules[i].out_interface, r.out_interface))

@@ -30,7 +30,7 @@ static bool parse_verdict(const char *name, enum verdict *ret)
 
 static void add_ports(struct rule *r, long long first, long long last)
 {
-	if (first < 1 || last < first || last > UINT16_MAX ||
+	if (first < 0 || last < first || last > UINT16_MAX ||
 	    r->n_tcp_ports == RULE_PORT_RANGES_MAX)
 		r->has_other_matches = true;
 	else
@@ -57,9 +57,11 @@ static const char *get_string(const json_t *object, const char *key)
 static void read_port_range(struct rule *r, const json_t *value)
 {
 	const json_t *range = json_object_get(value, "range");
+	const json_t *first = range != NULL ? json_array_get(range, 0) : value;
+	const json_t *last = range != NULL ? json_array_get(range, 1) : value;
 
-	add_ports(r, json_integer_value(range != NULL ? json_array_get(range, 0) : value),
-		  json_integer_value(range != NULL ? json_array_get(range, 1) : value));
+	add_ports(r, json_is_integer(first) ? json_integer_value(first) : -1,
+		  json_integer_value(last));
 }
 
 /* Returns false if the match is not on the TCP destination port. */

@@ -226,7 +226,9 @@ static void only_rules_that_differ_are_changed(void **state)
 }
 
 #define PORT_RULE(chain, port) "-A " chain " -p tcp -m tcp --dport " port " -j ACCEPT\n"
-#define HTTP_RULES             PORT_RULE("http", "80") PORT_RULE("http", "443")
+#define HTTP_RULES                                                            \
+	"-A http -p tcp -m tcp --dport 0 -j RETURN\n" PORT_RULE("http", "80") \
+		PORT_RULE("http", "443")
 #define ZONE \
 	"-P INPUT ACCEPT\n-A INPUT -j zone\n-A INPUT -j REJECT\n-A zone -s 192.0.2.1/32 -j DROP\n"
 
