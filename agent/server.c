@@ -6,6 +6,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/control.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -196,10 +197,11 @@ void server_start(struct server *s)
 		return;
 	if (s->rpc == NULL)
 		s->rpc = rpc_server_new(s->env.loop, &o);
-	if (rpc_server_listen_tls(s->rpc, address, *s->env.tls, &err) == 0)
+	int rc = rpc_server_listen_tls(s->rpc, address, *s->env.tls, &err);
+
+	if (rc == 0)
 		s->addresses = sw_strv_add(s->addresses, address);
-	else
-		sw_warn("failed to open the port for calls from other nodes", SW_ERR(&err));
+	sw_trouble_set_result("cannot open its port for calls from other nodes", rc, &err);
 }
 
 /*

@@ -11,6 +11,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/msg.h"
 #include "proto/pki/keyfile.h"
 #include "proto/pki/pki.h"
@@ -20,6 +21,8 @@
 #include <sys/vfs.h>
 
 enum { RETRY_MS = 1000, KEY_MODE = 0640 };
+
+#define NOT_PROTECTED "is not protected by autolock"
 
 struct autolock {
 	struct autolock_env env;
@@ -50,8 +53,7 @@ static int write_decrypted_disk_key(const struct autolock *a, const char *disk_k
 	struct statfs fs;
 
 	if (statfs(a->env.run_dir, &fs) == 0 && fs.f_type != TMPFS_MAGIC)
-		sw_err("autolock does not protect this node: its run-dir must be on a tmpfs",
-		       SW_STR("run-dir", a->env.run_dir));
+		sw_trouble_set(NOT_PROTECTED, "its run-dir must be on a tmpfs");
 	if (rc == 0)
 		rc = chgrp_to_manager(a, temporary_path, err);
 	return rc != 0 ? rc : sw_rename(temporary_path, a->decrypted_disk_key_path, err);
@@ -177,10 +179,11 @@ static void apply_setting(struct autolock *a)
 	else if (sw_path_exists(a->stored_disk_key_path))
 		rc = a->setting->enabled ? discard_disk_key(a, &err)
 					 : store_disk_key(a, NULL, &err);
-	if (rc == 0)
-		return;
-	sw_err("failed to apply the autolock setting; retrying", SW_ERR(&err));
-	sw_timer_set(&a->retry_timer, RETRY_MS);
+	if (sw_is_empty(a->setting->key))
+		sw_trouble_set(NOT_PROTECTED, NULL);
+	sw_trouble_set_result("cannot apply the autolock setting", rc, &err);
+	if (rc != 0)
+		sw_timer_set(&a->retry_timer, RETRY_MS);
 }
 
 static void autolock_on_retry(struct sw_timer *t)

@@ -37,6 +37,8 @@ enum {
 	STOP_TIMEOUT_MS = 5000
 };
 
+#define CANNOT_START "cannot start its manager"
+
 struct managerd {
 	struct managerd_env env;
 	pid_t pid; /* 0 if the manager is not running */
@@ -391,7 +393,7 @@ static void ensure_running(struct managerd *m)
 		return;
 	}
 	if (make_dirs(m, &err) != 0) {
-		sw_err("the manager can't be started", SW_ERR(&err));
+		sw_trouble_set(CANNOT_START, err.msg);
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
@@ -403,11 +405,12 @@ static void ensure_running(struct managerd *m)
 	sw_strv_free(argv);
 	m->started_at_ms = sw_mono_ms();
 	if (pid < 0 || !watch_process(m, pid)) {
-		sw_err("the manager can't be started", SW_STR("program", m->env.program),
-		       SW_STR("error", strerror(errno)));
+		sw_fail_sys(&err, errno, "%s", m->env.program);
+		sw_trouble_set(CANNOT_START, err.msg);
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
+	sw_trouble_set(CANNOT_START, NULL);
 	unlink(marker_path);
 	snprintf(pid_text, sizeof pid_text, "%d\n", (int)pid);
 	if (sw_write_file_nosync(pid_file, pid_text, strlen(pid_text), 0644, &err) != 0)
@@ -449,6 +452,7 @@ void managerd_restart(struct managerd *m)
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
+	sw_trouble_set(CANNOT_START, NULL);
 	m->should_run = false;
 	m->wipe_requested = wipe;
 	m->on_stopped = cb;

@@ -8,6 +8,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/ca.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -23,6 +24,8 @@ enum {
 };
 
 static const struct rpc_method issue_cert_method = {RPC_Ca_Issue};
+
+#define CANNOT_RENEW "cannot renew its certificate"
 
 struct renewer {
 	struct renewer_env env;
@@ -92,7 +95,9 @@ static void retry_later(struct renewer *r)
 
 static void renewal_fail(struct renewal *renewal, const char *message, const struct sw_error *err)
 {
-	sw_warn(message, SW_ERR(err));
+	sw_autofree char *detail = sw_asprintf("%s: %s", message, err->msg);
+
+	sw_trouble_set(CANNOT_RENEW, detail);
 	if (renewal->manager_address != NULL)
 		manager_choice_mark_failed(&renewal->owner->manager_choice,
 					   renewal->manager_address);
@@ -139,6 +144,7 @@ static void renewal_on_written(struct sw_job *j)
 		return;
 	}
 	renewal_free(renewal);
+	sw_trouble_set(CANNOT_RENEW, NULL);
 	owner->cert_rejected = false;
 	manager_choice_reset(&owner->manager_choice);
 	if (roots_only)
@@ -405,6 +411,7 @@ void renewer_set_role(struct renewer *r, Pb__NodeRole role)
 
 void renewer_stop(struct renewer *r)
 {
+	sw_trouble_set(CANNOT_RENEW, NULL);
 	free(take_ptr(&r->roots)); /* the node may join a different cluster next */
 	r->cert_rejected = false;
 	sw_timer_stop(&r->timer);

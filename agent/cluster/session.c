@@ -240,7 +240,8 @@ static void session_on_managers_saved(struct sw_job *j)
 	struct session *s = container_of(j, struct session, save_job);
 
 	if (s->save_err.code != 0)
-		sw_warn("failed to save the managers' addresses", SW_ERR(&s->save_err));
+		sw_trouble_note("could not save the managers' addresses", s->save_err.msg,
+				SW_TROUBLE_INCIDENT_MS);
 	sw_strv_free(take_ptr(&s->managers_being_saved));
 	save_managers(s);
 }
