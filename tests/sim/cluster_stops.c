@@ -67,6 +67,9 @@ void stops_tick(struct world *w, struct manager *leader)
 
 void stops_check_change(struct manager *m, const Pb__Task *before, const Pb__Task *after)
 {
+	/* The node may have begun a start that a later request has replaced. */
+	if (before != NULL && task_request_serial(before) > before->request_done + 1)
+		return;
 	if (before != NULL && task_is_stopped(before) && !task_is_stopped(after) &&
 	    after->desired != PB__TASK_STATE__TASK_REMOVE &&
 	    task_request_serial(after) == task_request_serial(before))
