@@ -110,7 +110,8 @@ static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 	for (size_t i = 0; i < gc->needed_images.n_entries; i++) {
 		const char *at_sign = strchr(gc->needed_images.entries[i].key, '@');
 
-		if (at_sign != NULL && sw_streq(at_sign + 1, image->digest))
+		if (at_sign != NULL &&
+		    (sw_streq(at_sign + 1, image->digest) || sw_streq(at_sign + 1, image->id)))
 			return true;
 	}
 	return sw_strmap_has(&gc->needed_images, image->id) ||

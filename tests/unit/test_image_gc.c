@@ -115,11 +115,14 @@ static void images_that_may_be_needed_are_kept(void **state)
 	sw_autofree char *pinned_id = add_image(store, "docker.io/library/pinned:1", false);
 	sw_autofree char *only_copy_id = add_image(store, "docker.io/library/only:1", true);
 	sw_autofree char *spare_copy_id = add_image(store, "docker.io/library/twice:1", true);
+	sw_autofree char *older_build_id = add_image(store, "docker.io/library/older:1", false);
+	sw_autofree char *older_build = sw_asprintf("app:1@%s", older_build_id);
 	const struct image_gc_env env = {
 		.loop = &w->loop, .store = store, .state_dir = dir, .watermark_percent = 1};
 	struct image_gc *gc = image_gc_new(&env);
 
 	manager.images[manager.n_images++] = (char *)"web:1";
+	manager.images[manager.n_images++] = older_build;
 	manager.deletable_ids[manager.n_deletable++] = spare_copy_id;
 	img_store_pin(store, pinned_id); /* as if a container were using it */
 	n_entries_before = count_proc_task_entries();
@@ -136,6 +139,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	assert_false(has_image(store, spare_copy_id));
 	assert_true(has_image(store, service_image_id));
 	assert_true(has_image(store, pinned_id));
+	assert_true(has_image(store, older_build_id));
 	assert_true(has_image(store, only_copy_id));
 	img_store_close(store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
