@@ -84,6 +84,15 @@ bool task_is_left_unhealthy(const Pb__Task *t)
 	       !task_is_stopped(t) && sw_skip_prefix(t->message, TASK_LEFT_RUNNING) != NULL;
 }
 
+unsigned task_outcome(const Pb__Task *t)
+{
+	if (task_is_stopped(t) || t->state == PB__TASK_STATE__TASK_COMPLETE)
+		return TASK_WORKS;
+	if (task_state_info(t->state)->failed || (t->restarting && t->exit_code != 0))
+		return TASK_FAILS;
+	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting ? TASK_WORKS : 0;
+}
+
 const char *task_closed_port(const Pb__Task *t)
 {
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting || !task_counts_as_replica(t))

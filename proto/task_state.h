@@ -96,6 +96,12 @@ bool task_was_ended_by_reboot(const Pb__Task *t);
  * on because of Compose's rules.
  */
 bool task_is_left_unhealthy(const Pb__Task *t);
+enum { TASK_WORKS = 1, TASK_FAILS = 2 };
+/**
+ * Returns one of those bits, or 0 if the task shows neither. A service does not start if the results
+ * for all its tasks add up to TASK_FAILS alone.
+ */
+unsigned task_outcome(const Pb__Task *t);
 /** For a running replica, returns the part of its message from TASK_PORT_CLOSED on, or NULL. */
 const char *task_closed_port(const Pb__Task *t);
 /**

@@ -41,6 +41,7 @@ struct way {
 	enum verdict verdict;
 	uint64_t failing_since_ms; /* 0 while the way works */
 	char cause[64];
+	bool has_worked; /* since the route last had no task */
 	bool is_trouble;
 };
 
@@ -103,7 +104,7 @@ static void keep_route(struct reach *r, const struct view *v, const Pb__ServiceV
 	if (w->verdict == MISSED)
 		w->verdict = UNTRIED;
 	w->due_ms = w->failing_since_ms = 0;
-	w->is_trouble = false;
+	w->has_worked = w->is_trouble = false;
 }
 
 /* Returns the number of routes, which a node without a proxy counts too. */
@@ -199,6 +200,7 @@ static uint64_t next_multiple(uint64_t now_ms, uint64_t interval_ms)
 static void record_success(struct way *w, uint64_t now_ms)
 {
 	w->verdict = REACHED;
+	w->has_worked = true;
 	w->failing_since_ms = 0;
 	w->is_trouble = false;
 	w->due_ms = next_multiple(now_ms, w->interval_ms);
@@ -216,8 +218,8 @@ static void record_failure(struct way *w, const Pb__ProbeResult *result, uint64_
 	snprintf(w->cause, sizeof w->cause, "%s", *result->error != 0 ? result->error : cause);
 	if (age_ms >= (w->verdict == REACHED ? VERDICT_MS : FIRST_VERDICT_MS))
 		w->verdict = MISSED;
-	/* A task that refuses has been reached. Its own node reports that it does not listen. */
-	w->is_trouble = age_ms >= TROUBLE_MS && !(w->is_route && is_refused);
+	/* A task that has yet to listen is reported by its own node, but not one that has stopped. */
+	w->is_trouble = age_ms >= TROUBLE_MS && (!w->is_route || !is_refused || w->has_worked);
 	w->due_ms = age_ms < TROUBLE_MS ? now_ms + RETRY_MS : next_multiple(now_ms, INTERVAL_MS);
 }
 
@@ -312,16 +314,25 @@ char *reach_route_trouble(const struct reach *r)
 {
 	sw_auto(sw_buf) struct sw_buf routes = SW_BUF_INIT(TEXT_MAX);
 	struct ordered_map_iter it = ordered_map_begin(&r->ways);
+	bool all_refuse = true;
 	size_t n = 0;
 
-	for (const struct way *w; (w = ordered_map_next(&it)) != NULL;)
-		if (w->is_route && w->is_trouble && n++ < NAMED_ROUTES_MAX)
+	for (const struct way *w; (w = ordered_map_next(&it)) != NULL;) {
+		if (!w->is_route || !w->is_trouble)
+			continue;
+		all_refuse &= sw_streq(w->cause, "refused");
+		if (n++ < NAMED_ROUTES_MAX)
 			sw_buf_addf(&routes, "%s%s (port %u: %s)", n > 1 ? ", " : "", w->name,
 				    w->port, w->cause);
+	}
 	if (n == 0)
 		return sw_strdup("");
 	if (n > NAMED_ROUTES_MAX)
 		sw_buf_addf(&routes, " and %zu more", n - NAMED_ROUTES_MAX);
+	if (all_refuse)
+		return sw_asprintf("its proxy reaches no task of %s. The program runs, but has "
+				   "closed its port; see \"swarmctl service logs\"",
+				   sw_buf_str(&routes));
 	return sw_asprintf(
 		"its proxy reaches no task of %s. A firewall may drop the traffic between "
 		"nodes; see \"swarmctl net check\"",

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/mem.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
@@ -14,6 +15,7 @@
 #include "cli/project/project.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
+#include "proto/task_state.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -220,15 +222,37 @@ static const char *format_commit(const char *commit, char buf[32])
 }
 
 /* `before` is the next older generation that is still kept, or NULL. */
+static bool has_failing_service(const struct object_list *tasks)
+{
+	sw_auto(ordered_map) struct ordered_map working = {0};
+
+	for (size_t i = 0; i < tasks->n_items; i++) {
+		Pb__Task *t = (Pb__Task *)tasks->items[i];
+
+		if (task_outcome(t) == TASK_WORKS)
+			ordered_map_set(&working, ordered_map_id_key(t->service_id), t);
+	}
+	for (size_t i = 0; i < tasks->n_items; i++) {
+		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
+
+		if (task_outcome(t) == TASK_FAILS &&
+		    !ordered_map_has(&working, ordered_map_id_key(t->service_id)))
+			return true;
+	}
+	return false;
+}
+
 static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
-			      const Pb__Stack *s)
+			      const Pb__Stack *s, const struct object_list *tasks)
 {
 	sw_auto(sw_buf) struct sw_buf changes = SW_BUF_INIT(1 << 20);
 	const char *note = g->failed ? "failed" : "";
 	char generation_text[24], n_services_text[24], created_ago[48], commit[32];
 
-	if (g->generation == s->generation)
-		note = g->failed ? "current, failed" : "current";
+	if (g->generation == s->generation && g->failed)
+		note = "current, failed";
+	else if (g->generation == s->generation)
+		note = has_failing_service(tasks) ? "current, failing" : "current";
 	if (before != NULL && before->generation + 1 == g->generation)
 		describe_changes(g, before, s->name, &changes);
 	snprintf(generation_text, sizeof generation_text, "%llu",
@@ -244,7 +268,7 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 {
 	/* The ID field is shown under the header GENERATION. */
 	static const char *const headers[] = {"ID", "GENERATION", NULL};
-	sw_auto(object_list) struct object_list generations = {0};
+	sw_auto(object_list) struct object_list generations = {0}, tasks = {0};
 	sw_autojson json_t *rows = json_array();
 	sw_automsg Pb__Stack *s = NULL;
 	int rc = get_stack(cli, cli->args[0], &s, err);
@@ -252,6 +276,9 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_fetch_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id,
 					0 /* any service */, 0 /* any node */, &generations, err);
+	if (rc == 0)
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, s->id, 0 /* any service */,
+					0 /* any node */, &tasks, err);
 	if (generations.n_items > 0)
 		qsort(generations.items, generations.n_items, sizeof *generations.items,
 		      by_generation_descending);
@@ -260,7 +287,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 			(const Pb__StackGeneration *const *)generations.items + i;
 
 		json_array_append_new(
-			rows, generation_row(g[0], i + 1 < generations.n_items ? g[1] : NULL, s));
+			rows,
+			generation_row(g[0], i + 1 < generations.n_items ? g[1] : NULL, s, &tasks));
 	}
 	if (rc == 0)
 		rc = cli_print_rows(

@@ -8,11 +8,14 @@
 #include "base/mem.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 #include <inttypes.h>
 #include <string.h>
 
 enum { GENERATIONS_KEPT = 10 };
+/* A service that fails later than this has probably worked before. */
+enum { FIRST_START_MAX_MS = 60 * 60 * 1000 };
 
 /* The last good generation stays, however many failed ones follow it. */
 static void prune_generations(const struct store *s, struct store_tx *tx, uint64_t stack_id,
@@ -22,13 +25,48 @@ static void prune_generations(const struct store *s, struct store_tx *tx, uint64
 	uint64_t last_good = 0;
 
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
-		if (!g->failed && g->generation > last_good)
+		if (!((const Pb__StackGeneration *)store_tx_get(tx, PB__KIND__KIND_STACK_GENERATION,
+								g->id))
+			     ->failed &&
+		    g->generation > last_good)
 			last_good = g->generation;
 	it = (struct store_iter){0};
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
 		if (g->generation + GENERATIONS_KEPT <= newest_generation &&
 		    g->generation != last_good)
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
+}
+
+static bool has_never_started(const struct store *s, const Pb__Service *service, int64_t now_ms)
+{
+	struct store_iter it = {0};
+	unsigned outcome = 0;
+
+	if (service->update != NULL || now_ms - service->created_ms > FIRST_START_MAX_MS)
+		return false;
+	for (const Pb__Task *t;
+	     !(outcome & TASK_WORKS) && (t = store_next_service_task(s, service->id, &it)) != NULL;)
+		outcome |= task_outcome(t);
+	return outcome == TASK_FAILS;
+}
+
+/* A new service has no update that could fail, so it is judged when the next deploy comes. */
+static void judge_previous_generation(const struct store *s, struct store_tx *tx, uint64_t stack_id,
+				      uint64_t previous)
+{
+	const Pb__StackGeneration *g;
+	struct store_iter it = {0};
+
+	while ((g = store_next_generation(s, stack_id, &it)) != NULL && g->generation != previous)
+		continue;
+	it = (struct store_iter){0};
+	for (const Pb__Service *service;
+	     g != NULL && (service = store_next_stack_service(s, stack_id, &it)) != NULL;)
+		if (service->created_ms >= g->created_ms &&
+		    has_never_started(s, service, store_tx_now(tx)))
+			((Pb__StackGeneration *)store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION,
+							      g->id))
+				->failed = true;
 }
 
 static void wipe_data(ProtobufCBinaryData *blob)
@@ -77,6 +115,7 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 		ctl_normalize_ports(c->env.store, g->spec->services[i]);
 	replace_data_with_ids(tx, g);
 	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
+	judge_previous_generation(c->env.store, tx, stack_id, generation - 1);
 	prune_generations(c->env.store, tx, stack_id, generation);
 }
 

@@ -37,6 +37,8 @@ devices     | gpu.yaml                                       | n2 does not offer
 taken       | 8080                                           | taken_app does not get a published port everywhere
 backup      | repository                                     | backup_data has had no backup
 certificate | shop.example.org has no address                | certificate_app needs a certificate
+firewall    | connect to the proxy on n2 .port 80: no answer  | n. cannot reach another node.s proxy
+closed      | closed_app .port 80: refused.. The program runs | n. cannot pass requests on to tasks
 webhook     | status 503                                     | Webhook 2 does not accept posts
 '
 
@@ -77,6 +79,13 @@ break_backup() {
 repair_backup() { mv unmounted repository && laptop volume backup backup_data; }
 break_certificate() { deploy certificate 'command: httpd -f, x-http: "shop.example.org:80"'; }
 repair_certificate() { timeout=60s deploy certificate 'command: httpd -f, x-http: "shop.test:80"'; }
+break_firewall() {
+	on_node n2 nft 'add table inet t; add chain inet t c { type filter hook prerouting priority -300; }
+		add rule inet t c iifname != lo tcp dport { 80, 443 } drop'
+}
+repair_firewall() { on_node n2 nft delete table inet t; }
+break_closed() { deploy closed 'command: [sh, -c, "timeout 8 httpd -f; sleep 1000"], x-http: closed.test:80'; }
+repair_closed() { timeout=60s deploy closed 'command: httpd -f, x-http: closed.test:80'; }
 break_webhook() { ctl n1 update --webhook-add $receiver/chat --webhook-only alert; }
 repair_webhook() { touch chat && ctl n1 update --webhook-test; }
 

@@ -75,7 +75,10 @@ check "the route is corrected" release 4 "sleep 2; $serve"
 check "and the alert ends" within 20 ctl n1 status
 
 echo "== a service with local data"
+check "fails at its first deploy" not release 0 'exit 1' -f db.yml
+check "which the history shows" output_matches "^1 .* current, failing" ctl n1 stack history d
 check "runs" release 1 'exec sleep 1000' -f db.yml
+check "the history keeps the failure" output_matches "^1 .* failed" ctl n1 stack history d
 check "is not rolled back" fails_with 5 release 2 'exit 1' -f db.yml
 last_said "up says how to go back" "To go back, run: swarmctl stack rollback d"
 check "which works" ctl n1 stack rollback d

@@ -75,6 +75,12 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *msg)
 	return true;
 }
 
+void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *msg)
+{
+	(void)s, (void)msg;
+	fail_msg("no manager calls the node in these tests");
+}
+
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	(void)s;
