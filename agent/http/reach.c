@@ -335,7 +335,7 @@ char *reach_route_trouble(const struct reach *r)
 				   sw_buf_str(&routes));
 	return sw_asprintf(
 		"its proxy reaches no task of %s. A firewall may drop the traffic between "
-		"nodes; see \"swarmctl net check\"",
+		"nodes, by default on UDP port 4789; see \"swarmctl net check\"",
 		sw_buf_str(&routes));
 }
 

@@ -141,7 +141,8 @@ static void warn_of_low_space(const struct disk_monitor *d)
 	if (d->largest_consumer != NULL)
 		sw_buf_addf(&text, ", and %s takes up %.2f GB", d->largest_consumer,
 			    (double)d->largest_consumer_bytes / 1e9);
-	sw_buf_add_str(&text, ". \"swarmctl system df\" shows what can be removed");
+	sw_buf_add_str(&text,
+		       ". \"swarmctl image prune\" and \"swarmctl builder prune\" free some");
 	sw_trouble_set(RUNNING_OUT, sw_buf_str(&text));
 }
 
@@ -152,11 +153,9 @@ static void disk_on_search_done(struct sw_job *j)
 	d->searching = false;
 	sw_strmap_fini(&d->task_names, free);
 	d->task_names = (struct sw_strmap){0};
-	if (d->level == DISK_LOW) {
-		warn_of_low_space(d);
+	warn_of_low_space(d); /* on a full disk too, or its end would be announced */
+	if (d->level == DISK_LOW)
 		return;
-	}
-	sw_trouble_set(RUNNING_OUT, NULL); /* a full disk has an alert of its own */
 	free(d->full_message);
 	d->full_message = d->largest_consumer != NULL
 				  ? sw_asprintf("the disk on node %s is full: %s takes up %.1f GB",

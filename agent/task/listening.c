@@ -14,20 +14,43 @@ enum {
 	POLLS_PER_AGE = 50, /* the interval grows with the time since the start */
 };
 
+/* A published port may be one that is seldom open, such as a debugger's, so this wait is short. */
+static bool awaits_published_port(const struct task *t)
+{
+	return t->assignment->n_awaited_ports > 0 &&
+	       t->status.state < PB__TASK_STATE__TASK_RUNNING &&
+	       rt_health_config_of(t->container) == NULL &&
+	       sw_wall_ms() - t->started_wall_ms < TASK_LISTEN_GRACE_MS;
+}
+
 /* A container that may change its routes may also redirect a port on which nothing listens. */
 static bool is_watched(const struct task *t)
 {
-	return t->assignment->n_route_ports > 0 && !task_can_reroute(t);
+	return (t->assignment->n_route_ports > 0 || awaits_published_port(t)) &&
+	       !task_can_reroute(t);
+}
+
+/* Every port of a route must be open, but only one of the published ports. */
+static char *describe_closed_port(const struct task *t)
+{
+	const Pb__TaskAssignment *a = t->assignment;
+	pid_t pid = rt_container_pid(t->container);
+
+	if (a->n_route_ports > 0)
+		return rt_describe_closed_port(pid, a->route_ports, a->n_route_ports);
+	for (size_t i = 1; i < a->n_awaited_ports; i++) {
+		sw_autofree char *closed = rt_describe_closed_port(pid, &a->awaited_ports[i], 1);
+
+		if (closed == NULL)
+			return NULL;
+	}
+	return rt_describe_closed_port(pid, a->awaited_ports, 1);
 }
 
 static void look(struct task *t)
 {
-	sw_autofree char *closed = NULL;
+	sw_autofree char *closed = is_watched(t) ? describe_closed_port(t) : NULL;
 
-	if (is_watched(t))
-		closed = rt_describe_closed_port(rt_container_pid(t->container),
-						 t->assignment->route_ports,
-						 t->assignment->n_route_ports);
 	free(t->listening.problem);
 	t->listening.problem = closed != NULL ? sw_asprintf(TASK_PORT_CLOSED "%s", closed) : NULL;
 }

@@ -128,5 +128,8 @@ uint64_t problem_key(const char *topic, const char *subject);
 /** Adds a status message as a detail, with a capital letter and a final period. */
 void problem_add_sentence(Pb__Problem *problem, const char *message);
 
+/** Returns the command that explains the node. The caller frees it. */
+char *problem_explain_node_command(const struct reply_builder *b, const Pb__Node *n);
+
 /* troubles.c */
 void reply_builder_add_troubles(struct reply_builder *b);

@@ -489,6 +489,22 @@ static void add_notice_for_kept_ports(struct reply_builder *b)
 
 /* ---- nodes ---- */
 
+/* A node chooses its own name, which may be ambiguous, or unsafe to paste into a shell. */
+char *problem_explain_node_command(const struct reply_builder *b, const Pb__Node *n)
+{
+	const struct overview *o = b->overview;
+	const char *name = n->description != NULL ? n->description->hostname : "";
+	bool is_usable = isalnum((unsigned char)*name) &&
+			 name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-.")] == 0 &&
+			 store_find_by_name(o->store, PB__KIND__KIND_SERVICE, name) == NULL &&
+			 store_find_by_name(o->store, PB__KIND__KIND_STACK, name) == NULL;
+
+	for (size_t i = 0; is_usable && i < o->nodes.n_items; i++)
+		is_usable =
+			o->nodes.items[i].id == n->id || !sw_streq(o->nodes.items[i].name, name);
+	return sw_asprintf("swarmctl explain %s", is_usable ? name : sw_id_format(n->id).text);
+}
+
 /* A node that is both drained and down is assumed to be under maintenance. */
 static bool node_is_unexpectedly_down(const Pb__Node *n)
 {
@@ -550,13 +566,8 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	problem->key = problem_key("nodes", singular_phrase);
 	problem->node_id = n->id;
 	problem->name = sw_strdup(first->name);
-	/*
-	 * The command uses the ID, because a node chooses its own hostname, which might be unsafe
-	 * to paste into a shell.
-	 */
-	problem->command = n_affected == 1
-				   ? sw_asprintf("swarmctl explain %s", sw_id_format(n->id).text)
-				   : sw_strdup("swarmctl node ls");
+	problem->command = n_affected == 1 ? problem_explain_node_command(b, n)
+					   : sw_strdup("swarmctl node ls");
 	if (n_affected > 1)
 		problem_add_detail(problem, "%s%s", sw_buf_str(&names),
 				   n_affected > PROBLEM_NAMES_MAX ? " and others" : "");

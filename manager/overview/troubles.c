@@ -2,7 +2,6 @@
  * Lists the problems that programs report in their own words: the troubles of agents and of the
  * leader (base/trouble.h), and webhooks that fail.
  */
-#include "base/id.h"
 #include "base/mem.h"
 #include "manager/overview/internal.h"
 #include "proto/msg.h"
@@ -12,14 +11,14 @@ enum { PHRASE_BYTES_MAX = 80 };
 /* The nodes that report one phrase. */
 struct trouble_group {
 	const Pb__Node *first;
-	const Pb__NodeTrouble *trouble; /* as `first` reports it */
-	const char *names[PROBLEM_NAMES_MAX];
+	const char *phrase;
+	const char *names[PROBLEM_NAMES_MAX], *details[PROBLEM_NAMES_MAX];
 	size_t n_nodes;
 };
 
 static void add_group(struct reply_builder *b, const struct trouble_group *g)
 {
-	sw_autofree char *phrase = sw_shorten(g->trouble->phrase, PHRASE_BYTES_MAX);
+	sw_autofree char *phrase = sw_shorten(g->phrase, PHRASE_BYTES_MAX);
 	sw_auto(sw_buf) struct sw_buf others = SW_BUF_INIT(TEXT_BYTES_MAX);
 	char *title = sw_asprintf("%s %s", g->names[0], phrase);
 	Pb__Problem *problem;
@@ -31,15 +30,20 @@ static void add_group(struct reply_builder *b, const struct trouble_group *g)
 				    g->n_nodes == 2 ? "" : "s");
 	}
 	problem = problem_insert(b, PB__PROBLEM_KIND__PROBLEM_NODE, 0, title);
-	problem->key = problem_key("trouble", g->trouble->phrase);
+	problem->key = problem_key("trouble", g->phrase);
 	problem->node_id = g->first->id;
 	problem->name = sw_strdup(g->names[0]);
-	problem->command = sw_asprintf("swarmctl explain %s", sw_id_format(g->first->id).text);
-	problem_add_sentence(problem, g->trouble->detail);
-	for (size_t i = 1; i < g->n_nodes && i < PROBLEM_NAMES_MAX; i++)
-		sw_buf_addf(&others, "%s%s", i > 1 ? ", " : "Also on ", g->names[i]);
-	if (g->n_nodes > PROBLEM_NAMES_MAX)
-		sw_buf_add_str(&others, " and others");
+	problem->command = problem_explain_node_command(b, g->first);
+	problem_add_sentence(problem, g->details[0]);
+	for (size_t i = 1; i < g->n_nodes && i < PROBLEM_NAMES_MAX; i++) {
+		sw_autofree char *own = sw_asprintf("On %s: %s", g->names[i], g->details[i]);
+
+		if (sw_streq(g->details[i], g->details[0]))
+			sw_buf_addf(&others, "%s%s", others.len > 0 ? ", " : "Also on ",
+				    g->names[i]);
+		else
+			problem_add_sentence(problem, own);
+	}
 	problem_add_sentence(problem, sw_buf_str(&others));
 }
 
@@ -52,10 +56,12 @@ static void add_to_groups(struct ordered_map *groups, const Pb__Node *n, const c
 
 		if (g == NULL) {
 			ordered_map_set(groups, key, g = sw_new(struct trouble_group));
-			*g = (struct trouble_group){.first = n, .trouble = t};
+			*g = (struct trouble_group){.first = n, .phrase = t->phrase};
 		}
-		if (g->n_nodes < PROBLEM_NAMES_MAX)
+		if (g->n_nodes < PROBLEM_NAMES_MAX) {
 			g->names[g->n_nodes] = name;
+			g->details[g->n_nodes] = t->detail;
+		}
 		g->n_nodes++;
 	}
 }

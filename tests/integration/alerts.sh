@@ -52,13 +52,13 @@ deploy() { # NAME KEYS [TOP-LEVEL-KEYS]: the defaults are merged in, so that KEY
 	(cd "$1" && laptop up -d --timeout "${timeout-8s}")
 }
 fill() { # NODE FREE-KIB
-	laptop run --rm --constraint "node.hostname==$1" --mount src=photos,dst=/photos busybox true || return
-	fallocate -l $(($(df -k --output=avail "$state_dir/$1" | tail -n 1) - $2))k "$state_dir/$1/volumes/photos/_data/all"
+	laptop run --rm --constraint "node.hostname==$1" --mount "src=photos-$1,dst=/photos" busybox true || return
+	fallocate -l $(($(df -k --output=avail "$state_dir/$1" | tail -n 1) - $2))k "$state_dir/$1/volumes/photos-$1/_data/all"
 }
 break_filling() { fill n4 9000; }
-repair_filling() { rm "$state_dir/n4/volumes/photos/_data/all"; }
+repair_filling() { rm "$state_dir/n4/volumes/photos-n4/_data/all"; }
 break_full() { fill n5 1000; }
-repair_full() { rm "$state_dir/n5/volumes/photos/_data/all"; }
+repair_full() { rm "$state_dir/n5/volumes/photos-n5/_data/all"; }
 break_node() { "$lab_script" kill n3 all; }
 repair_node() { within 60 test -e manager.has_begun && "$lab_script" reboot n3; }
 break_manager() { true; } # n3 is one

@@ -45,7 +45,9 @@ last_said "and the exit status" "exit \(3\)"
 last_said "and what serves" "p_web now runs 1 task of the previous version, and 0 of the new"
 check "the exit is an event" output_matches "task exit .* p_web.1: .*exit \(3\)" ctl n1 events --since 10m --until 0s
 check "the history has the attempt" output_matches "^2 .* current, failed .* changed web" ctl n1 stack history p
+check "status has it" output_matches "p_web was rolled back" not ctl n1 status
 check "the old release can be deployed again" release 1 "$serve"
+check "which ends the alert" ctl n1 status
 
 echo "== a program that listens in the wrong place"
 check "up does not succeed" fails_with 3 release 3 "$serve -p 127.0.0.1:80" --timeout 3s
@@ -74,8 +76,23 @@ check "and status" within 10 output_matches "N$closed" not ctl n1 status
 check "the route is corrected" release 4 "sleep 2; $serve"
 check "and the alert ends" within 20 ctl n1 status
 
+echo "== a published port instead of a route"
+sed -i 's/x-http: .*/ports: [8080:80, 9229:9229]/; s/^name: p/name: q/' compose.yml
+visit() { nsenter --net="/run/netns/swl-$LAB" curl -fsS -m 1 http://192.168.77.1:8080/; }
+check "the first release" release 1 "$serve"
+check "answers" within 20 output_is 1 visit
+rm enough
+keep_visiting &
+visitor=$!
+check "one that crashes before it listens is rolled back" fails_with 6 release 2 'sleep 1; exit 1'
+check "a slow one takes over, although it opens only one port" release 3 "sleep 1; $serve"
+check "and answers" within 10 output_is 3 visit
+touch enough
+wait $visitor
+check "every request got one of the two good releases" output_is "1 3" xargs <<<"$(sort -u visits)"
+
 echo "== a service with local data"
-check "fails at its first deploy" not release 0 'exit 1' -f db.yml
+SWARM_MONITOR=3s check "fails at its first deploy" not release 0 'exit 1' -f db.yml
 check "which the history shows" output_matches "^1 .* current, failing" ctl n1 stack history d
 check "runs" release 1 'exec sleep 1000' -f db.yml
 check "the history keeps the failure" output_matches "^1 .* failed" ctl n1 stack history d

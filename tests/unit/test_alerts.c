@@ -132,8 +132,7 @@ static void an_alert_begins_changes_and_ends(void **state)
 {
 	(void)state;
 	put_node(2, "DOWN", "");
-	assert_string_equal(pass(60),
-			    "begin n2 is down: Next step: swarmctl explain 0000000000002\n");
+	assert_string_equal(pass(60), "begin n2 is down: Next step: swarmctl explain n2\n");
 	put_node(3, "DOWN", "");
 	assert_string_equal(pass(60),
 			    "change 2 nodes are down: n2, n3 Next step: swarmctl node ls\n");
@@ -177,8 +176,8 @@ static void nodes_with_the_same_trouble_share_an_alert(void **state)
 	(void)state;
 	put_node(2, "READY", "troubles { phrase: \"is hot\" detail: \"the fan stands\" }");
 	put_node(3, "READY", "troubles { phrase: \"is hot\" detail: other }");
-	assert_string_equal(pass(10), "begin n2 is hot (and 1 more node): The fan stands. Also on "
-				      "n3. Next step: swarmctl explain 0000000000002\n");
+	assert_string_equal(pass(10), "begin n2 is hot (and 1 more node): The fan stands. On "
+				      "n3: other. Next step: swarmctl explain n2\n");
 }
 
 static void followers_list_the_troubles_of_the_leader(void **state)
