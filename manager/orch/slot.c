@@ -239,6 +239,14 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 		return;
 	current = slot_live_task(v, s, WANT_CURRENT_TASK);
 	stop_duplicates(v, s, WANT_OUTDATED_TASK);
+	/* A change of placement replaces no task, but one without a node must be placed by it. */
+	if (current != NULL && current->node_id == 0 &&
+	    current->revision_id != v->service->revision_id) {
+		Pb__Task *edited = service_view_edit_task(v, current);
+
+		edited->revision_id = v->service->revision_id;
+		current = edited;
+	}
 	if (current != NULL) {
 		start_in_update_order(v, s, current);
 		stop_duplicates(v, s, WANT_CURRENT_TASK);

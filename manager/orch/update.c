@@ -324,13 +324,24 @@ static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
 	return n != NULL && node_drain_deadline_ms(n) != INT64_MAX;
 }
 
+/* Whether the update's new constraints are all that is wrong with the old task's node. */
+static bool is_excluded_only_by_update(const struct service_view *v, const Pb__Task *old)
+{
+	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, old->revision_id);
+	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, old->node_id);
+
+	return service_is_updating(v->service) && r != NULL && n != NULL &&
+	       v->orch->placement.task_may_stay(r->task, n);
+}
+
 /*
  * With start-first, the old task stops once the new one is running. With stop-first, it stops once
  * the new one is prepared.
  *
  * If the new task can't be placed, the old task is stopped anyway in a stop-first update, to free
  * its resources. In a start-first update, it is stopped only if the constraints exclude its node.
- * In both cases, an old task on a draining node is left running.
+ * In both cases, an old task on a draining node is left running. So is one that a safe update has
+ * excluded with a mistaken constraint, until that update is rolled back.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
@@ -343,6 +354,9 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 		return true; /* the new task is running, or needs the old task's local data */
 	if (is_unschedulable(current) && sw_streq(current->message, TASK_NEEDS_ROOM_OF_PREDECESSOR))
 		return true;
+	if (is_unschedulable(current) && start_first && spec_updates_safely(v->service->spec) &&
+	    is_excluded_only_by_update(v, old))
+		return false;
 	if (is_unschedulable(current))
 		return !is_on_draining_node(v, old) &&
 		       (!start_first || service_view_is_node_drained_or_excluded(v, old));
