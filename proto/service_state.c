@@ -92,7 +92,7 @@ void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t)
 	const Pb__Task *other = ordered_map_get(newest, key);
 
 	if (t->desired != PB__TASK_STATE__TASK_REMOVE &&
-	    (other == NULL || other->created_ms < t->created_ms))
+	    (other == NULL || task_stands_before(t, other)))
 		ordered_map_set(newest, key, (void *)t);
 }
 

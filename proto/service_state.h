@@ -33,7 +33,7 @@ const Pb__JobRun *service_last_run(const Pb__Service *s);
 /** Whether the service is a job whose last run is in the given state. */
 bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 
-/** Keeps the newest task of each of one service's slots in `newest`, which borrows the tasks. */
+/** Keeps the task that stands for each slot of one service in `newest`, which borrows them. */
 void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t);
 bool newest_tasks_has(const struct ordered_map *newest, const Pb__Task *t);
 /** Counts the stopped replicas of `s`, including those that have had no task yet. */

@@ -14,19 +14,10 @@ enum {
 	POLLS_PER_AGE = 50, /* the interval grows with the time since the start */
 };
 
-/* A published port may be one that is seldom open, such as a debugger's, so this wait is short. */
-static bool awaits_published_port(const struct task *t)
-{
-	return t->assignment->n_awaited_ports > 0 &&
-	       t->status.state < PB__TASK_STATE__TASK_RUNNING &&
-	       rt_health_config_of(t->container) == NULL &&
-	       sw_wall_ms() - t->started_wall_ms < TASK_LISTEN_GRACE_MS;
-}
-
 /* A container that may change its routes may also redirect a port on which nothing listens. */
 static bool is_watched(const struct task *t)
 {
-	return (t->assignment->n_route_ports > 0 || awaits_published_port(t)) &&
+	return t->assignment->n_route_ports + t->assignment->n_awaited_ports > 0 &&
 	       !task_can_reroute(t);
 }
 
@@ -76,7 +67,10 @@ bool listening_holds_back(struct task *t)
 	if (!t->assignment->awaits_route_ports || rt_health_config_of(t->container) != NULL)
 		return false;
 	look(t);
-	return t->listening.problem != NULL;
+	/* A published port may be one that is seldom open, such as a debugger's. */
+	return t->listening.problem != NULL &&
+	       (t->assignment->n_route_ports > 0 ||
+		sw_wall_ms() - t->started_wall_ms < TASK_LISTEN_GRACE_MS);
 }
 
 bool listening_begin(struct task *t)

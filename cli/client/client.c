@@ -491,6 +491,30 @@ static void save_first_reply(const ProtobufCMessage *m, void *arg)
 		*reply = msg_clone(m);
 }
 
+/*
+ * Saves the address that has answered as the context's first, and adds the managers that are new. A
+ * context that can't be saved works as before.
+ */
+static void learn_managers(const struct client *c, const char *answering, const Pb__ClusterReply *r)
+{
+	enum { ADDRESSES_MAX = 16 };
+	sw_autostrv char **addresses = sw_strv_add(NULL, answering);
+	struct context edited = c->context;
+
+	for (char **a = c->context.addresses; *a != NULL; a++)
+		if (!sw_strv_has(addresses, *a))
+			addresses = sw_strv_add(addresses, *a);
+	for (size_t i = 0; i < r->n_managers && sw_strv_len(addresses) < ADDRESSES_MAX; i++)
+		if (*r->managers[i]->address != 0 &&
+		    !sw_strv_has(addresses, r->managers[i]->address))
+			addresses = sw_strv_add(addresses, r->managers[i]->address);
+	edited.addresses = addresses;
+	if (c->context_name != NULL && context_name_is_valid(c->context_name) &&
+	    (!sw_streq(answering, c->context.addresses[0]) ||
+	     sw_strv_len(addresses) > sw_strv_len(c->context.addresses)))
+		(void)!context_store(c->context_name, &edited, &(struct sw_error){0});
+}
+
 /* Tries the context's managers in order, and connects to the first one that answers. */
 static int connect_remote_manager(struct client *c, struct sw_error *err)
 {
@@ -499,26 +523,32 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 	for (char **address = c->context.addresses; *address != NULL; address++) {
 		Pb__Empty request = PB__EMPTY__INIT;
-		const struct client_stream_ops ops = {.timeout_ms = MANAGER_PROBE_TIMEOUT_MS};
+		const struct client_stream_ops ops = {.on_message = save_first_reply,
+						      .timeout_ms = MANAGER_PROBE_TIMEOUT_MS};
+		sw_automsg Pb__ClusterReply *reply = NULL;
 		struct rpc_channel *ch = open_channel(c, *address);
 		int rc = uses_ssh ? log_in(*address, "manager", err) : 0;
 
 		/* The last ssh host is used even if it has no leader, as on the host itself. */
 		if (rc == 0 && (!uses_ssh || address[1] != NULL))
-			rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, NULL, err);
+			rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, &reply, err);
 		/* Even an error reply shows that the manager is up. */
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
 			c->manager_channel = ch;
 			if (uses_ssh)
 				prefer_address(c, (size_t)(address - c->context.addresses));
+			else if (reply != NULL)
+				learn_managers(c, *address, reply);
 			return 0;
 		}
 		if (first_err.code == 0)
 			first_err = *err;
 		rpc_channel_close(ch, NULL, NULL);
 	}
-	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s",
-		       first_err.msg);
+	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s%s",
+		       first_err.msg,
+		       uses_ssh ? ""
+				: ". If they have other addresses now, issue the context again");
 }
 
 static int connect_manager(struct client *c, struct sw_error *err)

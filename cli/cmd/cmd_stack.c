@@ -14,6 +14,7 @@
 #include "cli/output/human.h"
 #include "cli/project/project.h"
 #include "proto/msg.h"
+#include "proto/msg_diff.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -191,6 +192,36 @@ static void add_change(struct sw_buf *out, const char *stack, const char *verb, 
 		    rest != NULL && *rest == '_' ? rest + 1 : name);
 }
 
+/* Takes a line such as "task.container.env: + A=1", and adds "env" to a list, without the value. */
+static void add_changed_field(void *arg, const char *line)
+{
+	const char *path = sw_skip_prefix(line, "task.") ?: line;
+	char ***fields = arg;
+
+	path = sw_skip_prefix(path, "container.") ?: path;
+	sw_autofree char *field = sw_strndup(path, strspn(path, "abcdefghijklmnopqrstuvwxyz_"));
+
+	/* Only a deploy that restarts services says what `force_update` is. */
+	if (*field != 0 && !sw_streq(field, "force_update") && !sw_strv_has(*fields, field))
+		*fields = sw_strv_add(*fields, field);
+}
+
+static void describe_changed_service(const Pb__ServiceSpec *old, const Pb__ServiceSpec *s,
+				     const char *stack, struct sw_buf *out)
+{
+	enum { LINES_MAX = 1000, FIELDS_MAX = 4 };
+	sw_autostrv char **fields = NULL;
+
+	msg_diff(&pb__service_spec__descriptor, &old->base, &s->base, LINES_MAX, add_changed_field,
+		 &fields);
+	if (fields == NULL)
+		return;
+	add_change(out, stack, "changed", s->name);
+	for (size_t i = 0; fields[i] != NULL && i <= FIELDS_MAX; i++)
+		sw_buf_addf(out, "%s%s", i == 0 ? " (" : ", ", i < FIELDS_MAX ? fields[i] : "…");
+	sw_buf_add_char(out, ')');
+}
+
 /* A secret or config with new content is a new object, so its ID shows the change. */
 static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
 			     const char *stack, struct sw_buf *out)
@@ -201,8 +232,10 @@ static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGenera
 		const Pb__ServiceSpec *s = spec->services[i];
 		const Pb__ServiceSpec *old = stack_spec_find_service(before->spec, s->name);
 
-		if (old == NULL || !msg_equal(&old->base, &s->base))
-			add_change(out, stack, old == NULL ? "added" : "changed", s->name);
+		if (old == NULL)
+			add_change(out, stack, "added", s->name);
+		else
+			describe_changed_service(old, s, stack, out);
 	}
 	for (size_t i = 0; i < before->spec->n_services; i++)
 		if (stack_spec_find_service(spec, before->spec->services[i]->name) == NULL)
@@ -213,6 +246,8 @@ static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGenera
 	for (size_t i = 0; i < spec->n_configs && i < g->n_config_ids; i++)
 		if (!has_id(before->config_ids, before->n_config_ids, g->config_ids[i]))
 			add_change(out, stack, "new config", spec->configs[i]->name);
+	if (out->len == 0)
+		sw_buf_add_str(out, "the same services again");
 }
 
 static const char *format_commit(const char *commit, char buf[32])

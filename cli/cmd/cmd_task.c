@@ -34,8 +34,7 @@ static int by_name_then_newest(const void *a, const void *b)
 
 	if (order != 0)
 		return order;
-	return (x->task->created_ms < y->task->created_ms) -
-	       (x->task->created_ms > y->task->created_ms);
+	return task_stands_before(y->task, x->task) - task_stands_before(x->task, y->task);
 }
 
 static char *capitalize(const char *s)

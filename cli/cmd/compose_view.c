@@ -125,7 +125,7 @@ static bool stands_before(const Pb__Task *a, const Pb__Task *b)
 {
 	bool a_runs = state_of(a) == COMPOSE_RUNNING, b_runs = state_of(b) == COMPOSE_RUNNING;
 
-	return a_runs != b_runs ? a_runs : a->created_ms > b->created_ms;
+	return a_runs != b_runs ? a_runs : task_stands_before(a, b);
 }
 
 /* A task that is no longer wanted, and whose node is silent, is not known to run. */

@@ -313,7 +313,8 @@ static void print_what_runs(const struct waiter *w, const Pb__Service *s)
 		    t->desired > PB__TASK_STATE__TASK_RUNNING || t->restarting)
 			continue;
 		/* A rollback has made the previous revision the current one. */
-		if ((t->revision_id == s->revision_id) == is_paused)
+		if (t->created_ms >= w->observed.command_start_ms &&
+		    (t->revision_id == s->revision_id) == is_paused)
 			n_new++;
 		else
 			n_old++;

@@ -103,13 +103,6 @@ static const Pb__Service *find_service_by_compose_name(struct request *r, const 
 	return found;
 }
 
-static bool is_better_match(const Pb__Task *t, const Pb__Task *other)
-{
-	if (task_counts_as_replica(t) != task_counts_as_replica(other))
-		return task_counts_as_replica(t);
-	return t->created_ms > other->created_ms;
-}
-
 static const Pb__Task *find_task_by_compose_name(struct request *r, const char *name)
 {
 	const Pb__Service *s = find_service_by_compose_name(r, name);
@@ -121,7 +114,7 @@ static const Pb__Task *find_task_by_compose_name(struct request *r, const char *
 		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
 
 		if (t->node_id != 0 && has_compose_name(s, t, name) &&
-		    (found == NULL || is_better_match(t, found)))
+		    (found == NULL || task_stands_before(t, found)))
 			found = t;
 	}
 	return found;

@@ -278,7 +278,10 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 			       OPERATOR_CERT_DAYS);
 	if (ctl_find_by_name(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
 	    !remove_operator_if_outdated(tx, cluster, existing_id))
-		return sw_fail(err, SW_EEXIST, "operator %s already exists", r->name);
+		return sw_fail(err, SW_EEXIST,
+			       "operator %s already exists: choose another name, or run \"swarmctl "
+			       "operator rm\" first",
+			       r->name);
 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);

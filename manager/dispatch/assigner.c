@@ -296,12 +296,11 @@ static void resend_service_tasks(struct assigner *a, uint64_t service_id)
 	}
 }
 
-static void await_ports(const Pb__ServiceSpec *spec, Pb__TaskAssignment *a)
+static void add_awaited_ports(const Pb__ServiceSpec *spec, Pb__TaskAssignment *a)
 {
 	enum { AWAITED_PORTS_MAX = 8 };
 
-	a->awaits_route_ports = true;
-	if (a->n_route_ports > 0)
+	if (spec->n_ports == 0)
 		return;
 	a->awaited_ports = sw_new_n(uint32_t, AWAITED_PORTS_MAX);
 	for (size_t i = 0; i < spec->n_ports && a->n_awaited_ports < AWAITED_PORTS_MAX; i++)
@@ -555,9 +554,11 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (service != NULL) {
 		msg_set_str(&assignment->service_name, service->spec->name);
 		add_route_ports(store_http_site(store, service->id), assignment);
-		if (assignment->n_route_ports + service->spec->n_ports > 0 &&
-		    replaces_serving_task(store, service, t))
-			await_ports(service->spec, assignment);
+		if (assignment->n_route_ports == 0 && spec_follows_compose(service->spec))
+			add_awaited_ports(service->spec, assignment);
+		assignment->awaits_route_ports =
+			assignment->n_route_ports + assignment->n_awaited_ports > 0 &&
+			replaces_serving_task(store, service, t);
 		for (size_t i = 0; i < service->spec->n_depends_on; i++)
 			msg_add_str(&assignment->depends_on, &assignment->n_depends_on,
 				    service->spec->depends_on[i]->service);

@@ -324,14 +324,35 @@ static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
 	return n != NULL && node_drain_deadline_ms(n) != INT64_MAX;
 }
 
-/* Whether the update's new constraints are all that is wrong with the old task's node. */
-static bool is_excluded_only_by_update(const struct service_view *v, const Pb__Task *old)
+/* Whether some node could take a task of the new revision if it had nothing else to run. */
+static bool fits_some_node(const struct service_view *v)
+{
+	const Pb__Resources *wanted = v->revision->task->reservations;
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)o;
+		const Pb__Resources *has =
+			n->description != NULL ? n->description->resources : NULL;
+
+		if (v->orch->placement.task_may_stay(v->revision->task, n) &&
+		    (wanted == NULL || has == NULL ||
+		     (wanted->memory <= has->memory && wanted->nano_cpus <= has->nano_cpus)))
+			return true;
+	}
+	return false;
+}
+
+/* A release that no node can take is a mistake, and stopping the old task would not help it. */
+static bool outlives_mistake(const struct service_view *v, const Pb__Task *old, bool start_first)
 {
 	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, old->revision_id);
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, old->node_id);
 
-	return service_is_updating(v->service) && r != NULL && n != NULL &&
-	       v->orch->placement.task_may_stay(r->task, n);
+	return spec_updates_safely(v->service->spec) && r != NULL && n != NULL &&
+	       v->revision != NULL && v->orch->placement.task_may_stay(r->task, n) &&
+	       (start_first || !fits_some_node(v));
 }
 
 /*
@@ -340,8 +361,7 @@ static bool is_excluded_only_by_update(const struct service_view *v, const Pb__T
  *
  * If the new task can't be placed, the old task is stopped anyway in a stop-first update, to free
  * its resources. In a start-first update, it is stopped only if the constraints exclude its node.
- * In both cases, an old task on a draining node is left running. So is one that a safe update has
- * excluded with a mistaken constraint, until that update is rolled back.
+ * In both cases, an old task on a draining node is left running.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
@@ -350,15 +370,14 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 
 	if (holds_up_rollback(v, old))
 		return false;
-	if (is_task_running(current) || current->home_node_id == old->node_id)
-		return true; /* the new task is running, or needs the old task's local data */
+	if (is_task_running(current))
+		return true;
+	if (current->home_node_id == old->node_id) /* it needs the old task's local data */
+		return !outlives_mistake(v, old, /* start_first */ false);
 	if (is_unschedulable(current) && sw_streq(current->message, TASK_NEEDS_ROOM_OF_PREDECESSOR))
 		return true;
-	if (is_unschedulable(current) && start_first && spec_updates_safely(v->service->spec) &&
-	    is_excluded_only_by_update(v, old))
-		return false;
 	if (is_unschedulable(current))
-		return !is_on_draining_node(v, old) &&
+		return !is_on_draining_node(v, old) && !outlives_mistake(v, old, start_first) &&
 		       (!start_first || service_view_is_node_drained_or_excluded(v, old));
 	return !start_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;

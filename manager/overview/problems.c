@@ -108,8 +108,12 @@ __attribute__((format(printf, 2, 3))) static void problem_add_detail(Pb__Problem
 
 void problem_add_sentence(Pb__Problem *problem, const char *message)
 {
+	/* A first word such as "n1" or "shop_web" is a name, whose case matters. */
+	bool is_name = strcspn(message, "0123456789_-.") < strcspn(message, " ");
+
 	if (message[0] != 0)
-		problem_add_detail(problem, "%c%s%s", toupper((unsigned char)message[0]),
+		problem_add_detail(problem, "%c%s%s",
+				   is_name ? message[0] : toupper((unsigned char)message[0]),
 				   message + 1, sw_ends_with(message, ".") ? "" : ".");
 }
 
@@ -365,6 +369,15 @@ static void add_notice_for_failed_run(struct reply_builder *b, const Pb__Service
 		}
 }
 
+static bool has_route_but_is_done(const struct reply_builder *b, const struct service_verdict *v)
+{
+	const Pb__Service *s = v->service;
+
+	return v->running + v->desired + v->stopped == 0 && !s->stopped && s->spec->replicas > 0 &&
+	       !service_is_global(s) &&
+	       http_site_forwards(store_http_site(b->overview->store, s->id));
+}
+
 static void add_service_problems(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
@@ -384,6 +397,12 @@ static void add_service_problems(struct reply_builder *b, const struct service_v
 		add_problem_for_stalled_task(b, v);
 	else if (v->closed_task != NULL)
 		add_problem_for_closed_port(b, v);
+	else if (has_route_but_is_done(b, v))
+		problem_add_sentence(insert_state_problem(b, s, PB__PROBLEM_KIND__PROBLEM_OUTAGE, 0,
+							  "has a route, but has finished",
+							  "explain"),
+				     "no task is left to answer: give the route to a service that "
+				     "keeps running");
 	else if (v->killed_task != NULL &&
 		 b->context->now_ms - v->killed_task->last_exit_ms < NOTICE_TTL_MS)
 		add_notice(b, s, v->killed_task->last_exit_ms, "ran out of memory",

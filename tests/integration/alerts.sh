@@ -15,6 +15,8 @@ start     | command: [sh, -c, "echo FATAL: no database; exit 3"]     | FATAL: no
 release+  | command: [sh, -c, "echo FATAL: bad syntax; exit 2"]      | FATAL: bad syntax                | was rolled back
 port      | command: httpd -f -p 3000, x-http: {host: port.test, port: 8000, certificate: none} | on port 8000; the task listens on port 3000 | does not answer
 loopback  | command: "httpd -f -p 127.0.0.1:80", x-http: {host: loopback.test, port: 80, certificate: none} | listens on 127.0.0.1:80 | does not answer
+published | command: httpd -f -p 3000, ports: [8100:8000]            | on port 8000; the task listens on port 3000 | does not answer
+finished  | command: "true", restart: "no", x-http: done.test:80     | no task is left to answer        | has a route, but has finished
 variable  | command: [sh, -c, ": $${SMTP_HOST?}; sleep 1000"]        | SMTP_HOST: parameter not set     | keeps failing
 memory    | command: [sh, -c, "[ -e /x ] && exec sleep 1000; touch /x; exec tail /dev/zero"], mem_limit: 16m | kernel killed a container | ran out of memory
 loop      | command: [sh, -c, "sleep 2; exit 7"]                     | exit.*\(?7\)?                    | keeps failing
@@ -67,9 +69,9 @@ break_devices() { on_node n2 sh -c 'umask 022; mkdir /srv/cdi; echo "kind: [" >/
 repair_devices() { on_node n2 rm /srv/cdi/gpu.yaml; }
 break_taken() {
 	on_node n2 busybox httpd -p 8080 -h /srv
-	deploy taken "$good, ports: [8080:80]"
+	deploy taken "command: httpd -f, ports: [8080:80]"
 }
-repair_taken() { timeout=60s deploy taken "$good, ports: [8081:80]"; }
+repair_taken() { timeout=60s deploy taken "command: httpd -f, ports: [8081:80]"; }
 break_backup() {
 	echo "a password for the backups" >password
 	laptop backup-target create offsite "$work_dir/repository" --password-file password || return

@@ -44,7 +44,7 @@ last_said "up shows the output" "^    FATAL: no database"
 last_said "and the exit status" "exit \(3\)"
 last_said "and what serves" "p_web now runs 1 task of the previous version, and 0 of the new"
 check "the exit is an event" output_matches "task exit .* p_web.1: .*exit \(3\)" ctl n1 events --since 10m --until 0s
-check "the history has the attempt" output_matches "^2 .* current, failed .* changed web" ctl n1 stack history p
+check "the history has the attempt" output_matches "^2 .* current, failed .* changed web \(command, env\)" ctl n1 stack history p
 check "status has it" output_matches "p_web was rolled back" not ctl n1 status
 check "the old release can be deployed again" release 1 "$serve"
 check "which ends the alert" ctl n1 status
@@ -75,6 +75,17 @@ check "so does up" output_matches "warning: p_web.1: n$closed" misroute
 check "and status" within 10 output_matches "N$closed" not ctl n1 status
 check "the route is corrected" release 4 "sleep 2; $serve"
 check "and the alert ends" within 20 ctl n1 status
+
+echo "== after a rollback"
+check "a release fails" fails_with 6 release 5 'exit 3'
+check "restart ends" timeout 60 "$lab_script" ctl n1 compose restart -t 1
+check "ps has the task that serves on top" output_matches "^Running" eval "ctl n1 service ps p_web --format '{{.CurrentState}}' | head -n 1"
+
+echo "== a typo in a constraint"
+echo 'services: {web: {deploy: {placement: {constraints: [node.hostname==typo]}}}}' >typo.yml
+check "up does not succeed" fails_with 3 release 4 "sleep 2; $serve" -f compose.yml -f typo.yml --timeout 2s
+check "the old release serves on" within 10 output_is 4 visit
+check "the corrected file is deployed" release 4 "sleep 2; $serve" --timeout 60s
 
 echo "== a published port instead of a route"
 sed -i 's/x-http: .*/ports: [8080:80, 9229:9229]/; s/^name: p/name: q/' compose.yml

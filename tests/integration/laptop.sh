@@ -123,4 +123,10 @@ check "a new context with the same name is issued" ctl n1 operator create ann -o
 check "the stolen context is still refused" output_matches "revoked" laptop_ctl node ls
 check "the new context is imported" laptop_ctl context import --name new "$work_dir/ann2.ctx"
 check "the new context works" output_matches n2 laptop_ctl --context new node ls
+
+echo "== a new manager"
+knows_n2() { laptop node ls >/dev/null && grep -rqsF 192.168.77.2:2377 "$run_dir/laptop"; }
+check "the context has only the first manager" not knows_n2
+check "n2 is promoted" within 30 laptop node promote n2
+check "the context learns of it" within 30 knows_n2
 finish_test
