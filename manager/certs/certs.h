@@ -16,6 +16,7 @@ enum { ACME_ORDER_TIMEOUT_MS = 15 * 60 * 1000 }; /* no order may take longer */
 enum acme_outcome {
 	ACME_OK,
 	ACME_POSTPONED, /* nothing was ordered */
+	ACME_BUSY,      /* the authority gave no verdict on the name */
 	ACME_FAILED,    /* no certificate was issued */
 	ACME_LOST,      /* a certificate may have been issued, but we don't have it */
 };

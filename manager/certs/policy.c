@@ -19,6 +19,11 @@ enum {
 	FIRST_FAILURE_PAUSE_MS = 30 * MINUTE_MS,
 	FIRST_POSTPONEMENT_MS = 2000,
 	MAX_POSTPONEMENT_MS = 10 * MINUTE_MS,
+	/*
+	 * Certificate.postponements counts ACME_POSTPONED up to this, and ACME_BUSY beyond it, so
+	 * that a long wait for DNS does not lengthen the first pause for a busy authority.
+	 */
+	BUSY_COUNT_BASE = 20,
 	LOST_PAUSE_MS = 5000, /* long enough for a deposed leader to notice, and to end its order */
 };
 
@@ -129,9 +134,13 @@ static uint64_t doubled(uint64_t first_ms, uint32_t times, uint64_t max_ms)
 
 void policy_record_outcome(Pb__Certificate *row, enum acme_outcome outcome, uint64_t clock_ms)
 {
+	static const uint64_t busy_minutes[] = {1, 10, 100};
+	uint32_t n_postponed = row->postponements <= BUSY_COUNT_BASE ? row->postponements : 0;
+	uint32_t n_busy = MAX(row->postponements, BUSY_COUNT_BASE) - BUSY_COUNT_BASE;
 	uint64_t lifetime_ms = (uint64_t)(row->not_after_ms - row->not_before_ms);
 	uint64_t pause_ms = doubled(FIRST_FAILURE_PAUSE_MS, row->failures, DAY_MS);
 
+	row->postponements = 0;
 	switch (outcome) {
 	case ACME_OK:
 		/* An authority whose certificates last a day must allow more than five a week. */
@@ -141,7 +150,12 @@ void policy_record_outcome(Pb__Certificate *row, enum acme_outcome outcome, uint
 		row->failures = 0;
 		break;
 	case ACME_POSTPONED:
-		pause_ms = doubled(FIRST_POSTPONEMENT_MS, row->postponements, MAX_POSTPONEMENT_MS);
+		pause_ms = doubled(FIRST_POSTPONEMENT_MS, n_postponed, MAX_POSTPONEMENT_MS);
+		row->postponements = MIN(n_postponed + 1, BUSY_COUNT_BASE);
+		break;
+	case ACME_BUSY:
+		pause_ms = busy_minutes[MIN(n_busy, SW_COUNT(busy_minutes) - 1)] * MINUTE_MS;
+		row->postponements = BUSY_COUNT_BASE + n_busy + 1;
 		break;
 	case ACME_FAILED:
 		add_charge(row, true, clock_ms + HOUR_MS);
@@ -154,7 +168,6 @@ void policy_record_outcome(Pb__Certificate *row, enum acme_outcome outcome, uint
 			pause_ms = LOST_PAUSE_MS;
 		break;
 	}
-	row->postponements = outcome == ACME_POSTPONED ? row->postponements + 1 : 0;
 	row->retry_clock_ms = clock_ms + pause_ms;
 	row->ordering = 0;
 }

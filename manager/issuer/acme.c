@@ -63,6 +63,8 @@ static void finish_order(struct run *run)
 	run->outcome = uacme_end_order(&run->uacme, &chain, &run->err);
 	if (run->hook_error.code != 0)
 		run->err = run->hook_error;
+	if (run->hook_error.code != 0 && run->outcome == ACME_BUSY)
+		run->outcome = ACME_FAILED; /* it was we who declined the challenge */
 	if (run->outcome != ACME_OK)
 		return;
 	char *pem = sw_asprintf("%s%s", run->key, chain);

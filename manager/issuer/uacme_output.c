@@ -33,25 +33,55 @@ static json_t *find_problem(const char *output)
 	return last != NULL ? json_loads(last, JSON_DISABLE_EOF_CHECK, NULL) : NULL;
 }
 
+static bool has_type(const json_t *problem, const char *ending)
+{
+	return sw_ends_with(json_string_value(json_object_get(problem, "type")) ?: "", ending);
+}
+
+/* uacme shows neither the status nor Retry-After of a response, only its problem document. */
+static bool is_overload(const json_t *problem)
+{
+	json_int_t status = json_integer_value(json_object_get(problem, "status"));
+
+	return status == 429 || status == 503 || has_type(problem, ":rateLimited") ||
+	       has_type(problem, ":serverInternal");
+}
+
+static bool refuses_name(const json_t *problem)
+{
+	return has_type(problem, ":rejectedIdentifier") ||
+	       has_type(problem, ":unsupportedIdentifier") || has_type(problem, ":caa") ||
+	       has_type(problem, ":malformed") || has_type(problem, ":compound");
+}
+
 enum acme_outcome uacme_judge_failure(const char *output)
 {
 	sw_autojson json_t *problem = find_problem(output);
 
-	if (strstr(output, "finalizing order at") != NULL)
-		return problem != NULL && strstr(output, "failed to finalize order") != NULL
-			       ? ACME_FAILED
-			       : ACME_LOST;
+	if (strstr(output, "finalizing order at") != NULL) {
+		if (problem == NULL || strstr(output, "failed to finalize order") == NULL)
+			return ACME_LOST;
+		return is_overload(problem) ? ACME_BUSY : ACME_FAILED;
+	}
+	if (strstr(output, "starting challenge at") != NULL) {
+		bool has_no_verdict = strstr(output, "failed to start challenge") != NULL ||
+				      strstr(output, "failed to poll") != NULL;
+
+		return has_no_verdict && (problem == NULL || is_overload(problem)) ? ACME_BUSY
+										   : ACME_FAILED;
+	}
+	if (is_overload(problem))
+		return ACME_BUSY;
 	/*
-	 * In these cases nothing has been validated. uacme 1.7 gives up at a kind of challenge that
-	 * has no token, but an authority may list the kinds in another order next time.
+	 * uacme 1.7 gives up at a kind of challenge that has no token, but an authority may list the
+	 * kinds in another order next time.
 	 */
-	if (strstr(output, "starting challenge at") == NULL &&
-	    (strstr(output, "failed to fetch") != NULL ||
-	     strstr(output, "failed to retrieve account") != NULL ||
-	     strstr(output, "no account associated") != NULL ||
-	     strstr(output, "failed to parse challenge") != NULL))
+	if (strstr(output, "failed to fetch") != NULL ||
+	    strstr(output, "failed to retrieve account") != NULL ||
+	    strstr(output, "no account associated") != NULL ||
+	    strstr(output, "failed to parse challenge") != NULL)
 		return ACME_POSTPONED;
-	return ACME_FAILED;
+	return refuses_name(problem) ? ACME_FAILED : ACME_BUSY;
 }
 
 char *uacme_explain(const char *output)
@@ -65,7 +95,9 @@ char *uacme_explain(const char *output)
 	if (*detail != 0)
 		return sw_asprintf(
 			"the authority said: %.400s%s", detail,
-			sw_ends_with(type, ":rateLimited")
+			has_type(problem, ":rateLimited") &&
+					strstr(detail, "too many certificates") != NULL &&
+					strstr(detail, "exact set") == NULL
 				? " (a wildcard needs only one certificate for many names)"
 				: "");
 	/* The first failure is the cause of the others. */

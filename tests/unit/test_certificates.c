@@ -177,7 +177,27 @@ static void renewals_and_pauses_follow_the_manual(void **state)
 	}
 }
 
-#define PROBLEM "uacme: the server reported the following error:\n"
+#define PROBLEM  "uacme: the server reported the following error:\n"
+#define OVERLOAD PROBLEM "{\"type\": \"a:rateLimited\", \"detail\": \"busy\"}"
+#define STARTED  "uacme: starting challenge at u\n"
+
+static void a_busy_authority_costs_a_minute_and_no_failure(void **state)
+{
+	static const uint64_t minutes[] = {1, 10, 100, 100};
+	sw_automsg Pb__Certificate *row = msg_new(&pb__certificate__descriptor);
+	sw_autofree char *reason = uacme_explain(OVERLOAD);
+
+	(void)state;
+	assert_string_equal(reason, "the authority said: busy");
+	for (int i = 0; i < 30; i++)
+		policy_record_outcome(row, ACME_POSTPONED, 0);
+	assert_int_equal(row->retry_clock_ms, 10 * 60000);
+	for (size_t i = 0; i < SW_COUNT(minutes); i++) {
+		policy_record_outcome(row, uacme_judge_failure(OVERLOAD), 0);
+		assert_int_equal(policy_name_allows_at(row, 0), minutes[i] * 60000);
+	}
+	assert_int_equal(row->failures + row->n_charges, 0);
+}
 
 static void the_output_of_uacme_is_understood(void **state)
 {
@@ -185,12 +205,24 @@ static void the_output_of_uacme_is_understood(void **state)
 		const char *output, *reason;
 		enum acme_outcome outcome;
 	} cases[] = {
-		{"", "no reason", ACME_FAILED},
+		{"", "no reason", ACME_BUSY},
 		{"uacme: curl_get: GET u failed: Timeout\nuacme: failed to fetch directory at u\n",
 		 "can't be reached: GET u failed: Timeout", ACME_POSTPONED},
 		{"uacme: failed to parse challenge\n", "parse challenge", ACME_POSTPONED},
-		{PROBLEM "{\"type\": \"a:rateLimited\",\n\"detail\": \"too many\"}\nuacme: x\n",
-		 "said: too many (a wildcard", ACME_FAILED},
+		{PROBLEM "{\"type\": \"a:rateLimited\",\n\"detail\": \"too many "
+			 "certificates\"}\nuacme: x\n",
+		 "said: too many certificates (a wildcard", ACME_BUSY},
+		{"uacme: failed to create new order at u\n", "new order", ACME_BUSY},
+		{PROBLEM "{\"type\": \"a:rejectedIdentifier\"}", "rejected", ACME_FAILED},
+		{STARTED "uacme: failed to poll challenge status at u\n" OVERLOAD, "busy",
+		 ACME_BUSY},
+		{STARTED "uacme: challenge u failed with status invalid\n" PROBLEM
+			 "{\"type\": \"a:serverInternal\"}",
+		 "serverInternal", ACME_FAILED},
+		{"uacme: finalizing order at u\nuacme: failed to finalize order at u\n" OVERLOAD,
+		 "busy", ACME_BUSY},
+		{"uacme: finalizing order at u\nuacme: failed to poll order status at u\n" OVERLOAD,
+		 "busy", ACME_LOST},
 		{"uacme: finalizing order at u\n", "finalizing", ACME_LOST},
 		{"uacme: finalizing order at u\nuacme: failed to finalize order at u\n" PROBLEM
 		 "{\"type\": \"a:caa\"}",
@@ -235,7 +267,7 @@ static void uacme_may_be_missing_or_hang(void **state)
 	for (int i = 0; i < 2; i++, cancel = true) {
 		assert_int_equal(uacme_begin_order(&u, "csr", cancel ? 1000000 : 1000, &err), 0);
 		assert_false(uacme_await_challenge(&u, "http-01", &c));
-		assert_int_equal(uacme_end_order(&u, &chain, &err), ACME_FAILED);
+		assert_int_equal(uacme_end_order(&u, &chain, &err), ACME_BUSY);
 		assert_int_equal(strstr(err.msg, "timed out") == NULL, cancel);
 	}
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -249,6 +281,7 @@ int main(void)
 		cmocka_unit_test(a_route_keeps_a_usable_secret),
 		cmocka_unit_test(only_public_names_go_to_an_authority),
 		cmocka_unit_test(renewals_and_pauses_follow_the_manual),
+		cmocka_unit_test(a_busy_authority_costs_a_minute_and_no_failure),
 		cmocka_unit_test(the_output_of_uacme_is_understood),
 		cmocka_unit_test(uacme_may_be_missing_or_hang),
 	};
