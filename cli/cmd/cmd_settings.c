@@ -218,6 +218,12 @@ static int set_http_dns_hook(Pb__Cluster *c, const char *value, struct sw_error 
 	return http_check_settings(c, err);
 }
 
+static int set_http_eab_secret(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	msg_set_str(&edit_http(c)->eab_secret, value);
+	return http_check_settings(c, err);
+}
+
 static int set_http_email(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	msg_set_str(&edit_http(c)->email, value);
@@ -262,6 +268,7 @@ static const struct {
 	{"encrypt-ingress", set_encrypt_ingress},
 	{"http-authority", set_http_authority},
 	{"http-dns-hook", set_http_dns_hook},
+	{"http-eab-secret", set_http_eab_secret},
 	{"http-email", set_http_email},
 	{"http-labels", set_http_labels},
 	{"http-ports", set_http_ports},
@@ -320,6 +327,11 @@ static int try_update(struct cli *cli, struct sw_error *err)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this setting needs format version 0.2: see \"swarmctl cluster inspect\"");
+	if (rc == 0 && *http_settings(cluster_reply->cluster)->eab_secret != 0 &&
+	    format_version_of_cluster(cluster_reply->cluster) < FORMAT_VERSION(0, 3))
+		rc = sw_fail(err, SW_EPRECOND,
+			     "--http-eab-secret needs format version 0.3: see \"swarmctl cluster "
+			     "inspect\"");
 	if (rc == 0) {
 		request.cluster = cluster_reply->cluster;
 		rc = client_call(client, METHOD_ClusterUpdate, &request.base, &update_reply, err);

@@ -169,6 +169,8 @@ static const struct cli_option cluster_update_options[] = {
 	{"http-authority", 0, "NAME",
 	 "Who certifies public names: letsencrypt (default), staging, internal, or an ACME URL"},
 	{"http-dns-hook", 0, "SERVICE", "The service that publishes DNS challenges, for wildcards"},
+	{"http-eab-secret", 0, "SECRET",
+	 "The secret with the authority's external account binding, as KEYID:HMAC-KEY"},
 	{"http-email", 0, "ADDRESS", "A contact address for the certificate authority"},
 	{"http-labels", 0, "on|off", "Serve the routers in Traefik's labels (default off)"},
 	{"http-ports", 0, "HTTP,HTTPS", "The ports on which routes answer (default 80,443)"},

@@ -166,6 +166,9 @@ static void certs_on_change(void *arg, const struct store_change *change, uint64
 		mark_dirty(c, change->id);
 	} else if (change->kind == PB__KIND__KIND_SECRET) {
 		mark_secret_users(c, change->old ?: change->new);
+		if (sw_streq(store_object_name(change->kind, change->old ?: change->new),
+			     certs_settings(c)->eab_secret))
+			rescan(c);
 	} else if (change->kind == PB__KIND__KIND_CLUSTER &&
 		   !msg_equal(&http_settings((const Pb__Cluster *)change->old)->base,
 			      &certs_settings(c)->base)) {

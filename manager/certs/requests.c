@@ -3,6 +3,8 @@
 #include "base/strmap.h"
 #include "manager/certs/internal.h"
 
+#define BASE64URL "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
 struct secret_check {
 	const struct store_tx *tx;
 	struct sw_strmap written, removed; /* name -> secret; a replaced one is in both */
@@ -102,6 +104,64 @@ static int check_service(struct secret_check *check, uint64_t id, struct sw_erro
 	return 0;
 }
 
+int certs_read_binding(const char *name, const Pb__Secret *secret, char **ret, struct sw_error *err)
+{
+	if (secret == NULL)
+		return sw_fail(err, SW_ENOTFOUND, "--http-eab-secret: secret %.200s does not exist",
+			       name);
+	const ProtobufCBinaryData *data = &secret->spec->data;
+	size_t len = data->len;
+
+	/* uacme takes no padding. */
+	while (len > 0 && memchr("=\r\n ", data->data[len - 1], 4) != NULL)
+		len--;
+	char *text = sw_strndup(len > 0 ? (char *)data->data : "", len);
+	size_t id_len = strspn(text, BASE64URL ".+/=@");
+
+	if (id_len == 0 || text[id_len] != ':' || id_len + 1 == len ||
+	    id_len + 1 + strspn(text + id_len + 1, BASE64URL) != len) {
+		pki_free_secret(text);
+		return sw_fail(
+			err, SW_EINVAL,
+			"--http-eab-secret: secret %s: expected one line KEYID:HMAC-KEY, with "
+			"the key in base64url",
+			name);
+	}
+	*ret = text;
+	return 0;
+}
+
+static const char *binding_name(const void *cluster)
+{
+	return http_settings(cluster)->eab_secret;
+}
+
+static int check_binding(const struct secret_check *check, struct sw_error *err)
+{
+	const struct store *store = store_tx_get_store(check->tx);
+	const Pb__Cluster *old = store_cluster(store);
+	const char *name =
+		old != NULL ? binding_name(store_tx_get(check->tx, PB__KIND__KIND_CLUSTER, old->id))
+			    : "";
+	const void *secret = sw_strmap_get(&check->written, name);
+	char *binding = NULL;
+
+	if (*name == 0)
+		return 0;
+	if (secret == NULL && sw_strmap_has(&check->removed, name))
+		return sw_fail(err, SW_EPRECOND,
+			       "secret %s is in use by --http-eab-secret, so it can't be removed",
+			       name);
+	if (secret == NULL && sw_streq(name, binding_name(old)))
+		return 0;
+	int rc = certs_read_binding(
+		name, secret ?: store_find_by_name(store, PB__KIND__KIND_SECRET, name), &binding,
+		err);
+
+	pki_free_secret(binding);
+	return rc;
+}
+
 int certs_check_tx(const struct store_tx *tx, struct sw_error *err)
 {
 	sw_auto(secret_check) struct secret_check check = {.tx = tx};
@@ -117,7 +177,7 @@ int certs_check_tx(const struct store_tx *tx, struct sw_error *err)
 	while (rc == 0 && check.removed.n_entries > 0 &&
 	       (o = store_next(store_tx_get_store(tx), PB__KIND__KIND_SERVICE, &all)) != NULL)
 		rc = check_service(&check, o->id, err);
-	return rc;
+	return rc ?: check_binding(&check, err);
 }
 
 static void retry_host(struct store_tx *tx, const char *host)

@@ -108,8 +108,10 @@ uint64_t row_goal(const struct certs *c, uint64_t id)
 	sw_autofree char *text =
 		sw_asprintf("%s %s %s", directory, certs_settings(c)->email,
 			    *demand->host == '*' ? certs_settings(c)->dns_hook : "");
+	const struct store_object *binding = store_find_by_name(c->env.store, PB__KIND__KIND_SECRET,
+								certs_settings(c)->eab_secret);
 
-	return sw_hash_str(text) ?: 1;
+	return (sw_hash_str(text) + (binding != NULL ? binding->id : 0)) ?: 1;
 }
 
 static bool lacks_hook(const struct certs *c, const Pb__Certificate *row)

@@ -7,6 +7,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "manager/certs/requests.h"
 #include "manager/issuer/dns_hook.h"
 #include "manager/issuer/look.h"
 #include "manager/issuer/uacme.h"
@@ -23,7 +24,7 @@ struct run {
 	struct uacme uacme;
 	struct uacme_challenge dns_challenge; /* empty unless the hook is needed */
 	bool is_in_hook;
-	struct sw_error hook_error;
+	struct sw_error hook_error, binding_error;
 	enum acme_outcome outcome;
 	struct sw_error err;
 	struct web_cert cert;
@@ -45,7 +46,7 @@ static bool is_wildcard(const struct run *run)
 
 static void prepare(struct run *run)
 {
-	struct sw_error err = run->hook_error;
+	struct sw_error err = run->hook_error.code != 0 ? run->hook_error : run->binding_error;
 
 	if (!is_wildcard(run) &&
 	    look_at_host(run->host, run->thumbprint, &run->canceled, &run->err) == SW_ENOTFOUND)
@@ -132,6 +133,7 @@ static void run_free(struct run *run)
 	free(run->uacme.dir);
 	free(run->uacme.directory_url);
 	pki_free_secret(run->uacme.account_key);
+	pki_free_secret(run->uacme.binding);
 	pki_free_secret(run->key);
 	web_cert_fini(&run->cert);
 	free(run);
@@ -203,6 +205,9 @@ void acme_start(struct acme *acme, enum acme_action action, const char *host,
 		const char *directory_url)
 {
 	const Pb__HttpAccount *account = store_http_account(acme->env->store, HTTP_ACCOUNT_ID);
+	const char *eab_secret = http_settings(store_cluster(acme->env->store))->eab_secret;
+	const void *secret =
+		store_find_by_name(acme->env->store, PB__KIND__KIND_SECRET, eab_secret);
 	struct run *run = sw_new(struct run);
 	struct sw_error err;
 
@@ -220,6 +225,9 @@ void acme_start(struct acme *acme, enum acme_action action, const char *host,
 	};
 	if (is_wildcard(run) && dns_hook_check(&acme->hook, &err) != 0)
 		run->hook_error = err;
+	if (*eab_secret != 0 &&
+	    certs_read_binding(eab_secret, secret, &run->uacme.binding, &err) != 0)
+		run->binding_error = err;
 	acme->next = run;
 	if (acme->current == NULL)
 		proceed(acme);

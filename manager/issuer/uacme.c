@@ -37,12 +37,15 @@ static int start(struct uacme *u, const char *action, const char *argument, uint
 	SW_WARN_IF_ON_LOOP_THREAD();
 	sw_autofree char *program = sw_find_program("uacme");
 	sw_autofree char *seconds = sw_asprintf("%u", (unsigned)(timeout_ms / 1000));
+	bool binds = u->binding != NULL && sw_streq(action, "new");
 	const char *argv[] = {"timeout",
 			      "-sKILL",
 			      seconds,
 			      program,
 			      "-vyn",
 			      "-tEC",
+			      binds ? "-e" : "-y", /* a second -y does nothing */
+			      binds ? u->binding : "-y",
 			      "-c",
 			      u->dir,
 			      "-a",
@@ -111,20 +114,25 @@ static char *run_account_action(struct uacme *u, const char *action, const char 
 	return stop(u, err);
 }
 
+/* uacme takes a binding only as an argument, so "new" runs only if there is no account. */
 int uacme_register(struct uacme *u, const char *email, struct sw_error *err)
 {
-	sw_autofree char *creation = run_account_action(u, "new", email, err);
-
-	if (strstr(creation, "account created at") != NULL)
-		return 0;
-	if (strcasestr(creation, "account already exists") == NULL)
-		return err->code;
 	sw_autofree char *update = run_account_action(u, "update", email, err);
 
 	/* An address that the authority refuses must not stop renewals. */
 	if (strstr(update, "failed to update") != NULL)
 		sw_warn("can't change the ACME account's email address", SW_ERR(err));
-	return 0;
+	if (strstr(update, "account location: ") != NULL)
+		return 0;
+	if (strstr(update, "no account associated") == NULL)
+		return err->code;
+	sw_autofree char *creation = run_account_action(u, "new", email, err);
+
+	if (strstr(creation, "account created at") != NULL)
+		return 0;
+	if (u->binding != NULL)
+		return sw_wrap(err, "can't create an account with --http-eab-secret");
+	return err->code;
 }
 
 int uacme_begin_order(struct uacme *u, const char *csr, uint64_t timeout_ms, struct sw_error *err)

@@ -13,6 +13,7 @@
 struct uacme {
 	/* The caller sets and owns these. `dir` is deleted and created again. */
 	char *dir, *directory_url, *account_key;
+	char *binding; /* "KEYID:HMAC-KEY" for a new account, or NULL */
 	const atomic_bool *cancel;
 
 	pid_t pid;

@@ -92,6 +92,10 @@ char *uacme_explain(const char *output)
 	sw_autostrv char **lines = sw_strv_split(output, '\n');
 	const char *reason = "uacme gave no reason";
 
+	if (strstr(output, "requires external credentials") != NULL ||
+	    has_type(problem, ":externalAccountRequired"))
+		return sw_strdup("the authority requires an external account binding: run "
+				 "\"swarmctl update --http-eab-secret SECRET\"");
 	if (*detail != 0)
 		return sw_asprintf(
 			"the authority said: %.400s%s", detail,

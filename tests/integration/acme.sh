@@ -25,10 +25,10 @@ self_signed() { # FILE SUBJECT-ALT-NAME: writes FILE.crt, FILE.key, and both as 
 	cat "$f.crt" "$f.key" >"$f.pem"
 }
 trust_pebble() { request --cacert "$work_dir/api.crt" "https://$switch:1500$1/roots/0" >>"$work_dir/roots"; }
-start_pebble() { # NUMBER LIFETIME-IN-SECONDS
+start_pebble() { # NUMBER LIFETIME-IN-SECONDS [MORE-SETTINGS]
 	cat >"$work_dir/pebble$1.json" <<JSON
 {"pebble": {"listenAddress": "$switch:1400$1", "managementListenAddress": "$switch:1500$1", "httpPort": 80,
-  "tlsPort": 443, "certificate": "$work_dir/api.crt", "privateKey": "$work_dir/api.key", "certificateValidityPeriod": $2}}
+  "tlsPort": 443, "certificate": "$work_dir/api.crt", "privateKey": "$work_dir/api.key", "certificateValidityPeriod": $2${3:-}}}
 JSON
 	PEBBLE_VA_NOSLEEP=1 "${in_switch[@]}" pebble -config "$work_dir/pebble$1.json" -dnsserver $switch:53 \
 		>"$work_dir/pebble$1.log" 2>&1 &
@@ -120,7 +120,8 @@ check "the order is placed" within 30 output_is 6 orders
 "$lab_script" kill "$leader" manager
 kill -CONT "${background_pids[0]}"
 wait $!
-start_pebble 2 18
+eab_key=$(openssl rand -hex 32)
+start_pebble 2 18 ", \"externalAccountBindingRequired\": true, \"externalAccountMACKeys\": {\"kid\": \"$eab_key\"}"
 check "a certificate comes all the same" within 40 fetch n2 late.example.com
 check "for one more order" output_is 7 orders
 check "the dead leader's uacme has ended" within 20 not uacme_runs "$leader"
@@ -133,6 +134,16 @@ check "the cluster's CA is rotated" ctl n1 ca rotate
 check "which replaces the account" within 20 answers_anew "$old"
 old=$(serial n2 late.example.com)
 check "the authority is changed" within 20 ctl n1 update --http-authority https://$switch:14002/dir
+check "explain asks for a binding" explains "requires an external account binding.*--http-eab-secret"
+check "a missing secret is refused" output_matches "eab does not exist" not ctl n1 update --http-eab-secret eab
+check "and a malformed one" output_matches "expected one line KEYID" not ctl n1 update --http-eab-secret s_own
+echo "kid:$(openssl rand -hex 32)" >"$work_dir/eab"
+ctl n1 secret create eab "$work_dir/eab" >/dev/null
+check "a binding is set" ctl n1 update --http-eab-secret eab
+check "a wrong key is explained" explains "with --http-eab-secret: the authority said"
+check "its secret can't be removed" output_matches "in use by --http-eab-secret" not ctl n1 secret rm eab
+echo "kid:$eab_key" >"$work_dir/eab"
+check "but corrected" ctl n1 secret update eab "$work_dir/eab"
 check "the certificate is replaced" within 30 is_renewed n2 late.example.com "$old"
 old=$(serial n2 late.example.com)
 {
@@ -146,4 +157,38 @@ old=$(serial n2 late.example.com)
 for node in n2 n1 n3; do check "$node serves its renewal" within 30 is_renewed $node late.example.com "$old"; done
 touch "$work_dir/renewed"
 check "a connection has lasted through it" within 10 grep -q '^HTTP/1.1 404' "$work_dir/kept"
+check "the binding's key is in no log" not grep -qF "$eab_key" "$run_dir"/n?/*.log
+
+echo "== a busy authority"
+"${in_switch[@]}" python3 - $switch "$work_dir/api.pem" <<'PY' 2>"$work_dir/busy.log" &
+import http.server, json, ssl, sys
+url = f"https://{sys.argv[1]}:14003/"
+answers = {"/dir": (200, {name: url + name for name in ("newNonce", "newAccount", "newOrder")}),
+           "/newNonce": (204, {}), "/newAccount": (200, {"status": "valid", "contact": ["mailto:ops@example.com"]}),
+           "/newOrder": (503, {"type": "urn:ietf:params:acme:error:rateLimited", "detail": "Service busy"})}
+class Busy(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        status, body = answers[self.path]
+        text = b"" if status == 204 else json.dumps(body).encode()
+        self.send_response(status)
+        for header in {"Content-Type": "application/problem+json" if status == 503 else "application/json",
+                       "Content-Length": len(text), "Replay-Nonce": "n", "Location": url, "Retry-After": 5}.items():
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write(text)
+    do_POST = do_GET
+server, tls = http.server.HTTPServer((sys.argv[1], 14003), Busy), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain(sys.argv[2])
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
+PY
+background_pids+=($!)
+ctl n1 update --http-authority https://$switch:14003/dir >/dev/null
+check "explain quotes it" explains "the authority said: Service busy"
+check "without advice about wildcards" not output_matches "wildcard" ctl n1 explain s_web
+for n in 2 3; do # Two failures would have used up the hour's allowance.
+	deploy late.example.com >/dev/null 2>&1
+	check "try $n is allowed" within 30 output_is $n grep -c 'POST /newOrder' "$work_dir/busy.log"
+done
 finish_test

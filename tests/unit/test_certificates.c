@@ -3,6 +3,7 @@
 #include "base/fs.h"
 #include "base/str.h"
 #include "manager/certs/policy.h"
+#include "manager/certs/requests.h"
 #include "manager/issuer/uacme.h"
 #include "proto/http_route.h"
 #include "proto/pki/x509.h"
@@ -144,6 +145,30 @@ static void a_route_keeps_a_usable_secret(void **state)
 	world_free(w);
 }
 
+static int read_binding(const char *text, char **ret)
+{
+	Pb__SecretSpec spec = {.data = {strlen(text), (uint8_t *)text}};
+
+	return certs_read_binding("eab", &(Pb__Secret){.spec = &spec}, ret, &err);
+}
+
+static void a_binding_is_a_key_id_and_a_key(void **state)
+{
+	static const char *const bad[] = {
+		"", "hush", ":hush", "id:", "id:hush+/", "i\"d:hush", "id:hush\nid:hush"};
+	sw_autofree char *binding = NULL;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(bad); i++) {
+		assert_int_equal(read_binding(bad[i], &binding), SW_EINVAL);
+		assert_contains(err.msg, "secret eab: expected one line KEYID:HMAC-KEY");
+		assert_null(strstr(err.msg, "hush"));
+	}
+	assert_int_equal(certs_read_binding("eab", NULL, &binding, &err), SW_ENOTFOUND);
+	assert_int_equal(read_binding("kid-1:a_b-9w==\r\n", &binding), 0);
+	assert_string_equal(binding, "kid-1:a_b-9w");
+}
+
 static void only_public_names_go_to_an_authority(void **state)
 {
 	static const char *const internal[] = {
@@ -279,6 +304,7 @@ int main(void)
 		cmocka_unit_test(a_certificate_covers_only_its_hosts),
 		cmocka_unit_test(unusable_chains_and_keys_are_refused),
 		cmocka_unit_test(a_route_keeps_a_usable_secret),
+		cmocka_unit_test(a_binding_is_a_key_id_and_a_key),
 		cmocka_unit_test(only_public_names_go_to_an_authority),
 		cmocka_unit_test(renewals_and_pauses_follow_the_manual),
 		cmocka_unit_test(a_busy_authority_costs_a_minute_and_no_failure),
