@@ -232,6 +232,7 @@ static void maybe_submit_batch(struct host_networking *net)
 		return;
 	net->dirty = false;
 	batch = sync_batch_new(net->run_dir, net->name_prefix);
+	batch->gate.is_gateway_table_stale = gate_update_proxy_source(net);
 	batch->host = net->host;
 	batch->proxy_ports = net->proxy_ports;
 	batch->should_verify_host_setup = net->should_verify_host_setup;

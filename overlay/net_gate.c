@@ -13,6 +13,7 @@
 #include "base/trouble.h"
 #include "overlay/net_ingress.h"
 #include "overlay/net_internal.h"
+#include "proto/proxy_source.h"
 
 #include <unistd.h>
 
@@ -86,6 +87,38 @@ bool gate_update_task(struct host_networking *net, uint64_t task_id)
 		return false;
 	ordered_map_set(&ingress->view->changed_services, ordered_map_id_key(e->service_id), net);
 	gate_update(net);
+	return true;
+}
+
+/* A task with such a subnet would look for the proxy among its neighbors, and never reply. */
+static bool is_proxy_source_taken(const struct host_networking *net)
+{
+	struct ordered_map_iter it = ordered_map_begin(&net->networks);
+
+	for (const struct network *network; (network = ordered_map_next(&it)) != NULL;) {
+		const Pb__Network *n = network->view->network;
+
+		if (n != NULL && view_needs_bridge(network->view) &&
+		    proxy_source_overlaps(n->subnet, n->prefix_len))
+			return true;
+	}
+	return proxy_source_overlaps(net->host.gateway, net->host.prefix_len);
+}
+
+bool gate_update_proxy_source(struct host_networking *net)
+{
+	bool is_taken = is_proxy_source_taken(net);
+
+	if (is_taken == net->host.is_proxy_source_taken)
+		return false;
+	if (is_taken)
+		sw_warn("a subnet overlaps the HTTP proxy's range, so tasks here see the proxy "
+			"come "
+			"from the nodes' addresses; give the network, or egress-subnet, another "
+			"subnet",
+			SW_STR("range", PROXY_SOURCE_SUBNET));
+	net->host.is_proxy_source_taken = is_taken;
+	net->should_verify_host_setup = true;
 	return true;
 }
 
@@ -202,7 +235,9 @@ void batch_add_gate(struct host_networking *net, struct sync_batch *batch)
 	batch->gate.nft_generation = net->gate_nft_generation;
 	batch->gate.ingress_version = ingress != NULL ? ingress->view->version : 0;
 	batch->gate.rules_generation = gate_rules_generation(net->gate);
-	if (batch->gate.rules_generation == net->gate_applied_generation)
+	/* Even an empty update records nft_generation, so a new gateway table counts as ours. */
+	if (batch->gate.rules_generation == net->gate_applied_generation &&
+	    !batch->gate.is_gateway_table_stale)
 		return;
 	gate_append_commands(net->gate, net->gate_applied_generation, &commands);
 	if (!net->gate_takeover_attempted) { /* try to take over an earlier agent's rules */

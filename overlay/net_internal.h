@@ -215,6 +215,8 @@ bool gate_update_task(struct host_networking *net, uint64_t task_id);
  */
 void gate_load_saved_state(struct host_networking *net);
 void gate_remove_saved_state(const struct host_networking *net);
+/** Updates host.is_proxy_source_taken. Returns true if that has changed. */
+bool gate_update_proxy_source(struct host_networking *net);
 void batch_add_gate(struct host_networking *net, struct sync_batch *batch);
 void gate_record_result(struct host_networking *net, const struct sync_batch *batch);
 

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/cluster.h"
+#include "proto/proxy_source.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -166,6 +167,7 @@ static struct ordered_map list_first_addresses(const struct allocator *a, const 
 /*
  * Walks the cluster's address pools and skips subnets that are in use. This is fast enough for a
  * few thousand networks. The block of size `margin_prefix_len` around each node is skipped too.
+ * With a margin, so is the HTTP proxy's range.
  */
 static int find_free_subnet(const struct allocator *a, const struct store_tx *tx,
 			    unsigned margin_prefix_len, uint32_t *ret_subnet,
@@ -176,6 +178,7 @@ static int find_free_subnet(const struct allocator *a, const struct store_tx *tx
 	/* Despite its name, which comes from Docker, subnet_size is a prefix length. */
 	unsigned subnet_prefix_len =
 		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
+	bool spares_proxy = margin_prefix_len < HOST_PREFIX_LEN;
 
 	if (margin_prefix_len > subnet_prefix_len)
 		margin_prefix_len = subnet_prefix_len;
@@ -190,6 +193,8 @@ static int find_free_subnet(const struct allocator *a, const struct store_tx *tx
 		     candidate < (uint64_t)pool_start + (1ULL << (32 - pool_prefix_len));
 		     candidate += addresses_per_subnet) {
 			if (ordered_map_has(&taken, ordered_map_id_key(candidate)) ||
+			    (spares_proxy &&
+			     proxy_source_overlaps((uint32_t)candidate, subnet_prefix_len)) ||
 			    is_near_node(a, (uint32_t)candidate, margin_prefix_len) ||
 			    subnet_find_overlapping_network(a, (uint32_t)candidate,
 							    subnet_prefix_len) != NULL ||

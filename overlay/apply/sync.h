@@ -83,6 +83,7 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 	uint64_t ingress_version;  /* version of the ingress network's view */
 	/* the kernel's count after our last update; the applier replaces it with the new count */
 	uint32_t nft_generation;
+	bool is_gateway_table_stale;   /* it must be written again, before `commands` */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };

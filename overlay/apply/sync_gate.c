@@ -148,6 +148,8 @@ int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_er
 	sw_autofree char *path = sync_gate_path(batch->run_dir);
 	int rc = 0;
 
+	if (batch->gate.is_gateway_table_stale)
+		ctx->gate.has_gateway_table = false;
 	if (ctx->gate.fd < 0)
 		rc = netns_open(ctx, &ctx->gate, path,
 				batch->host.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE, err);

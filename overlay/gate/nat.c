@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/ports.h"
+#include "proto/proxy_source.h"
 
 #include <stdio.h>
 
@@ -343,6 +344,27 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 	}
 }
 
+/*
+ * Only the task's own gate translates the proxy's address, so the other nodes need not know of it.
+ * `persistent` makes the new address depend only on the old one, which keeps most nodes apart.
+ *
+ * Any other client with an address in the range may be an honest neighbor, so it is served, but
+ * under an address that nobody trusts.
+ */
+static void append_proxy_source_rules(const struct host_net_config *host, struct sw_buf *out)
+{
+	sw_buf_add_str(out, "add chain ip gateway to_task "
+			    "{ type nat hook postrouting priority srcnat; }\n");
+	if (!host->is_proxy_source_taken)
+		sw_buf_add_str(out, "add rule ip gateway to_task oifname \"gw0\" "
+				    "ct original ip daddr " HTTP_LANE_SUBNET
+				    " snat to " PROXY_SOURCE_ADDRESSES " persistent\n");
+	sw_buf_addf(out,
+		    "add rule ip gateway to_task oifname \"gw0\" ip saddr " PROXY_SOURCE_SUBNET
+		    " snat to %s\n",
+		    addr_format(ADDR_IPV4, node_mesh_address(0)).text);
+}
+
 /* A table of its own leaves the hash of the gate's tables as it is, so an upgrade keeps those. */
 void nat_append_gateway_table(const struct host_net_config *host, struct sw_buf *out)
 {
@@ -353,6 +375,7 @@ void nat_append_gateway_table(const struct host_net_config *host, struct sw_buf 
 		    "iifname \"gw0\" ip daddr %s dnat to %s\n}\n}\n",
 		    addr_format(ADDR_IPV4, host->gateway).text,
 		    addr_format(ADDR_IPV4, host->underlay_address).text);
+	append_proxy_source_rules(host, out);
 }
 
 void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,

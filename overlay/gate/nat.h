@@ -30,7 +30,10 @@ struct nat_host_port {
  */
 void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out);
-/** For the gate's namespace: leads containers' connections to their gateway on to the host. */
+/**
+ * For the gate's namespace: leads containers' connections to their gateway on to the host, and
+ * gives the HTTP proxy's connections, and no others, a source in PROXY_SOURCE_SUBNET.
+ */
 void nat_append_gateway_table(const struct host_net_config *host, struct sw_buf *out);
 /**
  * Replaces all published ports in one atomic change. `host_ports` are published on this host only.

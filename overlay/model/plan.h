@@ -163,6 +163,7 @@ struct host_net_config {
 	uint32_t tunnel_address; /* if not 0, the gates talk through WireGuard, from this address */
 	bool has_inside_ports;   /* the proxy needs a route to the gate */
 	uint16_t last_lane;      /* the highest lane of any ingress port (see node_lane_address) */
+	bool is_proxy_source_taken; /* containers here have a subnet that overlaps the proxy's */
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to this port are dropped */
 	uint16_t encrypted_vxlan_port;
 	uint32_t node_number; /* this node's number in the ingress network; 0 = none yet */

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/model/plan.h"
+#include "proto/proxy_source.h"
 
 struct translation {
 	uint32_t wanted, installed; /* egress addresses, or 0 */
@@ -132,6 +133,10 @@ static void append_bridge_rules(const Pb__Network *network, struct sw_buf *out)
 		    "}\n"
 		    "}\n",
 		    mac, subnet, subnet, subnet, mac);
+	/* The HTTP proxy's packets come through the router, never from a port of the bridge. */
+	if (!proxy_source_overlaps(network->subnet, network->prefix_len))
+		sw_buf_add_str(out, "insert rule bridge router arriving "
+				    "ip saddr " PROXY_SOURCE_SUBNET " drop\n");
 }
 
 /* As in Docker, a bridge's gateway stands for the host. Only routed sandboxes have a way there. */

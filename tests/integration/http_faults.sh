@@ -39,7 +39,7 @@ start_lab 3 3
 ctl n1 update --dispatcher-heartbeat 3s >/dev/null
 check "the stack is deployed" deploy s <<'YML'
   three: { <<: *web, x-http: "three.test:80", deploy: { replicas: 3 } }
-  one: { <<: *web, x-http: "one.test:80" }
+  one: { <<: *web, x-http: "one.test:80", deploy: { placement: { constraints: [node.hostname == n1] } } }
   chat: { <<: *web, x-http: "chat.test:82", deploy: { placement: { constraints: [node.hostname == n1] } } }
 YML
 check "the internal CA exists" within 10 trust_cluster
@@ -47,6 +47,48 @@ for node in n1 n2 n3; do check "$node answers" within 15 answers $node; done
 peer websocket 192.168.77.2 chat.test "$work_dir/chatting" &
 chat_pid=$!
 check "a WebSocket opens" within 20 test -e "$work_dir/chatting"
+
+echo "== the proxy's source addresses"
+sees_proxy_at() { # HOST PATTERN
+	local node
+	for node in n1 n2 n3; do output_matches "^$2\$" fetch "$node" "https://$1/peer" || return; done
+}
+proxy_range='172\.16\.243\.[0-9]*'
+visit_from() { outside curl -sS -m 5 --noproxy '*' --interface "$1" http://192.168.77.2:8080/peer; } # ADDRESS
+in_task() { ctl n1 exec "$1" sh -c "$2"; }                                                           # SERVICE COMMAND
+pings_after_one_from() { # ADDRESS: prints how many pings p_two has received, after its neighbor has sent one
+	in_task p_neighbor "ip addr add $1/32 dev lo && ping -c 1 -W 1 -I $1 tasks.p_two" >/dev/null
+	in_task p_two 'grep ^Icmp: /proc/net/snmp' | awk 'NR == 1 { while ($++i != "InEchos"); } NR == 2 { print $i }'
+}
+check "a stack with two networks is deployed" deploy p <<'YML'
+  two:
+    <<: *web
+    x-http: "two.test:80"
+    ports: ["8080:80"]
+    networks: [a, b]
+    deploy: { labels: { swarm.rules: compose }, placement: { constraints: [node.hostname == n1] } }
+  neighbor: { image: busybox, command: sleep 1000, init: true, cap_add: [NET_ADMIN, NET_RAW], networks: [a] }
+networks: { a: {}, b: {} }
+YML
+check "a task sees every proxy in the range" sees_proxy_at one.test "$proxy_range"
+check "so does one on two networks" within 15 sees_proxy_at two.test "$proxy_range"
+check "a published port shows the client" output_is 192.168.77.254 visit_from 192.168.77.254
+outside ip addr add 172.16.243.9/32 dev lo
+on_node n2 ip route add 172.16.243.9 via 192.168.77.254
+check "unless the client is in the range" output_is 198.19.0.0 visit_from 172.16.243.9
+check "a neighbor reaches the task from outside the range" test "$(pings_after_one_from 172.16.244.9)" = 1
+check "but not from inside it" test "$(pings_after_one_from 172.16.243.9)" = 1
+start_load three.test 300 n1 n2 n3
+check "a stack whose network covers the range is deployed" deploy p <<'YML'
+  two: { <<: *web, x-http: "two.test:80", networks: [wide], deploy: { placement: { constraints: [node.hostname == n1] } } }
+networks: { wide: { ipam: { config: [subnet: 172.16.0.0/16] } } }
+YML
+check "its task sees the nodes' addresses" within 15 sees_proxy_at two.test '192\.168\.77\.[123]'
+check "the node says why" grep -q "overlaps the HTTP proxy's range" "$run_dir/n1/agent.log"
+check "the stack is removed" ctl n1 stack rm p
+check "the range is back" within 30 sees_proxy_at one.test "$proxy_range"
+check_load "no request fails meanwhile"
+check "the gate's rules were not rebuilt" not grep "rules in the gate were changed" "$run_dir/n1/agent.log"
 
 echo "== updates"
 for service in three one; do

@@ -646,6 +646,28 @@ static void an_automatic_subnet_does_not_overlap_a_larger_one(void **state)
 	world_free(w);
 }
 
+static void the_range_of_the_proxy_is_assigned_last(void **state)
+{
+	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
+	Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(w->store)->id);
+
+	(void)state;
+	c->subnet_size = 24;
+	while (c->n_address_pools > 0)
+		free(c->address_pools[--c->n_address_pools]);
+	msg_add_str(&c->address_pools, &c->n_address_pools, "172.16.243.0/24");
+	msg_add_str(&c->address_pools, &c->n_address_pools, "172.16.244.0/24");
+	assert_int_equal(commit(w, tx), 0);
+	for (uint64_t id = 1; id <= 2; id++) {
+		add_network(w, id, "");
+		run_for_ms(w, 20);
+	}
+	assert_int_equal(store_network(w->store, 1)->subnet, 0xac10f400);
+	assert_int_equal(store_network(w->store, 2)->subnet, 0xac10f300);
+	world_free(w);
+}
+
 static void the_allocator_continues_after_a_partial_pass(void **state)
 {
 	struct world *w = world_new();
@@ -751,6 +773,7 @@ int main(void)
 		cmocka_unit_test(replicas_get_consecutive_addresses_starting_at_the_requested_one),
 		cmocka_unit_test(a_virtual_ip_is_freed_when_the_service_no_longer_needs_it),
 		cmocka_unit_test(an_automatic_subnet_does_not_overlap_a_larger_one),
+		cmocka_unit_test(the_range_of_the_proxy_is_assigned_last),
 		cmocka_unit_test(the_allocator_continues_after_a_partial_pass),
 		cmocka_unit_test(a_published_port_is_not_kept_when_the_protocol_changes),
 	};
