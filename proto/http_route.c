@@ -53,6 +53,25 @@ int http_check_path(const char *path, struct sw_error *err)
 	return 0;
 }
 
+static int check_redirect(const Pb__HttpRoute *route, struct sw_error *err)
+{
+	const char *target = strstr(route->redirect, "://");
+	struct http_place own = http_route_place(route);
+
+	if (http_check_location(route->redirect, err) != 0)
+		return SW_EINVAL;
+	target = sw_skip_prefix(target != NULL ? target + 3 : route->redirect, own.text);
+	if (target != NULL && (*target == 0 || *target == '/'))
+		return sw_fail(err, SW_EINVAL, "%s: it would redirect to itself", own.text);
+	if (route->port != 0 || route->protocol != PB__HTTP_PROTOCOL__HTTP_PLAIN || route->strip ||
+	    route->no_wait || *route->password_secret != 0 || route->n_allow > 0 ||
+	    route->rate != NULL)
+		return sw_fail(err, SW_EINVAL,
+			       "%s: a redirect takes only a host, a path and a certificate",
+			       own.text);
+	return 0;
+}
+
 int http_route_check(const Pb__HttpRoute *route, struct sw_error *err)
 {
 	if (http_check_host(route->host, err) != 0 || http_check_path(route->path, err) != 0)
@@ -60,7 +79,13 @@ int http_route_check(const Pb__HttpRoute *route, struct sw_error *err)
 	if (sw_ends_with(route->path, "/"))
 		return sw_fail(err, SW_EINVAL, "path \"%s\": leave out the last slash",
 			       route->path);
-	if (route->port == 0 || route->port > UINT16_MAX)
+	if (*route->redirect != 0 && check_redirect(route, err) != 0)
+		return SW_EINVAL;
+	if (http_check_ranges(route->allow, route->n_allow, HTTP_ALLOW_MAX, err) != 0)
+		return sw_wrap(err, "%s: allow", route->host);
+	if (route->rate != NULL && !http_rate_is_valid(route->rate))
+		return sw_fail(err, SW_EINVAL, "%s: expected a rate such as 100/m", route->host);
+	if ((route->port == 0 && *route->redirect == 0) || route->port > UINT16_MAX)
 		return sw_fail(err, SW_EINVAL, "%s: expected a port from 1 to 65535", route->host);
 	if ((unsigned)route->protocol > PB__HTTP_PROTOCOL__HTTP_TLS)
 		return sw_fail(err, SW_EINVAL, "%s: unknown protocol", route->host);
@@ -118,6 +143,14 @@ void http_route_set_certificate(Pb__HttpRoute *route, const char *text)
 	msg_set_str(&route->secret, i == PB__CERTIFICATE_SOURCE__CERTIFICATE_SECRET ? text : "");
 }
 
+void http_route_set_redirect(Pb__HttpRoute *route, const char *text)
+{
+	sw_autofree char *target = sw_strndup(text, strlen(text) - sw_ends_with(text, "/"));
+
+	/* An empty target must fail the check, and not turn the redirect off. */
+	msg_set_str(&route->redirect, *target != 0 ? target : "/");
+}
+
 const char *const http_protocol_names[] = {"http", "h2c", "https", NULL};
 
 uint32_t http_only_target_port(const Pb__ServiceSpec *spec)
@@ -167,6 +200,18 @@ int http_check_settings(const Pb__Cluster *cluster, struct sw_error *err)
 	if (!is_one_word(s->dns_hook))
 		return sw_fail(err, SW_EINVAL, "DNS hook \"%.200s\": expected a service's name",
 			       s->dns_hook);
+	if (http_check_ranges(s->trusted_proxies, s->n_trusted_proxies, HTTP_TRUSTED_MAX, err) != 0)
+		return SW_EINVAL;
+	for (size_t i = 0; i < s->n_trusted_proxies; i++)
+		if (sw_ends_with(s->trusted_proxies[i], "/0"))
+			return sw_fail(err, SW_EINVAL,
+				       "%s: every visitor could then forge its address: name the "
+				       "ranges of your proxies",
+				       s->trusted_proxies[i]);
+	if (s->proxy_protocol && s->n_trusted_proxies == 0)
+		return sw_fail(err, SW_EINVAL, "the PROXY protocol needs --http-trusted-proxies");
+	if ((unsigned)s->log > PB__HTTP_LOG_MODE__HTTP_LOG_OFF)
+		return sw_fail(err, SW_EINVAL, "expected the access log to be on, queries or off");
 	if (s->port > UINT16_MAX || s->tls_port > UINT16_MAX ||
 	    http_entry_port(cluster, false) == http_entry_port(cluster, true))
 		return sw_fail(err, SW_EINVAL,

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/error.h"
+#include "proto/http_guard.h"
 #include "proto/types.pb-c.h"
 
 enum {
@@ -13,7 +14,6 @@ enum {
 	HTTP_ROUTES_MAX = 1000, /* per service */
 	HTTP_ACCOUNT_ID = 1,
 };
-#define HTTP_BCRYPT_COST_MAX "14" /* checking a password then takes about a second */
 
 /** Accepts a lowercase DNS name, which may begin with "*.", or an IPv4 address. */
 int http_check_host(const char *host, struct sw_error *err) SW_MUST_CHECK;
@@ -24,6 +24,8 @@ int http_route_check(const Pb__HttpRoute *route, struct sw_error *err) SW_MUST_C
 int http_route_parse(const char *text, Pb__HttpRoute *route, struct sw_error *err) SW_MUST_CHECK;
 /** `text` is "auto", "internal", "none" or the name of a secret. */
 void http_route_set_certificate(Pb__HttpRoute *route, const char *text);
+/** `text` is a host or a URL. It is checked by http_route_check. */
+void http_route_set_redirect(Pb__HttpRoute *route, const char *text);
 /** Indexed by Pb__HttpProtocol; ends with NULL. */
 extern const char *const http_protocol_names[];
 /** Returns the target of the service's TCP ports, or 0 unless there is exactly one. */
@@ -48,7 +50,8 @@ struct http_place http_rule_place(const Pb__HttpRule *rule);
 bool http_site_forwards(const Pb__HttpSite *site);
 static inline bool http_rule_needs_certificate(const Pb__HttpRule *rule)
 {
-	return rule->secure && rule->action == PB__HTTP_ACTION__ACTION_FORWARD;
+	return rule->secure && (rule->action == PB__HTTP_ACTION__ACTION_FORWARD ||
+				rule->action == PB__HTTP_ACTION__ACTION_MOVED);
 }
 /** The ID of the host's Certificate. */
 uint64_t http_certificate_id(const char *host);

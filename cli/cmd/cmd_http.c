@@ -43,7 +43,9 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 
 		json_object_set_new(row, "Address", json_string(a->url));
 		json_object_set_new(row, "Service", json_string(a->service));
-		json_object_set_new(row, "Port", json_integer(a->port));
+		json_object_set_new(row, "Port",
+				    *a->redirect != 0 ? json_sprintf("→ %s", a->redirect)
+						      : json_integer(a->port));
 		json_object_set_new(row, "Nodes", json_string(nodes));
 		json_object_set_new(
 			row, "Certificate",

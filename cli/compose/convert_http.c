@@ -46,6 +46,41 @@ static void convert_certificate(struct converter *c, Pb__HttpRoute *route,
 	sw_strmap_set(&c->used_secrets, text, c);
 }
 
+static void convert_password(struct converter *c, Pb__HttpRoute *route,
+			     const struct yaml_node *entry, const struct compose_path *path)
+{
+	const char *text = yaml_get_text(entry, "password");
+	const struct yaml_node *secret = text ? yaml_get(yaml_get(c->root, "secrets"), text) : NULL;
+
+	/* The text is not quoted, in case it is the password itself. */
+	if (yaml_get(entry, "password") != NULL && secret == NULL)
+		converter_report_error(
+			c, yaml_get(entry, "password"), path, "password",
+			"expected the name of one of the file's secrets, which has a "
+			"line NAME:PASSWORD for each user");
+	if (secret == NULL)
+		return;
+	sw_autofree char *full_name = object_full_name(c, secret, text);
+
+	msg_set_str(&route->password_secret, full_name);
+	sw_strmap_set(&c->used_secrets, text, c);
+}
+
+static void convert_guards(struct converter *c, Pb__HttpRoute *route, const struct yaml_node *entry,
+			   const struct compose_path *path)
+{
+	const struct yaml_node *allow = yaml_get(entry, "allow"), *rate = yaml_get(entry, "rate");
+	struct sw_error err;
+
+	convert_password(c, route, entry, path);
+	if (allow != NULL && allow->n_children == 0) /* which would let everybody in */
+		converter_report_error(c, allow, path, "allow", "expected at least one address");
+	for (size_t i = 0; allow != NULL && i < allow->n_children; i++)
+		msg_add_str(&route->allow, &route->n_allow, allow->items[i]->text);
+	if (rate != NULL && http_parse_rate(rate->text, &route->rate, &err) != 0)
+		converter_report_error(c, rate, path, "rate", "%s", err.msg);
+}
+
 /* `model` has the entry's other keys. Its port is 0 unless the entry names one. */
 static int add_route(Pb__ServiceSpec *out, const Pb__HttpRoute *model, const char *address,
 		     uint32_t default_port, struct sw_error *err)
@@ -58,8 +93,9 @@ static int add_route(Pb__ServiceSpec *out, const Pb__HttpRoute *model, const cha
 	    (*model->path != 0 && !sw_streq(model->path, route->path)))
 		return sw_fail(err, SW_EINVAL, "\"%s\" contradicts the entry's path or port",
 			       address);
-	route->port = route->port ?: default_port;
-	if (route->port == 0)
+	if (route->port == 0 && *route->redirect == 0)
+		route->port = default_port;
+	if (route->port == 0 && *route->redirect == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "name the containers' port, as in \"%s:80\": \"expose\" and "
 			       "\"ports\" don't list exactly one",
@@ -91,6 +127,9 @@ static void convert_entry(struct converter *c, Pb__ServiceSpec *out, const struc
 	model->strip = convert_bool(entry, "strip");
 	model->no_wait = yaml_get(entry, "wait") != NULL && !convert_bool(entry, "wait");
 	convert_certificate(c, model, entry, path);
+	convert_guards(c, model, entry, path);
+	if (yaml_get(entry, "redirect") != NULL)
+		http_route_set_redirect(model, yaml_get_text(entry, "redirect") ?: "");
 	if (hosts != NULL && hosts->n_children == 0)
 		converter_report_error(c, entry, path, "host", "expected at least one host");
 	for (size_t i = 0; hosts != NULL && i < hosts->n_children; i++)

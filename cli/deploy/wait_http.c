@@ -78,7 +78,8 @@ static void print_addresses(const Pb__HttpListReply *list)
 		bool lacks_certificate =
 			a->secure && (a->certificate == NULL || a->certificate->not_after_ms == 0);
 
-		printf("%s: %s%s\n", a->service, a->url,
+		printf("%s: %s%s%s%s\n", a->service, a->url, *a->redirect != 0 ? " → " : "",
+		       a->redirect,
 		       lacks_certificate ? " (no certificate yet: see \"swarmctl http ls\")" : "");
 	}
 	if (list->n_addresses > ADDRESSES_MAX)

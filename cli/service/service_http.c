@@ -9,22 +9,36 @@ static int apply_route_option(Pb__HttpRoute *route, const char *option, struct s
 {
 	const char *protocol = sw_skip_prefix(option, "protocol=");
 	const char *certificate = sw_skip_prefix(option, "certificate=");
+	const char *redirect = sw_skip_prefix(option, "redirect=");
+	const char *password = sw_skip_prefix(option, "password=");
+	const char *allow = sw_skip_prefix(option, "allow="),
+		   *rate = sw_skip_prefix(option, "rate=");
 
 	for (int i = 0; protocol != NULL && http_protocol_names[i] != NULL; i++)
 		if (sw_streq(protocol, http_protocol_names[i])) {
 			route->protocol = i;
 			return 0;
 		}
-	if (!sw_is_empty(certificate))
+	if (rate != NULL && route->rate == NULL)
+		return http_parse_rate(rate, &route->rate, err);
+	if (redirect != NULL)
+		http_route_set_redirect(route, redirect);
+	else if (!sw_is_empty(password))
+		msg_set_str(&route->password_secret, password);
+	else if (allow != NULL)
+		msg_add_str(&route->allow, &route->n_allow, allow);
+	else if (!sw_is_empty(certificate))
 		http_route_set_certificate(route, certificate);
 	else if (sw_streq(option, "strip") || sw_streq(option, "strip=true"))
 		route->strip = true;
 	else if (sw_streq(option, "wait=false"))
 		route->no_wait = true;
 	else if (!sw_streq(option, "strip=false") && !sw_streq(option, "wait=true"))
-		return invalid_flag_value_error("protocol=http|h2c|https, strip, wait=false or "
-						"certificate=auto|internal|none|SECRET",
-						option, err);
+		return invalid_flag_value_error(
+			"protocol=http|h2c|https, strip, wait=false, "
+			"certificate=auto|internal|none|SECRET, redirect=URL, "
+			"password=SECRET, allow=RANGE or rate=100/m",
+			option, err);
 	return 0;
 }
 
@@ -48,7 +62,7 @@ int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 	for (char **option = parts + 1; rc == 0 && *option != NULL; option++)
 		rc = apply_route_option(route, *option, err);
-	if (rc == 0 && route->port == 0)
+	if (rc == 0 && route->port == 0 && *route->redirect == 0)
 		rc = sw_fail(err, SW_EINVAL, "name the containers' port, as in %s:80", parts[0]);
 	if (rc != 0 || http_route_check(route, err) != 0)
 		return SW_EINVAL;

@@ -54,18 +54,35 @@ static void find_changed_secrets(struct secret_check *check)
 	}
 }
 
+static int find_secret(const struct secret_check *check, const char *name, const Pb__Secret **ret,
+		       struct sw_error *err)
+{
+	*ret = sw_strmap_get(&check->written, name);
+	if (*ret == NULL && sw_strmap_has(&check->removed, name))
+		return sw_fail(err, SW_EPRECOND, "it is in use, so it can't be removed");
+	if (*ret == NULL)
+		*ret = (const Pb__Secret *)store_find_by_name(store_tx_get_store(check->tx),
+							      PB__KIND__KIND_SECRET, name);
+	return *ret != NULL ? 0 : sw_fail(err, SW_ENOTFOUND, "it does not exist");
+}
+
+static int check_password(const struct secret_check *check, const char *name, struct sw_error *err)
+{
+	sw_autostrv char **users = NULL;
+	const Pb__Secret *secret;
+
+	if (find_secret(check, name, &secret, err) != 0)
+		return err->code;
+	return http_parse_users(secret->spec->data.data, secret->spec->data.len, &users, err);
+}
+
 static int check_route(struct secret_check *check, const Pb__HttpRoute *route, struct sw_error *err)
 {
-	const Pb__Secret *secret = sw_strmap_get(&check->written, route->secret);
 	struct web_cert *cert = sw_strmap_get(&check->parsed, route->secret);
+	const Pb__Secret *secret;
 
-	if (secret == NULL && sw_strmap_has(&check->removed, route->secret))
-		return sw_fail(err, SW_EPRECOND, "it is in use, so it can't be removed");
-	if (secret == NULL)
-		secret = (const Pb__Secret *)store_find_by_name(
-			store_tx_get_store(check->tx), PB__KIND__KIND_SECRET, route->secret);
-	if (secret == NULL)
-		return sw_fail(err, SW_ENOTFOUND, "it does not exist");
+	if (find_secret(check, route->secret, &secret, err) != 0)
+		return err->code;
 	if (cert == NULL) {
 		cert = sw_new(struct web_cert);
 		sw_strmap_set(&check->parsed, route->secret, cert);
@@ -79,7 +96,8 @@ static bool has_route(const Pb__Service *s, const Pb__HttpRoute *route)
 {
 	for (size_t i = 0; s != NULL && i < s->spec->n_http; i++)
 		if (sw_streq(s->spec->http[i]->host, route->host) &&
-		    sw_streq(s->spec->http[i]->secret, route->secret))
+		    sw_streq(s->spec->http[i]->secret, route->secret) &&
+		    sw_streq(s->spec->http[i]->password_secret, route->password_secret))
 			return true;
 	return false;
 }
@@ -100,6 +118,12 @@ static int check_service(struct secret_check *check, uint64_t id, struct sw_erro
 		    check_route(check, route, err) != 0)
 			return sw_wrap(err, "service %s: x-http %s: secret %s", s->spec->name,
 				       http_route_place(route).text, route->secret);
+		if (*route->password_secret != 0 &&
+		    (sw_strmap_has(&check->removed, route->password_secret) ||
+		     (s != old && !has_route(old, route))) &&
+		    check_password(check, route->password_secret, err) != 0)
+			return sw_wrap(err, "service %s: x-http %s: secret %s", s->spec->name,
+				       http_route_place(route).text, route->password_secret);
 	}
 	return 0;
 }

@@ -24,6 +24,10 @@ static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service
 	msg_set_str(&address->service, s->spec->name);
 	address->port = rule->port;
 	address->secure = rule->secure;
+	if (rule->action == PB__HTTP_ACTION__ACTION_MOVED)
+		msg_set_str(&address->redirect, rule->n_redirects > 0
+							? rule->redirects[0]->replacement
+							: rule->location);
 	if (rule->secure && stored != NULL) {
 		Pb__Certificate shown = *stored;
 
@@ -33,11 +37,22 @@ static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service
 	return address;
 }
 
+/* The plain twin of a secure redirect, which comes just before it, is left out. */
+static bool is_listed(const Pb__HttpSite *site, size_t i)
+{
+	const Pb__HttpRule *rule = site->rules[i];
+
+	if (rule->action != PB__HTTP_ACTION__ACTION_MOVED)
+		return rule->action == PB__HTTP_ACTION__ACTION_FORWARD;
+	return rule->secure || i + 1 == site->n_rules ||
+	       !sw_streq(http_rule_place(rule).text, http_rule_place(site->rules[i + 1]).text);
+}
+
 static void add_site(const struct store *store, const Pb__Service *s, const Pb__HttpSite *site,
 		     Pb__HttpListReply *list)
 {
 	for (size_t i = 0; i < site->n_rules; i++)
-		if (site->rules[i]->action == PB__HTTP_ACTION__ACTION_FORWARD)
+		if (is_listed(site, i))
 			msg_add(&list->addresses, &list->n_addresses,
 				new_address(store, s, site->rules[i]));
 	for (size_t i = 0; i < site->n_problems; i++)
@@ -121,8 +136,10 @@ void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainR
 		sw_autofree char *nodes = http_describe_nodes(list, a);
 		/* If it answers nowhere, the first dead end takes the place of the nodes. */
 		size_t n_told = *a->answers_on == 0 && a->n_dead_ends > 0;
+		sw_autofree char *target = *a->redirect != 0 ? sw_strdup(a->redirect)
+							     : sw_asprintf("port %u", a->port);
 
-		add_line(reply, sw_asprintf("%s → port %u: %s%s", a->url, a->port,
+		add_line(reply, sw_asprintf("%s → %s: %s%s", a->url, target,
 					    n_told > 0 ? "" : "answers on ",
 					    n_told > 0 ? a->dead_ends[0] : nodes));
 		for (; n_told < a->n_dead_ends; n_told++)

@@ -187,6 +187,19 @@ static int compare_entries(const void *a, const void *b)
 			  name_of(((const struct entry *)b)->node));
 }
 
+/* A redirect needs no task, so it is answered wherever the proxy is. */
+static void judge_redirect(Pb__HttpAddress *a, const Pb__HttpListReply *list)
+{
+	struct http_names names = {0};
+
+	for (size_t i = 0; i < list->n_nodes; i++)
+		if (*list->nodes[i]->problem == 0)
+			http_names_add(&names, list->nodes[i]->name);
+	sw_autofree char *nodes = http_names_text(&names);
+
+	msg_set_str(&a->answers_on, nodes);
+}
+
 void http_answers_add(const struct control *c, uint64_t index, Pb__HttpListReply *list)
 {
 	const struct store *store = c->env.store;
@@ -210,5 +223,8 @@ void http_answers_add(const struct control *c, uint64_t index, Pb__HttpListReply
 	}
 	list->is_probed = true;
 	for (size_t i = 0; i < list->n_addresses; i++)
-		judge_address(store, entries, list->addresses[i], list);
+		if (*list->addresses[i]->redirect != 0)
+			judge_redirect(list->addresses[i], list);
+		else
+			judge_address(store, entries, list->addresses[i], list);
 }

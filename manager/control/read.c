@@ -40,6 +40,13 @@ static void wipe_credentials(Pb__BackupTargetSpec *spec)
 		free(spec->env[--spec->n_env]);
 }
 
+static void wipe_password_hashes(const Pb__HttpSite *site)
+{
+	for (size_t i = 0; i < site->n_rules; i++)
+		for (size_t k = 0; k < site->rules[i]->n_users; k++)
+			*strchrnul(site->rules[i]->users[k], ':') = 0;
+}
+
 struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object *object)
 {
 	struct store_object *copy = msg_clone(&object->base);
@@ -57,6 +64,9 @@ struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object 
 	case PB__KIND__KIND_HTTP_ACCOUNT:
 		wipe_bytes(&((Pb__HttpAccount *)copy)->key);
 		wipe_bytes(&((Pb__HttpAccount *)copy)->ca_key);
+		break;
+	case PB__KIND__KIND_HTTP_SITE:
+		wipe_password_hashes((Pb__HttpSite *)copy);
 		break;
 	case PB__KIND__KIND_REGISTRY:
 		msg_set_str(&((Pb__Registry *)copy)->spec->auth, "");

@@ -167,6 +167,7 @@ Pb__HttpView *http_view_build(struct agent_session *s)
 	const struct store *store = s->owner->store;
 	const Pb__HttpAccount *account = store_http_account(store, HTTP_ACCOUNT_ID);
 	struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(HTTP));
+	const Pb__HttpSettings *settings = http_settings(store_cluster(store));
 	Pb__HttpView *view;
 
 	if (net == NULL || !session_network_is_dirty(net))
@@ -176,6 +177,11 @@ Pb__HttpView *http_view_build(struct agent_session *s)
 	view->snapshot = net->needs_full_view;
 	view->port = http_entry_port(store_cluster(store), false);
 	view->tls_port = http_entry_port(store_cluster(store), true);
+	view->proxy_protocol = settings->proxy_protocol;
+	view->log = settings->log;
+	for (size_t i = 0; i < settings->n_trusted_proxies; i++)
+		msg_add_str(&view->trusted_proxies, &view->n_trusted_proxies,
+			    settings->trusted_proxies[i]);
 	msg_set_str(&view->thumbprint, account != NULL ? account->thumbprint : "");
 	if (serves_http(store_node(store, s->node_id)))
 		add_items(s->owner, view, net);

@@ -5,13 +5,14 @@
 #include "base/str.h"
 #include "manager/http/traefik.h"
 #include "manager/http/traefik_middleware.h"
+#include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { PROBLEMS_MAX = 50 };
+enum { PROBLEMS_MAX = 50, SITE_MAX_BYTES = 1 << 20 };
 
 void site_context_fini(struct site_context *context)
 {
@@ -114,7 +115,51 @@ void site_refuse_all(Pb__HttpSite *site)
 	}
 }
 
-static void add_route(Pb__HttpSite *site, const Pb__HttpRoute *route)
+/* The transaction may be the deploy that creates or replaces the secret. */
+static const Pb__Secret *find_secret(const struct store_tx *tx, const char *name)
+{
+	const struct store_object *o;
+	uint64_t id;
+
+	for (struct store_iter it = {0};
+	     store_tx_next_changed_object(tx, PB__KIND__KIND_SECRET, &it, &id, &o);)
+		if (o != NULL && sw_streq(store_object_name(PB__KIND__KIND_SECRET, o), name))
+			return (const Pb__Secret *)o;
+	return (const Pb__Secret *)store_find_by_name(store_tx_get_store(tx), PB__KIND__KIND_SECRET,
+						      name);
+}
+
+/* A password that can't be read closes the route, instead of opening it. */
+static void add_users(const struct store_tx *tx, Pb__HttpSite *site, Pb__HttpRule *rule,
+		      const char *secret_name)
+{
+	const Pb__Secret *secret = find_secret(tx, secret_name);
+	struct sw_error err;
+
+	if (secret == NULL)
+		sw_fail(&err, SW_ENOTFOUND, "it does not exist");
+	else if (http_parse_users(secret->spec->data.data, secret->spec->data.len, &rule->users,
+				  &err) == 0)
+		rule->n_users = sw_strv_len(rule->users);
+	msg_set_str(&rule->realm, rule->host);
+	if (rule->n_users > 0)
+		return;
+	rule->action = PB__HTTP_ACTION__ACTION_REFUSE;
+	site_add_problem(site, "%s%s is closed: secret %s: %s", rule->host, rule->path, secret_name,
+			 err.msg);
+}
+
+/* A target without a scheme gets HTTPS, or, on a route without a certificate, the request's. */
+static void set_location(Pb__HttpRule *rule, const char *target)
+{
+	const char *scheme = rule->secure ? "https://" : "//";
+
+	rule->action = PB__HTTP_ACTION__ACTION_MOVED;
+	rule->location = sw_asprintf("%s%s", strstr(target, "://") != NULL ? "" : scheme, target);
+	msg_set_str(&rule->strip_prefix, rule->path);
+}
+
+static void add_route(const struct store_tx *tx, Pb__HttpSite *site, const Pb__HttpRoute *route)
 {
 	Pb__HttpRule *rule = msg_new(&pb__http_rule__descriptor);
 
@@ -127,6 +172,18 @@ static void add_route(Pb__HttpSite *site, const Pb__HttpRoute *route)
 	rule->port = route->port;
 	rule->protocol = route->protocol;
 	rule->no_wait = route->no_wait;
+	/* An older format has no such field, and its nodes would not redirect. */
+	rule->adds_slash =
+		route->strip && format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
+					FORMAT_VERSION(0, 3);
+	for (size_t i = 0; i < route->n_allow; i++)
+		msg_add_str(&rule->sources, &rule->n_sources, route->allow[i]);
+	if (route->rate != NULL)
+		rule->rate = msg_clone(&route->rate->base);
+	if (*route->password_secret != 0)
+		add_users(tx, site, rule, route->password_secret);
+	if (*route->redirect != 0)
+		set_location(rule, route->redirect);
 	msg_add(&site->rules, &site->n_rules, rule);
 }
 
@@ -164,12 +221,17 @@ static void add_redirect(struct sw_strmap *rules, const Pb__HttpRule *secure_rul
 {
 	sw_autofree char *key = new_rule_key(secure_rule, false);
 	const Pb__HttpRule *plain = sw_strmap_get(rules, key);
-	Pb__HttpAction action = secure_rule->action == PB__HTTP_ACTION__ACTION_FORWARD
+	Pb__HttpAction action = http_rule_needs_certificate(secure_rule)
 					? PB__HTTP_ACTION__ACTION_REDIRECT
 					: PB__HTTP_ACTION__ACTION_REFUSE;
 
-	if (plain == NULL || plain->action == PB__HTTP_ACTION__ACTION_REFUSE)
-		msg_free(sw_strmap_set(rules, key, new_stand_in(secure_rule, false, action)));
+	if (plain != NULL && plain->action != PB__HTTP_ACTION__ACTION_REFUSE)
+		return;
+	Pb__HttpRule *rule = new_stand_in(secure_rule, false, action);
+
+	if (*secure_rule->location != 0) /* one redirect instead of two */
+		set_location(rule, secure_rule->location);
+	msg_free(sw_strmap_set(rules, key, rule));
 }
 
 static void complete_rules(Pb__HttpSite *site)
@@ -188,6 +250,22 @@ static void complete_rules(Pb__HttpSite *site)
 	sw_strmap_fini(&rules, NULL);
 }
 
+/* Labels are not checked when they are stored, so they may ask for more than the format allows. */
+static void refuse_newer_rules(const Pb__Cluster *cluster, Pb__HttpSite *site)
+{
+	if (format_version_of_cluster(cluster) >= FORMAT_VERSION(0, 3))
+		return;
+	for (size_t i = 0; i < site->n_rules; i++) {
+		if (site->rules[i]->n_redirects == 0)
+			continue;
+		sw_automsg Pb__HttpRule *old = site->rules[i];
+
+		site->rules[i] = new_stand_in(old, old->secure, PB__HTTP_ACTION__ACTION_REFUSE);
+		site_add_problem(site, "%s%s is not served: redirectregex needs format version 0.3",
+				 old->host, old->path);
+	}
+}
+
 Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec *spec)
 {
 	Pb__HttpSite *site = msg_new(&pb__http_site__descriptor);
@@ -203,11 +281,18 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 		return site;
 	}
 	for (size_t i = 0; i < spec->n_http; i++)
-		add_route(site, spec->http[i]);
+		add_route(context->tx, site, spec->http[i]);
+	if (protobuf_c_message_get_packed_size(&site->base) > SITE_MAX_BYTES) {
+		site_refuse_all(site);
+		site_add_problem(site,
+				 "no route is served: their users and addresses exceed %d KiB",
+				 SITE_MAX_BYTES / 1024);
+	}
 	if (spec->n_http == 0)
 		traefik_add_rules(site, spec, &context->middlewares);
 	else if (reads_labels)
 		site_add_problem(site, "x-http replaces its Traefik labels, passwords included");
+	refuse_newer_rules(context->cluster, site);
 	if (site_find_obstacle(context->tx, spec) != NULL) {
 		site_refuse_all(site);
 		site_add_problem(site, "%s", site_find_obstacle(context->tx, spec));

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "manager/http/site.h"
+#include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -13,6 +14,7 @@ struct sites {
 	struct ordered_map requesters;   /* site_is_requested */
 	struct ordered_map contributors; /* site_context_depends_on */
 	struct ordered_map losers;       /* they asked for something that another site has */
+	struct ordered_map readers;      /* their routes have a password in a secret */
 	struct ordered_map dirty;
 	struct ordered_map uncommitted; /* written by the pass in flight */
 	/* These include the pass in flight. */
@@ -59,6 +61,7 @@ static void forget_all(struct sites *sites)
 	ordered_map_fini(&sites->requesters);
 	ordered_map_fini(&sites->contributors);
 	ordered_map_fini(&sites->losers);
+	ordered_map_fini(&sites->readers);
 	ordered_map_fini(&sites->dirty);
 	ordered_map_fini(&sites->uncommitted);
 	ordered_map_fini(&sites->ports);
@@ -71,6 +74,20 @@ void sites_free(struct sites *sites)
 	free(sites);
 }
 
+static bool has_password(const Pb__ServiceSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_http; i++)
+		if (*spec->http[i]->password_secret != 0)
+			return true;
+	return false;
+}
+
+static bool have_same_settings(const Pb__Cluster *a, const Pb__Cluster *b)
+{
+	return msg_equal(&http_settings(a)->base, &http_settings(b)->base) &&
+	       format_version_of_cluster(a) == format_version_of_cluster(b);
+}
+
 /* `s` is NULL if the service was removed. */
 static void classify_service(struct sites *sites, uint64_t id, const Pb__Service *s)
 {
@@ -81,6 +98,7 @@ static void classify_service(struct sites *sites, uint64_t id, const Pb__Service
 	if (requests || ordered_map_has(&sites->requesters, ordered_map_id_key(id)))
 		set_member(&sites->dirty, id, true);
 	set_member(&sites->requesters, id, requests);
+	set_member(&sites->readers, id, requests && has_password(s->spec));
 	set_member(&sites->contributors, id, site_context_depends_on(cluster, s));
 }
 
@@ -132,9 +150,10 @@ void sites_on_change(struct sites *sites, const struct store_change *c)
 					(const Pb__Service *)c->new);
 	else if (c->kind == PB__KIND__KIND_HTTP_SITE)
 		set_member(&sites->uncommitted, c->id, false);
+	else if (c->kind == PB__KIND__KIND_SECRET)
+		mark_all_dirty(sites, &sites->readers);
 	else if (c->kind == PB__KIND__KIND_CLUSTER &&
-		 !msg_equal(&http_settings((const Pb__Cluster *)c->old)->base,
-			    &http_settings((const Pb__Cluster *)c->new)->base))
+		 !have_same_settings((const Pb__Cluster *)c->old, (const Pb__Cluster *)c->new))
 		classify_all_services(sites);
 }
 

@@ -108,6 +108,10 @@ static int find_backend(struct router *r, const struct traefik_labels *labels,
 
 	if (r->effects.redirects && !r->schemes[true])
 		return 0; /* no request gets that far */
+	if (r->effects.rule->n_redirects > 0 && name != NULL && sw_streq(name, "noop@internal")) {
+		r->effects.rule->action = PB__HTTP_ACTION__ACTION_MOVED;
+		return 0;
+	}
 	if (name == NULL && sw_strv_len(names) > 1)
 		return sw_fail(err, SW_EINVAL, "it must say which of the labels' services it uses");
 	if (name != NULL || names != NULL)

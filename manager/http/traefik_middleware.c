@@ -5,11 +5,8 @@
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
-#include <arpa/inet.h>
-
 /* An option that no label can have, because keys are lowercase. */
-#define CONFLICT   "CONFLICT"
-#define HASH_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789$./+={}"
+#define CONFLICT "CONFLICT"
 
 enum {
 	MIDDLEWARES_MAX = 32, /* per router; this also ends a chain that contains itself */
@@ -132,36 +129,6 @@ static int apply_sts(const struct setting *s)
 
 /* ---- lists ---- */
 
-static bool is_user(const char *item)
-{
-	static const char *const schemes[] = {"$apr1$", "$1$", "$2a$", "$2b$", "$2y$", "{SHA}"};
-	const char *colon = strchr(item, ':');
-
-	if (colon == NULL || colon == item || !is_printable(item) ||
-	    colon[1 + strspn(colon + 1, HASH_CHARS)] != 0)
-		return false;
-	if (sw_skip_prefix(colon, ":$2") != NULL &&
-	    (strlen(colon) < strlen(":$2y$00") ||
-	     strncmp(colon + strlen(":$2y$"), HTTP_BCRYPT_COST_MAX, 2) > 0))
-		return false;
-	for (size_t i = 0; i < SW_COUNT(schemes); i++)
-		if (!sw_is_empty(sw_skip_prefix(colon + 1, schemes[i])))
-			return true;
-	return false;
-}
-
-static bool is_source(const char *item)
-{
-	size_t len = strcspn(item, "/");
-	sw_autofree char *address = sw_strndup(item, len);
-	bool is_ipv6 = strchr(address, ':') != NULL;
-	struct in6_addr parsed;
-	uint64_t bits;
-
-	return inet_pton(is_ipv6 ? AF_INET6 : AF_INET, address, &parsed) == 1 &&
-	       (item[len] == 0 || sw_parse_u64(item + len + 1, is_ipv6 ? 128 : 32, &bits));
-}
-
 static bool is_path(const char *item)
 {
 	return http_check_path(item, NULL) == 0;
@@ -190,7 +157,7 @@ static int apply_users(const struct setting *s)
 		return sw_fail(s->err, SW_EINVAL, "basicauth.realm: expected a few plain words");
 	msg_set_str(&rule->realm, realm);
 	return read_list(
-		s, is_user,
+		s, http_is_user,
 		"NAME:HASH from htpasswd (MD5, SHA-1, or bcrypt up to cost " HTTP_BCRYPT_COST_MAX
 		"), with each $ doubled in a stack file",
 		&rule->users, &rule->n_users);
@@ -203,7 +170,7 @@ static int apply_remove_header(const struct setting *s)
 
 static int apply_sources(const struct setting *s)
 {
-	return read_list(s, is_source, "addresses or ranges, such as 192.0.2.0/24",
+	return read_list(s, http_is_range, "addresses or ranges, such as 192.0.2.0/24",
 			 &s->effects->rule->sources, &s->effects->rule->n_sources);
 }
 
@@ -221,6 +188,18 @@ static int apply_redirect(const struct setting *s)
 	s->effects->redirects = true;
 	s->effects->permanently = has_flag(s, "redirectscheme.permanent");
 	return check_only_value(s);
+}
+
+static int apply_redirect_regex(const struct setting *s)
+{
+	Pb__HttpRule *rule = s->effects->rule;
+	Pb__HttpRedirect *redirect = msg_new(&pb__http_redirect__descriptor);
+
+	msg_set_str(&redirect->pattern, s->value);
+	msg_set_str(&redirect->replacement, traefik_option(s->section, s->option->needs));
+	redirect->permanent = has_flag(s, "redirectregex.permanent");
+	msg_add(&rule->redirects, &rule->n_redirects, redirect);
+	return http_check_redirect(redirect, s->err);
 }
 
 static int apply_ssl_redirect(const struct setting *s)
@@ -264,6 +243,9 @@ static const struct known_option options[] = {
 	{"headers.stsseconds", apply_sts},
 	{"ipallowlist.sourcerange", apply_sources},
 	{"ipwhitelist.sourcerange", apply_sources},
+	{"redirectregex.permanent", check_flag, .needs = "redirectregex.regex"},
+	{"redirectregex.regex", apply_redirect_regex, .needs = "redirectregex.replacement"},
+	{"redirectregex.replacement", .needs = "redirectregex.regex"},
 	{"redirectscheme.permanent", check_flag, .needs = "redirectscheme.scheme"},
 	{"redirectscheme.port", check_only_value, .text = "443", .needs = "redirectscheme.scheme"},
 	{"redirectscheme.scheme", apply_redirect, .text = "https"},
