@@ -101,6 +101,15 @@ int http_route_check(const Pb__HttpRoute *route, struct sw_error *err)
 	return 0;
 }
 
+int http_route_check_draft(const Pb__HttpRoute *route, struct sw_error *err)
+{
+	Pb__HttpRoute complete = *route;
+
+	if (route->port == 0 && *route->redirect == 0)
+		complete.port = DEFAULT_PORT;
+	return http_route_check(&complete, err);
+}
+
 int http_route_parse(const char *text, Pb__HttpRoute *route, struct sw_error *err)
 {
 	size_t host_len = strcspn(text, "/:"), path_len = strcspn(text + host_len, ":");

@@ -20,6 +20,8 @@ int http_check_host(const char *host, struct sw_error *err) SW_MUST_CHECK;
 /** Accepts "" or an absolute path without empty, "." or ".." segments. It may end in a slash. */
 int http_check_path(const char *path, struct sw_error *err) SW_MUST_CHECK;
 int http_route_check(const Pb__HttpRoute *route, struct sw_error *err) SW_MUST_CHECK;
+/** The same for a route whose port may still be 0, to be taken from the image. */
+int http_route_check_draft(const Pb__HttpRoute *route, struct sw_error *err) SW_MUST_CHECK;
 /** Reads "HOST[/PATH][:PORT]" into `route`. A part that is left out does not change. */
 int http_route_parse(const char *text, Pb__HttpRoute *route, struct sw_error *err) SW_MUST_CHECK;
 /** `text` is "auto", "internal", "none" or the name of a secret. */

@@ -1,6 +1,6 @@
 /*
- * Handles two calls that query a registry. Peer.Resolve asks for a tag's digest and platforms, and
- * Local.RegistryCheck tests whether the registry accepts a login. Both queries block, so each runs
+ * Handles two calls that query a registry. Peer.Resolve asks for a tag's digest and platforms, or
+ * for an image's ports, and Local.RegistryCheck tests whether the registry accepts a login. Both queries block, so each runs
  * on its own thread.
  */
 #include "agent/image/images.h"
@@ -13,6 +13,7 @@
 
 /* The manager waits 10 s for a reply, and the digest alone is better than none. */
 enum { PLATFORMS_DEADLINE_MS = 7000 };
+enum { PORTS_MAX = 32 }; /* more than one serve only for an error message */
 
 struct registry_query {
 	struct rpc_thread thread;
@@ -34,6 +35,8 @@ struct resolution { /* one Resolve call */
 	struct sw_timer deadline;
 	struct sw_refcount refcount;
 	atomic_bool expired;
+	struct img_store *store;
+	char *image_id; /* see ResolveRequest */
 	char *digest;
 	char **platforms;
 	struct sw_error platforms_error;
@@ -96,6 +99,60 @@ static int resolve_image(struct rpc_thread *thread, struct sw_error *err)
 	return rc ?: send_resolution(r, err);
 }
 
+static int send_ports(struct resolution *r, const struct img_config *config, struct sw_error *err)
+{
+	Pb__ResolveReply reply = PB__RESOLVE_REPLY__INIT;
+	uint32_t ports[PORTS_MAX];
+
+	reply.has_ports = true;
+	reply.tcp_ports = ports;
+	for (char **p = config->ports; p != NULL && *p != NULL && reply.n_tcp_ports < PORTS_MAX;
+	     p++) {
+		sw_autofree char *number = sw_strndup(*p, strcspn(*p, "/"));
+		uint64_t port;
+
+		if ((strchr(*p, '/') == NULL || sw_ends_with(*p, "/tcp")) &&
+		    sw_parse_u64(number, UINT16_MAX, &port) && port != 0)
+			ports[reply.n_tcp_ports++] = (uint32_t)port;
+	}
+	return rpc_blocking_send(&r->query.thread.call, &reply.base, err);
+}
+
+static int find_stored_ports(struct rpc_thread *thread, struct sw_error *err)
+{
+	struct resolution *r = container_of(thread, struct resolution, query.thread);
+	struct img_image *image = NULL;
+	int rc = img_store_get(r->store, r->image_id, &image, err)
+			 ?: send_ports(r, &image->config, err);
+
+	img_image_free(image);
+	return rc;
+}
+
+static int fetch_ports(struct rpc_thread *thread, struct sw_error *err)
+{
+	struct resolution *r = container_of(thread, struct resolution, query.thread);
+	struct img_config config = {0};
+	struct img_ref ref = {0};
+	int rc = img_ref_parse_canonical(r->query.name, &ref, err);
+
+	if (rc < 0)
+		return rc;
+	struct img_registry *registry = open_registry(&r->query, &ref, &thread->is_canceled);
+
+	if (ref.digest != NULL)
+		r->digest = sw_strdup(ref.digest);
+	else
+		rc = img_registry_resolve_tag(registry, ref.tag, &r->digest, err);
+	if (rc == 0)
+		rc = img_fetch_config(registry, r->digest, &config, err)
+			     ?: send_ports(r, &config, err);
+	img_registry_free(registry);
+	img_config_fini(&config);
+	img_ref_fini(&ref);
+	return rc;
+}
+
 static void resolution_on_deadline(struct sw_timer *t)
 {
 	struct resolution *r = container_of(t, struct resolution, deadline);
@@ -113,6 +170,7 @@ static void resolution_free(struct rpc_thread *thread)
 	struct resolution *r = container_of(thread, struct resolution, query.thread);
 
 	registry_query_fini(&r->query);
+	free(r->image_id);
 	free(r->digest);
 	sw_strv_free(r->platforms);
 	sw_timer_close(&r->deadline);
@@ -124,8 +182,13 @@ void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const Pb__ResolveRequest *request = (const Pb__ResolveRequest *)m;
 	const struct images_env *env = arg;
 	struct resolution *r = sw_new(struct resolution);
+	int (*work)(struct rpc_thread *, struct sw_error *) = resolve_image;
 
-	r->query.thread = (struct rpc_thread){resolve_image, resolution_free};
+	if (request->wants_ports)
+		work = *request->image_id != 0 ? find_stored_ports : fetch_ports;
+	r->query.thread = (struct rpc_thread){work, resolution_free};
+	r->store = env->store;
+	r->image_id = sw_strdup(request->image_id);
 	r->query.registries = env->registries;
 	r->query.name = sw_strdup(request->name);
 	r->query.auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;

@@ -12,6 +12,7 @@
 #include "cli/deploy/wait.h"
 #include "cli/image/registry_share.h"
 #include "cli/image/resolve.h"
+#include "cli/image/route_ports.h"
 #include "cli/output/human.h"
 #include "cli/service/service_flags.h"
 #include "proto/image_name.h"
@@ -251,7 +252,8 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 		rc = cli_get_client(cli, &c, err);
 	request.spec = spec;
 	if (rc == 0)
-		rc = resolve_service_image(cli, spec, err);
+		rc = resolve_service_image(cli, spec, err)
+			     ?: route_ports_fill(cli, spec, NULL, false, err);
 	if (rc == 0 && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = registry_send_credentials_for_images(cli, &spec->task->container->image, 1,
 							  err);
@@ -375,6 +377,8 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 		rc = apply_update_options(cli, s->spec, err);
 	if (rc == 0 && !is_rollback && cli_option_value(cli, "image") != NULL)
 		rc = resolve_service_image(cli, s->spec, err);
+	if (rc == 0 && !is_rollback)
+		rc = route_ports_fill(cli, s->spec, NULL, false, err);
 	if (rc == 0 && !is_rollback && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = registry_send_credentials_for_images(cli, &s->spec->task->container->image, 1,
 							  err);

@@ -5,7 +5,12 @@
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
-/* Returns the one TCP port that `expose` and `ports` name together, or 0. */
+enum { SEVERAL_PORTS = UINT16_MAX + 1 };
+
+/*
+ * Returns the one TCP port that `expose` and `ports` name together, or SEVERAL_PORTS. If they name
+ * none, it returns 0, which leaves the choice to the image (cli/image/route_ports.h).
+ */
 static uint32_t find_default_port(const Pb__ServiceSpec *spec, const struct yaml_node *service)
 {
 	const struct yaml_node *expose = yaml_get(service, "expose");
@@ -13,7 +18,7 @@ static uint32_t find_default_port(const Pb__ServiceSpec *spec, const struct yaml
 
 	for (size_t i = 0; port == 0 && i < spec->n_ports; i++)
 		if (spec->ports[i]->protocol == PB__PROTOCOL__TCP)
-			return 0;
+			return SEVERAL_PORTS;
 	for (size_t i = 0; expose != NULL && i < expose->n_children; i++) {
 		const char *text = expose->items[i]->text;
 		sw_autofree char *number = sw_strndup(text, strcspn(text, "/"));
@@ -21,7 +26,7 @@ static uint32_t find_default_port(const Pb__ServiceSpec *spec, const struct yaml
 		if (strchr(text, '/') != NULL && !sw_ends_with(text, "/tcp"))
 			continue;
 		if (!sw_parse_u64(number, UINT16_MAX, &exposed) || (port != 0 && port != exposed))
-			return 0;
+			return SEVERAL_PORTS;
 		port = exposed;
 	}
 	return (uint32_t)port;
@@ -95,12 +100,12 @@ static int add_route(Pb__ServiceSpec *out, const Pb__HttpRoute *model, const cha
 			       address);
 	if (route->port == 0 && *route->redirect == 0)
 		route->port = default_port;
-	if (route->port == 0 && *route->redirect == 0)
+	if (route->port == SEVERAL_PORTS)
 		return sw_fail(err, SW_EINVAL,
 			       "name the containers' port, as in \"%s:80\": \"expose\" and "
-			       "\"ports\" don't list exactly one",
+			       "\"ports\" list several",
 			       address);
-	if (http_route_check(route, err) != 0)
+	if (http_route_check_draft(route, err) != 0)
 		return SW_EINVAL;
 	msg_add(&out->http, &out->n_http, take_ptr(&route));
 	return 0;

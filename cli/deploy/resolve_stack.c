@@ -5,10 +5,31 @@
 #include "cli/image/resolve.h"
 
 #include "base/mem.h"
+#include "base/str.h"
 #include "cli/deploy/optional_settings.h"
 #include "cli/image/build_stack.h"
+#include "cli/image/route_ports.h"
 #include "cli/output/output.h"
 #include "proto/msg.h"
+
+static int fill_route_ports(struct cli *cli, const struct compose_result *stack,
+			    Pb__ServiceSpec *spec, const struct object_list *deployed_services,
+			    struct sw_error *err)
+{
+	const Pb__ServiceSpec *deployed = NULL;
+	bool is_built = false;
+
+	for (size_t i = 0; spec->n_http > 0 && i < deployed_services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)deployed_services->items[i];
+
+		if (sw_streq(s->spec->name, spec->name))
+			deployed = s->spec;
+	}
+	for (size_t i = 0; i < stack->n_builds; i++)
+		is_built |= sw_streq(stack->builds[i].service, spec->name);
+	return route_ports_fill(cli, spec, deployed, is_built && cli_flag_is_on(cli, "dry-run"),
+				err);
+}
 
 int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
 			     enum resolve_policy policy, struct sw_error *err)
@@ -35,5 +56,8 @@ int resolve_images_for_stack(struct cli *cli, const struct compose_result *loade
 				    err);
 	if (rc == 0)
 		build_stack_warn_about_unbuilt_images(loaded_stack);
+	for (size_t i = 0; rc == 0 && i < loaded_stack->spec->n_services; i++)
+		rc = fill_route_ports(cli, loaded_stack, loaded_stack->spec->services[i],
+				      &deployed_services, err);
 	return rc;
 }

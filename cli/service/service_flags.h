@@ -119,7 +119,7 @@
  */
 #define SERVICE_LIST_OPTIONS(X) \
 	TASK_LIST_OPTIONS(X)    \
-	X("http", 0, "http", "HOST[/PATH]:PORT", "HOST[/PATH]", http, "an HTTPS route")
+	X("http", 0, "http", "HOST[/PATH][:PORT]", "HOST[/PATH]", http, "an HTTPS route")
 /* Those that `run` has too. */
 #define TASK_LIST_OPTIONS(X)                                                                    \
 	X("config", 0, "config", "CONFIG", "CONFIG", config, "a config")                        \

@@ -62,9 +62,7 @@ int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 	for (char **option = parts + 1; rc == 0 && *option != NULL; option++)
 		rc = apply_route_option(route, *option, err);
-	if (rc == 0 && route->port == 0 && *route->redirect == 0)
-		rc = sw_fail(err, SW_EINVAL, "name the containers' port, as in %s:80", parts[0]);
-	if (rc != 0 || http_route_check(route, err) != 0)
+	if (rc != 0 || http_route_check_draft(route, err) != 0)
 		return SW_EINVAL;
 	if (i == s->n_http)
 		msg_add(&s->http, &s->n_http, NULL);

@@ -3,6 +3,8 @@
 #include "base/strmap.h"
 #include "manager/certs/internal.h"
 
+#include <ctype.h>
+
 #define BASE64URL "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 
 struct secret_check {
@@ -137,7 +139,7 @@ int certs_read_binding(const char *name, const Pb__Secret *secret, char **ret, s
 	size_t len = data->len;
 
 	/* uacme takes no padding. */
-	while (len > 0 && memchr("=\r\n ", data->data[len - 1], 4) != NULL)
+	while (len > 0 && (data->data[len - 1] == '=' || isspace(data->data[len - 1])))
 		len--;
 	char *text = sw_strndup(len > 0 ? (char *)data->data : "", len);
 	size_t id_len = strspn(text, BASE64URL ".+/=@");

@@ -5,7 +5,8 @@
 
 /**
  * Refuses a transaction that leaves a route without the usable secret that it names, or the
- * cluster without its external account binding. Errors about a route begin as those of http_check_tx do.
+ * cluster without its external account binding. Errors about a route begin as those of
+ * http_check_tx do.
  */
 int certs_check_tx(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -199,6 +199,61 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 	start_lookups_or_reply(call);
 }
 
+static void ports_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+{
+	const Pb__ResolveReply *reply = (const Pb__ResolveReply *)m;
+	struct lookup *l = arg;
+	struct resolve_call *call = l->call;
+	Pb__ResolvedImage *result = call->reply->images[l->index];
+
+	if (status->code != 0) {
+		msg_set_str(&result->error, status->msg);
+	} else if (reply->has_ports) {
+		result->has_ports = true;
+		result->n_tcp_ports = reply->n_tcp_ports;
+		if (reply->n_tcp_ports > 0)
+			result->tcp_ports =
+				sw_memdup(reply->tcp_ports, reply->n_tcp_ports * sizeof(uint32_t));
+	}
+	free(l);
+	call->n_pending--;
+	start_lookups_or_reply(call);
+}
+
+/*
+ * Asks a node that has the image for its ports. Returns false if the registry is to be asked. Other
+ * nodes are believed only about images that no registry has.
+ */
+static bool ask_holder_for_ports(struct resolve_call *call, size_t index)
+{
+	const struct store *store = call->control->env.store;
+	const char *name = call->request->images[index]->name;
+	sw_autofree char *full_name = image_full_name(name);
+	const Pb__Image *image = ctl_find_image(store, strchr(name, '@') ?: full_name);
+	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
+
+	for (size_t i = 0; image != NULL && i < image->n_nodes; i++) {
+		struct rpc_channel *channel = NULL;
+		struct sw_error ignored;
+
+		if (image->local || image->nodes[i] == call->control->env.self_node_id)
+			channel =
+				control_get_agent_channel(call->control, image->nodes[i], &ignored);
+		if (channel == NULL)
+			continue;
+		struct lookup *l = sw_new(struct lookup);
+
+		*l = (struct lookup){call, index};
+		request.wants_ports = true;
+		request.image_id = image->image_id;
+		call->n_pending++;
+		rpc_call_unary(channel, &resolve_method, &request.base, REGISTRY_TIMEOUT_MS,
+			       ports_on_reply, l);
+		return true;
+	}
+	return false;
+}
+
 static void resolve_image(struct resolve_call *call, size_t index)
 {
 	const Pb__ImageToResolve *image = call->request->images[index];
@@ -211,8 +266,10 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	struct sw_error node_problem; /* its message is a phrase such as "is down" */
 	struct lookup *l;
 
+	if (image->wants_ports && ask_holder_for_ports(call, index))
+		return;
 	/* For a pinned name, the registry could add only the platforms. */
-	if (image_is_pinned(image->name) &&
+	if (!image->wants_ports && image_is_pinned(image->name) &&
 	    (!ctl_stores_image_details(call->control->env.store) ||
 	     find_exact_image(call->control->env.store, image->name) != NULL)) {
 		set_result(call, index, NULL, &err);
@@ -233,6 +290,10 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	else if ((channel = control_get_agent_channel(
 			  call->control, call->control->env.self_node_id, &node_problem)) == NULL)
 		sw_fail(&err, node_problem.code, "the manager's own node %s", node_problem.msg);
+	if (channel == NULL && image->wants_ports) {
+		msg_set_str(&call->reply->images[index]->error, err.msg);
+		return;
+	}
 	if (channel == NULL) {
 		set_result(call, index, NULL, &err);
 		set_platforms(call, index, NULL);
@@ -243,13 +304,14 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	request.name = image->name;
 	sw_autofree char *logins = credentials_for(call->control, image);
 	request.auth = logins;
+	request.wants_ports = image->wants_ports;
 	call->n_pending++;
 	rpc_call_unary(channel, &resolve_method, &request.base,
 		       known_image != NULL && known_image->local &&
 				       !was_pushed(known_image, full_name)
 			       ? LOCAL_IMAGE_TIMEOUT_MS
 			       : REGISTRY_TIMEOUT_MS,
-		       resolve_on_reply, l);
+		       image->wants_ports ? ports_on_reply : resolve_on_reply, l);
 }
 
 static void start_lookups_or_reply(struct resolve_call *call)

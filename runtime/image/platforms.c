@@ -56,27 +56,67 @@ static int config_on_data(void *ctx, const void *p, size_t n, struct sw_error *e
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "image config is too large");
 }
 
-/* An image without an index names its platform only in its config. */
-static int fetch_config_platform(struct img_registry *r, const struct img_descriptor *desc,
-				 char ***ret, struct sw_error *err)
+static int fetch_config_blob(struct img_registry *r, const struct img_descriptor *desc,
+			     struct img_config *ret, struct sw_error *err)
 {
-	struct sw_buf text = SW_BUF_INIT(IMG_DOC_MAX_BYTES);
-	struct img_config config = {0};
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(IMG_DOC_MAX_BYTES);
 	int rc = img_registry_get_blob(r, desc->digest, 0, desc->size, config_on_data, &text, err);
 
 	if (rc == 0 && !img_document_has_digest(sw_buf_str(&text), text.len, desc->digest))
 		rc = sw_fail(err, SW_ECORRUPT, "config %.19s does not match its digest",
 			     desc->digest);
-	if (rc == 0)
-		rc = img_config_parse(sw_buf_str(&text), text.len, &config, err);
+	return rc ?: img_config_parse(sw_buf_str(&text), text.len, ret, err);
+}
+
+/* An image without an index names its platform only in its config. */
+static int fetch_config_platform(struct img_registry *r, const struct img_descriptor *desc,
+				 char ***ret, struct sw_error *err)
+{
+	struct img_config config = {0};
+	int rc = fetch_config_blob(r, desc, &config, err);
+
 	if (rc == 0) {
 		sw_autofree char *name = img_platform_name(&config.platform);
 
 		*ret = name != NULL ? sw_strv_add(NULL, name) : NULL;
 	}
 	img_config_fini(&config);
-	sw_buf_fini(&text);
 	return rc;
+}
+
+static int fetch_config(struct img_registry *r, const char *digest, bool may_be_index,
+			struct img_config *ret, struct sw_error *err)
+{
+	sw_autofree char *doc = NULL, *media_type = NULL;
+	struct img_platform host = img_platform_host();
+	struct img_manifest manifest = {0};
+	struct img_index index = {0};
+	size_t len;
+	int rc = img_registry_get_manifest(r, digest, &doc, &len, &media_type, err);
+
+	if (rc == 0 && may_be_index && img_is_index(media_type, doc, len)) {
+		rc = img_index_parse(doc, len, &index, err);
+		if (rc == 0 && index.n_manifests == 0)
+			rc = sw_fail(err, SW_ENOTFOUND, "its index is empty");
+		if (rc == 0)
+			rc = fetch_config(
+				r,
+				(img_index_choose_manifest(&index, &host) ?: index.manifests)
+					->digest,
+				false, ret, err);
+	} else if (rc == 0) {
+		rc = img_manifest_parse(doc, len, &manifest, err)
+			     ?: fetch_config_blob(r, &manifest.config, ret, err);
+	}
+	img_index_fini(&index);
+	img_manifest_fini(&manifest);
+	return rc;
+}
+
+int img_fetch_config(struct img_registry *r, const char *digest, struct img_config *ret,
+		     struct sw_error *err)
+{
+	return fetch_config(r, digest, true, ret, err);
 }
 
 int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,

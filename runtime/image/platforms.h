@@ -1,6 +1,7 @@
-/** Asks a registry which platforms an image was built for. */
+/** Asks a registry which platforms an image was built for, and for its configuration. */
 #pragma once
 
+#include "runtime/image/manifest.h"
 #include "runtime/image/registry.h"
 
 /**
@@ -10,3 +11,9 @@
  */
 int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,
 			struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Fetches the configuration of the image `digest`. Of an index it takes this host's image, or else
+ * the first. Blocks.
+ */
+int img_fetch_config(struct img_registry *r, const char *digest, struct img_config *ret,
+		     struct sw_error *err) SW_MUST_CHECK;

@@ -109,6 +109,31 @@ check "it is named" output_matches "node n2 (is down|did not answer)" cat "$work
 check "the other node is pruned" output_matches "^n1: Removed [1-9]" cat "$work_dir/said"
 "$lab_script" start n2
 
+echo "== routes take their ports from the images"
+write_site() { # PORTS that the built image exposes
+	cat >"$work_dir/site.yml" <<YML
+services:
+  pulled: { image: nginx, x-http: pulled.lan }
+  built:
+    build: { dockerfile_inline: "FROM busybox\nEXPOSE $1" }
+    command: httpd -f -p 8000
+    init: true
+    x-http: built.lan
+YML
+}
+up_site() { laptop_ctl compose -f "$work_dir/site.yml" -p site up -d "$@"; }
+write_site "8000 9000"
+check "a plan needs no build" output_matches "leaves out built.lan" up_site --dry-run
+check "several ports are named" output_matches 'several TCP ports \(8000, 9000\).*"built.lan:8000"' not up_site
+write_site "8000 53/udp"
+check "one port is enough" up_site
+check "it is the registry's" output_matches "pulled.lan +site_pulled +80 " laptop_ctl http ls
+check "or the build's" output_matches "built.lan +site_built +8000 " laptop_ctl http ls
+check "and stays" output_matches "No changes" up_site
+check "an image without a port is refused" \
+	output_matches "busybox.* exposes no TCP port" not laptop_ctl service create --http none.lan busybox
+check "the site is removed" laptop_ctl stack rm site
+
 echo "== the laptop is stolen"
 laptop_ctl events --since 10m >"$work_dir/events" 2>&1 &
 stream_pid=$!
