@@ -4,7 +4,7 @@ sw_library(agent_task DIR task DEPS container volume overlay)
 sw_library(agent_image DIR image DEPS agent_cluster rpc image build overlay)
 sw_library(agent_call DIR call DEPS agent_task rpc container build log copy overlay)
 sw_library(agent_project DIR project DEPS agent_cluster rpc project PACKAGES PkgConfig::SQLITE)
-sw_library(agent_http DIR http DEPS agent_cluster pki overlay)
+sw_library(agent_http DIR http DEPS agent_cluster agent_image pki overlay)
 sw_embed(sw_agent_http proxy_files agent/http/proxy_files.h
 	${CMAKE_CURRENT_SOURCE_DIR}/http/haproxy.cfg ${CMAKE_CURRENT_SOURCE_DIR}/http/options.lua)
 sw_library(agent_volume DIR volume DEPS agent_cluster agent_project agent_task mirror PACKAGES PkgConfig::JANSSON)

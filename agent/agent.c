@@ -75,6 +75,7 @@ struct agent {
 	struct image_gc *image_gc;
 	struct projects *projects; /* the files that stacks bring along */
 	struct http_entry *http;
+	struct access_log *access_log;
 	struct duties *duties; /* moves, mirrors and backs up volumes */
 
 	/* the servers, and the arguments of their handlers */
@@ -831,6 +832,7 @@ static void create_server(struct agent *a)
 		.peers = a->peers,
 		.projects = a->projects,
 		.duties = a->duties,
+		.access_log = a->access_log,
 		.call_env = &a->call_env,
 		.images_env = &a->images_env,
 	};
@@ -863,6 +865,7 @@ static void create_metrics(struct agent *a)
 		.identity = &a->identity,
 		.session = a->session,
 		.net = &a->net,
+		.access_log = a->access_log,
 		.stall_detector = a->options.stall_detector,
 	};
 
@@ -951,8 +954,9 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	if (rc != 0)
 		return rc;
 	a->projects = projects_new(&(struct projects_env){loop, o->state_dir, a->session, &a->tls});
-	a->http = http_entry_new(
-		&(struct http_entry_env){loop, o->run_dir, a->session, o->serve_http, &a->net});
+	a->access_log = access_log_new(loop, o->state_dir);
+	a->http = http_entry_new(&(struct http_entry_env){loop, o->run_dir, a->session,
+							  o->serve_http, &a->net, a->access_log});
 	a->duties = duties_new(&(struct duties_env){loop, o->state_dir, o->run_dir, o->shim,
 						    &a->identity, a->session, &a->tls, a->volumes,
 						    a->images, a->puller, &a->tasks});

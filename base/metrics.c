@@ -1,7 +1,7 @@
 #include "base/metrics.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
 
 /*
  * The upper bounds of the histogram's buckets, in seconds. These are Prometheus's default buckets,
@@ -58,19 +58,38 @@ void sw_histogram_observe(struct sw_histogram *h, double seconds)
 	h->sum += seconds;
 }
 
-void sw_histogram_write(const struct sw_histogram *h, struct sw_buf *out, const char *name,
-			const char *help)
+static void add_part(struct sw_metric m, const char *suffix, double sample, const char *label,
+		     const char *value, const char *bound)
+{
+	char name[128];
+
+	snprintf(name, sizeof name, "%s_%s", m.name, suffix);
+	m.name = name;
+	if (bound != NULL)
+		sw_metric_add(m, sample, "le", bound, label, value, NULL);
+	else
+		sw_metric_add(m, sample, label, value, NULL);
+}
+
+void sw_histogram_add(const struct sw_histogram *h, struct sw_metric m, const char *label,
+		      const char *value)
 {
 	uint64_t cumulative_count = 0;
 
-	sw_metric_begin(out, name, "histogram", help);
-	for (size_t i = 0; i < SW_COUNT(upper_bounds); i++) {
+	for (size_t i = 0; i < SW_HISTOGRAM_BUCKETS; i++) {
+		char bound[16] = "+Inf";
+
+		if (i < SW_COUNT(upper_bounds))
+			snprintf(bound, sizeof bound, "%g", upper_bounds[i]);
 		cumulative_count += h->counts[i];
-		sw_buf_addf(out, "%s_bucket{le=\"%g\"} %" PRIu64 "\n", name, upper_bounds[i],
-			    cumulative_count);
+		add_part(m, "bucket", (double)cumulative_count, label, value, bound);
 	}
-	cumulative_count += h->counts[SW_COUNT(upper_bounds)];
-	sw_buf_addf(out, "%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, cumulative_count);
-	sw_buf_addf(out, "%s_sum %.15g\n%s_count %" PRIu64 "\n", name, h->sum, name,
-		    cumulative_count);
+	add_part(m, "sum", h->sum, label, value, NULL);
+	add_part(m, "count", (double)cumulative_count, label, value, NULL);
+}
+
+void sw_histogram_write(const struct sw_histogram *h, struct sw_buf *out, const char *name,
+			const char *help)
+{
+	sw_histogram_add(h, sw_metric_begin(out, name, "histogram", help), NULL, NULL);
 }

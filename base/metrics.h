@@ -28,3 +28,6 @@ struct sw_histogram {
 void sw_histogram_observe(struct sw_histogram *h, double seconds);
 void sw_histogram_write(const struct sw_histogram *h, struct sw_buf *out, const char *name,
 			const char *help);
+/** Adds a histogram to a metric of that type. `label` may be NULL. */
+void sw_histogram_add(const struct sw_histogram *h, struct sw_metric m, const char *label,
+		      const char *value);

@@ -12,7 +12,9 @@
 
 #include <sys/epoll.h>
 
-enum { CHECK_INTERVAL_MS = 5000 }; /* for an upgraded HAProxy, or a port that has become free */
+enum {
+	CHECK_INTERVAL_MS = 5000
+}; /* for an upgraded HAProxy or library, or a port that has become free */
 
 /* What one run of the job applies. A version of 0 needs no acknowledgment. */
 struct work {
@@ -48,7 +50,7 @@ static void run_job(struct sw_job *job)
 	struct http_entry *e = container_of(job, struct http_entry, job);
 
 	if (e->proxy == NULL)
-		e->proxy = proxy_open(e->dir, e->epoll_fd);
+		e->proxy = proxy_open(e->dir, e->epoll_fd, e->env.access_log);
 	if (e->view_copy != NULL)
 		proxy_set_view(e->proxy, take_ptr(&e->view_copy));
 	if (proxy_reconcile(e->proxy, e->epoch, &e->result) == 0)

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "agent/cluster/session.h"
+#include "agent/http/access_log.h"
 #include "overlay/net.h"
 
 struct http_entry;
@@ -17,6 +18,7 @@ struct http_entry_env {
 	struct session *session;
 	bool enabled;
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
+	struct access_log *access_log;
 };
 
 /** Takes over a proxy that is running already. */

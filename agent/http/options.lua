@@ -1,7 +1,8 @@
--- What HAProxy's own rules can't do without a reload: a rule's headers, passwords, addresses and prefix. Most requests
--- never get here. The options are lines of "KIND NAME VALUE", separated by tabs (agent/http/route_map.c).
+-- What HAProxy's own rules can't do without a reload: a rule's headers, passwords, addresses, prefix and redirects.
+-- Most requests never get here. The options are lines of "KIND NAME VALUE", separated by tabs (agent/http/route_map.c).
 
 local CACHE_MAX = 1000
+local URL_MAX = 4096 -- for a regex, whose time may grow with the square of that
 
 -- Returns a function that remembers the results of `compute`, unless they are false or nil.
 local function cached(compute)
@@ -19,10 +20,16 @@ local function cached(compute)
 end
 
 local parse_options = cached(function(txn, rule)
-	local options = { request = {}, response = {}, user = {}, source = {}, setting = {} }
+	local options = { request = {}, response = {}, user = {}, source = {}, setting = {}, redirects = {} }
 
 	for kind, name, value in txn.c:b64dec(rule:match("[^:]*$")):gmatch("(%a+)\t([^\t]*)\t([^\n]*)\n") do
-		options[kind][name] = kind == "source" and assert(core.parse_addr(name)) or value
+		if kind == "permanent" or kind == "temporary" then
+			local regex = select(2, assert(Regex.new(name, true)))
+
+			table.insert(options.redirects, { regex = regex, replacement = value, kind = kind })
+		else
+			options[kind][name] = kind == "source" and assert(core.parse_addr(name)) or value
+		end
 	end
 	return options
 end)
@@ -34,7 +41,7 @@ local function options_of(txn)
 end
 
 local function is_allowed_source(txn, sources)
-	local client = core.parse_addr(txn.f:src())
+	local client = core.parse_addr(txn:get_var("txn.client"))
 
 	for _, range in pairs(sources) do
 		if core.match_addr(client, range) then return true end
@@ -74,12 +81,77 @@ local function strip_prefix(txn, prefix)
 	return not (path .. "/"):find("^/%.%./")
 end
 
+local function is_read(txn)
+	local method = txn.f:method()
+
+	return method == "GET" or method == "HEAD"
+end
+
+-- A request chooses the text of a regex's groups. It may choose no host but its own, with or without "www.".
+local function is_safe_location(location, replacement, own_host)
+	local host, port = location:lower():match("^https?://([%w._-]+)([^/?#]*)")
+	local suffix = replacement:lower():match("^%a+://[^/]*[%d}](%.[%w.-]+%.%a+)")
+
+	if not host then return location:find("^/[^/\\]") or location == "/" end
+	return (port == "" or port:find("^:%d+$")) and
+		(host == own_host or host == "www." .. own_host or "www." .. host == own_host or
+			host == replacement:lower():match("^%a+://([%w._-]+)") or (suffix and host:sub(-#suffix) == suffix))
+end
+
+-- Replaces the first match in the URL, as Traefik does. Returns a status and a location, or nothing.
+local function redirect_by_regex(txn, redirects)
+	local host = txn:get_var("req.host")
+	local port = txn.sf:req_fhdr("host"):match(":%d+$") or ""
+	local url = txn:get_var("txn.scheme") .. "://" .. host .. port .. txn.f:pathq()
+
+	for _, redirect in ipairs(redirects) do
+		-- A longer URL is matched by its beginning, so that it is not refused by a regex that is about another path.
+		local matches, groups = redirect.regex:match(url:sub(1, URL_MAX))
+
+		if matches then
+			local first, last = url:find(groups[1], 1, true)
+			local text = redirect.replacement:gsub("%${?(%d+)}?", function(n) return groups[n + 1] or "" end)
+			local location = url:sub(1, first - 1) .. text .. url:sub(last + 1)
+
+			if not is_safe_location(location, redirect.replacement, host) then return 400 end
+			if location ~= url and redirect.kind == "permanent" then return is_read(txn) and 301 or 308, location end
+			if location ~= url then return is_read(txn) and 302 or 307, location end
+		end
+	end
+end
+
+local function find_redirect(txn, options)
+	local setting = options.setting
+
+	if options.redirects[1] then
+		local status, location = redirect_by_regex(txn, options.redirects)
+
+		if status then return status, location end
+	end
+	if setting.location == "" then return 404 end
+	-- What follows the route's path is empty, or begins with "/" or "?", so it can't change the host.
+	if setting.location then return 308, setting.location .. txn.f:pathq():sub(#(setting.strip or "") + 1) end
+	if setting.slash and txn.f:path() == setting.slash and is_read(txn) then
+		return 308, setting.slash .. "/" .. txn.f:pathq():sub(#setting.slash + 1)
+	end
+end
+
 core.register_action("apply_options", { "http-req" }, function(txn)
-	local options, status = options_of(txn), 200
+	local options = options_of(txn)
 
 	if next(options.source) and not is_allowed_source(txn, options.source) then
-		status = 403
-	elseif next(options.user) then
+		txn:set_var("req.status", 403)
+		return
+	end
+	local status, location = find_redirect(txn, options)
+
+	if status then
+		txn:set_var("req.location", location or "")
+		txn:set_var("req.status", status)
+		return
+	end
+	status = 200
+	if next(options.user) then
 		status = check_password(txn, options.user)
 		txn:set_var("req.realm", options.setting.realm)
 	end

@@ -32,6 +32,9 @@ enum {
 	FIRST_SOCKET_FD = 3,
 };
 
+enum { ROUTES, TRUSTED, N_TABLES };
+static const char *const table_names[N_TABLES] = {"routes", "trusted"};
+
 struct proxy {
 	char *dir;
 	int epoll_fd;
@@ -41,7 +44,11 @@ struct proxy {
 	struct survivor holder;   /* keeps the ports open while both agent and proxy are dead */
 	struct passwords *passwords;
 	Pb__HttpView *view;
-	struct route_map wanted, loaded;
+	struct access_log *log;
+	int log_fd; /* for the access log, which owns it */
+	struct table {
+		struct route_map wanted, loaded;
+	} tables[N_TABLES];
 	bool view_is_saved, knows_loaded, certificates_are_loaded;
 };
 
@@ -66,7 +73,9 @@ void proxy_set_view(struct proxy *p, Pb__HttpView *owned_view)
 	p->view = owned_view;
 	if (old != NULL && msg_equal(&old->base, &owned_view->base))
 		return;
-	route_map_build(&p->wanted, p->view);
+	route_map_build(&p->tables[ROUTES].wanted, p->view);
+	route_map_build_trusted(&p->tables[TRUSTED].wanted, p->view);
+	access_log_set_mode(p->log, p->view->log);
 	p->view_is_saved = p->certificates_are_loaded = false;
 }
 
@@ -89,14 +98,15 @@ static int save_view(struct proxy *p, struct sw_error *err)
 	return rc;
 }
 
-struct proxy *proxy_open(const char *dir, int epoll_fd)
+struct proxy *proxy_open(const char *dir, int epoll_fd, struct access_log *log)
 {
 	struct proxy *p = sw_new(struct proxy);
 	sw_autofree char *path = sw_asprintf("%s/view", dir), *packed = NULL;
 	Pb__HttpView *view = NULL;
 	size_t n;
 
-	*p = (struct proxy){.dir = sw_strdup(dir), .epoll_fd = epoll_fd, .sockets = {-1, -1}};
+	*p = (struct proxy){
+		.dir = sw_strdup(dir), .epoll_fd = epoll_fd, .sockets = {-1, -1}, .log = log};
 	survivor_init(&p->current, path_of(p, "proxy.pid"));
 	survivor_init(&p->retiring, path_of(p, "retiring.pid"));
 	survivor_init(&p->holder, path_of(p, "holder.pid"));
@@ -120,7 +130,9 @@ static void stop_all(struct proxy *p)
 	survivor_kill(&p->holder);
 	sw_close_fd(&p->sockets[0]);
 	sw_close_fd(&p->sockets[1]);
-	route_map_fini(&p->loaded);
+	for (int i = 0; i < N_TABLES; i++)
+		route_map_fini(&p->tables[i].loaded);
+	access_log_stop(p->log);
 	passwords_stop(take_ptr(&p->passwords));
 }
 
@@ -166,7 +178,7 @@ static int listen_on(uint32_t port, int *ret_fd, struct sw_error *err)
 
 static int open_sockets(struct proxy *p, struct sw_error *err)
 {
-	sw_autofree char *path = path_of(p, "jail/passwords.sock");
+	sw_autofree char *path = path_of(p, "jail/passwords.sock"), *pipe = path_of(p, "access");
 	int rc = 0;
 
 	if (sw_socket_port(p->sockets[0]) != (int)p->view->port ||
@@ -177,9 +189,13 @@ static int open_sockets(struct proxy *p, struct sw_error *err)
 	}
 	if (rc == 0 && p->passwords == NULL)
 		rc = passwords_start(path, &p->passwords, err);
+	if (rc == 0)
+		rc = access_log_start(p->log, pipe, &p->log_fd, err);
+	if (survivor_has_old_library(&p->holder)) /* meanwhile, the agent holds the ports */
+		survivor_kill(&p->holder);
 	if (rc == 0 && !survivor_is_alive(&p->holder, 0))
 		rc = survivor_start(&p->holder, (char *[]){"sleep", "2147483647", NULL}, -1,
-				    p->sockets, 0, err);
+				    (int[]){p->sockets[0], p->sockets[1], -1}, 0, err);
 	return rc;
 }
 
@@ -198,7 +214,6 @@ static int write_start_files(const struct proxy *p, const char *dir, struct sw_e
 {
 	long n_processors = sysconf(_SC_NPROCESSORS_ONLN);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(FILE_MAX);
-	sw_autofree char *routes = sw_asprintf("%s/routes", dir);
 	int rc = sw_mkdir_p(dir, 0700, err);
 
 	for (const struct embedded_file *f = proxy_files; rc == 0 && f->name != NULL; f++) {
@@ -216,8 +231,14 @@ static int write_start_files(const struct proxy *p, const char *dir, struct sw_e
 		rc = sw_write_file_nosync(path, text.data, text.len, 0600, err);
 		sw_buf_reset(&text);
 	}
-	route_map_append_file(&p->wanted, &text);
-	return rc ?: sw_write_file_nosync(routes, sw_buf_str(&text), text.len, 0600, err);
+	for (int i = 0; rc == 0 && i < N_TABLES; i++) {
+		sw_autofree char *path = sw_asprintf("%s/%s", dir, table_names[i]);
+
+		route_map_append_file(&p->tables[i].wanted, &text);
+		rc = sw_write_file_nosync(path, sw_buf_str(&text), text.len, 0600, err);
+		sw_buf_reset(&text);
+	}
+	return rc;
 }
 
 static int fail_with_log(const char *log_path, struct sw_error *err)
@@ -249,7 +270,7 @@ static int start_once(struct proxy *p, char *program, uint64_t signature, bool w
 		rc = survivor_start(
 			&p->current,
 			(char *[]){program, "-db", "-C", dir, "-f", "haproxy.cfg", NULL}, log_fd,
-			p->sockets, signature, err);
+			(int[]){p->sockets[0], p->sockets[1], p->log_fd}, signature, err);
 	while (rc == 0 && admin_tell(p->dir, "Version", NULL, "show info\n") != 0)
 		if (!survivor_is_alive(&p->current, START_POLL_MS) || sw_mono_ms() > deadline_ms)
 			rc = fail_with_log(log_path, err);
@@ -272,6 +293,13 @@ static uint64_t signature_of(const char *program)
 	return signature;
 }
 
+/* A replacement would cut off a proxy that still retires, so a new library waits for that one. */
+static bool is_outdated(struct proxy *p, uint64_t signature)
+{
+	return p->current.signature != signature ||
+	       (!survivor_is_alive(&p->retiring, 0) && survivor_has_old_library(&p->current));
+}
+
 static int run_proxy(struct proxy *p, struct sw_error *err)
 {
 	sw_autofree char *program =
@@ -284,7 +312,7 @@ static int run_proxy(struct proxy *p, struct sw_error *err)
 			       "HAProxy is missing: install the package haproxy");
 	if ((rc = open_sockets(p, err)) != 0)
 		return rc;
-	if (survivor_is_alive(&p->current, 0) && p->current.signature != signature)
+	if (survivor_is_alive(&p->current, 0) && program != NULL && is_outdated(p, signature))
 		survivor_move(&p->current, &p->retiring);
 	if (p->current.pidfd < 0 && program != NULL) {
 		p->knows_loaded = p->certificates_are_loaded = false;
@@ -303,15 +331,15 @@ static int run_proxy(struct proxy *p, struct sw_error *err)
 
 /* ---- updating ---- */
 
-static int sync_routes(struct proxy *p, struct sw_error *err)
+static int sync_table(struct proxy *p, struct table *t, const char *name, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(FILE_MAX);
-	sw_autofree char *listing = NULL;
-	int rc = p->knows_loaded ? 0 : admin_ask(p->dir, "show map routes\n", &listing, err);
+	sw_autofree char *listing = NULL, *question = sw_asprintf("show map %s\n", name);
+	int rc = p->knows_loaded ? 0 : admin_ask(p->dir, question, &listing, err);
 
 	if (listing != NULL)
-		route_map_parse(&p->loaded, listing);
-	route_map_append_changes(&p->loaded, &p->wanted, &commands);
+		route_map_parse(&t->loaded, listing);
+	route_map_append_changes(name, &t->loaded, &t->wanted, &commands);
 	for (const char *line = sw_buf_str(&commands); rc == 0 && *line != 0;) {
 		int n = (int)strcspn(line, "\n") + 1;
 
@@ -319,8 +347,7 @@ static int sync_routes(struct proxy *p, struct sw_error *err)
 		line += n;
 	}
 	if (commands.len > 0)
-		route_map_copy(&p->loaded, &p->wanted);
-	p->knows_loaded = rc == 0;
+		route_map_copy(&t->loaded, &t->wanted);
 	return rc;
 }
 
@@ -342,7 +369,9 @@ static int reconcile_once(struct proxy *p, struct sw_error *err)
 		stop_all(p);
 	if (rc != 0)
 		return rc;
-	rc = sync_routes(p, err);
+	for (int i = 0; rc == 0 && i < N_TABLES; i++)
+		rc = sync_table(p, &p->tables[i], table_names[i], err);
+	p->knows_loaded = rc == 0;
 	if (rc == 0 && !p->certificates_are_loaded)
 		rc = certificates_sync(p->dir, p->view, err);
 	p->certificates_are_loaded = rc == 0;
@@ -360,7 +389,7 @@ int proxy_reconcile(struct proxy *p, uint64_t epoch, struct sw_error *err)
 		stop_all(p);
 		return sw_remove_tree(p->dir, err);
 	}
-	route_map_set_epoch(&p->wanted, epoch);
+	route_map_set_epoch(&p->tables[ROUTES].wanted, epoch);
 	bound_log(p);
 	rc = reconcile_once(p, err);
 	return rc == SW_ECONFLICT ? reconcile_once(p, err) : rc; /* the proxy died or hung */

@@ -5,13 +5,14 @@
  */
 #pragma once
 
+#include "agent/http/access_log.h"
 #include "base/error.h"
 #include "proto/routing.pb-c.h"
 
 struct proxy;
 
 /** Takes over what an earlier agent left in `dir`. `epoll_fd` is told when a process ends. */
-struct proxy *proxy_open(const char *dir, int epoll_fd);
+struct proxy *proxy_open(const char *dir, int epoll_fd, struct access_log *log);
 /** `view` is complete. The proxy takes it over. */
 void proxy_set_view(struct proxy *p, Pb__HttpView *owned_view);
 /** Starts, replaces, updates or stops the processes. For `epoch`, see route_map_set_epoch. */

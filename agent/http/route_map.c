@@ -6,7 +6,9 @@
 #include "proto/msg.h"
 #include "proto/ports.h"
 
-enum { OPTIONS_MAX = 10 * 1024 }; /* in base64, they must fit into one command of 16 KiB */
+#include <stdio.h>
+
+enum { OPTIONS_MAX = 16 * 1024 }; /* in base64, they must fit into one command */
 
 void route_map_fini(struct route_map *map)
 {
@@ -47,23 +49,38 @@ static void add_options(struct sw_buf *out, const Pb__HttpRule *r)
 		add_option(out, "setting", "realm", r->realm);
 	if (*r->strip_prefix != 0)
 		add_option(out, "setting", "strip", r->strip_prefix);
+	if (r->adds_slash)
+		add_option(out, "setting", "slash", r->path);
+	if (r->action == PB__HTTP_ACTION__ACTION_MOVED)
+		add_option(out, "setting", "location", r->location);
+	for (size_t i = 0; i < r->n_redirects; i++)
+		add_option(out, r->redirects[i]->permanent ? "permanent" : "temporary",
+			   r->redirects[i]->pattern, r->redirects[i]->replacement);
 }
 
+/* Returns ACTION:PORT, or ACTION:PORT:RATE:OPTIONS. */
 static char *new_value(const Pb__HttpRule *r, uint32_t tls_port)
 {
 	sw_auto(sw_buf) struct sw_buf options = SW_BUF_INIT(OPTIONS_MAX);
+	bool is_moved = r->action == PB__HTTP_ACTION__ACTION_MOVED;
+	char rate[32] = "";
 
 	if (r->action == PB__HTTP_ACTION__ACTION_REDIRECT)
 		return sw_asprintf("%s:%u", r->temporary ? "307" : "308", tls_port);
 	add_options(&options, r);
-	if (r->action != PB__HTTP_ACTION__ACTION_FORWARD || options.overflow ||
+	if ((r->action != PB__HTTP_ACTION__ACTION_FORWARD && !is_moved) || options.overflow ||
 	    (unsigned)r->protocol > PB__HTTP_PROTOCOL__HTTP_TLS)
 		return sw_strdup("refuse:0");
 	sw_autofree char *encoded = sw_base64(sw_buf_str(&options), options.len);
+	sw_autofree char *target =
+		sw_asprintf("%s%s:%u", is_moved ? "moved" : http_protocol_names[r->protocol],
+			    r->no_wait ? "_now" : "", r->inside_port);
 
-	return sw_asprintf("%s%s:%u%s%s", http_protocol_names[r->protocol],
-			   r->no_wait ? "_now" : "", r->inside_port, options.len > 0 ? ":" : "",
-			   encoded);
+	if (r->rate != NULL)
+		snprintf(rate, sizeof rate, "%u/%u", r->rate->requests, r->rate->period_s);
+	if (options.len == 0 && r->rate == NULL)
+		return take_ptr(&target);
+	return sw_asprintf("%s:%s:%s", target, rate, encoded);
 }
 
 static void add_rule(struct route_map *map, const Pb__HttpRule *r, uint32_t tls_port)
@@ -80,8 +97,9 @@ static void add_rule(struct route_map *map, const Pb__HttpRule *r, uint32_t tls_
 	for (int i = 0; i < (*r->path != 0 ? 2 : 1) && endings[match][i] != NULL; i++) {
 		sw_autofree char *key = sw_asprintf("%s:%s%s%s", r->secure ? "https" : "http",
 						    r->host, r->path, endings[match][i]);
+		sw_autofree char *value = new_value(r, tls_port);
 
-		set_entry(map, key, new_value(r, tls_port));
+		set_entry(map, key, sw_asprintf("%s|%s%s", value, r->host, r->path));
 	}
 }
 
@@ -93,6 +111,15 @@ void route_map_build(struct route_map *map, const Pb__HttpView *view)
 			add_rule(map, view->sites[i]->rules[k], view->tls_port);
 	if (*view->thumbprint != 0 && strpbrk(view->thumbprint, " \t\r\n;\\<") == NULL)
 		set_entry(map, "@thumbprint", sw_strdup(view->thumbprint));
+}
+
+void route_map_build_trusted(struct route_map *map, const Pb__HttpView *view)
+{
+	route_map_fini(map);
+	for (size_t i = 0; i < view->n_trusted_proxies; i++)
+		if (http_is_range(view->trusted_proxies[i]))
+			set_entry(map, view->trusted_proxies[i],
+				  sw_strdup(view->proxy_protocol ? "protocol" : "headers"));
 }
 
 void route_map_set_epoch(struct route_map *map, uint64_t epoch)
@@ -133,20 +160,20 @@ void route_map_append_file(const struct route_map *map, struct sw_buf *out)
 }
 
 /* A wider key sorts before the narrower ones, so it is added after them, and deleted before. */
-void route_map_append_changes(const struct route_map *from, const struct route_map *to,
-			      struct sw_buf *out)
+void route_map_append_changes(const char *name, const struct route_map *from,
+			      const struct route_map *to, struct sw_buf *out)
 {
 	for (size_t i = to->entries.n_entries; i-- > 0;) {
 		const char *key = to->entries.entries[i].key, *value = to->entries.entries[i].value;
 		const char *old = sw_strmap_get(&from->entries, key);
 
 		if (old == NULL || !sw_streq(old, value))
-			sw_buf_addf(out, "%s map routes %s %s\n", old != NULL ? "set" : "add", key,
-				    value);
+			sw_buf_addf(out, "%s map %s %s %s\n", old != NULL ? "set" : "add", name,
+				    key, value);
 	}
 	for (size_t i = 0; i < from->entries.n_entries; i++)
 		if (!sw_strmap_has(&to->entries, from->entries.entries[i].key))
-			sw_buf_addf(out, "del map routes %s\n", from->entries.entries[i].key);
+			sw_buf_addf(out, "del map %s %s\n", name, from->entries.entries[i].key);
 }
 
 /* ---- the view ---- */
@@ -198,6 +225,13 @@ void http_view_merge(Pb__HttpView *view, const Pb__HttpView *update)
 	msg_set_str(&view->thumbprint, update->thumbprint);
 	view->port = update->port;
 	view->tls_port = update->tls_port;
+	view->proxy_protocol = update->proxy_protocol;
+	view->log = update->log;
+	while (view->n_trusted_proxies > 0)
+		free(view->trusted_proxies[--view->n_trusted_proxies]);
+	for (size_t i = 0; i < update->n_trusted_proxies; i++)
+		msg_add_str(&view->trusted_proxies, &view->n_trusted_proxies,
+			    update->trusted_proxies[i]);
 }
 
 bool http_view_is_served(const Pb__HttpView *view)

@@ -18,6 +18,8 @@ struct route_map {
 void route_map_fini(struct route_map *map);
 /** Builds the table from a complete view. */
 void route_map_build(struct route_map *map, const Pb__HttpView *view);
+/** Builds the second table, which says of each trusted range whether it sends the PROXY protocol. */
+void route_map_build_trusted(struct route_map *map, const Pb__HttpView *view);
 /** After `epoch` has changed, no connection that was kept before is used again. */
 void route_map_set_epoch(struct route_map *map, uint64_t epoch);
 void route_map_copy(struct route_map *to, const struct route_map *from);
@@ -25,8 +27,8 @@ void route_map_copy(struct route_map *to, const struct route_map *from);
 void route_map_parse(struct route_map *map, const char *listing);
 void route_map_append_file(const struct route_map *map, struct sw_buf *out);
 /** Appends one command per line. In between, no request falls from a rule to a wider one. */
-void route_map_append_changes(const struct route_map *from, const struct route_map *to,
-			      struct sw_buf *out);
+void route_map_append_changes(const char *name, const struct route_map *from,
+			      const struct route_map *to, struct sw_buf *out);
 
 /** Applies a snapshot or a list of changes to `view`, which is complete. */
 void http_view_merge(Pb__HttpView *view, const Pb__HttpView *update);

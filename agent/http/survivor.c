@@ -45,6 +45,7 @@ void survivor_init(struct survivor *s, char *owned_path)
 	     ms < RECORD_WAIT_MS && is_locked(fd) && !read_record(fd, &s->signature, &pid);
 	     ms += RECORD_POLL_MS)
 		uv_sleep(RECORD_POLL_MS);
+	s->pid = (int)pid;
 	if (pid != 0)
 		s->pidfd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0);
 	if (!is_locked(fd)) /* the pid may be another process's by now */
@@ -55,7 +56,7 @@ void survivor_init(struct survivor *s, char *owned_path)
  * The process writes its own record, so that it can be found even if the agent dies right now. Its
  * descriptor is read-only, so it can't change the record once it has given up root.
  */
-int survivor_start(struct survivor *s, char *const *argv, int log_fd, const int sockets[2],
+int survivor_start(struct survivor *s, char *const *argv, int log_fd, const int fds[3],
 		   uint64_t signature, struct sw_error *err)
 {
 	sw_autofree char *script = sw_asprintf(
@@ -70,11 +71,12 @@ int survivor_start(struct survivor *s, char *const *argv, int log_fd, const int 
 	fd = open(s->path, O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0 || is_locked(fd))
 		return sw_fail_sys(err, errno, "can't create %s", s->path);
-	const int fds[] = {fd, log_fd, log_fd, sockets[0], sockets[1]};
+	const int all_fds[] = {fd, log_fd, log_fd, fds[0], fds[1], fds[2]};
 
-	if (sw_spawn(command, fds, SW_COUNT(fds), &pid, err) != 0)
+	if (sw_spawn(command, all_fds, SW_COUNT(all_fds), &pid, err) != 0)
 		return err->code;
 	s->signature = signature;
+	s->pid = pid;
 	s->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	if (s->pidfd >= 0)
 		return 0;
@@ -96,6 +98,22 @@ bool survivor_is_alive(struct survivor *s, int wait_ms)
 	return false;
 }
 
+bool survivor_has_old_library(const struct survivor *s)
+{
+	sw_autofree char *path = sw_asprintf("/proc/%d/maps", s->pid), *line = NULL;
+	FILE *maps = s->pidfd >= 0 ? fopen(path, "re") : NULL;
+	bool found = false;
+	size_t size;
+
+	/* Memory that is shared or generated counts as deleted from the start. */
+	while (maps != NULL && !found && getline(&line, &size, maps) > 0)
+		found = strstr(line, " r-xp ") != NULL && sw_ends_with(line, " (deleted)\n") &&
+			strstr(line, " /memfd:") == NULL && strstr(line, " /dev/zero") == NULL;
+	if (maps != NULL)
+		fclose(maps);
+	return found;
+}
+
 void survivor_signal(const struct survivor *s, int signal)
 {
 	if (s->pidfd >= 0)
@@ -115,6 +133,7 @@ void survivor_move(struct survivor *from, struct survivor *to)
 	if (rename(from->path, to->path) != 0)
 		survivor_kill(from); /* no later agent would find it */
 	to->pidfd = take_fd(&from->pidfd);
+	to->pid = from->pid;
 	to->signature = from->signature;
 }
 

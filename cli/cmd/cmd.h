@@ -120,6 +120,7 @@ cmd_handler cmd_port_forward;
 cmd_handler cmd_top;
 cmd_handler cmd_net_check;
 cmd_handler cmd_http_ls;
+cmd_handler cmd_http_logs;
 cmd_handler cmd_http_ca;
 cmd_handler cmd_events;
 cmd_handler cmd_status;

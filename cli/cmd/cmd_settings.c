@@ -160,7 +160,7 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return remove_webhook(c, url, err);
 }
 
-static int check_format_has_alerts(const Pb__Cluster *c, struct sw_error *err)
+static int check_format_is_0_3(const Pb__Cluster *c, struct sw_error *err)
 {
 	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 3))
 		return 0;
@@ -175,7 +175,7 @@ static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error
 	sw_autostrv char **events = sw_strv_split(value, ',');
 
 	for (char **e = events; *e != NULL; e++) {
-		if (sw_skip_prefix(*e, "alert") != NULL && check_format_has_alerts(c, err) != 0)
+		if (sw_skip_prefix(*e, "alert") != NULL && check_format_is_0_3(c, err) != 0)
 			return err->code;
 		msg_add_str(&w->events, &w->n_events, *e);
 	}
@@ -190,7 +190,7 @@ static int request_test_posts(Pb__Cluster *c, const char *value, struct sw_error
 		return sw_fail(err, SW_EPRECOND, "the cluster has no webhook: use --webhook-add");
 	for (size_t i = 0; i < c->n_webhooks; i++)
 		c->webhooks[i]->is_testing = true;
-	return check_format_has_alerts(c, err);
+	return check_format_is_0_3(c, err);
 }
 
 static Pb__HttpSettings *edit_http(Pb__Cluster *c)
@@ -238,6 +238,45 @@ static int set_http_labels(Pb__Cluster *c, const char *value, struct sw_error *e
 	return 0;
 }
 
+static int set_http_log(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	static const char *const names[] = {[PB__HTTP_LOG_MODE__HTTP_LOG_ON] = "on",
+					    [PB__HTTP_LOG_MODE__HTTP_LOG_QUERIES] = "queries",
+					    [PB__HTTP_LOG_MODE__HTTP_LOG_OFF] = "off"};
+
+	for (size_t i = 0; i < SW_COUNT(names); i++) {
+		if (sw_streq(value, names[i])) {
+			edit_http(c)->log = (Pb__HttpLogMode)i;
+			return check_format_is_0_3(c, err);
+		}
+	}
+	return sw_fail(err, SW_EINVAL, "expected on, queries or off, not \"%s\"", value);
+}
+
+/* Replaces the list. Its items may be separated by newlines, as in the lists that CDNs publish. */
+static int set_trusted_proxies(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	static const char separators[] = ", \t\r\n";
+	Pb__HttpSettings *s = edit_http(c);
+
+	while (s->n_trusted_proxies > 0)
+		free(s->trusted_proxies[--s->n_trusted_proxies]);
+	for (size_t n; *(value += strspn(value, separators)) != 0; value += n) {
+		n = strcspn(value, separators);
+		msg_add(&s->trusted_proxies, &s->n_trusted_proxies, sw_strndup(value, n));
+	}
+	s->proxy_protocol &= s->n_trusted_proxies > 0;
+	return check_format_is_0_3(c, err) ?: http_check_settings(c, err);
+}
+
+static int set_proxy_protocol(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	if (!sw_streq(value, "on") && !sw_streq(value, "off"))
+		return sw_fail(err, SW_EINVAL, "expected on or off, not \"%s\"", value);
+	edit_http(c)->proxy_protocol = sw_streq(value, "on");
+	return check_format_is_0_3(c, err) ?: http_check_settings(c, err);
+}
+
 static int set_http_ports(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	sw_autostrv char **parts = sw_strv_split(value, ',');
@@ -271,7 +310,10 @@ static const struct {
 	{"http-eab-secret", set_http_eab_secret},
 	{"http-email", set_http_email},
 	{"http-labels", set_http_labels},
+	{"http-log", set_http_log},
 	{"http-ports", set_http_ports},
+	{"http-trusted-proxies", set_trusted_proxies},
+	{"http-proxy-protocol", set_proxy_protocol},
 	{"webhook-rm", remove_webhook},
 	{"webhook-add", add_webhook},
 	{"webhook-only", set_webhook_filter},

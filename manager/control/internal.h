@@ -164,6 +164,9 @@ struct ctl_fanout {
 /** Sends the requests. This function takes ownership of `owned_fanout`. */
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *owned_fanout);
 
+/* http_logs.c */
+void ctl_on_http_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+
 /* net_check.c */
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 

@@ -52,7 +52,7 @@ while read -r url expected; do
 	check "$url leads to $expected" within 10 output_matches "^$expected\$" fetch n1 "$url"
 done <<'TXT'
 https://app.test/api/v1?x api http /v1\?x
-https://app.test/api api http /
+https://app.test/api/ api http /
 https://app.test/apix web. http /apix
 https://APP.test.:443/a%2Fb%20c;d//e web. http /a%2Fb%20c;d//e
 https://one.app.test/api web. http /api

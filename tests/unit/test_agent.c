@@ -144,6 +144,7 @@ void projects_on_roster(struct projects *p)
 
 FAKE_THAT_RETURNS(NULL, struct projects *projects_new(const struct projects_env *env))
 FAKE_THAT_RETURNS(NULL, const struct project_ops *projects_get_ops(const struct projects *p))
+FAKE_THAT_RETURNS(NULL, struct access_log *access_log_new(uv_loop_t *loop, const char *state_dir))
 FAKE_THAT_RETURNS(NULL, struct http_entry *http_entry_new(const struct http_entry_env *env))
 FAKE_THAT_RETURNS((void)0,
 		  void http_entry_describe(const struct http_entry *e, Pb__NodeDescription *d))

@@ -111,7 +111,7 @@ static void a_request_always_gets_its_old_or_its_new_rule(void **state)
 		change_view(view, &rand);
 		change_view(view, &rand);
 		route_map_build(&wanted, view);
-		route_map_append_changes(&loaded, &wanted, &commands);
+		route_map_append_changes("routes", &loaded, &wanted, &commands);
 		sw_autostrv char **lines = sw_strv_split(sw_buf_str(&commands), '\n');
 
 		for (char **line = lines; **line != 0; line++) {
@@ -136,9 +136,9 @@ static void a_listing_that_matches_needs_no_commands(void **state)
 	(void)state;
 	route_map_parse(&listed, "0x55d1 @pool 4093575176\n\n");
 	route_map_set_epoch(&wanted, 0);
-	route_map_append_changes(&listed, &wanted, &commands);
+	route_map_append_changes("routes", &listed, &wanted, &commands);
 	route_map_set_epoch(&wanted, 1);
-	route_map_append_changes(&listed, &wanted, &commands);
+	route_map_append_changes("routes", &listed, &wanted, &commands);
 	assert_string_equal(sw_buf_str(&commands), "set map routes @pool 4093575184\n");
 }
 

@@ -1,0 +1,188 @@
+#include "agent/http/access_log.h"
+
+#include "agent/http/log_files.h"
+#include "agent/http/request_counts.h"
+#include "agent/image/answer.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "base/trouble.h"
+#include "proto/http_log.h"
+#include "proto/msg.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <sys/stat.h>
+
+#define NOT_WRITING "is not writing its access log"
+
+enum {
+	FILE_BYTES = 16 << 20,
+	FILES_MAX = 5,
+	PIPE_BYTES = 1 << 20, /* about 6,000 requests, which also bridge a restart of the agent */
+	BATCH_BYTES = 256 << 10,
+	BATCH_DELAY_MS = 40, /* lets lines gather, so that a request costs no wakeup */
+	RETRY_MS = 5000,
+};
+
+struct access_log {
+	uv_loop_t *loop;
+	char *dir;
+	int fd; /* -1 while there is no thread */
+	uv_thread_t thread;
+	atomic_bool should_stop;
+	atomic_int mode;
+	uv_mutex_t lock; /* for `counts` */
+	struct request_counts counts;
+	struct log_files files; /* the thread's */
+};
+
+struct access_log *access_log_new(uv_loop_t *loop, const char *state_dir)
+{
+	struct access_log *log = sw_new(struct access_log);
+
+	log->loop = loop;
+	log->dir = sw_asprintf("%s/http-log", state_dir);
+	log->fd = -1;
+	log->files = (struct log_files){log->dir, FILE_BYTES, FILES_MAX};
+	uv_mutex_init(&log->lock);
+	return log;
+}
+
+/* ---- the thread ---- */
+
+/* The proxy escapes slashes, which need no escape here. Returns the end of the copy. */
+static char *copy_line(const char *line, size_t len, bool keeps_queries, char *out)
+{
+	unsigned field = 0;
+	bool is_in_query = false;
+
+	for (const char *p = line; p < line + len; p++) {
+		if (*p == '\t') {
+			field++;
+			is_in_query = false;
+		} else if (*p == '?' && (field == HTTP_LOG_PATH || field == HTTP_LOG_REFERER)) {
+			is_in_query = !keeps_queries;
+		}
+		if (is_in_query)
+			continue;
+		if (*p == '\\' && p + 1 < line + len && p[1] != '\t' && *++p != '/')
+			*out++ = '\\';
+		*out++ = *p;
+	}
+	*out++ = '\n';
+	return out;
+}
+
+/* Counts the whole lines in `batch`, and rewrites them in place. Returns how many bytes they had. */
+static size_t take_lines(struct access_log *log, char *batch, size_t n, size_t *ret_kept)
+{
+	int mode = log->mode;
+	char *line = batch, *out = batch;
+
+	uv_mutex_lock(&log->lock);
+	for (char *newline; (newline = memchr(line, '\n', n - (size_t)(line - batch))) != NULL;
+	     line = newline + 1) {
+		size_t len = (size_t)(newline - line);
+		struct http_log_entry e;
+
+		if (!http_log_parse(line, len, &e)) /* such as a failed TLS handshake */
+			continue;
+		request_counts_add(&log->counts, &e);
+		if (mode != PB__HTTP_LOG_MODE__HTTP_LOG_OFF)
+			out = copy_line(line, len, mode == PB__HTTP_LOG_MODE__HTTP_LOG_QUERIES,
+					out);
+	}
+	uv_mutex_unlock(&log->lock);
+	*ret_kept = (size_t)(out - batch);
+	return (size_t)(line - batch);
+}
+
+static void read_pipe(void *arg)
+{
+	struct access_log *log = arg;
+	sw_autofree char *batch = sw_alloc(BATCH_BYTES);
+	struct sw_error err;
+	size_t n_held = 0; /* the beginning of a line */
+	int rc = 0;
+
+	while (!log->should_stop) {
+		size_t n_taken, n_kept = 0;
+		ssize_t n;
+
+		poll(&(struct pollfd){log->fd, POLLIN, 0}, 1, rc != 0 ? RETRY_MS : -1);
+		n = read(log->fd, batch + n_held, BATCH_BYTES - n_held);
+		n_held += n > 0 ? (size_t)n : 0;
+		n_taken = take_lines(log, batch, n_held, &n_kept);
+		if (log->mode == PB__HTTP_LOG_MODE__HTTP_LOG_OFF)
+			rc = 0;
+		else if (n_kept > 0 || rc != 0)
+			rc = log_files_append(&log->files, batch, n_kept, &err);
+		sw_trouble_set_result(NOT_WRITING, rc, &err);
+		n_held = n_held - n_taken <= HTTP_LOG_LINE_MAX ? n_held - n_taken : 0;
+		memmove(batch, batch + n_taken, n_held);
+		if (n < BATCH_BYTES / 2)
+			uv_sleep(BATCH_DELAY_MS);
+	}
+	sw_trouble_set(NOT_WRITING, NULL);
+}
+
+int access_log_start(struct access_log *log, const char *pipe_path, int *ret_fd,
+		     struct sw_error *err)
+{
+	int rc;
+
+	if (log->fd < 0) {
+		/* Both ends may read and write, so neither notices when the other one restarts. */
+		if ((mkfifo(pipe_path, 0600) != 0 && errno != EEXIST) ||
+		    (log->fd = open(pipe_path, O_RDWR | O_NONBLOCK | O_CLOEXEC)) < 0)
+			return sw_fail_sys(err, errno, "can't open %s", pipe_path);
+		fcntl(log->fd, F_SETPIPE_SZ, PIPE_BYTES);
+		log->should_stop = false;
+		if ((rc = uv_thread_create(&log->thread, read_pipe, log)) != 0) {
+			sw_close_fd(&log->fd);
+			return sw_fail_uv(err, rc, "can't start a thread");
+		}
+	}
+	*ret_fd = log->fd;
+	return 0;
+}
+
+void access_log_stop(struct access_log *log)
+{
+	if (log->fd < 0)
+		return;
+	log->should_stop = true;
+	(void)!write(log->fd, "\n", 1); /* wakes the thread; a full pipe does that too */
+	uv_thread_join(&log->thread);
+	sw_close_fd(&log->fd);
+}
+
+void access_log_set_mode(struct access_log *log, Pb__HttpLogMode mode)
+{
+	log->mode = (int)mode;
+}
+
+/* ---- readers ---- */
+
+void access_log_write_metrics(struct access_log *log, struct sw_buf *out)
+{
+	uv_mutex_lock(&log->lock);
+	request_counts_write(&log->counts, out);
+	uv_mutex_unlock(&log->lock);
+}
+
+static void read_page(struct answer_job *job)
+{
+	Pb__HttpLogPage *page = msg_new(&pb__http_log_page__descriptor);
+
+	log_files_read(((struct access_log *)job->arg)->dir, (Pb__HttpLogRequest *)job->request,
+		       page);
+	job->reply = &page->base;
+}
+
+void access_log_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	answer_in_thread_pool(((struct access_log *)arg)->loop, arg, s, m, read_page);
+}
