@@ -67,7 +67,7 @@ check "nor over IPv6" output_is "::1 ::1 http plain.test" \
 	on_node n1 curl -sS --noproxy '*' 'http://[::1]/client' -H 'Host: plain.test' -H 'X-Forwarded-For: ::2'
 mapfile -t urls < <(repeat 60 https://app.test/)
 check "kept connections lead to all tasks" output_is "web1 web2 web3" distinct_answers n2 "${urls[@]}"
-check "and to no other service" output_is api distinct_answers n2 "${urls[@]/%/api}"
+check "and to no other service" output_is api distinct_answers n2 "${urls[@]/%/api/}"
 check "they are used again" output_matches '^[2-9]$' fetch n1 "${urls[@]/%/uses}"
 check "a task drops a GET and a POST" output_is "502 502" \
 	echo "$(status_of n1 http://plain.test/drop) $(status_of n1 http://plain.test/drop -d x)"
