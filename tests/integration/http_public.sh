@@ -204,7 +204,8 @@ pid=$(proxy_pid n1)
 start_load shop.test 100 n1
 cp "$library" lib/new && mv lib/new lib/libcrypt.so.1
 check "the proxy is replaced" within 20 not output_is "$pid" proxy_pid n1
-check "the old one ends" within 20 not test -e "/proc/$pid/fd/0"
+check "and answers" throughout 1 fetch n1 -f https://shop.test/
 check "no request fails" stop_load
+check "the old one ends" within 20 not test -e "/proc/$pid/fd/0"
 cd /
 finish_test
