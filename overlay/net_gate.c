@@ -109,14 +109,15 @@ bool gate_update_proxy_source(struct host_networking *net)
 {
 	bool is_taken = is_proxy_source_taken(net);
 
+	/* Without routes, it does not matter. */
+	sw_trouble_set("has a subnet that overlaps the HTTP proxy's range",
+		       is_taken && net->proxy_ports.plain != 0
+			       ? "its tasks see the proxy come from the nodes' addresses instead "
+				 "of " PROXY_SOURCE_SUBNET
+				 ". Give the network, or egress-subnet, another subnet"
+			       : NULL);
 	if (is_taken == net->host.is_proxy_source_taken)
 		return false;
-	if (is_taken)
-		sw_warn("a subnet overlaps the HTTP proxy's range, so tasks here see the proxy "
-			"come "
-			"from the nodes' addresses; give the network, or egress-subnet, another "
-			"subnet",
-			SW_STR("range", PROXY_SOURCE_SUBNET));
 	net->host.is_proxy_source_taken = is_taken;
 	net->should_verify_host_setup = true;
 	return true;

@@ -211,8 +211,8 @@ static const char *find_pattern_problem(const char *p)
 		size_t n = sw_skip_prefix(p, "(?:") != NULL ? 3 : atom_length(p);
 
 		if (n == 0 || (first == ')' && depth == 0))
-			return "the regex uses more than characters, classes, groups, |, ?, * and "
-			       "+";
+			return "the regex repeats a group, or uses more than characters, classes, "
+			       "groups, |, ?, * and +";
 		depth += (first == '(') - (first == ')');
 		n_groups += first == '(';
 		p += n;

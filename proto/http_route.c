@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 
@@ -176,6 +177,30 @@ uint32_t http_only_target_port(const Pb__ServiceSpec *spec)
 		target = p->target;
 	}
 	return target;
+}
+
+uint32_t http_default_port(const Pb__ServiceSpec *spec)
+{
+	sw_autostrv char **items =
+		sw_strv_split(msg_kv_get(spec->labels, spec->n_labels, EXPOSE_LABEL) ?: "", ',');
+	sw_autostrv char **exposed = NULL;
+	uint32_t port = http_only_target_port(spec);
+
+	for (size_t i = 0; port == 0 && i < spec->n_ports; i++)
+		if (spec->ports[i]->protocol == PB__PROTOCOL__TCP)
+			return HTTP_SEVERAL_PORTS;
+	for (size_t i = 0; i < sw_strv_len(items); i++)
+		(void)expose_item_parse(items[i], &exposed);
+	for (char **item = exposed; item != NULL && *item != NULL; item++) {
+		uint32_t number = (uint32_t)strtoul(*item, NULL, 10);
+
+		if (!sw_ends_with(*item, "/tcp"))
+			continue;
+		if (port != 0 && port != number)
+			return HTTP_SEVERAL_PORTS;
+		port = number;
+	}
+	return port;
 }
 
 const Pb__HttpSettings *http_settings(const Pb__Cluster *cluster)

@@ -129,7 +129,7 @@ static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 
 /*
  * Formats a message as "{source: a, target: b}", or as "a=b" for a KeyValue. IDs (fixed64 fields)
- * and repeated fields are left out.
+ * and repeated fields are left out, except for lists of text.
  */
 static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 {
@@ -145,6 +145,16 @@ static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 
+		if (f->label == PROTOBUF_C_LABEL_REPEATED && f->type == PROTOBUF_C_TYPE_STRING &&
+		    element_count(m, f) > 0) {
+			char *const *texts = *(char **const *)field_pointer(m, f);
+
+			sw_buf_addf(out, "%s%s: [%s", sep, f->name, texts[0]);
+			for (uint32_t k = 1; k < element_count(m, f); k++)
+				sw_buf_addf(out, ", %s", texts[k]);
+			sw_buf_add_char(out, ']');
+			sep = ", ";
+		}
 		if (f->label == PROTOBUF_C_LABEL_REPEATED || f->type == PROTOBUF_C_TYPE_FIXED64 ||
 		    !is_active_field(m, f) || is_empty(f, field_pointer(m, f)))
 			continue;

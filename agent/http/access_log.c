@@ -3,6 +3,7 @@
 #include "agent/http/log_files.h"
 #include "agent/http/request_counts.h"
 #include "agent/image/answer.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
@@ -15,7 +16,8 @@
 #include <stdatomic.h>
 #include <sys/stat.h>
 
-#define NOT_WRITING "is not writing its access log"
+#define NOT_WRITING          "is not writing its access log"
+#define LACKS_PROXY_PROTOCOL "refuses connections from a trusted proxy"
 
 enum {
 	FILE_BYTES = 16 << 20,
@@ -24,6 +26,7 @@ enum {
 	BATCH_BYTES = 256 << 10,
 	BATCH_DELAY_MS = 40, /* lets lines gather, so that a request costs no wakeup */
 	RETRY_MS = 5000,
+	MISMATCH_KEPT_MS = 60000,
 };
 
 struct access_log {
@@ -36,6 +39,7 @@ struct access_log {
 	uv_mutex_t lock; /* for `counts` */
 	struct request_counts counts;
 	struct log_files files; /* the thread's */
+	uint64_t mismatch_ms;   /* the thread's; when a PROXY header was last missing, or 0 */
 };
 
 struct access_log *access_log_new(uv_loop_t *loop, const char *state_dir)
@@ -78,6 +82,7 @@ static char *copy_line(const char *line, size_t len, bool keeps_queries, char *o
 /* Counts the whole lines in `batch`, and rewrites them in place. Returns how many bytes they had. */
 static size_t take_lines(struct access_log *log, char *batch, size_t n, size_t *ret_kept)
 {
+	static const char mismatch[] = "not look like a PROXY protocol";
 	int mode = log->mode;
 	char *line = batch, *out = batch;
 
@@ -87,8 +92,11 @@ static size_t take_lines(struct access_log *log, char *batch, size_t n, size_t *
 		size_t len = (size_t)(newline - line);
 		struct http_log_entry e;
 
-		if (!http_log_parse(line, len, &e)) /* such as a failed TLS handshake */
+		if (!http_log_parse(line, len, &e)) { /* such as a failed TLS handshake */
+			if (memmem(line, len, mismatch, sizeof(mismatch) - 1) != NULL)
+				log->mismatch_ms = sw_mono_ms();
 			continue;
+		}
 		request_counts_add(&log->counts, &e);
 		if (mode != PB__HTTP_LOG_MODE__HTTP_LOG_OFF)
 			out = copy_line(line, len, mode == PB__HTTP_LOG_MODE__HTTP_LOG_QUERIES,
@@ -97,6 +105,18 @@ static size_t take_lines(struct access_log *log, char *batch, size_t n, size_t *
 	uv_mutex_unlock(&log->lock);
 	*ret_kept = (size_t)(out - batch);
 	return (size_t)(line - batch);
+}
+
+/* Such a connection never becomes a request, so the log can't show it. */
+static void report_mismatch(struct access_log *log)
+{
+	if (sw_mono_ms() - log->mismatch_ms > MISMATCH_KEPT_MS)
+		log->mismatch_ms = 0;
+	sw_trouble_set(LACKS_PROXY_PROTOCOL,
+		       log->mismatch_ms != 0
+			       ? "they lack the PROXY protocol, which "
+				 "\"swarmctl update --http-proxy-protocol off\" waives"
+			       : NULL);
 }
 
 static void read_pipe(void *arg)
@@ -111,7 +131,8 @@ static void read_pipe(void *arg)
 		size_t n_taken, n_kept = 0;
 		ssize_t n;
 
-		poll(&(struct pollfd){log->fd, POLLIN, 0}, 1, rc != 0 ? RETRY_MS : -1);
+		poll(&(struct pollfd){log->fd, POLLIN, 0}, 1,
+		     rc != 0 || log->mismatch_ms != 0 ? RETRY_MS : -1);
 		n = read(log->fd, batch + n_held, BATCH_BYTES - n_held);
 		n_held += n > 0 ? (size_t)n : 0;
 		n_taken = take_lines(log, batch, n_held, &n_kept);
@@ -120,12 +141,14 @@ static void read_pipe(void *arg)
 		else if (n_kept > 0 || rc != 0)
 			rc = log_files_append(&log->files, batch, n_kept, &err);
 		sw_trouble_set_result(NOT_WRITING, rc, &err);
+		report_mismatch(log);
 		n_held = n_held - n_taken <= HTTP_LOG_LINE_MAX ? n_held - n_taken : 0;
 		memmove(batch, batch + n_taken, n_held);
 		if (n < BATCH_BYTES / 2)
 			uv_sleep(BATCH_DELAY_MS);
 	}
 	sw_trouble_set(NOT_WRITING, NULL);
+	sw_trouble_set(LACKS_PROXY_PROTOCOL, NULL);
 }
 
 int access_log_start(struct access_log *log, const char *pipe_path, int *ret_fd,

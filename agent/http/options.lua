@@ -87,14 +87,18 @@ local function is_read(txn)
 	return method == "GET" or method == "HEAD"
 end
 
--- A request chooses the text of a regex's groups. It may choose no host but its own, with or without "www.".
+-- A request chooses the text of a regex's groups. It may choose no host but its own, with or without "www.",
+-- or with a first label that the replacement names.
 local function is_safe_location(location, replacement, own_host)
 	local host, port = location:lower():match("^https?://([%w._-]+)([^/?#]*)")
 	local suffix = replacement:lower():match("^%a+://[^/]*[%d}](%.[%w.-]+%.%a+)")
+	local label = replacement:lower():match("^%a+://([%w_-]+%.)%$")
+	local parent = own_host:match("^[^.]+%.(.+%..+)")
 
 	if not host then return location:find("^/[^/\\]") or location == "/" end
 	return (port == "" or port:find("^:%d+$")) and
 		(host == own_host or host == "www." .. own_host or "www." .. host == own_host or
+			(label and (host == label .. own_host or (parent and host == label .. parent))) or
 			host == replacement:lower():match("^%a+://([%w._-]+)") or (suffix and host:sub(-#suffix) == suffix))
 end
 
@@ -131,7 +135,8 @@ local function find_redirect(txn, options)
 	if setting.location == "" then return 404 end
 	-- What follows the route's path is empty, or begins with "/" or "?", so it can't change the host.
 	if setting.location then return 308, setting.location .. txn.f:pathq():sub(#(setting.strip or "") + 1) end
-	if setting.slash and txn.f:path() == setting.slash and is_read(txn) then
+	-- A browser follows no redirect when it opens a WebSocket.
+	if setting.slash and txn.f:path() == setting.slash and is_read(txn) and txn.f:req_hdr_cnt("upgrade") == 0 then
 		return 308, setting.slash .. "/" .. txn.f:pathq():sub(#setting.slash + 1)
 	end
 end

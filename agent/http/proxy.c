@@ -266,11 +266,13 @@ static int start_once(struct proxy *p, char *program, uint64_t signature, bool w
 			 ?: certificates_write(dir, p->view, with_certificates, err);
 
 	unlink(admin_path); /* or the previous proxy would answer */
+	/* Without -dMglobal, spare buffers go back to the kernel, which halves the proxy's speed. */
 	if (rc == 0)
-		rc = survivor_start(
-			&p->current,
-			(char *[]){program, "-db", "-C", dir, "-f", "haproxy.cfg", NULL}, log_fd,
-			(int[]){p->sockets[0], p->sockets[1], p->log_fd}, signature, err);
+		rc = survivor_start(&p->current,
+				    (char *[]){program, "-db", "-dMglobal", "-C", dir, "-f",
+					       "haproxy.cfg", NULL},
+				    log_fd, (int[]){p->sockets[0], p->sockets[1], p->log_fd},
+				    signature, err);
 	while (rc == 0 && admin_tell(p->dir, "Version", NULL, "show info\n") != 0)
 		if (!survivor_is_alive(&p->current, START_POLL_MS) || sw_mono_ms() > deadline_ms)
 			rc = fail_with_log(log_path, err);

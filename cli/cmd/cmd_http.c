@@ -26,11 +26,14 @@ static int find_stack(struct cli *cli, const char *name, uint64_t *ret_id, struc
 	return rc ?: sw_fail(err, SW_ENOTFOUND, "no such stack: %s", name);
 }
 
+#define COLUMNS "table {{.Address}}\t{{.Service}}\t{{.Port}}\t{{.Nodes}}\t{{.Certificate}}"
+
 int cmd_http_ls(struct cli *cli, struct sw_error *err)
 {
 	Pb__HttpListRequest request = PB__HTTP_LIST_REQUEST__INIT;
 	sw_automsg Pb__HttpListReply *list = NULL;
 	sw_autojson json_t *rows = json_array();
+	bool has_guards = false;
 	int rc = cli->n_args > 0 ? find_stack(cli, cli->args[0], &request.stack_id, err) : 0;
 
 	if (rc != 0 || (rc = cli_call_rpc(cli, METHOD_HttpList, &request.base, &list, err)) != 0)
@@ -51,15 +54,14 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 			row, "Certificate",
 			json_string(a->secure ? sw_skip_prefix(text, "certificate ") ?: text
 					      : "none"));
+		json_object_set_new(row, "Guards", json_string(a->guards));
+		has_guards |= *a->guards != 0;
 		json_array_append_new(rows, row);
 	}
 	warn_about_http_nodes(list);
 	for (size_t i = 0; i < list->n_problems; i++)
 		cli_warn("%s", list->problems[i]);
-	return cli_print_rows(
-		cli, rows,
-		"table {{.Address}}\t{{.Service}}\t{{.Port}}\t{{.Nodes}}\t{{.Certificate}}", NULL,
-		err);
+	return cli_print_rows(cli, rows, has_guards ? COLUMNS "\t{{.Guards}}" : COLUMNS, NULL, err);
 }
 
 int cmd_http_ca(struct cli *cli, struct sw_error *err)

@@ -227,6 +227,8 @@ static int read_options(const struct cli *cli, Pb__HttpLogRequest *request, stru
 	request->tail = (uint32_t)n;
 	if (cli->n_args > 0)
 		msg_set_str(&request->host, cli->args[0]);
+	if (strpbrk(request->host, "/:") != NULL)
+		return sw_fail(err, SW_EINVAL, "expected only a host, such as shop.example");
 	if (cli->n_args > 0 && http_check_host(request->host, err) != 0)
 		return SW_EINVAL;
 	if (request->since_ms == 0 && read_time(cli, "since", &request->since_ms, err) != 0)
@@ -239,10 +241,12 @@ static int read_options(const struct cli *cli, Pb__HttpLogRequest *request, stru
 int cmd_http_logs(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(reader) struct reader r = {cli, msg_new(&pb__http_log_request__descriptor)};
-	int rc = read_options(cli, r.request, err)
-			 ?: collect(&r, err)
-			 ?: print_lines(&r, r.request->tail, err);
+	int rc = read_options(cli, r.request, err) ?: collect(&r, err);
 
+	if (rc == 0 && r.n_lines == 0 && cli->n_args > 0 && !cli_flag_is_on(cli, "follow"))
+		cli_warn("no request for the host %s: \"swarmctl http ls\" lists the hosts",
+			 r.request->host);
+	rc = rc ?: print_lines(&r, r.request->tail, err);
 	while (rc == 0 && cli_flag_is_on(cli, "follow") && !ferror(stdout)) {
 		uv_sleep(FOLLOW_INTERVAL_MS);
 		rc = collect(&r, err) ?: print_lines(&r, 0, err);

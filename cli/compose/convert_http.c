@@ -5,33 +5,6 @@
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
-enum { SEVERAL_PORTS = UINT16_MAX + 1 };
-
-/*
- * Returns the one TCP port that `expose` and `ports` name together, or SEVERAL_PORTS. If they name
- * none, it returns 0, which leaves the choice to the image (cli/image/route_ports.h).
- */
-static uint32_t find_default_port(const Pb__ServiceSpec *spec, const struct yaml_node *service)
-{
-	const struct yaml_node *expose = yaml_get(service, "expose");
-	uint64_t port = http_only_target_port(spec), exposed;
-
-	for (size_t i = 0; port == 0 && i < spec->n_ports; i++)
-		if (spec->ports[i]->protocol == PB__PROTOCOL__TCP)
-			return SEVERAL_PORTS;
-	for (size_t i = 0; expose != NULL && i < expose->n_children; i++) {
-		const char *text = expose->items[i]->text;
-		sw_autofree char *number = sw_strndup(text, strcspn(text, "/"));
-
-		if (strchr(text, '/') != NULL && !sw_ends_with(text, "/tcp"))
-			continue;
-		if (!sw_parse_u64(number, UINT16_MAX, &exposed) || (port != 0 && port != exposed))
-			return SEVERAL_PORTS;
-		port = exposed;
-	}
-	return (uint32_t)port;
-}
-
 static void convert_certificate(struct converter *c, Pb__HttpRoute *route,
 				const struct yaml_node *entry, const struct compose_path *path)
 {
@@ -100,7 +73,7 @@ static int add_route(Pb__ServiceSpec *out, const Pb__HttpRoute *model, const cha
 			       address);
 	if (route->port == 0 && *route->redirect == 0)
 		route->port = default_port;
-	if (route->port == SEVERAL_PORTS)
+	if (route->port == HTTP_SEVERAL_PORTS)
 		return sw_fail(err, SW_EINVAL,
 			       "name the containers' port, as in \"%s:80\": \"expose\" and "
 			       "\"ports\" list several",
@@ -151,6 +124,6 @@ void convert_http(struct converter *c, Pb__ServiceSpec *out, const struct yaml_n
 	for (size_t i = 0; list != NULL && i < list->n_children; i++) {
 		struct compose_path item_path = {&list_path, NULL, i};
 
-		convert_entry(c, out, list->items[i], find_default_port(out, service), &item_path);
+		convert_entry(c, out, list->items[i], http_default_port(out), &item_path);
 	}
 }

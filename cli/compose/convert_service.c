@@ -308,7 +308,7 @@ static void set_anonymous_policy(const struct converter *c, Pb__ServiceSpec *out
 			   anonymous_policy_names[may_move ? ANONYMOUS_KEEP : ANONYMOUS_WAIT]);
 }
 
-/* Keeps `container_name` and `expose` for the programs that read them through the Docker socket. */
+/* Keeps `container_name` and `expose` for routes, and for readers of the Docker socket. */
 static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
 				   const struct yaml_node *service, const struct compose_path *path)
 {
@@ -317,7 +317,7 @@ static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
 	struct compose_path key_path = {path, "expose", 0};
 	sw_auto(sw_buf) struct sw_buf items = SW_BUF_INIT(SIZE_MAX);
 
-	if (!sw_is_empty(name))
+	if (!sw_is_empty(name) && c->loader->options->compose_rules)
 		msg_kv_set(&out->labels, &out->n_labels, CONTAINER_NAME_LABEL, name);
 	for (size_t i = 0; expose != NULL && i < expose->n_children; i++) {
 		const char *item = expose->items[i]->text;
@@ -365,7 +365,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	    msg_kv_get(out->labels, out->n_labels, RULES_LABEL) == NULL)
 		msg_kv_set(&out->labels, &out->n_labels, RULES_LABEL,
 			   c->loader->options->compose_rules ? RULES_COMPOSE : RULES_MIXED);
-	if (c->loader->options->compose_rules)
+	if (c->loader->options->compose_rules || yaml_get(service, "x-http") != NULL)
 		add_labels_for_clients(c, out, service, &path);
 	sort_pairs_by_key(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);

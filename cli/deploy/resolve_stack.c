@@ -19,7 +19,7 @@ static int fill_route_ports(struct cli *cli, const struct compose_result *stack,
 	const Pb__ServiceSpec *deployed = NULL;
 	bool is_built = false;
 
-	for (size_t i = 0; spec->n_http > 0 && i < deployed_services->n_items; i++) {
+	for (size_t i = 0; i < deployed_services->n_items; i++) {
 		const Pb__Service *s = (const Pb__Service *)deployed_services->items[i];
 
 		if (sw_streq(s->spec->name, spec->name))

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/image/registry_auth.h"
+#include "proto/compose_container.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -55,12 +56,57 @@ static int ask_for_port(struct cli *cli, char *image, uint32_t *ret, struct sw_e
 static int find_port(struct cli *cli, const Pb__ServiceSpec *spec, uint32_t *ret,
 		     struct sw_error *err)
 {
-	if ((*ret = http_only_target_port(spec)) != 0)
-		return 0;
-	for (size_t i = 0; i < spec->n_ports; i++)
-		if (spec->ports[i]->protocol == PB__PROTOCOL__TCP)
-			return sw_fail(err, SW_EINVAL, "it publishes several TCP ports");
-	return ask_for_port(cli, spec->task->container->image, ret, err);
+	uint32_t port = http_default_port(spec);
+
+	*ret = port != HTTP_SEVERAL_PORTS ? port : 0;
+	if (port == HTTP_SEVERAL_PORTS)
+		return sw_fail(err, SW_EINVAL, "it publishes several TCP ports");
+	return port != 0 ? 0 : ask_for_port(cli, spec->task->container->image, ret, err);
+}
+
+static bool has_traefik_label(const Pb__ServiceSpec *spec, const char *part)
+{
+	const Pb__ContainerSpec *c = spec->task->container;
+
+	for (size_t i = 0; i < spec->n_labels + c->n_labels; i++) {
+		const char *key =
+			(i < c->n_labels ? c->labels[i] : spec->labels[i - c->n_labels])->key;
+
+		if (strcasestr(key, "traefik.http.") == key && strcasestr(key, part) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * The managers read Traefik's labels, but know no image. So the image's port is passed to them as if
+ * the file had exposed it. If there is none, they report the router.
+ */
+static void expose_port_for_labels(struct cli *cli, Pb__ServiceSpec *spec,
+				   const Pb__ServiceSpec *deployed, bool is_unbuilt)
+{
+	char *image = spec->task->container->image;
+	const char *text = NULL;
+	char number[sizeof("65535")];
+	struct sw_error ignored;
+	uint32_t port;
+
+	if (spec->n_http > 0 || !has_traefik_label(spec, ".routers.") ||
+	    has_traefik_label(spec, ".server.port") || http_default_port(spec) != 0 ||
+	    msg_kv_get(spec->labels, spec->n_labels, EXPOSE_LABEL) != NULL)
+		return;
+	int rc = ask_for_port(cli, image, &port, &ignored);
+
+	if (rc == 0) {
+		snprintf(number, sizeof(number), "%u", (uint16_t)port);
+		text = number;
+	} else if (deployed != NULL &&
+		   (is_unbuilt ||
+		    (rc != SW_EINVAL && sw_streq(deployed->task->container->image, image)))) {
+		text = msg_kv_get(deployed->labels, deployed->n_labels, EXPOSE_LABEL);
+	}
+	if (text != NULL)
+		msg_kv_set(&spec->labels, &spec->n_labels, EXPOSE_LABEL, text);
 }
 
 static uint32_t deployed_port(const Pb__ServiceSpec *deployed, const Pb__HttpRoute *route)
@@ -96,6 +142,7 @@ int route_ports_fill(struct cli *cli, Pb__ServiceSpec *spec, const Pb__ServiceSp
 	size_t i = 0;
 	uint32_t port;
 
+	expose_port_for_labels(cli, spec, deployed, is_unbuilt);
 	while (i < spec->n_http && !lacks_port(spec->http[i]))
 		i++;
 	if (i == spec->n_http)

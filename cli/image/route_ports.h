@@ -1,4 +1,4 @@
-/** Gives a route that names no port the one TCP port that its service's image exposes. */
+/** Gives a route or a Traefik router that names no port the one TCP port that its image exposes. */
 #pragma once
 
 #include "cli/client/cli.h"

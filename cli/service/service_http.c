@@ -53,6 +53,19 @@ static size_t find_route(const Pb__ServiceSpec *s, const Pb__HttpRoute *route)
 	return i;
 }
 
+/* Changing a route must not open it by accident. --http-rm removes its guards. */
+static void keep_guards(Pb__HttpRoute *route, Pb__HttpRoute *old)
+{
+	bool has_allow = route->n_allow > 0;
+
+	if (*route->password_secret == 0)
+		msg_set_str(&route->password_secret, old->password_secret);
+	for (size_t i = 0; !has_allow && i < old->n_allow; i++)
+		msg_add_str(&route->allow, &route->n_allow, old->allow[i]);
+	if (route->rate == NULL)
+		route->rate = take_ptr(&old->rate);
+}
+
 int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 {
 	sw_automsg Pb__HttpRoute *route = msg_new(&pb__http_route__descriptor);
@@ -66,6 +79,8 @@ int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 		return SW_EINVAL;
 	if (i == s->n_http)
 		msg_add(&s->http, &s->n_http, NULL);
+	else if (*route->redirect == 0)
+		keep_guards(route, s->http[i]);
 	msg_cleanup(&s->http[i]);
 	s->http[i] = take_ptr(&route);
 	return 0;

@@ -10,9 +10,28 @@
 
 enum { ADDRESSES_MAX = 5000, EXPLAINED_MAX = 20 };
 
+static void set_guards(Pb__HttpAddress *address, const Pb__HttpRule *rule)
+{
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(SIZE_MAX);
+
+	if (rule->rate != NULL)
+		sw_buf_addf(&text, ", %u requests in %u s", rule->rate->requests,
+			    rule->rate->period_s);
+	if (rule->n_sources > 0)
+		sw_buf_addf(&text, ", only from %s", rule->sources[0]);
+	if (rule->n_sources > 1)
+		sw_buf_addf(&text, " and %zu more", rule->n_sources - 1);
+	if (rule->n_users > 0)
+		sw_buf_addf(&text, ", password");
+	if (text.len > 0)
+		msg_set_str(&address->guards, sw_buf_str(&text) + strlen(", "));
+}
+
 static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service *s,
 				    const Pb__HttpRule *rule)
 {
+	const char *target =
+		rule->n_redirects > 0 ? rule->redirects[0]->replacement : rule->location;
 	const Pb__Certificate *stored = store_certificate(store, http_certificate_id(rule->host));
 	uint32_t port = http_entry_port(store_cluster(store), rule->secure);
 	sw_autofree char *port_text = sw_asprintf(":%u", port);
@@ -25,9 +44,8 @@ static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service
 	address->port = rule->port;
 	address->secure = rule->secure;
 	if (rule->action == PB__HTTP_ACTION__ACTION_MOVED)
-		msg_set_str(&address->redirect, rule->n_redirects > 0
-							? rule->redirects[0]->replacement
-							: rule->location);
+		msg_set_str(&address->redirect, sw_skip_prefix(target, "//") ?: target);
+	set_guards(address, rule);
 	if (rule->secure && stored != NULL) {
 		Pb__Certificate shown = *stored;
 
@@ -144,6 +162,8 @@ void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainR
 					    n_told > 0 ? a->dead_ends[0] : nodes));
 		for (; n_told < a->n_dead_ends; n_told++)
 			add_line(reply, sw_asprintf("  %s", a->dead_ends[n_told]));
+		if (*a->guards != 0)
+			add_line(reply, sw_asprintf("  guards: %s", a->guards));
 		if (a->secure)
 			add_line(reply, sw_asprintf("  %s", certificate));
 	}

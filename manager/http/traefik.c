@@ -82,11 +82,12 @@ static int read_backend(const struct traefik_section *s, const Pb__ServiceSpec *
 	const char *unknown = find_unknown_option(s, known);
 	const char *port = traefik_option(s, known[0]);
 	const char *scheme = traefik_option(s, known[1]) ?: "http";
-	uint64_t number = http_only_target_port(spec);
+	uint64_t number = http_only_target_port(spec) ?: http_default_port(spec);
 
 	if (unknown != NULL || !traefik_is_true(traefik_option(s, known[2]) ?: "true"))
 		return sw_fail(err, SW_EUNSUPP, "%.80s is not supported", unknown ?: known[2]);
-	if ((port != NULL && !sw_parse_u64(port, UINT16_MAX, &number)) || number == 0)
+	if ((port != NULL && !sw_parse_u64(port, UINT16_MAX, &number)) || number == 0 ||
+	    number == HTTP_SEVERAL_PORTS)
 		return sw_fail(err, SW_EINVAL,
 			       "it needs a port in traefik." TRAEFIK_SERVICES "NAME.%s", known[0]);
 	rule->port = (uint32_t)number;

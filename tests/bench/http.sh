@@ -1,5 +1,5 @@
 #!/bin/bash
-# Compares the proxy with nginx as a TLS proxy to the same tasks, and measures its memory with many routes.
+# Compares the proxy with nginx as a TLS proxy to the same tasks, each with its access log on, and measures its memory with many routes.
 set -uo pipefail
 LAB=${LAB:-httpfast}
 # shellcheck source=tests/integration/lib.sh
@@ -36,7 +36,7 @@ worker_processes auto;
 pid $work_dir/nginx.pid;
 events { }
 http {
-	access_log off;
+	access_log $work_dir/access.log;
 	keepalive_requests 1000000;
 	upstream tasks { server 192.168.77.1:8080; keepalive 64; keepalive_requests 1000000; }
 	server {
@@ -58,8 +58,17 @@ http {
 }
 CONF
 check "nginx starts" on_node n1 nginx -e "$work_dir/nginx.log" -c "$work_dir/nginx.conf"
-compare "GET, HTTP/1.1" ">= 0.8"
-compare "GET, HTTP/2" ">= 0.8" -h2
-compare "POST, HTTP/1.1" "a new connection to the task for each" -m POST -d body
+compare "GET, HTTP/1.1" ">= 0.85"
+compare "GET, HTTP/2" ">= 0.85" -h2
+compare "POST, HTTP/1.1" ">= 0.7" -m POST -d body
 print_row "private memory after that" "$(private_mib)"
+
+head -c 40M /dev/zero >"$work_dir/upload"
+upload() { fetch n1 https://app.test/upload -f -T "$work_dir/upload" -H Expect: -o /dev/null -w '%{speed_upload}' "$1"; }
+"$lab_script" slow n1 25
+by_h1=$(upload --http1.1) by_h2=$(upload --http2)
+print_row "upload by HTTP/2 over 50 ms: $((by_h2 / 1000)) kB/s, of HTTP/1.1's $((by_h1 / 1000))" \
+	"$(awk "BEGIN { printf \"%.2f\", $by_h2 / $by_h1 }")" ">= 0.7"
+sleep 15
+print_row "private memory, idle again" "$(private_mib)" "<= 20 MiB"
 finish_test

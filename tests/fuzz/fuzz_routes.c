@@ -1,12 +1,13 @@
 // links: sites
 /*
- * Fuzzes the short form of a route, and Traefik's labels. The input has a line for each label: its
- * first byte picks the key, and the rest is the value.
+ * Fuzzes the parts of a route, a line of the access log, and Traefik's labels. The input has a line
+ * for each label: its first byte picks the key, and the rest is the value.
  */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/site.h"
+#include "proto/http_log.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -25,6 +26,8 @@ static const char *const keys[] = {
 	"middlewares.a.chain.middlewares",
 	"middlewares.a.headers.stsseconds",
 	"middlewares.a.headers.customrequestheaders.",
+	"middlewares.a.redirectregex.regex",
+	"middlewares.a.redirectregex.replacement",
 	"middlewares.a.",
 	"routers.",
 	"services.",
@@ -39,6 +42,24 @@ static void set_label(Pb__ServiceSpec *spec, const char *key, const char *value)
 	msg_kv_set(&spec->labels, &spec->n_labels, full, value);
 }
 
+static void read_guards(const uint8_t *data, size_t n, char *text)
+{
+	sw_automsg Pb__HttpRate *rate = NULL;
+	sw_autostrv char **users = NULL;
+	struct http_log_entry e;
+
+	(void)!http_check_location(text, NULL);
+	(void)!http_check_redirect(&(Pb__HttpRedirect){.pattern = text, .replacement = (char *)"/"},
+				   NULL);
+	SW_ASSERT(http_parse_rate(text, &rate, NULL) != 0 || http_rate_is_valid(rate));
+	if (http_parse_users(data, n, &users, NULL) == 0)
+		for (char **user = users; *user != NULL; user++)
+			SW_ASSERT(http_is_user(*user));
+	if (http_log_parse((const char *)data, n, &e))
+		SW_ASSERT(!http_log_has_host(&e, "\t") &&
+			  (*http_log_reason(&e) == 0) == e.is_by_task);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	sw_autofree char *text = sw_strndup((const char *)data, n);
@@ -48,6 +69,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	const Pb__Cluster cluster = {.http = &(Pb__HttpSettings){.labels = true}};
 	sw_auto(site_context) struct site_context context = {.cluster = &cluster};
 
+	read_guards(data, n, text);
 	route->port = 80;
 	SW_ASSERT(http_route_parse(text, route, NULL) != 0 || http_route_check(route, NULL) == 0);
 	msg_kv_set(&spec->labels, &spec->n_labels, "traefik.enable", "true");

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests that x-http loses no request to updates, and none but those in flight to failures.
 # UPDATES and KILLS (both 3 by default) say how often each happens.
-# shellcheck disable=SC2317
+# shellcheck disable=SC2016,SC2317
 set -uo pipefail
 LAB=${LAB:-httpkill}
 # shellcheck source=tests/integration/lib.sh
@@ -34,12 +34,14 @@ survives_kills() { # NODE
 mkdir "$work_dir/bin"
 cp "$(command -v haproxy)" "$work_dir/bin/"
 export SWARM_AGENT_ENV="PATH=$work_dir/bin:/usr/sbin:/usr/bin"
+mkdir -m 777 "$work_dir/counts"
+install -m 666 /dev/null "$work_dir/counts/POST"
 start_lab 3 3
 # On a busy machine, a node whose agent is restarted must not be taken for dead.
 ctl n1 update --dispatcher-heartbeat 3s >/dev/null
-check "the stack is deployed" deploy s <<'YML'
-  three: { <<: *web, x-http: "three.test:80", deploy: { replicas: 3 } }
-  one: { <<: *web, x-http: "one.test:80", deploy: { placement: { constraints: [node.hostname == n1] } } }
+check "the stack is deployed" deploy s <<YML
+  three: { <<: *web, volumes: &counts [{ type: bind, source: $work_dir/counts, target: /counts, x-shared: true }], x-http: "three.test:80", deploy: { replicas: 3 } }
+  one: { <<: *web, volumes: *counts, x-http: "one.test:80", deploy: { placement: { constraints: [node.hostname == n1] } } }
   chat: { <<: *web, x-http: "chat.test:82", deploy: { placement: { constraints: [node.hostname == n1] } } }
 YML
 check "the internal CA exists" within 10 trust_cluster
@@ -84,7 +86,7 @@ check "a stack whose network covers the range is deployed" deploy p <<'YML'
 networks: { wide: { ipam: { config: [subnet: 172.16.0.0/16] } } }
 YML
 check "its task sees the nodes' addresses" within 15 sees_proxy_at two.test '192\.168\.77\.[123]'
-check "the node says why" grep -q "overlaps the HTTP proxy's range" "$run_dir/n1/agent.log"
+check "status says why" within 15 output_matches "n1 has a subnet that overlaps the HTTP proxy's range" not ctl n1 status
 check "the stack is removed" ctl n1 stack rm p
 check "the range is back" within 30 sees_proxy_at one.test "$proxy_range"
 check_load "no request fails meanwhile"
@@ -92,9 +94,12 @@ check "the gate's rules were not rebuilt" not grep "rules in the gate were chang
 
 echo "== updates"
 for service in three one; do
-	start_load $service.test 300 n1 n2 n3
+	: >"$work_dir/counts/POST"
+	load_path=counted start_load $service.test 300 n1 n2 n3
 	check "s_$service is updated ${UPDATES:-3} times" update_often s_$service "${UPDATES:-3}"
 	check_load "no request fails"
+	sent=$(awk '/responses$/ { n += $2 } END { print n }' "$work_dir"/load[13])
+	check "each of the $sent POSTs has arrived once" within 5 output_is "$sent" eval 'wc -l <"$work_dir/counts/POST"'
 done
 
 echo "== an upgrade of the agent and of HAProxy"

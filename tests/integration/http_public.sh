@@ -49,11 +49,13 @@ check "the stack is deployed" output_matches "s_web: https://www.shop.test → h
   cloud:
     <<: *web
     hostname: cloud
+    expose: [80]
     labels:
       traefik.enable: true
-      traefik.http.services.cloud.loadbalancer.server.port: 80
-      traefik.http.routers.cloud.rule: Host(`cloud.test`) || Host(`www.cloud.test`)
-      traefik.http.routers.cloud.middlewares: www,dav,loose
+      traefik.http.routers.cloud.rule: Host(`cloud.test`) || Host(`www.cloud.test`) || Host(`old.cloud.test`)
+      traefik.http.routers.cloud.middlewares: www,dav,loose,new
+      traefik.http.middlewares.new.redirectRegex.regex: ^http://old\.(?:[^/]+/via/)?(.+)
+      traefik.http.middlewares.new.redirectRegex.replacement: http://new.$${1}
       traefik.http.middlewares.www.redirectRegex.regex: ^https?://www\.(.+)
       traefik.http.middlewares.www.redirectRegex.replacement: https://$${1}
       traefik.http.middlewares.dav.redirectRegex.regex: http://(.*)/.well-known/(?:card|cal)dav
@@ -79,6 +81,8 @@ https://shop.test/app?x 308 /app/?x
 https://shop.test/app/ 200
 http://www.cloud.test/a?b 302 https://cloud.test/a?b
 http://cloud.test/.well-known/caldav 301 https://cloud.test/remote.php/dav
+http://old.cloud.test/a 302 http://new.cloud.test/a
+http://old.cloud.test/via/evil.example 400
 http://cloud.test/other 200
 http://cloud.test/to/:8443/a 302 https://cloud.test:8443/a
 http://cloud.test/to/.evil.example 400
@@ -88,13 +92,19 @@ TXT
 check "a port in Host can't name another host" goes_to http://www.cloud.test/ "302 https://cloud.test/" \
 	-H 'Host: www.cloud.test:1@evil.example'
 check "a POST to a bare prefix is served" output_is "web http /" fetch n1 https://shop.test/app -d x
+check "and so is a WebSocket" output_is 200 status_of n1 https://shop.test/app --http1.1 -H 'Connection: upgrade' \
+	-H 'Upgrade: websocket' -H 'Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA=='
 
 echo "== guards"
+check "they are listed" output_matches "shop.test/admin .* password" ctl n1 http ls
+check "and explained" output_matches "guards: only from 192.168.77.200 and 1 more" ctl n1 explain s_web
 check "a password is asked for" output_is 401 status_of n1 https://shop.test/admin
 for login in 'ann:open: sesame' 'bob:open: sesame'; do
 	check "\"$login\" is let in" output_is "web http /admin" fetch n1 https://shop.test/admin -u "$login"
 done
 check "a wrong one is not" output_is 401 status_of n1 https://shop.test/admin -u ann:open
+check "the route gets a limit" ctl n1 service update --http-add shop.test/admin,rate=100/s s_web
+check "and keeps its password" output_matches "shop.test/admin .* 100 requests in 1 s, password" ctl n1 http ls
 check "the secret can't be removed" output_matches "secret users: it is in use" not ctl n1 secret rm users
 echo sesame >users
 check "nor be replaced by one without a name" output_matches "line 1: expected NAME:PASSWORD" not ctl n1 secret update users "$work_dir/users"
@@ -158,6 +168,9 @@ check "a chain of trusted proxies is followed" output_is "2001:db8::1 2001:db8::
 	as_front http://plain.test/client -H 'X-Forwarded-For: 10.0.0.1, 2001:db8::1, 198.51.100.7'
 check "but not past an entry that is no address" output_is "$front $front http plain.test" \
 	as_front http://plain.test/client -H 'X-Forwarded-For: 10.0.0.1, unknown'
+check "an IPv6 address may have a port, and a WebSocket its own scheme" output_is "2001:db8::1 2001:db8::1 https shop.test" \
+	as_front http://shop.test/client -H 'X-Forwarded-For: [2001:db8::1]:5000' -H 'X-Forwarded-Proto: wss'
+check "an IPv4 address may be mapped" output_is "web http /office" as_front https://shop.test/office -H "X-Forwarded-For: ::ffff:$visitor"
 check "the address list sees the client" output_is "web http /office" via_front 8443 https://shop.test/office
 check "so does the limit" output_is "web http /login" via_front 8443 https://shop.test/login
 check "the PROXY protocol is turned on" ctl n1 update --http-proxy-protocol on
@@ -165,6 +178,8 @@ check "it gives the client" within 10 output_is "$visitor $visitor https shop.te
 	via_front 9443 https://shop.test/client -H 'X-Forwarded-For: 10.0.0.1'
 check "others still connect without it" output_is "web http /" fetch n1 https://shop.test/
 check "and can't use it" output_is 400 status_of n1 http://plain.test/ --haproxy-protocol
+check "a trusted proxy that lacks it fails" output_is 502 via_front 8443 https://shop.test/ -o /dev/null -w '%{http_code}'
+check "which status tells" within 15 output_matches "n1 refuses connections from a trusted proxy" not ctl n1 status
 check "the trust is withdrawn" ctl n1 update --http-trusted-proxies ""
 check "which takes effect" within 10 output_is "$front $front http plain.test" via_front 8443 https://plain.test/client
 check "none of this restarted the proxy" output_is "$pid" proxy_pid n1

@@ -190,7 +190,10 @@ static char *read_word(const char **cursor)
 				p++;
 			if (*p == 0)
 				syntax_error("unterminated string", *cursor);
-			sw_buf_add_char(&b, is_escaped && *p == 'n' ? '\n' : *p);
+			const char *letters = "nte",
+				   *letter = is_escaped ? strchr(letters, *p) : NULL;
+
+			sw_buf_add_char(&b, letter != NULL ? "\n\t\033"[letter - letters] : *p);
 		}
 		p++;
 	} else {

@@ -81,7 +81,7 @@ static inline int handle_request(struct world *w, build_tx_fn build_tx, const vo
 	int rc;
 
 	w->err = (struct sw_error){0};
-	rc = build_tx(&w->control, tx, request, reply, &w->err) ?: http_check_tx(tx, &w->err);
+	rc = build_tx(&w->control, tx, request, reply, &w->err) ?: http_check_tx(tx, &w->err) ?: store_tx_check_format_version(tx, &w->err);
 	if (rc == 0 && !store_tx_is_empty(tx))
 		commit(w, tx);
 	store_tx_free(tx);

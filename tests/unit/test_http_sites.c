@@ -208,6 +208,14 @@ static void do_describe(char *args)
 	commit_and_free(tx);
 }
 
+static void do_cluster(char *args)
+{
+	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
+
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), args);
+	commit_and_free(tx);
+}
+
 static void do_tasks(char *args)
 {
 	uint64_t id = find_service(world, transcript_next_word(&args))->id;
@@ -289,7 +297,7 @@ static void run(struct transcript *t, const char *line)
 		{"deploy", do_deploy},           {"rm", do_rm},           {"settings", do_settings},
 		{"describe", do_describe},       {"tasks", do_tasks},     {"probed", do_probed},
 		{"certificate", do_certificate}, {"explain", do_explain}, {"metrics", do_metrics},
-		{"ingress", do_ingress},         {"elect", do_elect},
+		{"ingress", do_ingress},         {"elect", do_elect},     {"cluster", do_cluster},
 	};
 
 	transcript = t;

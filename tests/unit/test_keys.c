@@ -67,6 +67,7 @@ static const struct {
 	{"services.*.healthcheck.", "{\"healthcheck\": {\"test\": [\"CMD\", \"x\"]}}"},
 	{"services.*.healthcheck.disable", "{}"},
 	{"services.*.x-http", "{\"x-http\": [{\"host\": \"a\", \"path\": \"/a\", \"port\": 1}]}"},
+	{"services.*.x-http[].redirect", "{\"x-http\": [{\"host\": \"a\"}]}"},
 	{"services.*.network_mode", "{\"networks\": null}"},
 	{"services.*.post_start", "{\"post_start\": [{\"command\": \"x\"}]}"},
 	{"services.*.pre_stop", "{\"pre_stop\": [{\"command\": \"x\"}]}"},
@@ -108,6 +109,9 @@ static const struct {
 	{"services.*.x-http[].path", "\"/a\"", "\"/b\""},
 	{"services.*.x-http[].protocol", "\"http\"", "\"h2c\""},
 	{"services.*.x-http[].certificate", "\"auto\"", "\"none\""},
+	{"services.*.x-http[].password", "\"s\"", "\"s2\""},
+	{"services.*.x-http[].allow", "\"10.0.0.1\"", "\"10.0.0.2\""},
+	{"services.*.x-http[].rate", "\"1/s\"", "\"2/s\""},
 	{"*.cron", "\"1 2 * * *\"", "\"1 3 * * *\""},
 	{"*.timezone", "\"UTC\"", "null"},
 	{"services.*.overlap", "\"forbid\"", "\"replace\""},
@@ -179,7 +183,7 @@ static const char base_file[] =
 	" \"b\": {\"image\": \"b:1\", \"healthcheck\": {\"test\": [\"CMD\", \"x\"]}}},"
 	" \"networks\": {\"n\": {\"ipam\": {\"config\": [{\"subnet\": \"10.9.0.0/24\"}]}}},"
 	" \"volumes\": {\"v\": {}, \"w\": {}},"
-	" \"secrets\": {\"s\": {\"content\": \"x\"}, \"s2\": {\"content\": \"x\"}},"
+	" \"secrets\": {\"s\": {\"content\": \"x:y\"}, \"s2\": {\"content\": \"x:y\"}},"
 	" \"configs\": {\"c\": {\"content\": \"x\"}, \"c2\": {\"content\": \"x\"}}}";
 
 /* In the pattern, `*` matches any number of characters, and `?` matches exactly one. */

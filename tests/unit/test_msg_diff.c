@@ -81,6 +81,7 @@ static void every_kind_of_field_is_compared(void **state)
 		{"healthcheck { retries: 3 }", "", "healthcheck.retries: 3 -> 0\n"},
 		{"", "ulimits { soft: -4294967296 }", "ulimits: + {soft: -4294967296}\n"},
 		{"", "mounts { type: MOUNT_TMPFS }", "mounts: + {type: mount-tmpfs}\n"},
+		{"", "post_start { command: a command: b }", "post_start: + {command: [a, b]}\n"},
 		{"", "mounts { }", "mounts: + {}\n"},
 		{"", "mounts { labels { key: \"a\" } target: \"/a\" }", "mounts: + {target: /a}\n"},
 		{"", "labels { key: \"a\" value: \"b\" }", "labels: + a=b\n"},

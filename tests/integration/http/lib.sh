@@ -38,7 +38,7 @@ start_load() { # HOST REQUESTS-PER-SECOND NODE...
 	for kind in "-m GET" "-m POST -d body" "-h2 -m GET" "-h2 -m POST -d body"; do
 		read -ra options <<<"$kind"
 		nsenter --net="/run/netns/swl-$LAB" hey -z 1h -c 5 -q $(($2 / 20)) -t 60 -host "$1" "${options[@]}" \
-			"https://192.168.77.${nodes[i % ${#nodes[@]}]#n}/" >"$work_dir/load$i" 2>&1 &
+			"https://192.168.77.${nodes[i % ${#nodes[@]}]#n}/${load_path-}" >"$work_dir/load$i" 2>&1 &
 		load_pids+=($!) background_pids+=($!) i=$((i + 1))
 	done
 }
