@@ -27,8 +27,12 @@ static int fill_route_ports(struct cli *cli, const struct compose_result *stack,
 	}
 	for (size_t i = 0; i < stack->n_builds; i++)
 		is_built |= sw_streq(stack->builds[i].service, spec->name);
-	return route_ports_fill(cli, spec, deployed, is_built && cli_flag_is_on(cli, "dry-run"),
-				err);
+	int rc = route_ports_fill(cli, spec, deployed, is_built && cli_flag_is_on(cli, "dry-run"),
+				  err);
+
+	if (rc == 0)
+		route_ports_warn_of_change(spec, deployed);
+	return rc;
 }
 
 int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,

@@ -89,7 +89,7 @@ static void expose_port_for_labels(struct cli *cli, Pb__ServiceSpec *spec,
 	const char *text = NULL;
 	char number[sizeof("65535")];
 	struct sw_error ignored;
-	uint32_t port;
+	uint32_t port = 0;
 
 	if (spec->n_http > 0 || !has_traefik_label(spec, ".routers.") ||
 	    has_traefik_label(spec, ".server.port") || http_default_port(spec) != 0 ||
@@ -116,6 +116,20 @@ static uint32_t deployed_port(const Pb__ServiceSpec *deployed, const Pb__HttpRou
 		    sw_streq(deployed->http[i]->path, route->path))
 			return deployed->http[i]->port;
 	return 0;
+}
+
+void route_ports_warn_of_change(const Pb__ServiceSpec *spec, const Pb__ServiceSpec *deployed)
+{
+	for (size_t i = 0; i < spec->n_http; i++) {
+		uint32_t old = deployed_port(deployed, spec->http[i]), new = spec->http[i]->port;
+
+		if (old == 0 || new == 0 || old == new)
+			continue;
+		cli_warn("service %s: %s moves from port %u to %u at once, so its requests wait "
+			 "until a task listens there",
+			 spec->name, http_route_place(spec->http[i]).text, old, new);
+		return;
+	}
 }
 
 static void drop_routes_without_port(Pb__ServiceSpec *spec)

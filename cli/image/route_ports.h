@@ -14,3 +14,5 @@
  */
 int route_ports_fill(struct cli *cli, Pb__ServiceSpec *spec, const Pb__ServiceSpec *deployed,
 		     bool is_unbuilt, struct sw_error *err) SW_MUST_CHECK;
+/** Warns if a route gets another port than in `deployed`, which may be NULL. */
+void route_ports_warn_of_change(const Pb__ServiceSpec *spec, const Pb__ServiceSpec *deployed);

@@ -88,7 +88,7 @@ break_firewall() {
 repair_firewall() { on_node n2 nft delete table inet t; }
 break_closed() { deploy closed 'command: [sh, -c, "timeout 8 httpd -f; sleep 1000"], x-http: closed.test:80'; }
 repair_closed() { timeout=60s deploy closed 'command: httpd -f, x-http: closed.test:80'; }
-break_webhook() { ctl n1 update --webhook-add $receiver/chat --webhook-only alert; }
+break_webhook() { ctl n1 update --webhook-add "$receiver/chat" --webhook-only alert; }
 repair_webhook() { touch chat && ctl n1 update --webhook-test; }
 
 posts() { jq -r '.events[] | "\(.kind).\(.action) \(.name) [\(.object)]"' pager; }

@@ -12,7 +12,7 @@ cd "$work_dir" || exit
 
 visitor=192.168.77.200 front=192.168.77.201
 via_front() { # PORT URL [CURL-OPTION...]
-	outside curl -sSk -m 30 --noproxy '*' --interface $visitor --connect-to "::$front:$1" "${@:2}"
+	outside curl -sSk -m 30 --noproxy '*' --interface "$visitor" --connect-to "::$front:$1" "${@:2}"
 }
 goes_to() { output_is "$2" fetch n1 "$1" -o /dev/null -w '%{http_code} %header{location}' "${@:3}"; } # URL STATUS-AND-LOCATION
 logged() { within 10 output_matches "$1" laptop http logs "${@:2}"; }
@@ -89,8 +89,9 @@ http://cloud.test/to/.evil.example 400
 http://cloud.test/to/@evil.example 400
 http://cloud.test/to/:1@evil.example 400
 TXT
-check "a port in Host can't name another host" goes_to http://www.cloud.test/ "302 https://cloud.test/" \
-	-H 'Host: www.cloud.test:1@evil.example'
+# Debian 13's HAProxy refuses such a header.
+check "a port in Host can't name another host" output_matches '^(302 https://cloud.test/|400 )$' \
+	fetch n1 http://www.cloud.test/ -o /dev/null -w '%{http_code} %header{location}' -H 'Host: www.cloud.test:1@evil.example'
 check "a POST to a bare prefix is served" output_is "web http /" fetch n1 https://shop.test/app -d x
 check "and so is a WebSocket" output_is 200 status_of n1 https://shop.test/app --http1.1 -H 'Connection: upgrade' \
 	-H 'Upgrade: websocket' -H 'Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA=='
@@ -115,6 +116,8 @@ check "and the old one is not" output_is 401 status_of n1 https://shop.test/admi
 check "an address that is not listed is refused" output_is 403 status_of n1 https://shop.test/office -H "X-Forwarded-For: $visitor"
 check "the sixth request is one too many" output_is "200 200 200 200 200 429 " \
 	fetch n1 'https://shop.test/login?'{1..6} -w '%{http_code} ' -o /dev/null -o /dev/null -o /dev/null -o /dev/null -o /dev/null -o /dev/null
+check "the client is told when it is forgotten" output_is 7200 fetch n2 https://shop.test/login{,,,,,} \
+	-w '%header{retry-after}' -o /dev/null -o /dev/null -o /dev/null -o /dev/null -o /dev/null -o /dev/null
 check "other routes still answer" output_is 200 status_of n1 https://shop.test/
 
 echo "== large headers"
@@ -163,7 +166,7 @@ check "what the client says is not believed" output_is "$visitor $visitor https 
 	via_front 8443 https://shop.test/client -H 'X-Forwarded-For: 10.0.0.1, 198.51.100.7'
 check "nor is it without nginx" output_is "192.168.77.254 192.168.77.254 http plain.test" \
 	fetch n1 http://plain.test/client -H 'X-Forwarded-For: 10.0.0.1' -H 'X-Forwarded-Proto: https'
-as_front() { fetch n1 --interface $front "$@"; }
+as_front() { fetch n1 --interface "$front" "$@"; }
 check "a chain of trusted proxies is followed" output_is "2001:db8::1 2001:db8::1 http plain.test" \
 	as_front http://plain.test/client -H 'X-Forwarded-For: 10.0.0.1, 2001:db8::1, 198.51.100.7'
 check "but not past an entry that is no address" output_is "$front $front http plain.test" \
@@ -222,5 +225,6 @@ check "the proxy is replaced" within 20 not output_is "$pid" proxy_pid n1
 check "and answers" throughout 1 fetch n1 -f https://shop.test/
 check "no request fails" stop_load
 check "the old one ends" within 20 not test -e "/proc/$pid/fd/0"
+check "a new port is warned of" output_matches "shop.test moves from port 80 to 82 at once" deploy s <<<'  web: { <<: *web, x-http: "shop.test:82" }'
 cd /
 finish_test
