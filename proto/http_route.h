@@ -32,6 +32,8 @@ void http_route_set_redirect(Pb__HttpRoute *route, const char *text);
 extern const char *const http_protocol_names[];
 /** Returns the target of the service's TCP ports, or 0 unless there is exactly one. */
 uint32_t http_only_target_port(const Pb__ServiceSpec *spec);
+/** Ends the one problem of a site that changes no answer, and so raises no alert. */
+#define HTTP_UNCOMPRESSED_TEXT " is served without compression"
 enum { HTTP_SEVERAL_PORTS = UINT16_MAX + 1 };
 /** Returns the one TCP port that `expose` and `ports` name together, 0, or HTTP_SEVERAL_PORTS. */
 uint32_t http_default_port(const Pb__ServiceSpec *spec);

@@ -63,7 +63,7 @@ static struct node *find_node(struct reader *r, const Pb__HttpLogPage *page)
 	if (n == NULL) {
 		n = sw_alloc(sizeof *n + strlen(page->node) + 1);
 		*n = (struct node){0};
-		strcpy(n->name, page->node);
+		memcpy(n->name, page->node, strlen(page->node) + 1);
 		sw_strmap_set(&r->nodes, id.text, n);
 	}
 	return n;

@@ -242,7 +242,7 @@ static void add_routers(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
 		if (failed)
 			site_add_problem(site, "router %.80s is not served: %s", *name, err.msg);
 		else if (r.effects.compresses)
-			site_add_problem(site, "router %.80s is served without compression", *name);
+			site_add_problem(site, "router %.80s" HTTP_UNCOMPRESSED_TEXT, *name);
 		if ((!failed || may_guard(&r, middlewares)) && !add_router_rules(site, &r, failed))
 			unbounded_guard = *name;
 		if (protobuf_c_message_get_packed_size(&site->base) > SITE_MAX_BYTES) {

@@ -328,8 +328,12 @@ static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
 		if (problem->n_details < PROBLEM_NAMES_MAX)
 			problem_add_detail(problem, "%s: %s.", c->name, text);
 	}
+	size_t n_harmless = 0;
+
+	for (size_t i = 0; i < site->n_problems; i++)
+		n_harmless += sw_ends_with(site->problems[i], HTTP_UNCOMPRESSED_TEXT);
 	/* A service that is served in part is listed only for a while. */
-	if (site->n_problems == 0 ||
+	if (site->n_problems == n_harmless ||
 	    (http_site_forwards(site) && b->context->now_ms - site->updated_ms >= NOTICE_TTL_MS))
 		return;
 	problem = insert_service_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE, site->updated_ms,

@@ -53,7 +53,8 @@ check "the stack is deployed" output_matches "s_web: https://www.shop.test → h
     labels:
       traefik.enable: true
       traefik.http.routers.cloud.rule: Host(`cloud.test`) || Host(`www.cloud.test`) || Host(`old.cloud.test`)
-      traefik.http.routers.cloud.middlewares: www,dav,loose,new
+      traefik.http.routers.cloud.middlewares: www,dav,loose,new,zip
+      traefik.http.middlewares.zip.compress: true
       traefik.http.middlewares.new.redirectRegex.regex: ^http://old\.(?:[^/]+/via/)?(.+)
       traefik.http.middlewares.new.redirectRegex.replacement: http://new.$${1}
       traefik.http.middlewares.www.redirectRegex.regex: ^https?://www\.(.+)
@@ -67,6 +68,7 @@ secrets: { users: { external: true } }
 YML
 check "the internal CA exists" within 10 trust_cluster
 for node in n1 n2; do check "$node answers" within 15 output_is "web http /" fetch $node https://shop.test/; done
+check "skipped compression is no alert" output_lacks "compression" eval 'ctl n1 status || true'
 
 echo "== redirects"
 while read -r url expected; do
