@@ -137,7 +137,7 @@ static const struct {
 
 int http_parse_rate(const char *text, Pb__HttpRate **ret, struct sw_error *err)
 {
-	const char *slash = strchrnul(text, '/');
+	const char *slash = text + strcspn(text, "/");
 	sw_autofree char *number = sw_strndup(text, (size_t)(slash - text));
 	uint64_t requests = 0;
 
