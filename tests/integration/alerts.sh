@@ -78,7 +78,7 @@ break_backup() {
 	mv repository unmounted
 	deploy backup "$good, volumes: [data:/data]" 'volumes: {data: {x-backup: {to: offsite, cron: "*/5 * * * * *"}}}'
 }
-repair_backup() { mv unmounted repository && laptop volume backup backup_data; }
+repair_backup() { mv unmounted repository; } # a run by hand could be overtaken by the schedule
 break_certificate() { deploy certificate 'command: httpd -f, x-http: "shop.example.org:80"'; }
 repair_certificate() { timeout=60s deploy certificate 'command: httpd -f, x-http: "shop.test:80"'; }
 break_firewall() {
