@@ -286,7 +286,8 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 		     problem_task->state == PB__TASK_STATE__TASK_FAILED ||
 		     task_is_left_unhealthy(problem_task)))
 			t = problem_task;
-		if (outcome_was_rolled_back(&w->observed, s))
+		if (outcome_was_rolled_back(&w->observed, s) ||
+		    (service_is_updating(s) && s->update->automatic))
 			t = find_rolled_back_task(w, s) ?: t;
 		if (t == NULL || (outcome_has_converged(&w->observed, s) &&
 				  !outcome_has_failed(&w->observed, s)))

@@ -111,9 +111,12 @@ try_fault() { # NAME CAUSE TITLE BREAK REPAIR: prints what it sees, and stops at
 	within 60 alert_has_ended "$id" || { echo "the alert did not end:"; grep -A 4 -E "^$3" status.txt; return 1; }
 }
 try_service_fault() { # NAME KEYS CAUSE TITLE
-	local name=${1%+} keys=$2
-	[ "$name" = "$1" ] || timeout=60s deploy "$name" "$good" || return
-	break_service() { deploy "$name" "$keys"; }
+	local name=${1%+} keys=$2 patience=8s
+	if [ "$name" != "$1" ]; then
+		timeout=60s deploy "$name" "$good" || return
+		patience=5m # only `up` shows why, and it ends by itself after the rollback
+	fi
+	break_service() { timeout=$patience deploy "$name" "$keys"; }
 	repair_service() {
 		[ "$name" != job ] || (cd job && laptop down) # a service can't change its mode
 		timeout=60s deploy "$name" "$good, environment: {FIXED: 1}"
