@@ -71,7 +71,7 @@ background_pids+=($!)
 start_lab 5 4
 printf '\0\0\0\0\0' >"$work_dir/empty" # an empty gRPC message
 for i in 1 4 5; do mkdir "$work_dir/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work_dir/n$i/"; done
-check "a service is created" ctl n1 service create -q --name web --replicas 3 --update-parallelism 0 --update-monitor 100ms --constraint node.hostname!=n5 --constraint node.hostname!=n4 \
+check "a service is created" ctl n1 service create -q --name web --init --replicas 3 --update-parallelism 0 --update-monitor 100ms --constraint node.hostname!=n5 --constraint node.hostname!=n4 \
 	busybox sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
 check "a container for the attacker starts" ctl n1 service create -q --name box --constraint node.hostname==n2 busybox sleep 100000
 record_baseline
@@ -87,7 +87,7 @@ run_stranger_attacks() {
 		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 3):2378" 1200
 		check "ports can still be published while an agent is flooded with idle connections" \
 			within 15 ctl n1 service update -q --publish-add 8080:80 web
-		within 15 ctl n1 service update -d --publish-rm 80 web # retried, as the service may still be changing
+		check "and withdrawn" within 15 ctl n1 service update -q --publish-rm 80 web
 		stop_attack
 		# shellcheck disable=SC2086
 		start_attack $launcher "${hostile_py[@]}" unfinished "$(node_ip 2):2377" 1024
