@@ -454,20 +454,28 @@ static bool changes_volume_policies(const struct store_tx *tx, const Pb__StackSp
 	return !ctl_same_volume_policies(old, copy);
 }
 
-/* A deploy of the version that a service was rolled back to ends the alert about that. */
-static void accept_rollbacks(struct store_tx *tx, const Pb__StackSpec *spec)
+/*
+ * A deploy of the version that a service was rolled back to ends the alert about that. Returns
+ * whether there was such a service.
+ */
+static bool accept_rollbacks(struct store_tx *tx, const Pb__StackSpec *spec)
 {
+	bool has_accepted = false;
+
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__Service *s = NULL;
 		uint64_t id;
 
 		if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, spec->services[i]->name, &id) == 0)
 			s = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-		if (s != NULL && s->update != NULL && s->update->automatic &&
-		    s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED)
-			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, id))
-				->update->automatic = false;
+		if (s == NULL || s->update == NULL || !s->update->automatic ||
+		    s->update->state != PB__UPDATE_STATE__ROLLBACK_COMPLETED)
+			continue;
+		((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, id))->update->automatic =
+			false;
+		has_accepted = true;
 	}
+	return has_accepted;
 }
 
 /* Creates or updates the stack object itself, and saves the new generation. */
@@ -537,9 +545,9 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 		reply->changed = true;
 	}
 	reply->generation = old != NULL ? old->generation : 1;
-	if (reply->changed)
+	/* Without a new generation, the one that failed would stay the current one. */
+	if (accept_rollbacks(tx, spec) || reply->changed)
 		put_stack(&d, old, r->commit);
-	accept_rollbacks(tx, spec);
 	if (!r->dry_run && !is_rollback)
 		service_action_start_selected(tx, r, reply);
 	for (size_t i = 0; !r->dry_run && i < spec->n_services; i++)

@@ -48,6 +48,7 @@ check "the history has the attempt" output_matches "^2 .* current, failed .* cha
 check "status has it" output_matches "p_web was rolled back" not ctl n1 status
 check "the old release can be deployed again" release 1 "$serve"
 check "which ends the alert" ctl n1 status
+check "and is the current generation" output_matches "^3 .* current  .* changed web" ctl n1 stack history p
 
 echo "== a program that listens in the wrong place"
 check "up does not succeed" fails_with 3 release 3 "$serve -p 127.0.0.1:80" --timeout 3s
