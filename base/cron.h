@@ -33,6 +33,11 @@ struct sw_cron {
 };
 
 enum { SW_CRON_TEXT_SIZE = 256 }; /* the maximum size of an expression, including the NUL */
+/**
+ * If the clock is set back by up to this much, a schedule waits, so that no run is repeated. After a
+ * larger correction, it begins anew.
+ */
+enum { SW_CRON_SET_BACK_MAX_MS = 3 * 3600 * 1000 };
 
 /**
  * Parses an expression. On failure, the message names the invalid field and says what was expected.

@@ -226,7 +226,8 @@ static void follow_schedule(struct service_view *v)
 			edit_job(v)->next_ms = 0;
 		return;
 	}
-	if (job == NULL || job->next_ms == 0)
+	if (job == NULL || job->next_ms == 0 ||
+	    job->next_ms > next_tick_ms(&cron, zone, v->now_ms + SW_CRON_SET_BACK_MAX_MS))
 		edit_job(v)->next_ms = next_tick_ms(&cron, zone, v->now_ms);
 	else if (job->next_ms <= v->now_ms)
 		handle_tick(v, &cron, zone);

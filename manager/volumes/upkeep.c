@@ -9,14 +9,15 @@ enum { STANDBY_PATIENCE_MS = 10 * 60 * 1000 };
 
 /* ---- backups ---- */
 
-static int64_t next_scheduled_ms(const struct group_view *v, const Pb__BackupPolicy *p)
+static int64_t next_scheduled_ms(const struct group_view *v, const Pb__BackupPolicy *p,
+				 int64_t after_ms)
 {
 	const struct sw_zone *zone = *p->timezone != 0 && v->find_zone != NULL
 					     ? v->find_zone(v->zone_arg, p->timezone)
 					     : NULL;
 	struct sw_cron cron;
 	int64_t next_s = sw_cron_parse(p->cron, &cron, NULL) == 0
-				 ? sw_cron_next(&cron, zone, v->now_ms / 1000)
+				 ? sw_cron_next(&cron, zone, after_ms / 1000)
 				 : INT64_MAX;
 
 	return next_s == INT64_MAX ? INT64_MAX : next_s * 1000;
@@ -32,7 +33,7 @@ static void adopt_policy(struct group_view *v)
 		return;
 	if (p->backup != NULL || g->backup != NULL)
 		row_need_backup(g)->next_ms =
-			p->backup != NULL ? next_scheduled_ms(v, p->backup) : 0;
+			p->backup != NULL ? next_scheduled_ms(v, p->backup, v->now_ms) : 0;
 	if (g->backup != NULL &&
 	    (p->backup == NULL || g->backup->due_ms == 0 || g->backup->due_ms > v->now_ms))
 		g->backup->due_ms = g->backup->next_ms;
@@ -48,10 +49,16 @@ static void follow_schedule(struct group_view *v)
 
 	if (group_backup(g)->is_running && !row_node_is_ready(v->store, g->backup->node_id))
 		volumes_end_backup(v->tx, g, "the node that ran restic went down");
+	if (p != NULL &&
+	    g->backup->next_ms > next_scheduled_ms(v, p, v->now_ms + SW_CRON_SET_BACK_MAX_MS)) {
+		g->backup->next_ms = next_scheduled_ms(v, p, v->now_ms);
+		if (g->backup->due_ms > g->backup->next_ms)
+			g->backup->due_ms = g->backup->next_ms;
+	}
 	if (p == NULL || g->backup->is_running || g->state != PB__GROUP_STATE__GROUP_STEADY ||
 	    !group_view_has_reached(v, g->backup->next_ms))
 		return;
-	g->backup->next_ms = next_scheduled_ms(v, p);
+	g->backup->next_ms = next_scheduled_ms(v, p, v->now_ms);
 	volumes_start_backup(v->tx, g, p->target, /* is_scheduled */ true);
 	group_view_has_reached(v, g->backup->next_ms);
 }

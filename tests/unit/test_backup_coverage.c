@@ -269,6 +269,27 @@ static void damage_outlasts_runs_that_do_not_check_everything(void **state)
 	assert_string_equal(alerts(), "");
 }
 
+static void backups_go_on_after_the_clock_is_set_back(void **state)
+{
+	const int64_t day_ms = 24 * 3600 * 1000;
+	const Pb__VolumeGroup *g;
+
+	(void)state;
+	leader_end_term(w->control.env.leader);
+	w->now_ms += 365 * day_ms;
+	leader_begin_term(w->control.env.leader, w->now_ms);
+	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
+	start_tasks(/* has_anonymous_volumes */ false);
+	leader_end_term(w->control.env.leader);
+	w->now_ms -= 365 * day_ms;
+	leader_begin_term(w->control.env.leader, w->now_ms);
+	run_until_idle(w);
+	g = (const Pb__VolumeGroup *)store_next(w->store, PB__KIND__KIND_VOLUME_GROUP,
+						&(struct store_iter){0});
+	assert_in_range(g->backup->next_ms, w->now_ms, w->now_ms + day_ms);
+	assert_int_equal(g->backup->due_ms, g->backup->next_ms);
+}
+
 /* Returns the minutes until the next attempt, after a run that failed an hour after it was due. */
 static int64_t retry_minutes_after(const char *error)
 {
@@ -410,6 +431,7 @@ int main(void)
 		TEST(a_deploy_says_which_backups_and_standbys_it_ends),
 		TEST(damage_outlasts_runs_that_do_not_check_everything),
 		TEST(a_backup_whose_pause_is_too_long_backs_off),
+		TEST(backups_go_on_after_the_clock_is_set_back),
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),
 		TEST(a_volume_stays_its_stacks_own_after_down),
 		TEST(a_restore_on_another_node_does_not_strand_other_data),

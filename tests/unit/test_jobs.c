@@ -243,6 +243,32 @@ static void a_new_leader_starts_the_latest_overdue_run_exactly_once(void **state
 	world_free(w);
 }
 
+static void a_schedule_goes_on_after_the_clock_is_set_back(void **state)
+{
+	const int64_t hour_ms = 3600 * 1000;
+	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	uint64_t n_runs_before;
+
+	(void)state;
+	leader_end_term(w->leader);
+	w->now_ms += 48 * hour_ms;
+	leader_begin_term(w->leader, w->now_ms);
+	run_for_ms(w, 5000);
+	n_runs_before = web_service(w)->job->runs;
+	/* A small correction repeats no run. */
+	leader_end_term(w->leader);
+	w->now_ms -= hour_ms;
+	leader_begin_term(w->leader, w->now_ms);
+	run_for_ms(w, 4000);
+	assert_int_equal(web_service(w)->job->runs, n_runs_before);
+	leader_end_term(w->leader);
+	w->now_ms -= 24 * hour_ms;
+	leader_begin_term(w->leader, w->now_ms);
+	run_for_ms(w, 4000);
+	assert_int_equal(web_service(w)->job->runs, n_runs_before + 2);
+	world_free(w);
+}
+
 static void the_overlap_policy_is_respected(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_FORBID);
@@ -453,6 +479,7 @@ int main(void)
 		cmocka_unit_test(a_changed_job_starts_a_new_run),
 		cmocka_unit_test(scheduled_runs_are_started_and_old_ones_are_removed),
 		cmocka_unit_test(a_new_leader_starts_the_latest_overdue_run_exactly_once),
+		cmocka_unit_test(a_schedule_goes_on_after_the_clock_is_set_back),
 		cmocka_unit_test(the_overlap_policy_is_respected),
 		cmocka_unit_test(at_most_a_hundred_runs_overlap),
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),
