@@ -86,6 +86,34 @@ bool unit_parse_duration(const char *s, int64_t *ret_ns)
 	return unit_parse_duration_with_status(s, ret_ns) == UNIT_DURATION_OK;
 }
 
+bool unit_parse_age(const char *s, int64_t *ret_ms)
+{
+	static const struct {
+		char letter;
+		int64_t hours;
+	} units[] = {{'w', 7 * 24}, {'d', 24}};
+	const char *rest = s;
+	int64_t ms = 0, ns = 0;
+
+	for (size_t i = 0; i < SW_COUNT(units); i++) {
+		int len = (int)strspn(rest, "0123456789.");
+		char as_hours[32];
+
+		if (rest[len] != units[i].letter)
+			continue;
+		snprintf(as_hours, sizeof as_hours, "%.*sh", len, rest);
+		if (len > 20 || !unit_parse_duration(as_hours, &ns))
+			return false;
+		ms += ns / 1000000 * units[i].hours;
+		rest += len + 1;
+	}
+	ns = 0;
+	if ((rest == s || *rest != 0) && (!unit_parse_duration(rest, &ns) || ns < 0))
+		return false;
+	*ret_ms = ms + ns / 1000000;
+	return true;
+}
+
 /* Formats v / 10^decimals without trailing zeros, such as "1.5". Returns the length. */
 static size_t format_fraction(uint64_t v, int decimals, char *out, size_t out_size)
 {

@@ -19,6 +19,11 @@ enum unit_duration_status {
 bool unit_parse_duration(const char *s, int64_t *ret_ns);
 /** Does the same as unit_parse_duration, but also says what is wrong with an invalid duration. */
 enum unit_duration_status unit_parse_duration_with_status(const char *s, int64_t *ret_ns);
+/**
+ * Parses a duration that is not negative, and may begin with weeks and days ("1w", "1.5d", "2d3h"),
+ * into milliseconds.
+ */
+bool unit_parse_age(const char *s, int64_t *ret_ms);
 /** Formats a duration as Go does: "1m30s", "1.5ms", "0s". */
 void unit_format_duration(int64_t ns, char out[40]);
 /** Converts `ns` to whole milliseconds. A positive duration is never rounded down to 0. */

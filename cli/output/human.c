@@ -129,7 +129,18 @@ int human_compare_names(const char *a, const char *b)
 	return (unsigned char)*a - (unsigned char)*b;
 }
 
-static bool parse_date(const char *text, int64_t *ret_seconds)
+/* Skips a fraction of a second, such as ".25", if there is one. */
+static const char *parse_fraction(const char *text, int64_t *ret_ms)
+{
+	size_t n_digits = *text == '.' ? count_digits(text + 1) : 0;
+
+	*ret_ms = 0;
+	for (size_t i = 1; i <= 3; i++)
+		*ret_ms = *ret_ms * 10 + (i <= n_digits ? text[i] - '0' : 0);
+	return *text == '.' ? text + 1 + n_digits : text;
+}
+
+static bool parse_date(const char *text, int64_t *ret_ms)
 {
 	struct tm tm = {.tm_isdst = -1};
 	const char *rest = strptime(text, "%Y-%m-%d", &tm);
@@ -142,15 +153,14 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
 		rest = strptime(rest, ":%S", &tm);
 	if (rest == NULL)
 		return false;
-	if (*rest == '.')
-		rest += 1 + strspn(rest + 1, "0123456789");
+	rest = parse_fraction(rest, ret_ms);
 	if (*rest == 0) {
-		*ret_seconds = mktime(&tm);
+		*ret_ms += (int64_t)mktime(&tm) * 1000;
 		return true;
 	}
 	rest = strptime(sw_streq(rest, " UTC") ? "Z" : rest, "%z", &tm);
-	*ret_seconds = -tm.tm_gmtoff; /* timegm resets tm_gmtoff, so read it beforehand */
-	*ret_seconds += timegm(&tm);
+	*ret_ms -= (int64_t)tm.tm_gmtoff * 1000; /* timegm resets tm_gmtoff, so read it first */
+	*ret_ms += (int64_t)timegm(&tm) * 1000;
 	return rest != NULL && *rest == 0;
 }
 
@@ -158,20 +168,67 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
  * A small number, such as "10", is not accepted as a timestamp, because it is probably a duration
  * that lacks its unit.
  */
-int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
+static bool parse_unix_time(const char *text, int64_t *ret_ms)
 {
 	enum { MIN_TIMESTAMP = 100000000 };
-	int64_t ago_ns = 0, unix_s = 0;
+	sw_autofree char *digits = sw_strndup(text, count_digits(text));
+	int64_t seconds;
 
-	if (sw_streq(text, "now") || (unit_parse_duration(text, &ago_ns) && ago_ns >= 0))
-		*ret_ms = now_ms - ago_ns / 1000000;
-	else if (sw_parse_i64(text, MIN_TIMESTAMP, UINT32_MAX, &unix_s) ||
-		 parse_date(text, &unix_s))
-		*ret_ms = unix_s * 1000;
+	if (!sw_parse_i64(digits, MIN_TIMESTAMP, UINT32_MAX, &seconds) ||
+	    *parse_fraction(text + strlen(digits), ret_ms) != 0)
+		return false;
+	*ret_ms += seconds * 1000;
+	return true;
+}
+
+/* Counts in calendar days, because a day on which the clocks change is not 24 hours long. */
+static int64_t time_on_earlier_day(int64_t now_ms, int days_ago, const struct tm *time_of_day)
+{
+	time_t now = (time_t)(now_ms / 1000);
+	struct tm tm = {0};
+
+	localtime_r(&now, &tm);
+	tm.tm_mday -= days_ago;
+	tm.tm_hour = time_of_day->tm_hour;
+	tm.tm_min = time_of_day->tm_min;
+	tm.tm_sec = time_of_day->tm_sec;
+	tm.tm_isdst = -1;
+	return (int64_t)mktime(&tm) * 1000;
+}
+
+/* Parses "01:50", "01:50:30", "today", "yesterday" or "yesterday 23:00". */
+static bool parse_recent_time(const char *text, int64_t now_ms, int64_t *ret_ms)
+{
+	const char *after_yesterday = sw_skip_prefix(text, "yesterday");
+	const char *after_day = after_yesterday ?: sw_skip_prefix(text, "today");
+	const char *rest = after_day ?: text;
+	struct tm time_of_day = {0};
+
+	if (after_day == NULL || *after_day == ' ')
+		rest = strptime(rest, " %H:%M", &time_of_day);
+	if (rest != NULL && rest != after_day && *rest == ':')
+		rest = strptime(rest, ":%S", &time_of_day);
+	if (rest == NULL || *rest != 0)
+		return false;
+	*ret_ms = time_on_earlier_day(now_ms, after_yesterday != NULL, &time_of_day);
+	if (after_day == NULL && *ret_ms > now_ms)
+		*ret_ms = time_on_earlier_day(now_ms, 1, &time_of_day);
+	return true;
+}
+
+int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
+{
+	int64_t ago_ms = 0, ms;
+
+	if (sw_streq(text, "now") || unit_parse_age(text, &ago_ms))
+		*ret_ms = now_ms - ago_ms;
+	else if (parse_unix_time(text, &ms) || parse_date(text, &ms) ||
+		 parse_recent_time(text, now_ms, &ms))
+		*ret_ms = ms;
 	else
 		return sw_fail(err, SW_EINVAL,
-			       "expected a duration (10m), "
-			       "a time (2026-01-31T12:00:00Z) or 'now', not \"%s\"",
+			       "expected a duration (10m, 2d), a time (01:50, yesterday 23:00, "
+			       "2026-01-31T12:00:00Z) or 'now', not \"%s\"",
 			       text);
 	return 0;
 }

@@ -25,8 +25,9 @@ char *human_binary_size(uint64_t bytes, char out[32]);
 /** Compares in natural order, so that service-2 comes before service-10. */
 int human_compare_names(const char *a, const char *b);
 /**
- * Parses a point in time: "now", a duration ("10m" means ten minutes ago), seconds since 1970, or a
- * date with an optional time and zone. Without a zone, local time is assumed.
+ * Parses a point in time: "now", a duration ("10m" and "2d3h" mean that long ago), seconds since
+ * 1970, a date with an optional time and zone, "today" or "yesterday" with an optional time, or a
+ * time alone ("01:50"), which means the last such time. Without a zone, local time is assumed.
  */
 int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms,
 		     struct sw_error *err) SW_MUST_CHECK;

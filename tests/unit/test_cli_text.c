@@ -80,6 +80,45 @@ static void timestamps_may_omit_the_seconds_or_the_time_of_day(void **state)
 		assert_int_equal(human_parse_time(invalid[i], 0, &ms, &err), SW_EINVAL);
 }
 
+static void times_are_read_as_people_type_them(void **state)
+{
+	/* It is 09:00 on the day that summer time began at 02:00. */
+	static const char *const rows[][2] = {
+		{"1d", "2026-03-28T07:00:00Z"},
+		{"2d3h", "2026-03-27T04:00:00Z"},
+		{"1w0.5d", "2026-03-21T19:00:00Z"},
+		{"01:50", "2026-03-29T00:50:00Z"},
+		{"9:00", "2026-03-29T07:00:00Z"},
+		{"09:00:01", "2026-03-28T08:00:01Z"},
+		{"today", "2026-03-28T23:00:00Z"},
+		{"today 23:00", "2026-03-29T21:00:00Z"},
+		{"yesterday", "2026-03-27T23:00:00Z"},
+		{"yesterday 23:00", "2026-03-28T22:00:00Z"},
+		{"2026-12-31 01:50", "2026-12-31T00:50:00Z"},
+		{"1774767600.25", "2026-03-29T07:00:00.250999Z"},
+	};
+	static const char *const invalid[] = {
+		"", "d", "1d2", "3h2d", "-1d", "1d-1h", "24:00", "01:60", "01:50pm", "yesterday 23",
+		"today:10", "todays", "99999999999999d"};
+	const int64_t now_ms = 1774767600000;
+	struct sw_error err;
+	int64_t ms, expected_ms;
+
+	(void)state;
+	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+	tzset();
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		assert_int_equal(human_parse_time(rows[i][0], now_ms, &ms, &err), 0);
+		assert_int_equal(human_parse_time(rows[i][1], 0, &expected_ms, &err), 0);
+		assert_int_equal(ms, expected_ms);
+	}
+	assert_int_equal(ms, now_ms + 250);
+	for (size_t i = 0; i < SW_COUNT(invalid); i++)
+		assert_int_equal(human_parse_time(invalid[i], now_ms, &ms, &err), SW_EINVAL);
+	unsetenv("TZ");
+	tzset();
+}
+
 static void command_options_and_global_options_are_aligned_in_the_help(void **state)
 {
 	static const struct cli_option options[] = {
@@ -326,6 +365,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_are_rounded_as_in_docker),
 		cmocka_unit_test(sizes_use_decimal_units_and_memory_uses_binary_units),
+		cmocka_unit_test(times_are_read_as_people_type_them),
 		cmocka_unit_test(timestamps_may_omit_the_seconds_or_the_time_of_day),
 		cmocka_unit_test(command_options_and_global_options_are_aligned_in_the_help),
 		cmocka_unit_test(a_command_group_name_cannot_be_abbreviated),
