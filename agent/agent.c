@@ -76,7 +76,8 @@ struct agent {
 	struct projects *projects; /* the files that stacks bring along */
 	struct http_entry *http;
 	struct access_log *access_log;
-	struct duties *duties; /* moves, mirrors and backs up volumes */
+	struct recorder *recorder; /* keeps the history */
+	struct duties *duties;     /* moves, mirrors and backs up volumes */
 
 	/* the servers, and the arguments of their handlers */
 	struct images_env images_env;
@@ -271,6 +272,7 @@ static int start_node(void *arg, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	net_remove_leftovers(a->net);
+	recorder_start(a->recorder);
 	if (is_manager)
 		managerd_start(a->managerd);
 	else /* wipe any manager state that an earlier run left behind */
@@ -349,6 +351,7 @@ static void forget_cluster(struct agent *a)
 	autolock_discard_secrets(a->autolock);
 	server_forget_cluster(a->server);
 	duties_forget_cluster(a->duties);
+	recorder_forget_cluster(a->recorder);
 	sw_info("left the cluster");
 }
 
@@ -450,6 +453,7 @@ static Pb__NodeDescription *build_node_description(void *arg)
 		.reserved_nano_cpus = a->options.reserved_nano_cpus,
 		.reserved_memory = a->options.reserved_memory,
 		.peer_port = a->options.peer_port,
+		.history_interval_ms = a->options.history_interval_ms,
 		.net = a->net,
 	};
 	Pb__NodeDescription *description = describe_node(&input);
@@ -693,8 +697,10 @@ static void agent_on_container_exit(struct rt_container *c, const struct rt_exit
 {
 	struct agent *a = ctx;
 
-	if (a->tasks != NULL)
-		tasks_on_container_exit(a->tasks, c, e);
+	if (a->tasks == NULL)
+		return;
+	recorder_on_container_exit(a->recorder, c, e);
+	tasks_on_container_exit(a->tasks, c, e);
 }
 
 static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
@@ -737,6 +743,7 @@ static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 {
 	session_send_status(((struct agent *)arg)->session, status);
 	duties_on_task_status(((struct agent *)arg)->duties, status);
+	recorder_on_task_status(((struct agent *)arg)->recorder, status);
 }
 
 static void agent_on_image_pulled(void *arg)
@@ -750,6 +757,7 @@ static void agent_on_image_pulled(void *arg)
 static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event event)
 {
 	event_history_add(((struct agent *)arg)->event_history, task_id, event);
+	recorder_on_task_event(((struct agent *)arg)->recorder, task_id, event);
 }
 
 static void agent_on_task_networks_changed(void *arg, uint64_t task_id, const Pb__TaskSpec *before,
@@ -833,6 +841,7 @@ static void create_server(struct agent *a)
 		.projects = a->projects,
 		.duties = a->duties,
 		.access_log = a->access_log,
+		.recorder = a->recorder,
 		.call_env = &a->call_env,
 		.images_env = &a->images_env,
 	};
@@ -866,6 +875,7 @@ static void create_metrics(struct agent *a)
 		.session = a->session,
 		.net = &a->net,
 		.access_log = a->access_log,
+		.recorder = a->recorder,
 		.stall_detector = a->options.stall_detector,
 	};
 
@@ -960,6 +970,9 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	a->duties = duties_new(&(struct duties_env){loop, o->state_dir, o->run_dir, o->shim,
 						    &a->identity, a->session, &a->tls, a->volumes,
 						    a->images, a->puller, &a->tasks});
+	a->recorder = recorder_new(
+		loop, &(struct recorder_env){&a->call_env, &a->identity, a->access_log,
+					     o->state_dir, o->run_dir, o->history_interval_ms});
 	create_task_modules(a);
 	create_server(a);
 	create_metrics(a);

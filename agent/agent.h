@@ -44,6 +44,7 @@ struct agent_options {
 	uint64_t reserved_nano_cpus;     /* CPU reserved for the host, unavailable to tasks */
 	uint64_t reserved_memory;        /* bytes of memory reserved for the host */
 	const char *metrics_addr;        /* where /metrics is served, or "off" */
+	uint32_t history_interval_ms;    /* for tests; 0 means a minute */
 	const struct sw_stall_detector *stall_detector; /* detects stalls of the event loop */
 };
 

@@ -280,7 +280,16 @@ int main(int argc, char **argv)
 					 "a percentage from 0 to 100");
 	if (!sw_parse_u64(peer_port, 65535, &peer_port_number))
 		return report_bad_option("peer-port", peer_port, "a port number from 0 to 65535");
+	const char *history_interval = getenv("SWARM_HISTORY_INTERVAL"); /* in seconds, for tests */
+	int64_t history_interval_s = 0;
+
+	if (history_interval != NULL &&
+	    (!sw_parse_i64(history_interval, 1, 60, &history_interval_s) ||
+	     60 % history_interval_s != 0))
+		return report_bad_option("SWARM_HISTORY_INTERVAL", history_interval,
+					 "a number of seconds that divides 60");
 	options = (struct agent_options){
+		.history_interval_ms = (uint32_t)history_interval_s * 1000,
 		.disk_watermark_percent = (unsigned)disk_watermark_percent,
 		.peer_port = (unsigned)peer_port_number,
 		.state_dir = state_dir,

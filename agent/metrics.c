@@ -73,6 +73,8 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 				      (double)env->identity->not_after_ms / 1000);
 	if (env->access_log != NULL)
 		access_log_write_metrics(env->access_log, out);
+	if (env->recorder != NULL)
+		recorder_write_metrics(env->recorder, out);
 	if (statvfs(env->state_dir, &fs) == 0 && fs.f_blocks > 0)
 		sw_metric_write_gauge(
 			out, "swarm_disk_free_ratio",

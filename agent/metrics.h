@@ -5,6 +5,7 @@
 #pragma once
 
 #include "agent/cluster/session.h"
+#include "agent/history/recorder.h"
 #include "agent/http/access_log.h"
 #include "base/stall_detector.h"
 #include "overlay/net.h"
@@ -21,6 +22,7 @@ struct metrics_env {
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const struct sw_stall_detector *stall_detector;
 	struct access_log *access_log; /* may be NULL */
+	struct recorder *recorder;     /* may be NULL */
 };
 
 /**

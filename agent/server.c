@@ -39,6 +39,12 @@ static const struct rpc_method log_methods[] = {
 	{0},
 };
 
+/* The handler's `arg` is a `struct recorder`. */
+static const struct rpc_method history_methods[] = {
+	{RPC_Peer_History, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, recorder_on_call},
+	{0},
+};
+
 /* The handler's `arg` is a `struct session`. */
 static const struct rpc_method session_methods[] = {
 	{RPC_Peer_Recall, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, session_on_recall},
@@ -183,6 +189,7 @@ void server_start(struct server *s)
 	const struct rpc_method_table tables[] = {{peer_methods, s->env.peers},
 						  {session_methods, s->env.session},
 						  {log_methods, s->env.access_log},
+						  {history_methods, s->env.recorder},
 						  {project_methods, s->env.projects},
 						  {duty_methods, s->env.duties},
 						  {task_methods, (void *)s->env.call_env},

@@ -11,6 +11,7 @@
 #include "agent/call/call.h"
 #include "agent/cluster/identity.h"
 #include "agent/cluster/session.h"
+#include "agent/history/recorder.h"
 #include "agent/http/access_log.h"
 #include "agent/image/images.h"
 #include "agent/project/projects.h"
@@ -31,6 +32,7 @@ struct server_env {
 	struct duties *duties;
 	struct peers *peers;
 	struct access_log *access_log;
+	struct recorder *recorder;
 	const struct call_env *call_env; /* for calls about tasks, such as logs and exec */
 	const struct images_env *images_env;
 };

@@ -58,6 +58,20 @@ void sw_histogram_observe(struct sw_histogram *h, double seconds)
 	h->sum += seconds;
 }
 
+double sw_histogram_quantile(const struct sw_histogram *h, double q)
+{
+	double rank = 0, lower = 0;
+
+	for (size_t i = 0; i < SW_HISTOGRAM_BUCKETS; i++)
+		rank += q * (double)h->counts[i];
+	for (size_t i = 0; i < SW_COUNT(upper_bounds); lower = upper_bounds[i++]) {
+		if (rank <= (double)h->counts[i])
+			return lower + (upper_bounds[i] - lower) * rank / (double)h->counts[i];
+		rank -= (double)h->counts[i];
+	}
+	return lower;
+}
+
 static void add_part(struct sw_metric m, const char *suffix, double sample, const char *label,
 		     const char *value, const char *bound)
 {

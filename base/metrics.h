@@ -26,6 +26,11 @@ struct sw_histogram {
 };
 
 void sw_histogram_observe(struct sw_histogram *h, double seconds);
+/**
+ * Estimates the duration in seconds that the share `q` of the durations did not exceed, as
+ * Prometheus does. The histogram must not be empty.
+ */
+double sw_histogram_quantile(const struct sw_histogram *h, double q);
 void sw_histogram_write(const struct sw_histogram *h, struct sw_buf *out, const char *name,
 			const char *help);
 /** Adds a histogram to a metric of that type. `label` may be NULL. */

@@ -35,21 +35,28 @@ static void remove_expired_entries(void)
 			remove_entry(i);
 }
 
-/* Returns whether the list has changed. A trouble that finds the list full counts as a change. */
-static bool update_entry(const char *phrase, const char *detail, uint64_t ends_ms)
+static bool is_same(const struct sw_trouble *a, const struct sw_trouble *b)
 {
-	struct entry entry = {.trouble.phrase = phrase, .ends_ms = ends_ms};
-	size_t i = 0;
+	return sw_streq(a->phrase, b->phrase) && sw_streq(a->subject, b->subject);
+}
+
+/* Returns whether the list has changed. A node's trouble that finds the list full counts as a change. */
+static bool update_entry(struct entry entry, const char *detail)
+{
+	size_t i = 0, n_with_subject = 0;
 	bool is_new;
 
-	while (i < list.n_entries && !sw_streq(list.entries[i].trouble.phrase, phrase))
-		i++;
+	while (i < list.n_entries && !is_same(&list.entries[i].trouble, &entry.trouble))
+		n_with_subject += list.entries[i++].trouble.scope != SW_TROUBLE_NODE;
 	if (sw_is_empty(detail)) {
 		if (i == list.n_entries)
 			return false;
 		remove_entry(i);
 		return true;
 	}
+	if (entry.trouble.scope != SW_TROUBLE_NODE &&
+	    (i == SW_TROUBLES_MAX || n_with_subject == SW_TROUBLES_MAX / 2))
+		return false;
 	if (i == SW_TROUBLES_MAX)
 		return true;
 	snprintf(entry.trouble.detail, sizeof entry.trouble.detail, "%s", detail);
@@ -61,23 +68,36 @@ static bool update_entry(const char *phrase, const char *detail, uint64_t ends_m
 	return is_new;
 }
 
-static void record(const char *phrase, const char *detail, uint64_t ends_ms)
+static void record(struct entry entry, const char *detail)
 {
+	const struct sw_trouble *t = &entry.trouble;
+	/* A zeroed pair ends the list. */
+	const struct sw_kv subject =
+		*t->subject != 0 ? SW_STR("name", t->subject) : (struct sw_kv){0};
 	bool has_changed;
 
 	pthread_mutex_lock(&list.lock);
 	remove_expired_entries();
-	has_changed = update_entry(phrase, detail, ends_ms);
+	has_changed = update_entry(entry, detail);
 	pthread_mutex_unlock(&list.lock);
 	if (has_changed && sw_is_empty(detail))
-		sw_info("trouble is over", SW_STR("trouble", phrase));
+		sw_info("trouble is over", SW_STR("trouble", t->phrase), subject);
 	else if (has_changed)
-		sw_warn(phrase, SW_STR("error", detail));
+		sw_warn(t->phrase, SW_STR("error", detail), subject);
 }
 
 void sw_trouble_set(const char *phrase, const char *detail)
 {
-	record(phrase, detail, UINT64_MAX);
+	sw_trouble_set_for(SW_TROUBLE_NODE, "", phrase, detail);
+}
+
+void sw_trouble_set_for(enum sw_trouble_scope scope, const char *subject, const char *phrase,
+			const char *detail)
+{
+	struct entry entry = {{.phrase = phrase, .scope = scope}, UINT64_MAX};
+
+	snprintf(entry.trouble.subject, sizeof entry.trouble.subject, "%s", subject);
+	record(entry, detail);
 }
 
 void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *err)
@@ -87,7 +107,7 @@ void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *er
 
 void sw_trouble_note(const char *phrase, const char *detail, uint64_t duration_ms)
 {
-	record(phrase, detail, sw_mono_ms() + duration_ms);
+	record((struct entry){{.phrase = phrase}, sw_mono_ms() + duration_ms}, detail);
 }
 
 size_t sw_trouble_list(struct sw_trouble ret[SW_TROUBLES_MAX])

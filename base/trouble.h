@@ -17,16 +17,27 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SW_TROUBLES_MAX = 16, SW_TROUBLE_DETAIL_SIZE = 400 };
+enum { SW_TROUBLES_MAX = 16, SW_TROUBLE_DETAIL_SIZE = 400, SW_TROUBLE_SUBJECT_SIZE = 256 };
 enum { SW_TROUBLE_INCIDENT_MS = 10 * 60 * 1000 }; /* how long most incidents are listed */
+
+/** What the sentence is about. Services and routes get at most half of the list. */
+enum sw_trouble_scope { SW_TROUBLE_NODE, SW_TROUBLE_SERVICE, SW_TROUBLE_ROUTE };
 
 struct sw_trouble {
 	const char *phrase;
 	char detail[SW_TROUBLE_DETAIL_SIZE];
+	enum sw_trouble_scope scope;
+	char subject[SW_TROUBLE_SUBJECT_SIZE]; /* the name of the service or route */
 };
 
 /** Begins or updates a trouble. A `detail` that is NULL or empty ends it. */
 void sw_trouble_set(const char *phrase, const char *detail);
+/**
+ * Like sw_trouble_set, but about a service or a route. If the list has no room, nothing happens, so
+ * repeat the call for as long as the trouble lasts.
+ */
+void sw_trouble_set_for(enum sw_trouble_scope scope, const char *subject, const char *phrase,
+			const char *detail);
 /** Records the outcome of work that is repeated: an error begins the trouble, and 0 ends it. */
 void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *err);
 /** Records an incident, which has no end that could be seen. It is listed for `duration_ms`. */

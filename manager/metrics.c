@@ -1,10 +1,12 @@
 /*
  * Reports this manager's metrics and health to the local agent. The agent exposes them over HTTP
- * (agent/metrics.h).
+ * (agent/metrics.h). It also fetches the marks for its history here.
  */
 #include "manager/internal.h"
 
+#include "manager/history/marks.h"
 #include "proto/methods.h"
+#include "proto/msg.h"
 
 enum { MAX_METRICS_BYTES = 15 << 20 };
 
@@ -84,7 +86,17 @@ static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	rpc_stream_reply(s, &reply.base);
 }
 
+static void marks_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+{
+	sw_automsg Pb__KeptMarks *marks =
+		marks_from_store(((const struct manager *)arg)->store,
+				 ((const Pb__KeptMarksRequest *)msg)->since_ms);
+
+	rpc_stream_reply(s, &marks->base);
+}
+
 const struct rpc_method metrics_methods[] = {
+	{RPC_Dispatch_Marks, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, marks_on_call},
 	{RPC_Dispatch_Metrics, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, metrics_on_call},
 	{0},
 };

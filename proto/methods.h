@@ -93,6 +93,7 @@
 	X(NodePull, node_pull, RPC_NOT_ROUTED)               \
 	X(NodePush, node_push, RPC_NOT_ROUTED)               \
 	X(HttpLogs, http_logs, RPC_NOT_ROUTED)               \
+	X(History, history, RPC_NOT_ROUTED)                  \
 	X(NodeImages, node_images, RPC_NOT_ROUTED)           \
 	X(Exec, exec, RPC_NOT_ROUTED)                        \
 	X(Attach, attach, RPC_NOT_ROUTED)                    \

@@ -55,6 +55,10 @@ void container_commit_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
+/** Measures the host and all running tasks in detail, and passes the result to `cb`. */
+void usage_measure_everything(const struct call_env *env,
+			      void (*cb)(const Pb__NodeUsage *usage, void *arg), void *arg);
+
 /* ---- the lifecycle of a long-running call (internal to this directory) ---- */
 
 /** Limits the number of concurrent calls of one kind. */

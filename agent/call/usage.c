@@ -20,8 +20,7 @@ struct usage_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	/*
-	 * A directory on the disk to measure. It is NULL if the call asks about tasks rather than
-	 * the host.
+	 * A directory on the disk to measure. It is NULL if the host is not to be measured.
 	 */
 	const char *state_dir;
 	Pb__NodeUsage *reply;
@@ -29,6 +28,8 @@ struct usage_call {
 	size_t pids_capacity;
 	uint64_t task_filter; /* the task to measure, or 0 for all tasks */
 	bool list_processes;
+	void (*cb)(const Pb__NodeUsage *usage, void *arg); /* set if there is no caller */
+	void *cb_arg;
 };
 
 static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
@@ -132,7 +133,7 @@ static void measure_in_thread(struct sw_job *job)
 		t->bytes_sent = counters.sent_bytes;
 		t->processes = counters.n_processes;
 		t->has_own_network = counters.has_own_netns;
-		if (u->task_filter != 0)
+		if (u->task_filter != 0 || u->cb != NULL)
 			add_details(u->pids[i], t);
 		if (u->list_processes)
 			rt_list_processes(u->pids[i], t);
@@ -143,6 +144,8 @@ static void usage_on_measured(struct sw_job *job)
 {
 	struct usage_call *u = container_of(job, struct usage_call, job);
 
+	if (u->cb != NULL)
+		u->cb(u->reply, u->cb_arg);
 	if (u->stream != NULL) {
 		rpc_stream_set_ops(u->stream, NULL, NULL);
 		rpc_stream_reply(u->stream, &u->reply->base);
@@ -177,5 +180,16 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	else
 		tasks_for_each_container(env->tasks, add_task_to_reply, u);
 	rpc_stream_set_ops(s, &ops, u);
+	sw_job_start(&u->job, env->loop, NULL, measure_in_thread, usage_on_measured);
+}
+
+void usage_measure_everything(const struct call_env *env,
+			      void (*cb)(const Pb__NodeUsage *usage, void *arg), void *arg)
+{
+	struct usage_call *u = sw_new(struct usage_call);
+
+	*u = (struct usage_call){.state_dir = env->state_dir, .cb = cb, .cb_arg = arg};
+	u->reply = msg_new(&pb__node_usage__descriptor);
+	tasks_for_each_container(env->tasks, add_task_to_reply, u);
 	sw_job_start(&u->job, env->loop, NULL, measure_in_thread, usage_on_measured);
 }

@@ -170,6 +170,7 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 		net_describe_kept_ports(input->net, description);
 	}
 	description->peer_port = input->peer_port;
+	description->history_interval_ms = input->history_interval_ms;
 	for (size_t i = 0;
 	     input->allowed_privileges != NULL && input->allowed_privileges[i] != NULL; i++)
 		msg_add_str(&description->privileges, &description->n_privileges,

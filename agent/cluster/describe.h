@@ -21,6 +21,7 @@ struct node_description_input {
 	uint64_t reserved_nano_cpus;       /* CPU capacity reserved for the host */
 	uint64_t reserved_memory;          /* bytes of memory reserved for the host */
 	unsigned peer_port;                /* port for calls from other nodes */
+	uint32_t history_interval_ms;      /* as in Pb__NodeDescription */
 	const struct host_networking *net; /* NULL until the node joins a cluster */
 };
 

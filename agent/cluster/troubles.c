@@ -46,6 +46,10 @@ void troubles_describe(Pb__NodeDescription *description)
 
 		msg_set_str(&t->phrase, troubles[i].phrase);
 		msg_set_str(&t->detail, troubles[i].detail);
+		if (troubles[i].scope != SW_TROUBLE_NODE)
+			msg_set_str(troubles[i].scope == SW_TROUBLE_SERVICE ? &t->service
+									    : &t->route,
+				    troubles[i].subject);
 		msg_add(&description->troubles, &description->n_troubles, t);
 	}
 }

@@ -196,6 +196,13 @@ void access_log_write_metrics(struct access_log *log, struct sw_buf *out)
 	uv_mutex_unlock(&log->lock);
 }
 
+void access_log_take_sample(struct access_log *log, Pb__HistorySample *sample)
+{
+	uv_mutex_lock(&log->lock);
+	request_counts_take_sample(&log->counts, sample);
+	uv_mutex_unlock(&log->lock);
+}
+
 static void read_page(struct answer_job *job)
 {
 	Pb__HttpLogPage *page = msg_new(&pb__http_log_page__descriptor);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/buf.h"
+#include "proto/history.pb-c.h"
 #include "proto/routing.pb-c.h"
 #include "proto/rpc/rpc.h"
 
@@ -23,5 +24,7 @@ void access_log_stop(struct access_log *log);
 void access_log_set_mode(struct access_log *log, Pb__HttpLogMode mode);
 
 void access_log_write_metrics(struct access_log *log, struct sw_buf *out);
+/** See request_counts_take_sample. */
+void access_log_take_sample(struct access_log *log, Pb__HistorySample *sample);
 /** Serves Peer.HttpLog. `arg` is the log. */
 void access_log_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

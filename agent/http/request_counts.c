@@ -2,7 +2,9 @@
 
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "proto/history_figures.h"
 #include "proto/http_route.h"
+#include "proto/msg.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -12,6 +14,10 @@ enum { ROUTES_MAX = 2000, STATUSES_MAX = 40 }; /* a task can invent any number o
 struct route_counts {
 	struct sw_histogram durations;
 	int64_t last_ms;
+	struct recent_counts { /* since the last sample */
+		uint64_t n_requests, n_errors;
+		struct sw_histogram durations;
+	} recent;
 	size_t n_statuses;
 	struct status_count {
 		unsigned status;
@@ -58,8 +64,12 @@ void request_counts_add(struct request_counts *c, const struct http_log_entry *e
 
 	r->last_ms = e->time_ms;
 	/* A WebSocket's duration is no latency. */
-	if (e->duration_ms >= 0 && e->status != 101)
+	if (e->duration_ms >= 0 && e->status != 101) {
 		sw_histogram_observe(&r->durations, (double)e->duration_ms / 1000);
+		sw_histogram_observe(&r->recent.durations, (double)e->duration_ms / 1000);
+	}
+	r->recent.n_requests++;
+	r->recent.n_errors += e->status >= 500;
 	while (i < r->n_statuses &&
 	       (r->statuses[i].status != e->status || r->statuses[i].is_by_task != e->is_by_task))
 		i++;
@@ -93,4 +103,26 @@ void request_counts_write(const struct request_counts *c, struct sw_buf *out)
 			    "Time from the beginning of a request to the end of its response.");
 	for (const struct sw_strmap_entry *e = c->routes.entries; e != end; e++)
 		sw_histogram_add(&((struct route_counts *)e->value)->durations, m, "route", e->key);
+}
+
+void request_counts_take_sample(struct request_counts *c, Pb__HistorySample *sample)
+{
+	for (size_t i = 0, n_rows = 0; i < c->routes.n_entries; i++) {
+		const char *name = c->routes.entries[i].key;
+		struct recent_counts *r =
+			&((struct route_counts *)c->routes.entries[i].value)->recent;
+
+		if (r->n_requests > 0 && *name != 0 && n_rows++ < HISTORY_SUBJECTS_MAX) {
+			Pb__HistoryRow *row =
+				history_row_new(PB__HISTORY_KIND__HISTORY_ROUTE, name);
+
+			row->values[ROUTE_REQUESTS] = r->n_requests;
+			row->values[ROUTE_ERRORS] = r->n_errors;
+			row->values[ROUTE_DURATION_US] = (uint64_t)(r->durations.sum * 1e6 + 0.5);
+			memcpy(row->values + ROUTE_BUCKETS, r->durations.counts,
+			       sizeof r->durations.counts);
+			msg_add(&sample->rows, &sample->n_rows, row);
+		}
+		*r = (struct recent_counts){0};
+	}
 }

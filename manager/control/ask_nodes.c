@@ -19,6 +19,8 @@ static void finish_node_call(struct ctl_fanout *fanout)
 
 	if (--fanout->n_pending > 0)
 		return;
+	if (fanout->on_complete != NULL)
+		fanout->on_complete(fanout);
 	if (fanout->stream != NULL) {
 		rpc_stream_set_ops(fanout->stream, NULL, NULL);
 		rpc_stream_reply(fanout->stream, fanout->reply);
@@ -38,6 +40,8 @@ static void fanout_on_node_reply(const ProtobufCMessage *m, const struct sw_erro
 
 	if (status->code == SW_ETIMEOUT)
 		sw_fail(&reason, status->code, "did not answer in time");
+	else if (status->code == SW_EUNSUPP && fanout->if_too_old != NULL)
+		sw_fail(&reason, status->code, "%s", fanout->if_too_old);
 	else if (status->code != 0)
 		sw_fail(&reason, status->code, "did not answer: %s", status->msg);
 	fanout->on_reply(fanout, call->index, reply, reason.msg);
@@ -47,10 +51,13 @@ static void fanout_on_node_reply(const ProtobufCMessage *m, const struct sw_erro
 
 static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 {
-	ProtobufCMessage *request = fanout->build_request(fanout, index, n);
+	sw_automsg ProtobufCMessage *built =
+		fanout->build_request != NULL ? fanout->build_request(fanout, index, n) : NULL;
 	struct sw_error err;
 	struct rpc_channel *channel = control_get_agent_channel(fanout->control, n->id, &err);
 
+	if (fanout->on_ask != NULL)
+		fanout->on_ask(fanout, n);
 	if (channel == NULL) {
 		fanout->on_reply(fanout, index, NULL, err.msg);
 	} else {
@@ -58,10 +65,9 @@ static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 
 		*call = (struct node_call){fanout, index};
 		fanout->n_pending++;
-		rpc_call_unary(channel, fanout->method, request, fanout->timeout_ms,
-			       fanout_on_node_reply, call);
+		rpc_call_unary(channel, fanout->method, built ?: fanout->request,
+			       fanout->timeout_ms, fanout_on_node_reply, call);
 	}
-	msg_free(request);
 }
 
 static void fanout_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

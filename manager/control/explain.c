@@ -436,8 +436,13 @@ static void explain_troubles(Pb__ExplainReply *reply, const Pb__NodeDescription 
 		add_line(reply, "  it cannot set up its network: %s", d->network_error);
 	if (*d->http_error != 0)
 		add_line(reply, "  it does not answer HTTP: %s", d->http_error);
-	for (size_t i = 0; i < d->n_troubles; i++)
-		add_line(reply, "  it %s: %s", d->troubles[i]->phrase, d->troubles[i]->detail);
+	for (size_t i = 0; i < d->n_troubles; i++) {
+		const Pb__NodeTrouble *t = d->troubles[i];
+		const char *subject = *t->route != 0 ? t->route : t->service;
+
+		add_line(reply, "  %s %s: %s", *subject != 0 ? subject : "it", t->phrase,
+			 t->detail);
+	}
 }
 
 static void explain_node(const struct store *store, Pb__ExplainReply *reply, const Pb__Node *n)

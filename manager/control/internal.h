@@ -144,6 +144,14 @@ struct ctl_fanout {
 	const uint64_t *node_ids; /* the nodes to ask; all nodes if n_node_ids is 0 */
 	size_t n_node_ids;
 	ProtobufCMessage *reply; /* the reply that the caller will get */
+	/** What every node is sent, unless there is a `build_request`. Used only in ctl_ask_nodes. */
+	const ProtobufCMessage *request;
+	/** The phrase for `on_reply` if a node does not know the method. May be NULL. */
+	const char *if_too_old;
+	/** Called before each node is asked, to make its entry in `reply`. May be NULL. */
+	void (*on_ask)(struct ctl_fanout *fanout, const Pb__Node *n);
+	/** Called last, before `reply` is sent. May be NULL. */
+	void (*on_complete)(struct ctl_fanout *fanout);
 	/**
 	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position among
 	 * those that are asked, in order of ID.
@@ -163,6 +171,9 @@ struct ctl_fanout {
 };
 /** Sends the requests. This function takes ownership of `owned_fanout`. */
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *owned_fanout);
+
+/* history.c */
+void ctl_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* http_logs.c */
 void ctl_on_http_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

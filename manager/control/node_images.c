@@ -13,22 +13,14 @@ static const struct rpc_method list_method = {RPC_Peer_ImageList};
 
 static const struct rpc_method prune_method = {RPC_Peer_ImagePrune};
 
-struct images_query {
-	struct ctl_fanout fanout;
-	const ProtobufCMessage *request; /* not owned; valid only during ctl_ask_nodes */
-};
-
-static ProtobufCMessage *build_node_request(struct ctl_fanout *fanout, size_t index,
-					    const Pb__Node *n)
+static void add_node_entry(struct ctl_fanout *fanout, const Pb__Node *n)
 {
 	Pb__NodeImagesReply *reply = (Pb__NodeImagesReply *)fanout->reply;
 	Pb__NodeImages *entry = sw_new(Pb__NodeImages);
 
-	(void)index;
 	pb__node_images__init(entry);
 	msg_set_str(&entry->node, n->description != NULL ? n->description->hostname : "?");
 	msg_add(&reply->nodes, &reply->n_nodes, entry);
-	return msg_clone(container_of(fanout, struct images_query, fanout)->request);
 }
 
 static void record_node_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
@@ -82,7 +74,7 @@ void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	const Pb__ImageListRequest list = PB__IMAGE_LIST_REQUEST__INIT;
 	sw_automsg Pb__ImagePruneRequest *prune = NULL;
 	struct control *c = arg;
-	struct images_query *query;
+	struct ctl_fanout *fanout;
 	Pb__NodeImagesReply *reply;
 	struct sw_error err;
 
@@ -97,16 +89,16 @@ void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	}
 	reply = sw_new(Pb__NodeImagesReply);
 	pb__node_images_reply__init(reply);
-	query = sw_new(struct images_query);
-	query->request = prune != NULL ? &prune->base : &list.base;
-	query->fanout = (struct ctl_fanout){
+	fanout = sw_new(struct ctl_fanout);
+	*fanout = (struct ctl_fanout){
 		.method = prune != NULL ? &prune_method : &list_method,
 		.timeout_ms = prune != NULL ? PRUNE_TIMEOUT_MS : LIST_TIMEOUT_MS,
 		.node_ids = request->nodes,
 		.n_node_ids = request->n_nodes,
 		.reply = &reply->base,
-		.build_request = build_node_request,
+		.request = prune != NULL ? &prune->base : &list.base,
+		.on_ask = add_node_entry,
 		.on_reply = record_node_reply,
 	};
-	ctl_ask_nodes(c, s, &query->fanout);
+	ctl_ask_nodes(c, s, fanout);
 }

@@ -26,6 +26,7 @@ const struct rpc_method control_task_methods[] = {
 	{RPC_Control_NodeImages, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED,
 	 ctl_on_node_images},
 	{RPC_Control_HttpLogs, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_http_logs},
+	{RPC_Control_History, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_history},
 	{RPC_Control_NetCheck, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_net_check},
 	{RPC_Control_Forward, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{RPC_Control_Copy, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},

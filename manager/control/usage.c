@@ -16,24 +16,15 @@ static const struct rpc_method usage_method = {RPC_Peer_Usage};
 
 static const struct rpc_method volumes_method = {RPC_Peer_Volumes};
 
-struct node_query {
-	struct ctl_fanout fanout;
-	const ProtobufCMessage *request; /* not owned; valid only during ctl_ask_nodes */
-};
-
-/* Returns a copy of the caller's request, and reserves the node's entry in the reply. */
-static ProtobufCMessage *build_node_request(struct ctl_fanout *fanout, size_t index,
-					    const Pb__Node *n)
+static void add_node_entry(struct ctl_fanout *fanout, const Pb__Node *n)
 {
 	Pb__UsageReply *reply = (Pb__UsageReply *)fanout->reply;
 	Pb__NodeUsage *entry = sw_new(Pb__NodeUsage);
 
-	(void)index;
 	pb__node_usage__init(entry);
 	entry->node_id = n->id;
 	msg_set_str(&entry->node, n->description != NULL ? n->description->hostname : "?");
 	msg_add(&reply->nodes, &reply->n_nodes, entry);
-	return msg_clone(container_of(fanout, struct node_query, fanout)->request);
 }
 
 static void record_node_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
@@ -58,25 +49,25 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 			const ProtobufCMessage *request, uint64_t timeout_ms)
 {
 	Pb__UsageReply *reply = sw_new(Pb__UsageReply);
-	struct node_query *query = sw_new(struct node_query);
+	struct ctl_fanout *fanout = sw_new(struct ctl_fanout);
 
 	pb__usage_reply__init(reply);
 	reply->has_groups = method == &volumes_method &&
 			    store_count(c->env.store, PB__KIND__KIND_VOLUME_GROUP) > 0;
-	query->request = request;
-	query->fanout = (struct ctl_fanout){.method = method,
-					    .timeout_ms = timeout_ms,
-					    .reply = &reply->base,
-					    .build_request = build_node_request,
-					    .on_reply = record_node_reply};
+	*fanout = (struct ctl_fanout){.method = method,
+				      .timeout_ms = timeout_ms,
+				      .reply = &reply->base,
+				      .request = request,
+				      .on_ask = add_node_entry,
+				      .on_reply = record_node_reply};
 	if (method == &usage_method) {
-		query->fanout.node_ids = ((const Pb__UsageRequest *)request)->nodes;
-		query->fanout.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
+		fanout->node_ids = ((const Pb__UsageRequest *)request)->nodes;
+		fanout->n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
 	} else if (((const Pb__VolumesRequest *)request)->node_id != 0) {
-		query->fanout.node_ids = &((const Pb__VolumesRequest *)request)->node_id;
-		query->fanout.n_node_ids = 1;
+		fanout->node_ids = &((const Pb__VolumesRequest *)request)->node_id;
+		fanout->n_node_ids = 1;
 	}
-	ctl_ask_nodes(c, s, &query->fanout);
+	ctl_ask_nodes(c, s, fanout);
 }
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -36,9 +36,13 @@ static bool is_due(struct round *r, uint64_t key, uint64_t change)
 	return r->now_ms - c->since_ms >= ALERT_HOLD_MS && r->n_events < EVENTS_PER_TX_MAX;
 }
 
-static void add_event(struct round *r, const char *action, const Pb__Problem *p, const char *text)
+/* `ended` is the alert if the event is its end, and otherwise NULL. */
+static void add_event(struct round *r, const char *action, const Pb__Problem *p, const char *text,
+		      const Pb__Alert *ended)
 {
-	events_add(r->tx, r->rand, &(struct event){"alert", action, p->key, p->title, text});
+	events_add(r->tx, r->rand,
+		   &(struct event){"alert", action, p->key, p->title, text,
+				   .old = (const struct store_object *)ended});
 	r->n_events++;
 }
 
@@ -54,7 +58,7 @@ static void announce(struct round *r, const char *action, Pb__Alert *alert, cons
 		sw_buf_addf(&text, "%s%s", i > 0 ? " " : "", p->details[i]);
 	if (*p->command != 0)
 		sw_buf_addf(&text, "%sNext step: %s", text.len > 0 ? " " : "", p->command);
-	add_event(r, action, p, sw_buf_str(&text));
+	add_event(r, action, p, sw_buf_str(&text), NULL);
 }
 
 /*
@@ -95,7 +99,7 @@ static void consider_end(struct round *r, const Pb__Alert *alert)
 				   ? "no longer listed"
 				   : "over",
 			   age_text(store_tx_now(r->tx) - alert->created_ms).text);
-	add_event(r, "end", alert->problem, text);
+	add_event(r, "end", alert->problem, text, alert);
 	store_tx_remove(r->tx, PB__KIND__KIND_ALERT, alert->id);
 }
 

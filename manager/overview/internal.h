@@ -96,9 +96,23 @@ static inline bool node_has_problem(const Pb__Node *n)
 	return !node_is_down(n) && n->description != NULL && n->description->problem[0] != 0;
 }
 
+static inline bool trouble_is_of_node(const Pb__NodeTrouble *t)
+{
+	return *t->service == 0 && *t->route == 0;
+}
+
+static inline size_t node_count_troubles(const Pb__Node *n)
+{
+	return !node_is_down(n) && n->description != NULL ? n->description->n_troubles : 0;
+}
+
+/** Those that it reports about services and routes don't count. */
 static inline bool node_has_troubles(const Pb__Node *n)
 {
-	return !node_is_down(n) && n->description != NULL && n->description->n_troubles > 0;
+	for (size_t i = 0; i < node_count_troubles(n); i++)
+		if (trouble_is_of_node(n->description->troubles[i]))
+			return true;
+	return false;
 }
 
 /* verdict.c */

@@ -8,17 +8,45 @@
 
 enum { PHRASE_BYTES_MAX = 80 };
 
-/* The nodes that report one phrase. */
+/* The nodes that report one phrase about themselves, or about one service or route. */
 struct trouble_group {
 	const Pb__Node *first;
-	const char *phrase;
+	const Pb__NodeTrouble *trouble;
+	const Pb__Service *service; /* NULL if the trouble is the nodes' own */
 	const char *names[PROBLEM_NAMES_MAX], *details[PROBLEM_NAMES_MAX];
 	size_t n_nodes;
 };
 
+static uint64_t trouble_key(const Pb__NodeTrouble *t)
+{
+	if (trouble_is_of_node(t))
+		return problem_key("trouble", t->phrase);
+	return problem_key(t->phrase, *t->route != 0 ? t->route : t->service);
+}
+
+static void add_service_group(struct reply_builder *b, const struct trouble_group *g)
+{
+	const char *name = g->service->spec->name, *route = g->trouble->route;
+	sw_autofree char *phrase = sw_shorten(g->trouble->phrase, PHRASE_BYTES_MAX);
+	Pb__Problem *problem =
+		problem_insert(b, PB__PROBLEM_KIND__PROBLEM_FAILING, 0,
+			       sw_asprintf("%s %s", *route != 0 ? route : name, phrase));
+
+	problem->key = trouble_key(g->trouble);
+	problem->service_id = g->service->id;
+	problem->name = sw_strdup(name);
+	problem->command = *route != 0 ? sw_asprintf("swarmctl service logs --since 10m %s", name)
+				       : sw_asprintf("swarmctl top --since 12h %s", name);
+	for (size_t i = 0; i < g->n_nodes && i < PROBLEM_NAMES_MAX; i++) {
+		sw_autofree char *detail = sw_asprintf("On %s, %s", g->names[i], g->details[i]);
+
+		problem_add_sentence(problem, detail);
+	}
+}
+
 static void add_group(struct reply_builder *b, const struct trouble_group *g)
 {
-	sw_autofree char *phrase = sw_shorten(g->phrase, PHRASE_BYTES_MAX);
+	sw_autofree char *phrase = sw_shorten(g->trouble->phrase, PHRASE_BYTES_MAX);
 	sw_auto(sw_buf) struct sw_buf others = SW_BUF_INIT(TEXT_BYTES_MAX);
 	char *title = sw_asprintf("%s %s", g->names[0], phrase);
 	Pb__Problem *problem;
@@ -30,7 +58,7 @@ static void add_group(struct reply_builder *b, const struct trouble_group *g)
 				    g->n_nodes == 2 ? "" : "s");
 	}
 	problem = problem_insert(b, PB__PROBLEM_KIND__PROBLEM_NODE, 0, title);
-	problem->key = problem_key("trouble", g->phrase);
+	problem->key = trouble_key(g->trouble);
 	problem->node_id = g->first->id;
 	problem->name = sw_strdup(g->names[0]);
 	problem->command = problem_explain_node_command(b, g->first);
@@ -47,16 +75,55 @@ static void add_group(struct reply_builder *b, const struct trouble_group *g)
 	problem_add_sentence(problem, sw_buf_str(&others));
 }
 
-static void add_to_groups(struct ordered_map *groups, const Pb__Node *n, const char *name)
+static const Pb__Service *service_of_route(const struct store *s, const char *route)
 {
-	for (size_t i = 0; i < n->description->n_troubles; i++) {
+	const struct store_object *o;
+
+	for (struct store_iter it = {0};
+	     (o = store_next(s, PB__KIND__KIND_HTTP_SITE, &it)) != NULL;) {
+		const Pb__HttpSite *site = (const Pb__HttpSite *)o;
+
+		for (size_t i = 0; i < site->n_rules; i++)
+			if (sw_streq(sw_skip_prefix(route, site->rules[i]->host) ?: "?",
+				     site->rules[i]->path))
+				return store_service(s, site->id);
+	}
+	return NULL;
+}
+
+/* A node is heard only about routes that exist, and about services of which it has a task. */
+static const Pb__Service *service_of_trouble(const struct store *s, const Pb__Node *n,
+					     const Pb__NodeTrouble *t)
+{
+	const struct store_object *service;
+	struct store_iter it = {0};
+
+	if (*t->route != 0)
+		return service_of_route(s, t->route);
+	service = store_find_by_name(s, PB__KIND__KIND_SERVICE, t->service);
+	for (const Pb__Task *task;
+	     service != NULL && (task = store_next_node_task(s, n->id, &it)) != NULL;)
+		if (task->service_id == service->id)
+			return (const Pb__Service *)service;
+	return NULL;
+}
+
+static void add_to_groups(struct ordered_map *groups, const struct store *s, const Pb__Node *n,
+			  const char *name)
+{
+	for (size_t i = 0; i < node_count_troubles(n); i++) {
 		const Pb__NodeTrouble *t = n->description->troubles[i];
-		struct ordered_map_key key = ordered_map_id_key(sw_hash_str(t->phrase));
+		const Pb__Service *service =
+			trouble_is_of_node(t) ? NULL : service_of_trouble(s, n, t);
+		struct ordered_map_key key =
+			ordered_map_pair_key(sw_hash_str(t->phrase), trouble_key(t));
 		struct trouble_group *g = ordered_map_get(groups, key);
 
+		if (service == NULL && !trouble_is_of_node(t))
+			continue;
 		if (g == NULL) {
 			ordered_map_set(groups, key, g = sw_new(struct trouble_group));
-			*g = (struct trouble_group){.first = n, .phrase = t->phrase};
+			*g = (struct trouble_group){.first = n, .trouble = t, .service = service};
 		}
 		if (g->n_nodes < PROBLEM_NAMES_MAX) {
 			g->names[g->n_nodes] = name;
@@ -74,12 +141,13 @@ static void add_node_troubles(struct reply_builder *b)
 
 	for (const struct axis_item *item = o->nodes.items;
 	     item < o->nodes.items + o->nodes.n_items; item++)
-		if (item->priority >= AXIS_PRIORITY_PROBLEM &&
-		    node_has_troubles(store_node(o->store, item->id)))
-			add_to_groups(&groups, store_node(o->store, item->id), item->name);
+		add_to_groups(&groups, o->store, store_node(o->store, item->id), item->name);
 	it = ordered_map_begin(&groups);
 	for (struct trouble_group *g; (g = ordered_map_next(&it)) != NULL; free(g))
-		add_group(b, g);
+		if (g->service != NULL)
+			add_service_group(b, g);
+		else
+			add_group(b, g);
 }
 
 static void add_leader_trouble(struct reply_builder *b, const char *title, const char *detail)

@@ -61,6 +61,18 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 			   after->spec->task->standalone->name);
 }
 
+/* With these, the event of an alert's end says all that history needs (manager/history/marks.c). */
+static void add_alert_attributes(Pb__Event *e, const Pb__Alert *a)
+{
+	sw_autofree char *begin_ms = sw_asprintf("%" PRId64, a->created_ms);
+
+	if (a->problem->service_id == 0 && a->problem->node_id == 0)
+		return;
+	msg_kv_set(&e->attributes, &e->n_attributes,
+		   a->problem->service_id != 0 ? "service" : "node", a->problem->name);
+	msg_kv_set(&e->attributes, &e->n_attributes, "begin_ms", begin_ms);
+}
+
 void event_add_attributes(Pb__Event *e, const struct store_object *old,
 			  const struct store_object *new)
 {
@@ -75,4 +87,6 @@ void event_add_attributes(Pb__Event *e, const struct store_object *old,
 		add_node_attributes(e, (const Pb__Node *)before, (const Pb__Node *)after);
 	else if (before != NULL && before->base.descriptor == &pb__service__descriptor)
 		add_service_attributes(e, (const Pb__Service *)before, (const Pb__Service *)after);
+	else if (before != NULL && before->base.descriptor == &pb__alert__descriptor)
+		add_alert_attributes(e, (const Pb__Alert *)before);
 }

@@ -7,6 +7,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "runtime/container/container_internal.h"
 #include "runtime/container/driver.h"
 
 #include <errno.h>
@@ -74,6 +75,14 @@ void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
 	}
 }
 
+static uint64_t read_memory_limit(const char *cgroup_dir, bool is_cgroup_v2)
+{
+	uint64_t limit =
+		read_number(cgroup_dir, is_cgroup_v2 ? "memory.max" : "memory.limit_in_bytes");
+
+	return limit < NO_LIMIT_THRESHOLD ? limit : 0;
+}
+
 static void read_memory(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 {
 	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "memory"), *stat_text = NULL;
@@ -88,15 +97,12 @@ static void read_memory(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 		read_number(cgroup_dir, is_cgroup_v2 ? "memory.current" : "memory.usage_in_bytes");
 	u->memory_bytes -=
 		inactive_cache_bytes < u->memory_bytes ? inactive_cache_bytes : u->memory_bytes;
-	u->memory_limit_bytes =
-		read_number(cgroup_dir, is_cgroup_v2 ? "memory.max" : "memory.limit_in_bytes");
-	if (u->memory_limit_bytes >= NO_LIMIT_THRESHOLD)
-		u->memory_limit_bytes = 0;
+	u->memory_limit_bytes = read_memory_limit(cgroup_dir, is_cgroup_v2);
 }
 
-static void read_cpu(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
+static void read_cpu(const char *cgroup_dir, bool is_cgroup_v2, struct rt_usage *u)
 {
-	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "cpuacct"), *stat_text = NULL;
+	sw_autofree char *stat_text = NULL;
 
 	if (cgroup_dir == NULL)
 		return;
@@ -133,13 +139,36 @@ static void read_network(pid_t pid, struct rt_usage *u)
 
 void rt_read_usage(pid_t pid, struct rt_usage *ret)
 {
+	sw_autofree char *cpu_dir = rt_cgroup_path(pid, "cpuacct");
 	bool is_cgroup_v2 = rt_has_cgroup_v2();
 
 	*ret = (struct rt_usage){0};
 	read_memory(pid, is_cgroup_v2, ret);
-	read_cpu(pid, is_cgroup_v2, ret);
+	read_cpu(cpu_dir, is_cgroup_v2, ret);
 	read_process_count(pid, ret);
 	read_network(pid, ret);
+}
+
+/* The peak includes the page cache, so it means something only if the kernel had to drop that. */
+void rt_read_final_usage(const struct rt_container *c, const struct rt_exit *e,
+			 struct rt_usage *ret)
+{
+	const char *dir = c->record.memory_cgroup, *v1_name;
+	sw_autofree char *v1_cpu_dir = NULL;
+	bool is_v2 = rt_has_cgroup_v2();
+
+	*ret = (struct rt_usage){0};
+	if (dir == NULL)
+		return;
+	if ((v1_name = sw_skip_prefix(dir, "/sys/fs/cgroup/memory/")) != NULL)
+		v1_cpu_dir = sw_asprintf("/sys/fs/cgroup/cpuacct/%s", v1_name);
+	read_cpu(is_v2 ? dir : v1_cpu_dir, is_v2, ret);
+	if (!e->oom_killed)
+		return;
+	ret->memory_limit_bytes = read_memory_limit(dir, is_v2);
+	/* Linux has had memory.peak since 5.19. */
+	ret->memory_bytes = read_number(dir, is_v2 ? "memory.peak" : "memory.max_usage_in_bytes")
+				    ?: ret->memory_limit_bytes;
 }
 
 /* ---- details ---- */

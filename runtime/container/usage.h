@@ -23,7 +23,17 @@ struct rt_usage {
  */
 void rt_read_usage(pid_t pid, struct rt_usage *ret);
 
-/** What only `docker stats` shows. */
+struct rt_container;
+struct rt_exit;
+/**
+ * Reads what is left in the cgroup of a container that has just exited: its CPU time and, if it ran
+ * out of memory, its limit and the peak of its memory. The rest is set to 0. It reads three of the
+ * kernel's files at most, so the loop may call it.
+ */
+void rt_read_final_usage(const struct rt_container *c, const struct rt_exit *e,
+			 struct rt_usage *ret);
+
+/** What `swarmctl top` does not need. */
 struct rt_usage_details {
 	uint64_t cpu_periods, cpu_throttled_periods, cpu_throttled_ns;
 	uint64_t read_bytes, written_bytes; /* on all block devices */

@@ -145,6 +145,17 @@ void projects_on_roster(struct projects *p)
 FAKE_THAT_RETURNS(NULL, struct projects *projects_new(const struct projects_env *env))
 FAKE_THAT_RETURNS(NULL, const struct project_ops *projects_get_ops(const struct projects *p))
 FAKE_THAT_RETURNS(NULL, struct access_log *access_log_new(uv_loop_t *loop, const char *state_dir))
+FAKE_THAT_RETURNS(NULL,
+		  struct recorder *recorder_new(uv_loop_t *loop, const struct recorder_env *env))
+FAKE_THAT_RETURNS((void)0,
+		  void recorder_on_container_exit(struct recorder *r, const struct rt_container *c,
+						  const struct rt_exit *e))
+FAKE_THAT_RETURNS((void)0,
+		  void recorder_on_task_status(struct recorder *r, const Pb__TaskStatus *st))
+FAKE_THAT_RETURNS((void)0,
+		  void recorder_on_task_event(struct recorder *r, uint64_t id, enum task_event e))
+FAKE_THAT_RECORDS(recorder_start, struct recorder *r)
+FAKE_THAT_RECORDS(recorder_forget_cluster, struct recorder *r)
 FAKE_THAT_RETURNS(NULL, struct http_entry *http_entry_new(const struct http_entry_env *env))
 FAKE_THAT_RETURNS((void)0,
 		  void http_entry_describe(const struct http_entry *e, Pb__NodeDescription *d))

@@ -785,7 +785,7 @@ static void viewers_are_read_only(void **state)
 	assert_string_equal(viewer_methods.data,
 			    "/StackApply/StackRollback/ClusterGet/List/Watch/"
 			    "Overview/Explain/HttpList/ImageResolve/"
-			    "VolumeStatus/Quorum/ServiceLogs/Usage/NodeImages/HttpLogs");
+			    "VolumeStatus/Quorum/ServiceLogs/Usage/NodeImages/HttpLogs/History");
 }
 
 /*

@@ -116,6 +116,11 @@ int statvfs(const char *directory, struct statvfs *s)
 		       ?: strcmp(directory, "state");
 }
 
+void recorder_write_metrics(struct recorder *r, struct sw_buf *out)
+{
+	(void)r, (void)out;
+}
+
 unsigned net_count_unapplied_networks(const struct host_networking *net)
 {
 	(void)net;
