@@ -90,7 +90,39 @@ async function measure(browser, { nodeCount, zoneCount, stackCount, replicas }) 
 	server.kill();
 }
 
+/**
+ * Times a plot of 30 days, from the click until it is painted. The history is made up, so no node reads its disk.
+ * @returns {Promise<void>}
+ */
+async function measurePlot() {
+	const { manager, deploy, startDashboard } = await startSimulatedCluster(3, 1), timesMs = [];
+
+	deploy('team1', stackOfIdenticalServices(1, 3));
+	const page = await newPage((await startDashboard()).link);
+
+	await page.clickService('team1_s1');
+	await page.keyboard.press('h');
+	for (let i = 0; i < LOAD_COUNT; i++) {
+		await page.clickButton('1 h');
+		await page.waitForVisible('[aria-busy=false] .chart');
+		timesMs.push(await page.getByRole('button', { name: '30 d' }).evaluate(async button => {
+			const start = performance.now();
+
+			button.click();
+			while (document.querySelector('[aria-busy=true]'))
+				await new Promise(requestAnimationFrame);
+			await new Promise(requestAnimationFrame);
+			return performance.now() - start;
+		}));
+	}
+	console.log(`A plot of 30 days, with 9 figures and 1,000 marks: ${median(timesMs).toFixed(0)} ms (median of ${LOAD_COUNT}), ` +
+		`${Math.max(...timesMs).toFixed(0)} ms at most; target: 1000`);
+	await page.context().close();
+	manager.kill();
+}
+
 main(async browser => {
+	await measurePlot();
 	await measure(browser, { nodeCount: 40, zoneCount: 3, stackCount: 1, replicas: 40 });
 	await measure(browser, { nodeCount: 10000, zoneCount: 30, stackCount: 10, replicas: 1000 });
 });

@@ -15,9 +15,11 @@
 #include "base/str.h"
 #include "manager/control/control.h"
 #include "proto/cluster.h"
+#include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
+#include "tests/page/fake_past.h"
 
 #include <stdio.h>
 
@@ -62,6 +64,8 @@ static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 		msg_kv_set(&n->spec->labels, &n->spec->n_labels, "disk", "ssd");
 	n->description = msg_new(&pb__node_description__descriptor);
 	n->description->hostname = sw_asprintf("%s-%02u", zone_name, number_in_zone);
+	n->description->format_version = newest_supported_format;
+	n->manager_format_version = newest_supported_format;
 	n->description->resources = msg_new(&pb__resources__descriptor);
 	n->description->resources->nano_cpus = 16000000000;
 	n->description->resources->memory = NODE_MEMORY_BYTES;
@@ -76,6 +80,7 @@ static void create_cluster(unsigned n_zones)
 	c->id = 1;
 	cluster_set_defaults(c);
 	c->subnet_size = CLUSTER_DEFAULT_SUBNET_SIZE;
+	c->format_version = newest_supported_format;
 	msg_set_str(&c->name, "harbor");
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
@@ -208,7 +213,8 @@ int main(int argc, char **argv)
 				  .list_managers = list_managers,
 				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
-	struct rpc_method_table tables[] = {{control_methods}, {fake_agent_methods}, {0}};
+	struct rpc_method_table tables[] = {
+		{control_methods}, {fake_agent_methods}, {fake_past_methods}, {0}};
 	struct store_watcher watcher = {.on_change = store_on_change};
 	struct rpc_server *server;
 	struct sw_timer tick;

@@ -55,13 +55,13 @@ async function testChanges(page) {
 		for (const resource of ['cpu', 'memory', 'disk'])
 			await page.waitForVisible(`.usage.${resource}`, /\d+% used/);
 	});
-	await step('the logs of all tasks are shown and can be filtered', async () => {
+	await step('the logs of all tasks are shown and can be searched', async () => {
 		await page.clickService('shop_web');
 		await page.keyboard.press('l');
 		await waitUntil(async () => await page.countElements('.lines > div') === 6);
 		await screenshotAndCheckAccessibility(page, 'logs');
-		await page.getByLabel('Filter lines').fill('ready');
-		assert.equal(await page.countElements('.lines > div:visible'), 3);
+		await page.getByLabel('Search the logs').fill('ready');
+		await waitUntil(async () => await page.countElements('.lines > div') === 3);
 	});
 	await step('a command runs in a task', async () => {
 		await page.getByRole('tab', { name: 'command' }).click();

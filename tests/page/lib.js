@@ -77,8 +77,9 @@ async function waitUntil(condition, timeoutMs = TIMEOUT_MS) {
  * Opens a page and adds helper methods to it. An exception in the page, or a violation of its Content Security Policy,
  * fails the current step.
  */
-async function newPage(link) {
-	const page = await (await browser.newContext({ viewport: VIEWPORTS.wide, reducedMotion: 'reduce' })).newPage();
+async function newPage(link, contextOptions) {
+	const context = await browser.newContext({ viewport: VIEWPORTS.wide, reducedMotion: 'reduce', ...contextOptions });
+	const page = await context.newPage();
 
 	page.setDefaultTimeout(TIMEOUT_MS);
 	page.on('pageerror', error => pageErrors.push(error.stack));

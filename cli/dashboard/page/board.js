@@ -33,10 +33,9 @@ const gridColumnStyle = position => ({ 'grid-column': position.gridColumn });
 export function selectOrExpand(axis, heading) {
 	if (heading.folded_range)
 		setExpandedGroups([...cluster.expandedGroups, { axis, heading }]);
-	else if (axis === 'nodes')
-		select({ kind: 'node', id: heading.key, name: heading.name });
 	else
-		select({ kind: 'service', id: heading.key, name: heading.name, tab: cluster.selection?.tab });
+		select({ kind: axis === 'nodes' ? 'node' : 'service', id: heading.key, name: heading.name,
+			tab: cluster.selection?.tab });
 }
 
 // ---- columns ----

@@ -16,7 +16,7 @@ export const cluster = {
 	writeEnabled: false, // whether `swarmctl dashboard` was started with --write
 	expandedGroups: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
 	search: '', // the text in the search box
-	selection: null, // { kind: 'service' or 'node', id, name, tab, task }
+	selection: null, // { kind: 'service' or 'node', id, name, tab, task }; a removed service has no `id`
 };
 
 const events = new EventTarget();

@@ -4,23 +4,33 @@ import { cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
 import { button, byId, errorElement, html, setChildren, setClasses } from './dom.js';
 import { focusBoard } from './grid.js';
+import { historyPane } from './history.js';
 import { lastHourPane } from './hour.js';
 import { logsPane } from './logs.js';
 import { versionsPane } from './versions.js';
 import { nodePane, explanationPane } from './why.js';
 
-const PANE_BY_TAB = { why: explanationPane, logs: logsPane, command: commandPane, versions: versionsPane };
+const PANES = {
+	service: {
+		why: explanationPane, history: historyPane, logs: logsPane, command: commandPane, versions: versionsPane,
+	},
+	removed: { history: historyPane, logs: logsPane }, // a service that is gone has only its past
+	node: { why: nodePane, history: historyPane },
+};
+
+/** @type {(selection: ?object) => Record<string, Function>} */
+const paneByTab = selection => selection ? PANES[selection.id ? selection.kind : 'removed'] : {};
 
 const detailArea = byId('details');
 let paneAbortController = new AbortController();
 
 export function showTab(tab) {
-	if (cluster.selection?.kind === 'service')
+	if (paneByTab(cluster.selection)[tab])
 		select({ ...cluster.selection, tab, task: undefined });
 }
 
 function tabList(currentTab) {
-	const tabNames = Object.keys(PANE_BY_TAB);
+	const tabNames = Object.keys(paneByTab(cluster.selection));
 	const onkeydown = ({ key }) => {
 		const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
 
@@ -36,10 +46,11 @@ function tabList(currentTab) {
 }
 
 function draw() {
-	const { selection } = cluster, tab = selection?.kind === 'service' && (selection.tab ?? 'why');
+	const { selection } = cluster;
+	const tab = selection && (paneByTab(selection)[selection.tab] ? selection.tab : 'why');
 	const title = selection?.name ?? 'The last hour', hadFocus = detailArea.contains(document.activeElement);
 	const pane = html('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
-	const drawPane = PANE_BY_TAB[tab] ?? (selection ? nodePane : lastHourPane);
+	const drawPane = paneByTab(selection)[tab] ?? lastHourPane;
 	const backButtonOrHint = selection
 		? button('Back to the last hour', () => select(null), { class: 'quiet align-right' })
 		: html('span.align-right.hint.muted', html('kbd', '↑'), ' ', html('kbd', '↓'), ' to move around the board, ',

@@ -1,6 +1,8 @@
 // Builds DOM elements. Names, labels and logs are untrusted, so they are inserted as text, never as HTML.
 import { escapeControlChars } from './text.js';
 
+const SVG_TAGS = ['svg', 'g', 'path'];
+
 export const byId = id => document.getElementById(id);
 
 const toNodes = children => children.flat(Infinity)
@@ -13,11 +15,12 @@ const toNodes = children => children.flat(Infinity)
  */
 export function html(selector, ...children) {
 	const [tag, ...classes] = selector.split('.');
-	const element = document.createElement(tag);
+	const element = SVG_TAGS.includes(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag)
+		: document.createElement(tag);
 	const attributes = children[0]?.constructor === Object ? children.shift() : {};
 
 	if (classes.length > 0)
-		element.className = classes.join(' ');
+		element.classList.add(...classes);
 	for (const [name, value] of Object.entries(attributes)) {
 		if (name.startsWith('on'))
 			element.addEventListener(name.slice(2), value);

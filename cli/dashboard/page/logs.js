@@ -1,9 +1,19 @@
-// The "logs" pane: the output of a service's tasks, merged in chronological order.
-import { call, serviceRow, stream } from './cluster.js';
+// The "logs" pane: the output of a service's tasks, merged in chronological order. The "history" pane uses its
+// console too, for the lines of a span.
+import { call, cluster, serviceRow, stream } from './cluster.js';
 import { copyableCommand, html, setChildren } from './dom.js';
-import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
+import { base64ToText, compareByName, formatDay, formatNumber, formatTime, shellQuote, shorten } from './text.js';
 
-const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
+/**
+ * @typedef {{ notice: string } | { time_ms: number, task: string, node: string, text: string, failed?: boolean }} Entry
+ * @typedef {object} Source
+ * @property {string} label
+ * @property {(options: string) => string} command - the command line that prints the same log
+ * @property {(request: object, onEntry: (entry: Entry) => void, signal: AbortSignal) => Promise<void>} read - takes
+ *     the times, `follow`, `tail` and `search` of a LogsRequest
+ */
+
+const TAIL = 500, LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3, SEARCH_DELAY_MS = 300;
 // The pane gets its list of tasks from the manager's Explain method, which returns at most this many. The menu offers
 // "All tasks" only if the service is below this limit.
 const TASKS_MAX = 100;
@@ -43,44 +53,55 @@ export async function lastLogLine(taskId, signal) {
 	return reply?.line && html('samp', renderAnsi(shorten(base64ToText(reply.line), 200)));
 }
 
-export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
-	// Continue if Explain fails: it needs a cluster leader, whereas the logs can be read without one.
-	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
-	const failingTasks = tasks.filter(t => t.failing),
-		failingTaskIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);
-	const taskOption = t => html('option', { value: t.location.task_id }, `${t.name} on ${t.node}`,
-		t.failing && ' (failed)');
-	const sourceSelect = html('select', { 'aria-label': 'Tasks', onchange: openStream },
-		failedTaskId && html('option', { value: failedTaskId }, 'The task that failed'),
-		Math.max(running.length, serviceRow(id)?.desired ?? 0) < TASKS_MAX &&
-			html('option', { value: name }, 'All tasks'),
-		failingTasks.map(taskOption), running.toSorted(compareByName).map(taskOption));
-	const filterInput = html('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
-		oninput: applyFilter });
+/**
+ * @param {string} label
+ * @param {string} ref - a service or a task
+ * @param {Set<string>} [failedTaskIds]
+ * @returns {Source}
+ */
+export const serviceLogSource = (label, ref, failedTaskIds) => ({
+	label,
+	command: options => `swarmctl service logs${options} ${shellQuote(ref)}`,
+	read: (request, onEntry, signal) =>
+		stream('ServiceLogs', { ...request, ref, merged: true, ignore_case: true }, reply => {
+			const text = base64ToText(reply.line);
+
+			// A manager with an older release ignores the search.
+			if (reply.notice || text.toLowerCase().includes(request.search.toLowerCase()))
+				onEntry({ ...reply, text, failed: failedTaskIds?.has(reply.task_id) });
+		}, signal),
+});
+
+/**
+ * Shows the lines of one of the sources: those of `span`, or without a span the latest, as they are written.
+ * @param {HTMLElement} container
+ * @param {Source[]} sources
+ * @param {?import('./chart.js').Span} span
+ * @param {AbortSignal} signal
+ */
+export function logConsole(container, sources, span, signal) {
+	const sourceSelect = html('select',
+		{ 'aria-label': 'Source', hidden: Boolean(span) && sources.length === 1, onchange: openStream },
+		sources.map(source => html('option', source.label)));
+	const searchInput = html('input', { type: 'search', placeholder: 'Search…', 'aria-label': 'Search the logs',
+		maxlength: 200, oninput: searchSoon });
 	const followCheckbox = html('input', { type: 'checkbox', checked: true, onchange: showPendingLines });
 	const logElement = html('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off',
 		'aria-label': 'Log lines' });
 	const notices = html('span.muted'), cliHint = html('div.align-right'), lineTimestamps = new WeakMap();
-	let streamController, pendingEntries = [], renderTimer;
+	let streamController, pendingEntries = [], renderTimer, searchTimer;
 
-	const matchesFilter = line => line.textContent.toLowerCase().includes(filterInput.value.toLowerCase());
-
-	function applyFilter() {
-		for (const line of logElement.children)
-			line.hidden = !matchesFilter(line);
-	}
-
-	// Each task's lines arrive in order, but lines from different tasks may arrive out of order.
+	// Each task's lines arrive in order, but new lines from different tasks may arrive out of order.
 	function insertLine(entry) {
-		const line = html('div', { classes: { failed: failingTaskIds.has(entry.task_id) } },
-			html('span.muted', formatTime(entry.time_ms)), html('span', entry.task), html('span.muted', entry.node),
-			html('span', renderAnsi(entry.line)));
+		const isToday = formatDay(entry.time_ms) === formatDay(cluster.overview.time_ms);
+		const line = html('div', { classes: { failed: entry.failed } },
+			html('span.muted', !isToday && `${formatDay(entry.time_ms)} `, formatTime(entry.time_ms)),
+			html('span', entry.task), html('span.muted', entry.node), html('span', renderAnsi(entry.text)));
 		let previous = logElement.lastChild;
 
 		while (previous && lineTimestamps.get(previous) > entry.time_ms)
 			previous = previous.previousSibling;
 		lineTimestamps.set(line, entry.time_ms);
-		line.hidden = !matchesFilter(line);
 		previous ? previous.after(line) : logElement.prepend(line);
 	}
 
@@ -105,30 +126,66 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	function handleEntry(entry) {
 		if (entry.notice)
 			return showNotice(entry.notice);
-		pendingEntries.push({ ...entry, line: shorten(base64ToText(entry.line), LINE_CHARS_MAX) });
+		pendingEntries.push({ ...entry, text: shorten(entry.text, LINE_CHARS_MAX) });
 		if (pendingEntries.length > LINES_MAX)
 			pendingEntries.shift();
 		renderTimer ??= setTimeout(showPendingLines, 100);
 	}
 
-	function openStream() {
-		const ref = sourceSelect.value, tail = Math.ceil(LINES_MAX / 2 / (ref === name && running.length || 1));
+	/** @returns {void} */
+	function searchSoon() {
+		clearTimeout(searchTimer);
+		searchTimer = setTimeout(openStream, SEARCH_DELAY_MS);
+	}
+
+	async function openStream() {
+		const source = sources[sourceSelect.selectedIndex], search = searchInput.value;
+		const timeOption = (name, ms) => ` --${name} ${new Date(ms).toISOString().replace('.000', '')}`;
+		let count = 0;
 
 		streamController?.abort();
 		streamController = new AbortController();
 		pendingEntries = [];
 		followCheckbox.checked = true;
+		logElement.dataset.empty = span ? 'Loading…' : `No ${search ? 'match' : 'output'} yet.`;
 		setChildren(logElement);
 		setChildren(notices);
-		setChildren(cliHint, copyableCommand(`swarmctl service logs -f ${shellQuote(ref || name)}`));
-		if (ref)
-			stream('ServiceLogs', { ref, tail, follow: true }, handleEntry, streamController.signal)
-				.catch(error => showNotice(error.message));
+		if (!source)
+			return;
+		setChildren(cliHint, copyableCommand(source.command(
+			span ? timeOption('since', span.since_ms) + timeOption('until', span.until_ms) : ' -f')));
+		try {
+			await source.read({ ...span ?? { follow: true }, tail: TAIL, search }, entry => {
+				count += !entry.notice;
+				handleEntry(entry);
+			}, AbortSignal.any([signal, streamController.signal]));
+			showPendingLines();
+			logElement.dataset.empty = search ? 'No line matches.' : 'Nothing was logged in this time.';
+			if (span && count >= TAIL)
+				showNotice(`These are the last ${formatNumber(Math.min(count, LINES_MAX))} lines.`);
+		} catch (error) {
+			logElement.dataset.empty = '';
+			showNotice(error.message);
+		}
 	}
 
-	signal.addEventListener('abort', () => streamController.abort());
-	setChildren(pane, html('div.console',
-		html('div.controls', filterInput, sourceSelect, html('label', followCheckbox, ' follow'), notices, cliHint),
-		logElement));
+	setChildren(container, html('div.console', html('div.controls', searchInput, sourceSelect,
+		!span && html('label', followCheckbox, ' follow'), notices, !span && cliHint), logElement, span && cliHint));
 	openStream();
+}
+
+export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
+	// Continue if Explain fails: it needs a cluster leader, whereas the logs can be read without one.
+	const { tasks, running } = await call('Explain', { ref: id ?? name }, signal)
+		.catch(() => ({ tasks: [], running: [] }));
+	const failingTasks = tasks.filter(t => t.failing),
+		failingTaskIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);
+	const source = (label, ref) => serviceLogSource(label, ref, failingTaskIds);
+	const taskSource = t => source(`${t.name} on ${t.node}${t.failing ? ' (failed)' : ''}`, t.location.task_id);
+
+	logConsole(pane, [
+		failedTaskId && source('The task that failed', failedTaskId),
+		Math.max(running.length, serviceRow(id)?.desired ?? 0) < TASKS_MAX && source('All tasks', name),
+		...[...failingTasks, ...running.toSorted(compareByName)].map(taskSource),
+	].filter(Boolean), null, signal);
 }

@@ -30,6 +30,19 @@ async function selectServiceOfTask(ref) {
 	select({ kind: 'service', id: service.id, name: service.spec.name });
 }
 
+/**
+ * Selects a service that no longer exists, if the nodes still have its history.
+ * @type {(name: string) => Promise<void>}
+ */
+async function selectRemovedService(name) {
+	const { histories } = await call('History',
+		{ names: [name], since_ms: cluster.overview.time_ms - 30 * 86400e3, max_steps: 1 });
+
+	if (!histories.some(({ series, marks }) => series.length + marks.length > 0))
+		throw new Error('no history');
+	select({ kind: 'service', name, tab: 'history' });
+}
+
 async function openBestMatch() {
 	const { rows, columns } = cluster.overview, matches = [...rows, ...columns].filter(matchesSearch);
 	const best = matches.find(item => item.heading.name === cluster.search) ?? matches[0];
@@ -37,7 +50,7 @@ async function openBestMatch() {
 	if (best)
 		selectOrExpand(rows.includes(best) ? 'services' : 'nodes', best.heading);
 	else
-		await selectServiceOfTask(cluster.search);
+		await selectServiceOfTask(cluster.search).catch(() => selectRemovedService(cluster.search));
 	searchBox.blur();
 }
 
@@ -66,9 +79,9 @@ function goBack() {
 	}
 }
 
-/** Shows a detail tab, such as 'logs', for the focused service or, failing that, for the selected service. */
+/** Shows a detail tab, such as 'logs', for the focused service or node or, failing that, for the selected one. */
 function openServiceTab(tab) {
-	document.activeElement.closest('.service[aria-selected=false]')?.click();
+	document.activeElement.closest(':is(.service, .node)[aria-selected=false]')?.click();
 	showTab(tab);
 }
 
@@ -76,6 +89,7 @@ function openServiceTab(tab) {
 const SHORTCUTS = {
 	'/': ['search', () => searchBox.select()],
 	w: ['explain the state of a service', () => openServiceTab('why')],
+	h: ['show the history of a service or node', () => openServiceTab('history')],
 	l: ['show the logs of a service', () => openServiceTab('logs')],
 	c: ['run a command in a service', () => openServiceTab('command')],
 	v: ['show the versions of a service', () => openServiceTab('versions')],

@@ -35,6 +35,24 @@ export function formatBytes(bytes) {
 	return `${Number((bytes / 1024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
 
+const DAY_FORMAT = new Intl.DateTimeFormat('en', { month: 'short', day: 'numeric' });
+
+/** @type {(ms: number) => string} */
+export const formatDay = ms => DAY_FORMAT.format(ms);
+
+/** @type {(ms: number) => string} */
+export const formatDayAndTime = ms => `${formatDay(ms)} ${formatTime(ms)}`;
+
+/**
+ * Formats a span to the minute, as in "Mar 3 01:50 to 02:10".
+ * @type {(span: { since_ms: number, until_ms: number }) => string}
+ */
+export function formatSpan({ since_ms: from, until_ms: to }) {
+	const lastDay = formatDay(to) === formatDay(from) ? '' : `${formatDay(to)} `;
+
+	return `${formatDay(from)} ${formatTime(from).slice(0, 5)} to ${lastDay}${formatTime(to).slice(0, 5)}`;
+}
+
 export function formatDuration(ms) {
 	const units = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min']];
 	const [unitMs, unit] = units.find(([lengthMs]) => ms >= lengthMs) ?? [1e3, 's'];

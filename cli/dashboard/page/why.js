@@ -5,8 +5,8 @@ import { call, cluster, getObject, select, serviceRow, subscribe } from './clust
 import { button, dataChanged, errorElement, html, setChildren } from './dom.js';
 import { lastLogLine } from './logs.js';
 import {
-	compareByName, formatBytes, formatCount, formatCpus, formatEnum, formatNumber, formatTime, shorten,
-	versionNames,
+	compareByName, formatBytes, formatCount, formatCpus, formatDayAndTime, formatEnum, formatNumber, formatTime,
+	shorten, versionNames,
 } from './text.js';
 
 const TASK_BLOCKS_MAX = 96, REFRESH_INTERVAL_MS = 10e3, LOG_PREVIEWS_MAX = 3;
@@ -111,6 +111,13 @@ function taskExplanation(task, showLastLogLine, signal) {
 				task.waiting_for && html('p.muted', `Waiting for ${task.waiting_for}.`)]);
 }
 
+/**
+ * The manager writes times in UTC, and the rest of the page shows the browser's zone.
+ * @type {(text: string) => string}
+ */
+const withLocalTimes = text => text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g,
+	time => Date.parse(time) ? formatDayAndTime(Date.parse(time)) : time);
+
 const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job }) => [
 	['Blocked', blockedReason],
 	['Update', update?.message],
@@ -141,7 +148,8 @@ export async function explanationPane(pane, { id, name }, signal) {
 					html('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
 				tasks.length === 0 && html('h3', 'No task is waiting or failing'));
 		if (dataChanged(factsBox, [serviceFacts(service), exits, http]))
-			setChildren(factsBox, factList([['Exits', exits.length > 0 && exits.map(line => html('div', line))],
+			setChildren(factsBox, factList([
+				['Exits', exits.length > 0 && exits.map(line => html('div', withLocalTimes(line)))],
 				...serviceFacts(service),
 				['Routes', http.length > 0 && http.map(line => html('div', line))]]));
 	});
