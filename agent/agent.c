@@ -18,6 +18,7 @@
 #include "agent/server.h"
 #include "agent/task/device_monitor.h"
 #include "agent/task/disk.h"
+#include "agent/task/log_keeper.h"
 #include "agent/task/oci.h"
 #include "agent/task/records.h"
 #include "agent/volume/duties.h"
@@ -67,6 +68,7 @@ struct agent {
 	struct device_monitor *devices;
 	struct tasks *tasks;
 	struct disk_monitor *disk; /* detects when the disk is full */
+	struct log_keeper *log_keeper;
 	/* the modules in image/ */
 	struct img_store *images;
 	struct img_puller_options pull_options;
@@ -351,6 +353,7 @@ static void forget_cluster(struct agent *a)
 	autolock_discard_secrets(a->autolock);
 	server_forget_cluster(a->server);
 	duties_forget_cluster(a->duties);
+	log_keeper_forget_cluster(a->log_keeper);
 	recorder_forget_cluster(a->recorder);
 	sw_info("left the cluster");
 }
@@ -693,6 +696,11 @@ static void create_image_modules(struct agent *a)
 
 /* ---- the modules in task/ ---- */
 
+static char *keep_container_log(const struct rt_container *c, void *arg)
+{
+	return log_keeper_accept(((struct agent *)arg)->log_keeper, c);
+}
+
 static void agent_on_container_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
 {
 	struct agent *a = ctx;
@@ -718,6 +726,8 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 		.cdi_dirs = a->options.cdi_dirs,
 		.ctx = a,
 		.on_exit = agent_on_container_exit,
+		.keep_log = keep_container_log,
+		.log_max_files = log_keeper_files_per_container((uint64_t)a->options.log_max_bytes),
 	};
 	int rc;
 
@@ -813,6 +823,9 @@ static void create_task_modules(struct agent *a)
 	};
 	a->tasks = tasks_new(&tasks_env);
 	a->event_history = event_history_new(a->tasks);
+	a->log_keeper = log_keeper_new(&(struct log_keeper_env){
+		a->loop, a->options.state_dir, a->tasks, a->options.log_max_age_ms,
+		(uint64_t)a->options.log_max_bytes});
 
 	const struct disk_monitor_env disk_monitor_env = {
 		.loop = a->loop,

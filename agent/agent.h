@@ -36,6 +36,8 @@ struct agent_options {
 	 * the cleanup.
 	 */
 	unsigned disk_watermark_percent;
+	int64_t log_max_age_ms;          /* how long a service's logs are kept */
+	int64_t log_max_bytes;           /* how much of them */
 	unsigned peer_port;              /* port for calls from other nodes, or 0 to disable */
 	char *const *labels;             /* engine labels, "key=value" */
 	char *const *allowed_privileges; /* privileges that containers may request */

@@ -175,6 +175,7 @@ int main(int argc, char **argv)
 	char **mirrors = NULL, **insecure_registries = NULL, **labels = NULL,
 	     **generic_resources = NULL, **allowed_privileges = NULL;
 	char **cert_dirs = NULL, **managers = NULL, **credential_helpers = NULL, **cdi_dirs = NULL;
+	char *log_max_age = NULL, *log_max_size = NULL;
 	struct sw_proxy_settings proxy = {0};
 	char *metrics_addr = NULL, *docker_socket_setting = NULL, *docker_group = NULL,
 	     *http_setting = NULL;
@@ -200,6 +201,10 @@ int main(int argc, char **argv)
 		 "Subnet for the containers' outbound traffic"},
 		{"disk-watermark", SW_OPTION_STRING, &disk_watermark, "85",
 		 "Disk usage, in percent, above which unused images are removed (0 to disable)"},
+		{"log-max-age", SW_OPTION_STRING, &log_max_age, "7d",
+		 "How long to keep a service's logs (0 to delete each with its task)"},
+		{"log-max-size", SW_OPTION_STRING, &log_max_size, "200M",
+		 "How much of each service's logs to keep on this node"},
 		{"peer-port", SW_OPTION_STRING, &peer_port, "2378",
 		 "Port for serving image layers, logs and exec to other nodes (0 to disable)"},
 		{"metrics-addr", SW_OPTION_STRING, &metrics_addr, "127.0.0.1:9323",
@@ -318,6 +323,11 @@ int main(int argc, char **argv)
 	};
 	if (!unit_parse_bool(docker_socket_setting, &options.serve_docker_api))
 		return report_bad_option("docker-socket", docker_socket_setting, "true or false");
+	if (!unit_parse_age(log_max_age, &options.log_max_age_ms))
+		return report_bad_option("log-max-age", log_max_age, "a duration, such as 7d");
+	if (!unit_parse_bytes(log_max_size, 1024, &options.log_max_bytes) ||
+	    options.log_max_bytes <= 0)
+		return report_bad_option("log-max-size", log_max_size, "a size, such as 200M");
 	if (!unit_parse_bool(http_setting, &options.serve_http))
 		return report_bad_option("http", http_setting, "on or off");
 	if (parse_reservations(reserve_cpus, reserve_memory, &options, &err) != 0) {

@@ -1,38 +1,50 @@
 /*
- * Implements the Peer.Logs call, which sends the logs of this node's tasks to a manager. The logs
- * are read no faster than the stream accepts them. If the request sets `follow`, a timer fires
- * every POLL_INTERVAL_MS to read new lines and to scan the node's containers for new tasks.
+ * Implements the Peer.Logs call, which sends the logs of this node's tasks to a manager, in order of
+ * time. A job reads a batch of lines, the loop sends them, and the next job starts once the stream
+ * has taken them all. If the request sets `follow`, the node's containers are scanned for new tasks
+ * and new lines every POLL_INTERVAL_MS.
  */
 #include "agent/call/call.h"
 
+#include "agent/task/log_keeper.h"
+#include "base/assert.h"
+#include "base/clock.h"
 #include "base/mem.h"
-#include "base/ordered_map.h"
-#include "proto/control.pb-c.h"
-#include "proto/msg.h"
+#include "base/str.h"
+#include "proto/log_selection.h"
 #include "proto/peer.pb-c.h"
-#include "runtime/log/reader.h"
+#include "runtime/log/merge.h"
 
-enum { POLL_INTERVAL_MS = 250, LINES_PER_BATCH = 1000, SUBSCRIPTIONS_MAX = 256 };
-
-/* The log of one task. */
-struct task_log {
-	uint64_t task_id;
-	char *task_name;
-	struct log_reader *reader; /* NULL if the log has ended or does not exist */
-	uint64_t last_seen_scan;   /* value of n_scans when the container was last seen */
+enum {
+	POLL_INTERVAL_MS = 250,
+	PROGRESS_INTERVAL_MS = 1000,
+	SUBSCRIPTIONS_MAX = 256,
+	/* A job ends at the first of these limits, so that the thread pool serves others too. */
+	BATCH_MAX_LINES = 1000,
+	BATCH_MAX_BYTES = 256 << 10,
+	BATCH_MAX_MS = 50,
 };
 
-/* The state of one Peer.Logs call. */
+/* The state of one Peer.Logs call. While a job runs, the loop touches only the first group. */
 struct subscription {
 	const struct call_env *env;
 	struct sw_refcount refcount;
-	struct rpc_stream *stream;
-	Pb__TaskLogsRequest *request;
-	struct ordered_map task_logs; /* struct task_log, by task ID */
+	struct rpc_stream *stream; /* NULL once the stream has ended */
 	struct sw_timer poll_timer;
-	uint64_t n_scans;         /* how many times the containers have been scanned */
-	uint64_t current_task_id; /* the task whose log is being read */
-	Pb__LogLine *unsent_line; /* a line that has been read but not yet sent */
+	struct sw_job job;
+	bool is_reading;
+
+	Pb__TaskLogsRequest *request;
+	struct sw_search search;
+	struct log_merge merge;
+	uint64_t n_scans; /* how many times the containers have been scanned */
+	uint64_t scanned_ms;
+	int result; /* of the last log_merge_next */
+	/* the batch, with room for a report of progress before and after its lines */
+	Pb__LogLine *lines[BATCH_MAX_LINES + 2];
+	size_t n_lines, n_sent;
+	Pb__LogProgress progress; /* as last reported, except for n_logs and dropped_ms */
+	uint64_t reported_ms;
 };
 
 static unsigned n_subscriptions;
@@ -41,26 +53,17 @@ static void subscription_on_closed(struct sw_refcount *refcount)
 {
 	struct subscription *sub = container_of(refcount, struct subscription, refcount);
 
+	log_merge_fini(&sub->merge);
+	while (sub->n_sent < sub->n_lines)
+		msg_free(&sub->lines[sub->n_sent++]->base);
+	msg_free(&sub->request->base);
 	free(sub);
 	n_subscriptions--;
 }
 
-static void task_log_free(struct task_log *log)
-{
-	log_reader_close(log->reader);
-	free(log->task_name);
-	free(log);
-}
-
 static void subscription_close(struct subscription *sub)
 {
-	struct ordered_map_iter it = ordered_map_begin(&sub->task_logs);
-
-	for (struct task_log *log; (log = ordered_map_next(&it)) != NULL;)
-		task_log_free(log);
-	ordered_map_fini(&sub->task_logs);
-	msg_free(sub->unsent_line != NULL ? &sub->unsent_line->base : NULL);
-	msg_free(&sub->request->base);
+	sub->stream = NULL;
 	sw_timer_close(&sub->poll_timer);
 	sw_refcount_call_when_zero(&sub->refcount, subscription_on_closed);
 }
@@ -82,166 +85,227 @@ static bool contains_id(uint64_t id, const uint64_t *ids, size_t n)
 	return false;
 }
 
-static void track_container_log(const Pb__TaskAssignment *assignment,
-				const struct rt_container *container, void *arg)
+static bool is_requested_by_name(const char *service, const char *stack, void *arg)
 {
-	uint64_t task_id = assignment->task->id, service_id = assignment->task->service_id;
-	struct subscription *sub = arg;
-	/*
-	 * `tail` applies only to the tasks found by the first scan. The logs of later tasks are
-	 * sent in full.
-	 */
-	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
-					    .tail = sub->n_scans > 1 ? -1 : sub->request->tail,
-					    .follow = sub->request->follow};
-	struct task_log *log = ordered_map_get(&sub->task_logs, ordered_map_id_key(task_id));
+	const Pb__TaskLogsRequest *r = ((const struct subscription *)arg)->request;
 
-	if (log != NULL)
-		log->last_seen_scan = sub->n_scans;
-	if (log != NULL ||
-	    (!contains_id(task_id, sub->request->task_ids, sub->request->n_task_ids) &&
-	     !contains_id(service_id, sub->request->service_ids, sub->request->n_service_ids)))
-		return;
-	log = sw_new(struct task_log);
-	log->task_id = task_id;
-	log->last_seen_scan = sub->n_scans;
-	log->task_name = task_display_name(assignment);
-	log->reader = log_reader_open(rt_log_path(container), &options);
-	ordered_map_set(&sub->task_logs, ordered_map_id_key(task_id), log);
+	return ((*r->service_name != 0 && sw_streq(r->service_name, service)) ||
+		(*r->stack_name != 0 && sw_streq(r->stack_name, stack))) &&
+	       log_selection_has_service(r->selection, service);
 }
 
-/* ---- lines ---- */
-
-static Pb__LogLine *new_log_line(const struct subscription *sub, const struct task_log *log,
-				 const struct log_record *record)
+/* Returns the log, or NULL if the request's selection leaves it out. */
+static struct merged_log *find_or_add_log(struct subscription *sub, const struct log_owner *owner,
+					  const char *path, int64_t last_ns)
 {
-	Pb__LogLine *line = sw_new(Pb__LogLine);
+	struct merged_log *log =
+		ordered_map_get(&sub->merge.logs, ordered_map_id_key(owner->task_id));
 
-	pb__log_line__init(line);
+	if (log != NULL || !log_selection_has_task(sub->request->selection, owner->service,
+						   owner->slot, owner->task_id))
+		return log;
+	sw_autofree char *kept_dir = log_store_dir_of(sub->env->state_dir, owner);
+	sw_autofree char *name = owner->slot != 0
+					 ? sw_asprintf("%s.%u", owner->service, owner->slot)
+					 : sw_strdup(owner->service);
+
+	sub->progress.n_logs++;
+	return log_merge_add(&sub->merge, owner->task_id, name, path, kept_dir, last_ns);
+}
+
+static void track_container_log(const Pb__TaskAssignment *a, const struct rt_container *container,
+				void *arg)
+{
+	struct subscription *sub = arg;
+	const Pb__TaskLogsRequest *r = sub->request;
+	struct log_owner owner = log_owner_of(a);
+	struct merged_log *log = NULL;
+
+	if (contains_id(a->task->id, r->task_ids, r->n_task_ids) ||
+	    contains_id(a->task->service_id, r->service_ids, r->n_service_ids) ||
+	    is_requested_by_name(owner.service, owner.stack, sub))
+		log = find_or_add_log(sub, &owner, rt_log_path(container), INT64_MAX);
+	if (log != NULL)
+		log->last_seen = sub->n_scans;
+}
+
+/*
+ * We must learn that a task has ended before we read its log. Otherwise, the container could write
+ * more and exit between the read and the check, and its last lines would be lost.
+ */
+static void scan_containers(struct subscription *sub)
+{
+	struct ordered_map_iter it;
+
+	sub->n_scans++;
+	sub->scanned_ms = sw_mono_ms();
+	tasks_for_each_container(sub->env->tasks, track_container_log, sub);
+	it = ordered_map_begin(&sub->merge.logs);
+	for (struct merged_log *log; (log = ordered_map_next(&it)) != NULL;) {
+		bool is_removed = log->last_seen != sub->n_scans;
+
+		if (log->has_ended && is_removed) {
+			log_merge_forget(&sub->merge, log);
+			ordered_map_resume(&it);
+		} else if (!log->is_complete && (is_removed || sub->request->until_tasks_end)) {
+			log->is_complete = tasks_is_task_finished(sub->env->tasks, log->task_id);
+		}
+	}
+	log_merge_wake(&sub->merge);
+}
+
+/* ---- reading, in a job ---- */
+
+static void track_kept_log(const struct log_owner *owner, const char *path, int64_t last_ns,
+			   void *arg)
+{
+	(void)find_or_add_log(arg, owner, path, last_ns);
+}
+
+/* This follows the first scan, so that a log that moves to the store meanwhile is not missed. */
+static void find_kept_logs(struct subscription *sub)
+{
+	const struct log_store_visitor visitor = {is_requested_by_name, track_kept_log, sub};
+	const Pb__TaskLogsRequest *r = sub->request;
+
+	if ((*r->service_name != 0 || *r->stack_name != 0) &&
+	    (r->selection == NULL || !r->selection->skips_kept))
+		sub->progress.dropped_ms = log_store_list(sub->env->state_dir, &visitor) / 1000000;
+}
+
+static Pb__LogLine *append_line(struct subscription *sub)
+{
+	SW_ASSERT(sub->n_lines < SW_COUNT(sub->lines));
+	return sub->lines[sub->n_lines++] = msg_new(&pb__log_line__descriptor);
+}
+
+static void append_record(struct subscription *sub, const struct merged_log *log,
+			  const struct log_record *record)
+{
+	Pb__LogLine *line = append_line(sub);
+
 	line->task_id = log->task_id;
-	line->partial = record->partial;
-	line->node_id = *sub->env->node_id;
+	/* The rest of a long line need not match the search. */
+	line->partial = record->partial && sub->search.len == 0;
 	line->is_stderr = record->stream == LOG_STDERR;
 	line->time_ms = record->time_ns / 1000000;
 	line->line = (ProtobufCBinaryData){record->len, sw_memdup(record->text, record->len)};
-	line->task = sw_strdup(log->task_name);
-	line->node = sw_strdup(sub->env->hostname);
-	return line;
+	msg_set_str(&line->task, log->task_name);
 }
 
-/* Returns false if the stream is full. */
-static bool flush_unsent_line(struct subscription *sub)
+static void append_progress_if_due(struct subscription *sub)
 {
-	if (sub->unsent_line == NULL)
-		return true;
-	if (!rpc_stream_send(sub->stream, &sub->unsent_line->base))
-		return false;
-	msg_free(&sub->unsent_line->base);
-	sub->unsent_line = NULL;
-	return true;
+	const struct log_merge *m = &sub->merge;
+	Pb__LogProgress *p = &sub->progress;
+	bool has_changed = p->counted != m->is_counted || p->n_unreadable != m->n_unreadable ||
+			   (!p->caught_up && sub->result == LOG_END);
+
+	if (!sub->request->merged ||
+	    (!has_changed &&
+	     (p->caught_up || sw_mono_ms() - sub->reported_ms < PROGRESS_INTERVAL_MS)))
+		return;
+	p->counted = m->is_counted;
+	p->n_lines = (uint64_t)m->n_lines;
+	p->n_unreadable = m->n_unreadable;
+	p->caught_up |= sub->result == LOG_END;
+	if (m->dropped_ns / 1000000 > p->dropped_ms)
+		p->dropped_ms = m->dropped_ns / 1000000;
+	sub->reported_ms = sw_mono_ms();
+	append_line(sub)->progress = msg_clone(&p->base);
 }
 
-/* Reads the next line of the log into sub->unsent_line. Returns LOG_RECORD if there was one. */
-static int read_next_line(struct subscription *sub, struct task_log *log)
+static void read_batch_in_thread(struct sw_job *job)
 {
-	/*
-	 * If the request sets `until_tasks_end`, a log is followed only until its task ends. We
-	 * must check whether the task has ended before we read. Otherwise, the container could
-	 * write more and exit between the read and the check, and its last lines would be lost.
-	 */
-	bool stop_at_eof =
-		!sub->request->follow || (sub->request->until_tasks_end &&
-					  tasks_is_task_finished(sub->env->tasks, log->task_id));
-	struct log_record record;
-	struct sw_error err;
-	int result = log->reader != NULL ? log_reader_next(log->reader, &record, &err) : LOG_END;
+	struct subscription *sub = container_of(job, struct subscription, job);
+	uint64_t deadline_ms = sw_mono_ms() + BATCH_MAX_MS;
+	size_t n_bytes = 0;
 
-	if (result == LOG_RECORD) {
-		sub->unsent_line = new_log_line(sub, log, &record);
-	} else if (result == LOG_END && log->last_seen_scan != sub->n_scans &&
-		   tasks_is_task_finished(sub->env->tasks, log->task_id)) {
-		/* The container was removed. Close its log, so that the disk space is freed. */
-		task_log_free(
-			ordered_map_remove(&sub->task_logs, ordered_map_id_key(log->task_id)));
-	} else if (result < 0 || (result == LOG_END && stop_at_eof)) {
-		log_reader_close(log->reader);
-		log->reader = NULL;
-	}
-	return result;
+	if (!sub->merge.has_started)
+		find_kept_logs(sub);
+	do {
+		const struct merged_log *log;
+		struct log_record record;
+
+		sub->result = log_merge_next(&sub->merge, &record, &log);
+		if (sub->result != LOG_RECORD)
+			continue;
+		if (!sub->progress.counted)
+			append_progress_if_due(sub);
+		append_record(sub, log, &record);
+		n_bytes += record.len;
+	} while (sub->result != LOG_END && sub->n_lines < BATCH_MAX_LINES &&
+		 n_bytes < BATCH_MAX_BYTES && sw_mono_ms() < deadline_ms);
+	append_progress_if_due(sub);
 }
+
+/* ---- sending ---- */
 
 static bool subscription_is_finished(const struct subscription *sub)
 {
-	struct ordered_map_iter it = ordered_map_begin(&sub->task_logs);
+	struct ordered_map_iter it = ordered_map_begin(&sub->merge.logs);
 
 	if (sub->request->follow && !sub->request->until_tasks_end)
 		return false;
-	for (const struct task_log *log; (log = ordered_map_next(&it)) != NULL;)
-		if (log->reader != NULL)
+	for (const struct merged_log *log; (log = ordered_map_next(&it)) != NULL;)
+		if (!log->has_ended)
 			return false;
 	return true;
 }
 
-/*
- * Sends lines, task by task, until there are no more or the stream is full. Sending resumes later,
- * from the poll timer or from logs_on_writable.
- */
-static void send_lines(struct subscription *sub)
+static void logs_on_batch_read(struct sw_job *job);
+
+static void read_batch(struct subscription *sub)
 {
-	unsigned n_lines = 0;
-	size_t n_idle_logs = 0; /* consecutive logs that had no new line */
+	if (sub->n_scans == 0 ||
+	    (sub->request->follow &&
+	     (sub->result == LOG_END || sw_mono_ms() - sub->scanned_ms >= POLL_INTERVAL_MS)))
+		scan_containers(sub);
+	sub->n_lines = sub->n_sent = 0;
+	sub->is_reading = true;
+	sw_job_start(&sub->job, sub->env->loop, &sub->refcount, read_batch_in_thread,
+		     logs_on_batch_read);
+}
 
-	if (sub->n_scans == 0 || sub->request->follow) {
-		sub->n_scans++;
-		tasks_for_each_container(sub->env->tasks, track_container_log, sub);
-	}
-	while (flush_unsent_line(sub)) {
-		struct ordered_map_iter it =
-			ordered_map_seek(&sub->task_logs, ordered_map_id_key(sub->current_task_id));
-		struct task_log *log = ordered_map_next(&it);
+static void send_batch(struct subscription *sub)
+{
+	for (; sub->n_sent < sub->n_lines; sub->n_sent++) {
+		Pb__LogLine line = *sub->lines[sub->n_sent];
 
-		if (log == NULL && sub->current_task_id != 0) {
-			sub->current_task_id = 0;
-			continue;
-		}
-		if (log == NULL || n_idle_logs > ordered_map_count(&sub->task_logs))
-			break;
-		if (n_lines++ >= LINES_PER_BATCH) { /* yield to the event loop */
-			sw_timer_set(&sub->poll_timer, 0);
-			return;
-		}
-		sub->current_task_id = log->task_id;
-		switch (read_next_line(sub, log)) {
-		case LOG_RECORD:
-			n_idle_logs = 0;
-			break;
-		case LOG_AGAIN:
-			n_idle_logs = 0;
-			/* The reader did a lot of work without finding a line, so yield. */
-			n_lines = LINES_PER_BATCH;
-			break;
-		default:
-			sub->current_task_id++; /* move on to the next task's log */
-			n_idle_logs++;
-		}
+		line.node_id = *sub->env->node_id;
+		line.node = (char *)sub->env->hostname;
+		if (!rpc_stream_send(sub->stream, &line.base))
+			return; /* logs_on_writable will resume sending */
+		msg_free(&sub->lines[sub->n_sent]->base);
 	}
-	if (sub->unsent_line != NULL)
-		return; /* logs_on_writable will resume sending */
-	if (subscription_is_finished(sub))
+	if (sub->result != LOG_END)
+		read_batch(sub);
+	else if (subscription_is_finished(sub))
 		subscription_finish(sub);
 	else
 		sw_timer_set(&sub->poll_timer, POLL_INTERVAL_MS);
 }
 
+static void logs_on_batch_read(struct sw_job *job)
+{
+	struct subscription *sub = container_of(job, struct subscription, job);
+
+	sub->is_reading = false;
+	if (sub->stream != NULL)
+		send_batch(sub);
+}
+
 static void logs_on_poll(struct sw_timer *t)
 {
-	send_lines(container_of(t, struct subscription, poll_timer));
+	read_batch(container_of(t, struct subscription, poll_timer));
 }
 
 static void logs_on_writable(struct rpc_stream *s, void *arg)
 {
+	struct subscription *sub = arg;
+
 	(void)s;
-	send_lines(arg);
+	if (!sub->is_reading && sub->n_sent < sub->n_lines)
+		send_batch(sub);
 }
 
 static void logs_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -251,17 +315,30 @@ static void logs_on_stream_end(struct rpc_stream *s, const struct sw_error *stat
 	subscription_close(arg);
 }
 
+static int64_t ms_to_ns(int64_t ms)
+{
+	const int64_t max_ms = INT64_MAX / 1000000 - 1;
+
+	if (ms < 0)
+		return 0;
+	return (ms < max_ms ? ms : max_ms) * 1000000;
+}
+
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_writable = logs_on_writable,
 						  .on_end = logs_on_stream_end};
-	struct sw_error err;
+	const Pb__TaskLogsRequest *request = (const Pb__TaskLogsRequest *)m;
+	struct sw_error err = {0};
 	struct subscription *sub;
+	struct sw_search search;
 
-	if (n_subscriptions >= SUBSCRIPTIONS_MAX) {
+	if (n_subscriptions >= SUBSCRIPTIONS_MAX)
 		sw_fail(&err, SW_EFULL,
 			"this node is already serving %u log subscriptions: try again later",
 			n_subscriptions);
+	if (err.code != 0 ||
+	    sw_search_init(&search, request->search, request->ignore_case, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
@@ -269,8 +346,19 @@ void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	n_subscriptions++;
 	sub->env = arg;
 	sub->stream = s;
-	sub->request = msg_clone_of(Pb__TaskLogsRequest, (const Pb__TaskLogsRequest *)m);
+	sub->request = msg_clone_of(Pb__TaskLogsRequest, request);
+	sub->search = search;
+	sub->merge.tail_is_overall = request->merged;
+	sub->merge.options = (struct log_options){
+		.since_ns = ms_to_ns(request->since_ms),
+		.until_ns = request->until_ms != 0 ? ms_to_ns(request->until_ms) + 999999 : 0,
+		.search = search.len > 0 ? &sub->search : NULL,
+		.tail = request->tail,
+		.follow = request->follow,
+	};
+	pb__log_progress__init(&sub->progress);
+	sub->reported_ms = sw_mono_ms();
 	sw_timer_init(&sub->poll_timer, sub->env->loop, &sub->refcount, logs_on_poll);
 	rpc_stream_set_ops(s, &ops, sub);
-	send_lines(sub);
+	read_batch(sub);
 }

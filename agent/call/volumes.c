@@ -1,9 +1,10 @@
 /*
  * Handles the Peer.Volumes call, which lists or removes this node's volumes, and reports which
- * tasks use each one. The disk is accessed on a worker thread.
+ * tasks use each one. It also removes a stack's logs, which go with its volumes. The disk is accessed on a worker thread.
  */
 #include "agent/call/call.h"
 
+#include "agent/task/log_keeper.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -25,13 +26,27 @@ struct volumes_call {
 	struct sw_strmap
 		ended_containers; /* IDs of services' containers that will never run again */
 	char **directories_in_use;
+	char **logs_to_remove; /* those that are still with their containers */
 };
+
+static bool must_remove_logs_of(const char *service, const char *stack, void *arg)
+{
+	const Pb__VolumesRequest *r = ((const struct volumes_call *)arg)->request;
+	bool is_named = r->n_remove_logs_of_services == 0;
+
+	for (size_t i = 0; i < r->n_remove_logs_of_services; i++)
+		is_named |= sw_streq(r->remove_logs_of_services[i], service);
+	return is_named && *stack != 0 && sw_streq(r->remove_logs_of_stack, stack);
+}
 
 static void record_container_info(const Pb__TaskAssignment *a, const struct rt_container *c,
 				  void *arg)
 {
 	struct volumes_call *call = arg;
+	struct log_owner owner = log_owner_of(a);
 
+	if (must_remove_logs_of(owner.service, owner.stack, call))
+		call->logs_to_remove = sw_strv_add(call->logs_to_remove, rt_log_path(c));
 	free(sw_strmap_set(&call->task_names, rt_container_id(c), task_display_name(a)));
 	/* A desired state later than RUNNING means that the task is being shut down. */
 	if (a->task->desired <= PB__TASK_STATE__TASK_RUNNING)
@@ -102,8 +117,12 @@ static void remove_and_list_in_thread(struct sw_job *job)
 	struct volumes_call *call = container_of(job, struct volumes_call, job);
 	struct sw_strmap errors = {0};
 	char **names = NULL;
+	const struct log_store_visitor logs = {.wants = must_remove_logs_of, .arg = call};
 	struct sw_error err;
 
+	if (*call->request->remove_logs_of_stack != 0 &&
+	    log_store_remove(call->env->state_dir, &logs, call->logs_to_remove, &err) != 0)
+		msg_set_str(&call->reply->error, err.msg);
 	for (size_t i = 0; i < call->request->n_remove && i < MAX_REMOVALS_PER_CALL; i++) {
 		const char *name = call->request->remove[i];
 		int rc;
@@ -150,6 +169,7 @@ static void volumes_on_listed(struct sw_job *job)
 	sw_strmap_fini(&call->active_containers, NULL);
 	sw_strmap_fini(&call->ended_containers, NULL);
 	sw_strv_free(call->directories_in_use);
+	sw_strv_free(call->logs_to_remove);
 	free(call);
 }
 

@@ -130,6 +130,7 @@ static void container_on_closed(struct sw_refcount *refcount)
 	free(c->dir);
 	free(c->secrets_dir);
 	free(c->log_path);
+	free(c->kept_log_dir);
 	free(c);
 }
 
@@ -310,6 +311,8 @@ int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_erro
 		return fail_wrong_state(c, "remove", err);
 	rt_thaw(c);
 	c->state = RT_REMOVING;
+	if (c->rt->keep_log != NULL && c->kept_log_dir == NULL)
+		c->kept_log_dir = c->rt->keep_log(c, c->rt->ctx);
 	begin_op(c, RT_OP_REMOVE, done, ctx);
 	return 0;
 }
@@ -547,11 +550,12 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		rt->seccomp_cache = rt_seccomp_cache_new();
 	rt->shim = sw_strdup(options->shim);
 	rt->cgroup_parent = sw_strdup(options->cgroup_parent);
-	rt->log_max_size = options->log_max_size != 0 ? options->log_max_size : 10 << 20;
-	rt->log_max_files = options->log_max_files != 0 ? options->log_max_files : 3;
+	rt->log_max_size = options->log_max_size ?: RT_DEFAULT_LOG_FILE_BYTES;
+	rt->log_max_files = options->log_max_files ?: RT_DEFAULT_LOG_FILES;
 	rt->cdi_dirs = options->cdi_dirs;
 	rt->ctx = options->ctx;
 	rt->on_exit = options->on_exit;
+	rt->keep_log = options->keep_log;
 	rt->images = images;
 	rt->volumes = volumes;
 	rt_op_queues_init(rt);

@@ -38,6 +38,8 @@ struct rt_exit {
 	char reason[200];     /* an explanation for the user; may be empty */
 };
 
+enum { RT_DEFAULT_LOG_FILE_BYTES = 10 << 20, RT_DEFAULT_LOG_FILES = 3 };
+
 struct rt_options {
 	const char *state_dir;     /* survives a reboot: container directories and logs */
 	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
@@ -53,6 +55,11 @@ struct rt_options {
 	 * running.
 	 */
 	void (*on_exit)(struct rt_container *c, const struct rt_exit *exit, void *ctx);
+	/**
+	 * Called inside rt_remove. Returns the path to which the log's directory is renamed, which
+	 * the runtime frees, or NULL to delete the log. May be NULL.
+	 */
+	char *(*keep_log)(const struct rt_container *c, void *ctx);
 };
 
 struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-only */

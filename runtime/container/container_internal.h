@@ -34,6 +34,7 @@ struct rt {
 	char *const *cdi_dirs;
 	void *ctx;
 	void (*on_exit)(struct rt_container *, const struct rt_exit *, void *);
+	char *(*keep_log)(const struct rt_container *, void *);
 	struct img_store *images;
 	struct vol_store *volumes;
 	struct rt_seccomp_cache *seccomp_cache; /* NULL unless the runtime is crun */
@@ -57,6 +58,7 @@ struct rt_container {
 	struct rt_record record; /* the part that is also stored on disk */
 	char *dir;               /* the container's directory */
 	char *log_path;          /* the container's log file */
+	char *kept_log_dir;      /* where rt_remove moves the log, or NULL */
 	char *secrets_dir;       /* holds the container's secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;

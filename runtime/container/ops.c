@@ -14,6 +14,7 @@
 
 #include "base/assert.h"
 #include "base/fs.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/container_options.h"
@@ -34,6 +35,7 @@
 #include <stdio.h>
 #include <sys/mount.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 enum {
 	RUNTIME_TIMEOUT_MS = 60000,
@@ -386,6 +388,26 @@ static int clean_up_previous_run_at_low_priority(struct rt_op *op)
 	return clean_up_previous_run(op);
 }
 
+/* A log that can't be kept must not hold up the removal, which may be what frees the disk. */
+static void move_log_away(const struct rt_container *c)
+{
+	sw_autofree char *dir = rt_container_path(c, "log"),
+			 *rotated = rt_container_path(c, "log/log.1");
+	sw_autofree char *parent = sw_strdup(c->kept_log_dir);
+	struct sw_error err;
+	struct stat st;
+
+	if ((stat(c->log_path, &st) != 0 || st.st_size == 0) && !sw_path_exists(rotated))
+		return;
+	*strrchr(parent, '/') = 0;
+	/* The parent is deleted whenever it is found empty, which may happen between the two calls. */
+	for (int attempt = 0; attempt < 3; attempt++)
+		if (sw_mkdir_p_durable(parent, 0700, &err) == 0 &&
+		    sw_rename(dir, c->kept_log_dir, &err) == 0)
+			return;
+	sw_warn("can't keep a container's log", SW_STR("container", c->record.id), SW_ERR(&err));
+}
+
 static int remove_container(struct rt_op *op)
 {
 	const struct rt_container *c = op->container;
@@ -396,6 +418,8 @@ static int remove_container(struct rt_op *op)
 					     &op->err);
 	if (rc == 0 && !c->keeps_volumes)
 		rc = vol_remove_anonymous(c->rt->volumes, c->record.id, &op->err);
+	if (rc == 0 && c->kept_log_dir != NULL)
+		move_log_away(c);
 	return rc != 0 ? rc : sw_remove_tree(op->container->dir, &op->err);
 }
 

@@ -21,6 +21,20 @@ void log_open(struct logfile *l)
 	l->size = l->fd >= 0 && fstat(l->fd, &st) == 0 ? st.st_size : 0;
 }
 
+/* Leaves word for readers that lines up to `time` are missing. */
+static void mark_dropped(const struct logfile *l, struct timespec time)
+{
+	char path[PATH_BUF_SIZE];
+	int fd;
+
+	snprintf(path, sizeof path, "%s.dropped", l->path);
+	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
+	if (fd < 0)
+		return;
+	futimens(fd, (struct timespec[]){time, time});
+	close(fd);
+}
+
 /*
  * Renames PATH to PATH.1, PATH.1 to PATH.2, and so on; the oldest file is deleted. A process that
  * is following the log recognizes its file by the inode, so renaming is safe.
@@ -28,8 +42,12 @@ void log_open(struct logfile *l)
 static void rotate(struct logfile *l)
 {
 	char from[PATH_BUF_SIZE], to[PATH_BUF_SIZE];
+	struct stat oldest;
 
 	close(l->fd);
+	snprintf(to, sizeof to, "%s.%d", l->path, l->max_files - 1);
+	if (stat(l->max_files > 1 ? to : l->path, &oldest) == 0)
+		mark_dropped(l, oldest.st_mtim);
 	for (int i = l->max_files - 1; i > 0; i--) {
 		snprintf(to, sizeof to, "%s.%d", l->path, i);
 		if (i == 1)
@@ -71,6 +89,8 @@ static void write_line(struct logfile *l, struct output_stream *s, char tag)
 		rotate(l);
 	if (l->fd >= 0 && write(l->fd, buf, n) == (ssize_t)n)
 		l->size += (long long)n;
+	else
+		mark_dropped(l, now);
 	s->line_len = 0;
 }
 

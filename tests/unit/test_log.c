@@ -61,7 +61,7 @@ static struct log_reader *open_log(int64_t since_ns, int64_t tail, bool follow)
 {
 	const struct log_options o = {.since_ns = since_ns, .tail = tail, .follow = follow};
 
-	return log_reader_open(shared_log_path, &o);
+	return log_reader_open(shared_log_path, NULL, &o);
 }
 
 /* Returns the number in the next line, or -1 if there are no more lines. */
@@ -175,7 +175,8 @@ static void a_non_following_reader_stops_if_the_newest_file_is_replaced(void **s
 	sw_autofree char *newest_path = sw_asprintf("%s/gone", dir),
 			 *older_path = sw_asprintf("%s.1", newest_path),
 			 *removed_path = sw_asprintf("%s/removed", dir);
-	struct log_reader *r = log_reader_open(newest_path, &(struct log_options){.tail = -1});
+	struct log_reader *r =
+		log_reader_open(newest_path, NULL, &(struct log_options){.tail = -1});
 
 	(void)state;
 	assert_int_equal(next_line_number(r), -1);
@@ -196,7 +197,7 @@ static void damaged_parts_of_a_log_are_skipped(void **state)
 	sw_autofree char *newest_path = sw_asprintf("%s/damaged", dir),
 			 *older_path = sw_asprintf("%s.1", newest_path);
 	struct log_reader *r = log_reader_open(
-		newest_path, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
+		newest_path, NULL, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
 	FILE *f;
 
 	(void)state;
@@ -217,7 +218,7 @@ static void lines_whose_timestamp_equals_since_ns_are_all_included(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/burst", dir);
 	struct log_reader *r = log_reader_open(
-		path, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
+		path, NULL, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
 	FILE *f;
 
 	(void)state;
@@ -233,7 +234,7 @@ static void lines_whose_timestamp_equals_since_ns_are_all_included(void **state)
 static void skipping_a_large_damaged_part_takes_several_calls(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/zeros", dir);
-	struct log_reader *r = log_reader_open(path, &(struct log_options){.tail = -1});
+	struct log_reader *r = log_reader_open(path, NULL, &(struct log_options){.tail = -1});
 	struct log_record line;
 
 	(void)state;
@@ -247,7 +248,7 @@ static void skipping_a_large_damaged_part_takes_several_calls(void **state)
 static void a_read_error_is_reported(void **state)
 {
 	struct log_reader *r =
-		log_reader_open(dir, &(struct log_options){.tail = -1, .follow = true});
+		log_reader_open(dir, NULL, &(struct log_options){.tail = -1, .follow = true});
 	struct log_record line;
 	struct sw_error err;
 
@@ -267,7 +268,7 @@ static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 
 	(void)state;
 	write_lines(log_path, 0, 3);
-	r = log_reader_open(log_path, &o);
+	r = log_reader_open(log_path, NULL, &o);
 	for (int n = 0; n < 3; n++)
 		assert_int_equal(next_line_number(r), n);
 	for (int k = 1; k < 3; k++) {
@@ -295,7 +296,7 @@ static void the_tail_includes_a_file_that_is_deleted_during_the_search(void **st
 	(void)state;
 	write_lines(older_path, 0, N_OLD_LINES);
 	write_lines(log_path, N_OLD_LINES, N_OLD_LINES + 10);
-	r = log_reader_open(log_path, &(struct log_options){.tail = N_OLD_LINES + 15});
+	r = log_reader_open(log_path, NULL, &(struct log_options){.tail = N_OLD_LINES + 15});
 	assert_int_equal(log_reader_next(r, &line, NULL), LOG_AGAIN);
 	assert_int_equal(unlink(older_path), 0);
 	for (int n = 0; n < N_OLD_LINES + 10; n++)
@@ -337,7 +338,7 @@ static void old_lines_are_found_while_a_rotation_is_in_progress(void **state)
 
 	(void)state;
 	write_lines(older_path, 7, 8);
-	r = log_reader_open(missing_path, &(struct log_options){.tail = -1});
+	r = log_reader_open(missing_path, NULL, &(struct log_options){.tail = -1});
 	assert_int_equal(next_line_number(r), 7);
 	log_reader_close(r);
 }

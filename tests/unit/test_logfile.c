@@ -121,7 +121,7 @@ static void a_long_line_is_split_and_keeps_its_stream_name_and_timestamp(void **
 {
 	struct fixture *f = *state;
 	sw_autofree char *line = sw_asprintf("%0*d\n", LINE_MAX_BYTES + 2, 7);
-	struct log_reader *r = log_reader_open(f->path, &(struct log_options){.tail = -1});
+	struct log_reader *r = log_reader_open(f->path, NULL, &(struct log_options){.tail = -1});
 	int64_t start_ms = sw_wall_ms();
 	struct log_record record;
 

@@ -115,6 +115,12 @@ pid_t rt_container_pid(const struct rt_container *c)
 	return c->pid;
 }
 
+const char *rt_log_path(const struct rt_container *c)
+{
+	(void)c;
+	return "log";
+}
+
 const char *rt_container_id(const struct rt_container *c)
 {
 	return c->id;

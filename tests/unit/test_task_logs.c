@@ -151,7 +151,8 @@ static int setup_without_tasks(void **state)
 static void the_tail_limit_applies_to_each_task_separately(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	const struct call_env env = {
+		.loop = &w->loop, .state_dir = "/none", .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct sw_error err;
@@ -169,7 +170,8 @@ static void the_tail_limit_applies_to_each_task_separately(void **state)
 static void follow_mode_picks_up_new_tasks_and_the_last_lines_of_ended_tasks(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	const struct call_env env = {
+		.loop = &w->loop, .state_dir = "/none", .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct sw_error err;
@@ -193,7 +195,8 @@ static void follow_mode_picks_up_new_tasks_and_the_last_lines_of_ended_tasks(voi
 static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	const struct call_env env = {
+		.loop = &w->loop, .state_dir = "/none", .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 
@@ -216,7 +219,8 @@ static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 static void a_long_log_arrives_in_full(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	const struct call_env env = {
+		.loop = &w->loop, .state_dir = "/none", .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 
@@ -244,7 +248,8 @@ static bool is_file_open(const char *path)
 static void the_log_of_a_removed_task_is_closed(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	const struct call_env env = {
+		.loop = &w->loop, .state_dir = "/none", .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct rpc_stream *s;
@@ -274,7 +279,8 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 static void skipping_many_damaged_lines_does_not_block_the_loop(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	const struct call_env env = {
+		.loop = &w->loop, .state_dir = "/none", .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	FILE *f;
