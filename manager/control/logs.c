@@ -5,6 +5,10 @@
  * node's name, and the other nodes' streams continue. If the reader is slow, the nodes' streams are
  * paused, so that nothing is dropped.
  *
+ * For a merged request, the lines pass through log_order.c, and every node is asked, because any of
+ * them may have kept the logs of removed tasks. One node can then hold up all lines, so each has a
+ * deadline.
+ *
  * With --follow, new streams are opened as needed when tasks or nodes change, and a broken stream
  * is reopened after a short delay. A reopened stream repeats some lines. We drop those, so that
  * each task's log continues after the last line that the reader received.
@@ -13,6 +17,11 @@
 
 #include "base/clock.h"
 #include "base/id.h"
+#include "base/search.h"
+#include "base/str.h"
+#include "manager/control/log_order.h"
+#include "proto/format_version.h"
+#include "proto/log_selection.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
@@ -25,6 +34,16 @@ enum {
 	/* how long to wait for our store to reach the Raft index given in the request */
 	STORE_WAIT_TIMEOUT_MS = 5000,
 	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
+	/*
+	 * Deadlines for a node that all lines are waiting for, in ticks of RETRY_MS. A tick is slow
+	 * if the node has sent fewer than SLOW_TICK_LINES in it.
+	 */
+	SILENT_TICKS_MAX = 15,
+	SLOW_TICKS_MAX = 300,
+	SLOW_TICK_LINES = 100,
+	/* A node of release 0.2 doesn't say where the past ends in a stream that follows. */
+	UNSORTED_FOLLOW_TICKS = 2,
+	UNTIL_GRACE_MS = 2000, /* for the last lines before `until_ms` to arrive */
 };
 
 static const struct rpc_method logs_method = {RPC_Peer_Logs};
@@ -34,11 +53,17 @@ struct log_reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__LogsRequest *request;
-	uint64_t task_id, service_id, stack_id; /* exactly one of these is set */
+	uint64_t task_id, service_id, stack_id; /* at most one of these is set */
 	int64_t started_ms;                     /* wall-clock time of the request */
 	bool initialized;                       /* the initial streams have been opened */
 	struct ordered_map sources;             /* node ID -> struct source */
 	struct sw_list backlog; /* struct queued_line: lines that the reader can't accept yet */
+	/* the rest is for merged requests */
+	char *name;    /* of the service or stack, if nodes are to select tasks by name */
+	bool is_known; /* the store or a node knows the target */
+	struct sw_search search;
+	struct log_order order;
+	bool has_reported_drops;
 };
 
 /* One node's stream of lines for a reader. */
@@ -50,6 +75,12 @@ struct source {
 	bool notice_sent;             /* a notice has been sent since the last line */
 	struct ordered_map positions; /* task ID -> struct position */
 	size_t n_tasks;               /* how many of the requested tasks are on this node */
+	bool is_paused;
+	/* the rest is for merged requests */
+	struct log_input input;
+	int64_t dropped_ms; /* the node has deleted lines up to this time */
+	bool has_unreadable_logs;
+	unsigned n_silent_ticks, n_slow_ticks, n_lines_in_tick;
 };
 
 /* How much of one task's log the reader has received. */
@@ -67,13 +98,23 @@ struct queued_line {
 
 /* ---- sending to the reader ---- */
 
-static void set_sources_paused(struct log_reader *r, bool paused)
+static void source_update_pause(struct source *src)
+{
+	bool paused =
+		!sw_list_is_empty(&src->log_reader->backlog) || log_input_is_full(&src->input);
+
+	if (src->stream == NULL || src->is_paused == paused)
+		return;
+	src->is_paused = paused;
+	rpc_stream_set_paused(src->stream, paused);
+}
+
+static void update_pauses(struct log_reader *r)
 {
 	struct ordered_map_iter it = ordered_map_begin(&r->sources);
 
 	for (struct source *src; (src = ordered_map_next(&it)) != NULL;)
-		if (src->stream != NULL)
-			rpc_stream_set_paused(src->stream, paused);
+		source_update_pause(src);
 }
 
 static void forward_message(struct log_reader *r, const ProtobufCMessage *m)
@@ -85,34 +126,74 @@ static void forward_message(struct log_reader *r, const ProtobufCMessage *m)
 	queued = sw_new(struct queued_line);
 	queued->message = msg_clone(m);
 	sw_list_append(&r->backlog, &queued->link);
-	set_sources_paused(r, true);
+	update_pauses(r);
 }
 
-static void send_notice(struct log_reader *r, const char *text)
-{
-	Pb__LogLine line = PB__LOG_LINE__INIT;
-
-	line.notice = (char *)text;
-	forward_message(r, &line.base);
-}
-
-/*
- * Sends the reader a notice that a node's lines are missing. `reason` follows the node's name in
- * the notice, as in "node n1 is down".
- */
-static void report_missing_lines(struct source *src, const char *reason)
+/* Sends the reader a notice about a node. `text` follows its name, as in "node n1 is down". */
+static void send_notice(struct source *src, const char *text)
 {
 	const Pb__Node *node = store_node(src->log_reader->control->env.store, src->node_id);
 	struct sw_id_text id = sw_id_format(src->node_id);
+	sw_autofree char *notice = sw_asprintf(
+		"node %s %s",
+		node != NULL && node->description != NULL ? node->description->hostname : id.text,
+		text);
+	Pb__LogLine line = PB__LOG_LINE__INIT;
+
+	line.notice = notice;
+	forward_message(src->log_reader, &line.base);
+}
+
+static void report_missing_lines(struct source *src, const char *reason)
+{
 	char text[400];
 
 	if (src->notice_sent)
 		return;
 	src->notice_sent = true;
-	snprintf(text, sizeof text, "node %s %.220s: the logs of %zu task%s are missing",
-		 node != NULL && node->description != NULL ? node->description->hostname : id.text,
-		 reason, src->n_tasks, src->n_tasks == 1 ? "" : "s");
-	send_notice(src->log_reader, text);
+	if (src->n_tasks == 0)
+		snprintf(text, sizeof text, "%.220s: any logs that it has kept are missing",
+			 reason);
+	else
+		snprintf(text, sizeof text, "%.220s: the logs of %zu task%s are missing", reason,
+			 src->n_tasks, src->n_tasks == 1 ? "" : "s");
+	send_notice(src, text);
+}
+
+/* Names the nodes that have deleted lines of the requested span. A full tail shortens the span. */
+static void report_dropped_lines(struct log_reader *r, int64_t first_line_ms)
+{
+	struct ordered_map_iter it = ordered_map_begin(&r->sources);
+	bool tail_is_full = r->order.tail >= 0 && r->order.n_past_lines >= r->order.tail;
+	int64_t from_ms = tail_is_full ? first_line_ms : r->request->since_ms;
+	char text[100], time[32];
+
+	r->has_reported_drops = true;
+	for (struct source *src; (src = ordered_map_next(&it)) != NULL;) {
+		if (src->dropped_ms <= 0 || src->dropped_ms < from_ms)
+			continue;
+		snprintf(text, sizeof text, "has dropped lines up to %s, for their age or for room",
+			 sw_time_rfc3339(src->dropped_ms, time));
+		send_notice(src, text);
+	}
+}
+
+/* Sends the merged lines that are ready, for as long as the reader accepts them. */
+static void release_lines(struct log_reader *r)
+{
+	while (r->request->merged && r->initialized && sw_list_is_empty(&r->backlog)) {
+		sw_automsg Pb__LogLine *line = NULL;
+		struct log_input *input = log_order_pop(&r->order, &line);
+
+		if (!r->has_reported_drops &&
+		    (line != NULL || (input == NULL && r->order.n_awaited == 0)))
+			report_dropped_lines(r, line != NULL ? line->time_ms : INT64_MAX);
+		if (input == NULL)
+			return;
+		if (line != NULL)
+			forward_message(r, &line->base);
+		source_update_pause(container_of(input, struct source, input));
+	}
 }
 
 /* ---- positions in the tasks' logs ---- */
@@ -188,6 +269,7 @@ static void source_free(struct source *src)
 	for (struct position *p; (p = ordered_map_next(&it)) != NULL;)
 		free(p);
 	ordered_map_fini(&src->positions);
+	log_input_fini(&src->input);
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
 		rpc_stream_cancel(src->stream);
@@ -209,6 +291,8 @@ static void reader_free(struct log_reader *r)
 		msg_free(queued->message);
 		free(queued);
 	}
+	log_order_fini(&r->order);
+	free(r->name);
 	msg_free(&r->request->base);
 	free(r);
 }
@@ -226,53 +310,151 @@ static bool follows_forever(const struct log_reader *r)
 	return r->request->follow && !r->request->until_tasks_end;
 }
 
-/* If the logs have ended, finishes the call, frees `r` and returns true. */
-static bool reader_maybe_finish(struct log_reader *r)
+static int fail_not_found(const struct log_reader *r, struct sw_error *err)
+{
+	return sw_fail(err, SW_ENOTFOUND, "no such %s: %s",
+		       r->request->is_stack ? "stack" : "task or service", r->request->ref);
+}
+
+static bool has_ended(const struct log_reader *r)
 {
 	struct ordered_map_iter it = ordered_map_begin(&r->sources);
 
-	if (follows_forever(r) || !sw_list_is_empty(&r->backlog))
+	if (r->order.n_awaited > 0)
 		return false;
+	if (!r->is_known ||
+	    (r->request->until_ms != 0 && sw_wall_ms() - UNTIL_GRACE_MS > r->request->until_ms))
+		return true;
 	for (const struct source *src; (src = ordered_map_next(&it)) != NULL;)
 		if (!src->finished)
 			return false;
-	reader_finish(r, NULL);
+	return !follows_forever(r);
+}
+
+/* Sends what is ready. If the logs have ended, finishes the call, frees `r` and returns true. */
+static bool reader_advance(struct log_reader *r)
+{
+	struct sw_error err;
+
+	release_lines(r);
+	if (!sw_list_is_empty(&r->backlog) || !has_ended(r))
+		return false;
+	if (!r->is_known)
+		fail_not_found(r, &err);
+	reader_finish(r, r->is_known ? NULL : &err);
 	return true;
+}
+
+static void arm_retry_timer(struct control *c)
+{
+	if (!sw_timer_is_set(&c->logs_retry_timer))
+		sw_timer_set(&c->logs_retry_timer, RETRY_MS);
 }
 
 /* ---- receiving from the nodes ---- */
 
-/* A task that the store no longer has is named by its ID. */
-static char *name_task(const struct store *store, const Pb__Task *t, uint64_t task_id)
+/* Whether a node's name for a removed task is harmless to print, and belongs to the target. */
+static bool is_plausible_task_name(const struct log_reader *r, const char *name)
 {
-	const Pb__Service *s = t != NULL ? store_service(store, t->service_id) : NULL;
+	static const char allowed[] =
+		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
+	const char *rest = r->name != NULL ? sw_skip_prefix(name, r->name) : NULL;
+	uint64_t slot;
 
-	if (s == NULL)
-		return sw_strdup(task_id != 0 ? sw_id_format(task_id).text : "");
-	return t->slot != 0 ? task_short_name(t, s) : sw_strdup(s->spec->name);
+	if (rest == NULL || strlen(rest) > 128 || rest[strspn(rest, allowed)] != 0)
+		return false;
+	if (r->request->is_stack)
+		return *rest == '_';
+	return *rest == 0 || (*rest == '.' && sw_parse_u64(rest + 1, UINT32_MAX, &slot));
 }
 
-/* A line's node and task are named from the connection and the store, whatever the node claims. */
-static void source_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static char *name_task(const struct log_reader *r, const Pb__Task *t, const Pb__Service *s,
+		       const Pb__LogLine *line)
 {
-	struct source *src = arg;
-	const struct store *store = src->log_reader->control->env.store;
+	if (s != NULL)
+		return t->slot != 0 ? task_short_name(t, s) : sw_strdup(s->spec->name);
+	if (is_plausible_task_name(r, line->task))
+		return sw_strdup(line->task);
+	return sw_strdup(line->task_id != 0 ? sw_id_format(line->task_id).text : "");
+}
+
+/* Applies the parts of a merged request that a node of release 0.2 ignores. */
+static bool is_selected(const struct log_reader *r, const Pb__Task *t, const Pb__Service *s,
+			const Pb__LogLine *line)
+{
+	return (r->request->until_ms == 0 || line->time_ms <= r->request->until_ms) &&
+	       sw_search_matches(&r->search, line->line.data, line->line.len) &&
+	       (s == NULL ||
+		log_selection_has_task(r->request->selection, s->spec->name, t->slot, t->id));
+}
+
+/* A line's node is named from the connection, and its task from the store if that has the task. */
+static void source_on_line(struct source *src, Pb__LogLine line)
+{
+	struct log_reader *r = src->log_reader;
+	const struct store *store = r->control->env.store;
 	const struct store_object *node = store_get(store, PB__KIND__KIND_NODE, src->node_id);
-	Pb__LogLine line = *(const Pb__LogLine *)m;
 	const Pb__Task *t = store_task(store, line.task_id);
+	const Pb__Service *s = t != NULL ? store_service(store, t->service_id) : NULL;
 	struct position *position = find_or_add_position(src, line.task_id);
 	sw_autofree char *task_name = NULL;
 
-	(void)s;
+	src->n_lines_in_tick++;
 	if (node == NULL || (t != NULL && t->node_id != 0 && t->node_id != src->node_id) ||
+	    (r->request->merged && !is_selected(r, t, s, &line)) ||
 	    (position != NULL && !position_advance(position, line.time_ms)))
 		return;
-	line.task = task_name = name_task(store, t, line.task_id);
+	line.task = task_name = name_task(r, t, s, &line);
 	line.node_id = src->node_id;
 	line.node = (char *)store_object_name(PB__KIND__KIND_NODE, node);
 	line.notice = (char *)""; /* only managers send notices */
+	line.merged = r->request->merged;
+	line.partial &= r->search.len == 0;
 	src->notice_sent = false;
-	forward_message(src->log_reader, &line.base);
+	if (!r->request->merged)
+		forward_message(r, &line.base);
+	else if (!log_order_push(&r->order, &src->input, &line))
+		send_notice(src, "runs an older release, and has too many lines to sort: "
+				 "some are out of order, and --tail may show more");
+}
+
+static void source_on_progress(struct source *src, const Pb__LogProgress *p)
+{
+	struct log_reader *r = src->log_reader;
+	int64_t latest_ms = sw_wall_ms() + MAX_CLOCK_SKEW_MS;
+
+	r->is_known |= p->n_logs > 0 || p->dropped_ms > 0;
+	src->dropped_ms = p->dropped_ms < latest_ms ? p->dropped_ms : latest_ms;
+	if (p->n_unreadable > 0 && !src->has_unreadable_logs) {
+		src->has_unreadable_logs = true;
+		send_notice(src, "can't read some of the logs: check its disk");
+	}
+	if (p->counted)
+		log_order_count(&r->order, &src->input, p->n_lines);
+	if (p->caught_up)
+		log_order_stop_awaiting(&r->order, &src->input);
+}
+
+static void source_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	const Pb__LogLine *line = (const Pb__LogLine *)m;
+	struct source *src = arg;
+
+	(void)s;
+	src->n_silent_ticks = 0;
+	if (line->progress == NULL)
+		source_on_line(src, *line);
+	else if (src->log_reader->request->merged)
+		source_on_progress(src, line->progress);
+	release_lines(src->log_reader);
+	source_update_pause(src);
+}
+
+/* Call this when the source has lost its stream, or could not get one. */
+static void source_stop(struct source *src)
+{
+	src->finished = !follows_forever(src->log_reader);
+	log_order_stop_awaiting(&src->log_reader->order, &src->input);
 }
 
 static void source_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -283,13 +465,43 @@ static void source_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 	(void)s;
 	src->stream = NULL;
-	src->finished = !follows_forever(r);
+	source_stop(src);
 	if (status->code != 0) {
 		snprintf(reason, sizeof reason, "is not responding (%.250s)", status->msg);
 		report_missing_lines(src, reason);
 	}
-	if (!reader_maybe_finish(r) && !sw_timer_is_set(&r->control->logs_retry_timer))
-		sw_timer_set(&r->control->logs_retry_timer, RETRY_MS);
+	if (!reader_advance(r))
+		arm_retry_timer(r->control);
+}
+
+/* `selection` is storage for the request. */
+static void add_merge_options(const struct source *src, Pb__TaskLogsRequest *request,
+			      Pb__LogSelection *selection)
+{
+	const struct log_reader *r = src->log_reader;
+	const Pb__LogsRequest *asked = r->request;
+
+	if (src->input.is_unsorted) {
+		/* The node would take the tail before we have filtered its lines. */
+		if (request->tail > 0 && (asked->until_ms != 0 || r->search.len > 0))
+			request->tail = -1;
+		return;
+	}
+	request->merged = true;
+	request->until_ms = asked->until_ms;
+	request->search = asked->search;
+	request->ignore_case = asked->ignore_case;
+	request->selection = asked->selection;
+	if (r->name != NULL)
+		*(asked->is_stack ? &request->stack_name : &request->service_name) = r->name;
+	/* A node without tasks is asked again when it gets one. */
+	request->follow &= src->n_tasks > 0;
+	if (r->initialized) { /* removed tasks have no positions, so their lines would repeat */
+		if (asked->selection != NULL)
+			*selection = *asked->selection;
+		selection->skips_kept = true;
+		request->selection = selection;
+	}
 }
 
 static void source_open_stream(struct source *src)
@@ -298,13 +510,14 @@ static void source_open_stream(struct source *src)
 						  .on_end = source_on_end};
 	struct log_reader *r = src->log_reader;
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
+	Pb__LogSelection selection = PB__LOG_SELECTION__INIT;
 	struct store_iter it = {0};
 	struct rpc_channel *channel;
 	struct sw_error err;
 
 	channel = control_get_agent_channel(r->control, src->node_id, &err);
 	if (channel == NULL) {
-		src->finished = !follows_forever(r);
+		source_stop(src);
 		report_missing_lines(src, err.msg);
 		return;
 	}
@@ -337,14 +550,49 @@ static void source_open_stream(struct source *src)
 	     r->stack_id != 0 &&
 	     (s = store_next_stack_service(r->control->env.store, r->stack_id, &it)) != NULL;)
 		service_ids[request.n_service_ids++] = s->id;
+	if (r->request->merged)
+		add_merge_options(src, &request, &selection);
 	src->stream = rpc_call(channel, &logs_method, /* no timeout */ 0, &ops, src);
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
 	rpc_stream_half_close(src->stream);
-	if (!sw_list_is_empty(&r->backlog))
-		rpc_stream_set_paused(src->stream, true);
+	src->is_paused = false;
+	source_update_pause(src);
 }
 
 /* ---- choosing the nodes ---- */
+
+static bool keeps_logs(const Pb__Node *n)
+{
+	return n != NULL && n->description != NULL &&
+	       n->description->format_version >= FORMAT_VERSION(0, 3);
+}
+
+static struct source *add_source(struct log_reader *r, uint64_t node_id)
+{
+	struct source *src = sw_new(struct source);
+
+	src->log_reader = r;
+	src->node_id = src->input.node_id = node_id;
+	src->input.is_unsorted = !keeps_logs(store_node(r->control->env.store, node_id));
+	if (r->request->merged && !r->initialized)
+		log_order_await(&r->order, &src->input);
+	else
+		log_order_stop_awaiting(&r->order, &src->input);
+	ordered_map_set(&r->sources, ordered_map_id_key(node_id), src);
+	return src;
+}
+
+static void add_nodes_that_keep_logs(struct log_reader *r)
+{
+	const struct store *store = r->control->env.store;
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (keeps_logs(store_node(store, o->id)) &&
+		    !ordered_map_has(&r->sources, ordered_map_id_key(o->id)))
+			(void)add_source(r, o->id);
+}
 
 /*
  * If the task has started, finds or creates the source for the task's node, and increments the
@@ -359,12 +607,8 @@ static void track_task(struct log_reader *r, const Pb__Task *t)
 	src = ordered_map_get(&r->sources, ordered_map_id_key(t->node_id));
 	if (src == NULL && r->initialized && !follows_forever(r))
 		return;
-	if (src == NULL) {
-		src = sw_new(struct source);
-		src->log_reader = r;
-		src->node_id = t->node_id;
-		ordered_map_set(&r->sources, ordered_map_id_key(src->node_id), src);
-	}
+	if (src == NULL)
+		src = add_source(r, t->node_id);
 	src->n_tasks++;
 }
 
@@ -397,40 +641,77 @@ static void track_tasks(struct log_reader *r)
 }
 
 /*
- * Gives up on a node that is down, because its connection could stay open without ever delivering
- * anything.
+ * Gives up on a node that is down or too slow, because its connection could stay open without ever
+ * delivering anything.
  */
-static void source_abandon_stream(struct source *src)
+static void source_abandon_stream(struct source *src, const char *reason)
 {
+	bool is_needed = src->n_tasks > 0 || !src->input.is_caught_up;
+
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
 		rpc_stream_cancel(take_ptr(&src->stream));
 	}
-	src->finished = !follows_forever(src->log_reader);
-	if (src->n_tasks > 0)
-		report_missing_lines(src, "is down");
+	source_stop(src);
+	if (is_needed)
+		report_missing_lines(src, reason);
+}
+
+/* Applies the deadlines. Time that is spent waiting for the reader or for other nodes is free. */
+static void source_tick(struct source *src)
+{
+	struct log_reader *r = src->log_reader;
+
+	if (!src->input.is_awaited || src->is_paused)
+		return;
+	src->n_silent_ticks++;
+	src->n_slow_ticks += src->n_lines_in_tick < SLOW_TICK_LINES;
+	src->n_lines_in_tick = 0;
+	if (src->input.is_unsorted && r->request->follow &&
+	    src->n_slow_ticks >= UNSORTED_FOLLOW_TICKS)
+		log_order_stop_awaiting(&r->order, &src->input);
+	else if (src->n_silent_ticks > SILENT_TICKS_MAX)
+		source_abandon_stream(src, "is not responding (timed out)");
+	else if (src->n_slow_ticks > SLOW_TICKS_MAX)
+		source_abandon_stream(src, "takes too long");
 }
 
 static int resolve_target(struct log_reader *r, struct sw_error *err)
 {
 	const struct store *store = r->control->env.store;
+	const Pb__LogsRequest *request = r->request;
+	Pb__Kind kind = request->is_stack ? PB__KIND__KIND_STACK : PB__KIND__KIND_SERVICE;
+	bool by_name =
+		request->merged && (request->selection == NULL || !request->selection->skips_kept);
 	const struct store_object *object;
+	int rc = store_find_by_id_or_name(store, kind, request->ref, &object, err);
 
-	if (r->request->is_stack) {
-		if (store_find_by_id_or_name(store, PB__KIND__KIND_STACK, r->request->ref, &object,
-					     err) != 0)
-			return err->code;
-		r->stack_id = object->id;
-	} else if (store_find_by_id_or_name(store, PB__KIND__KIND_SERVICE, r->request->ref, &object,
-					    NULL) == 0) {
-		r->service_id = object->id;
-	} else if (store_find_by_id_or_name(store, PB__KIND__KIND_TASK, r->request->ref, &object,
+	r->is_known = true;
+	if (rc == 0) {
+		*(request->is_stack ? &r->stack_id : &r->service_id) = object->id;
+		r->name = by_name ? sw_strdup(store_object_name(kind, object)) : NULL;
+	} else if (!request->is_stack &&
+		   store_find_by_id_or_name(store, PB__KIND__KIND_TASK, request->ref, &object,
 					    NULL) == 0) {
 		r->task_id = object->id;
+	} else if (by_name && rc == SW_ENOTFOUND && *request->ref != 0) {
+		r->name = sw_strdup(request->ref);
+		r->is_known = false;
 	} else {
-		return sw_fail(err, SW_ENOTFOUND, "no such task or service: %s", r->request->ref);
+		return request->is_stack ? rc : fail_not_found(r, err);
 	}
 	return 0;
+}
+
+/* A service or stack that is created again under its name continues the log. */
+static void follow_name(struct log_reader *r)
+{
+	Pb__Kind kind = r->request->is_stack ? PB__KIND__KIND_STACK : PB__KIND__KIND_SERVICE;
+	const struct store_object *object;
+
+	if (store_find_by_id_or_name(r->control->env.store, kind, r->name, &object, NULL) == 0 &&
+	    sw_streq(store_object_name(kind, object), r->name))
+		*(r->request->is_stack ? &r->stack_id : &r->service_id) = object->id;
 }
 
 /*
@@ -454,15 +735,18 @@ static bool refresh_sources(struct log_reader *r)
 	struct sw_error err;
 
 	if (!r->initialized && must_wait_for_store(r)) {
-		if (!sw_timer_is_set(&r->control->logs_retry_timer))
-			sw_timer_set(&r->control->logs_retry_timer, RETRY_MS);
+		arm_retry_timer(r->control);
 		return false;
 	}
 	if (!r->initialized && resolve_target(r, &err) != 0) {
 		reader_finish(r, &err);
 		return true;
 	}
+	if (r->name != NULL)
+		follow_name(r);
 	track_tasks(r);
+	if (r->name != NULL && !r->initialized)
+		add_nodes_that_keep_logs(r);
 	it = ordered_map_begin(&r->sources);
 	for (struct source *src; (src = ordered_map_next(&it)) != NULL;) {
 		const Pb__Node *n = store_node(r->control->env.store, src->node_id);
@@ -470,12 +754,15 @@ static bool refresh_sources(struct log_reader *r)
 		if (src->finished)
 			continue;
 		if (n == NULL || n->state != PB__NODE_STATE__NODE_READY)
-			source_abandon_stream(src);
-		else if (src->stream == NULL && src->n_tasks > 0)
+			source_abandon_stream(src, "is down");
+		else if (src->stream == NULL && (src->n_tasks > 0 || !r->initialized))
 			source_open_stream(src);
 	}
 	r->initialized = true;
-	return reader_maybe_finish(r);
+	/* A node that has sent one line is not awaited now, but may be again. */
+	if (r->request->merged)
+		arm_retry_timer(r->control);
+	return reader_advance(r);
 }
 
 static void refresh_all_readers(struct control *c)
@@ -491,7 +778,16 @@ static void logs_on_refresh(struct sw_deferred *deferred)
 
 static void logs_on_retry(struct sw_timer *t)
 {
-	refresh_all_readers(container_of(t, struct control, logs_retry_timer));
+	struct control *c = container_of(t, struct control, logs_retry_timer);
+
+	sw_list_each_safe (l, &c->log_readers) {
+		struct log_reader *r = sw_list_entry(l, struct log_reader, link);
+		struct ordered_map_iter it = ordered_map_begin(&r->sources);
+
+		for (struct source *src; (src = ordered_map_next(&it)) != NULL;)
+			source_tick(src);
+	}
+	refresh_all_readers(c);
 }
 
 void ctl_logs_on_change(struct control *c)
@@ -516,8 +812,8 @@ static void logs_on_writable(struct rpc_stream *s, void *arg)
 		msg_free(queued->message);
 		free(queued);
 	}
-	if (!reader_maybe_finish(r))
-		set_sources_paused(r, false);
+	if (!reader_advance(r))
+		update_pauses(r);
 }
 
 static void logs_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -527,13 +823,25 @@ static void logs_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	reader_free(arg);
 }
 
+static int read_options(struct log_reader *r, struct sw_error *err)
+{
+	Pb__LogsRequest *request = r->request;
+
+	request->merged |= request->until_ms != 0 || *request->search != 0;
+	request->follow &= request->until_ms == 0 || request->until_ms > r->started_ms;
+	if (request->since_ago_ms != 0 && request->since_ago_ms < (uint64_t)r->started_ms)
+		request->since_ms = r->started_ms - (int64_t)request->since_ago_ms;
+	r->order.tail = request->tail;
+	return sw_search_init(&r->search, request->search, request->ignore_case, err);
+}
+
 void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_writable = logs_on_writable,
 						  .on_end = logs_on_end};
 	struct control *c = arg;
 	struct log_reader *r = sw_new(struct log_reader);
-	struct sw_error err;
+	struct sw_error err = {0};
 
 	r->control = c;
 	r->stream = s;
@@ -542,8 +850,9 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	sw_list_init(&r->backlog);
 	sw_list_append(&c->log_readers, &r->link);
 	rpc_stream_set_ops(s, &ops, r);
-	if (c->refcount.closing) {
+	if (c->refcount.closing)
 		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
+	if (err.code != 0 || read_options(r, &err) != 0) {
 		reader_finish(r, &err);
 		return;
 	}

@@ -103,7 +103,8 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		return;
 	}
 	query_nodes(c, s, &volumes_method, m,
-		    request->n_remove + request->n_remove_on_node + request->n_measure > 0
+		    request->n_remove + request->n_remove_on_node + request->n_measure > 0 ||
+				    *request->remove_logs_of_stack != 0
 			    ? REMOVE_TIMEOUT_MS
 			    : QUERY_TIMEOUT_MS);
 }
