@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/compose_logs.h"
-#include "cli/output/human.h"
+#include "proto/msg.h"
 #include "proto/task_state.h"
 
 /* A task's log reads the same each time, so a count says where an earlier reading ended. */
@@ -41,6 +41,17 @@ static bool is_history(const struct compose_view *v, uint64_t task_id)
 	return s != NULL && (s->one_off || t->revision_id != s->revision_id);
 }
 
+/* Whether the task belongs to an earlier release, or to a service that the files don't have. */
+static bool is_hidden(const struct compose_logs *l, uint64_t task_id, const char *key,
+		      bool is_selected)
+{
+	const struct compose_view *v = l->view;
+
+	return !l->shows_history &&
+	       (is_history(v, task_id) ||
+		(!is_selected && v->files.name != NULL && !compose_has_service(&v->files, key)));
+}
+
 /* Returns a name such as "web-1", or NULL if the line's task is not selected. */
 static char *name_of_writer(const struct compose_logs *l, const Pb__LogLine *line)
 {
@@ -51,15 +62,13 @@ static char *name_of_writer(const struct compose_logs *l, const Pb__LogLine *lin
 	sw_autofree char *key = NULL, *name = NULL, *default_name = NULL;
 	uint64_t slot = 0;
 
-	if (rest == NULL || *rest != '_' || is_history(l->view, line->task_id))
+	if (rest == NULL || *rest != '_')
 		return NULL;
 	if (dot == NULL || dot < rest || !sw_parse_u64(dot + 1, UINT32_MAX, &slot))
 		dot = rest + strlen(rest); /* a global service's task goes by its node */
 	key = sw_strndup(rest + 1, (size_t)(dot - rest - 1));
 	if ((cli->n_args > 0 && !sw_strv_has(cli->args, key)) ||
-	    (l->index != 0 && slot != l->index) ||
-	    (c == NULL && l->view->files.name != NULL &&
-	     !compose_has_service(&l->view->files, key)))
+	    (l->index != 0 && slot != l->index) || is_hidden(l, line->task_id, key, c != NULL))
 		return NULL;
 	if (slot == 0)
 		return sw_asprintf("%s@%s", key, line->node);
@@ -89,8 +98,7 @@ static char *lead_with_container(struct log_printer *printer, const Pb__LogLine 
 	struct sw_buf lead = SW_BUF_INIT(4096);
 	char timestamp[32];
 
-	if (name == NULL || line->time_ms > l->until_ms || is_repeated(l, line->task_id) ||
-	    l->is_skipping)
+	if (name == NULL || is_repeated(l, line->task_id) || l->is_skipping)
 		return NULL;
 	if (strlen(name) > l->width)
 		l->width = strlen(name);
@@ -106,7 +114,6 @@ void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct com
 	l->printer =
 		(struct log_printer){.cli = cli, .lead = lead_with_container, .only_stdout = true};
 	l->view = v;
-	l->until_ms = INT64_MAX;
 	for (size_t i = 0; i < v->n_containers; i++)
 		if (strlen(v->containers[i].key) + strlen("-1") > l->width)
 			l->width = strlen(v->containers[i].key) + strlen("-1");
@@ -122,6 +129,32 @@ static Pb__LogsRequest make_request(const struct compose_logs *l)
 	request.ref = request.is_stack ? (char *)l->view->name
 				       : l->view->containers[0].service->spec->name;
 	return request;
+}
+
+/* Tells the nodes what name_of_writer leaves out, so that it does not count toward --tail. */
+static Pb__LogSelection *make_selection(const struct compose_logs *l)
+{
+	Pb__LogSelection *selection = msg_new(&pb__log_selection__descriptor);
+	const struct compose_view *v = l->view;
+	const struct cli *cli = l->printer.cli;
+
+	selection->slot = l->index;
+	selection->skips_kept = !l->shows_history;
+	for (size_t i = 0; i < cli->n_args; i++) {
+		sw_autofree char *name = sw_asprintf("%s_%s", v->name, cli->args[i]);
+
+		msg_add_str(&selection->services, &selection->n_services, name);
+	}
+	selection->skipped_task_ids = sw_new_n(uint64_t, v->tasks.n_items + 1);
+	for (size_t i = 0; i < v->tasks.n_items; i++) {
+		const Pb__Task *t = (const Pb__Task *)v->tasks.items[i];
+		const Pb__Service *s = cli_find_by_id(&v->services, t->service_id);
+		sw_autofree char *key = s != NULL ? compose_key_of_service(s) : NULL;
+
+		if (s != NULL && is_hidden(l, t->id, key, cli->n_args > 0))
+			selection->skipped_task_ids[selection->n_skipped_task_ids++] = t->id;
+	}
+	return selection;
 }
 
 static void rewind_counts(struct compose_logs *l)
@@ -176,8 +209,15 @@ static void end_background(struct compose_logs *l)
 
 int compose_logs_print(struct compose_logs *l, struct sw_error *err)
 {
+	sw_automsg Pb__LogSelection *selection = make_selection(l);
 	Pb__LogsRequest request = make_request(l);
+	int64_t now_ms = sw_wall_ms();
 
+	request.selection = selection;
+	request.since_ms = l->since_ms;
+	/* The manager's clock may differ from ours. */
+	if (l->since_ms != 0 && l->since_ms <= now_ms)
+		request.since_ago_ms = (uint64_t)(now_ms - l->since_ms) + 1;
 	end_background(l);
 	rewind_counts(l);
 	return log_printer_run(&l->printer, &request, err);
@@ -205,16 +245,18 @@ void compose_logs_fini(struct compose_logs *l)
 
 int cmd_compose_logs(struct cli *cli, struct sw_error *err)
 {
-	const char *until = cli_option_value(cli, "until");
 	sw_auto(compose_view) struct compose_view v = {0};
 	sw_auto(compose_logs) struct compose_logs l = {0};
 	int rc = compose_view_open(cli, cli->args, 0, &v, err);
 
-	if (rc != 0 || v.stack_id == 0)
+	/* Scripts wait for a line in the plain command, where an earlier release's would fool them. */
+	l.shows_history = cli_option_value(cli, "since") != NULL ||
+			  cli_option_value(cli, "until") != NULL ||
+			  cli_option_value(cli, "grep") != NULL;
+	if (rc != 0 || (v.stack_id == 0 && !l.shows_history))
 		return rc;
 	compose_logs_init(&l, cli, &v);
-	if (until != NULL && human_parse_time(until, sw_wall_ms(), &l.until_ms, err) != 0)
-		return sw_wrap(err, "--until");
-	return cli_option_number(cli, "index", UINT32_MAX, &l.index, err)
-		       ?: compose_logs_print(&l, err);
+	rc = cli_option_number(cli, "index", UINT32_MAX, &l.index, err)
+		     ?: compose_logs_print(&l, err);
+	return rc == SW_ENOTFOUND && v.stack_id == 0 ? 0 : rc;
 }

@@ -1,4 +1,4 @@
-/* `down`: removes a Compose project's stack and, with --volumes, its volumes. */
+/* `down`: removes a Compose project's stack and, with --volumes, its volumes and logs. */
 #include "cli/cmd/cmd.h"
 
 #include "base/id.h"
@@ -112,6 +112,32 @@ static bool spare_orphans(const struct cli *cli, const struct compose_view *v, c
 	return has_orphans;
 }
 
+/* `keys` is NULL if the whole stack has gone. */
+static int remove_logs(struct cli *cli, const char *stack_name, char *const *keys,
+		       struct sw_error *err)
+{
+	sw_automsg Pb__VolumesRequest *request = msg_new(&pb__volumes_request__descriptor);
+	sw_automsg Pb__UsageReply *r = NULL;
+	int rc;
+
+	if (keys != NULL && *keys == NULL)
+		return 0;
+	msg_set_str(&request->remove_logs_of_stack, stack_name);
+	for (; keys != NULL && *keys != NULL; keys++) {
+		sw_autofree char *name = sw_asprintf("%s_%s", stack_name, *keys);
+
+		msg_add_str(&request->remove_logs_of_services, &request->n_remove_logs_of_services,
+			    name);
+	}
+	rc = cli_call_rpc(cli, METHOD_Volumes, &request->base, &r, err);
+	for (size_t i = 0; rc == 0 && i < r->n_nodes; i++)
+		if (*r->nodes[i]->error != 0)
+			cli_warn("node %s may still have logs of %s (%s): run this command again "
+				 "later, or wait until they expire",
+				 r->nodes[i]->node, stack_name, r->nodes[i]->error);
+	return rc;
+}
+
 int cmd_down(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
@@ -140,6 +166,8 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 				  : compose_remove_stack(cli, &v, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
+	if (remove_logs(cli, v.name, keys, err) != 0)
+		return err->code;
 	if (cli->n_args > 0) {
 		cli_warn("named volumes are kept, because other services may need them");
 		return 0;

@@ -45,11 +45,32 @@ bool log_printer_print(struct log_printer *l, const Pb__LogLine *line)
 	return !ferror(stdout);
 }
 
+/* Does what can be done here for a manager of release 0.2. Returns whether to print the line. */
+static bool filter_unmerged_line(struct log_printer *l, Pb__LogLine *line)
+{
+	const Pb__LogsRequest *r = l->request;
+	bool is_filtered = r->until_ms != 0 || l->search.len > 0;
+
+	l->n_unmerged_lines++;
+	if (!l->has_warned && r->tail > 0 &&
+	    (is_filtered || (!r->follow && l->n_unmerged_lines > r->tail))) {
+		l->has_warned = true;
+		cli_warn("this manager runs an older release: --tail applies to each task, and "
+			 "before --until and --grep");
+	}
+	line->partial &= l->search.len == 0;
+	return (r->until_ms == 0 || line->time_ms <= r->until_ms) &&
+	       sw_search_matches(&l->search, line->line.data, line->line.len);
+}
+
 static void logs_on_line(const ProtobufCMessage *m, void *arg)
 {
+	Pb__LogLine line = *(const Pb__LogLine *)m;
 	struct log_printer *l = arg;
 
-	if (!log_printer_print(l, (const Pb__LogLine *)m))
+	if (!line.merged && *line.notice == 0 && !filter_unmerged_line(l, &line))
+		return;
+	if (!log_printer_print(l, &line))
 		client_cancel_call(l->cli->client);
 }
 
@@ -61,26 +82,56 @@ static void logs_on_interrupt(void *arg)
 	client_cancel_call(l->cli->client);
 }
 
-int log_printer_run(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)
+static int read_time(const struct cli *cli, const char *option, int64_t *ret_ms,
+		     struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = logs_on_line,
-					      .on_interrupt = logs_on_interrupt};
-	const char *tail = cli_option_value(l->cli, "tail"),
-		   *since = cli_option_value(l->cli, "since");
-	struct client *client;
-	int rc;
+	const char *text = cli_option_value(cli, option);
 
+	if (text != NULL && human_parse_time(text, sw_wall_ms(), ret_ms, err) != 0)
+		return sw_wrap(err, "--%s", option);
+	return 0;
+}
+
+static int read_options(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)
+{
+	const char *tail = cli_option_value(l->cli, "tail");
+
+	request->merged = true;
 	request->follow = cli_flag_is_on(l->cli, "follow");
+	request->search = (char *)(cli_option_value(l->cli, "grep") ?: "");
+	request->ignore_case = cli_flag_is_on(l->cli, "ignore-case");
 	request->tail = -1; /* all lines */
 	if (tail != NULL && !sw_streq(tail, "all") &&
 	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
 		return sw_fail(err, SW_EINVAL, "--tail: expected a number or \"all\", not \"%s\"",
 			       tail);
-	if (since != NULL && human_parse_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
-		return sw_wrap(err, "--since");
-	rc = cli_get_client(l->cli, &client, err)
-		     ?: client_call_streaming(client, METHOD_ServiceLogs, &request->base, &ops, l,
-					      err);
+	if (sw_search_init(&l->search, request->search, request->ignore_case, err) != 0)
+		return sw_wrap(err, "--grep");
+	if (read_time(l->cli, "since", &request->since_ms, err) != 0 ||
+	    read_time(l->cli, "until", &request->until_ms, err) != 0)
+		return err->code;
+	if (request->until_ms != 0 && request->until_ms < request->since_ms) {
+		char since[32], until[32];
+
+		return sw_fail(err, SW_EINVAL, "--until (%s) is before --since (%s)",
+			       sw_time_rfc3339(request->until_ms, until),
+			       sw_time_rfc3339(request->since_ms, since));
+	}
+	return 0;
+}
+
+int log_printer_run(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)
+{
+	const struct client_stream_ops ops = {.on_message = logs_on_line,
+					      .on_interrupt = logs_on_interrupt};
+	struct client *client;
+	int rc = read_options(l, request, err) ?: cli_get_client(l->cli, &client, err);
+
+	l->request = request;
+	if (rc == 0)
+		rc = client_call_streaming(client, METHOD_ServiceLogs, &request->base, &ops, l,
+					   err);
+	l->request = NULL;
 	end_partial_line(l);
 	return rc;
 }

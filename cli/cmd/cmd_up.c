@@ -1,6 +1,7 @@
 /* `up`: deploys the Compose project in the current directory. */
 #include "cli/cmd/cmd.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/compose_logs.h"
@@ -147,7 +148,8 @@ static int run_until_exit(struct attached_up *up, struct sw_error *err)
 /* ---- the usual end: waiting for the services ---- */
 
 /* Ctrl-C leaves the stack running: others use a cluster, and a closed laptop must not stop it. */
-static int show_logs(struct cli *cli, struct compose_view *v, struct sw_error *err)
+static int show_logs(struct cli *cli, struct compose_view *v, int64_t began_ms,
+		     struct sw_error *err)
 {
 	sw_auto(compose_logs) struct compose_logs logs = {0};
 	int rc = compose_view_refresh(cli, cli->args, 0, v, err);
@@ -158,13 +160,14 @@ static int show_logs(struct cli *cli, struct compose_view *v, struct sw_error *e
 	if (cli_flag_is_on(cli, "follow"))
 		fprintf(stderr, "Following the logs. Ctrl-C leaves the stack running; \"swarmctl "
 				"down\" removes it.\n");
-	cli_add_option(cli, "tail", "100");
+	logs.since_ms = began_ms;
 	compose_logs_init(&logs, cli, v);
 	rc = rc ?: compose_logs_print(&logs, err);
 	return rc != 0 ? sw_wrap(err, "the stack is deployed, but its logs can't be read") : 0;
 }
 
-static int wait_and_report(struct cli *cli, struct compose_view *v, struct sw_error *err)
+static int wait_and_report(struct cli *cli, struct compose_view *v, int64_t began_ms,
+			   struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list tasks = {0};
 	int rc = wait_until_converged(cli, v->stack_id, 0 /* all services */,
@@ -178,7 +181,7 @@ static int wait_and_report(struct cli *cli, struct compose_view *v, struct sw_er
 	if (rc != 0 || cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait") ||
 	    !isatty(STDOUT_FILENO))
 		return rc;
-	return show_logs(cli, v, err);
+	return show_logs(cli, v, began_ms, err);
 }
 
 int cmd_up(struct cli *cli, struct sw_error *err)
@@ -196,6 +199,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 		.before_apply = aborts_on_exit(cli) ? note_state_before_deploy : NULL,
 		.arg = &up,
 	};
+	int64_t began_ms = sw_wall_ms();
 	int rc = read_options(cli, &options, err);
 
 	if (rc == 0 && aborts_on_exit(cli) &&
@@ -207,7 +211,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 	up.view.name = up.view.files.name;
 	if (rc == 0 && !options.dry_run)
 		rc = aborts_on_exit(cli) ? run_until_exit(&up, err)
-					 : wait_and_report(cli, &up.view, err);
+					 : wait_and_report(cli, &up.view, began_ms, err);
 	compose_logs_fini(&up.logs);
 	compose_watch_fini(&up.watch);
 	compose_view_fini(&up.view);

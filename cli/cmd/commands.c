@@ -1,6 +1,7 @@
 /* Defines the table of commands, which drives parsing, help and completion. */
 #include "cli/cmd/cmd.h"
 #include "cli/cmd/compose_options.h"
+#include "cli/cmd/logs.h"
 #include "cli/service/service_flags.h"
 
 #define NO_LIMIT SIZE_MAX
@@ -342,9 +343,7 @@ static const struct cli_option builder_prune_options[] = {
 
 static const struct cli_option logs_options[] = {
 	{"follow", 'f', NULL, "Follow log output"},
-	{"tail", 'n', "LINES", "Number of lines to show from the end of the logs"},
-	{"since", 0, "TIME",
-	 "Show logs since an absolute or relative time: 2026-01-31T12:00:00Z or 10m"},
+	LOG_FILTER_OPTIONS,
 	{"no-task-ids", 0, NULL, "Do not include task IDs in output"},
 	{"details", 0, NULL, "Accepted for compatibility; lines have no extra attributes"},
 	{"timestamps", 't', NULL, "Show timestamps"},

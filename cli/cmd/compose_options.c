@@ -1,5 +1,6 @@
 #include "cli/cmd/compose_options.h"
 
+#include "cli/cmd/logs.h"
 #include "cli/command.h"
 
 /* Options that find and name a Compose project. */
@@ -118,7 +119,8 @@ const struct cli_option up_options[] = {
 
 const struct cli_option down_options[] = {
 	PROJECT_OPTIONS,
-	{"volumes", 'v', NULL, "Also delete the project's named and anonymous volumes"},
+	{"volumes", 'v', NULL,
+	 "Also delete the project's named and anonymous volumes, and its logs"},
 	{"profile", 0, "NAME", "Accepted for compatibility; services of all profiles are removed"},
 	{"remove-orphans", 0, NULL,
 	 "With \"compose down\", also remove services that the files lack"},
@@ -193,9 +195,7 @@ const struct cli_option compose_logs_options[] = {
 	INDEX,
 	NO_COLOR,
 	NO_LOG_PREFIX,
-	{"since", 0, "TIME", "Show logs since a time, such as 2026-01-31T12:00:00Z or 10m"},
-	{"until", 0, "TIME", "Show logs up to such a time"},
-	{"tail", 'n', "LINES", "Number of lines to show from the end of each log"},
+	LOG_FILTER_OPTIONS,
 	{"timestamps", 't', NULL, "Show timestamps"},
 	{0},
 };

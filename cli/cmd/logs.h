@@ -1,7 +1,17 @@
 /** Prints the log lines of tasks as they arrive from a manager (cmd_logs.c). */
 #pragma once
 
+#include "base/search.h"
 #include "cli/client/cli.h"
+
+/* clang-format off */
+#define LOG_FILTER_OPTIONS \
+	{"tail", 'n', "LINES", "Number of lines to show from the end of the logs"}, \
+	{"since", 0, "TIME", "Show logs since a time, such as 2d, 01:50 or 2026-01-31T12:00:00Z"}, \
+	{"until", 0, "TIME", "Show logs up to such a time"}, \
+	{"grep", 0, "TEXT", "Show only lines that contain this text (not a pattern)"}, \
+	{"ignore-case", 'i', NULL, "Make --grep ignore the case of ASCII letters"}
+/* clang-format on */
 
 struct log_printer {
 	struct cli *cli;
@@ -14,13 +24,18 @@ struct log_printer {
 	 */
 	FILE *partial_line_file;
 	uint64_t partial_line_task_id; /* the task that wrote the partly printed line */
+	/* A manager of release 0.2 leaves it to the printer to apply these. */
+	const Pb__LogsRequest *request; /* during log_printer_run */
+	struct sw_search search;
+	int64_t n_unmerged_lines;
+	bool has_warned;
 };
 
 /** Returns false once standard output has failed. */
 bool log_printer_print(struct log_printer *l, const Pb__LogLine *line);
 /**
- * Applies the options follow, tail and since to the request, and prints the logs until they end. Ctrl-C
- * ends them too, and sets the exit status.
+ * Applies the options follow, tail, since, until, grep and ignore-case to the request, and prints the
+ * merged logs until they end. Ctrl-C ends them too, and sets the exit status.
  */
 int log_printer_run(struct log_printer *l, Pb__LogsRequest *request,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -255,8 +255,8 @@ check "a service's logs are shown" output_matches "s_chatty.1.*@n.*begin" ctl n1
 check "the tasks' stderr goes to stderr" \
 	output_is 2 sh -c "LAB=$LAB $lab_script ctl n2 logs s_chatty 2>&1 >/dev/null | grep -c \"s_chatty.*oops\""
 check "another manager serves a stack's logs" output_matches "line 1 of" ctl n2 stack logs s
-check "--tail applies to each task separately" \
-	output_is "2" sh -c "LAB=$LAB $lab_script ctl n1 logs --tail 1 --raw s_chatty 2>/dev/null | grep -c tick"
+check "--tail applies to all tasks together" \
+	output_is "1" sh -c "LAB=$LAB $lab_script ctl n1 logs --tail 1 --raw s_chatty 2>/dev/null | grep -c tick"
 check "--timestamps adds the time" output_matches "^20..-..-..T.*begin" ctl n1 logs -t s_chatty
 check "--since omits older lines" output_lacks "begin" ctl n1 logs --since 1s s_chatty
 check "a 4 MB log arrives in full" \

@@ -1,0 +1,90 @@
+#!/bin/bash
+# Tests that logs outlive their tasks, and that they are merged, searched, limited and deleted.
+set -uo pipefail
+LAB=${LAB:-logs}
+# shellcheck source=tests/integration/lib.sh
+. "$(dirname "$(readlink -f "$0")")/lib.sh"
+state_dir=/var/lib/swarm-lab/$LAB
+mkdir -p "$state_dir/n2"
+mount -t tmpfs -o size=400m,mode=711 state "$state_dir/n2"
+start_lab 2 1
+mkdir "$work_dir/shop" && cd "$work_dir/shop" || exit
+
+cat >compose.yaml <<'YML'
+x-quick: &quick { image: busybox, stop_signal: KILL }
+services:
+  web:
+    <<: *quick
+    command: sh -c 'echo "begin $V"; echo "Error $V"; exec sleep 100000'
+    deploy: { placement: { constraints: ["node.hostname == $NODE"] } }
+  mute:
+    <<: *quick
+    command: sh -c 'echo unheard; exec sleep 100000'
+    logging: { driver: none }
+YML
+export V=0 NODE=n1
+logs() { ctl n1 service logs --raw "$@" | xargs; }
+count_kept() { find "$state_dir"/n?/logs/"$1"@* -name log 2>/dev/null | wc -l; }
+deploy() { # VERSION NODE
+	V=$1 NODE=$2 laptop up -d && within 20 output_matches "Error $1" logs shop_web
+}
+
+echo "== over updates, on two nodes"
+check "release 1 runs on n1" deploy 1 n1
+check "release 2 runs on n2" deploy 2 n2
+check "release 3 runs on n1" deploy 3 n1
+check "the lines are in order" output_is "begin 1 Error 1 begin 2 Error 2 begin 3 Error 3" logs shop_web
+check "--tail counts all tasks together" output_is "Error 2 begin 3 Error 3" logs --tail 3 shop_web
+check "--grep comes before --tail" output_is "Error 2 Error 3" logs --grep error -i --tail 2 shop_web
+check "compose logs shows the current release" output_is $'begin 3\nError 3' laptop compose logs --no-log-prefix --tail 5
+time=$(ctl n1 service logs --raw -t --grep "Error 2" shop_web | cut -d' ' -f1)
+check "--until takes a printed time" output_is "Error 2" logs --until "$time" --tail 1 shop_web
+
+echo "== over down, a kill and a reboot"
+check "down" laptop down
+"$lab_script" kill n2 agent # perhaps while it moves a log
+"$lab_script" start n2
+"$lab_script" reboot n1
+check "all three logs are kept" within 30 output_is 3 count_kept shop_web
+check "they are read by the service's name" \
+	within 30 output_is "Error 1 Error 2 Error 3" logs --since 1d --grep Error shop_web
+check "and by the stack's" output_matches '^shop_web.1.[a-z0-9]+@n2 +\| Error 2$' ctl n1 stack logs shop
+check "and by the project's" output_is "web-1  | Error 3" laptop compose logs --since yesterday --tail 1
+check "the driver none has kept nothing" \
+	within 30 output_matches "no such task or service: shop_mute" not ctl n1 service logs shop_mute
+ctl n1 service logs --raw --follow --tail 1 shop_web >"$work_dir/followed" 2>&1 &
+background_pids+=($!)
+check "a removed service can be followed" within 20 output_is "Error 3" xargs -a "$work_dir/followed"
+check "release 4 runs on n2" deploy 4 n2
+check "the new service continues the log" within 20 output_is "Error 3 begin 4 Error 4" xargs -a "$work_dir/followed"
+
+echo "== a flood, and a disk that runs out of space"
+ctl n1 service create -q -d --name flood --constraint node.hostname==n2 --stop-signal KILL --log-opt max-size=4m \
+	--log-opt max-file=5 busybox sh -c "yes $(printf '%01000d' 0) | head -n 30000; echo last; exec sleep 100000" >/dev/null
+check "the flood ends" within 30 output_is last logs --tail 1 flood
+check "its rotation is reported" output_matches "node n2 has dropped lines up to 20" logs --grep last flood
+ctl n1 service rm flood >/dev/null
+check "its log is kept" within 30 output_is 1 count_kept flood
+free_kib() { df -k --output=avail "$state_dir/n2" | tail -n 1; }
+# Logs give way below 40 MiB.
+fallocate -l $(($(free_kib) - 34 * 1024))KiB "$state_dir/n2/ballast"
+has_room() { [ "$(free_kib)" -ge $((39 * 1024)) ]; }
+check "old logs make room" within 30 has_room
+check "the flood keeps its end" output_is last logs --tail 1 flood
+check "the other service keeps everything" output_is "Error 1 Error 2 Error 3 Error 4" logs --grep Error shop_web
+rm "$state_dir/n2/ballast"
+
+echo "== down -v"
+check "down" laptop down
+"$lab_script" kill n2 agent
+check "logs names a node that can't be asked" output_matches "node n2 .*logs that it has kept are missing" logs shop_web
+check "so does down -v" output_matches "node n2 may still have logs of shop" laptop down -v
+SWARM_AGENT_OPTIONS="--log-max-size 1m" "$lab_script" start n2
+check "down -v again, once the node is back" within 30 output_lacks "may still have" laptop down -v
+check "the logs are gone" within 30 output_matches "no such stack: shop" not ctl n1 stack logs shop
+check "from the disks too" within 30 output_is 0 count_kept shop_web
+check "a lower limit applies to what is kept" within 30 output_is 0 count_kept flood
+check "and that is reported" output_matches "node n2 has dropped lines" logs flood
+check "a node that leaves" ctl n2 leave
+check "forgets the logs" within 30 output_is "" ls "$state_dir/n2/logs"
+finish_test
