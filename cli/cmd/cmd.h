@@ -117,7 +117,7 @@ cmd_handler cmd_volume_forget; /* gives up on data that is on an unreachable nod
 cmd_handler cmd_exec;
 cmd_handler cmd_cp;
 cmd_handler cmd_port_forward;
-cmd_handler cmd_top;
+cmd_handler cmd_top, cmd_top_history;
 cmd_handler cmd_net_check;
 cmd_handler cmd_http_ls;
 cmd_handler cmd_http_logs;

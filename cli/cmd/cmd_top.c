@@ -210,7 +210,7 @@ static int parse_top_options(const struct cli *cli, int64_t *ret_interval_ms, st
 	return 0;
 }
 
-int cmd_top(struct cli *cli, struct sw_error *err)
+static int show_current_usage(struct cli *cli, struct sw_error *err)
 {
 	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
 	Pb__UsageReply *previous_reading = NULL, *current_reading = NULL;
@@ -240,4 +240,12 @@ int cmd_top(struct cli *cli, struct sw_error *err)
 	}
 	msg_free(previous_reading != NULL ? &previous_reading->base : NULL);
 	return rc;
+}
+
+int cmd_top(struct cli *cli, struct sw_error *err)
+{
+	if (cli_option_value(cli, "since") != NULL || cli_option_value(cli, "until") != NULL ||
+	    cli_flag_is_on(cli, "routes") || cli_flag_is_on(cli, "nodes"))
+		return cmd_top_history(cli, err);
+	return show_current_usage(cli, err);
 }
