@@ -21,7 +21,7 @@ enum { MARKS_PER_SUBJECT_MAX = 1000, MARKS_MAX = 30000, WEIGHT_MAX = HISTORY_COA
 static const char schema[] =
 	"PRAGMA page_size=1024; PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=WAL;"
 	"PRAGMA synchronous=NORMAL; PRAGMA cache_size=-256; PRAGMA temp_store=MEMORY;"
-	"PRAGMA journal_size_limit=2097152; PRAGMA max_page_count=204800;"
+	"PRAGMA secure_delete=OFF; PRAGMA journal_size_limit=2097152; PRAGMA max_page_count=204800;"
 	"CREATE TABLE IF NOT EXISTS fine("
 	" n INTEGER PRIMARY KEY, time_ms INTEGER UNIQUE, weight INTEGER, hash INTEGER, data BLOB);"
 	"CREATE TABLE IF NOT EXISTS coarse("

@@ -1,11 +1,12 @@
 """Measures Swarm and Debian's Docker, each as three managers in a lab, and prints README's table.
 
-    tests/bench/run peer        RUNS=3 ONLY=swarm|docker
+    tests/bench/run peer        RUNS=3 ONLY=swarm|docker ROWS=1 (stops after that many rows)
 
 Both get the same stack files from the same docker CLI, and are watched through the same Docker API calls. Services
 use dnsrr, because Docker's virtual IPs need IPVS, which not every kernel has.
 """
 import http.client
+import itertools
 import json
 import os
 import pathlib
@@ -175,7 +176,7 @@ class Docker(System):
 
 
 def measure_memory(system):
-    time.sleep(SETTLE_S)
+    time.sleep(SETTLE_S + 60)  # so that a sample of history has been recorded
     return sum(status_mib(pid, "VmRSS") for pid in system.daemons(system.leader_first()[0]))
 
 
@@ -249,7 +250,7 @@ def main():
         with system.lab:
             try:
                 system.start()
-                results.append(list(measure(system)))
+                results.append(list(itertools.islice(measure(system), int(os.environ.get("ROWS", 100)))))
             finally:
                 system.stop()
     print(f"| on the same {os.cpu_count()} cores | " + " | ".join(s.name for s in systems) + " | Docker's, divided by ours |")

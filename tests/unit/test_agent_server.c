@@ -63,7 +63,8 @@ static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void
 		"Peer/Logs",         "Peer/Usage",        "Peer/Volumes",    "Peer/Probe",
 		"Peer/Resolve",      "Control/Exec",      "Control/Forward", "Control/Copy",
 		"Control/NodeBuild", "Control/TaskImage", "Control/Attach",  "Control/NodePull",
-		"Control/NodePush",  "Peer/Recall",       "Peer/ImageList",  "Peer/ImagePrune"};
+		"Control/NodePush",  "Peer/Recall",       "Peer/ImageList",  "Peer/ImagePrune",
+		"Peer/History"};
 	Pb__Roster roster = PB__ROSTER__INIT;
 
 	(void)state;

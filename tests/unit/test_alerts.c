@@ -142,6 +142,42 @@ static void an_alert_begins_changes_and_ends(void **state)
 	assert_int_equal(store_count(f.store, PB__KIND__KIND_ALERT), 0);
 }
 
+static void a_node_reports_troubles_of_its_services_and_of_routes(void **state)
+{
+	static const char troubles[] =
+		"troubles { phrase: \"is fat\" detail: much service: web } "
+		"troubles { phrase: fails detail: often route: \"a.test/x\" }";
+
+	(void)state;
+	put_task("");
+	put_node(2, "READY", troubles); /* it has no task of the service, and there is no route */
+	assert_string_equal(pass(60), "");
+	put_node(1, "READY", troubles);
+	assert_string_equal(pass(60), "begin web is fat: On n1, much. Next step: swarmctl top "
+				      "--since 12h web\n");
+	put(PB__KIND__KIND_HTTP_SITE, 1,
+	    sw_strdup("rules { host: \"a.test\" path: \"/x\" action: ACTION_MOVED }"));
+	assert_string_equal(pass(60),
+			    "begin a.test/x fails: On n1, often. On n2, often. Next step: "
+			    "swarmctl service logs --since 10m web\n");
+}
+
+static void troubles_of_services_leave_room_for_the_nodes_own(void **state)
+{
+	struct sw_trouble list[SW_TROUBLES_MAX];
+	char name[] = "a";
+
+	(void)state;
+	for (*name = 'a'; *name <= 'z'; ++*name)
+		sw_trouble_set_for(SW_TROUBLE_SERVICE, name, "is fat", "much");
+	sw_trouble_set_for(SW_TROUBLE_SERVICE, "h", "is fat", "more");
+	assert_int_equal(sw_trouble_list(list), SW_TROUBLES_MAX / 2);
+	assert_string_equal(list[7].detail, "more");
+	for (*name = 'a'; *name <= 'z'; ++*name)
+		sw_trouble_set_for(SW_TROUBLE_SERVICE, name, "is fat", NULL);
+	assert_int_equal(sw_trouble_list(list), 0);
+}
+
 static void a_short_problem_or_a_short_relief_is_no_event(void **state)
 {
 	(void)state;
@@ -273,6 +309,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(an_alert_begins_changes_and_ends),
+		TEST(a_node_reports_troubles_of_its_services_and_of_routes),
+		TEST(troubles_of_services_leave_room_for_the_nodes_own),
 		TEST(a_short_problem_or_a_short_relief_is_no_event),
 		TEST(a_new_leader_ends_an_alert_and_does_not_repeat_it),
 		TEST(nodes_with_the_same_trouble_share_an_alert),

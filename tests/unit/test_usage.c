@@ -2,6 +2,7 @@
 /* Tests how CPU, memory and network usage are read from the kernel's statistics files. */
 #include "base/fs.h"
 #include "base/mem.h"
+#include "runtime/container/container_internal.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/usage.h"
 
@@ -166,6 +167,27 @@ static void both_cgroup_versions_are_read(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
+static void the_peak_counts_only_after_running_out_of_memory(void **state)
+{
+	char dir[] = "/tmp/test_usage.XXXXXX";
+	const struct rt_container c = {.record.memory_cgroup = dir};
+	struct rt_usage u;
+
+	(void)state;
+	uses_cgroup_v2 = true;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	assert_int_equal(system("echo usage_usec 6 >cpu.stat; echo 400 >memory.max"), 0);
+	rt_read_final_usage(&c, &(struct rt_exit){.oom_killed = true}, &u);
+	assert_int_equal(u.memory_bytes, 400);
+	assert_int_equal(system("echo 390 >memory.peak"), 0);
+	rt_read_final_usage(&c, &(struct rt_exit){.oom_killed = true}, &u);
+	assert_int_equal(u.memory_bytes, 390);
+	rt_read_final_usage(&c, &(struct rt_exit){.code = 1}, &u);
+	assert_int_equal(u.memory_bytes, 0);
+	assert_int_equal(u.cpu_ns, 6000);
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -175,6 +197,7 @@ int main(void)
 		cmocka_unit_test(block_io_is_summed_over_all_devices),
 		cmocka_unit_test(an_exited_process_has_zero_usage),
 		cmocka_unit_test(both_cgroup_versions_are_read),
+		cmocka_unit_test(the_peak_counts_only_after_running_out_of_memory),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
