@@ -6,10 +6,11 @@ LAB=${LAB:-blogs}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 export LC_ALL=C
 SWARM_AGENT_OPTIONS="--log-max-size 100g" start_lab 1 1
-logs_dir=/var/lib/swarm-lab/$LAB/n1/logs/web@
+state_dir=/var/lib/swarm-lab/$LAB/n1
+logs_dir=$state_dir/logs/web@
 
 # Ten tasks, one after another, with files of 10 MB. One line in 100,000 matches.
-python3 - "$logs_dir" "${MB:-1000}" <<'PY'
+python3 - "$state_dir/new" "${MB:-1000}" <<'PY'
 import os, random, sys, time
 n_files, start = int(sys.argv[2]) // 100, int(time.time()) - 86400
 words = "orders users cart search images checkout session health products reviews".split()
@@ -25,8 +26,9 @@ for task in range(1, 11):
                 stamp = time.strftime("%FT%T", time.gmtime(start + n))
                 f.write("".join(f"{stamp}.{i:03}000000Z stdout F {text}\n" for i, text in enumerate(texts)))
                 if n % 100 == 0:
-                    f.write(f"{stamp}.999900000Z stderr F upstream: connection refused\n")
+                    f.write(f"{stamp}.999900000Z stdout F upstream: connection refused\n")
 PY
+mkdir -p "${logs_dir%/*}" && mv "$state_dir/new" "$logs_dir" # the agent would sweep a log that is half there
 sync
 
 best_of_three() { # COMMAND...: prints the shortest time in ms, and the number of lines

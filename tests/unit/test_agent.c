@@ -22,6 +22,7 @@
 #include "agent/server.h"
 #include "agent/task/device_monitor.h"
 #include "agent/task/disk.h"
+#include "agent/task/log_keeper.h"
 #include "agent/task/oci.h"
 #include "agent/volume/duties.h"
 #include "base/fs.h"
@@ -100,6 +101,10 @@ FAKE_THAT_RECORDS(images_remove_build_leftovers, const char *run_dir, const char
 FAKE_THAT_RECORDS(host_facts_remove_leftovers, const char *state_dir)
 FAKE_THAT_RECORDS(docker_socket_prepare_mount, struct docker_sockets *d, Pb__Mount *m)
 FAKE_THAT_RECORDS(duties_start, struct duties *d)
+FAKE_THAT_RETURNS(NULL, struct log_keeper *log_keeper_new(const struct log_keeper_env *env))
+FAKE_THAT_RETURNS(NULL, char *log_keeper_accept(struct log_keeper *k, const struct rt_container *c))
+FAKE_THAT_RETURNS(3, int log_keeper_files_per_container(uint64_t max_service_bytes))
+FAKE_THAT_RECORDS(log_keeper_forget_cluster, struct log_keeper *k)
 FAKE_THAT_RECORDS(duties_forget_cluster, struct duties *d)
 FAKE_THAT_RECORDS(duties_on_assignments, struct duties *d, const Pb__Assignments *m)
 FAKE_THAT_RETURNS(NULL, char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec))
