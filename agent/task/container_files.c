@@ -1,6 +1,7 @@
 /* Generates a container's /etc/hosts, /etc/resolv.conf, labels and environment variables. */
 #include "agent/task/task.h"
 
+#include "agent/task/log_keeper.h"
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -195,6 +196,13 @@ char **task_labels(const struct task *t)
 	char **labels = NULL;
 
 	container_add_task_labels(t->assignment, &spec->labels, &spec->n_labels);
+	if (!task_is_standalone(t)) {
+		struct log_owner owner = log_owner_of(t->assignment);
+		sw_autofree char *slot = sw_asprintf("%u", owner.slot);
+
+		msg_kv_set(&spec->labels, &spec->n_labels, STACK_LABEL, owner.stack);
+		msg_kv_set(&spec->labels, &spec->n_labels, LOG_SLOT_LABEL, slot);
+	}
 	for (size_t i = 0; i < spec->n_labels; i++) {
 		sw_autofree char *label =
 			sw_asprintf("%s=%s", spec->labels[i]->key, spec->labels[i]->value);

@@ -4,6 +4,7 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "runtime/log/reader.h"
 
 #include <sys/statvfs.h>
@@ -45,26 +46,42 @@ int log_keeper_files_per_container(uint64_t max_service_bytes)
 	return n > RT_DEFAULT_LOG_FILES ? (int)n : RT_DEFAULT_LOG_FILES;
 }
 
-/* As in Docker, the log of a standalone container lives exactly as long as the container. */
-static char *kept_dir_of(const struct log_keeper *k, uint64_t task_id)
+/* Task records are not synced, so a power failure may leave a container without one. */
+static bool find_owner_by_labels(const struct rt_container *c, struct log_owner *owner)
 {
-	struct log_owner owner;
-	struct sw_error ignored;
-	Pb__Container c;
+	uint64_t slot;
 
-	if (k->env.max_age_ms == 0 || tasks_describe(k->env.tasks, task_id, &c, &ignored) != 0 ||
-	    c.revision->task->standalone != NULL)
+	if (!sw_parse_u64(rt_label(c, LOG_SLOT_LABEL) ?: "", UINT32_MAX, &slot))
+		return false;
+	owner->service = rt_label(c, "com.docker.swarm.service.name") ?: "";
+	owner->stack = rt_label(c, STACK_LABEL) ?: "";
+	owner->slot = (uint32_t)slot;
+	return true;
+}
+
+/* As in Docker, the log of a standalone container lives exactly as long as the container. */
+static char *kept_dir_of(const struct log_keeper *k, const struct rt_container *c)
+{
+	struct log_owner owner = {0};
+	struct sw_error ignored;
+	Pb__Container task;
+	bool is_kept;
+
+	if (k->env.max_age_ms == 0 || !sw_id_parse(rt_container_id(c), &owner.task_id))
 		return NULL;
-	owner = log_owner_of(c.assignment);
-	return log_store_dir_of(k->env.state_dir, &owner);
+	if (tasks_describe(k->env.tasks, owner.task_id, &task, &ignored) == 0) {
+		owner = log_owner_of(task.assignment);
+		is_kept = task.revision->task->standalone == NULL;
+	} else {
+		is_kept = find_owner_by_labels(c, &owner);
+	}
+	return is_kept ? log_store_dir_of(k->env.state_dir, &owner) : NULL;
 }
 
 char *log_keeper_accept(struct log_keeper *k, const struct rt_container *c)
 {
-	uint64_t task_id;
-
 	k->has_new_logs = true;
-	return sw_id_parse(rt_container_id(c), &task_id) ? kept_dir_of(k, task_id) : NULL;
+	return kept_dir_of(k, c);
 }
 
 static bool wants_all(const char *service, const char *stack, void *arg)
@@ -106,8 +123,9 @@ static void keeper_on_swept(struct sw_job *j)
 static void note_live_log(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct log_keeper *k = arg;
-	char *kept_dir = kept_dir_of(k, a->task->id);
+	char *kept_dir = kept_dir_of(k, c);
 
+	(void)a;
 	if (kept_dir != NULL)
 		k->live[k->n_live++] = (struct live_log){sw_strdup(rt_log_path(c)), kept_dir};
 }

@@ -10,6 +10,9 @@
 #include "proto/msg.h"
 #include "runtime/log/store.h"
 
+/** With this label and STACK_LABEL, a container's log is kept even if its task's record is lost. */
+#define LOG_SLOT_LABEL "swarm.slot"
+
 struct log_keeper;
 
 /** Everything that these fields point to must outlive the `struct log_keeper`. */

@@ -10,9 +10,9 @@ struct compose_logs {
 	const struct compose_view *view; /* its selection is shown, and so are later tasks */
 	bool shows_history;              /* also of earlier releases and removed services */
 	int64_t since_ms;                /* if not 0, earlier lines are left out */
-	uint32_t index;            /* the only replica to show, or 0 */
-	size_t width;              /* of the widest name so far */
-	struct ordered_map counts; /* task ID -> struct line_count */
+	uint32_t index;                  /* the only replica to show, or 0 */
+	size_t width;                    /* of the widest name so far */
+	struct ordered_map counts;       /* task ID -> struct line_count */
 	bool is_skipping;
 	struct rpc_stream *stream; /* while the logs are followed in the background */
 };

@@ -106,11 +106,11 @@ static bool select_line(const struct log_reader *r, const char *line, size_t n,
 
 int64_t log_modified_ns(const struct stat *st)
 {
-	const int64_t last_s = (LAST_YEAR - 1970ll) * 366 * 86400;
+	const int64_t last_s = (LAST_YEAR - 1970LL) * 366 * 86400;
 
 	if (st->st_mtim.tv_sec < 1)
 		return 1;
-	return (st->st_mtim.tv_sec < last_s ? st->st_mtim.tv_sec : last_s) * 1000000000ll +
+	return (st->st_mtim.tv_sec < last_s ? st->st_mtim.tv_sec : last_s) * 1000000000LL +
 	       st->st_mtim.tv_nsec;
 }
 

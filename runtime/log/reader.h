@@ -31,8 +31,8 @@ struct log_options {
 	int64_t until_ns; /* later records are skipped; 0 skips none */
 	/* Other records are skipped. It must outlive the reader; NULL skips none. */
 	const struct sw_search *search;
-	int64_t tail;     /* read only the last `tail` of the remaining records; -1 reads all */
-	bool follow;      /* also return lines that are written after reading has begun */
+	int64_t tail; /* read only the last `tail` of the remaining records; -1 reads all */
+	bool follow;  /* also return lines that are written after reading has begun */
 };
 
 struct log_reader;

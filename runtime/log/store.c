@@ -20,7 +20,7 @@ enum {
 };
 
 /* How long a service that has no logs left is remembered as having had some. */
-#define MARK_LIFETIME_MS (30 * 86400000ll)
+#define MARK_LIFETIME_MS (30 * 86400000LL)
 #define DISCARD_SUFFIX   ".discard"
 
 /* ---- names ---- */

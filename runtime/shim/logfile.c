@@ -25,9 +25,12 @@ void log_open(struct logfile *l)
 static void mark_dropped(const struct logfile *l, struct timespec time)
 {
 	char path[PATH_BUF_SIZE];
+	struct stat mark;
 	int fd;
 
 	snprintf(path, sizeof path, "%s.dropped", l->path);
+	if (stat(path, &mark) == 0 && mark.st_mtim.tv_sec > time.tv_sec)
+		return;
 	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
 	if (fd < 0)
 		return;

@@ -58,6 +58,12 @@ check "a removed service can be followed" within 20 output_is "Error 3" xargs -a
 check "release 4 runs on n2" deploy 4 n2
 check "the new service continues the log" within 20 output_is "Error 3 begin 4 Error 4" xargs -a "$work_dir/followed"
 
+"$lab_script" kill n2 agent
+rm "$state_dir"/n2/tasks/*
+"$lab_script" start n2
+check "a container that has lost its task's record keeps its log" within 30 output_is 4 count_kept shop_web
+check "the task runs again" within 60 output_matches "Error 4 .*Error 4" logs shop_web
+
 echo "== a flood, and a disk that runs out of space"
 ctl n1 service create -q -d --name flood --constraint node.hostname==n2 --stop-signal KILL --log-opt max-size=4m \
 	--log-opt max-file=5 busybox sh -c "yes $(printf '%01000d' 0) | head -n 30000; echo last; exec sleep 100000" >/dev/null
@@ -71,7 +77,7 @@ fallocate -l $(($(free_kib) - 34 * 1024))KiB "$state_dir/n2/ballast"
 has_room() { [ "$(free_kib)" -ge $((39 * 1024)) ]; }
 check "old logs make room" within 30 has_room
 check "the flood keeps its end" output_is last logs --tail 1 flood
-check "the other service keeps everything" output_is "Error 1 Error 2 Error 3 Error 4" logs --grep Error shop_web
+check "the other service keeps everything" output_matches "^Error 1 Error 2 Error 3 Error 4" logs --grep Error shop_web
 rm "$state_dir/n2/ballast"
 
 echo "== down -v"

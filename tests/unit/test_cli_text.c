@@ -98,8 +98,8 @@ static void times_are_read_as_people_type_them(void **state)
 		{"1774767600.25", "2026-03-29T07:00:00.250999Z"},
 	};
 	static const char *const invalid[] = {
-		"", "d", "1d2", "3h2d", "-1d", "1d-1h", "24:00", "01:60", "01:50pm", "yesterday 23",
-		"today:10", "todays", "99999999999999d"};
+		"",      "d",       "1d2",          "3h2d",     "-1d",    "1d-1h",          "24:00",
+		"01:60", "01:50pm", "yesterday 23", "today:10", "todays", "99999999999999d"};
 	const int64_t now_ms = 1774767600000;
 	struct sw_error err;
 	int64_t ms, expected_ms;

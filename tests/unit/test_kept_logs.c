@@ -122,7 +122,7 @@ static void assert_log(const char *service, struct log_options options, const ch
 
 static const struct log_options all = {.tail = -1};
 static const struct log_limits no_limits = {
-	.now_ms = EPOCH_S * 1000ll, .max_age_ms = 1000000, .max_service_bytes = UINT64_MAX};
+	.now_ms = EPOCH_S * 1000LL, .max_age_ms = 1000000, .max_service_bytes = UINT64_MAX};
 
 static void tasks_are_merged_and_the_tail_is_taken_last(void **state)
 {
@@ -249,7 +249,7 @@ static void old_files_are_dropped_and_that_is_remembered_for_a_while(void **stat
 	log_store_sweep(state_dir, &limits, NULL, 0);
 	log_store_sweep(state_dir, &limits, NULL, 0);
 	assert_log("web", all, "-30");
-	limits.now_ms += 31 * 86400000ll;
+	limits.now_ms += 31 * 86400000LL;
 	log_store_sweep(state_dir, &limits, NULL, 0);
 	assert_false(sw_path_exists(dir));
 }
