@@ -5,7 +5,7 @@ import { Chart, markEndMs, markSymbol } from './chart.js';
 import { call, cluster, subscribe } from './cluster.js';
 import { button, errorElement, html, setChildren } from './dom.js';
 import { logConsole, serviceLogSource } from './logs.js';
-import { UNITS } from './plot.js';
+import { UNITS, stepToMs } from './plot.js';
 import { formatCount, formatDayAndTime, formatDuration, formatSpan, shorten } from './text.js';
 
 /**
@@ -45,11 +45,22 @@ const PLOTS = {
 };
 
 /**
- * The times outlive the pane, so that one can look at the same night in one service after another. `zooms` are the
- * spans that were zoomed into, outermost first.
- * @type {{ rangeMs: number, zooms: Span[], span: ?Span }}
+ * The times outlive the pane, so that one can look at the same night in one service after another. `rangeMs` is
+ * null until the user chooses a range. `zooms` are the spans that were zoomed into, outermost first.
+ * @type {{ rangeMs: ?number, zooms: Span[], span: ?Span }}
  */
-const view = { rangeMs: DAY_MS, zooms: [], span: null };
+const view = { rangeMs: null, zooms: [], span: null };
+
+/**
+ * Returns the shortest range that holds all samples of a reply. A day's plot of a new cluster would be nearly empty.
+ * @type {(reply: object) => number}
+ */
+function fittingRangeMs(reply) {
+	const firstStep = Math.min(...(reply.histories[0]?.series ?? []).flatMap(({ steps }) => steps[0] ?? []));
+	const ageMs = cluster.overview.time_ms - stepToMs(reply, firstStep);
+
+	return Number.isFinite(ageMs) && Object.values(RANGES).find(rangeMs => rangeMs >= ageMs) || DAY_MS;
+}
 
 /**
  * Returns the plots that have samples, and the samples of each metric.
@@ -75,10 +86,12 @@ function choosePlots(kind, series, stepMs) {
  * @type {(marks: Mark[], selectSpan: (span: Span) => void) => HTMLElement}
  */
 function markList(marks, selectSpan) {
+	const wholeSecond = ms => ms - ms % 1000;
 	const spanOf = mark => ({
-		since_ms: mark.time_ms - 5 * MINUTE_MS,
+		since_ms: wholeSecond(mark.time_ms - 5 * MINUTE_MS),
 		// The lines that follow an exit would push those that explain it out of view.
-		until_ms: Math.min(markEndMs(mark), cluster.overview.time_ms) + (mark.kind === 'exit' ? 1000 : MINUTE_MS),
+		until_ms: wholeSecond(Math.min(markEndMs(mark), cluster.overview.time_ms)) +
+			(mark.kind === 'exit' ? 1000 : MINUTE_MS),
 	});
 	const label = mark => [markSymbol(mark), html('time.muted', formatDayAndTime(mark.time_ms)),
 		html('span', shorten(mark.text, 300))];
@@ -133,6 +146,7 @@ export async function historyPane(pane, selection, signal) {
 		chart.element.focus();
 	});
 	let subject = selection, marks = [], loadController, sideController, sideTimer, loadedAtMs;
+	let defaultRangeMs = DAY_MS;
 
 	/** @param {?Span} span */
 	function selectSpan(span) {
@@ -193,20 +207,25 @@ export async function historyPane(pane, selection, signal) {
 
 	/** @param {boolean} [isRefresh] - whether time has passed, and the user has asked for nothing */
 	async function load(isRefresh = false) {
-		const times = view.zooms.at(-1) ?? { since_ms: cluster.overview.time_ms - view.rangeMs };
+		const shownMs = view.rangeMs ?? defaultRangeMs;
+		const times = view.zooms.at(-1) ?? { since_ms: cluster.overview.time_ms - shownMs };
 		const request = { kind: `HISTORY_${subject.kind.toUpperCase()}`, names: [subject.name], ...times };
 
 		loadController?.abort();
 		loadController = new AbortController();
 		loadedAtMs = cluster.overview.time_ms;
 		Object.values(RANGES).forEach((rangeMs, i) => {
-			rangeButtons[i].ariaPressed = rangeMs === view.rangeMs && view.zooms.length === 0;
+			rangeButtons[i].ariaPressed = rangeMs === shownMs && view.zooms.length === 0;
 		});
 		zoomOutButton.hidden = view.zooms.length === 0;
 		chartBox.ariaBusy = !isRefresh;
 		try {
 			const reply = await call('History', request, AbortSignal.any([signal, loadController.signal]));
 
+			if (!view.rangeMs && view.zooms.length === 0 && !view.span && fittingRangeMs(reply) < shownMs) {
+				defaultRangeMs = fittingRangeMs(reply);
+				return load(isRefresh);
+			}
 			if (!isRefresh || !chart.isInUse)
 				drawReply(reply);
 		} catch (error) {

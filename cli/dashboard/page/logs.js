@@ -8,7 +8,7 @@ import { base64ToText, compareByName, formatDay, formatNumber, formatTime, shell
  * @typedef {{ notice: string } | { time_ms: number, task: string, node: string, text: string, failed?: boolean }} Entry
  * @typedef {object} Source
  * @property {string} label
- * @property {(options: string) => string} command - the command line that prints the same log
+ * @property {(options: string, search: string) => string} command - the command line that prints the same log
  * @property {(request: object, onEntry: (entry: Entry) => void, signal: AbortSignal) => Promise<void>} read - takes
  *     the times, `follow`, `tail` and `search` of a LogsRequest
  */
@@ -61,7 +61,8 @@ export async function lastLogLine(taskId, signal) {
  */
 export const serviceLogSource = (label, ref, failedTaskIds) => ({
 	label,
-	command: options => `swarmctl service logs${options} ${shellQuote(ref)}`,
+	command: (options, search) =>
+		`swarmctl service logs${options}${search && ` -i --grep=${shellQuote(search)}`} ${shellQuote(ref)}`,
 	read: (request, onEntry, signal) =>
 		stream('ServiceLogs', { ...request, ref, merged: true, ignore_case: true }, reply => {
 			const text = base64ToText(reply.line);
@@ -153,7 +154,7 @@ export function logConsole(container, sources, span, signal) {
 		if (!source)
 			return;
 		setChildren(cliHint, copyableCommand(source.command(
-			span ? timeOption('since', span.since_ms) + timeOption('until', span.until_ms) : ' -f')));
+			span ? timeOption('since', span.since_ms) + timeOption('until', span.until_ms) : ' -f', search)));
 		try {
 			await source.read({ ...span ?? { follow: true }, tail: TAIL, search }, entry => {
 				count += !entry.notice;
