@@ -231,6 +231,75 @@ async function testHostileText(page) {
 	});
 }
 
+/** @returns {Promise<void>} */
+async function testHistory() {
+	const script = 'echo Needle; seq 2000; mkdir /www; echo hello >/www/index.html; httpd -p 80 -h /www; ' +
+		'until [ -e /stop ]; do sleep 1; done; rm /stop; echo last words; exit 3';
+	const page = await newPage((await swarmctl('--context', 'viewer').startDashboard()).link);
+	const request = () => lab('exec', 'n2', 'curl', '-kf', '--noproxy', '*', '--retry', '30', '--retry-all-errors',
+		'--retry-delay', '1', '--resolve', 'past.test:443:127.0.0.1', 'https://past.test/');
+	// Choosing the range loads the plots again, which the page itself does only once a minute.
+	const reloadUntil = (selector, hasText, action) => waitUntil(async () => {
+		action?.();
+		await page.clickButton('1 h');
+		await page.waitForVisible('.plots > [aria-busy=false], [role=status] p');
+		return await page.locator(selector, { hasText }).count() > 0;
+	});
+	const selectAll = async () => {
+		for (const key of ['End', 'Shift+Home'])
+			await page.press('.chart', key);
+	};
+
+	deploy('past', { services: { web: { image: 'busybox', init: true, command: ['sh', '-c', script],
+		'x-http': 'past.test:80', deploy: { resources: { limits: { memory: '64M' } } } } } });
+	await step('a search runs on the nodes, so it finds a line that is older than those shown', async () => {
+		await page.clickService('past_web');
+		await page.keyboard.press('l');
+		await page.waitForVisible('.lines > div', /2000$/);
+		assert.doesNotMatch(await page.textContent('.lines'), /Needle/);
+		await page.getByLabel('Search the logs').fill('needle');
+		await page.waitForVisible('.lines > div', 'Needle');
+	});
+	await step('a read-only context plots a service, and an exit leads to the lines before it', async () => {
+		request();
+		await page.getByRole('tab', { name: 'why' }).click();
+		ctl('exec', 'past_web', 'touch', '/stop');
+		await page.waitForVisible('.facts', /1 exit, at \w+ \d+ [\d:]+: exit status 3.*https:\/\/past.test → port 80/);
+		await screenshotAndCheckAccessibility(page, 'why-route');
+		await page.getByRole('tab', { name: 'history' }).click();
+		await page.waitForVisible('.ranges [aria-pressed=true]', '1 h'); // a young cluster has no more to show
+		await reloadUntil('[data-metric=memory_limit]', '64 MiB');
+		await reloadUntil('.mark-list', /exit status 3.*past_web was created by ann/);
+		await page.click('.mark-list button:has(.failing)');
+		await page.getByLabel('Search the logs').fill('words');
+		await page.waitForVisible('.lines > div', 'last words');
+		await screenshotAndCheckAccessibility(page, 'lab-service');
+	});
+	await step('a route and a node are plotted, and a span shows their requests', async () => {
+		await page.getByLabel('Service or route').selectOption('route past.test');
+		await reloadUntil('[data-metric=requests] .value', /^[1-9]/, request);
+		await selectAll();
+		await page.waitForVisible('.lines > div', /n2200 GET past.test\/ \d+ B \d+ ms/);
+		await screenshotAndCheckAccessibility(page, 'lab-route');
+		await page.click('.node[aria-label^=n2]');
+		await reloadUntil('[data-metric=disk_free]', 'iB');
+		await selectAll();
+		await page.getByLabel('Source').selectOption('Requests through n2');
+		await page.waitForVisible('.lines > div', '200 GET past.test/');
+		await screenshotAndCheckAccessibility(page, 'lab-node');
+	});
+	await step('a removed service still has its plots and logs', async () => {
+		ctl('stack', 'rm', 'past');
+		await page.waitForVisible('h1', 'All 3 tasks are running.');
+		await page.fill('#search', 'past_web');
+		await page.keyboard.press('Enter');
+		await page.waitForVisible('[data-metric=task_memory]');
+		await page.getByLabel('Search the logs').fill('words');
+		await page.waitForVisible('.lines > div', 'last words');
+	});
+	await page.close();
+}
+
 async function testFailures(page, server) {
 	const sockets = []; // the page's connections, oldest first
 	const managerHistory = []; // for each connection, the node name of the manager that served it
@@ -320,6 +389,6 @@ main(async () => {
 	createOperatorContext('viewer', '--read-only');
 	const server = await startDashboard('--write'), page = await newPage(server.link);
 
-	for (const runTests of [testChanges, testAccess, testHostileText, testFailures])
+	for (const runTests of [testChanges, testAccess, testHostileText, testHistory, testFailures])
 		await runTests(page, server);
 });

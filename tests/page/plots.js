@@ -112,6 +112,7 @@ async function testService(page) {
 		await screenshotAndCheckAccessibility(page, 'history-span');
 		await page.getByLabel('Search the logs').fill('CANNOT');
 		await waitUntil(async () => await page.countElements('.lines > div') === 1);
+		assert.match(await page.textContent('.beside code'), / -i --grep=CANNOT shop_web$/);
 	});
 	await step('zooming in gives finer steps, and zooming out returns', async () => {
 		await page.clickButton('Zoom in');
