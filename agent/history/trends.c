@@ -50,13 +50,24 @@ static int compare_losses(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+/* Returns the least free space in the half hour that ended `age` periods ago. */
+static uint64_t low_point(const struct disk_trend *t, size_t age)
+{
+	uint64_t low = UINT64_MAX;
+
+	for (size_t i = age; i <= age + PERIODS_PER_HOUR / 2; i++)
+		low = t->free_bytes[i] < low ? t->free_bytes[i] : low;
+	return low;
+}
+
 /*
- * The alert begins if the disk was filling fast enough in all periods but one, and over the whole
- * hour. A pull or a build takes space in only a few periods, and rotated logs give theirs back.
+ * A pull or a build takes space in only a few periods, so the disk must have been filling fast
+ * enough in all but one. A rotated log gives its space back, so the low point must have fallen that
+ * fast too.
  */
 bool disk_trend_add(struct disk_trend *t, uint64_t free_bytes)
 {
-	uint64_t losses[TREND_DISK_PERIODS], hour_ago;
+	uint64_t losses[TREND_DISK_PERIODS];
 
 	if (t->n_samples++ % TREND_DISK_PERIOD_SAMPLES != 0)
 		return t->is_on;
@@ -69,12 +80,12 @@ bool disk_trend_add(struct disk_trend *t, uint64_t free_bytes)
 		losses[i] = before > after ? before - after : 0;
 	}
 	qsort(losses, TREND_DISK_PERIODS, sizeof *losses, compare_losses);
-	hour_ago = t->free_bytes[TREND_DISK_PERIODS];
 	t->bytes_per_hour = losses[TREND_DISK_PERIODS / 2] * PERIODS_PER_HOUR;
 	if (t->is_on)
 		t->is_on = t->bytes_per_hour * DISK_END_HOURS > free_bytes;
 	else
 		t->is_on = losses[1] * PERIODS_PER_HOUR * DISK_HOURS > free_bytes &&
-			   hour_ago > free_bytes + free_bytes / DISK_HOURS;
+			   low_point(t, PERIODS_PER_HOUR / 2) >
+				   low_point(t, 0) + free_bytes / DISK_HOURS / 2;
 	return t->is_on;
 }
