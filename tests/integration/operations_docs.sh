@@ -9,7 +9,8 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	local page
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
-		[[ $page == */firewall.md || $page == */volumes.md ]] ||
+		# Likewise, troubleshooting.sh runs those that look at the past.
+		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs).md$ ]] ||
 			sed -nE '/^## Back up volumes/,$d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
