@@ -19,7 +19,7 @@ enum {
 	NOTE_COLUMNS = 16, /* to the right of a chart */
 	STEPS_MIN = 20,
 	CHART_ROWS = 4,
-	BRIEF_MARKS = 5,
+	BRIEF_MARKS = 4,
 	OUTPUT_BYTES_MAX = 64 << 20,
 };
 
@@ -158,19 +158,36 @@ static void draw_in_full(struct sw_buf *out, const struct chart_axis *axis, cons
 	sw_buf_add_char(out, '\n');
 }
 
+/* A brief list has the last deploys, and the last other marks, so that neither hides the other. */
+static bool is_in_brief_list(const Pb__History *h, size_t index)
+{
+	bool is_deploy = sw_streq(h->marks[index]->kind, "deploy");
+	size_t n_later = 0;
+
+	for (size_t i = index + 1; i < h->n_marks && n_later < BRIEF_MARKS; i++)
+		n_later += sw_streq(h->marks[i]->kind, "deploy") == is_deploy;
+	return n_later < BRIEF_MARKS;
+}
+
 static void list_marks(struct sw_buf *out, const struct chart_axis *axis, const Pb__History *h,
 		       bool is_brief)
 {
-	size_t n_skipped = is_brief && h->n_marks > BRIEF_MARKS ? h->n_marks - BRIEF_MARKS : 0;
+	size_t n_skipped = 0;
 	char time[40];
 
+	for (size_t i = 0; is_brief && i < h->n_marks; i++)
+		n_skipped += !is_in_brief_list(h, i);
 	if (n_skipped > 0)
-		sw_buf_addf(out, "  (%zu earlier; add the name to list them all)\n", n_skipped);
-	for (size_t i = n_skipped; i < h->n_marks; i++) {
+		sw_buf_addf(out, "  (%zu more; add the name to list them all)\n", n_skipped);
+	for (size_t i = 0; i < h->n_marks; i++) {
 		const Pb__HistoryMark *m = h->marks[i];
+		/* An exit is rounded up, so that `logs --until` with this time has the last line. */
+		int64_t shown_ms = m->time_ms + (sw_streq(m->kind, "exit") ? 999 : 0);
 
+		if (is_brief && !is_in_brief_list(h, i))
+			continue;
 		sw_buf_addf(out, "  %c %s  %s", chart_mark_symbol(m),
-			    chart_format_time(m->time_ms, "%b %d %H:%M:%S", time), m->text);
+			    chart_format_time(shown_ms, "%b %d %H:%M:%S", time), m->text);
 		if (m->end_ms > m->time_ms)
 			sw_buf_addf(out, " (until %s)", format_time(axis, m->end_ms, time));
 		else if (m->end_ms == 0 && sw_streq(m->kind, "alert"))

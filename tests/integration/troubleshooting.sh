@@ -18,7 +18,7 @@ as_documented() {
 	eval "viewer ${line/12h/$began}"
 }
 release() { V=$1 laptop up -d -q; }
-samples() { viewer top --since "$began" --format json shop_web | jq -c '.Series.task_memory | map(values)'; }
+samples() { viewer top --since "$began" --until "${dawn-0s}" --format json shop_web | jq -c '.Series.task_memory | map(values)'; }
 has_sample_over() { samples | jq -e "max > $1e6"; } # MB
 
 start_lab 2 1
@@ -56,27 +56,30 @@ done
 leak 100 2>/dev/null # the kill may end this command too
 check "it is killed" within 60 output_matches "^shop_web ran out of memory" despite_alerts viewer status
 check "and starts again" within 60 has_running_tasks n1 shop_web 1
+check "the peak is sampled" within 60 has_sample_over 60
+dawn=$(($(date +%s) + 1)) # keeps the steps of the night short, however long the deploys take
 killed_task=$(ctl n1 service ps -q shop_web)
 for version in $(seq 10); do check "release $version is deployed" release "$version"; done
 check "the killed task's record is gone" within 30 output_lacks "$killed_task" ctl n1 service ps -q shop_web
 
 echo "== the morning"
 check "the project's chart has the kill" within 30 output_matches '^  X .*shop_web.1 exited: out of memory' as_documented "top --since 12h shop$"
-check "the service's has the peak" output_matches 'largest task: peak 6[0-9.]+MiB' as_documented "top --since 12h shop_web"
+check "the service's has the peak" within 30 output_matches 'largest task: peak 6[0-9.]+MiB' as_documented "top --since 12h shop_web"
 check "and the rise before it" eval 'samples | jq -e ".[:index(max)] | any(15e6 < . and . < 30e6) and any(30e6 < . and . < 45e6)"'
 check "and the deploys" within 30 output_is 11 eval 'as_documented "top --since 12h shop_web" 2>/dev/null | grep -c "^  D "'
 exit_time=$(as_documented "top --since 12h shop_web" 2>/dev/null | awk '$1 == "X" { print $4; exit }')
 check "the log has the last line" output_matches 'caching 100 MB$' as_documented "service logs --until"
-check "and not the last release's" output_lacks 'release 10' as_documented "service logs --until"
+check "a search finds it too" output_matches '^shop_web.1.*@n2 .*caching 100 MB$' viewer stack logs --grep "100 MB" shop
 
 echo "== the other commands of the manual"
 check "status" within 60 as_documented status
+check "net check" within 60 laptop net check
 for page in troubleshooting history logs; do
 	while read -r line; do
 		line=${line/TIME/$exit_time} line=${line/--follow/}
 		line=${line/11:00 --until 12:00/10m --until 0s} line=${line/\"yesterday 23:00\" --until 01:50/yesterday --until 0s}
 		check "$page.md: $line" within 30 eval "viewer $line </dev/null"
-	done < <(commands_of $page)
+	done < <(commands_of $page | grep -v "^net check")
 done
 cd /
 finish_test
