@@ -108,6 +108,7 @@ static void add_details(pid_t pid, Pb__TaskUsage *t)
 	t->bytes_read = details.read_bytes;
 	t->bytes_written = details.written_bytes;
 	t->memory_with_cache = details.memory_with_cache_bytes;
+	t->oom_kills = details.n_oom_kills;
 	t->memory_stat = details.memory_stat;
 }
 

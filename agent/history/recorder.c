@@ -84,6 +84,23 @@ static void take_sample(struct recorder *r, const Pb__NodeUsage *reading)
 	r->due_slot_ms = 0;
 }
 
+/* The kernel often kills one of a server's workers, which leaves no exit to tell of it. */
+static void mark_survived_kill(struct recorder *r, const Pb__TaskUsage *u)
+{
+	int64_t time_ms =
+		ledger_find_survived_kill(&r->ledger, u, sw_wall_ms(), r->sampled_at_ms == 0);
+	Pb__Container task;
+
+	if (time_ms == 0 || tasks_describe(r->env.calls->tasks, u->task_id, &task, NULL) != 0)
+		return;
+	sw_autofree char *text = sw_asprintf("a process in %s was killed: out of memory", u->name);
+
+	keeper_add_mark(r->keeper,
+			history_mark_new(PB__HISTORY_KIND__HISTORY_SERVICE,
+					 task.assignment->service_name, "exit",
+					 (uint64_t)(time_ms / EXIT_FOLD_MS), time_ms, text));
+}
+
 static void start_reading(struct recorder *r);
 
 static void recorder_on_reading(const Pb__NodeUsage *reading, void *arg)
@@ -94,6 +111,8 @@ static void recorder_on_reading(const Pb__NodeUsage *reading, void *arg)
 	if (!is_recording(r))
 		return;
 	ledger_add_reading(&r->ledger, reading, r->sampled_at_ms == 0);
+	for (size_t i = 0; i < reading->n_tasks; i++)
+		mark_survived_kill(r, reading->tasks[i]);
 	if (r->is_sampling || r->sampled_at_ms == 0)
 		take_sample(r, reading);
 	else if (r->due_slot_ms != 0)

@@ -200,6 +200,8 @@ static char *read_cgroup_file(pid_t pid, const char *controller, const char *nam
 void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret)
 {
 	bool is_v2 = rt_has_cgroup_v2();
+	sw_autofree char *events =
+		read_cgroup_file(pid, "memory", is_v2 ? "memory.events" : "memory.oom_control");
 	sw_autofree char *cpu = read_cgroup_file(pid, "cpu", "cpu.stat");
 	sw_autofree char *io = read_cgroup_file(
 		pid, "blkio", is_v2 ? "io.stat" : "blkio.throttle.io_service_bytes_recursive");
@@ -212,5 +214,6 @@ void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret)
 				      : rt_usage_parse_field(cpu, "throttled_time");
 	rt_usage_parse_io(io, &ret->read_bytes, &ret->written_bytes);
 	ret->memory_with_cache_bytes = strtoull(memory, NULL, 10);
+	ret->n_oom_kills = rt_usage_parse_field(events, "oom_kill");
 	ret->memory_stat = read_cgroup_file(pid, "memory", "memory.stat");
 }

@@ -39,6 +39,7 @@ struct rt_usage_details {
 	uint64_t read_bytes, written_bytes; /* on all block devices */
 	uint64_t memory_with_cache_bytes;
 	char *memory_stat; /* the text of that file; the caller frees it */
+	uint64_t n_oom_kills;
 };
 /** Like rt_read_usage. */
 void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret);

@@ -30,6 +30,7 @@ touch "$work_dir/asking"
 create web n2 --http web.test:80,certificate=none busybox sh -c 'echo hello >/index.html; httpd -f -h /'
 create broken n1 --http broken.test:80,certificate=none,wait=false --replicas 0 busybox httpd -f
 create leak n2 --limit-memory 32m busybox sh -c '[ -e /x ] && exec sleep 1000; touch /x; exec tail /dev/zero'
+create pool n2 --limit-memory 32m busybox sh -c 'tail /dev/zero; exec sleep 1000'
 create tight n2 --limit-memory 64m --mount type=tmpfs,dst=/t busybox \
 	sh -c 'for i in $(seq 58); do head -c 1048576 /dev/zero >>/t/x; done; exec sleep 1000'
 create brief n1 --restart-condition none busybox sh -c 'i=0; while [ $((i += 1)) -lt 100000 ]; do :; done'
@@ -47,6 +48,8 @@ check "a node has its figures" within 30 history_has n2 '.Kind == "node" and (.S
 check "a kill between two samples shows as a peak, a restart and a mark" within 60 history_has leak \
 	'(.Series.task_memory | max > 30e6) and (.Series.restarts | add == 1) and
 	 any(.Marks[]; .Text == "leak.1 exited: out of memory (exit status 137), on n2")'
+check "a kill that the container survives is a mark too" within 60 history_has pool \
+	'any(.Marks[]; .Text == "a process in pool.1 was killed: out of memory, on n2") and (.Series.restarts | add == 0)'
 check "the CPU time of a short task counts, and afterward it is zero" within 60 history_has brief \
 	'.Series.cpu | max > 0 and (map(values) | last == 0)'
 check "the chart lists the kill" output_matches '^  X .*out of memory' ctl n1 top --since "$began" leak
