@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
-#include "cli/output/human.h"
 #include "proto/http_log.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -201,16 +200,6 @@ static int print_lines(struct reader *r, size_t tail, struct sw_error *err)
 
 /* ---- the command ---- */
 
-static int read_time(const struct cli *cli, const char *option, int64_t *ret_ms,
-		     struct sw_error *err)
-{
-	const char *text = cli_option_value(cli, option);
-
-	if (text != NULL && human_parse_time(text, sw_wall_ms(), ret_ms, err) != 0)
-		return sw_wrap(err, "--%s", option);
-	return 0;
-}
-
 static int read_options(const struct cli *cli, Pb__HttpLogRequest *request, struct sw_error *err)
 {
 	const char *tail = cli_option_value(cli, "tail");
@@ -222,8 +211,6 @@ static int read_options(const struct cli *cli, Pb__HttpLogRequest *request, stru
 		return sw_fail(err, SW_EINVAL,
 			       "--tail: expected a number up to %d or \"all\", not \"%s\"",
 			       LINES_MAX, tail);
-	else if (tail != NULL && n == 0)
-		request->since_ms = sw_wall_ms();
 	request->tail = (uint32_t)n;
 	if (cli->n_args > 0)
 		msg_set_str(&request->host, cli->args[0]);
@@ -231,11 +218,13 @@ static int read_options(const struct cli *cli, Pb__HttpLogRequest *request, stru
 		return sw_fail(err, SW_EINVAL, "expected only a host, such as shop.example");
 	if (cli->n_args > 0 && http_check_host(request->host, err) != 0)
 		return SW_EINVAL;
-	if (request->since_ms == 0 && read_time(cli, "since", &request->since_ms, err) != 0)
+	if (cli_option_span(cli, &request->since_ms, &request->until_ms, err) != 0)
 		return SW_EINVAL;
+	if (tail != NULL && n == 0 && !sw_streq(tail, "all"))
+		request->since_ms = sw_wall_ms();
 	if (cli_option_value(cli, "until") != NULL && cli_flag_is_on(cli, "follow"))
 		return sw_fail(err, SW_EINVAL, "--until and --follow exclude each other");
-	return read_time(cli, "until", &request->until_ms, err);
+	return 0;
 }
 
 int cmd_http_logs(struct cli *cli, struct sw_error *err)

@@ -7,7 +7,6 @@
 #include "base/str.h"
 #include "cli/client/host.h"
 #include "cli/cmd/logs.h"
-#include "cli/output/human.h"
 
 /* ---- the printer ---- */
 
@@ -82,16 +81,6 @@ static void logs_on_interrupt(void *arg)
 	client_cancel_call(l->cli->client);
 }
 
-static int read_time(const struct cli *cli, const char *option, int64_t *ret_ms,
-		     struct sw_error *err)
-{
-	const char *text = cli_option_value(cli, option);
-
-	if (text != NULL && human_parse_time(text, sw_wall_ms(), ret_ms, err) != 0)
-		return sw_wrap(err, "--%s", option);
-	return 0;
-}
-
 static int read_options(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)
 {
 	const char *tail = cli_option_value(l->cli, "tail");
@@ -107,8 +96,7 @@ static int read_options(struct log_printer *l, Pb__LogsRequest *request, struct 
 			       tail);
 	if (sw_search_init(&l->search, request->search, request->ignore_case, err) != 0)
 		return sw_wrap(err, "--grep");
-	if (read_time(l->cli, "since", &request->since_ms, err) != 0 ||
-	    read_time(l->cli, "until", &request->until_ms, err) != 0)
+	if (cli_option_span(l->cli, &request->since_ms, &request->until_ms, err) != 0)
 		return err->code;
 	if (request->until_ms != 0 && request->until_ms < request->since_ms) {
 		char since[32], until[32];

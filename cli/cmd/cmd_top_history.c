@@ -342,22 +342,17 @@ static int show_named(struct report *r, unsigned kinds, char *name, struct sw_er
 static int read_options(struct report *r, struct sw_error *err)
 {
 	static const char *const live_options[] = {"interval", "sort", "filter", "quiet"};
-	const char *since = cli_option_value(r->cli, "since"),
-		   *until = cli_option_value(r->cli, "until");
 	unsigned n_rows, n_columns, n_reserved = CHART_MARGIN + NOTE_COLUMNS;
-	int64_t now_ms = sw_wall_ms();
 
-	if (since == NULL)
+	if (cli_option_value(r->cli, "since") == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--until, --routes and --nodes need --since, such as --since 12h");
 	for (size_t i = 0; i < SW_COUNT(live_options); i++)
 		if (cli_option_value(r->cli, live_options[i]) != NULL)
 			return sw_fail(err, SW_EINVAL, "--%s and --since exclude each other",
 				       live_options[i]);
-	if (human_parse_time(since, now_ms, &r->request.since_ms, err) != 0)
-		return sw_wrap(err, "--since");
-	if (until != NULL && human_parse_time(until, now_ms, &r->request.until_ms, err) != 0)
-		return sw_wrap(err, "--until");
+	if (cli_option_span(r->cli, &r->request.since_ms, &r->request.until_ms, err) != 0)
+		return err->code;
 	if (!terminal_get_size(STDOUT_FILENO, &n_rows, &n_columns) || n_columns == 0)
 		n_columns = DEFAULT_COLUMNS;
 	r->n_columns = n_columns > n_reserved + STEPS_MIN ? n_columns - n_reserved : STEPS_MIN;

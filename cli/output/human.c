@@ -140,20 +140,39 @@ static const char *parse_fraction(const char *text, int64_t *ret_ms)
 	return *text == '.' ? text + 1 + n_digits : text;
 }
 
-static bool parse_date(const char *text, int64_t *ret_ms)
+/* For the end of a span, the fields that the text leaves out have their highest values. */
+static struct tm default_time_of_day(bool is_end)
 {
-	struct tm tm = {.tm_isdst = -1};
-	const char *rest = strptime(text, "%Y-%m-%d", &tm);
+	return is_end ? (struct tm){.tm_hour = 23, .tm_min = 59, .tm_sec = 59, .tm_isdst = -1}
+		      : (struct tm){.tm_isdst = -1};
+}
 
-	if (rest != NULL && *rest == 'T')
+static bool day_exists(const struct tm *date)
+{
+	struct tm tm = {.tm_year = date->tm_year, .tm_mon = date->tm_mon, .tm_mday = date->tm_mday};
+
+	(void)timegm(&tm);
+	return tm.tm_mday == date->tm_mday;
+}
+
+static bool parse_date(const char *text, bool is_end, int64_t *ret_ms)
+{
+	struct tm tm = default_time_of_day(is_end);
+	const char *rest = strptime(text, "%Y-%m-%d", &tm);
+	bool has_t = rest != NULL && *rest == 'T';
+
+	if (has_t)
 		rest = strptime(rest, "T%H:%M", &tm);
 	else if (rest != NULL && *rest == ' ' && count_digits(rest + 1) > 0)
 		rest = strptime(rest, " %H:%M", &tm);
 	if (rest != NULL && *rest == ':')
 		rest = strptime(rest, ":%S", &tm);
-	if (rest == NULL)
+	if (rest == NULL || !day_exists(&tm))
 		return false;
+	if (is_end && (has_t || (*rest != 0 && !sw_streq(rest, " UTC"))))
+		return parse_date(text, false, ret_ms); /* an instant, as in Docker */
 	rest = parse_fraction(rest, ret_ms);
+	*ret_ms += is_end ? 999 : 0;
 	if (*rest == 0) {
 		*ret_ms += (int64_t)mktime(&tm) * 1000;
 		return true;
@@ -162,6 +181,24 @@ static bool parse_date(const char *text, int64_t *ret_ms)
 	*ret_ms -= (int64_t)tm.tm_gmtoff * 1000; /* timegm resets tm_gmtoff, so read it first */
 	*ret_ms += (int64_t)timegm(&tm) * 1000;
 	return rest != NULL && *rest == 0;
+}
+
+/* Parses "Dec 31 14:44:39", which `top` prints. It means the last such day. */
+static bool parse_date_without_year(const char *text, int64_t now_ms, bool is_end, int64_t *ret_ms)
+{
+	time_t now = (time_t)(now_ms / 1000);
+	struct tm tm = {0}, today = {0};
+	const char *rest = strptime(text, "%b %d", &tm);
+
+	if (rest == NULL || (*rest != 0 && *rest != ' '))
+		return false;
+	localtime_r(&now, &today);
+	bool is_last_year =
+		tm.tm_mon != today.tm_mon ? tm.tm_mon > today.tm_mon : tm.tm_mday > today.tm_mday;
+	sw_autofree char *date = sw_asprintf("%d-%02d-%02d%s", 1900 + today.tm_year - is_last_year,
+					     tm.tm_mon + 1, tm.tm_mday, rest);
+
+	return parse_date(date, is_end, ret_ms);
 }
 
 /*
@@ -197,12 +234,14 @@ static int64_t time_on_earlier_day(int64_t now_ms, int days_ago, const struct tm
 }
 
 /* Parses "01:50", "01:50:30", "today", "yesterday" or "yesterday 23:00". */
-static bool parse_recent_time(const char *text, int64_t now_ms, int64_t *ret_ms)
+static bool parse_recent_time(const char *text, int64_t now_ms, bool is_end, int64_t *ret_ms)
 {
 	const char *after_yesterday = sw_skip_prefix(text, "yesterday");
 	const char *after_day = after_yesterday ?: sw_skip_prefix(text, "today");
 	const char *rest = after_day ?: text;
-	struct tm time_of_day = {0};
+	struct tm time_of_day = default_time_of_day(is_end);
+	int days_ago = after_yesterday != NULL;
+	int64_t start_ms;
 
 	if (after_day == NULL || *after_day == ' ')
 		rest = strptime(rest, " %H:%M", &time_of_day);
@@ -210,20 +249,24 @@ static bool parse_recent_time(const char *text, int64_t now_ms, int64_t *ret_ms)
 		rest = strptime(rest, ":%S", &time_of_day);
 	if (rest == NULL || *rest != 0)
 		return false;
-	*ret_ms = time_on_earlier_day(now_ms, after_yesterday != NULL, &time_of_day);
-	if (after_day == NULL && *ret_ms > now_ms)
-		*ret_ms = time_on_earlier_day(now_ms, 1, &time_of_day);
+	if (after_day == NULL && is_end && parse_recent_time(text, now_ms, false, &start_ms))
+		now_ms = start_ms; /* the current minute is today's, although it ends later */
+	else if (after_day == NULL && time_on_earlier_day(now_ms, 0, &time_of_day) > now_ms)
+		days_ago = 1;
+	*ret_ms = time_on_earlier_day(now_ms, days_ago, &time_of_day) + (is_end ? 999 : 0);
 	return true;
 }
 
-int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
+static int parse_time(const char *text, int64_t now_ms, bool is_end, int64_t *ret_ms,
+		      struct sw_error *err)
 {
 	int64_t ago_ms = 0, ms;
 
 	if (sw_streq(text, "now") || unit_parse_age(text, &ago_ms))
 		*ret_ms = now_ms - ago_ms;
-	else if (parse_unix_time(text, &ms) || parse_date(text, &ms) ||
-		 parse_recent_time(text, now_ms, &ms))
+	else if (parse_unix_time(text, &ms) || parse_date(text, is_end, &ms) ||
+		 parse_date_without_year(text, now_ms, is_end, &ms) ||
+		 parse_recent_time(text, now_ms, is_end, &ms))
 		*ret_ms = ms;
 	else
 		return sw_fail(err, SW_EINVAL,
@@ -231,6 +274,24 @@ int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct s
 			       "2026-01-31T12:00:00Z) or 'now', not \"%s\"",
 			       text);
 	return 0;
+}
+
+int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
+{
+	return parse_time(text, now_ms, false, ret_ms, err);
+}
+
+int human_parse_end_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
+{
+	return parse_time(text, now_ms, true, ret_ms, err);
+}
+
+bool human_time_implies_yesterday(const char *text, int64_t now_ms)
+{
+	int64_t ms;
+
+	return count_digits(text) > 0 && parse_recent_time(text, now_ms, false, &ms) &&
+	       ms < time_on_earlier_day(now_ms, 0, &(struct tm){0});
 }
 
 char *human_clock_time(uint64_t seconds, char out[32])

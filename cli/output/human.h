@@ -28,6 +28,15 @@ int human_compare_names(const char *a, const char *b);
  * Parses a point in time: "now", a duration ("10m" and "2d3h" mean that long ago), seconds since
  * 1970, a date with an optional time and zone, "today" or "yesterday" with an optional time, or a
  * time alone ("01:50"), which means the last such time. Without a zone, local time is assumed.
+ * A date may also be written as "Dec 31", which means the last such day.
  */
 int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms,
 		     struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Like human_parse_time, but a day, minute or second means its last millisecond. A Unix time, or one
+ * with a "T", a fraction or an offset, remains an instant.
+ */
+int human_parse_end_time(const char *text, int64_t now_ms, int64_t *ret_ms,
+			 struct sw_error *err) SW_MUST_CHECK;
+/** Whether the text is a time without a day, and that time has not yet come today. */
+bool human_time_implies_yesterday(const char *text, int64_t now_ms);
