@@ -206,14 +206,30 @@ static void add_changed_field(void *arg, const char *line)
 		*fields = sw_strv_add(*fields, field);
 }
 
+/* A service that a deploy leaves alone is recorded as the managers have it, with names resolved. */
+static Pb__ServiceSpec *copy_without_ids(const Pb__ServiceSpec *spec)
+{
+	Pb__ServiceSpec *s = msg_clone_of(Pb__ServiceSpec, spec);
+	const Pb__ContainerSpec *c = s->task != NULL ? s->task->container : NULL;
+
+	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++)
+		s->task->networks[i]->network_id = 0;
+	for (size_t i = 0; c != NULL && i < c->n_secrets; i++)
+		c->secrets[i]->object_id = 0;
+	for (size_t i = 0; c != NULL && i < c->n_configs; i++)
+		c->configs[i]->object_id = 0;
+	return s;
+}
+
 static void describe_changed_service(const Pb__ServiceSpec *old, const Pb__ServiceSpec *s,
 				     const char *stack, struct sw_buf *out)
 {
 	enum { LINES_MAX = 1000, FIELDS_MAX = 4 };
+	sw_automsg Pb__ServiceSpec *before = copy_without_ids(old), *after = copy_without_ids(s);
 	sw_autostrv char **fields = NULL;
 
-	msg_diff(&pb__service_spec__descriptor, &old->base, &s->base, LINES_MAX, add_changed_field,
-		 &fields);
+	msg_diff(&pb__service_spec__descriptor, &before->base, &after->base, LINES_MAX,
+		 add_changed_field, &fields);
 	if (fields == NULL)
 		return;
 	add_change(out, stack, "changed", s->name);

@@ -111,5 +111,12 @@ check "the history keeps the failure" output_matches "^1 .* failed" ctl n1 stack
 check "is not rolled back" fails_with 5 release 2 'exit 1' -f db.yml
 last_said "up says how to go back" "To go back, run: swarmctl stack rollback d"
 check "which works" ctl n1 stack rollback d
+
+echo "== one service of two is deployed"
+mkdir two && cd two || exit
+echo 'services: {a: &a {image: busybox, init: true, command: sleep 1000, environment: [V]}, b: *a}' >compose.yml
+check "both are deployed" eval 'V=1 ctl n1 up -d'
+check "and then one" eval 'V=2 ctl n1 up -d a'
+check "the history names only that one" output_matches '^2 .* changed a \(env\) *$' ctl n1 stack history two
 cd /
 finish_test
