@@ -7,7 +7,7 @@
 
 static const struct history_figure service_figures[SERVICE_N_FIGURES] = {
 	[SERVICE_CPU] = {"cpu", HISTORY_MEAN, HISTORY_SUM},
-	[SERVICE_MEMORY] = {"memory", HISTORY_MAX, HISTORY_SUM},
+	[SERVICE_MEMORY] = {"memory", HISTORY_MAX, HISTORY_MAX},
 	[SERVICE_TASK_MEMORY] = {"task_memory", HISTORY_MAX, HISTORY_MAX},
 	[SERVICE_MEMORY_LIMIT] = {"memory_limit", HISTORY_MAX, HISTORY_MAX},
 	[SERVICE_RECEIVED] = {"received", HISTORY_MEAN, HISTORY_SUM},
@@ -15,6 +15,8 @@ static const struct history_figure service_figures[SERVICE_N_FIGURES] = {
 	[SERVICE_READ] = {"read", HISTORY_MEAN, HISTORY_SUM},
 	[SERVICE_WRITTEN] = {"written", HISTORY_MEAN, HISTORY_SUM},
 	[SERVICE_RESTARTS] = {"restarts", HISTORY_SUM, HISTORY_SUM},
+	[SERVICE_MEMORY_SUM] = {NULL, HISTORY_SUM, HISTORY_SUM},
+	[SERVICE_STACK_LENGTH] = {NULL, HISTORY_MAX, HISTORY_MAX},
 };
 
 /* All of these are sums. */

@@ -35,6 +35,8 @@ enum {
 	SERVICE_READ,
 	SERVICE_WRITTEN,
 	SERVICE_RESTARTS,
+	SERVICE_MEMORY_SUM,   /* of all samples; unlike peaks, these can be added up across nodes */
+	SERVICE_STACK_LENGTH, /* how much of the service's name is its stack's name */
 	SERVICE_N_FIGURES,
 };
 enum {

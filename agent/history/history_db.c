@@ -167,9 +167,13 @@ static int read_history(struct history_db *db, const Pb__NodeHistoryRequest *r,
 	history_table_to_rows(&table, weights, &h->rows, &h->n_rows);
 	h->lacks_rows = table.is_cut;
 	h->recorded = sw_new_n(uint32_t, r->n_steps);
-	for (uint32_t i = 0; i < r->n_steps; i++)
-		if (weights[i] > 0)
-			h->recorded[h->n_recorded++] = i;
+	h->weights = sw_new_n(uint32_t, r->n_steps);
+	for (uint32_t i = 0; i < r->n_steps; i++) {
+		if (weights[i] == 0)
+			continue;
+		h->recorded[h->n_recorded++] = i;
+		h->weights[h->n_weights++] = weights[i];
+	}
 	*ret = take_ptr(&h);
 	return SQLITE_OK;
 }

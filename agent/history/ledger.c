@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "proto/msg.h"
 #include "runtime/container/usage.h"
 
@@ -13,6 +14,7 @@ struct service_account {
 	uint64_t now[SERVICE_N_FIGURES];     /* the totals, and the gauges at the last reading */
 	uint64_t sampled[SERVICE_N_FIGURES]; /* the totals at the last sample; the peaks since */
 	unsigned n_tasks, n_idle_samples, memory_percent;
+	size_t stack_length;
 	bool has_run; /* since the last sample */
 };
 
@@ -78,7 +80,7 @@ void ledger_fini(struct ledger *l)
 	*l = (struct ledger){0};
 }
 
-void ledger_add_task(struct ledger *l, uint64_t task_id, const char *service)
+void ledger_add_task(struct ledger *l, uint64_t task_id, const char *service, const char *stack)
 {
 	struct service_account *s = sw_strmap_get(&l->services, service);
 	struct task_account *t;
@@ -91,6 +93,7 @@ void ledger_add_task(struct ledger *l, uint64_t task_id, const char *service)
 	ordered_map_set(&l->tasks, ordered_map_id_key(task_id), t = sw_new(struct task_account));
 	t->service = s;
 	s->n_tasks++;
+	s->stack_length = sw_skip_prefix(service, stack) != NULL ? strlen(stack) : 0;
 }
 
 void ledger_remove_task(struct ledger *l, uint64_t task_id)
@@ -231,6 +234,8 @@ static Pb__HistoryRow *take_row(struct service_account *s, const char *name, uin
 			row->values[i] = (growth * 1000 + elapsed_ms / 2) / elapsed_ms;
 		s->sampled[i] = is_gauge(i) ? 0 : s->now[i];
 	}
+	row->values[SERVICE_MEMORY_SUM] = row->values[SERVICE_MEMORY];
+	row->values[SERVICE_STACK_LENGTH] = s->stack_length;
 	return row;
 }
 
@@ -259,7 +264,7 @@ unsigned ledger_memory_percent(const struct ledger *l, const char *service)
 
 void ledger_write_metrics(const struct ledger *l, struct sw_buf *out)
 {
-	for (size_t i = 0; i < SERVICE_N_FIGURES; i++) {
+	for (size_t i = 0; i < SERVICE_N_FIGURES && metrics[i].name != NULL; i++) {
 		struct sw_metric m =
 			sw_metric_begin(out, metrics[i].name, metrics[i].type, metrics[i].help);
 

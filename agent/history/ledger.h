@@ -17,7 +17,7 @@ struct ledger {
 
 void ledger_fini(struct ledger *l);
 /** Starts following a task, unless that has been done. Tasks of too many services are ignored. */
-void ledger_add_task(struct ledger *l, uint64_t task_id, const char *service);
+void ledger_add_task(struct ledger *l, uint64_t task_id, const char *service, const char *stack);
 void ledger_remove_task(struct ledger *l, uint64_t task_id);
 /** Call this before the counters are read. What exits from now on is left out of that reading. */
 void ledger_begin_reading(struct ledger *l);

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/container.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "runtime/container/usage.h"
@@ -119,10 +120,16 @@ static void recorder_on_reading(const Pb__NodeUsage *reading, void *arg)
 		start_reading(r);
 }
 
+static void add_task(struct ledger *l, const Pb__TaskAssignment *a)
+{
+	ledger_add_task(l, a->task->id, a->service_name,
+			msg_kv_get(a->service_labels, a->n_service_labels, STACK_LABEL) ?: "");
+}
+
 static void follow_task(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	if (rt_state_of(c) == RT_RUNNING)
-		ledger_add_task(arg, a->task->id, a->service_name);
+		add_task(arg, a);
 }
 
 static void start_reading(struct recorder *r)
@@ -234,7 +241,7 @@ void recorder_on_container_exit(struct recorder *r, const struct rt_container *c
 	if (search.found == NULL)
 		return;
 	rt_read_final_usage(c, e, &usage);
-	ledger_add_task(&r->ledger, search.found->task->id, search.found->service_name);
+	add_task(&r->ledger, search.found);
 	ledger_end_container(&r->ledger, search.found->task->id, usage.cpu_ns, usage.memory_bytes,
 			     usage.memory_limit_bytes);
 }
@@ -248,7 +255,7 @@ void recorder_on_task_status(struct recorder *r, const Pb__TaskStatus *status)
 
 	if (exit_ms == 0 || tasks_describe(r->env.calls->tasks, status->task_id, &task, NULL) != 0)
 		return;
-	ledger_add_task(&r->ledger, status->task_id, task.assignment->service_name);
+	add_task(&r->ledger, task.assignment);
 	if (!ledger_count_exit(&r->ledger, status->task_id, exit_ms,
 			       r->sampled_at_ms != 0 && exit_ms >= r->baseline_ms))
 		return;

@@ -19,7 +19,11 @@ static void add_deploy(Pb__KeptMarks *marks, const Pb__Event *e)
 
 	if (*e->message != 0 && !is_scaled)
 		return;
-	sw_buf_addf(&text, "%s was %sd", e->name, e->action); /* created, updated or removed */
+	if (sw_streq(attribute(e, "updatestate.new") ?: "", "rollback_started"))
+		sw_buf_addf(&text, "%s was rolled back", e->name);
+	else
+		sw_buf_addf(&text, "%s was %sd", e->name,
+			    e->action); /* created, updated, removed */
 	if (*e->actor != 0)
 		sw_buf_addf(&text, " by %s", e->actor);
 	if (is_scaled)

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/history/marks.h"
+#include "proto/container.h"
 #include "proto/history_figures.h"
 #include "proto/msg.h"
 
@@ -17,11 +18,12 @@ struct summary {
 	int64_t until_ms; /* the end of the span */
 	int64_t due_ms;   /* every node should have its samples up to this time */
 	struct history_table table;
-	/* For each step: whether a node has recorded it, and whether one should have but has not. */
-	bool *is_recorded, *is_missed;
+	uint32_t *weights; /* for each step, the most intervals that a node has sampled in it */
+	bool *is_missed;   /* for each step, whether a node should have recorded it but has not */
 	struct sw_strmap route_services; /* route -> the name of its service, owned */
 	struct ordered_map marks;        /* owns a Pb__KeptMark for each identity */
 	bool lacks_marks;
+	bool is_shortened; /* the span was to begin before the oldest samples */
 	char **notices;
 	size_t n_nodes_missing;
 };
@@ -125,6 +127,7 @@ int summary_new(const struct store *store, const Pb__HistoryRequest *request, in
 			       "the span must begin in the past, and before it ends");
 	s = sw_new(struct summary);
 	*s = (struct summary){.store = store, .until_ms = until_ms};
+	s->is_shortened = request->since_ms != 0 && request->since_ms < oldest_ms - SLACK_MS;
 	s->request = r = msg_new(&pb__node_history_request__descriptor);
 	r->kind = request->kind;
 	for (size_t i = 0; i < request->n_names; i++) {
@@ -138,7 +141,7 @@ int summary_new(const struct store *store, const Pb__HistoryRequest *request, in
 		find_route_services(s);
 	choose_steps(s, since_ms, request->max_steps ?: DEFAULT_STEPS, now_ms);
 	s->table = (struct history_table){r->kind, r->n_steps};
-	s->is_recorded = sw_new_n(bool, r->n_steps);
+	s->weights = sw_new_n(uint32_t, r->n_steps);
 	s->is_missed = sw_new_n(bool, r->n_steps);
 	marks = marks_from_store(store, r->since_ms);
 	for (size_t i = marks->n_marks; i-- > 0;)
@@ -212,7 +215,7 @@ static bool is_well_formed(const struct summary *s, const Pb__NodeHistory *h)
 	size_t max_rows =
 		s->table.kind == PB__HISTORY_KIND__HISTORY_NODE ? 1 : HISTORY_SUBJECTS_MAX;
 
-	if (h->n_rows > max_rows || h->n_marks > HISTORY_MARKS_MAX)
+	if (h->n_rows > max_rows || h->n_marks > HISTORY_MARKS_MAX || h->n_weights != h->n_recorded)
 		return false;
 	for (size_t i = 0; i < h->n_recorded; i++)
 		if (h->recorded[i] >= s->table.n_steps)
@@ -239,8 +242,11 @@ static bool note_recorded_steps(struct summary *s, const Pb__Node *n, const Pb__
 	sw_autofree bool *has_step = sw_new_n(bool, r->n_steps);
 	bool has_gap = false;
 
-	for (size_t i = 0; h != NULL && i < h->n_recorded; i++)
-		has_step[h->recorded[i]] = s->is_recorded[h->recorded[i]] = true;
+	for (size_t i = 0; h != NULL && i < h->n_recorded; i++) {
+		has_step[h->recorded[i]] = true;
+		if (h->weights[i] > s->weights[h->recorded[i]])
+			s->weights[h->recorded[i]] = h->weights[i];
+	}
 	for (uint32_t i = 0; i < r->n_steps; i++) {
 		int64_t begin_ms = r->since_ms + (int64_t)(i * r->step_ms);
 		int64_t end_ms = begin_ms + (int64_t)r->step_ms;
@@ -307,6 +313,51 @@ static void add_series_unless_empty(Pb__History *h, Pb__HistorySeries *owned_ser
 		msg_free(&owned_series->base);
 }
 
+/*
+ * The nodes' peaks within a step can't be added, because a task that has moved would count twice.
+ * The peak of the sum is at least the highest of them, and at least the mean of the sum.
+ */
+static void estimate_memory_peaks(const struct summary *s, struct history_subject *service)
+{
+	for (size_t i = 0; i < s->table.n_steps; i++) {
+		uint64_t *cell = service->values + i * SERVICE_N_FIGURES;
+		uint64_t mean = cell[SERVICE_MEMORY_SUM] / (s->weights[i] ?: 1);
+
+		if (mean > cell[SERVICE_MEMORY])
+			cell[SERVICE_MEMORY] = mean;
+	}
+}
+
+/* Of a service that is gone, the samples tell. If it never ran, the stacks' events may. */
+static char *find_stack(const struct summary *s, const char *service,
+			const struct history_subject *subject)
+{
+	const Pb__Service *current =
+		(const Pb__Service *)store_find_by_name(s->store, PB__KIND__KIND_SERVICE, service);
+	const struct store_object *o;
+	const char *longest = "";
+
+	if (current != NULL)
+		return sw_strdup(
+			msg_kv_get(current->spec->labels, current->spec->n_labels, STACK_LABEL)
+				?: "");
+	for (size_t i = s->table.n_steps; subject != NULL && i-- > 0;) {
+		uint64_t length = subject->values[i * SERVICE_N_FIGURES + SERVICE_STACK_LENGTH];
+
+		if (subject->has_step[i])
+			return sw_strndup(service, length < strlen(service) ? length : 0);
+	}
+	for (struct store_iter it = {0};
+	     (o = store_next(s->store, PB__KIND__KIND_EVENT, &it)) != NULL;) {
+		const Pb__Event *e = (const Pb__Event *)o;
+
+		if (sw_streq(e->kind, "stack") && strlen(e->name) > strlen(longest) &&
+		    *(sw_skip_prefix(service, e->name) ?: "") == '_')
+			longest = e->name;
+	}
+	return sw_strdup(longest);
+}
+
 /* A service or route that no node tells of was idle, provided that every node was recording. */
 static void add_figures(const struct summary *s, const struct history_subject *subject,
 			Pb__History *h)
@@ -320,7 +371,7 @@ static void add_figures(const struct summary *s, const struct history_subject *s
 
 		for (uint32_t i = 0; i < s->table.n_steps; i++) {
 			uint64_t value = subject->values[i * kind->n_figures + f];
-			bool is_idle = may_be_idle && s->is_recorded[i] && !s->is_missed[i];
+			bool is_idle = may_be_idle && s->weights[i] > 0 && !s->is_missed[i];
 
 			if ((subject->has_step[i] || is_idle) && !(is_limit && value == 0))
 				series_add(series, i, value);
@@ -423,6 +474,9 @@ static void add_notices(const struct summary *s, Pb__HistoryReply *reply)
 		msg_add_str(&reply->notices, &reply->n_notices, s->notices[i]);
 	if (s->n_nodes_missing > NOTICES_MAX)
 		msg_add_str(&reply->notices, &reply->n_notices, more);
+	if (s->is_shortened)
+		msg_add_str(&reply->notices, &reply->n_notices,
+			    "history is kept for 30 days: the span begins there");
 	if (s->table.is_cut)
 		msg_add_str(&reply->notices, &reply->n_notices,
 			    "there are too many to show them all: ask for some by name");
@@ -451,6 +505,13 @@ void summary_finish(struct summary *owned_summary, Pb__HistoryReply *reply)
 		Pb__History *h = msg_new(&pb__history__descriptor);
 
 		msg_set_str(&h->name, e->key);
+		msg_set_str(&h->service, sw_strmap_get(&s->route_services, e->key) ?: "");
+		if (s->table.kind == PB__HISTORY_KIND__HISTORY_SERVICE) {
+			estimate_memory_peaks(s, e->value);
+			h->stack = find_stack(s, h->name, e->value);
+		} else if (*h->service != 0) {
+			h->stack = find_stack(s, h->service, NULL);
+		}
 		add_figures(s, e->value, h);
 		if (s->table.kind == PB__HISTORY_KIND__HISTORY_ROUTE)
 			add_latencies(s, e->value, h);
@@ -463,7 +524,7 @@ void summary_finish(struct summary *owned_summary, Pb__HistoryReply *reply)
 	sw_strv_free(s->notices);
 	sw_strv_free(s->names);
 	msg_free(&s->request->base);
-	free(s->is_recorded);
+	free(s->weights);
 	free(s->is_missed);
 	free(s);
 }

@@ -74,24 +74,24 @@ static const char *sample_after_10_s(void)
 static void counters_become_rates_across_a_restart(void **state)
 {
 	(void)state;
-	ledger_add_task(&ledger, 1, "web");
+	ledger_add_task(&ledger, 1, "web", "w");
 	read_task("cpu_ns: 9000000000 bytes_sent: 500 bytes_written: 900", true);
 	read_task("cpu_ns: 10000000000 bytes_sent: 600 bytes_written: 1100 memory: 7", false);
-	assert_string_equal(sample_after_10_s(), "100 7 7 0 0 10 0 20 0");
+	assert_string_equal(sample_after_10_s(), "100 7 7 0 0 10 0 20 0 7 1");
 	/* The container runs out of memory while it is being read. */
 	ledger_begin_reading(&ledger);
 	ledger_end_container(&ledger, 1, 12000000000, 64, 64);
 	assert_true(ledger_count_exit(&ledger, 1, 5, true));
 	assert_false(ledger_count_exit(&ledger, 1, 5, true));
 	read_task("cpu_ns: 11000000000 bytes_sent: 600", false);
-	assert_string_equal(sample_after_10_s(), "200 64 64 64 0 0 0 0 1");
+	assert_string_equal(sample_after_10_s(), "200 64 64 64 0 0 0 0 1 64 1");
 	ledger_begin_reading(&ledger);
 	read_task("cpu_ns: 500000000 has_own_network: true bytes_sent: 700 bytes_written: 50",
 		  false);
-	assert_string_equal(sample_after_10_s(), "50 0 0 0 0 10 0 5 0");
+	assert_string_equal(sample_after_10_s(), "50 0 0 0 0 10 0 5 0 0 1");
 	read_task("", false); /* nothing could be read */
 	read_task("cpu_ns: 500000000 has_own_network: true bytes_sent: 700", false);
-	assert_string_equal(sample_after_10_s(), "0 0 0 0 0 0 0 0 0");
+	assert_string_equal(sample_after_10_s(), "0 0 0 0 0 0 0 0 0 0 1");
 	sw_buf_reset(&text);
 	ledger_write_metrics(&ledger, &text);
 	assert_non_null(
@@ -105,7 +105,7 @@ static void counters_become_rates_across_a_restart(void **state)
 static void the_page_cache_does_not_count_toward_the_limit(void **state)
 {
 	(void)state;
-	ledger_add_task(&ledger, 1, "db");
+	ledger_add_task(&ledger, 1, "db", "");
 	read_task("memory: 99 memory_limit: 100 memory_stat: \"active_file 60\"", false);
 	assert_int_equal(ledger_memory_percent(&ledger, "db"), 39);
 	read_task(

@@ -18,7 +18,7 @@
 #define DAY    (1440 * MINUTE)
 #define SINCE  (100 * DAY) /* 8640000000 */
 #define NOW    (SINCE + 60 * MINUTE)
-#define ALL    "recorded: 0 recorded: 1 recorded: 2 "
+#define ALL    "recorded: 0 recorded: 1 recorded: 2 weights: 1 weights: 1 weights: 1 "
 
 static struct store *store;
 static struct summary *summary;
@@ -126,12 +126,85 @@ static void shares_are_added_and_an_idle_service_is_zero(void **state)
 	}
 }
 
+/* Answers with one step, in which the node has taken these samples of a service. */
+static void answer_samples(uint64_t node_id, const char *name, size_t stack_length,
+			   const uint64_t *memory, uint32_t n_samples)
+{
+	sw_auto(history_table) struct history_table table = {PB__HISTORY_KIND__HISTORY_SERVICE, 1};
+	sw_automsg Pb__HistoryRow *row = history_row_new(table.kind, name);
+	sw_automsg Pb__NodeHistory *h =
+		msg_text_read(&pb__node_history__descriptor, "recorded: 0 weights: 0");
+
+	row->values[SERVICE_STACK_LENGTH] = stack_length;
+	for (size_t i = 0; i < n_samples; i++) {
+		row->values[SERVICE_MEMORY] = row->values[SERVICE_MEMORY_SUM] = memory[i];
+		history_table_add_sample(&table, row, 0, 1);
+	}
+	h->weights[0] = n_samples;
+	history_table_to_rows(&table, h->weights, &h->rows, &h->n_rows);
+	summary_add_node(summary, node_id, h, NULL);
+}
+
+static void peaks_at_different_times_are_not_added(void **state)
+{
+	static const struct {
+		uint64_t on_n1[4], on_n2[4];
+		uint32_t n_samples_of_n2;
+		uint64_t expected;
+	} cases[] = {{{0, 0, 20, 23}, {18, 18, 0, 0}, 4, 23},      /* the task has moved */
+		     {{0, 0, 20, 23}, {18, 18}, 2, 23},            /* because n2 went down */
+		     {{20, 20, 20, 20}, {18, 18, 18, 18}, 4, 38}}; /* two tasks */
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		ask(PB__HISTORY_KIND__HISTORY_SERVICE);
+		answer_samples(1, "web", 0, cases[i].on_n1, 4);
+		answer_samples(2, "web", 0, cases[i].on_n2, cases[i].n_samples_of_n2);
+		finish("");
+		assert_int_equal(reply->histories[0]->series[SERVICE_MEMORY]->values[0],
+				 cases[i].expected);
+	}
+}
+
+static void a_service_has_its_stack_also_when_it_is_gone(void **state)
+{
+	static const char *const stacks[] = {"", "p_st", "p", "p_st", "p", ""};
+
+	(void)state;
+	put(PB__KIND__KIND_SERVICE, 1, DAY,
+	    "spec { name: p_st_c labels { key: com.docker.stack.namespace value: p } }");
+	put(PB__KIND__KIND_EVENT, 1, SINCE, "kind: stack action: remove name: p_st");
+	put(PB__KIND__KIND_EVENT, 2, SINCE, "kind: stack action: create name: p");
+	put(PB__KIND__KIND_EVENT, 3, SINCE, "kind: service action: remove name: p_st_b");
+	put(PB__KIND__KIND_EVENT, 4, SINCE, "kind: service action: create name: p_st_c");
+	ask(PB__HISTORY_KIND__HISTORY_SERVICE);
+	answer_samples(1, "p_alone", 0, &(uint64_t){1}, 1);
+	answer_samples(1, "p_st_d", 4, &(uint64_t){1}, 1);
+	answer_samples(1, "p_st_e", 1, &(uint64_t){1}, 1);
+	answer_samples(1, "p_wrong", 99, &(uint64_t){1}, 1);
+	finish("");
+	assert_int_equal(reply->n_histories, SW_COUNT(stacks));
+	for (size_t i = 0; i < SW_COUNT(stacks); i++)
+		assert_string_equal(reply->histories[i]->stack, stacks[i]);
+}
+
+static void a_rollback_is_marked_as_such(void **state)
+{
+	(void)state;
+	put(PB__KIND__KIND_EVENT, 1, SINCE, "kind: service action: update name: web actor: ann");
+	put(PB__KIND__KIND_EVENT, 2, SINCE + 1,
+	    "kind: service action: update name: web "
+	    "attributes { key: updatestate.new value: rollback_started }");
+	ask(PB__HISTORY_KIND__HISTORY_SERVICE);
+	assert_string_equal(finish(""), "web: [web was updated by ann] [web was rolled back]; ");
+}
+
 static void nothing_is_zero_while_a_node_is_missing(void **state)
 {
 	(void)state;
 	ask(PB__HISTORY_KIND__HISTORY_SERVICE);
 	answer(1, ALL, "web", 1, 5);
-	answer(2, "recorded: 0", NULL, 0, 0);
+	answer(2, "recorded: 0 weights: 1", NULL, 0, 0);
 	assert_string_equal(finish("cpu"),
 			    "web: 0=0 1=5; n2 recorded nothing during a part of this time");
 	ask(PB__HISTORY_KIND__HISTORY_SERVICE);
@@ -148,7 +221,8 @@ static void nothing_is_zero_while_a_node_is_missing(void **state)
 
 static void a_malformed_answer_is_left_out(void **state)
 {
-	static const char *const answers[] = {"recorded: 3", "rows { name: a steps: 0 values: 1 }",
+	static const char *const answers[] = {"recorded: 3 weights: 1", "recorded: 0",
+					      "rows { name: a steps: 0 values: 1 }",
 					      "rows { kind: HISTORY_ROUTE name: a }"};
 
 	(void)state;
@@ -221,6 +295,7 @@ static void deploys_and_alerts_are_marked_once_also_on_routes(void **state)
 	assert_non_null(sw_skip_prefix(
 		finish("latency_p95"),
 		"a.test: 1=10000000 [web was updated by ann, image web:2] [hot, over] [fat]; "));
+	assert_string_equal(reply->histories[0]->service, "web");
 }
 
 static void steps_fit_the_span(void **state)
@@ -233,7 +308,8 @@ static void steps_fit_the_span(void **state)
 		     {2 * DAY, 8 * MINUTE, 0, 360, false},
 		     {2 * DAY, 2 * MINUTE, UINT32_MAX, 1440, false},
 		     {3 * DAY, 30 * MINUTE, 0, 144, true},
-		     {NOW, 30 * DAY, 1, 1, true}};
+		     {30 * DAY, 30 * DAY, 1, 1, true},
+		     {90 * DAY, 30 * DAY, 1, 1, true}};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
@@ -242,7 +318,10 @@ static void steps_fit_the_span(void **state)
 
 		assert_int_equal(summary_new(store, &r, NOW, &summary, NULL), 0);
 		assert_int_equal(summary_request(summary)->coarse, cases[i].coarse);
-		finish("");
+		assert_string_equal(finish(""),
+				    cases[i].ago_ms > 30 * DAY
+					    ? "history is kept for 30 days: the span begins there"
+					    : "");
 		assert_int_equal(reply->step_ms, cases[i].step_ms);
 		assert_int_equal(reply->n_steps, cases[i].n_steps);
 	}
@@ -275,6 +354,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(shares_are_added_and_an_idle_service_is_zero),
+		TEST(peaks_at_different_times_are_not_added),
+		TEST(a_service_has_its_stack_also_when_it_is_gone),
+		TEST(a_rollback_is_marked_as_such),
 		TEST(nothing_is_zero_while_a_node_is_missing),
 		TEST(a_malformed_answer_is_left_out),
 		TEST(a_node_speaks_only_for_itself),
