@@ -20,6 +20,7 @@ enum {
 	STEPS_MIN = 20,
 	CHART_ROWS = 4,
 	BRIEF_MARKS = 4,
+	SHORT_STEP_MS = 60 * 60 * 1000, /* the end of such a step needs no date */
 	OUTPUT_BYTES_MAX = 64 << 20,
 };
 
@@ -119,6 +120,24 @@ static char *format_time(const struct chart_axis *axis, int64_t time_ms, char ou
 		out);
 }
 
+/* A long step is given with its end, since its peak may have come long after its start. */
+static void add_step_time(struct sw_buf *out, const struct chart_axis *axis, uint32_t step)
+{
+	int64_t begin_ms = axis->since_ms + (int64_t)(step * axis->step_ms), now_ms = sw_wall_ms();
+	int64_t end_ms = begin_ms + (int64_t)axis->step_ms;
+	char begin[40], end[40];
+
+	format_time(axis, begin_ms, begin);
+	if (axis->step_ms <= HISTORY_INTERVAL_MS)
+		sw_buf_addf(out, "at %s", begin);
+	else if (end_ms > now_ms)
+		sw_buf_addf(out, "since %s", begin);
+	else
+		sw_buf_addf(out, "between %s and %s", begin,
+			    axis->step_ms <= SHORT_STEP_MS ? chart_format_time(end_ms, "%H:%M", end)
+							   : format_time(axis, end_ms, end));
+}
+
 static void draw_brief(struct sw_buf *out, const struct chart_axis *axis, const struct plot *p,
 		       const Pb__HistorySeries *s)
 {
@@ -136,7 +155,7 @@ static void draw_in_full(struct sw_buf *out, const struct chart_axis *axis, cons
 	bool is_lowest = sw_streq(p->metric, "disk_free");
 	uint64_t top = s->values[index_of_extreme(s, false)];
 	size_t extreme = index_of_extreme(s, is_lowest);
-	char text[40], time[40];
+	char text[40];
 
 	if (top == 0) {
 		sw_buf_addf(out, "  %s\n", p->title);
@@ -144,10 +163,9 @@ static void draw_in_full(struct sw_buf *out, const struct chart_axis *axis, cons
 		sw_buf_add_char(out, '\n');
 		return;
 	}
-	sw_buf_addf(out, "  %s: %s %s at %s", p->title, is_lowest ? "lowest" : "peak",
-		    format_value(p->unit, s->values[extreme], text),
-		    format_time(axis, axis->since_ms + (int64_t)(s->steps[extreme] * axis->step_ms),
-				time));
+	sw_buf_addf(out, "  %s: %s %s ", p->title, is_lowest ? "lowest" : "peak",
+		    format_value(p->unit, s->values[extreme], text));
+	add_step_time(out, axis, s->steps[extreme]);
 	sw_buf_addf(out, ", last %s", format_value(p->unit, s->values[s->n_values - 1], text));
 	if (limit != NULL)
 		sw_buf_addf(out, ", limit %s",
@@ -181,13 +199,11 @@ static void list_marks(struct sw_buf *out, const struct chart_axis *axis, const 
 		sw_buf_addf(out, "  (%zu more; add the name to list them all)\n", n_skipped);
 	for (size_t i = 0; i < h->n_marks; i++) {
 		const Pb__HistoryMark *m = h->marks[i];
-		/* An exit is rounded up, so that `logs --until` with this time has the last line. */
-		int64_t shown_ms = m->time_ms + (sw_streq(m->kind, "exit") ? 999 : 0);
 
 		if (is_brief && !is_in_brief_list(h, i))
 			continue;
 		sw_buf_addf(out, "  %c %s  %s", chart_mark_symbol(m),
-			    chart_format_time(shown_ms, "%b %d %H:%M:%S", time), m->text);
+			    chart_format_time(m->time_ms, "%b %d %H:%M:%S", time), m->text);
 		if (m->end_ms > m->time_ms)
 			sw_buf_addf(out, " (until %s)", format_time(axis, m->end_ms, time));
 		else if (m->end_ms == 0 && sw_streq(m->kind, "alert"))
@@ -283,8 +299,8 @@ static json_t *history_to_json(Pb__HistoryKind kind, const Pb__HistoryReply *rep
 
 /* ---- the command ---- */
 
-/* Shows the subject `name`; or if that is NULL, a list of all whose names begin with `prefix`. */
-static int show(struct report *r, Pb__HistoryKind kind, char *name, const char *prefix,
+/* Shows the subject `name`; or if that is NULL, a list of all, or of the service or stack `owner`. */
+static int show(struct report *r, Pb__HistoryKind kind, char *name, const char *owner,
 		struct sw_error *err)
 {
 	sw_automsg Pb__HistoryReply *reply = NULL;
@@ -308,7 +324,7 @@ static int show(struct report *r, Pb__HistoryKind kind, char *name, const char *
 	for (size_t i = 0; i < reply->n_histories; i++) {
 		const Pb__History *h = reply->histories[i];
 
-		if (sw_skip_prefix(h->name, prefix) == NULL)
+		if (owner != NULL && !sw_streq(h->service, owner) && !sw_streq(h->stack, owner))
 			continue;
 		if (r->rows != NULL)
 			json_array_append_new(r->rows, history_to_json(kind, reply, h));
@@ -319,23 +335,31 @@ static int show(struct report *r, Pb__HistoryKind kind, char *name, const char *
 	return 0;
 }
 
-/* A name is looked for among each of the kinds in turn, and then taken as a stack's. */
+/* A name is looked for among each of the kinds in turn, and then taken as their owner's. */
 static int show_named(struct report *r, unsigned kinds, char *name, struct sw_error *err)
 {
-	sw_autofree char *prefix = sw_asprintf("%s_", name);
+	static const char *const sought[] = {
+		[ROUTE] = "a route for ",
+		[NODE] = "a node named ",
+		[ROUTE | NODE] = "a route or node for ",
+		[SERVICE | ROUTE | NODE] = "",
+	};
 	size_t n_before = r->n_shown;
 	int rc = 0;
 
 	for (unsigned kind = 0; kind < HISTORY_N_KINDS; kind++)
 		if (rc == 0 && r->n_shown == n_before && (kinds & 1U << kind))
-			rc = show(r, (Pb__HistoryKind)kind, name, "", err);
+			rc = show(r, (Pb__HistoryKind)kind, name, NULL, err);
 	if (rc == 0 && r->n_shown == n_before && (kinds & SERVICE))
-		rc = show(r, PB__HISTORY_KIND__HISTORY_SERVICE, NULL, prefix, err);
+		rc = show(r, PB__HISTORY_KIND__HISTORY_SERVICE, NULL, name, err);
+	else if (rc == 0 && r->n_shown == n_before && (kinds & ROUTE))
+		rc = show(r, PB__HISTORY_KIND__HISTORY_ROUTE, NULL, name, err);
 	if (rc == 0 && r->n_shown == n_before)
-		return sw_fail(err, SW_ENOTFOUND,
-			       "no history of \"%s\" in that time: leave the name out to see what "
-			       "there is",
-			       name);
+		return sw_fail(
+			err, SW_ENOTFOUND,
+			"no history of %s\"%s\" in that time: leave the name out to see what "
+			"there is",
+			sought[kinds], name);
 	return rc;
 }
 
@@ -375,7 +399,7 @@ int cmd_top_history(struct cli *cli, struct sw_error *err)
 		rc = show_named(&r, kinds ?: SERVICE | ROUTE | NODE, cli->args[i], err);
 	for (unsigned kind = 0; cli->n_args == 0 && kind < HISTORY_N_KINDS; kind++)
 		if (rc == 0 && ((kinds ?: SERVICE) & 1U << kind))
-			rc = show(&r, (Pb__HistoryKind)kind, NULL, "", err);
+			rc = show(&r, (Pb__HistoryKind)kind, NULL, NULL, err);
 	if (rc == 0 && r.rows != NULL)
 		rc = cli_print_rows(cli, r.rows, "table {{.Kind}}\t{{.Name}}\t{{.Since}}", NULL,
 				    err);
