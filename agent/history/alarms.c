@@ -53,10 +53,10 @@ static bool update_route(struct alarm *a, const char *name)
 			     a->row != NULL ? a->row->values[ROUTE_ERRORS] : 0))
 		free(take_ptr(&a->detail));
 	else if (a->detail == NULL)
-		a->detail =
-			sw_asprintf("%" PRIu64 " of %" PRIu64
-				    " requests within %d minutes got a status of 500 or more",
-				    a->errors.n_errors, a->errors.n_requests, TREND_ERROR_SAMPLES);
+		a->detail = sw_asprintf(
+			"%" PRIu64 " of %" PRIu64
+			" requests got a status of 500 or more in the %d minutes before this began",
+			a->errors.n_errors, a->errors.n_requests, TREND_ERROR_SAMPLES);
 	sw_trouble_set_for(SW_TROUBLE_ROUTE, name, MANY_ERRORS, a->detail);
 	a->row = NULL;
 	return a->errors.n_requests > 0;
