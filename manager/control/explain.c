@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/str.h"
+#include "manager/overview/overview.h"
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/store/completion.h"
@@ -21,6 +22,7 @@
 #include <stdio.h>
 
 enum { TASK_GROUPS_MAX = 20, LISTED_NODES_MAX = 4, LISTED_TASKS_MAX = 100, LISTED_EXITS_MAX = 5 };
+enum { LISTED_TROUBLES_MAX = 10 };
 
 static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -350,6 +352,33 @@ static void list_disputed_data(struct control *c, Pb__ExplainReply *reply, const
 	store_tx_free(tx);
 }
 
+static void list_service_troubles(const struct store *store, Pb__ExplainReply *reply,
+				  const Pb__Service *s)
+{
+	const struct store_object *o;
+
+	for (struct store_iter it = {0};
+	     (o = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)o;
+
+		if (n->description == NULL || n->state != PB__NODE_STATE__NODE_READY)
+			continue;
+		for (size_t i = 0; i < n->description->n_troubles; i++) {
+			const Pb__NodeTrouble *t = n->description->troubles[i];
+			char *line;
+
+			if (reply->n_troubles == LISTED_TROUBLES_MAX ||
+			    overview_service_of_trouble(store, n, t) != s)
+				continue;
+			line = sw_asprintf("%s %s: on %s, %s",
+					   *t->route != 0 ? t->route : t->service, t->phrase,
+					   node_name(n), t->detail);
+			add_line(reply, "  %s", line);
+			msg_add(&reply->troubles, &reply->n_troubles, line);
+		}
+	}
+}
+
 static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
 {
 	struct store_iter it = {0};
@@ -381,6 +410,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 		add_line(reply, "  %s", s->blocked_reason);
 	if (s->update != NULL && s->update->message[0] != 0)
 		add_line(reply, "  %s", s->update->message);
+	list_service_troubles(c->env.store, reply, s);
 	add_exit_lines(c->env.store, reply, &latest);
 	explain_job(reply, s);
 	volumes_explain(c->env.store, s, sw_wall_ms(), &reply->lines, &reply->n_lines);

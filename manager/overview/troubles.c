@@ -91,13 +91,14 @@ static const Pb__Service *service_of_route(const struct store *s, const char *ro
 	return NULL;
 }
 
-/* A node is heard only about routes that exist, and about services of which it has a task. */
-static const Pb__Service *service_of_trouble(const struct store *s, const Pb__Node *n,
-					     const Pb__NodeTrouble *t)
+const Pb__Service *overview_service_of_trouble(const struct store *s, const Pb__Node *n,
+					       const Pb__NodeTrouble *t)
 {
 	const struct store_object *service;
 	struct store_iter it = {0};
 
+	if (trouble_is_of_node(t))
+		return NULL;
 	if (*t->route != 0)
 		return service_of_route(s, t->route);
 	service = store_find_by_name(s, PB__KIND__KIND_SERVICE, t->service);
@@ -113,8 +114,7 @@ static void add_to_groups(struct ordered_map *groups, const struct store *s, con
 {
 	for (size_t i = 0; i < node_count_troubles(n); i++) {
 		const Pb__NodeTrouble *t = n->description->troubles[i];
-		const Pb__Service *service =
-			trouble_is_of_node(t) ? NULL : service_of_trouble(s, n, t);
+		const Pb__Service *service = overview_service_of_trouble(s, n, t);
 		struct ordered_map_key key =
 			ordered_map_pair_key(sw_hash_str(t->phrase), trouble_key(t));
 		struct trouble_group *g = ordered_map_get(groups, key);

@@ -59,11 +59,34 @@ check "and their limits" within 30 output_matches '^swarm_service_task_memory_li
 echo "== alerts"
 check "a service near its limit is listed" within 90 output_matches '^tight is near its memory limit' status
 check "so is a route with errors" within 90 output_matches '^broken.test answers many requests with errors' status
+check "explain has the first" output_matches '^  tight is near its memory limit: on n2, a task' ctl n1 explain tight
+check "and the second, whose figures are dated" within 30 output_matches '^  broken.test answers .* before this began$' ctl n1 explain broken
 check "the alerts become marks" within 60 history_has tight 'any(.Marks[]; .Text == "tight is near its memory limit" and .End == "")'
 check "also on the route" within 60 history_has broken.test 'any(.Marks[]; .Kind == "alert" and (.Text | test("errors")))'
 rm "$work_dir/asking"
 check "the limit is raised" ctl n1 service update -d --limit-memory 256m tight
 check "the service is removed" ctl n1 service rm leak
+
+echo "== stacks and rollbacks"
+cat >"$work_dir/stack.yml" <<'EOF'
+services:
+  app:
+    image: busybox
+    init: true
+    command: sleep 1000
+    deploy: {placement: {constraints: [node.hostname==n1]}, update_config: {failure_action: rollback, monitor: 60s}}
+EOF
+for stack in p p_st; do
+	check "$stack is deployed" ctl n1 stack deploy -d -c "$work_dir/stack.yml" "$stack"
+	check "and recorded" within 60 history_has "${stack}_app" '.Series.memory | max > 0'
+done
+check "an update that will fail begins" ctl n1 service update -d --args 'sh -c "sleep 3; exit 1"' p_app
+check "its rollback is marked at its own time" within 90 history_has p_app \
+	'.Marks | map(select(.Kind == "deploy")) | .[2].Text == "p_app was rolled back" and .[2].Time > .[1].Time'
+check "the stacks are removed" ctl n1 stack rm p p_st
+check "and gone" within 60 output_lacks '^p_' ctl n1 service ls --format '{{.Name}}'
+check "a stack has only its own services" output_is p_app ctl n1 top --since "$began" --format '{{.Name}}' p
+check "a service has its routes" output_is web.test ctl n1 top --since "$began" --routes --format '{{.Name}}' web
 
 echo "== a full disk"
 check "the task on n3 runs" within 60 has_running_tasks n1 calm 1

@@ -131,22 +131,24 @@ const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job 
 
 export async function explanationPane(pane, { id, name }, signal) {
 	const versionsBox = html('div'), actions = html('div.actions'), reasons = html('div'), factsBox = html('div');
-	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version];
+	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version,
+		cluster.overview.problems.filter(problem => problem.service_id === id).map(problem => problem.key)];
 
 	setChildren(pane, html('div.why', html('div', versionsBox, actions), html('div', reasons, factsBox)));
 	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, explanation) => {
-		const { tasks, exits, http, omitted: omittedCount } = explanation;
+		const { tasks, troubles, exits, http, omitted: omittedCount } = explanation;
 
 		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
 			setChildren(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
 				service.spec.mode === 'REPLICATED' && button('Scale…', () => scaleService(id, name)));
-		if (dataChanged(reasons, [tasks, omittedCount]))
-			setChildren(reasons, tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
-				taskExplanation(task, i < LOG_PREVIEWS_MAX, signal)),
+		if (dataChanged(reasons, [tasks, troubles, omittedCount]))
+			setChildren(reasons, troubles.map(line => html('div.reason', html('h3', line))),
+				tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
+					taskExplanation(task, i < LOG_PREVIEWS_MAX, signal)),
 				omittedCount > 0 &&
 					html('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
-				tasks.length === 0 && html('h3', 'No task is waiting or failing'));
+				tasks.length + troubles.length === 0 && html('h3', 'No task is waiting or failing'));
 		if (dataChanged(factsBox, [serviceFacts(service), exits, http]))
 			setChildren(factsBox, factList([
 				['Exits', exits.length > 0 && exits.map(line => html('div', withLocalTimes(line)))],
