@@ -109,6 +109,7 @@ async function testChanges(page) {
 		await confirmDialog(page, 'Activate');
 		await page.keyboard.press('Escape');
 		await page.waitForVisible('.event-list', 'node n2 activated, by ann');
+		await page.waitForVisible('.event-list', 'service shop_web rolled back');
 	});
 }
 
@@ -372,6 +373,7 @@ async function testFailures(page, server) {
 		await page.waitForVisible('.alert-box', `${currentManager} is down`);
 		assert.equal(await page.evaluate('rowsWhileDisconnected'), 1);
 		await page.waitForVisible('.event-list', new RegExp(`node ${currentManager} down.*stack shop created`));
+		await page.waitForVisible('.event-list', `alert “${currentManager} is down” began`);
 		// Kill a second manager, so that the cluster has no leader in the next step.
 		lab('kill', ['n1', 'n2', 'n3']
 			.find(node => node !== currentManager && node !== managerHistory.at(-1)), 'all');

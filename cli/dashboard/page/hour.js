@@ -10,7 +10,8 @@ const CHARACTER_WIDTH_PX = 7, LANE_NAME_WIDTH_PX = 80;
 const TICKS = [[60, '1 h ago'], [30, '30 min'], [15, '15 min'], [5, '5 min'], [2, '2 min'], [1, '1 min'], [0, 'now']];
 const PAST_TENSES = {
 	create: 'created', update: 'updated', remove: 'removed', fail: 'failed', reject: 'rejected', drain: 'drained',
-	pause: 'paused', active: 'activated', promote: 'promoted', demote: 'demoted',
+	pause: 'paused', active: 'activated', promote: 'promoted', demote: 'demoted', exit: 'exited',
+	begin: 'began', change: 'changed', end: 'ended',
 };
 // Matches the start of a message about the progress of an update, such as "UPDATE_PAUSED: ".
 const UPDATE_STATE_PREFIX = /^(?:UPDATE|ROLLBACK)_[A-Z]+: /;
@@ -18,7 +19,11 @@ const UPDATE_STATE_PREFIX = /^(?:UPDATE|ROLLBACK)_[A-Z]+: /;
 const isUpdatePause = event => /^[A-Z]+_PAUSED/.test(event.message);
 const isFailure = event =>
 	['fail', 'reject', 'unhealthy', 'down', 'disconnected'].includes(event.action) || isUpdatePause(event);
-const actionText = event => PAST_TENSES[event.action] ?? event.action;
+const isRollback = event => !UPDATE_STATE_PREFIX.test(event.message) &&
+	event.attributes.some(({ key, value }) => key === 'updatestate.new' && value === 'rollback_started');
+const actionText = event => isRollback(event) ? 'rolled back' : PAST_TENSES[event.action] ?? event.action;
+// An alert's name is a sentence.
+const nameText = event => event.kind === 'alert' ? `“${event.name}”` : event.name;
 const messageText = event => event.message.replace(UPDATE_STATE_PREFIX, '').replace('->', '→');
 
 // ---- the list ----
@@ -35,8 +40,8 @@ function eventLine(events) {
 	const mainEvent = events.find(({ kind }) => kind === 'stack' || kind === 'node') ??
 		events.find(isUpdatePause) ?? events.find(({ name }) => name) ?? events[0];
 	const subject = UPDATE_STATE_PREFIX.test(mainEvent.message) ? mainEvent.name
-		: `${mainEvent.kind} ${mainEvent.name} ${actionText(mainEvent)}`;
-	const title = events.slice(0, 20).map(event => `${event.name} ${actionText(event)}`).join('\n');
+		: `${mainEvent.kind} ${nameText(mainEvent)} ${actionText(mainEvent)}`;
+	const title = events.slice(0, 20).map(event => `${nameText(event)} ${actionText(event)}`).join('\n');
 
 	return html('li', html('time.muted', formatTime(mainEvent.created_ms)),
 		html('span', { classes: { bad: events.some(isFailure) } },
@@ -55,12 +60,25 @@ function eventLine(events) {
 const ageToPercent = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / Math.log1p(60));
 
 /**
+ * Returns the stack that an event belongs to, or else the name of its service. A stack's name may contain "_", so a
+ * service that is not on the board is taken to be of the longest name in `stacks` that fits.
+ */
+function laneOf({ kind, name }, stacks) {
+	if (kind === 'node' || kind === 'stack')
+		return kind === 'node' ? 'Nodes' : name;
+	const service = kind === 'task' ? name.replace(/\.[^.]*$/, '') : name;
+	const row = cluster.overview.rows.find(({ heading }) => heading.name === service);
+
+	return (row ? row.heading.group : stacks.find(stack => service.startsWith(`${stack}_`))) || service;
+}
+
+/**
  * Converts an event to a mark on the timeline, { lane, label, cssClass, startMs, endMs }, or to null if the event is
  * not shown. A mark with `endMs` covers a period of time, and one without is a single point. `laterEvents` holds the
  * later events of the same service, node or other object.
  */
-function toMark(event, laterEvents, now) {
-	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
+function toMark(event, laterEvents, now, stacks) {
+	const lane = laneOf(event, stacks);
 	const name = stripPrefix(lane, event.name);
 	const cssClass = isFailure(event) ? 'failure' : 'neutral';
 	const mark = { lane, label: `${name} ${actionText(event)}`, cssClass, startMs: event.created_ms };
@@ -118,8 +136,10 @@ function timeline(events, now, width) {
 	// its services.
 	const orderedEvents = ['node', 'stack', 'service', 'task'].flatMap(kind =>
 		events.filter(event => event.kind === kind));
+	const stacks = [...new Set([...events.filter(({ kind }) => kind === 'stack').map(({ name }) => name),
+		...cluster.overview.rows.map(row => row.heading.group)])].sort((a, b) => b.length - a.length);
 	const marks = [...Map.groupBy(orderedEvents, event => event.object_id).values()]
-		.flatMap(group => group.map((event, i) => toMark(event, group.slice(i + 1), now) ?? []).flat())
+		.flatMap(group => group.map((event, i) => toMark(event, group.slice(i + 1), now, stacks) ?? []).flat())
 		.sort((a, b) => (b.endMs ?? b.startMs) - (a.endMs ?? a.startMs));
 	const lanes = [...Map.groupBy(marks, mark => mark.lane)].slice(0, LANES_MAX).sort(([a], [b]) => a < b ? -1 : 1);
 
