@@ -100,6 +100,11 @@ const char *task_closed_port(const Pb__Task *t)
 	return strstr(t->message, TASK_PORT_CLOSED);
 }
 
+int64_t task_failed_exit_ms(const Pb__Task *t)
+{
+	return t->restarting || *t->message == 0 ? t->last_exit_ms : 0;
+}
+
 char *task_describe_exits(const Pb__Task *t, const char *when)
 {
 	if (t->exits > 0)

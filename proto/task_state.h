@@ -120,6 +120,11 @@ const char *task_closed_port(const Pb__Task *t);
  * the caller's wording of `last_exit_ms`, and is not empty. The caller frees the result.
  */
 char *task_describe_exits(const Pb__Task *t, const char *when);
+/**
+ * Returns the time of the exit that is the task's latest trouble, or 0. Later lines in its log are
+ * from the next run, and don't explain the exit.
+ */
+int64_t task_failed_exit_ms(const Pb__Task *t);
 /** Whether the container runs, and has not passed its health check since it last started. */
 bool task_awaits_health(const Pb__Task *t);
 

@@ -51,6 +51,7 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 		print_line("  ", problem->details[i]);
 	logs_request.ref = task_id.text;
 	logs_request.tail = 1;
+	logs_request.until_ms = problem->exit_ms;
 	if (problem->task_id != 0)
 		(void)!client_call_streaming(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
 					     &ignored_err);

@@ -295,6 +295,7 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 		id = sw_id_format(t->id);
 		req.ref = id.text;
 		req.tail = LOG_TAIL_LINES;
+		req.until_ms = task_failed_exit_ms(t);
 		task_name = task_short_name(t, s);
 		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops,
 					     &(struct log_tail){.task_name = task_name}, &ignored);

@@ -160,6 +160,12 @@ static uint64_t task_id_for_logs(const Pb__Task *t)
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
 }
 
+static void problem_point_to_logs(Pb__Problem *problem, const Pb__Task *t)
+{
+	problem->task_id = task_id_for_logs(t);
+	problem->exit_ms = t != NULL ? task_failed_exit_ms(t) : 0;
+}
+
 static void add_problem_for_paused_update(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
@@ -173,8 +179,8 @@ static void add_problem_for_paused_update(struct reply_builder *b, const struct 
 		can_roll_back ? "service rollback" : "explain");
 
 	problem->can_roll_back = can_roll_back;
-	problem->task_id = task_id_for_logs(v->n_failing_tasks > 0 ? v->failing_tasks[0]
-								   : v->persistently_failing_task);
+	problem_point_to_logs(problem, v->n_failing_tasks > 0 ? v->failing_tasks[0]
+							      : v->persistently_failing_task);
 	problem_add_sentence(problem, sw_skip_prefix(s->update->message, "update paused: ")
 					      ?: s->update->message);
 	problem_add_running_count(problem, v);
@@ -192,7 +198,7 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 		n_restarts > 0 ? 0 : t->updated_ms, n_restarts > 0 ? "keeps failing" : "has failed",
 		task_id_for_logs(t) != 0 ? "service logs" : "explain");
 
-	problem->task_id = task_id_for_logs(t);
+	problem_point_to_logs(problem, t);
 	if (n_restarts > 0)
 		problem_add_detail(problem, "%u restart%s so far%s%s%s", n_restarts,
 				   n_restarts == 1 ? "" : "s", cause[0] != 0 ? ": " : "", cause,

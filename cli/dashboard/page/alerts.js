@@ -60,8 +60,9 @@ function updateAlertBox(box, problem) {
 	setClasses(box.element, { outlined: isNotice || problem.kind === 'PROBLEM_PLACEMENT' });
 	setText(box.title, problem.title);
 	setText(box.age, !problem.since_ms ? '' : isNotice ? `${age} ago` : `for ${age}`);
-	if (problem.task_id && dataChanged(box.logLine, [problem.task_id, problem.details[0]]))
-		lastLogLine(problem.task_id).then(line => line && setChildren(box.logLine, html('p', line)));
+	if (problem.task_id && dataChanged(box.logLine, [problem.task_id, problem.exit_ms, problem.details[0]]))
+		lastLogLine(problem.task_id, undefined, problem.exit_ms)
+			.then(line => line && setChildren(box.logLine, html('p', line)));
 	if (dataChanged(box.details, problem.details))
 		setChildren(box.details,
 			problem.details.map((text, i) => html(i > 0 ? 'p.muted' : 'p', { title: text }, text)));

@@ -47,8 +47,8 @@ export function renderAnsi(text) {
 }
 
 /** Resolves to an element with the last line that a task printed, or to a falsy value if there is none. */
-export async function lastLogLine(taskId, signal) {
-	const reply = await call('ServiceLogs', { ref: taskId, tail: 1 }, signal).catch(() => null);
+export async function lastLogLine(taskId, signal, untilMs = 0) {
+	const reply = await call('ServiceLogs', { ref: taskId, tail: 1, until_ms: untilMs }, signal).catch(() => null);
 
 	return reply?.line && html('samp', renderAnsi(shorten(base64ToText(reply.line), 200)));
 }
