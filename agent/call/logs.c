@@ -44,6 +44,7 @@ struct subscription {
 	Pb__LogLine *lines[BATCH_MAX_LINES + 2];
 	size_t n_lines, n_sent;
 	Pb__LogProgress progress; /* as last reported, except for n_logs and dropped_ms */
+	char *dropped_service;    /* whose line progress.dropped_ms refers to; may be NULL */
 	uint64_t reported_ms;
 };
 
@@ -57,6 +58,7 @@ static void subscription_on_closed(struct sw_refcount *refcount)
 	while (sub->n_sent < sub->n_lines)
 		msg_free(&sub->lines[sub->n_sent++]->base);
 	msg_free(&sub->request->base);
+	free(sub->dropped_service);
 	free(sub);
 	n_subscriptions--;
 }
@@ -170,7 +172,9 @@ static void find_kept_logs(struct subscription *sub)
 
 	if ((*r->service_name != 0 || *r->stack_name != 0) &&
 	    (r->selection == NULL || !r->selection->skips_kept))
-		sub->progress.dropped_ms = log_store_list(sub->env->state_dir, &visitor) / 1000000;
+		sub->progress.dropped_ms =
+			log_store_list(sub->env->state_dir, &visitor, &sub->dropped_service) /
+			1000000;
 }
 
 static Pb__LogLine *append_line(struct subscription *sub)
@@ -208,10 +212,19 @@ static void append_progress_if_due(struct subscription *sub)
 	p->n_lines = (uint64_t)m->n_lines;
 	p->n_unreadable = m->n_unreadable;
 	p->caught_up |= sub->result == LOG_END;
-	if (m->dropped_ns / 1000000 > p->dropped_ms)
+	if (m->dropped_ns / 1000000 > p->dropped_ms) {
+		const struct merged_log *log =
+			ordered_map_get(&m->logs, ordered_map_id_key(m->dropped_task_id));
+
 		p->dropped_ms = m->dropped_ns / 1000000;
+		free(sub->dropped_service);
+		sub->dropped_service = log != NULL ? sw_strdup(log->task_name) : NULL;
+	}
 	sub->reported_ms = sw_mono_ms();
-	append_line(sub)->progress = msg_clone(&p->base);
+	Pb__LogLine *report = append_line(sub);
+
+	report->progress = msg_clone(&p->base);
+	msg_set_str(&report->task, sub->dropped_service ?: "");
 }
 
 static void read_batch_in_thread(struct sw_job *job)

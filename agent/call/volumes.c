@@ -39,6 +39,15 @@ static bool must_remove_logs_of(const char *service, const char *stack, void *ar
 	return is_named && *stack != 0 && sw_streq(r->remove_logs_of_stack, stack);
 }
 
+static void record_removed_log(const struct log_owner *owner, const char *path, int64_t last_ns,
+			       void *arg)
+{
+	(void)owner;
+	(void)path;
+	(void)last_ns;
+	((struct volumes_call *)arg)->reply->removed_logs = true;
+}
+
 static void record_container_info(const Pb__TaskAssignment *a, const struct rt_container *c,
 				  void *arg)
 {
@@ -117,12 +126,15 @@ static void remove_and_list_in_thread(struct sw_job *job)
 	struct volumes_call *call = container_of(job, struct volumes_call, job);
 	struct sw_strmap errors = {0};
 	char **names = NULL;
-	const struct log_store_visitor logs = {.wants = must_remove_logs_of, .arg = call};
+	const struct log_store_visitor logs = {must_remove_logs_of, record_removed_log, call};
 	struct sw_error err;
 
-	if (*call->request->remove_logs_of_stack != 0 &&
-	    log_store_remove(call->env->state_dir, &logs, call->logs_to_remove, &err) != 0)
-		msg_set_str(&call->reply->error, err.msg);
+	if (*call->request->remove_logs_of_stack != 0) {
+		call->reply->removed_logs = call->logs_to_remove != NULL;
+		(void)log_store_list(call->env->state_dir, &logs, NULL);
+		if (log_store_remove(call->env->state_dir, &logs, call->logs_to_remove, &err) != 0)
+			msg_set_str(&call->reply->error, err.msg);
+	}
 	for (size_t i = 0; i < call->request->n_remove && i < MAX_REMOVALS_PER_CALL; i++) {
 		const char *name = call->request->remove[i];
 		int rc;

@@ -76,9 +76,11 @@ struct source {
 	struct ordered_map positions; /* task ID -> struct position */
 	size_t n_tasks;               /* how many of the requested tasks are on this node */
 	bool is_paused;
+	bool is_late; /* the stream is not one of the initial ones */
 	/* the rest is for merged requests */
 	struct log_input input;
-	int64_t dropped_ms; /* the node has deleted lines up to this time */
+	int64_t dropped_ms;    /* the node has deleted lines up to this time */
+	char *dropped_service; /* whose lines those were, in a stack; may be NULL */
 	bool has_unreadable_logs;
 	unsigned n_silent_ticks, n_slow_ticks, n_lines_in_tick;
 };
@@ -166,14 +168,18 @@ static void report_dropped_lines(struct log_reader *r, int64_t first_line_ms)
 	struct ordered_map_iter it = ordered_map_begin(&r->sources);
 	bool tail_is_full = r->order.tail >= 0 && r->order.n_past_lines >= r->order.tail;
 	int64_t from_ms = tail_is_full ? first_line_ms : r->request->since_ms;
-	char text[100], time[32];
+	char time[32];
 
 	r->has_reported_drops = true;
 	for (struct source *src; (src = ordered_map_next(&it)) != NULL;) {
 		if (src->dropped_ms <= 0 || src->dropped_ms < from_ms)
 			continue;
-		snprintf(text, sizeof text, "has dropped lines up to %s, for their age or for room",
-			 sw_time_rfc3339(src->dropped_ms, time));
+		sw_autofree char *text =
+			sw_asprintf("has dropped lines up to %s, for their age or for room%s%s",
+				    sw_time_rfc3339(src->dropped_ms, time),
+				    src->dropped_service != NULL ? "; the latest were of " : "",
+				    src->dropped_service ?: "");
+
 		send_notice(src, text);
 	}
 }
@@ -270,6 +276,7 @@ static void source_free(struct source *src)
 		free(p);
 	ordered_map_fini(&src->positions);
 	log_input_fini(&src->input);
+	free(src->dropped_service);
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
 		rpc_stream_cancel(src->stream);
@@ -312,6 +319,13 @@ static bool follows_forever(const struct log_reader *r)
 
 static int fail_not_found(const struct log_reader *r, struct sw_error *err)
 {
+	struct ordered_map_iter it = ordered_map_begin(&r->sources);
+
+	for (const struct source *src; (src = ordered_map_next(&it)) != NULL;)
+		if (src->notice_sent)
+			return sw_fail(err, SW_ENOTFOUND,
+				       "the nodes that answered have no logs of %s",
+				       r->request->ref);
 	return sw_fail(err, SW_ENOTFOUND, "no such %s: %s",
 		       r->request->is_stack ? "stack" : "task or service", r->request->ref);
 }
@@ -388,6 +402,28 @@ static bool is_selected(const struct log_reader *r, const Pb__Task *t, const Pb_
 		log_selection_has_task(r->request->selection, s->spec->name, t->slot, t->id));
 }
 
+static bool skips_kept(const Pb__LogsRequest *request)
+{
+	return request->selection != NULL && request->selection->skips_kept;
+}
+
+/*
+ * Whether a line is older than the request, and was sent only because we asked for too much: a late
+ * stream starts early and has no tail, and a name also selects containers that await removal.
+ */
+static bool is_unwanted_past(const struct source *src, const Pb__Task *t, const struct position *p,
+			     int64_t time_ms)
+{
+	const struct log_reader *r = src->log_reader;
+
+	if (time_ms >= r->started_ms)
+		return false;
+	if (t == NULL && r->name != NULL && skips_kept(r->request))
+		return true;
+	return src->is_late && r->request->tail >= 0 && (p == NULL || p->n_lines == 0) &&
+	       (t == NULL || t->created_ms < r->started_ms);
+}
+
 /* A line's node is named from the connection, and its task from the store if that has the task. */
 static void source_on_line(struct source *src, Pb__LogLine line)
 {
@@ -402,6 +438,7 @@ static void source_on_line(struct source *src, Pb__LogLine line)
 	src->n_lines_in_tick++;
 	if (node == NULL || (t != NULL && t->node_id != 0 && t->node_id != src->node_id) ||
 	    (r->request->merged && !is_selected(r, t, s, &line)) ||
+	    is_unwanted_past(src, t, position, line.time_ms) ||
 	    (position != NULL && !position_advance(position, line.time_ms)))
 		return;
 	line.task = task_name = name_task(r, t, s, &line);
@@ -418,13 +455,17 @@ static void source_on_line(struct source *src, Pb__LogLine line)
 				 "some are out of order, and --tail may show more");
 }
 
-static void source_on_progress(struct source *src, const Pb__LogProgress *p)
+static void source_on_progress(struct source *src, const Pb__LogProgress *p,
+			       const char *dropped_service)
 {
 	struct log_reader *r = src->log_reader;
 	int64_t latest_ms = sw_wall_ms() + MAX_CLOCK_SKEW_MS;
 
 	r->is_known |= p->n_logs > 0 || p->dropped_ms > 0;
 	src->dropped_ms = p->dropped_ms < latest_ms ? p->dropped_ms : latest_ms;
+	free(take_ptr(&src->dropped_service));
+	if (r->request->is_stack && is_plausible_task_name(r, dropped_service))
+		src->dropped_service = sw_strdup(dropped_service);
 	if (p->n_unreadable > 0 && !src->has_unreadable_logs) {
 		src->has_unreadable_logs = true;
 		send_notice(src, "can't read some of the logs: check its disk");
@@ -445,7 +486,7 @@ static void source_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (line->progress == NULL)
 		source_on_line(src, *line);
 	else if (src->log_reader->request->merged)
-		source_on_progress(src, line->progress);
+		source_on_progress(src, line->progress, line->task);
 	release_lines(src->log_reader);
 	source_update_pause(src);
 }
@@ -556,6 +597,7 @@ static void source_open_stream(struct source *src)
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
 	rpc_stream_half_close(src->stream);
 	src->is_paused = false;
+	src->is_late = r->initialized;
 	source_update_pause(src);
 }
 
@@ -676,25 +718,62 @@ static void source_tick(struct source *src)
 		source_abandon_stream(src, "takes too long");
 }
 
+/* Finds the service of a name such as "web.2", and narrows the request to that slot. */
+static bool select_replica(const struct store *store, Pb__LogsRequest *request,
+			   const struct store_object **ret)
+{
+	const char *dot = strrchr(request->ref, '.');
+	uint64_t slot;
+
+	if (!request->merged || request->is_stack || request->selection != NULL || dot == NULL ||
+	    !sw_parse_u64(dot + 1, UINT32_MAX, &slot) || slot == 0)
+		return false;
+	sw_autofree char *name = sw_strndup(request->ref, (size_t)(dot - request->ref));
+
+	*ret = store_find_by_name(store, PB__KIND__KIND_SERVICE, name);
+	if (*ret == NULL)
+		return false;
+	request->selection = msg_new(&pb__log_selection__descriptor);
+	request->selection->slot = (uint32_t)slot;
+	return true;
+}
+
+static void report_disabled_logging(struct log_reader *r, const Pb__Service *s)
+{
+	const Pb__LogDriver *driver = s->spec->task != NULL ? s->spec->task->log : NULL;
+	Pb__LogLine line = PB__LOG_LINE__INIT;
+
+	if (driver == NULL || !sw_streq(driver->name, "none"))
+		return;
+	sw_autofree char *notice = sw_asprintf(
+		"service %s has the log driver \"none\", which keeps no lines", s->spec->name);
+
+	line.notice = notice;
+	forward_message(r, &line.base);
+}
+
 static int resolve_target(struct log_reader *r, struct sw_error *err)
 {
 	const struct store *store = r->control->env.store;
-	const Pb__LogsRequest *request = r->request;
+	Pb__LogsRequest *request = r->request;
 	Pb__Kind kind = request->is_stack ? PB__KIND__KIND_STACK : PB__KIND__KIND_SERVICE;
-	bool by_name =
-		request->merged && (request->selection == NULL || !request->selection->skips_kept);
+	bool reads_kept = request->merged && !skips_kept(request);
 	const struct store_object *object;
 	int rc = store_find_by_id_or_name(store, kind, request->ref, &object, err);
 
 	r->is_known = true;
-	if (rc == 0) {
+	if (rc == 0 || select_replica(store, request, &object)) {
 		*(request->is_stack ? &r->stack_id : &r->service_id) = object->id;
-		r->name = by_name ? sw_strdup(store_object_name(kind, object)) : NULL;
+		/* Only a name also selects the services that are created later. */
+		if (reads_kept || (request->merged && request->follow))
+			r->name = sw_strdup(store_object_name(kind, object));
+		if (reads_kept && !request->is_stack)
+			report_disabled_logging(r, store_service(store, object->id));
 	} else if (!request->is_stack &&
 		   store_find_by_id_or_name(store, PB__KIND__KIND_TASK, request->ref, &object,
 					    NULL) == 0) {
 		r->task_id = object->id;
-	} else if (by_name && rc == SW_ENOTFOUND && *request->ref != 0) {
+	} else if (reads_kept && rc == SW_ENOTFOUND && *request->ref != 0) {
 		r->name = sw_strdup(request->ref);
 		r->is_known = false;
 	} else {
@@ -745,7 +824,7 @@ static bool refresh_sources(struct log_reader *r)
 	if (r->name != NULL)
 		follow_name(r);
 	track_tasks(r);
-	if (r->name != NULL && !r->initialized)
+	if (r->name != NULL && !r->initialized && !skips_kept(r->request))
 		add_nodes_that_keep_logs(r);
 	it = ordered_map_begin(&r->sources);
 	for (struct source *src; (src = ordered_map_next(&it)) != NULL;) {

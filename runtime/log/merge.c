@@ -89,8 +89,10 @@ static void count_log(struct log_merge *m, struct merged_log *log, bool has_reco
 	if (m->is_counted)
 		return;
 	m->n_lines += log_reader_tail_length(log->reader);
-	if (dropped_ns > m->dropped_ns)
+	if (dropped_ns > m->dropped_ns) {
 		m->dropped_ns = dropped_ns;
+		m->dropped_task_id = log->task_id;
+	}
 	if (has_record && log->head.time_ns < m->earliest_ns)
 		m->earliest_ns = log->head.time_ns;
 	if (log->last_ns != INT64_MAX && m->n_readers > READERS_BEFORE_CLOSING)

@@ -24,13 +24,14 @@ struct merged_log {
 /** Set `options` and `tail_is_overall` in a zeroed struct. The other fields are read-only. */
 struct log_merge {
 	struct log_options options;
-	bool tail_is_overall;    /* options.tail applies to all logs together, not to each */
-	struct ordered_map logs; /* task ID -> struct merged_log */
-	bool has_started;        /* log_merge_next has been called */
-	bool is_counted;         /* the next two fields are final */
-	int64_t n_lines;         /* with an overall tail: how many past records are returned */
-	int64_t dropped_ns;      /* records up to this time have been deleted, or 0 */
-	unsigned n_unreadable;   /* logs that have ended with an error */
+	bool tail_is_overall;     /* options.tail applies to all logs together, not to each */
+	struct ordered_map logs;  /* task ID -> struct merged_log */
+	bool has_started;         /* log_merge_next has been called */
+	bool is_counted;          /* the next two fields are final */
+	int64_t n_lines;          /* with an overall tail: how many past records are returned */
+	int64_t dropped_ns;       /* records up to this time have been deleted, or 0 */
+	uint64_t dropped_task_id; /* whose log that time is from */
+	unsigned n_unreadable;    /* logs that have ended with an error */
 	/* private */
 	struct ordered_map due;   /* logs whose next record must be read, the newest log first */
 	struct ordered_map heads; /* (time of the next record, task ID) -> struct merged_log */

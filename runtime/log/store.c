@@ -97,6 +97,7 @@ static void for_each_service(const char *state_dir, const struct log_store_visit
 struct listing {
 	const struct log_store_visitor *visitor;
 	int64_t dropped_ns;
+	char *dropped_service;
 };
 
 static void list_service(const char *dir, struct log_owner *owner, void *arg)
@@ -105,8 +106,11 @@ static void list_service(const char *dir, struct log_owner *owner, void *arg)
 	sw_autostrv char **names = list_dir(dir);
 	int64_t dropped_ns = modified_ns(dir, "/log" LOG_DROPPED_SUFFIX);
 
-	if (dropped_ns > l->dropped_ns)
+	if (dropped_ns > l->dropped_ns) {
 		l->dropped_ns = dropped_ns;
+		free(l->dropped_service);
+		l->dropped_service = sw_strdup(owner->service);
+	}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		sw_autofree char *path = sw_asprintf("%s/%s/log", dir, *name);
 		/* A shim that was killed during a rotation has left no current file. */
@@ -118,11 +122,14 @@ static void list_service(const char *dir, struct log_owner *owner, void *arg)
 	}
 }
 
-int64_t log_store_list(const char *state_dir, const struct log_store_visitor *v)
+int64_t log_store_list(const char *state_dir, const struct log_store_visitor *v, char **ret_service)
 {
 	struct listing l = {.visitor = v};
 
 	for_each_service(state_dir, v, list_service, &l);
+	if (ret_service != NULL)
+		*ret_service = take_ptr(&l.dropped_service);
+	free(l.dropped_service);
 	return l.dropped_ns;
 }
 

@@ -33,8 +33,13 @@ struct log_store_visitor {
 	void *arg;
 };
 
-/** Returns the time up to which lines of the listed services have been dropped, or 0. */
-int64_t log_store_list(const char *state_dir, const struct log_store_visitor *v);
+/**
+ * Returns the time up to which lines of the listed services have been dropped, or 0. Unless it is
+ * NULL, `ret_service` gets the name of the service that this time is of, or NULL. The caller
+ * frees it.
+ */
+int64_t log_store_list(const char *state_dir, const struct log_store_visitor *v,
+		       char **ret_service);
 
 /**
  * Deletes the logs of the services that `v` wants. The logs at `live_paths`, a string vector, are

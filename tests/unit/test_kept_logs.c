@@ -109,8 +109,8 @@ static void drain(struct log_merge *m, struct sw_buf *text)
 static void assert_log(const char *service, struct log_options options, const char *expected)
 {
 	struct reading r = {service, {.options = options, .tail_is_overall = true}};
-	int64_t dropped_ns =
-		log_store_list(state_dir, &(struct log_store_visitor){is_service, add_log, &r});
+	int64_t dropped_ns = log_store_list(
+		state_dir, &(struct log_store_visitor){is_service, add_log, &r}, NULL);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 20);
 
 	drain(&r.merge, &text);
