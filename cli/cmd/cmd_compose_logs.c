@@ -41,15 +41,28 @@ static bool is_history(const struct compose_view *v, uint64_t task_id)
 	return s != NULL && (s->one_off || t->revision_id != s->revision_id);
 }
 
+/* A service that is created later is no orphan: it comes from files that are newer than ours. */
+static bool is_orphan(const struct compose_view *v, const char *key)
+{
+	if (v->files.name == NULL || compose_has_service(&v->files, key))
+		return false;
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		sw_autofree char *other =
+			compose_key_of_service((const Pb__Service *)v->services.items[i]);
+
+		if (sw_streq(other, key))
+			return true;
+	}
+	return false;
+}
+
 /* Whether the task belongs to an earlier release, or to a service that the files don't have. */
 static bool is_hidden(const struct compose_logs *l, uint64_t task_id, const char *key,
 		      bool is_selected)
 {
 	const struct compose_view *v = l->view;
 
-	return !l->shows_history &&
-	       (is_history(v, task_id) ||
-		(!is_selected && v->files.name != NULL && !compose_has_service(&v->files, key)));
+	return !l->shows_history && (is_history(v, task_id) || (!is_selected && is_orphan(v, key)));
 }
 
 /* Returns a name such as "web-1", or NULL if the line's task is not selected. */
@@ -243,16 +256,45 @@ void compose_logs_fini(struct compose_logs *l)
 	ordered_map_fini(&l->counts);
 }
 
+static void probe_on_line(const ProtobufCMessage *m, void *arg)
+{
+	(void)m;
+	(void)arg;
+}
+
+/* Selects the arguments. A service that the files no longer have will do, if it has left logs. */
+static int select_with_history(struct cli *cli, struct compose_view *v, struct sw_error *err)
+{
+	static const struct client_stream_ops ops = {.on_message = probe_on_line};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
+		sw_autofree char *name = sw_asprintf("%s_%s", v->name, cli->args[i]);
+		Pb__LogsRequest probe = PB__LOGS_REQUEST__INIT;
+
+		probe.ref = name;
+		probe.merged = true;
+		if (!compose_has_service(&v->files, cli->args[i]))
+			rc = client_call_streaming(cli->client, METHOD_ServiceLogs, &probe.base,
+						   &ops, NULL, err);
+	}
+	compose_view_select(v, cli->args, 0);
+	return rc;
+}
+
 int cmd_compose_logs(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
 	sw_auto(compose_logs) struct compose_logs l = {0};
-	int rc = compose_view_open(cli, cli->args, 0, &v, err);
+	int rc;
 
 	/* Scripts wait for a line in the plain command, where an earlier release's would fool them. */
 	l.shows_history = cli_option_value(cli, "since") != NULL ||
 			  cli_option_value(cli, "until") != NULL ||
 			  cli_option_value(cli, "grep") != NULL;
+	rc = compose_view_open(cli, l.shows_history ? NULL : cli->args, 0, &v, err);
+	if (rc == 0 && l.shows_history)
+		rc = select_with_history(cli, &v, err);
 	if (rc != 0 || (v.stack_id == 0 && !l.shows_history))
 		return rc;
 	compose_logs_init(&l, cli, &v);

@@ -118,6 +118,7 @@ static int remove_logs(struct cli *cli, const char *stack_name, char *const *key
 {
 	sw_automsg Pb__VolumesRequest *request = msg_new(&pb__volumes_request__descriptor);
 	sw_automsg Pb__UsageReply *r = NULL;
+	bool had_logs = false;
 	int rc;
 
 	if (keys != NULL && *keys == NULL)
@@ -130,11 +131,15 @@ static int remove_logs(struct cli *cli, const char *stack_name, char *const *key
 			    name);
 	}
 	rc = cli_call_rpc(cli, METHOD_Volumes, &request->base, &r, err);
-	for (size_t i = 0; rc == 0 && i < r->n_nodes; i++)
+	for (size_t i = 0; rc == 0 && i < r->n_nodes; i++) {
+		had_logs |= r->nodes[i]->removed_logs;
 		if (*r->nodes[i]->error != 0)
 			cli_warn("node %s may still have logs of %s (%s): run this command again "
 				 "later, or wait until they expire",
 				 r->nodes[i]->node, stack_name, r->nodes[i]->error);
+	}
+	if (had_logs)
+		fprintf(stderr, "Deleted logs of %s\n", stack_name);
 	return rc;
 }
 

@@ -58,6 +58,19 @@ check "a removed service can be followed" within 20 output_is "Error 3" xargs -a
 check "release 4 runs on n2" deploy 4 n2
 check "the new service continues the log" within 20 output_is "Error 3 begin 4 Error 4" xargs -a "$work_dir/followed"
 
+timeout 300 "$lab_script" laptop compose logs --follow >"$work_dir/project" 2>&1 &
+background_pids+=($!)
+check "the project is followed" within 20 grep -q "Error 4" "$work_dir/project"
+cat >>compose.yaml <<'YML'
+  late:
+    <<: *quick
+    command: sh -c 'echo newcomer; exec sleep 100000'
+YML
+check "a service is added" deploy 4 n2
+check "and followed too" within 20 grep -q "late-1 .* newcomer" "$work_dir/project"
+check "a replica is read by its name" output_is newcomer logs shop_late.1
+check "the driver none is pointed out" output_matches 'log driver "none"' ctl n1 service logs shop_mute
+
 "$lab_script" kill n2 agent
 rm "$state_dir"/n2/tasks/*
 "$lab_script" start n2
@@ -84,9 +97,11 @@ echo "== down -v"
 check "down" laptop down
 "$lab_script" kill n2 agent
 check "logs names a node that can't be asked" output_matches "node n2 .*logs that it has kept are missing" logs shop_web
-check "so does down -v" output_matches "node n2 may still have logs of shop" laptop down -v
+check "and does not deny that a service existed" output_matches "nodes that answered have no logs" not ctl n1 service logs shop_x
+check "down -v names it too" output_matches "node n2 may still have logs of shop" laptop down -v
 SWARM_AGENT_OPTIONS="--log-max-size 1m" "$lab_script" start n2
-check "down -v again, once the node is back" within 30 output_lacks "may still have" laptop down -v
+check "down -v again, once the node is back" within 30 output_matches "Deleted logs of shop" laptop down -v
+check "then nothing is left to delete" within 30 output_lacks "may still have|Deleted" laptop down -v
 check "the logs are gone" within 30 output_matches "no such stack: shop" not ctl n1 stack logs shop
 check "from the disks too" within 30 output_is 0 count_kept shop_web
 check "a lower limit applies to what is kept" within 30 output_is 0 count_kept flood
