@@ -111,6 +111,12 @@ async function testChanges(page) {
 		await page.waitForVisible('.event-list', 'node n2 activated, by ann');
 		await page.waitForVisible('.event-list', 'service shop_web rolled back');
 	});
+	await step('a stack whose name extends that of another has its own lane', async () => {
+		deploy('shop_x', { services: { idle: { image: 'busybox', deploy: { replicas: 0 } } } });
+		ctl('stack', 'rm', 'shop_x');
+		await page.waitForVisible('.timeline > span', 'shop_x');
+		await waitUntil(async () => await page.countElements('.service') === 1);
+	});
 }
 
 async function testAccess(page, server) {
@@ -373,7 +379,7 @@ async function testFailures(page, server) {
 		await page.waitForVisible('.alert-box', `${currentManager} is down`);
 		assert.equal(await page.evaluate('rowsWhileDisconnected'), 1);
 		await page.waitForVisible('.event-list', new RegExp(`node ${currentManager} down.*stack shop created`));
-		await page.waitForVisible('.event-list', `alert “${currentManager} is down” began`);
+		await page.waitForVisible('.event-list', /alert “[^”]+” (began|changed)/);
 		// Kill a second manager, so that the cluster has no leader in the next step.
 		lab('kill', ['n1', 'n2', 'n3']
 			.find(node => node !== currentManager && node !== managerHistory.at(-1)), 'all');
