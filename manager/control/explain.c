@@ -183,6 +183,7 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 	explanation->failing = !task_is_stopped(t) &&
 			       (t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
 				task_state_info(t->state)->failed);
+	explanation->exit_ms = explanation->failing ? task_failed_exit_ms(t) : 0;
 	return explanation;
 }
 

@@ -77,6 +77,13 @@ rm "$state_dir"/n2/tasks/*
 check "a container that has lost its task's record keeps its log" within 30 output_is 4 count_kept shop_web
 check "the task runs again" within 60 output_matches "Error 4 .*Error 4" logs shop_web
 
+echo "== a container that fails, and runs again"
+ctl n1 service create -q -d --name flaky --stop-signal KILL busybox sh -c 'echo starting; sleep 2; echo FATAL; exit 3' >/dev/null
+last_output() { ctl n1 status | grep "Last output"; true; }
+check "status shows the line before the exit" within 120 output_matches FATAL last_output
+check "and never the next run's" throughout 6 output_lacks starting last_output
+ctl n1 service rm flaky >/dev/null
+
 echo "== a flood, and a disk that runs out of space"
 ctl n1 service create -q -d --name flood --constraint node.hostname==n2 --stop-signal KILL --log-opt max-size=4m \
 	--log-opt max-file=5 busybox sh -c "yes $(printf '%01000d' 0) | head -n 30000; echo last; exec sleep 100000" >/dev/null

@@ -98,7 +98,7 @@ function taskExplanation(task, showLastLogLine, signal) {
 	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : formatEnum(task.state);
 
 	if (hasLogs && showLastLogLine)
-		lastLogLine(task.location.task_id, signal).then(line => setChildren(logPreview, line));
+		lastLogLine(task.location.task_id, signal, task.exit_ms).then(line => setChildren(logPreview, line));
 	return html('div.reason',
 		html('h3', task.name, task.node && ` on ${task.node}`,
 			task.similar_tasks > 0 && ` and ${formatNumber(task.similar_tasks)} more`, `: ${state} `,
