@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/context.h"
-#include "cli/output/human.h"
 
 #include <stdarg.h>
 
@@ -28,23 +27,6 @@ int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uin
 		return sw_fail(err, SW_EINVAL, "--%s: expected a number up to %llu, not \"%s\"",
 			       name, (unsigned long long)max, text);
 	*ret = (uint32_t)value;
-	return 0;
-}
-
-int cli_option_span(const struct cli *cli, int64_t *ret_since_ms, int64_t *ret_until_ms,
-		    struct sw_error *err)
-{
-	const char *since = cli_option_value(cli, "since"), *until = cli_option_value(cli, "until");
-	int64_t now_ms = sw_wall_ms();
-	char time[32];
-
-	if (since != NULL && human_parse_time(since, now_ms, ret_since_ms, err) != 0)
-		return sw_wrap(err, "--since");
-	if (until != NULL && human_parse_end_time(until, now_ms, ret_until_ms, err) != 0)
-		return sw_wrap(err, "--until");
-	if (until != NULL && human_time_implies_yesterday(until, now_ms))
-		cli_warn("--until %s has not come yet today, so it means yesterday (%s)", until,
-			 sw_time_rfc3339(*ret_until_ms, time));
 	return 0;
 }
 

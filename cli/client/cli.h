@@ -72,9 +72,6 @@ bool cli_flag_is_on(const struct cli *cli, const char *name);
 /** Parses an option's value as a number from 0 to `max`. If the option is absent, *ret is 0. */
 int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
-/** Parses --since and --until. If an option is absent, its result is left unchanged. */
-int cli_option_span(const struct cli *cli, int64_t *ret_since_ms, int64_t *ret_until_ms,
-		    struct sw_error *err) SW_MUST_CHECK;
 /** Returns the i-th value of a repeatable option, or NULL if there are no more values. */
 const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i);
 /** Prints why the command failed. The caller decides on the exit status. */

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "cli/cmd/logs.h"
 #include "proto/http_log.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"

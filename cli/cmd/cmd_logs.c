@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "cli/client/host.h"
 #include "cli/cmd/logs.h"
+#include "cli/output/human.h"
 
 /* ---- the printer ---- */
 
@@ -79,6 +80,23 @@ static void logs_on_interrupt(void *arg)
 
 	l->cli->exit_status = EXIT_INTERRUPTED;
 	client_cancel_call(l->cli->client);
+}
+
+int cli_option_span(const struct cli *cli, int64_t *ret_since_ms, int64_t *ret_until_ms,
+		    struct sw_error *err)
+{
+	const char *since = cli_option_value(cli, "since"), *until = cli_option_value(cli, "until");
+	int64_t now_ms = sw_wall_ms();
+	char time[32];
+
+	if (since != NULL && human_parse_time(since, now_ms, ret_since_ms, err) != 0)
+		return sw_wrap(err, "--since");
+	if (until != NULL && human_parse_end_time(until, now_ms, ret_until_ms, err) != 0)
+		return sw_wrap(err, "--until");
+	if (until != NULL && human_time_implies_yesterday(until, now_ms))
+		cli_warn("--until %s has not come yet today, so it means yesterday (%s)", until,
+			 sw_time_rfc3339(*ret_until_ms, time));
+	return 0;
 }
 
 static int read_options(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/str.h"
 #include "base/units.h"
+#include "cli/cmd/logs.h"
 #include "cli/output/chart.h"
 #include "cli/output/human.h"
 #include "cli/output/terminal.h"

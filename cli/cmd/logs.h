@@ -39,3 +39,7 @@ bool log_printer_print(struct log_printer *l, const Pb__LogLine *line);
  */
 int log_printer_run(struct log_printer *l, Pb__LogsRequest *request,
 		    struct sw_error *err) SW_MUST_CHECK;
+
+/** Parses --since and --until. If an option is absent, its result is left unchanged. */
+int cli_option_span(const struct cli *cli, int64_t *ret_since_ms, int64_t *ret_until_ms,
+		    struct sw_error *err) SW_MUST_CHECK;

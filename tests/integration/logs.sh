@@ -68,14 +68,17 @@ cat >>compose.yaml <<'YML'
 YML
 check "a service is added" deploy 4 n2
 check "and followed too" within 20 grep -q "late-1 .* newcomer" "$work_dir/project"
-check "a replica is read by its name" output_is newcomer logs shop_late.1
+check "down" laptop down
+check "release 5 runs on n2" deploy 5 n2
+check "the project is still followed" within 20 grep -q "Error 5" "$work_dir/project"
+check "a replica is read by its name" output_matches newcomer logs shop_late.1
 check "the driver none is pointed out" output_matches 'log driver "none"' ctl n1 service logs shop_mute
 
 "$lab_script" kill n2 agent
 rm "$state_dir"/n2/tasks/*
 "$lab_script" start n2
-check "a container that has lost its task's record keeps its log" within 30 output_is 4 count_kept shop_web
-check "the task runs again" within 60 output_matches "Error 4 .*Error 4" logs shop_web
+check "a container that has lost its task's record keeps its log" within 30 output_is 5 count_kept shop_web
+check "the task runs again" within 60 output_matches "Error 5 .*Error 5" logs shop_web
 
 echo "== a container that fails, and runs again"
 ctl n1 service create -q -d --name flaky --stop-signal KILL busybox sh -c 'echo starting; sleep 2; echo FATAL; exit 3' >/dev/null
