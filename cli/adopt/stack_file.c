@@ -1,0 +1,1 @@
+#include "cli/adopt/stack_file.h"

@@ -1,0 +1,23 @@
+/** Writes what Docker's swarm mode runs as a stack file. Does no I/O. */
+#pragma once
+
+#include "base/error.h"
+
+#include <jansson.h>
+
+/** The arrays are as Docker's API lists them. They come from a node, and are not trusted. */
+struct docker_stack {
+	const char *name;
+	const json_t *services; /* the stack's own; only their `Spec` counts */
+	const json_t *networks; /* all of Docker's */
+	const json_t *nodes;
+};
+
+/**
+ * Sets *ret to a file that `stack deploy` turns into the same services, with the same names for
+ * services, networks and volumes. The caller frees it. Secrets and configs are declared as external,
+ * and so are the networks and volumes that the stack did not create. A constraint on `node.id` names
+ * the host instead. Fails, and names the service and the setting, if a file can't say something.
+ */
+int stack_file_write(const struct docker_stack *stack, char **ret,
+		     struct sw_error *err) SW_MUST_CHECK;
