@@ -52,7 +52,7 @@ foreach(layer tunnel client output service ssh backup map image project deploy)
 		-Wl,--whole-archive $<TARGET_FILE:sw_cli_${layer}> -Wl,--no-whole-archive sw_cli_${layer})
 endforeach()
 
-foreach(suite sim wire fuzz bench page portable integration)
+foreach(suite sim wire reference fuzz bench page portable integration)
 	if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${suite}/CMakeLists.txt)
 		add_subdirectory(${suite})
 	endif()

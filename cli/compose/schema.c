@@ -256,7 +256,7 @@ SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, 
 	{"mem_reservation", TYPE_BYTES,
 	 NOTE("used if deploy.resources.reservations.memory is absent")},
 	{"build", TYPE_OBJECT, SUBSECTION(build), NORMALIZE(normalize_build), NULLABLE,
-	 NOTE("for \"stack deploy --build\"")},
+	 NOTE("for \"up\" and \"stack deploy --build\"")},
 	{"credential_spec", TYPE_OBJECT, SUBSECTION(credential_spec), WARN(WINDOWS_ONLY)},
 	{"container_name", TYPE_TEXT,
 	 WARN_IN_STACK_DEPLOY("containers are named after their service and task; "
@@ -328,7 +328,7 @@ SECTION(config, "configs", {"name", TYPE_TEXT}, {"file", TYPE_TEXT}, {"environme
 	{"labels", TYPE_KEY_VALUES}, {"template_driver", TYPE_TEXT});
 
 static const struct schema_key top_keys[] = {
-	{"version", TYPE_TEXT, NOTE("limits nothing; 3.x selects the rules of Docker's stacks"),
+	{"version", TYPE_TEXT, NOTE("limits nothing; 3.x makes \"stack deploy\" use stack rules"),
 	 NULLABLE},
 	{"name", TYPE_TEXT, NOTE("the stack's name, unless one is given on the command line")},
 	{"x-context", TYPE_TEXT, NOTE("extension: the only context that commands may use"),
