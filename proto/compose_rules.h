@@ -1,4 +1,7 @@
-/** Marks the services that were loaded by Compose's rules, where those differ from a stack's. */
+/**
+ * Marks a service with the rules that its file was read by: Compose's rules or mixed rules. Stack
+ * rules set no label. docs/up.md defines all three.
+ */
 #pragma once
 
 /** A service label, so it needs no format version, and setting it replaces no task. */
