@@ -1,0 +1,114 @@
+#include "cli/adopt/stack_file_yaml.h"
+
+#include "base/str.h"
+#include "base/units.h"
+
+#include <ctype.h>
+#include <strings.h>
+
+enum { SIMPLE_KEY_MAX_BYTES = 1000 }; /* YAML looks no further than 1024 characters for a colon */
+
+static bool is_plain(const char *s)
+{
+	if ((!isalpha((unsigned char)*s) && *s != '/') || strcasecmp(s, "null") == 0 ||
+	    unit_parse_bool(s, &(bool){0}) || unit_parse_float(s, &(double){0}))
+		return false;
+	while (isalnum((unsigned char)*s) || (*s != 0 && strchr("_-./@", *s) != NULL))
+		s++;
+	return *s == 0;
+}
+
+/* Returns the length of the character at `s` if YAML forbids it or takes it for a line break. */
+static int unprintable_length(const unsigned char *s, unsigned *ret_code)
+{
+	*ret_code = *s;
+	if (*s < ' ' || *s == 0x7f)
+		return 1;
+	*ret_code = s[1];
+	if (*s == 0xc2 && s[1] < 0xa0)
+		return 2;
+	if ((*s & 0xf0) != 0xe0 || s[1] == 0 || s[2] == 0)
+		return 0;
+	*ret_code = (*s & 0xfU) << 12 | (s[1] & 0x3fU) << 6 | (s[2] & 0x3fU);
+	return *ret_code == 0x2028 || *ret_code == 0x2029 || *ret_code >= 0xfeff ? 3 : 0;
+}
+
+/* Variables are not expanded in keys, so a dollar sign is doubled only in values. */
+static void append_text(struct sw_buf *out, const char *s, bool is_value)
+{
+	if (is_plain(s)) {
+		sw_buf_add_str(out, s);
+		return;
+	}
+	sw_buf_add_char(out, '"');
+	for (; *s != 0; s++) {
+		unsigned code;
+		int n = unprintable_length((const unsigned char *)s, &code);
+
+		if (*s == '\n') {
+			sw_buf_add_str(out, "\\n");
+		} else if (n > 0) {
+			sw_buf_addf(out, "\\u%04x", code);
+			s += n - 1;
+		} else {
+			if (*s == '"' || *s == '\\')
+				sw_buf_add_char(out, '\\');
+			if (*s == '$' && is_value)
+				sw_buf_add_char(out, '$');
+			sw_buf_add_char(out, *s);
+		}
+	}
+	sw_buf_add_char(out, '"');
+}
+
+static void append_members(struct sw_buf *out, const json_t *object, int indent, bool after_dash);
+
+/* Continues a line that ends with `key` and a colon, or with a dash if `key` is NULL. */
+static void append_value(struct sw_buf *out, const char *key, const json_t *value, int indent)
+{
+	if (json_object_size(value) > 0) {
+		sw_buf_add_char(out, key == NULL ? ' ' : '\n');
+		append_members(out, value, indent, key == NULL);
+	} else if (json_array_size(value) > 0) {
+		sw_buf_add_char(out, '\n');
+		for (size_t i = 0; i < json_array_size(value); i++) {
+			sw_buf_addf(out, "%*s-", indent, "");
+			append_value(out, NULL, json_array_get(value, i), indent + 2);
+		}
+	} else if (json_is_string(value)) {
+		sw_buf_add_char(out, ' ');
+		append_text(out, json_string_value(value), /* is_value */ true);
+		sw_buf_add_char(out, '\n');
+	} else if (key != NULL && sw_streq(key, "mode") && json_integer_value(value) > 0) {
+		sw_buf_addf(out, " 0%llo\n", (unsigned long long)json_integer_value(value));
+	} else {
+		sw_autofree char *text =
+			json_dumps(value, JSON_ENCODE_ANY | JSON_REAL_PRECISION(9));
+
+		sw_buf_addf(out, " %s\n", text);
+	}
+}
+
+static void append_members(struct sw_buf *out, const json_t *object, int indent, bool after_dash)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach ((json_t *)object, key, value) {
+		/* An escape takes up to 6 bytes. */
+		bool is_long = strlen(key) * 6 > SIMPLE_KEY_MAX_BYTES;
+
+		sw_buf_addf(out, "%*s%s", after_dash ? 0 : indent, "", is_long ? "? " : "");
+		after_dash = false;
+		append_text(out, key, /* is_value */ false);
+		if (is_long)
+			sw_buf_addf(out, "\n%*s", indent, "");
+		sw_buf_add_char(out, ':');
+		append_value(out, key, value, indent + 2);
+	}
+}
+
+void stack_file_append_yaml(struct sw_buf *out, const json_t *object)
+{
+	append_members(out, object, 0, /* after_dash */ false);
+}
