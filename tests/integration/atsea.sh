@@ -11,31 +11,10 @@ shop_dir=$repo_dir/../shared/cases/atsea
 [ -e /dev/net/tun ] || { echo "skipped: no /dev/net/tun"; exit 77; }
 
 . "$integration_dir/api/lib.sh"
+. "$integration_dir/docker/postgres.sh"
 
 # ---- image contents ----
 
-debs_dir=$repo_dir/build/lab-debs
-unpack_postgresql() {
-	[ -e "$debs_dir/done" ] && return
-	rm -rf "$debs_dir"
-	mkdir -p "$debs_dir"
-	(cd "$debs_dir" && apt-get download -qq postgresql-15 postgresql-client-15 2>/dev/null) || return 1
-	for deb in "$debs_dir"/*.deb; do dpkg-deb -x "$deb" "$debs_dir/root" || return 1; done
-	touch "$debs_dir/done"
-}
-pg_dir=/usr/lib/postgresql/15
-# copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries into the directory ROOT
-copy_pg_programs() {
-	local root=$1 name lib
-	shift
-	mkdir -p "$root$pg_dir/bin"
-	for name; do
-		cp "$debs_dir/root$pg_dir/bin/$name" "$root$pg_dir/bin/"
-		ldd "$debs_dir/root$pg_dir/bin/$name" | grep -o '/[^ ]*' | while read -r lib; do
-			[ -e "$root$lib" ] || install -D -m 755 "$(readlink -f "$lib")" "$root$lib"
-		done
-	done
-}
 make_context() { # DIR: makes a build context from a copy of atsea/DIR and a base root file system
 	cp -r "$integration_dir/atsea/$1" "$work_dir/$1"
 	mkdir -p "$work_dir/$1/rootfs"
@@ -57,15 +36,7 @@ make_all_contexts() {
 	pack_rootfs proxy
 
 	make_context database
-	root=$work_dir/database/rootfs
-	copy_pg_programs "$root" postgres initdb pg_ctl psql createdb
-	mkdir -p "$root$pg_dir/lib" "$root/usr/share/postgresql" \
-		"$root/var/lib/postgresql/data" "$root/var/run/postgresql"
-	cp "$debs_dir/root$pg_dir/lib/"{plpgsql,dict_snowball}.so "$root$pg_dir/lib/"
-	cp -r "$debs_dir/root/usr/share/postgresql/15" "$root/usr/share/postgresql/"
-	echo 'postgres:x:70:70:postgres:/var/lib/postgresql:/bin/sh' >>"$root/etc/passwd"
-	echo 'postgres:x:70:' >>"$root/etc/group"
-	chown -R 70:70 "$root/var/lib/postgresql" "$root/var/run/postgresql"
+	copy_pg_server "$work_dir/database/rootfs"
 	pack_rootfs database
 
 	make_context appserver

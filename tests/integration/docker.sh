@@ -5,40 +5,14 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# The "peer" group of packages includes Docker. Exit status 77 marks the test as skipped.
-"$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
-registry=192.168.77.250:5000
+. "$integration_dir/docker/lib.sh"
 outside_ip=192.168.77.254
 
-run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside both clusters
 ask_from_outside() { run_outside python3 "$integration_dir/echo.py" ask tcp "$@"; } # HOST PORT
 start_echo_server() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
 	on_node "$1" nsenter --net="$2" python3 "$integration_dir/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
-run_docker() { # NODE ARGS...
-	local node=$1
-	shift
-	DOCKER_CONFIG=$work_dir/$node/config docker -H "unix://$work_dir/$node/sock" "$@"
-}
-start_docker() { # NODE
-	mkdir -p "$work_dir/$1"
-	on_node "$1" setsid dockerd --data-root "$work_dir/$1/data" --exec-root "$work_dir/$1/exec" \
-		--pidfile "$work_dir/$1/pid" \
-		-H "unix://$work_dir/$1/sock" --insecure-registry "$registry" >"$work_dir/$1/log" 2>&1 </dev/null &
-	within 60 run_docker "$1" version
-}
-stop_docker() { # stops dockerd on both nodes, and unmounts what it leaves behind
-	local n pid mount_point
-	for n in n1 n2; do
-		[ -e "$work_dir/$n/pid" ] || continue
-		run_docker "$n" swarm leave --force >/dev/null 2>&1
-		pid=$(cat "$work_dir/$n/pid") && kill "$pid" && within 30 not kill -0 "$pid" 2>/dev/null
-	done
-	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r |
-		while read -r mount_point; do umount -l "$mount_point"; done
-}
-trap 'stop_docker; clean_up' EXIT
 
 # docker_netns NODE SERVICE: finds the Docker service's task on NODE, and prints the path of its network namespace.
 docker_netns() {
@@ -47,9 +21,6 @@ docker_netns() {
 }
 # docker_address NODE SERVICE NETWORK: prints the overlay address of the Docker service's task on NODE.
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
-docker_has_running_tasks() { # SERVICE COUNT: succeeds if that many tasks of the Docker service are running
-	[ "$(run_docker n1 service ps "$1" --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)" = "$2" ]
-}
 create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and runs echo.py in it
 	run_docker n1 network create -d overlay "$2" &&
 		run_docker n1 service create -d --name "$1" --mode global --network "$2" --endpoint-mode dnsrr \
