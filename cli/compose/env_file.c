@@ -130,10 +130,11 @@ static struct yaml_node *resolve_value(const struct env_reader *r, const struct 
 {
 	bool has_no_value = yaml_is_null(pair->value) ||
 			    (r->loader->uses_stack_deploy_rules && *pair->value->text == 0);
-	const char *value = has_no_value ? scope_get_var(scope_of_yaml_node(r->loader, pair->value),
-							 pair->key->text)
-					 : NULL;
+	const char *value = NULL;
 
+	/* `adopt` writes an empty value as the key "NAME=", which getenv may take for NAME. */
+	if (has_no_value && strchr(pair->key->text, '=') == NULL)
+		value = scope_get_var(scope_of_yaml_node(r->loader, pair->value), pair->key->text);
 	return value ? yaml_new_string(r->loader->pool, value, pair->value) : pair->value;
 }
 
