@@ -4,6 +4,7 @@
  */
 #include "cli/adopt/stack_file.h"
 
+#include "base/escape.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
@@ -603,7 +604,7 @@ static const json_t *find_network(const json_t *networks, const char *path, cons
 	return NULL;
 }
 
-/* Returns the key of the network with this ID or name, or NULL if the service can't join it. */
+/* Returns the key of the network with this ID or name, or NULL if it is a network mode. */
 static const char *declare_network(struct writer *writer, const char *target)
 {
 	const json_t *network = find_network(writer->stack->networks, "Id", target)
@@ -615,6 +616,12 @@ static const char *declare_network(struct writer *writer, const char *target)
 	if (sw_streq(name, "host") || sw_streq(name, "none")) {
 		set_json_text_at_path(writer->service, "network_mode", name);
 		return NULL;
+	}
+	if (sw_streq(name, "bridge")) { /* services can't join the default bridge here */
+		sw_autofree char *own_name = sw_asprintf("%s_bridge", writer->stack->name);
+
+		settings = json_pack("{ss}", "driver", "bridge");
+		return declare(writer, "networks", own_name, settings);
 	}
 	if (network == NULL)
 		writer_fail(writer, "Docker lists no network %.100s", target);
@@ -809,15 +816,14 @@ int stack_file_write(const struct docker_stack *stack, char **ret, struct sw_err
 	json_t *section;
 
 	for (size_t i = 0; i < json_array_size(stack->services); i++) {
-		int rc = write_service(
-			&writer, json_at_path(json_array_get(stack->services, i), "Spec"), err);
+		const json_t *spec = json_at_path(json_array_get(stack->services, i), "Spec");
+		struct sw_error error;
 
-		if (rc == 0)
-			continue;
-		for (char *p = err->msg; *p != 0; p++) /* it quotes the input, for a terminal */
-			if (iscntrl((unsigned char)*p))
-				*p = '?';
-		return rc;
+		if (write_service(&writer, spec, &error) != 0) {
+			sw_autofree char *message = sw_escape_controls(error.msg);
+
+			return sw_fail(err, error.code, "%s", message);
+		}
 	}
 	sw_buf_add_str(&out, "version: \"3.8\"\n");
 	json_object_foreach (sections, name, section) {

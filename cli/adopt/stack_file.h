@@ -9,7 +9,8 @@
 struct docker_stack {
 	const char *name;
 	const json_t *services; /* the stack's own; only their `Spec` counts */
-	const json_t *networks; /* all of Docker's, and any other that a service names by its ID */
+	/* All of Docker's, also the swarm's "host" and "bridge", which it gives only by ID. */
+	const json_t *networks;
 	const json_t *nodes;
 };
 
@@ -19,9 +20,10 @@ struct docker_stack {
  * and so are the networks and volumes that the stack did not create. A constraint on `node.id` names
  * the host instead. Fails, and names the service and the setting, if a file can't say something.
  *
- * Loading the file reads no variable and no other file. Values are checked only for their types, so
- * load it before relying on it. A variable that Docker unsets (a name without "=") is left out, and
- * listed under `x-unset-in-docker`.
+ * Loading the file takes no value from a variable or another file. Values are checked only for
+ * their types, so load it before relying on it. A variable that Docker unsets (a name without "=")
+ * is left out, and listed under `x-unset-in-docker`. Docker's default bridge becomes a bridge
+ * network of the stack.
  */
 int stack_file_write(const struct docker_stack *stack, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;

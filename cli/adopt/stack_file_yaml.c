@@ -79,6 +79,8 @@ static void append_value(struct sw_buf *out, const char *key, const json_t *valu
 		sw_buf_add_char(out, ' ');
 		append_text(out, json_string_value(value), /* is_value */ true);
 		sw_buf_add_char(out, '\n');
+	} else if (json_is_null(value)) { /* only for a variable whose key ends with "=" */
+		sw_buf_add_str(out, " # empty, even if your shell has this variable\n");
 	} else if (key != NULL && sw_streq(key, "mode") && json_integer_value(value) > 0) {
 		sw_buf_addf(out, " 0%llo\n", (unsigned long long)json_integer_value(value));
 	} else {

@@ -88,7 +88,7 @@ static int read_file(void *file, const char *path, size_t max_bytes, char **ret,
 static const char *get_variable(void *arg, const char *name)
 {
 	(void)arg;
-	return sw_streq(name, "HOME") ? "/from/the/user" : NULL;
+	return sw_skip_prefix(name, "HOME") != NULL ? "/from/the/user" : NULL;
 }
 
 /* Checks that the file for `changes` loads as the service that Docker's API has for `expected`. */
@@ -219,6 +219,8 @@ static void the_differences_are_known(void **state)
 	static const char *const cases[][2] = {
 		{TASK("'ForceUpdate':3,'Placement':{'Platforms':[{'OS':'linux'}]}"), "{}"},
 		{TASK("'Networks':[{'Target':'n1'}]"), "{}"},
+		{TASK("'Networks':[{'Target':'bridge'}]"),
+		 TASK("'Networks':[{'Target':'shop_bridge','Aliases':['web']}]")},
 		{TASK("'Networks':[{'Target':'n4'}]"), TASK("'Networks':[{'Target':'host'}]")},
 		{TASK("'Placement':{'Constraints':['Node.ID!=id1']}"),
 		 TASK("'Placement':{'Constraints':['node.hostname != one']}")},
@@ -266,7 +268,7 @@ static void what_a_file_cannot_say_is_named(void **state)
 	static const char *const cases[][2] = {
 		{CONTAINER("'New':1"), "service shop_web: TaskTemplate.ContainerSpec.New: a stack"},
 		{"{'TaskTemplate.ForceUpdate':1}", "has no such setting"},
-		{"{'\\u001b[2J':1}", ": ?[2J: "},
+		{"{'\\u001b[2J':1}", ": \\x1b[2J: "},
 		{CONTAINER("'Privileges':{'CredentialSpec':{'File':'f'}}"), ".CredentialSpec: "},
 		{CONTAINER("'Privileges':{'Seccomp':{'Mode':'custom'}}"), "Mode: \"custom\""},
 		{CONTAINER("'Args':[1]"), "Args: expected a list of type string"},
