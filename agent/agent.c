@@ -857,6 +857,7 @@ static void create_server(struct agent *a)
 		.recorder = a->recorder,
 		.call_env = &a->call_env,
 		.images_env = &a->images_env,
+		.adopt_env = {a->options.docker_engine, &a->call_env, &a->images_env},
 	};
 
 	a->call_env = (struct call_env){

@@ -27,6 +27,7 @@ struct agent_options {
 	bool serve_docker_api;            /* listen on docker.sock and docker-ro.sock */
 	bool serve_http;                  /* answer for the routes of x-http */
 	const char *docker_group;         /* group that may use the Docker API; NULL: only root */
+	const char *docker_engine;        /* socket of a Docker to adopt projects from, or NULL */
 	char *const *mirrors;             /* registry mirrors, "REGISTRY=URL" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
 	char *const *registry_certs;      /* directories laid out like Docker's certs.d */

@@ -178,7 +178,7 @@ int main(int argc, char **argv)
 	char *log_max_age = NULL, *log_max_size = NULL;
 	struct sw_proxy_settings proxy = {0};
 	char *metrics_addr = NULL, *docker_socket_setting = NULL, *docker_group = NULL,
-	     *http_setting = NULL;
+	     *docker_engine = NULL, *http_setting = NULL;
 	bool debug = false, check_only = false;
 	const struct sw_option option_table[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
@@ -247,6 +247,8 @@ int main(int argc, char **argv)
 		 "Serve the Docker API on docker.sock and docker-ro.sock: on or off"},
 		{"docker-group", SW_OPTION_STRING, &docker_group, NULL,
 		 "Group that may use the Docker sockets (equivalent to root access)"},
+		{"docker-engine", SW_OPTION_STRING, &docker_engine, "/var/run/docker.sock",
+		 "Socket of the Docker that \"swarmctl adopt\" moves projects from, or off"},
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},
 		{0},
 	};
@@ -320,7 +322,11 @@ int main(int argc, char **argv)
 		.metrics_addr = metrics_addr,
 		.stall_detector = &program.stall_detector,
 		.docker_group = docker_group,
+		.docker_engine = sw_streq(docker_engine, "off") ? NULL : docker_engine,
 	};
+	if (options.docker_engine != NULL && *docker_engine != '/')
+		return report_bad_option("docker-engine", docker_engine,
+					 "an absolute path, or off");
 	if (!unit_parse_bool(docker_socket_setting, &options.serve_docker_api))
 		return report_bad_option("docker-socket", docker_socket_setting, "true or false");
 	if (!unit_parse_age(log_max_age, &options.log_max_age_ms))

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/adopt.pb-c.h"
 #include "proto/control.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -42,6 +43,12 @@ static const struct rpc_method log_methods[] = {
 /* The handler's `arg` is a `struct recorder`. */
 static const struct rpc_method history_methods[] = {
 	{RPC_Peer_History, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, recorder_on_call},
+	{0},
+};
+
+/* The handler's `arg` is a `struct adopt_env`. */
+static const struct rpc_method adopt_methods[] = {
+	{RPC_Peer_Adopt, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, adopt_on_call},
 	{0},
 };
 
@@ -191,6 +198,7 @@ void server_start(struct server *s)
 						  {log_methods, s->env.access_log},
 						  {history_methods, s->env.recorder},
 						  {project_methods, s->env.projects},
+						  {adopt_methods, &s->env.adopt_env},
 						  {duty_methods, s->env.duties},
 						  {task_methods, (void *)s->env.call_env},
 						  {image_methods, (void *)s->env.images_env},

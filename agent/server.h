@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "agent/adopt/adopt.h"
 #include "agent/call/call.h"
 #include "agent/cluster/identity.h"
 #include "agent/cluster/session.h"
@@ -35,6 +36,7 @@ struct server_env {
 	struct recorder *recorder;
 	const struct call_env *call_env; /* for calls about tasks, such as logs and exec */
 	const struct images_env *images_env;
+	struct adopt_env adopt_env;
 };
 
 struct server *server_new(const struct server_env *env);

@@ -104,4 +104,5 @@
 	X(Volumes, volumes, RPC_NOT_ROUTED)                  \
 	X(ProjectGet, project_get, RPC_TO_LEADER_WITH_RETRY) \
 	X(ProjectPut, project_put, RPC_NOT_ROUTED)           \
+	X(Adopt, adopt, RPC_NOT_ROUTED)                      \
 	X(NetCheck, net_check, RPC_NOT_ROUTED)

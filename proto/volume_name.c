@@ -56,3 +56,11 @@ char *slot_volume_name(const struct volume_slot *slot, const char *target)
 	return sw_asprintf(ANONYMOUS_PREFIX "%s-%" PRIu64, sw_id_format(slot->service_id).text,
 			   number);
 }
+
+char *adopted_volume_name(const struct volume_slot *slot, const char *target)
+{
+	sw_autofree char *clean = sw_path_clean_absolute(target);
+
+	return sw_asprintf("adopted-%016" PRIx64 "-%u-%016" PRIx64, slot->name_hash, slot->number,
+			   sw_hash_str(clean));
+}

@@ -13,10 +13,16 @@ struct volume_slot {
 	uint64_t service_id;
 	uint32_t number;
 	uint64_t generation; /* TaskSpec.anonymous_volume_generation */
+	uint64_t name_hash;  /* sw_hash_str of the service's name */
 };
 
 /** Returns anon-SERVICE-NUMBER, the name of the slot's volume at `target`. The caller frees it. */
 char *slot_volume_name(const struct volume_slot *slot, const char *target);
+/**
+ * Returns the name under which a volume from Docker waits until the slot first mounts `target`. It
+ * does not depend on the service's ID, which does not exist yet. The caller frees it.
+ */
+char *adopted_volume_name(const struct volume_slot *slot, const char *target);
 /** Whether `name` is that of an anonymous volume whose CONTAINER part is `id`. */
 bool anonymous_volume_belongs_to(const char *name, const char *id);
 

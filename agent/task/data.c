@@ -91,7 +91,8 @@ struct volume_slot task_data_slot(const struct task *t)
 	    anonymous_policy_of(a->service_labels, a->n_service_labels) == ANONYMOUS_DISCARD)
 		return (struct volume_slot){0};
 	return (struct volume_slot){a->task->service_id, a->task->slot,
-				    t->revision->task->anonymous_volume_generation};
+				    t->revision->task->anonymous_volume_generation,
+				    sw_hash_str(a->service_name)};
 }
 
 /* Returns 0 if the task never ran. A restarted agent may know that only from the managers. */

@@ -1,6 +1,7 @@
 /* The table of RPC methods, generated from the lists in cli/client/methods.h. */
 #include "cli/client/methods.h"
 
+#include "proto/adopt.pb-c.h"
 #include "proto/control.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/project.pb-c.h"

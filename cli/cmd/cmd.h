@@ -54,6 +54,7 @@ cmd_handler cmd_stack_rollback;
 cmd_handler cmd_stack_history;
 cmd_handler cmd_up;
 cmd_handler cmd_down;
+cmd_handler cmd_adopt;
 cmd_handler cmd_compose_build;
 cmd_handler cmd_compose_config;
 cmd_handler cmd_compose_cp;

@@ -28,6 +28,8 @@ Pb__Project *project_get_record(const struct sending *s);
 int project_prepare_nodes(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 void project_free(struct sending *s);
 
+/** The name under which a Project records the source at `path`. The caller frees it. */
+char *project_source_name(const char *project_dir, const char *path);
 /** Fails if the stack is named after its directory, and the name belongs to another project. */
 int project_check_claim(struct cli *cli, const struct compose_result *stack,
 			struct sw_error *err) SW_MUST_CHECK;

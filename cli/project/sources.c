@@ -28,6 +28,13 @@ static char *relative_name(const char *dir, const char *path, char **ret_base)
 	return sw_path_clean(sw_buf_str(&name));
 }
 
+char *project_source_name(const char *project_dir, const char *path)
+{
+	sw_autofree char *clean = sw_path_clean(path), *base = NULL;
+
+	return relative_name(project_dir, clean, &base);
+}
+
 const Pb__ProjectSource *source_find_record(const struct sending *s, const char *name)
 {
 	const Pb__Project *project = s->cluster->project;

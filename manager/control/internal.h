@@ -175,6 +175,9 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *o
 /* history.c */
 void ctl_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
+/* adopt.c */
+void ctl_on_adopt(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+
 /* http_logs.c */
 void ctl_on_http_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 

@@ -9,6 +9,7 @@
 #include "manager/control/internal.h"
 
 #include "base/id.h"
+#include "proto/adopt.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/project.pb-c.h"
@@ -27,6 +28,7 @@ const struct rpc_method control_task_methods[] = {
 	 ctl_on_node_images},
 	{RPC_Control_HttpLogs, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_http_logs},
 	{RPC_Control_History, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_history},
+	{RPC_Control_Adopt, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_adopt},
 	{RPC_Control_NetCheck, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_net_check},
 	{RPC_Control_Forward, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
 	{RPC_Control_Copy, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},

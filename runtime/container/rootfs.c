@@ -379,9 +379,15 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 				: name_anonymous_volume(args->spec, binds, m->target, mount_index);
 	sw_autofree char *target = sw_path_clean(m->target);
 	char *path = NULL;
-	int rc;
+	int rc = 0;
 
-	rc = acquire_volume(args->volumes, m, name, args->spec->id, &path, err);
+	if (*m->source == 0 && args->spec->slot.service_id != 0) {
+		sw_autofree char *adopted = adopted_volume_name(&args->spec->slot, m->target);
+
+		rc = vol_rename(args->volumes, adopted, name, NULL, err);
+	}
+	if (rc == 0)
+		rc = acquire_volume(args->volumes, m, name, args->spec->id, &path, err);
 	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_dir_is_empty(path))
 		rc = populate_volume(args, overlay_options, path, target, err);
 	if (rc == 0 && *m->subpath != 0)

@@ -1,0 +1,162 @@
+/** What the files of cli/adopt share. JSON from Docker is not trusted, and may have any shape. */
+#pragma once
+
+#include "base/json.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/adopt/adopt.h"
+#include "cli/output/output.h"
+#include "proto/adopt.pb-c.h"
+#include "proto/container.h"
+#include "proto/msg.h"
+
+#define COMPOSE_LABEL "com.docker.compose."
+#define SERVICE_LABEL "com.docker.swarm.service.id"
+
+/* ---- docker.c: asking nodes, and the Docker engines on them ---- */
+
+/** A path such as "Spec.Mode". The result is NULL, or "" for text, if nothing is there. */
+json_t *docker_at(const json_t *j, const char *path);
+const char *docker_text(const json_t *j, const char *path);
+const char *docker_label(const json_t *j, const char *labels_path, const char *key);
+/** Returns the first element whose text at `path` is `value`, or NULL. */
+json_t *docker_find(const json_t *array, const char *path, const char *value);
+
+/** Has one node act. A node's error becomes the call's, with the node's name. */
+int node_act(struct cli *cli, uint64_t node_id, Pb__AdoptRequest request, Pb__NodeAdoptReply **ret,
+	     struct sw_error *err) SW_MUST_CHECK;
+
+/** Calls that are made at once. All zeros is empty. */
+struct batch {
+	Pb__DockerCall **calls;
+	size_t n_calls;
+};
+void batch_fini(struct batch *b);
+/** `body` may be NULL. */
+void batch_add(struct batch *b, const char *method, const char *body, const char *path_format, ...)
+	__attribute__((format(printf, 4, 5)));
+/**
+ * Makes the calls, and empties the batch. *ret, unless `ret` is NULL, gets an array of the answers,
+ * with null for status 404. Any other failure is an error.
+ */
+int batch_run(struct cli *cli, uint64_t node_id, struct batch *b, json_t **ret,
+	      struct sw_error *err) SW_MUST_CHECK;
+/** *ret is JSON's null if there is no such object. */
+int docker_get(struct cli *cli, uint64_t node_id, json_t **ret, struct sw_error *err,
+	       const char *path_format, ...) __attribute__((format(printf, 5, 6))) SW_MUST_CHECK;
+
+/* ---- survey.c: what Docker has on all nodes ---- */
+
+struct host {
+	const Pb__Node *node;
+	const char *name;
+	json_t *lists; /* owns those below */
+	const json_t *info, *containers, *volumes, *networks;
+	const json_t *services, *nodes; /* NULL unless it is a manager of Docker's swarm */
+};
+
+struct survey {
+	struct cli *cli;
+	struct object_list nodes, services; /* ours */
+	struct host *hosts;                 /* the nodes on which Docker answers */
+	size_t n_hosts;
+};
+
+/** Warns about the nodes that can't be asked. */
+int survey_take(struct cli *cli, struct survey *ret, struct sw_error *err) SW_MUST_CHECK;
+void survey_fini(struct survey *s);
+/** The stack or Compose project of a container in a host's list, or "". */
+const char *container_project(const json_t *container);
+bool container_is_active(const json_t *container);
+/** Returns our node for a node of Docker's swarm, or NULL. */
+const struct host *survey_find_swarm_node(const struct survey *s, const char *docker_id);
+/** The names of all projects and stacks, as a string vector. */
+char **survey_list_projects(const struct survey *s);
+bool service_is_of_stack(const Pb__Service *s, const char *stack);
+bool stack_has_services(const struct object_list *services, const char *stack);
+
+/* ---- plan.c: what a move would do, and whether it can ---- */
+
+struct planned_image {
+	Pb__ContainerSpec *spec; /* in the record */
+	const struct host *host;
+	char *id; /* Docker's */
+	bool is_built;
+};
+
+struct plan {
+	const struct survey *survey;
+	const char *name;
+	char *const *together; /* the projects that move along, and this one */
+	const struct host *host;
+	bool is_stack;
+	/* Unlike a saved one, its spec has secrets and configs, and the missing external objects. */
+	Pb__AdoptRecord *record;
+	char **outside; /* those objects' names */
+	struct planned_image *images;
+	size_t n_images, images_capacity;
+	char *file;   /* for a stack */
+	char **data;  /* for display */
+	char **notes; /* warnings */
+};
+
+/** Changes nothing. Set the first three members before, and call plan_fini even after an error. */
+int plan_make(struct plan *p, struct sw_error *err) SW_MUST_CHECK;
+void plan_fini(struct plan *p);
+void plan_note(struct plan *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void plan_pin(Pb__ServiceSpec *s, const struct host *h);
+void plan_add_image(struct plan *p, Pb__ServiceSpec *s, const struct host *h, const char *id,
+		    bool is_built);
+/**
+ * Adds Docker's volume to the move. `m` is the service's mount of it, or NULL. *ret is NULL if the
+ * volume was added before, or is only a name for files elsewhere.
+ */
+int plan_add_volume(struct plan *p, const struct host *h, const char *name, Pb__Mount *m,
+		    Pb__AdoptedVolume **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Returns the mount at `target`, or NULL. */
+Pb__Mount *spec_find_mount(const Pb__ServiceSpec *s, const char *target);
+
+/* plan_compose.c, plan_stack.c */
+int plan_compose(struct plan *p, struct sw_error *err) SW_MUST_CHECK;
+int plan_stack(struct plan *p, struct sw_error *err) SW_MUST_CHECK;
+
+/* ---- record.c: the record of a move, which is a config in the cluster ---- */
+
+/** Sets *ret to NULL if the project has none. */
+int record_load(struct cli *cli, const char *name, Pb__AdoptRecord **ret,
+		struct sw_error *err) SW_MUST_CHECK;
+int record_save(struct cli *cli, Pb__AdoptRecord *r, Pb__AdoptPhase phase,
+		struct sw_error *err) SW_MUST_CHECK;
+int record_remove(struct cli *cli, const char *name, struct sw_error *err) SW_MUST_CHECK;
+/** Adds the projects that have a record to the string vector, unless they are in it. */
+int record_list(struct cli *cli, char ***names, struct sw_error *err) SW_MUST_CHECK;
+/** Notes the names that the anonymous volumes have under the deployed `services`. */
+void record_name_anonymous_volumes(Pb__AdoptRecord *r, const struct object_list *services);
+/** The name under which the volume is taken from Docker. The caller frees it. */
+char *volume_first_name(const Pb__AdoptedVolume *v);
+
+/** The records of projects that move together; an element may be NULL. */
+struct records {
+	Pb__AdoptRecord **items;
+	size_t n;
+};
+int records_load(struct cli *cli, char *const *names, struct records *ret,
+		 struct sw_error *err) SW_MUST_CHECK;
+void records_fini(struct records *r);
+
+/* ---- prepare.c ---- */
+
+/**
+ * Brings in the plan's images, secrets and configs, while Docker still runs the project. Saves the
+ * record as MOVING, and hands it to the caller.
+ */
+int prepare_move(struct plan *p, Pb__AdoptRecord **ret, struct sw_error *err) SW_MUST_CHECK;
+
+/* ---- parking.c: Docker's side ---- */
+
+/** Stops the project in Docker so that it stays stopped, also after a reboot, and waits for that. */
+int docker_park(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err) SW_MUST_CHECK;
+/** Undoes docker_park, and waits until what ran before runs again. */
+int docker_unpark(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err) SW_MUST_CHECK;
+/** Removes the parked project, with its networks and its volumes that have no data. */
+int docker_forget(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err) SW_MUST_CHECK;

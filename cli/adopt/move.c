@@ -1,0 +1,264 @@
+/* Lists what Docker runs, and moves it here. */
+#include "cli/adopt/internal.h"
+
+#include "base/escape.h"
+#include "cli/deploy/deploy.h"
+#include "cli/deploy/wait.h"
+#include "proto/project.pb-c.h"
+
+/* ---- the list ---- */
+
+static json_t *join(char *const *texts)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
+	sw_autofree char *escaped = NULL;
+
+	for (size_t i = 0; texts != NULL && texts[i] != NULL; i++)
+		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", texts[i]);
+	escaped = sw_escape_controls(b.len > 0 ? sw_buf_str(&b) : "-");
+	return json_string(escaped) ?: json_string("?");
+}
+
+static char **list_hosts(const struct survey *s, const char *project)
+{
+	char **names = NULL;
+
+	for (const struct host *h = s->hosts; h < s->hosts + s->n_hosts; h++)
+		for (size_t i = 0;
+		     !sw_strv_has(names, h->name) && i < json_array_size(h->containers); i++)
+			if (sw_streq(container_project(json_array_get(h->containers, i)), project))
+				names = sw_strv_add(names, h->name);
+	return names;
+}
+
+static int add_row(const struct survey *s, char *name, json_t *rows, struct sw_error *err)
+{
+	char *const alone[] = {name, NULL};
+	sw_auto(plan) struct plan p = {s, name, alone};
+	sw_autostrv char **hosts = list_hosts(s, name);
+	sw_automsg Pb__AdoptRecord *r = NULL;
+	sw_autofree char *verdict = NULL;
+	struct sw_error reason;
+
+	if (record_load(s->cli, name, &r, err) != 0)
+		return err->code;
+	if (r != NULL) {
+		p.is_stack = r->n_services > 0;
+		verdict = sw_strdup(r->phase == PB__ADOPT_PHASE__ADOPT_MOVED ? "has moved"
+									     : "interrupted");
+	} else {
+		verdict = plan_make(&p, &reason) == 0 ? sw_strdup("yes")
+						      : sw_asprintf("no: %s", reason.msg);
+	}
+	json_array_append_new(rows, json_pack("{sosssososo}", "Name", join(alone), "Kind",
+					      p.is_stack ? "stack" : "compose", "Nodes",
+					      join(hosts), "Data", join(p.data), "Moves",
+					      join((char *[]){verdict, NULL})));
+	return 0;
+}
+
+static int compare_texts(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+int adopt_list(struct cli *cli, struct sw_error *err)
+{
+	sw_auto(survey) struct survey s = {0};
+	sw_autojson json_t *rows = json_array();
+	sw_autostrv char **names = NULL;
+	int rc = survey_take(cli, &s, err);
+
+	if (rc != 0)
+		return rc;
+	if (s.n_hosts == 0)
+		cli_warn("Docker answers on no node; if its socket is not /var/run/docker.sock, "
+			 "set \"docker-engine\" in agent.conf");
+	names = survey_list_projects(&s);
+	rc = record_list(cli, &names, err);
+	if (names != NULL)
+		qsort(names, sw_strv_len(names), sizeof *names, compare_texts);
+	for (size_t i = 0; rc == 0 && i < sw_strv_len(names); i++)
+		rc = add_row(&s, names[i], rows, err);
+	return rc
+		       ?: cli_print_rows(
+				  cli, rows,
+				  "table {{.Name}}\t{{.Kind}}\t{{.Nodes}}\t{{.Data}}\t{{.Moves}}",
+				  NULL, err);
+}
+
+/* ---- the move ---- */
+
+static void print_notes(const struct plan *p)
+{
+	for (char **note = p->notes; note != NULL && *note != NULL; note++) {
+		sw_autostrv char **lines = sw_strv_split(*note, '\n');
+
+		for (char **line = lines; *line != NULL; line++) {
+			sw_autofree char *text = sw_escape_controls(*line);
+
+			if (line == lines)
+				cli_warn("%s", text);
+			else
+				fprintf(stderr, "%s\n", text);
+		}
+	}
+}
+
+/* Gives each project a record, but only once all of them are known to be able to move. */
+static int plan_and_prepare(struct cli *cli, char *const *names, struct records *records,
+			    struct sw_error *err)
+{
+	sw_autofree struct plan *plans = sw_new_n(struct plan, records->n);
+	sw_auto(survey) struct survey s = {0};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < records->n; i++) {
+		if (records->items[i] != NULL ||
+		    (s.cli == NULL && (rc = survey_take(cli, &s, err)) != 0))
+			continue;
+		plans[i] = (struct plan){&s, names[i], names};
+		rc = plan_make(&plans[i], err);
+		print_notes(&plans[i]);
+		if (rc != 0)
+			sw_wrap(err, "%s can't move, and nothing was changed", names[i]);
+	}
+	for (size_t i = 0; rc == 0 && i < records->n; i++)
+		if (records->items[i] == NULL)
+			rc = prepare_move(&plans[i], &records->items[i], err);
+	for (size_t i = 0; i < records->n; i++)
+		plan_fini(&plans[i]);
+	return rc;
+}
+
+static int take_volumes(struct cli *cli, const Pb__AdoptRecord *r, bool is_deployed,
+			struct sw_error *err)
+{
+	for (size_t i = 0; i < r->n_volumes; i++) {
+		const Pb__AdoptedVolume *v = r->volumes[i];
+		sw_autofree char *name = volume_first_name(v);
+		const Pb__AdoptRequest request = {.action = PB__ADOPT_ACTION__ADOPT_TAKE_VOLUME,
+						  .path = v->path,
+						  .name = name};
+		sw_automsg Pb__NodeAdoptReply *reply = NULL;
+
+		if (node_act(cli, v->node_id, request, &reply, err) != 0)
+			return err->code;
+		/* Once there are tasks, an anonymous volume has another name. */
+		if (!reply->found && !is_deployed)
+			return sw_fail(err, SW_ENOTFOUND, "Docker's volume %s is gone from %s",
+				       v->docker_name, reply->node);
+	}
+	return 0;
+}
+
+static int apply(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
+{
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
+	Pb__ProjectGetRequest get = PB__PROJECT_GET_REQUEST__INIT;
+	Pb__Project project = PB__PROJECT__INIT;
+	sw_automsg Pb__ProjectGetReply *known = NULL;
+	sw_automsg Pb__StackApplyReply *reply = NULL;
+
+	get.stack = r->spec->name;
+	if (r->n_sources > 0 && cli_call_rpc(cli, METHOD_ProjectGet, &get.base, &known, err) != 0)
+		return err->code;
+	if (known != NULL && known->project != NULL) {
+		project.key = known->project->key;
+		project.sources = r->sources;
+		project.n_sources = r->n_sources;
+		request.project = &project;
+	}
+	request.spec = r->spec;
+	if (cli_call_rpc(cli, METHOD_StackApply, &request.base, &reply, err) != 0)
+		return err->code;
+	deploy_print_changes(cli, reply, "Docker's");
+	return 0;
+}
+
+/* A stack that has services is not deployed again, since that could undo a later edit. */
+static int take_and_deploy(struct cli *cli, Pb__AdoptRecord *r, const struct object_list *services,
+			   struct sw_error *err)
+{
+	bool is_deployed = stack_has_services(services, r->spec->name);
+	sw_auto(object_list) struct object_list deployed = {0};
+	int rc = take_volumes(cli, r, is_deployed, err);
+
+	if (rc == 0 && !is_deployed)
+		rc = apply(cli, r, err);
+	if (rc != 0 || (rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &deployed, err)) != 0)
+		return rc;
+	record_name_anonymous_volumes(r, &deployed);
+	return record_save(cli, r, PB__ADOPT_PHASE__ADOPT_MOVED, err);
+}
+
+static int await_stack(struct cli *cli, const char *name, struct sw_error *err)
+{
+	sw_automsg Pb__Stack *stack = NULL;
+	int rc = client_get(cli->client, PB__KIND__KIND_STACK, name, &stack, err);
+
+	if (rc == SW_ENOTFOUND)
+		return sw_fail(err, rc,
+			       "%s has moved, but has been removed here since: deploy it again",
+			       name);
+	rc = rc
+		     ?: wait_until_converged(cli, stack->id, 0 /* all services */,
+					     false /* not a rollback */, err);
+	if (rc == 0 && cli->exit_status == 0)
+		printf("%s has moved. To return it to Docker, run: swarmctl adopt --back %s\n",
+		       name, name);
+	return rc;
+}
+
+/* Projects may share a volume, so all of them stop before any data moves. */
+static int switch_over(struct cli *cli, const struct records *records, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list services = {0};
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
+
+	for (size_t i = 0; rc == 0 && i < records->n; i++) {
+		printf("Stopping %s in Docker\n", records->items[i]->spec->name);
+		fflush(stdout);
+		rc = docker_park(cli, records->items[i], err);
+	}
+	for (size_t i = 0; rc == 0 && i < records->n; i++)
+		if (records->items[i]->phase == PB__ADOPT_PHASE__ADOPT_MOVING)
+			rc = take_and_deploy(cli, records->items[i], &services, err);
+	for (size_t i = 0; rc == 0 && i < records->n; i++)
+		rc = await_stack(cli, records->items[i]->spec->name, err);
+	return rc;
+}
+
+/* Secrets and images come from running containers, so an unfinished way back is finished first. */
+static int finish_going_back(struct cli *cli, char *const *names, struct records *records,
+			     struct sw_error *err)
+{
+	sw_autostrv char **unfinished = NULL;
+
+	for (size_t i = 0; i < records->n; i++) {
+		const Pb__AdoptRecord *r = records->items[i];
+
+		if (r == NULL || r->phase == PB__ADOPT_PHASE__ADOPT_MOVING ||
+		    r->phase == PB__ADOPT_PHASE__ADOPT_MOVED)
+			continue;
+		if (r->phase == PB__ADOPT_PHASE__ADOPT_FORGETTING)
+			return sw_fail(
+				err, SW_EPRECOND,
+				"%s has moved for good: run \"swarmctl adopt --done %s\" again",
+				names[i], names[i]);
+		unfinished = sw_strv_add(unfinished, names[i]);
+		msg_free((ProtobufCMessage *)take_ptr(&records->items[i]));
+	}
+	return unfinished != NULL ? adopt_back(cli, unfinished, err) : 0;
+}
+
+int adopt_move(struct cli *cli, char *const *names, struct sw_error *err)
+{
+	sw_auto(records) struct records records = {0};
+	int rc = records_load(cli, names, &records, err) ?: finish_going_back(cli, names, &records, err) ?: plan_and_prepare(cli, names, &records, err);
+
+	if (rc == 0 && (rc = switch_over(cli, &records, err)) != 0)
+		fprintf(stderr,
+			"To go on, run this command again. To return to Docker, add --back.\n");
+	return rc;
+}

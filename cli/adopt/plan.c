@@ -1,0 +1,439 @@
+/* The parts of a plan, and the reasons to refuse one, that Compose projects and stacks share. */
+#include "cli/adopt/internal.h"
+
+#include "base/id.h"
+#include "base/path.h"
+#include "cli/deploy/optional_settings.h"
+#include "cli/output/human.h"
+#include "cli/output/ports.h"
+#include "proto/grant.h"
+
+#include <stdarg.h>
+
+void plan_fini(struct plan *p)
+{
+	msg_free((ProtobufCMessage *)p->record);
+	for (size_t i = 0; i < p->n_images; i++)
+		free(p->images[i].id);
+	free(p->images);
+	free(p->file);
+	sw_strv_free(p->outside);
+	sw_strv_free(p->data);
+	sw_strv_free(p->notes);
+}
+
+void plan_note(struct plan *p, const char *format, ...)
+{
+	char text[1024];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof text, format, args);
+	va_end(args);
+	if (!sw_strv_has(p->notes, text))
+		p->notes = sw_strv_add(p->notes, text);
+}
+
+static char *pin_for(const struct host *h)
+{
+	return sw_asprintf("node.id == %s", sw_id_format(h->node->id).text);
+}
+
+void plan_pin(Pb__ServiceSpec *s, const struct host *h)
+{
+	Pb__Placement *placement = s->task->placement ?: msg_new(&pb__placement__descriptor);
+
+	s->task->placement = placement;
+	msg_add(&placement->constraints, &placement->n_constraints, pin_for(h));
+}
+
+static bool is_pinned_elsewhere(const Pb__ServiceSpec *s, const struct host *h)
+{
+	const Pb__Placement *placement = s->task->placement;
+	sw_autofree char *pin = pin_for(h);
+
+	for (size_t i = 0; placement != NULL && i < placement->n_constraints; i++)
+		if (sw_skip_prefix(placement->constraints[i], "node.id == ") != NULL)
+			return !sw_streq(placement->constraints[i], pin);
+	return false;
+}
+
+void plan_add_image(struct plan *p, Pb__ServiceSpec *s, const struct host *h, const char *id,
+		    bool is_built)
+{
+	sw_grow(p->images, p->images_capacity, p->n_images + 1);
+	p->images[p->n_images++] =
+		(struct planned_image){s->task->container, h, sw_strdup(id), is_built};
+}
+
+Pb__Mount *spec_find_mount(const Pb__ServiceSpec *s, const char *target)
+{
+	const Pb__ContainerSpec *c = s->task->container;
+
+	for (size_t i = c->n_mounts; i-- > 0;)
+		if (sw_path_equal(c->mounts[i]->target, target))
+			return c->mounts[i];
+	return NULL;
+}
+
+/* ---- volumes ---- */
+
+static int check_no_other_user(const struct plan *p, const struct host *h, const char *volume,
+			       struct sw_error *err)
+{
+	for (size_t i = 0; i < json_array_size(h->containers); i++) {
+		const json_t *c = json_array_get(h->containers, i);
+		const char *project = container_project(c);
+
+		if (sw_strv_has(p->together, project) || !container_is_active(c) ||
+		    docker_find(docker_at(c, "Mounts"), "Name", volume) == NULL)
+			continue;
+		if (*project != 0)
+			return sw_fail(
+				err, SW_EPRECOND,
+				"%s also uses volume %s: move both, with \"swarmctl adopt %s %s\"",
+				project, volume, p->name, project);
+		return sw_fail(
+			err, SW_EPRECOND, "container %s also uses volume %s: stop it first",
+			sw_skip_prefix(json_string_value(json_array_get(docker_at(c, "Names"), 0))
+					       ?: "",
+				       "/")
+				?: "?",
+			volume);
+	}
+	return 0;
+}
+
+static int check_single_copy(const struct plan *p, const struct host *h, const char *volume,
+			     struct sw_error *err)
+{
+	for (const struct host *other = p->survey->hosts;
+	     other < p->survey->hosts + p->survey->n_hosts; other++)
+		if (other != h && docker_find(other->volumes, "Name", volume) != NULL)
+			return sw_fail(err, SW_EPRECOND,
+				       "Docker has a volume %s on several nodes (%s, %s): remove "
+				       "those that don't count, with \"docker volume rm\"",
+				       volume, h->name, other->name);
+	return 0;
+}
+
+static int describe_volume(struct plan *p, const struct host *h, const Pb__AdoptedVolume *v,
+			   bool is_named, struct sw_error *err)
+{
+	const Pb__AdoptRequest request = {.action = PB__ADOPT_ACTION__ADOPT_MEASURE,
+					  .path = v->path};
+	sw_automsg Pb__NodeAdoptReply *reply = NULL;
+	sw_autofree char *text = NULL;
+	char size[32];
+
+	if (node_act(p->survey->cli, h->node->id, request, &reply, err) != 0)
+		return err->code;
+	if (!reply->found)
+		return sw_fail(err, SW_EPRECOND, "the data of volume %s is not at %s on %s",
+			       v->docker_name, v->path, h->name);
+	text = sw_asprintf("%s %s", is_named ? v->docker_name : "(anonymous)",
+			   human_size(reply->n_bytes, size));
+	p->data = sw_strv_add(p->data, text);
+	if (reply->is_other_mount)
+		plan_note(p,
+			  "Docker's volumes on %s are on another mount than ours, so they are "
+			  "copied while the project is down",
+			  h->name);
+	return 0;
+}
+
+int plan_add_volume(struct plan *p, const struct host *h, const char *name, Pb__Mount *m,
+		    Pb__AdoptedVolume **ret, struct sw_error *err)
+{
+	const json_t *volume = docker_find(h->volumes, "Name", name);
+	json_t *options = docker_at(volume, "Options"), *value;
+	bool lacks_options = m != NULL && m->n_driver_opts == 0;
+	Pb__AdoptedVolume *v;
+	const char *key;
+
+	*ret = NULL;
+	if (volume == NULL)
+		return sw_fail(err, SW_EPRECOND, "Docker on %s does not list volume %s", h->name,
+			       name);
+	if (!sw_streq(docker_text(volume, "Driver"), "local"))
+		return sw_fail(err, SW_EPRECOND,
+			       "volume %s belongs to the volume plugin %s, and there are no "
+			       "plugins here: copy it to a local volume first",
+			       name, docker_text(volume, "Driver"));
+	if (docker_at(options, "device") != NULL) {
+		json_object_foreach (options, key, value)
+			if (lacks_options)
+				msg_kv_set(&m->driver_opts, &m->n_driver_opts, key,
+					   json_string_value(value) ?: "");
+		return 0;
+	}
+	for (size_t i = 0; i < p->record->n_volumes; i++)
+		if (sw_streq(p->record->volumes[i]->docker_name, name) &&
+		    p->record->volumes[i]->node_id == h->node->id)
+			return 0;
+	if (check_no_other_user(p, h, name, err) != 0 || check_single_copy(p, h, name, err) != 0)
+		return err->code;
+	*ret = v = msg_new(&pb__adopted_volume__descriptor);
+	msg_add(&p->record->volumes, &p->record->n_volumes, v);
+	v->node_id = h->node->id;
+	msg_set_str(&v->docker_name, name);
+	msg_set_str(&v->name, name);
+	msg_set_str(&v->path, docker_text(volume, "Mountpoint"));
+	v->docker_labels = json_dumps(docker_at(volume, "Labels"), JSON_COMPACT) ?: sw_strdup("{}");
+	return describe_volume(p, h, v, m != NULL && *m->source != 0, err);
+}
+
+static int check_names_are_free(const struct plan *p, struct sw_error *err)
+{
+	const Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
+	sw_automsg Pb__UsageReply *r = NULL;
+	int rc = cli_call_rpc(p->survey->cli, METHOD_Volumes, &request.base, &r, err);
+
+	for (size_t i = 0; rc == 0 && i < p->record->n_volumes; i++) {
+		sw_autofree char *name = volume_first_name(p->record->volumes[i]);
+
+		for (size_t n = 0; n < r->n_nodes; n++)
+			for (size_t k = 0; k < r->nodes[n]->n_volumes; k++)
+				if (sw_streq(r->nodes[n]->volumes[k]->name, name))
+					return sw_fail(err, SW_EEXIST,
+						       "this cluster already has a volume %s, on "
+						       "%s. If it holds nothing of value, run "
+						       "\"swarmctl volume rm %s\"",
+						       name, r->nodes[n]->node, name);
+	}
+	return rc;
+}
+
+/* ---- other reasons to refuse ---- */
+
+static const char *find_shared_network(const json_t *a, const json_t *b)
+{
+	static char *const private_networks[] = {(char *)"bridge", (char *)"host", (char *)"none",
+						 (char *)"ingress", NULL};
+	const json_t *endpoint;
+	const char *name;
+
+	json_object_foreach (docker_at(a, "NetworkSettings.Networks"), name, endpoint) {
+		const json_t *other =
+			json_object_get(docker_at(b, "NetworkSettings.Networks"), name);
+
+		if (other != NULL && !sw_strv_has(private_networks, name) &&
+		    sw_streq(docker_text(endpoint, "NetworkID"), docker_text(other, "NetworkID")))
+			return name;
+	}
+	return NULL;
+}
+
+/* Containers here can't reach those that stay in Docker. */
+static int check_no_neighbors(const struct plan *p, const json_t *own, struct sw_error *err)
+{
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++)
+		for (size_t i = 0; i < json_array_size(h->containers); i++) {
+			const json_t *c = json_array_get(h->containers, i);
+			const char *project = container_project(c), *network;
+
+			if (sw_strv_has(p->together, project) || !container_is_active(c) ||
+			    (network = find_shared_network(own, c)) == NULL)
+				continue;
+			if (*project != 0)
+				return sw_fail(err, SW_EPRECOND,
+					       "it shares network %s with %s: move both, with "
+					       "\"swarmctl adopt %s %s\"",
+					       network, project, p->name, project);
+			return sw_fail(err, SW_EPRECOND,
+				       "it shares network %s with container %.12s on %s, which "
+				       "could no longer reach it: stop that first, or use --force",
+				       network, docker_text(c, "Id"), h->name);
+		}
+	return 0;
+}
+
+static int check_surroundings(const struct plan *p, struct sw_error *err)
+{
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++)
+		for (size_t i = 0; i < json_array_size(h->containers); i++) {
+			const json_t *c = json_array_get(h->containers, i);
+
+			if (sw_streq(container_project(c), p->name) &&
+			    check_no_neighbors(p, c, err) != 0)
+				return err->code;
+		}
+	for (size_t i = 0; i < p->record->spec->n_services; i++)
+		if (container_mounts_docker_socket(p->record->spec->services[i]->task->container))
+			return sw_fail(err, SW_EPRECOND,
+				       "%s mounts Docker's socket, and would see only what stays "
+				       "in Docker: move it last, with --force",
+				       p->record->spec->services[i]->name);
+	return 0;
+}
+
+/* A task that no node takes would otherwise show only when the project is already down. */
+static int check_has_node(const struct plan *p, const Pb__ServiceSpec *s, struct sw_error *err)
+{
+	sw_fail(err, SW_EPRECOND, "%s needs a node that is active", s->name);
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++) {
+		const Pb__NodeDescription *d = h->node->description;
+		const char *grant = find_ungranted_privilege(s->task->container, d->privileges,
+							     d->n_privileges);
+
+		if (is_pinned_elsewhere(s, h) ||
+		    h->node->spec->availability != PB__AVAILABILITY__ACTIVE)
+			continue;
+		if (*d->problem != 0)
+			sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", h->name, d->problem);
+		else if (grant != NULL)
+			sw_fail(err, SW_EPRECOND, "%s needs \"allow = %s\" in agent.conf on %s",
+				s->name, grant, h->name);
+		else
+			return 0;
+	}
+	return err->code;
+}
+
+static int add_missing_network(struct plan *p, const char *name, struct sw_error *err)
+{
+	const json_t *network = docker_find(p->host->networks, "Name", name);
+	const char *driver = docker_text(network, "Driver");
+	Pb__NetworkSpec *spec;
+
+	if (!sw_streq(driver, "bridge") && !sw_streq(driver, "overlay"))
+		return sw_fail(err, SW_EPRECOND,
+			       "network %s has the driver \"%s\", which does not exist here", name,
+			       driver);
+	spec = msg_new(&pb__network_spec__descriptor);
+	msg_set_str(&spec->name, name);
+	spec->attachable = true;
+	spec->internal = json_is_true(docker_at(network, "Internal"));
+	msg_add(&p->record->spec->networks, &p->record->spec->n_networks, spec);
+	p->outside = sw_strv_add(p->outside, name);
+	return 0;
+}
+
+static int add_missing_networks(struct plan *p, struct sw_error *err)
+{
+	Pb__StackSpec *spec = p->record->spec;
+
+	for (size_t i = spec->n_external_networks; i-- > 0;) {
+		char **name = &spec->external_networks[i];
+		sw_automsg Pb__Network *ours = NULL;
+		int rc = client_get(p->survey->cli->client, PB__KIND__KIND_NETWORK, *name, &ours,
+				    err);
+
+		if (rc == 0 || sw_streq(*name, "host") || sw_streq(*name, "bridge"))
+			continue;
+		if (rc != SW_ENOTFOUND || add_missing_network(p, *name, err) != 0)
+			return err->code;
+		free(*name);
+		*name = spec->external_networks[--spec->n_external_networks];
+	}
+	return 0;
+}
+
+/* An external volume must be known to the cluster, although its data will come from Docker. */
+static void add_missing_volumes(struct plan *p)
+{
+	Pb__StackSpec *spec = p->record->spec;
+
+	for (size_t i = 0; i < spec->n_services; i++)
+		for (size_t k = 0; k < spec->services[i]->task->container->n_mounts; k++) {
+			const Pb__Mount *m = spec->services[i]->task->container->mounts[k];
+			bool is_known = m->type != PB__MOUNT_TYPE__MOUNT_VOLUME ||
+					*m->source == 0 || strchr(m->source, '{') != NULL;
+			Pb__VolumeSpec *v;
+
+			for (size_t n = 0; n < spec->n_volumes; n++)
+				is_known |= sw_streq(spec->volumes[n]->name, m->source);
+			if (is_known)
+				continue;
+			v = msg_clone(&(Pb__VolumeSpec){{&pb__volume_spec__descriptor},
+							m->source,
+							.driver = m->driver,
+							.n_driver_opts = m->n_driver_opts,
+							.driver_opts = m->driver_opts}
+					       .base);
+			msg_add(&spec->volumes, &spec->n_volumes, v);
+			p->outside = sw_strv_add(p->outside, m->source);
+		}
+}
+
+static int ask_managers(struct plan *p, struct sw_error *err)
+{
+	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
+	sw_automsg Pb__StackApplyReply *reply = NULL;
+	struct cli *cli = p->survey->cli;
+	int rc = optional_settings_fit_to_cluster(cli, p->record->spec, err)
+			 ?: ports_fit_to_cluster(cli->client, p->record->spec, err);
+
+	request.spec = p->record->spec;
+	request.dry_run = true;
+	return rc ?: cli_call_rpc(cli, METHOD_StackApply, &request.base, &reply, err);
+}
+
+static int find_project(struct plan *p, struct sw_error *err)
+{
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++)
+		for (size_t i = 0; p->host == NULL && i < json_array_size(h->services); i++)
+			if (sw_streq(docker_label(json_array_get(h->services, i), "Spec.Labels",
+						  STACK_LABEL),
+				     p->name))
+				p->host = h;
+	p->is_stack = p->host != NULL;
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++)
+		for (size_t i = 0; i < json_array_size(h->containers); i++) {
+			const json_t *c = json_array_get(h->containers, i);
+			bool is_task = *docker_label(c, "Labels", SERVICE_LABEL) != 0;
+
+			if (!sw_streq(container_project(c), p->name) || (is_task && p->is_stack))
+				continue;
+			if (is_task)
+				return sw_fail(err, SW_EPRECOND,
+					       "no manager of Docker's swarm is a node of this "
+					       "cluster, or none answers");
+			if (p->is_stack)
+				return sw_fail(err, SW_EPRECOND,
+					       "it is both a stack and a Compose project on %s: "
+					       "remove one",
+					       h->name);
+			if (p->host != NULL && p->host != h)
+				return sw_fail(err, SW_EPRECOND,
+					       "Compose has a project of this name on several "
+					       "nodes (%s, %s): remove or rename all but one",
+					       p->host->name, h->name);
+			p->host = h;
+		}
+	if (p->host == NULL)
+		return sw_fail(
+			err, SW_ENOTFOUND,
+			"Docker has no such project or stack: \"swarmctl adopt\" lists them");
+	return 0;
+}
+
+int plan_make(struct plan *p, struct sw_error *err)
+{
+	int rc = find_project(p, err);
+
+	if (rc != 0)
+		return rc;
+	p->record = msg_new(&pb__adopt_record__descriptor);
+	p->record->node_id = p->host->node->id;
+	p->record->hosts = sw_new_n(uint64_t, p->survey->n_hosts);
+	rc = p->is_stack ? plan_stack(p, err) : plan_compose(p, err);
+	if (rc == 0 && stack_has_services(&p->survey->services, p->name))
+		return sw_fail(err, SW_EEXIST,
+			       "%s is already deployed here. If that holds nothing of value, "
+			       "remove it with \"swarmctl down -v -p %s\"",
+			       p->name, p->name);
+	if (rc == 0 && !cli_flag_is_on(p->survey->cli, "force"))
+		rc = check_surroundings(p, err);
+	for (size_t i = 0; rc == 0 && i < p->record->spec->n_services; i++)
+		rc = check_has_node(p, p->record->spec->services[i], err);
+	if (rc != 0)
+		return rc;
+	add_missing_volumes(p);
+	return check_names_are_free(p, err) ?: add_missing_networks(p, err) ?: ask_managers(p, err);
+}
