@@ -8,7 +8,12 @@
 #include "base/clock.h"
 #include "cli/deploy/wait.h"
 
-enum { DEFAULT_TIMEOUT_MS = 10 * 60 * 1000, UPDATE_ATTEMPTS = 5, REMOVAL_ATTEMPTS = 30 };
+enum {
+	DEFAULT_TIMEOUT_MS = 10 * 60 * 1000,
+	MONITOR_TIMEOUT_MS = 60000, /* a service may be watched for longer than anyone would wait */
+	UPDATE_ATTEMPTS = 5,
+	REMOVAL_ATTEMPTS = 30,
+};
 
 /* ---- containers ---- */
 
@@ -168,13 +173,35 @@ static int await_services(struct cli *cli, const Pb__AdoptRecord *r, bool is_par
 	return rc;
 }
 
+/* Docker watches new tasks for a while, and the stack can't move again until that has ended. */
+static int await_updates(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
+{
+	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 200};
+	uint64_t deadline_ms = sw_mono_ms() + MONITOR_TIMEOUT_MS;
+
+	for (size_t i = 0; i < r->n_services && sw_mono_ms() < deadline_ms;) {
+		sw_autojson json_t *service = NULL;
+
+		if (docker_get(cli, r->node_id, &service, err, "/services/%s",
+			       r->services[i]->id) != 0)
+			return err->code;
+		if (sw_streq(docker_text(service, "UpdateStatus.State"), "updating"))
+			client_backoff_sleep(&backoff);
+		else
+			i++;
+	}
+	return 0;
+}
+
 static int update_services(struct cli *cli, const Pb__AdoptRecord *r, bool is_parked,
 			   struct sw_error *err)
 {
 	for (size_t i = 0; i < r->n_services; i++)
 		if (update_service(cli, r->node_id, r->services[i], is_parked, err) != 0)
 			return err->code;
-	return await_services(cli, r, is_parked, err);
+	if (await_services(cli, r, is_parked, err) != 0)
+		return err->code;
+	return is_parked ? 0 : await_updates(cli, r, err);
 }
 
 /* ---- both ---- */
