@@ -16,7 +16,7 @@ run_docker() { timeout 300 docker -H "unix://$state_dir/srv/$1/docker.sock" "${@
 start_docker() { # NODE
 	local dir=$run_dir/$1/docker
 	mkdir -p "$dir" "$(docker_root "$1")"
-	rm -f "$dir/pid"
+	rm -f "$dir/pid" "$dir/exec/containerd/containerd.pid" # dockerd takes a killed process for alive until it is reaped
 	echo '{}' >"$dir/daemon.json"
 	# As under systemd. If / is not shared, dockerd turns its data-root into a mount of its own.
 	on_node "$1" mount --make-shared /
@@ -25,9 +25,11 @@ start_docker() { # NODE
 		--insecure-registry "$registry" --registry-mirror "http://$registry" >>"$dir/log" 2>&1 </dev/null
 	within 60 run_docker "$1" version || { tail "$dir/log"; return 1; }
 }
-signal_docker() { # NODE SIGNAL: sends dockerd the signal, and waits until it has exited
-	local pid
-	pid=$(cat "$run_dir/$1/docker/pid") && kill "-$2" "$pid" && within 60 process_has_exited "$pid"
+signal_docker() { # NODE SIGNAL: sends dockerd the signal, and waits until it and its containerd have exited
+	local pid containerd_pid
+	containerd_pid=$(cat "$run_dir/$1/docker/exec/containerd/containerd.pid" 2>/dev/null) # the host may run one instead
+	pid=$(cat "$run_dir/$1/docker/pid") && kill "-$2" "$pid" && within 60 process_has_exited "$pid" &&
+		within 60 process_has_exited "${containerd_pid:-$pid}"
 }
 stop_docker() { # stops dockerd and its containers on all nodes
 	local file node pids=()
