@@ -110,6 +110,8 @@ static int load_files(struct plan *p, const json_t *containers, struct compose_r
 	if (*ret->diagnostics != 0)
 		plan_note(p, "in the files of %s:\n%.*s", p->name,
 			  (int)strlen(ret->diagnostics) - 1, ret->diagnostics);
+	if (rc != 0 && o.read == NULL)
+		return rc;
 	if (rc != 0)
 		return sw_fail(err, SW_EINVAL,
 			       "its files in %s can't be deployed: correct them, give variables "

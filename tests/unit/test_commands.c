@@ -541,6 +541,12 @@ static void commands_behave_as_in_their_transcripts(void **state)
 
 /* Options whose effect is tested elsewhere. */
 static const char *const tested_elsewhere[] = {
+	"adopt --back", /* these need Docker; see adopt.sh */
+	"adopt --done",
+	"adopt --timeout",
+	"adopt --env", /* adopt.txt has these, but can't rerun them */
+	"adopt --file",
+	"adopt --force",
 	"dashboard --write",         /* never exits; see dashboard.sh */
 	"dial-stdio --check",        /* see ssh.sh */
 	"cluster upgrade --timeout", /* waits for minutes without it */
