@@ -1,6 +1,7 @@
 /* Asks nodes to act, and through them calls Docker's API. */
 #include "cli/adopt/internal.h"
 
+#include "base/assert.h"
 #include "base/escape.h"
 
 #include <stdarg.h>
@@ -105,6 +106,7 @@ void batch_add(struct batch *b, const char *method, const char *body, const char
 static int read_answers(const struct batch *b, const Pb__NodeAdoptReply *reply, json_t *answers,
 			struct sw_error *err)
 {
+	SW_ASSERT(reply != NULL);
 	if (!reply->found || reply->n_answers != b->n_calls)
 		return sw_fail(err, SW_EPRECOND,
 			       "Docker does not run on %s (see \"docker-engine\" in agent.conf)",

@@ -78,7 +78,7 @@ int adopt_list(struct cli *cli, struct sw_error *err)
 	rc = record_list(cli, &names, err);
 	if (names != NULL)
 		qsort(names, sw_strv_len(names), sizeof *names, compare_texts);
-	for (size_t i = 0; rc == 0 && i < sw_strv_len(names); i++)
+	for (size_t i = 0; rc == 0 && names != NULL && names[i] != NULL; i++)
 		rc = add_row(&s, names[i], rows, err);
 	return rc
 		       ?: cli_print_rows(

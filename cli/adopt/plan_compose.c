@@ -263,25 +263,28 @@ static int add_mount(struct plan *p, const struct compose_result *files, const P
 
 /* ---- services ---- */
 
-/* `depth` only ends a cycle, which the loader has refused. */
-static uint32_t level_of(const Pb__StackSpec *spec, const char *name, size_t depth)
+/* Returns a level for each service, above those of its dependencies. The loader has refused cycles. */
+static uint32_t *find_levels(const Pb__StackSpec *spec)
 {
-	uint32_t level = 0;
+	uint32_t *levels = sw_new_n(uint32_t, spec->n_services + 1);
+	bool has_risen = true;
 
-	for (size_t i = 0; depth < 8 && i < spec->n_services; i++)
-		for (size_t k = 0;
-		     sw_streq(spec->services[i]->name, name) && k < spec->services[i]->n_depends_on;
-		     k++) {
-			uint32_t other =
-				1 + level_of(spec, spec->services[i]->depends_on[k]->service,
-					     depth + 1);
-
-			level = other > level ? other : level;
-		}
-	return level;
+	for (size_t round = 0; has_risen && round < spec->n_services; round++) {
+		has_risen = false;
+		for (size_t i = 0; i < spec->n_services; i++)
+			for (size_t d = 0; d < spec->services[i]->n_depends_on; d++)
+				for (size_t k = 0; k < spec->n_services; k++)
+					if (levels[k] >= levels[i] &&
+					    sw_streq(spec->services[k]->name,
+						     spec->services[i]->depends_on[d]->service)) {
+						levels[i] = levels[k] + 1;
+						has_risen = true;
+					}
+	}
+	return levels;
 }
 
-static void add_container(struct plan *p, const Pb__ServiceSpec *s, const json_t *container)
+static void add_container(struct plan *p, uint32_t level, const json_t *container)
 {
 	Pb__AdoptedContainer *c = msg_new(&pb__adopted_container__descriptor);
 
@@ -291,14 +294,14 @@ static void add_container(struct plan *p, const Pb__ServiceSpec *s, const json_t
 		json_dumps(docker_at(container, "HostConfig.RestartPolicy"), JSON_COMPACT)
 			?: sw_strdup("{}");
 	c->was_running = json_is_true(docker_at(container, "State.Running"));
-	c->level = level_of(p->record->spec, s->name, 0);
+	c->level = level;
 	msg_add(&p->record->containers, &p->record->n_containers, c);
 	if (!c->was_running)
 		plan_note(p, "%s does not run in Docker, but will be started here", c->name);
 }
 
 static int add_service(struct plan *p, const struct compose_result *files, Pb__ServiceSpec *s,
-		       const json_t *containers, struct sw_error *err)
+		       uint32_t level, const json_t *containers, struct sw_error *err)
 {
 	bool is_built = false;
 	uint32_t slot = 0;
@@ -319,7 +322,7 @@ static int add_service(struct plan *p, const struct compose_result *files, Pb__S
 		for (size_t k = 0; k < json_array_size(mounts); k++)
 			if (add_mount(p, files, s, slot, c, json_array_get(mounts, k), err) != 0)
 				return err->code;
-		add_container(p, s, c);
+		add_container(p, level, c);
 	}
 	if (s->mode == PB__SERVICE_MODE__REPLICATED && slot > 0)
 		s->replicas = slot;
@@ -347,8 +350,11 @@ int plan_compose(struct plan *p, struct sw_error *err)
 		return rc;
 	p->record->hosts[p->record->n_hosts++] = p->host->node->id;
 	p->record->spec = take_ptr(&files.spec);
+	sw_autofree uint32_t *levels = find_levels(p->record->spec);
+
 	for (size_t i = 0; rc == 0 && i < p->record->spec->n_services; i++)
-		rc = add_service(p, &files, p->record->spec->services[i], containers, err);
+		rc = add_service(p, &files, p->record->spec->services[i], levels[i], containers,
+				 err);
 	if (rc == 0 && p->record->n_containers != json_array_size(containers))
 		return sw_fail(err, SW_EPRECOND,
 			       "it has containers that its files don't define: run \"docker "

@@ -98,9 +98,11 @@ void record_name_anonymous_volumes(Pb__AdoptRecord *r, const struct object_list 
 			Pb__AdoptedVolume *v = r->volumes[i];
 			const struct volume_slot slot = {
 				s->id, v->slot, s->spec->task->anonymous_volume_generation};
-			sw_autofree char *name = NULL;
 
-			if (sw_streq(s->spec->name, v->service))
-				msg_set_str(&v->name, name = slot_volume_name(&slot, v->target));
+			if (!sw_streq(s->spec->name, v->service))
+				continue;
+			sw_autofree char *name = slot_volume_name(&slot, v->target);
+
+			msg_set_str(&v->name, name);
 		}
 }

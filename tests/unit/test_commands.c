@@ -544,7 +544,7 @@ static const char *const tested_elsewhere[] = {
 	"adopt --back", /* these need Docker; see adopt.sh */
 	"adopt --done",
 	"adopt --timeout",
-	"adopt --env", /* adopt.txt has these, but can't rerun them */
+	"adopt --env", /* moving.txt has these, but can't rerun them */
 	"adopt --file",
 	"adopt --force",
 	"dashboard --write",         /* never exits; see dashboard.sh */

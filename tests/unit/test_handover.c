@@ -22,8 +22,8 @@ static char *run(const char *script)
 	sw_autofree char *path = sw_asprintf("%s/out", root);
 	char *output;
 
-	assert_int_equal(system(command),
-			 0); // NOLINT(cert-env33-c): the scripts are the test's own
+	// NOLINTNEXTLINE(cert-env33-c): the scripts are the test's own
+	assert_int_equal(system(command), 0);
 	assert_int_equal(sw_read_file(path, 4096, &output, NULL, NULL), 0);
 	return output;
 }
