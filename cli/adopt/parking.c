@@ -54,6 +54,11 @@ static int stop_or_start(struct cli *cli, const Pb__AdoptRecord *r, bool is_stop
 		}
 		rc = batch_run(cli, r->node_id, &b, NULL, err);
 	}
+	/* If dockerd dies in a start, containerd may keep a task that blocks the container for good. */
+	if (rc == SW_ECONFLICT && !is_stop && sw_ends_with(err->msg, "already exists"))
+		return sw_wrap(err,
+			       "Docker has the data, but can't start a container: run \"docker "
+			       "compose up -d --force-recreate\" on its node first");
 	return rc;
 }
 
