@@ -92,13 +92,13 @@ check "the second project is removed" compose n1 edge down -v
 
 on_node n1 mount -t tmpfs -o X-mount.mkdir plugins /run/docker/plugins # only this node's Docker finds the plugin
 "$lab_script" exec n1 python3 "$adopt_dir/plugin.py" /run/docker/plugins/nas.sock "$work_dir/nas" &
+plugin_pid=$! # it runs to the end, because Docker waits 15 seconds for a missing plugin whenever it lists volumes
 background_pids+=($!)
 check "a volume plugin starts" within 10 on_node n1 test -S /run/docker/plugins/nas.sock
 check "a project keeps its data there" start_project n1 vault '' 'volumes: {data: {driver: nas}}'
 check "the list names the plugin" is_listed vault 'no: .*nas'
 check "the move is refused" is_refused vault nas n1
 check "that project is removed" compose n1 vault down -v
-kill "${background_pids[-1]}"
 
 echo "== a plain up"
 check "Docker runs a blog on n2" start_project n2 blog
@@ -161,19 +161,19 @@ require "--back goes back" laptop adopt --back shop
 check_runs_in_docker "after the interrupted move"
 
 check "a move gets as far as stopping a container" run_until shop_is_silent shop
-"$lab_script" kill n1 agent
-"$lab_script" start n1
-check "after the agent is killed, the command ends" await_adopt
-check "the node answers again" within 60 is_listed shop '(interrupted|has moved)$'
-require "the same command goes on" output_matches 'shop has moved' laptop adopt shop
-check_runs_here "after the agent was killed"
-
-check "the way back gets as far as the database's volume" run_until docker_has_database --back shop
 check "dockerd is killed" signal_docker n1 KILL
 require "dockerd starts again" start_docker n1
 check "the command ends" await_adopt
+require "the same command goes on" output_matches 'shop has moved' laptop adopt shop
+check_runs_here "after dockerd was killed"
+
+check "the way back gets as far as the database's volume" run_until docker_has_database --back shop
+"$lab_script" kill n1 agent
+"$lab_script" start n1
+check "after the agent is killed, the command ends" await_adopt
+check "the node answers again" within 60 output_lacks 'warning' laptop adopt
 require "the same command goes on" laptop adopt --back shop
-check_runs_in_docker "after dockerd was killed"
+check_runs_in_docker "after the agent was killed"
 
 echo "== Docker forgets the shop"
 require "the shop moves, by a command on the node" output_matches 'shop has moved' ctl n1 adopt shop
@@ -186,4 +186,5 @@ check "Docker removes all that it does not use" run_docker n1 system prune -af -
 check "the services restart" eval '(cd shop && laptop compose restart)'
 check_runs_here "after --done"
 stop_docker
+kill $plugin_pid
 finish_test

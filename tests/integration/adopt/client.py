@@ -11,8 +11,10 @@ import time
 
 
 def ask(host, query):
-    connection = http.client.HTTPConnection(host, 8080, timeout=30 if query == "list" else 2)
+    connection = http.client.HTTPConnection(host, 8080, timeout=2)
     try:
+        connection.connect()
+        connection.sock.settimeout(10)
         connection.request("GET", "/cgi-bin/shop?" + query)
         return connection.getresponse().read().decode()
     finally:

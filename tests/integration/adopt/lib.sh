@@ -42,14 +42,16 @@ start_both_clusters() { # MANAGERS
 	print_versions
 	require "both clusters are formed" form_both_clusters "$1"
 }
+# Docker takes a subnet a moment after it has joined its swarm. An agent that chose its own meanwhile could get the same.
+await_gateway() { within 60 run_docker "$1" network inspect docker_gwbridge; } # NODE
 form_both_clusters() { # MANAGERS
 	local i role
-	run_docker n1 swarm init --advertise-addr 192.168.77.1 &&
+	run_docker n1 swarm init --advertise-addr 192.168.77.1 && await_gateway n1 &&
 		ctl n1 init --skip-check clock --advertise-addr 192.168.77.1 || return
 	for i in 2 3; do
 		role=$([ $i -le "$1" ] && echo manager || echo worker)
 		run_docker n$i swarm join --token "$(run_docker n1 swarm join-token -q worker)" 192.168.77.1:2377 &&
-			ctl n$i join --skip-check clock --advertise-addr 192.168.77.$i \
+			await_gateway n$i && ctl n$i join --skip-check clock --advertise-addr 192.168.77.$i \
 				--token "$(ctl n1 join-token -q "$role")" 192.168.77.1:2387 &&
 			within 30 node_is n$i ready || return
 	done
@@ -122,7 +124,8 @@ ask_shop() { run_outside curl -sf -m 10 "http://192.168.77.${1#n}:8080/cgi-bin/s
 has_orders() { [ "$(wc -l <"$journal")" -ge "$1" ]; } # COUNT
 check_orders() { # WHEN
 	require "the shop takes orders $1" within 30 has_orders $(($(wc -l <"$journal") + 6))
-	check "no acknowledged order is lost $1" run_outside python3 "$adopt_dir/client.py" compare "$journal" 192.168.77.1
+	check "no acknowledged order is lost $1" \
+		within 10 run_outside python3 "$adopt_dir/client.py" compare "$journal" 192.168.77.1
 }
 
 # ---- docs/operate/moving.md ----
