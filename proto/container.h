@@ -6,6 +6,8 @@
 #include <stdbool.h>
 
 #define STACK_LABEL "com.docker.stack.namespace"
+/* On a secret or config of no stack: the stack whose file may define it, and so take it over. */
+#define ADOPTED_FOR_LABEL "swarm.adopted-for"
 
 /**
  * A container ID has 64 hex digits. The first 16 are the task's ID, so that a manager can find any

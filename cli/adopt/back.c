@@ -62,7 +62,8 @@ static int check_volume(const struct present *p, const Pb__AdoptedVolume *v, cha
 		return err->code;
 	if (home == NULL || (!node_has_volume(home, v->name) && !node_has_volume(home, first_name)))
 		return sw_fail(err, SW_EPRECOND,
-			       "the data of Docker's volume %s is no longer on its node",
+			       "the data of Docker's volume %s is no longer on its node: restore "
+			       "it there, or end the move with --done",
 			       v->docker_name);
 	for (size_t i = 0; i < p->services.n_items; i++) {
 		const Pb__ServiceSpec *s = ((const Pb__Service *)p->services.items[i])->spec;
@@ -160,6 +161,30 @@ static int remove_stack(struct cli *cli, char *name, struct sw_error *err)
 	return rc;
 }
 
+/* Docker still has them, and a later move must bring what it has then. */
+static void remove_copies(struct cli *cli, const char *stack, Pb__Kind kind, char *const *names,
+			  size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		Pb__Ref ref = PB__REF__INIT;
+		sw_automsg Pb__Secret *object = NULL; /* a config has the same layout */
+		sw_automsg Pb__IdReply *reply = NULL;
+		struct sw_error err;
+
+		ref.ref = names[i];
+		if (client_get(cli->client, kind, names[i], &object, &err) == 0 &&
+		    sw_streq(msg_kv_get(object->spec->labels, object->spec->n_labels,
+					ADOPTED_FOR_LABEL)
+				     ?: "",
+			     stack) &&
+		    cli_call_rpc(cli,
+				 kind == PB__KIND__KIND_SECRET ? METHOD_SecretRemove
+							       : METHOD_ConfigRemove,
+				 &ref.base, &reply, &err) != 0)
+			cli_warn("%s stays here: %s", names[i], err.msg);
+	}
+}
+
 /* `docker volume prune` may have removed the volume, so it is created if need be. */
 static int return_volume(struct cli *cli, const Pb__AdoptedVolume *v, struct sw_error *err)
 {
@@ -169,9 +194,9 @@ static int return_volume(struct cli *cli, const Pb__AdoptedVolume *v, struct sw_
 	Pb__AdoptRequest request = {.action = PB__ADOPT_ACTION__ADOPT_RETURN_VOLUME,
 				    .path = v->path};
 	char *const names[] = {first_name, *v->service != 0 ? v->name : (char *)""};
-	sw_automsg Pb__IdReply *forgotten = NULL;
+	sw_automsg Pb__IdReply *removed = NULL;
 	Pb__Ref ref = PB__REF__INIT;
-	struct sw_error ignored;
+	struct sw_error reason;
 	struct batch b = {0};
 	bool is_back = false;
 
@@ -190,9 +215,11 @@ static int return_volume(struct cli *cli, const Pb__AdoptedVolume *v, struct sw_
 		return sw_fail(err, SW_ENOTFOUND,
 			       "the data of volume %s is neither here nor in Docker",
 			       v->docker_name);
-	/* This deletes no file, and fails if there is no record to drop. */
+	/* The records, standbys and schedules of the volume would wait for data that has left. */
 	ref.ref = first_name;
-	(void)!cli_call_rpc(cli, METHOD_VolumeForget, &ref.base, &forgotten, &ignored);
+	if (cli_call_rpc(cli, METHOD_VolumeRemove, &ref.base, &removed, &reason) != 0 &&
+	    reason.code != SW_ENOTFOUND)
+		cli_warn("the cluster keeps its records of volume %s: %s", first_name, reason.msg);
 	return 0;
 }
 
@@ -212,8 +239,12 @@ static int give_back(struct cli *cli, const struct records *records, struct sw_e
 			continue;
 		if (r->phase != PB__ADOPT_PHASE__ADOPT_PREPARING)
 			rc = record_save(cli, r, PB__ADOPT_PHASE__ADOPT_RETURNING, err);
-		if (rc == 0)
-			rc = remove_stack(cli, r->spec->name, err);
+		if (rc != 0 || (rc = remove_stack(cli, r->spec->name, err)) != 0)
+			return rc;
+		remove_copies(cli, r->spec->name, PB__KIND__KIND_SECRET, r->spec->external_secrets,
+			      r->spec->n_external_secrets);
+		remove_copies(cli, r->spec->name, PB__KIND__KIND_CONFIG, r->spec->external_configs,
+			      r->spec->n_external_configs);
 	}
 	for (size_t i = 0; i < records->n; i++)
 		for (size_t k = 0;

@@ -68,6 +68,11 @@ void survey_fini(struct survey *s);
 /** The stack or Compose project of a container in a host's list, or "". */
 const char *container_project(const json_t *container);
 bool container_is_active(const json_t *container);
+/** Docker names an anonymous volume with 64 random digits. */
+static inline bool volume_is_anonymous(const char *docker_name)
+{
+	return strspn(docker_name, "0123456789abcdef") == 64 && docker_name[64] == 0;
+}
 /** Returns our node for a node of Docker's swarm, or NULL. */
 const struct host *survey_find_swarm_node(const struct survey *s, const char *docker_id);
 /** The names of all projects and stacks, as a string vector. */
@@ -90,6 +95,7 @@ struct plan {
 	char *const *together; /* the projects that move along, and this one */
 	const struct host *host;
 	bool is_stack;
+	const char *project_dir; /* on the node, while its files are being read */
 	/* Unlike a saved one, its spec has secrets and configs, and the missing external objects. */
 	Pb__AdoptRecord *record;
 	char **outside; /* those objects' names */

@@ -31,6 +31,19 @@ static char **list_hosts(const struct survey *s, const char *project)
 	return names;
 }
 
+static const char *describe_move(const struct survey *s, const Pb__AdoptRecord *r)
+{
+	if (r->phase != PB__ADOPT_PHASE__ADOPT_MOVED)
+		return "interrupted";
+	for (const struct host *h = s->hosts; h < s->hosts + s->n_hosts; h++)
+		for (size_t i = 0; i < json_array_size(h->containers); i++)
+			if (container_is_active(json_array_get(h->containers, i)) &&
+			    sw_streq(container_project(json_array_get(h->containers, i)),
+				     r->spec->name))
+				return "has moved, but Docker runs it too: stop it there";
+	return "has moved";
+}
+
 static int add_row(const struct survey *s, char *name, json_t *rows, struct sw_error *err)
 {
 	char *const alone[] = {name, NULL};
@@ -44,8 +57,7 @@ static int add_row(const struct survey *s, char *name, json_t *rows, struct sw_e
 		return err->code;
 	if (r != NULL) {
 		p.is_stack = r->n_services > 0;
-		verdict = sw_strdup(r->phase == PB__ADOPT_PHASE__ADOPT_MOVED ? "has moved"
-									     : "interrupted");
+		verdict = sw_strdup(describe_move(s, r));
 	} else {
 		verdict = plan_make(&p, &reason) == 0 ? sw_strdup("yes")
 						      : sw_asprintf("no: %s", reason.msg);
@@ -217,7 +229,9 @@ static int switch_over(struct cli *cli, const struct records *records, struct sw
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 
 	for (size_t i = 0; rc == 0 && i < records->n; i++) {
-		printf("Stopping %s in Docker\n", records->items[i]->spec->name);
+		printf("Stopping %s in Docker. If this is interrupted, run it again, or add "
+		       "--back\n",
+		       records->items[i]->spec->name);
 		fflush(stdout);
 		rc = docker_park(cli, records->items[i], err);
 	}
@@ -257,7 +271,7 @@ int adopt_move(struct cli *cli, char *const *names, struct sw_error *err)
 	sw_auto(records) struct records records = {0};
 	int rc = records_load(cli, names, &records, err) ?: finish_going_back(cli, names, &records, err) ?: plan_and_prepare(cli, names, &records, err);
 
-	if (rc == 0 && (rc = switch_over(cli, &records, err)) != 0)
+	if (rc == 0 && (rc = switch_over(cli, &records, err)) != 0 && rc != SW_ENOTFOUND)
 		fprintf(stderr,
 			"To go on, run this command again. To return to Docker, add --back.\n");
 	return rc;

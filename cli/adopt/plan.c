@@ -111,14 +111,15 @@ static int check_single_copy(const struct plan *p, const struct host *h, const c
 	     other < p->survey->hosts + p->survey->n_hosts; other++)
 		if (other != h && docker_find(other->volumes, "Name", volume) != NULL)
 			return sw_fail(err, SW_EPRECOND,
-				       "Docker has a volume %s on several nodes (%s, %s): remove "
-				       "those that don't count, with \"docker volume rm\"",
+				       "Docker has a volume %s on several nodes, such as %s and "
+				       "%s, and only one can move: remove the others with \"docker "
+				       "volume rm\", if they don't count",
 				       volume, h->name, other->name);
 	return 0;
 }
 
 static int describe_volume(struct plan *p, const struct host *h, const Pb__AdoptedVolume *v,
-			   bool is_named, struct sw_error *err)
+			   struct sw_error *err)
 {
 	const Pb__AdoptRequest request = {.action = PB__ADOPT_ACTION__ADOPT_MEASURE,
 					  .path = v->path};
@@ -131,7 +132,8 @@ static int describe_volume(struct plan *p, const struct host *h, const Pb__Adopt
 	if (!reply->found)
 		return sw_fail(err, SW_EPRECOND, "the data of volume %s is not at %s on %s",
 			       v->docker_name, v->path, h->name);
-	text = sw_asprintf("%s %s", is_named ? v->docker_name : "(anonymous)",
+	text = sw_asprintf("%s %s",
+			   volume_is_anonymous(v->docker_name) ? "(anonymous)" : v->docker_name,
 			   human_size(reply->n_bytes, size));
 	p->data = sw_strv_add(p->data, text);
 	if (reply->is_other_mount)
@@ -180,7 +182,28 @@ int plan_add_volume(struct plan *p, const struct host *h, const char *name, Pb__
 	msg_set_str(&v->name, name);
 	msg_set_str(&v->path, docker_text(volume, "Mountpoint"));
 	v->docker_labels = json_dumps(docker_at(volume, "Labels"), JSON_COMPACT) ?: sw_strdup("{}");
-	return describe_volume(p, h, v, m != NULL && *m->source != 0, err);
+	return describe_volume(p, h, v, err);
+}
+
+/* A one-off container, or a service of an inactive profile, may have written to such a volume. */
+static int add_unmounted_volumes(struct plan *p, struct sw_error *err)
+{
+	const char *label = p->is_stack ? STACK_LABEL : COMPOSE_LABEL "project";
+	Pb__AdoptedVolume *unused;
+
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++)
+		for (size_t i = 0; (p->is_stack || h == p->host) && i < json_array_size(h->volumes);
+		     i++) {
+			const json_t *v = json_array_get(h->volumes, i);
+			const char *name = docker_text(v, "Name");
+
+			if (sw_streq(docker_label(v, "Labels", label), p->name) &&
+			    !volume_is_anonymous(name) &&
+			    plan_add_volume(p, h, name, NULL, &unused, err) != 0)
+				return err->code;
+		}
+	return 0;
 }
 
 static int check_names_are_free(const struct plan *p, struct sw_error *err)
@@ -284,6 +307,9 @@ static int check_has_node(const struct plan *p, const Pb__ServiceSpec *s, struct
 			continue;
 		if (*d->problem != 0)
 			sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", h->name, d->problem);
+		else if (*d->network_error != 0)
+			sw_fail(err, SW_EPRECOND, "%s can't set up networks: %s", h->name,
+				d->network_error);
 		else if (grant != NULL)
 			sw_fail(err, SW_EPRECOND, "%s needs \"allow = %s\" in agent.conf on %s",
 				s->name, grant, h->name);
@@ -428,6 +454,8 @@ int plan_make(struct plan *p, struct sw_error *err)
 			       "%s is already deployed here. If that holds nothing of value, "
 			       "remove it with \"swarmctl down -v -p %s\"",
 			       p->name, p->name);
+	if (rc == 0)
+		rc = add_unmounted_volumes(p, err);
 	if (rc == 0 && !cli_flag_is_on(p->survey->cli, "force"))
 		rc = check_surroundings(p, err);
 	for (size_t i = 0; rc == 0 && i < p->record->spec->n_services; i++)

@@ -9,6 +9,7 @@
 #include "cli/deploy/deploy_selection.h"
 #include "cli/project/project.h"
 #include "proto/anonymous_volumes.h"
+#include "proto/image_name.h"
 
 enum { CONTAINERS_MAX = 1000 };
 
@@ -46,8 +47,9 @@ static int read_on_node(void *arg, const char *path, size_t max_bytes, char **re
 /* A node's files must not read the operator's environment, so they get only what --env names. */
 static const char *get_variable(void *arg, const char *name)
 {
-	const struct cli *cli = ((const struct plan *)arg)->survey->cli;
-	const char *option, *value = NULL;
+	const struct plan *p = arg;
+	const struct cli *cli = p->survey->cli;
+	const char *option, *value = sw_streq(name, "PWD") ? p->project_dir : NULL;
 
 	for (size_t i = 0; (option = cli_option_nth_value(cli, "env", i)) != NULL; i++) {
 		const char *rest = sw_skip_prefix(option, name);
@@ -101,7 +103,7 @@ static int load_files(struct plan *p, const json_t *containers, struct compose_r
 		o.n_files = sw_strv_len(files);
 		o.env_files = (const char *const *)env_files;
 		o.n_env_files = sw_strv_len(env_files);
-		o.working_dir = o.project_dir = dir;
+		o.working_dir = o.project_dir = p->project_dir = dir;
 		o.read = read_on_node;
 		o.getenv = get_variable;
 		o.arg = p;
@@ -110,6 +112,10 @@ static int load_files(struct plan *p, const json_t *containers, struct compose_r
 	if (*ret->diagnostics != 0)
 		plan_note(p, "in the files of %s:\n%.*s", p->name,
 			  (int)strlen(ret->diagnostics) - 1, ret->diagnostics);
+	if (rc != 0 && strstr(ret->diagnostics, "no such service") != NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "it has containers that its files don't define: run \"docker "
+			       "compose up -d --remove-orphans\" first");
 	if (rc != 0 && o.read == NULL)
 		return rc;
 	if (rc != 0)
@@ -145,11 +151,13 @@ static bool has_port(const json_t *container, const Pb__PortConfig *port)
 }
 
 /* Returns what the files say that the container does not have, or NULL. Values may be passwords. */
-static char *find_difference(const Pb__ServiceSpec *s, const json_t *container)
+static char *find_difference(const Pb__ServiceSpec *s, bool is_built, const json_t *container)
 {
 	const Pb__ContainerSpec *c = s->task->container;
 	sw_autojson json_t *command =
 		sw_json_strings((const char *const *)c->command, c->n_command);
+	sw_autojson json_t *entrypoint =
+		sw_json_strings((const char *const *)c->entrypoint, c->n_entrypoint);
 
 	for (size_t i = 0; i < c->n_env; i++)
 		if (strchr(c->env[i], '=') != NULL && strstr(c->env[i], "{{") == NULL &&
@@ -159,6 +167,17 @@ static char *find_difference(const Pb__ServiceSpec *s, const json_t *container)
 	if (c->n_command > 0 && strstr(c->command[c->n_command - 1], "{{") == NULL &&
 	    !json_equal(command, docker_at(container, "Config.Cmd")))
 		return sw_strdup("the command");
+	if (c->n_entrypoint > 0 &&
+	    !json_equal(entrypoint, docker_at(container, "Config.Entrypoint")))
+		return sw_strdup("the entrypoint");
+	if (*c->user != 0 && !sw_streq(c->user, docker_text(container, "Config.User")))
+		return sw_strdup("the user");
+	if (*c->workdir != 0 &&
+	    !sw_path_equal(c->workdir, docker_text(container, "Config.WorkingDir")))
+		return sw_strdup("the working directory");
+	if (!is_built &&
+	    !image_equal_ignoring_digest(c->image, docker_text(container, "Config.Image")))
+		return sw_strdup("the image");
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (s->ports[i]->published != 0 && *s->task->network_mode == 0 &&
 		    !has_port(container, s->ports[i]))
@@ -249,7 +268,7 @@ static int add_mount(struct plan *p, const struct compose_result *files, const P
 	if (m == NULL && (json_array_size(docker_at(container, "HostConfig.VolumesFrom")) > 0 ||
 			  (is_bind && !json_is_true(docker_at(mount, "RW")))))
 		return 0;
-	if (!is_bind && (m == NULL || *m->source == 0) && strlen(name) == 64)
+	if (!is_bind && (m == NULL || *m->source == 0) && volume_is_anonymous(name))
 		return add_anonymous_volume(p, s, slot, mount, err);
 	if (m == NULL || is_bind != (m->type == PB__MOUNT_TYPE__MOUNT_BIND) ||
 	    (!is_bind && !sw_streq(m->source, name)))
@@ -296,13 +315,14 @@ static void add_container(struct plan *p, uint32_t level, const json_t *containe
 	c->was_running = json_is_true(docker_at(container, "State.Running"));
 	c->level = level;
 	msg_add(&p->record->containers, &p->record->n_containers, c);
-	if (!c->was_running)
-		plan_note(p, "%s does not run in Docker, but will be started here", c->name);
 }
 
+/* Sets *ret_n_running to the number of the service's containers that run. */
 static int add_service(struct plan *p, const struct compose_result *files, Pb__ServiceSpec *s,
-		       uint32_t level, const json_t *containers, struct sw_error *err)
+		       uint32_t level, const json_t *containers, uint32_t *ret_n_running,
+		       struct sw_error *err)
 {
+	const char *image = "";
 	bool is_built = false;
 	uint32_t slot = 0;
 
@@ -310,25 +330,57 @@ static int add_service(struct plan *p, const struct compose_result *files, Pb__S
 		is_built |= sw_streq(files->builds[i].service, s->name);
 	for (size_t i = json_array_size(containers); i-- > 0;) { /* oldest first */
 		const json_t *c = json_array_get(containers, i), *mounts = docker_at(c, "Mounts");
+		bool is_running = json_is_true(docker_at(c, "State.Running"));
 		sw_autofree char *difference = NULL;
 
 		if (!sw_streq(compose_label(c, "service"), s->name + strlen(p->name) + 1))
 			continue;
-		if (!cli_flag_is_on(p->survey->cli, "force") &&
-		    (difference = find_difference(s, c)) != NULL)
+		if (is_running && !cli_flag_is_on(p->survey->cli, "force") &&
+		    (difference = find_difference(s, is_built, c)) != NULL)
 			return fail_different(s, difference, ". --force goes by the files", err);
-		if (slot++ == 0)
-			plan_add_image(p, s, p->host, docker_text(c, "Image"), is_built);
+		*ret_n_running += is_running;
+		image = docker_text(c, "Image");
+		slot++;
 		for (size_t k = 0; k < json_array_size(mounts); k++)
 			if (add_mount(p, files, s, slot, c, json_array_get(mounts, k), err) != 0)
 				return err->code;
 		add_container(p, level, c);
 	}
+	if (*ret_n_running == 0 && s->has_sidecars) {
+		plan_note(p,
+			  "%s does not run in Docker, but will here, since others use its volumes",
+			  s->name);
+		*ret_n_running = slot;
+	}
+	if (*ret_n_running > 0)
+		plan_add_image(p, s, p->host, image, is_built);
 	if (s->mode == PB__SERVICE_MODE__REPLICATED && slot > 0)
 		s->replicas = slot;
 	if (s->task->n_anchors == 0) /* a sidecar follows its anchor */
 		plan_pin(s, p->host);
 	return 0;
+}
+
+/* A service that has finished, such as one that resets a database, must not run again by itself. */
+static void leave_out_service(struct plan *p, size_t index)
+{
+	Pb__StackSpec *spec = p->record->spec;
+	sw_automsg Pb__ServiceSpec *gone = spec->services[index];
+
+	plan_note(p, "%s does not run in Docker, so it is not started here until the next \"up\"",
+		  gone->name);
+	spec->services[index] = spec->services[--spec->n_services];
+	for (size_t i = 0; i < spec->n_services; i++) {
+		Pb__ServiceSpec *s = spec->services[i];
+		size_t n_kept = 0;
+
+		for (size_t k = 0; k < s->n_depends_on; k++)
+			if (sw_streq(s->depends_on[k]->service, gone->name))
+				msg_free(&s->depends_on[k]->base);
+			else
+				s->depends_on[n_kept++] = s->depends_on[k];
+		s->n_depends_on = n_kept;
+	}
 }
 
 int plan_compose(struct plan *p, struct sw_error *err)
@@ -352,12 +404,17 @@ int plan_compose(struct plan *p, struct sw_error *err)
 	p->record->spec = take_ptr(&files.spec);
 	sw_autofree uint32_t *levels = find_levels(p->record->spec);
 
-	for (size_t i = 0; rc == 0 && i < p->record->spec->n_services; i++)
+	for (size_t i = p->record->spec->n_services; rc == 0 && i-- > 0;) {
+		uint32_t n_running = 0;
+
 		rc = add_service(p, &files, p->record->spec->services[i], levels[i], containers,
-				 err);
-	if (rc == 0 && p->record->n_containers != json_array_size(containers))
+				 &n_running, err);
+		if (rc == 0 && n_running == 0)
+			leave_out_service(p, i);
+	}
+	if (rc == 0 && p->record->spec->n_services == 0)
 		return sw_fail(err, SW_EPRECOND,
-			       "it has containers that its files don't define: run \"docker "
-			       "compose up -d --remove-orphans\" first");
+			       "none of its containers runs: start it first, with \"docker compose "
+			       "start\"");
 	return rc;
 }

@@ -115,7 +115,7 @@ static int name_anonymous_volumes(struct plan *p, json_t *spec, const struct whe
 		json_t *mount = docker_find(docker_at(spec, "TaskTemplate.ContainerSpec.Mounts"),
 					    "Target", target);
 
-		if (strlen(name) != 64 || *docker_text(mount, "Source") != 0)
+		if (!volume_is_anonymous(name) || *docker_text(mount, "Source") != 0)
 			continue;
 		if (w->n_running > 1 || docker_at(spec, "Mode.Replicated") == NULL) {
 			plan_note(

@@ -136,8 +136,10 @@ static int create_objects(const struct plan *p, struct sw_error *err)
 			is_secret ? spec->secrets[i]
 				  : (Pb__SecretSpec *)spec->configs[i - spec->n_secrets];
 
+		/* The written file can't create a stack's again, so `stack rm` must not delete them. */
 		if (!sw_strv_has(p->outside, file->name))
-			msg_kv_set(&file->labels, &file->n_labels, STACK_LABEL, p->name);
+			msg_kv_set(&file->labels, &file->n_labels,
+				   p->is_stack ? ADOPTED_FOR_LABEL : STACK_LABEL, p->name);
 		if (is_secret)
 			rc = create(cli, METHOD_SecretCreate,
 				    &pb__secret_create_request__descriptor, &file->base, err);

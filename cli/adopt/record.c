@@ -1,13 +1,12 @@
 /* Keeps the record of a move in a config, so that any operator can go on with it from anywhere. */
 #include "cli/adopt/internal.h"
 
+#include "cli/deploy/docker_data.h"
 #include "proto/volume_name.h"
-
-#define PREFIX "swarm-adopt."
 
 int record_load(struct cli *cli, const char *name, Pb__AdoptRecord **ret, struct sw_error *err)
 {
-	sw_autofree char *ref = sw_asprintf(PREFIX "%s", name);
+	sw_autofree char *ref = sw_asprintf(ADOPT_RECORD_PREFIX "%s", name);
 	sw_automsg Pb__Config *config = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err)
@@ -32,7 +31,7 @@ int record_save(struct cli *cli, Pb__AdoptRecord *r, Pb__AdoptPhase phase, struc
 	sw_automsg Pb__IdReply *reply = NULL;
 
 	r->phase = phase;
-	spec->name = update.ref = sw_asprintf(PREFIX "%s", r->spec->name);
+	spec->name = update.ref = sw_asprintf(ADOPT_RECORD_PREFIX "%s", r->spec->name);
 	spec->data.len = msg_pack(&r->base, &spec->data.data);
 	create.spec = update.spec = spec;
 	if (phase == PB__ADOPT_PHASE__ADOPT_PREPARING)
@@ -45,7 +44,7 @@ int record_remove(struct cli *cli, const char *name, struct sw_error *err)
 	sw_automsg Pb__Ref *ref = msg_new(&pb__ref__descriptor);
 	sw_automsg Pb__IdReply *reply = NULL;
 
-	ref->ref = sw_asprintf(PREFIX "%s", name);
+	ref->ref = sw_asprintf(ADOPT_RECORD_PREFIX "%s", name);
 	return cli_call_rpc(cli, METHOD_ConfigRemove, &ref->base, &reply, err);
 }
 
@@ -55,8 +54,8 @@ int record_list(struct cli *cli, char ***names, struct sw_error *err)
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_CONFIG, &configs, err);
 
 	for (size_t i = 0; rc == 0 && i < configs.n_items; i++) {
-		const char *name =
-			sw_skip_prefix(((const Pb__Config *)configs.items[i])->spec->name, PREFIX);
+		const char *name = sw_skip_prefix(
+			((const Pb__Config *)configs.items[i])->spec->name, ADOPT_RECORD_PREFIX);
 
 		/* A config's former version has a "~" in its name until it is deleted. */
 		if (name != NULL && strchr(name, '~') == NULL && !sw_strv_has(*names, name))

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/deploy/docker_volumes.h"
+#include "cli/deploy/docker_data.h"
 #include "cli/deploy/optional_settings.h"
 #include "cli/image/build_stack.h"
 #include "cli/image/route_ports.h"
@@ -60,7 +60,7 @@ int resolve_images_for_stack(struct cli *cli, const struct compose_result *loade
 				    loaded_stack->spec->n_services, &deployed_services, policy,
 				    err);
 	if (rc == 0)
-		docker_volumes_warn(cli, loaded_stack->spec, &deployed_services);
+		rc = docker_data_check(cli, loaded_stack->spec, &deployed_services, err);
 	if (rc == 0)
 		build_stack_warn_about_unbuilt_images(loaded_stack);
 	for (size_t i = 0; rc == 0 && i < loaded_stack->spec->n_services; i++)

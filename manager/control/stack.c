@@ -13,6 +13,7 @@
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/service_action.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -107,15 +108,20 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 				  struct sw_error *err)
 {
 	const char *name = ((const Pb__SecretSpec *)spec)->name;
-	const struct store_object *old;
 	enum ctl_put_result put_result;
 	struct replacement replacement = {.kind = kind};
 	uint64_t id;
 	int rc = ctl_check_secret_or_config(kind, spec, err);
 
 	if (rc == 0 && ctl_find_by_name(d->tx, kind, name, &id) == 0) {
-		old = store_tx_get(d->tx, kind, id);
-		rc = check_owner(d, kind, name, ((const Pb__Secret *)old)->stack_id, err);
+		const Pb__Secret *old = store_tx_get(d->tx, kind, id);
+		const char *heir =
+			msg_kv_get(old->spec->labels, old->spec->n_labels, ADOPTED_FOR_LABEL);
+
+		if (old->stack_id == 0 && heir != NULL && sw_streq(heir, d->spec->name))
+			((Pb__Secret *)store_tx_edit(d->tx, kind, id))->stack_id = d->stack_id;
+		else
+			rc = check_owner(d, kind, name, old->stack_id, err);
 	}
 	if (rc != 0)
 		return rc;

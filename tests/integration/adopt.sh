@@ -118,6 +118,36 @@ check "it moves back" ctl n1 adopt --back blog
 check "it has the newest data" within 10 output_is $'start\nstart\nstart' compose n2 blog exec -T app cat /data/blog.starts
 check "there is one copy" output_is 1 count_copies blog.starts
 
+echo "== a project with a finished job, an unmounted volume, a directory and a standby"
+mkdir -p "$(project_dir n1 tools)/files" tools
+cat >tools/compose.yml <<'YML'
+x-base: &base {image: busybox, init: true}
+services:
+  app: {<<: *base, command: sleep 9999, volumes: ["data:/data", "${PWD}/files:/files"]}
+  reset: {<<: *base, command: "sh -c 'echo reset >>/data/resets'", volumes: [data:/data], profiles: [manual]}
+  note: {<<: *base, volumes: [notes:/notes], profiles: [manual]}
+volumes: {data: {x-standby: {every: 5s}}, notes: {}}
+YML
+cp tools/compose.yml "$(project_dir n1 tools)"
+check "Compose runs it" eval 'compose n1 tools up -d app && compose n1 tools up reset &&
+	compose n1 tools run --rm -T note sh -c "echo kept >/notes/note"'
+check "up refuses to be a second writer" output_matches 'Docker on n1 runs tools, which writes to /srv/tools/files' \
+	not on_node n1 env -C /srv/tools PWD=/srv/tools "$(<"$run_dir/bin")/swarmctl" --run-dir "$run_dir/n1/run" up -d
+check "the list reads its files" is_listed tools '/srv/tools/files.* yes$'
+on_node n1 mount -o bind,X-mount.mkdir "$(docker_root n1)/volumes/tools_data/_data" /srv/view
+check "a move stops at a volume that is mounted" output_matches 'has .*tools_data/_data mounted' not laptop adopt tools
+check "up does not start on the unfinished move" output_matches 'is unfinished' not eval '(cd tools && laptop up -d)'
+on_node n1 umount /srv/view
+check "it moves" laptop adopt tools
+check "the job has not run again" output_is reset ctl n1 exec tools_app cat /data/resets
+check "the unmounted volume has moved" output_is kept cat "$state_dir/n1/volumes/tools_notes/_data/note"
+check "a deploy lifts the constraint" eval '(cd tools && laptop up -d)'
+check "so a standby is made" within 60 output_matches 'tools_data .*n2' ctl n1 volume ls
+check "it moves back" laptop adopt --back tools
+check "the cluster misses no data" within 30 output_lacks tools_data despite_alerts ctl n1 status
+check "it moves again, and knows PWD" output_lacks PWD laptop adopt tools
+check "and back, and is removed" eval 'laptop adopt --back tools && compose n1 tools --profile manual down -v'
+
 echo "== the shop moves"
 require "the shop moves" output_matches 'shop has moved' documented 'swarmctl adopt shop'
 check_runs_here "after the move"

@@ -58,6 +58,10 @@ echo "== an edit"
 sed -i s/hello/welcome/ shop.yml
 check "the edited file is deployed" documented 'swarmctl stack deploy -c shop.yml shop'
 check_shop welcome "after the edit"
+echo 'secrets: {password: {file: password}}
+services: {extra: {image: busybox, init: true, command: sleep 9999, secrets: [password]}}' >own.yml
+ctl n1 exec shop_store cat /run/secrets/password >password
+check "a file of the user's may define the stack's secret" laptop stack deploy -c own.yml shop
 
 echo "== the stack moves back"
 require "the stack moves back" documented 'swarmctl adopt --back shop'
@@ -83,4 +87,7 @@ check "the list no longer has it" output_lacks '^shop ' laptop adopt
 stop_docker
 check "the store restarts without Docker" ctl n1 service update --force shop_store
 check_shop hello "without Docker"
+check "the stack is removed" ctl n1 stack rm shop
+check "the written file deploys it again" laptop stack deploy -c shop.yml shop
+check_shop hello "with its secrets"
 finish_test
