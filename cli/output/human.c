@@ -14,6 +14,12 @@
 #include <string.h>
 #include <time.h>
 
+static char *copy_text(char out[32], const char *text)
+{
+	snprintf(out, 32, "%s", text);
+	return out;
+}
+
 char *human_duration(int64_t seconds, char out[32])
 {
 	enum { MINUTE = 60, HOUR = 3600, DAY = 24 * HOUR, WEEK = 7 * DAY, MONTH = 30 * DAY };
@@ -33,17 +39,17 @@ char *human_duration(int64_t seconds, char out[32])
 	size_t i = 0;
 
 	if (seconds < 1)
-		return strcpy(out, "Less than a second");
+		return copy_text(out, "Less than a second");
 	if (seconds == 1)
-		return strcpy(out, "1 second");
+		return copy_text(out, "1 second");
 	if (seconds >= MINUTE && seconds < 2 * MINUTE)
-		return strcpy(out, "About a minute");
+		return copy_text(out, "About a minute");
 	/* Hours are rounded to the nearest whole hour; all other units are rounded down. */
 	if (seconds >= HOUR && seconds < 2 * DAY) {
 		int64_t hours = (seconds + HOUR / 2) / HOUR;
 
 		if (hours == 1)
-			return strcpy(out, "About an hour");
+			return copy_text(out, "About an hour");
 		if (hours < 48) {
 			snprintf(out, 32, "%" PRId64 " hours", hours);
 			return out;
