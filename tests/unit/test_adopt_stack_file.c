@@ -169,11 +169,11 @@ static void a_service_survives_the_round_trip(void **state)
 		     "'Resources':{'Limits':{'NanoCPUs':1234567891,'MemoryBytes':1073741824,"
 		     "'Pids':9},'Reservations':{'NanoCPUs':1000000,'MemoryBytes':5000001,"
 		     "'GenericResources':[{'DiscreteResourceSpec':{'Kind':'gpu','Value':2}}]}}"),
-		"{'UpdateConfig':{'Parallelism':0,'Delay':1000000000,'FailureAction':'rollback',"
-		"'Monitor':2000000000,'MaxFailureRatio':0.1,'Order':'start-first'},"
-		"'RollbackConfig':{'Parallelism':1,'FailureAction':'pause','MaxFailureRatio':0}}",
-		"{'EndpointSpec':{'Ports':[{'Protocol':'tcp','TargetPort':80,'PublishedPort':81},"
-		"{'Name':'dns','Protocol':'udp','TargetPort':53,'PublishMode':'host'}]}}",
+		("{'UpdateConfig':{'Parallelism':0,'Delay':1000000000,'FailureAction':'rollback',"
+		 "'Monitor':2000000000,'MaxFailureRatio':0.1,'Order':'start-first'},"
+		 "'RollbackConfig':{'Parallelism':1,'FailureAction':'pause','MaxFailureRatio':0}}"),
+		("{'EndpointSpec':{'Ports':[{'Protocol':'tcp','TargetPort':80,'PublishedPort':81},"
+		 "{'Name':'dns','Protocol':'udp','TargetPort':53,'PublishMode':'host'}]}}"),
 		"{'Mode':{'Global':{}},'EndpointSpec':{'Mode':'dnsrr'}}",
 		"{'Mode':{'GlobalJob':{}}}",
 		"{'Mode':{'Replicated':{'Replicas':0}}}",
