@@ -54,6 +54,16 @@ static int find_by_name(const struct tasks *tasks, const char *name, Pb__Contain
 	return rc;
 }
 
+/* Needs no search, so a client can afford to ask about each container. */
+static bool find_by_full_id(const struct tasks *tasks, const char *id, Pb__Container *ret)
+{
+	struct sw_error ignored;
+	uint64_t task_id;
+
+	return container_id_parse(id, &task_id) && sw_streq(id, container_id(task_id).text) &&
+	       tasks_describe(tasks, task_id, ret, &ignored) == 0;
+}
+
 /*
  * Finds the container that `ref` refers to, and adds it to the reply. A match by name takes
  * precedence over a match by ID prefix. `ref` may also be a container's default hostname (a prefix
@@ -63,9 +73,12 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
 {
 	Pb__Container c, found;
-	int rc = find_by_name(tasks, ref + (*ref == '/'), &found, err);
-	size_t n_matches = rc == 0;
+	int rc = 0;
+	size_t n_matches;
 
+	if (!find_by_full_id(tasks, ref, &found))
+		rc = find_by_name(tasks, ref + (*ref == '/'), &found, err);
+	n_matches = rc == 0;
 	if (rc == SW_EINVAL)
 		return rc;
 	for (uint64_t task_id = 0; rc != 0 && tasks_describe_next(tasks, task_id, &c);) {

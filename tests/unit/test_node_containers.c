@@ -6,6 +6,7 @@
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/probe.h"
 #include "runtime/container/attach.h"
@@ -241,6 +242,15 @@ static void containers_are_selected_by_name_or_by_id_prefix(void **state)
 	}
 }
 
+static void a_full_id_takes_precedence_over_a_name(void **state)
+{
+	sw_autofree char *request = sw_asprintf("ref: \"%s\"", container_id(1).text);
+
+	msg_set_str(&containers[1]->revision->task->standalone->name, container_id(1).text);
+	call_method(*state, LIST, request);
+	assert_string_equal(wait_for_outcome(*state), "1");
+}
+
 static void a_compose_name_means_the_container_that_runs_or_ran_last(void **state)
 {
 	/* Each row has the second container's state and service, a name, and the result. */
@@ -424,6 +434,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(containers_are_selected_by_name_or_by_id_prefix,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_full_id_takes_precedence_over_a_name,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_reply_waits_until_the_action_has_taken_effect,
 						fixture_setup, fixture_teardown),
