@@ -149,8 +149,9 @@ void archive_export(struct request *r)
 
 void archive_list_changes(struct request *r)
 {
+	const Pb__Container *c = find_local_container(r);
 	const Pb__ContainerChangesReply *reply =
-		await_changes(r, find_local_container(r), /* size_only */ false);
+		c != NULL ? await_changes(r, c->assignment->task->id, /* size_only */ false) : NULL;
 	json_t *list = json_array();
 
 	for (size_t i = 0; reply != NULL && i < reply->n_changes; i++)

@@ -23,7 +23,17 @@ enum {
  */
 enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
-/* One RPC made for a handler, and its cached outcome. */
+/* The progress of await_each. */
+struct item_loop {
+	struct item_loop *outer;
+	size_t first_answer_index; /* the current step's answers follow that of the loop itself */
+	request_step *step;
+	json_t *items, *results;
+	void *position; /* in `items`; NULL once all steps are done */
+	uint64_t step_start_ms;
+};
+
+/* One RPC made for a handler, or one call of await_each, and its cached outcome. */
 struct rpc_answer {
 	struct request *request;
 	enum cli_method method;
@@ -35,6 +45,7 @@ struct rpc_answer {
 	const ProtobufCMessageDescriptor *object_type;
 	struct object_list objects;
 	size_t cap_objects;
+	struct item_loop loop; /* for await_each, whose `method` is METHOD_COUNT */
 };
 
 void request_discard_last_answer(struct request *r)
@@ -48,6 +59,8 @@ void request_discard_last_answer(struct request *r)
 	r->dockerd->read_only_cache_bytes -= a->counted_bytes;
 	msg_free(a->reply);
 	object_list_fini(&a->objects);
+	json_decref(a->loop.items);
+	json_decref(a->loop.results);
 	free(a);
 }
 
@@ -58,9 +71,11 @@ void request_free_answers(struct request *r)
 	free(r->answers);
 }
 
+/* Each step of a loop gets as much patience as a request, however long the earlier ones took. */
 static uint64_t request_age_ms(const struct request *r)
 {
-	return uv_now(r->dockerd->loop) - r->start_ms;
+	return uv_now(r->dockerd->loop) -
+	       (r->item_loop != NULL ? r->item_loop->step_start_ms : r->start_ms);
 }
 
 void request_retry_in(struct request *r, uint64_t delay_ms)
@@ -127,15 +142,24 @@ static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, v
 		request_run(a->request);
 }
 
+static struct rpc_answer *add_answer(struct request *r, enum cli_method method)
+{
+	struct rpc_answer *a = sw_new(struct rpc_answer);
+
+	a->request = r;
+	a->method = method;
+	sw_grow(r->answers, r->answers_capacity, r->n_answers + 1);
+	r->answers[r->n_answers++] = a;
+	return a;
+}
+
 static void begin_call(struct request *r, enum cli_method method, const void *message,
 		       uint64_t timeout_ms)
 {
 	static const struct rpc_stream_ops ops = {.on_message = answer_on_message,
 						  .on_end = answer_on_end};
-	struct rpc_answer *a = sw_new(struct rpc_answer);
+	struct rpc_answer *a = add_answer(r, method);
 
-	a->request = r;
-	a->method = method;
 	a->reply = msg_new(cli_methods[method].reply_type);
 	if (method == METHOD_List)
 		a->object_type =
@@ -145,8 +169,6 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 			 &cli_methods[method], timeout_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);
-	sw_grow(r->answers, r->answers_capacity, r->n_answers + 1);
-	r->answers[r->n_answers++] = a;
 	r->is_waiting = true;
 }
 
@@ -240,4 +262,78 @@ bool await_is_manager(struct request *r)
 	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 
 	return host != NULL && host->in_cluster && host->role == PB__NODE_ROLE__MANAGER;
+}
+
+/* ---- loops over items ---- */
+
+/* Runs the innermost loop until a step has to wait. Returns true if the loop has ended instead. */
+static bool run_item_loop(struct request *r)
+{
+	struct item_loop *loop = r->item_loop;
+	struct rpc_answer *outcome = container_of(loop, struct rpc_answer, loop);
+	const struct docker_json_context outer_context = r->json_context;
+
+	while (loop->position != NULL && r->err.code == 0) {
+		const char *key = json_object_iter_key(loop->position);
+		sw_autojson json_t *result = NULL;
+
+		r->next_answer_index = loop->first_answer_index;
+		r->json_context = (struct docker_json_context){0};
+		result = loop->step(r, key, json_object_iter_value(loop->position));
+		r->json_context = outer_context;
+		if (r->is_waiting)
+			return false;
+		SW_ASSERT(r->item_loop == loop && !r->finished);
+		if (result != NULL)
+			json_object_set(loop->results, key, result);
+		while (r->n_answers > loop->first_answer_index) {
+			struct rpc_answer *last = r->answers[r->n_answers - 1];
+
+			/* The result takes the place of the answers, also in the limit on memory. */
+			outcome->counted_bytes += last->counted_bytes;
+			last->counted_bytes = 0;
+			request_discard_last_answer(r);
+		}
+		loop->position = json_object_iter_next(loop->items, loop->position);
+		loop->step_start_ms = uv_now(r->dockerd->loop);
+	}
+	outcome->status = r->err;
+	r->err.code = 0; /* until await_each returns the outcome */
+	r->item_loop = loop->outer;
+	return true;
+}
+
+bool request_resume_item_loops(struct request *r)
+{
+	while (r->item_loop != NULL) {
+		r->is_waiting = false;
+		r->err.code = 0;
+		if (!run_item_loop(r))
+			return false;
+	}
+	return true;
+}
+
+json_t *await_each(struct request *r, json_t *items, request_step *step)
+{
+	const struct rpc_answer *a;
+
+	if (request_can_continue(r) && r->next_answer_index == r->n_answers) {
+		size_t index = r->n_answers;
+		struct item_loop *loop = &add_answer(r, METHOD_COUNT)->loop;
+
+		*loop = (struct item_loop){.outer = r->item_loop,
+					   .first_answer_index = index + 1,
+					   .step = step,
+					   .items = json_incref(items),
+					   .results = json_object(),
+					   .position = json_object_iter(items),
+					   .step_start_ms = uv_now(r->dockerd->loop)};
+		r->item_loop = loop;
+		if (run_item_loop(r))
+			r->next_answer_index = index;
+	}
+	a = get_answer(r, METHOD_COUNT, NULL, 0);
+	SW_ASSERT(a == NULL || a->loop.step == step);
+	return a != NULL ? a->loop.results : NULL;
 }

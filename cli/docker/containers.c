@@ -5,6 +5,7 @@
  * reply arrives, the handler runs again from the top. This time, the function returns the reply
  * (see request.h).
  */
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -50,6 +51,8 @@ const Pb__Container **list_local_containers(struct request *r)
 		if (!page->more)
 			break;
 	}
+	if (page == NULL) /* so that the pages so far aren't sorted again for each new one */
+		n = 0;
 	containers[n] = NULL;
 	qsort(containers, n, sizeof *containers, container_compare_newest_first);
 	return containers;
@@ -132,72 +135,97 @@ const Pb__Container *find_local_container_named(struct request *r, const char *r
 	return NULL;
 }
 
-const Pb__ContainerChangesReply *await_changes(struct request *r, const Pb__Container *c,
-					       bool size_only)
+const Pb__ContainerChangesReply *await_changes(struct request *r, uint64_t task_id, bool size_only)
 {
 	Pb__ContainerChangesRequest req = PB__CONTAINER_CHANGES_REQUEST__INIT;
 
-	req.task_id = c != NULL ? c->assignment->task->id : 0;
+	req.task_id = task_id;
 	req.size_only = size_only;
 	return await_rpc_with_timeout(r, METHOD_ContainerChanges, &req, 0 /* no timeout */);
+}
+
+json_t *await_container_size(struct request *r, const char *id, json_t *unused)
+{
+	uint64_t task_id = 0;
+	bool is_id = container_id_parse(id, &task_id);
+	const Pb__ContainerChangesReply *changes = await_changes(r, task_id, /* size_only */ true);
+
+	(void)unused;
+	SW_ASSERT(is_id);
+	request_ignore_error(r, SW_EPRECOND); /* it has no files yet */
+	request_ignore_error(r, SW_ENOTFOUND);
+	return changes != NULL ? json_integer((json_int_t)changes->size) : NULL;
 }
 
 /* ---- inspecting and listing ---- */
 
 /* Measuring is slow, so read-only clients can't ask for it. */
-static void add_sizes_if_requested(struct request *r, const Pb__Container *c, const json_t *image,
-				   json_t *j)
+static bool wants_sizes(const struct request *r)
 {
-	const Pb__ContainerChangesReply *changes =
-		request_bool_param(r, "size") && !r->read_only
-			? await_changes(r, c, /* size_only */ true)
-			: NULL;
+	return request_bool_param(r, "size") && !r->read_only;
+}
 
-	request_ignore_error(r, SW_EPRECOND); /* it has no files yet */
-	request_ignore_error(r, SW_ENOTFOUND);
-	if (changes == NULL)
+/* `size` is NULL if the container could not be measured. */
+static void add_sizes(json_t *j, json_t *size, const json_t *image)
+{
+	if (size == NULL)
 		return;
-	set_json_at_path(j, "SizeRw", json_integer((json_int_t)changes->size));
+	set_json_at_path(j, "SizeRw", json_incref(size));
 	set_json_at_path(j, "SizeRootFs",
-			 json_integer((json_int_t)changes->size +
+			 json_integer(json_integer_value(size) +
 				      json_integer_value(json_at_path(image, "Size"))));
 }
 
-/*
- * Returns the container's image. `cache` holds the images already fetched. A missing
- * image is not an error, because the container should still be shown.
- */
-static const json_t *get_container_image(struct request *r, const Pb__Container *c, bool is_remote,
-					 json_t *cache)
+/* Containers with the same key share an image, which is fetched once. The caller frees the key. */
+static char *image_key(const Pb__Container *c, bool is_remote)
 {
-	if (is_remote && container_is_up(c)) {
-		sw_autofree char *key =
-			sw_asprintf("%s %s", sw_id_format(c->assignment->task->node_id).text,
-				    c->revision->task->container->image);
+	if (is_remote && container_is_up(c))
+		return sw_asprintf("%s %s", sw_id_format(c->assignment->task->node_id).text,
+				   c->revision->task->container->image);
+	return sw_strdup(c->image_id);
+}
 
-		if (json_object_get(cache, key) == NULL)
-			json_object_set_new(cache, key, await_remote_image(r, c));
-		return json_object_get(cache, key);
-	}
-	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL) {
-		json_object_set_new(cache, c->image_id, find_image(r, c->image_id) ?: json_null());
-		request_ignore_error(r, SW_ENOTFOUND);
-	}
-	return json_object_get(cache, c->image_id);
+/* Says which node to ask about the container's image. Null stands for this node. */
+static json_t *image_source(const Pb__Container *c, bool is_remote)
+{
+	if (!is_remote || !container_is_up(c))
+		return json_null();
+	return json_pack("{sIsIso}", "task", (json_int_t)c->assignment->task->id, "node",
+			 (json_int_t)c->assignment->task->node_id, "image",
+			 sanitized_json_string(c->revision->task->container->image));
+}
+
+/* A missing image is not an error, because the container should still be shown. */
+static json_t *await_container_image(struct request *r, const char *key, json_t *source)
+{
+	json_t *image;
+
+	if (!json_is_null(source))
+		return await_remote_image(
+			r, (uint64_t)json_integer_value(json_at_path(source, "task")),
+			(uint64_t)json_integer_value(json_at_path(source, "node")),
+			json_text_at_path(source, "image"));
+	if (*key == 0)
+		return NULL;
+	image = find_image(r, key);
+	request_ignore_error(r, SW_ENOTFOUND);
+	return image ?: json_null();
 }
 
 void containers_inspect(struct request *r)
 {
-	sw_autojson json_t *image_cache = json_object();
 	struct found_container found;
 
 	if (!find_container(r, &found))
 		return;
-	const json_t *image = get_container_image(r, found.info, !found.is_local, image_cache);
+	sw_autofree char *key = image_key(found.info, !found.is_local);
+	sw_autojson json_t *source = image_source(found.info, !found.is_local);
+	sw_autojson json_t *image = await_container_image(r, key, source), *size = NULL;
 	json_t *j = docker_container_json(found.info, image, &r->json_context);
 
-	if (found.is_local)
-		add_sizes_if_requested(r, found.info, image, j);
+	if (found.is_local && wants_sizes(r))
+		size = await_container_size(r, container_id(found.location.task_id).text, NULL);
+	add_sizes(j, size, image);
 	reply_json(r, 200, j);
 }
 
@@ -291,6 +319,21 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 		matches_task_name(r, c));
 }
 
+/* Returns the containers' images by image_key. */
+static const json_t *await_images(struct request *r, const struct container_list *list)
+{
+	sw_autojson json_t *sources = json_object();
+
+	for (const Pb__Container **c = list->items; request_can_continue(r) && *c != NULL; c++) {
+		bool is_remote = container_list_is_remote(list, *c);
+		sw_autofree char *key = image_key(*c, is_remote);
+
+		if (json_object_get(sources, key) == NULL)
+			json_object_set_new(sources, key, image_source(*c, is_remote));
+	}
+	return await_each(r, sources, await_container_image);
+}
+
 void containers_list(struct request *r)
 {
 	int64_t limit = request_int_param(r, "limit", 0);
@@ -300,16 +343,11 @@ void containers_list(struct request *r)
 		before_ms = filter_time_ms(r, "before", INT64_MAX);
 	sw_auto(container_list) struct container_list visible = list_visible_containers(r);
 	const Pb__Container **containers = visible.items;
-	sw_autojson json_t *image_cache = json_object();
-	json_t *list = json_array();
+	const json_t *images = await_images(r, &visible);
+	sw_autojson json_t *to_measure = json_object(); /* a summary and an image, by ID */
+	json_t *list = json_array(), *sizes, *size;
+	const char *id;
 
-	/*
-	 * Each image fetch makes this handler run again. Fetch all the images first, so that the
-	 * list is built only once.
-	 */
-	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
-		get_container_image(r, containers[i],
-				    container_list_is_remote(&visible, containers[i]), image_cache);
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
@@ -320,15 +358,24 @@ void containers_list(struct request *r)
 		    created_ms <= since_ms || created_ms >= before_ms)
 			continue;
 		bool is_remote = container_list_is_remote(&visible, containers[i]);
-		const json_t *image = get_container_image(r, containers[i], is_remote, image_cache);
+		sw_autofree char *key = image_key(containers[i], is_remote);
+		json_t *image = json_object_get(images, key);
 
 		summary = docker_container_summary(containers[i], image, sw_wall_ms(),
 						   &r->json_context);
 		if (!passes_filters(r, containers[i], summary))
 			continue;
-		if (!is_remote)
-			add_sizes_if_requested(r, containers[i], image, summary);
+		if (!is_remote && wants_sizes(r))
+			json_object_set_new(to_measure,
+					    container_id(containers[i]->assignment->task->id).text,
+					    json_pack("[OO?]", summary, image));
 		json_array_append(list, summary);
+	}
+	sizes = await_each(r, to_measure, await_container_size);
+	json_object_foreach (sizes, id, size) {
+		const json_t *pair = json_object_get(to_measure, id);
+
+		add_sizes(json_array_get(pair, 0), size, json_array_get(pair, 1));
 	}
 	reply_json(r, 200, list);
 }

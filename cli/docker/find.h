@@ -35,9 +35,13 @@ bool find_container(struct request *r, struct found_container *ret);
 bool find_container_named(struct request *r, const char *ref, struct found_container *ret);
 /** Like find_local_container, for the container `ref`. */
 const Pb__Container *find_local_container_named(struct request *r, const char *ref);
-/** Returns what the container has written, as a list or only as a size. */
-const Pb__ContainerChangesReply *await_changes(struct request *r, const Pb__Container *c,
-					       bool size_only);
+/** Returns what the task's container has written, as a list or only as a size. */
+const Pb__ContainerChangesReply *await_changes(struct request *r, uint64_t task_id, bool size_only);
+/**
+ * A request_step that returns the number of bytes that the container with the full ID `id` has
+ * written, or NULL if it is gone or has no files. `unused` may be NULL.
+ */
+json_t *await_container_size(struct request *r, const char *id, json_t *unused);
 /** Returns the node's host name, or else its ID. The caller frees the result, which may be NULL. */
 char *await_node_name(struct request *r, uint64_t node_id);
 /** Returns the container, or fails the request if it is on another node. */

@@ -191,13 +191,17 @@ void images_remove(struct request *r)
 	reply_json(r, 200, report);
 }
 
-static bool is_image_in_use(const Pb__ImageSummary *image, const Pb__Container *const *containers)
+/* Returns the image's part of the response. */
+static json_t *prune_image(struct request *r, const char *id, json_t *size)
 {
-	for (; *containers != NULL; containers++)
-		if (sw_streq((*containers)->image_id, image->id) ||
-		    sw_streq((*containers)->revision->task->container->image, image->id))
-			return true;
-	return false;
+	json_t *report = json_array();
+	bool is_deleted = remove_image(r, id, report);
+
+	/* Skip an image that can't be removed, or is already gone. */
+	request_ignore_error(r, SW_EPRECOND);
+	request_ignore_error(r, SW_ENOTFOUND);
+	return json_pack("{sosI}", "report", report, "bytes",
+			 is_deleted ? json_integer_value(size) : 0);
 }
 
 void images_prune(struct request *r)
@@ -206,24 +210,31 @@ void images_prune(struct request *r)
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImageListReply *listing = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
-	json_t *report = json_array();
-	uint64_t reclaimed_bytes = 0;
+	sw_autojson json_t *sizes_by_id = json_object();
+	json_t *report = json_array(), *outcomes, *outcome;
+	json_int_t reclaimed_bytes = 0;
+	const char *id;
 
 	for (size_t i = 0; request_can_continue(r) && i < listing->n_images; i++) {
 		const Pb__ImageSummary *image = listing->images[i];
 		sw_autojson json_t *summary = docker_image_summary(image);
 
 		if (image->created_ms < cutoff_ms && passes_field_filters(r, summary) &&
-		    (include_tagged || !is_set_at_path(summary, "RepoTags")) &&
-		    !is_image_in_use(image, containers) && remove_image(r, image->id, report))
-			reclaimed_bytes += image->size;
-		/* Skip an image that can't be removed, or is already gone. */
-		request_ignore_error(r, SW_EPRECOND);
-		request_ignore_error(r, SW_ENOTFOUND);
+		    (include_tagged || !is_set_at_path(summary, "RepoTags")))
+			json_object_set_new(sizes_by_id, image->id,
+					    json_integer((json_int_t)image->size));
+	}
+	for (const Pb__Container **c = containers; *c != NULL; c++) {
+		json_object_del(sizes_by_id, (*c)->image_id);
+		json_object_del(sizes_by_id, (*c)->revision->task->container->image);
+	}
+	outcomes = await_each(r, sizes_by_id, prune_image);
+	json_object_foreach (outcomes, id, outcome) {
+		json_array_extend(report, json_at_path(outcome, "report"));
+		reclaimed_bytes += json_integer_value(json_at_path(outcome, "bytes"));
 	}
 	reply_json(r, 200,
-		   json_pack("{sosI}", "ImagesDeleted", report, "SpaceReclaimed",
-			     (json_int_t)reclaimed_bytes));
+		   json_pack("{sosI}", "ImagesDeleted", report, "SpaceReclaimed", reclaimed_bytes));
 }
 
 /* Handles `docker builder prune`. */

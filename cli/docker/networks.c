@@ -177,6 +177,15 @@ void networks_remove(struct request *r)
 	reply_empty(r, 204);
 }
 
+static json_t *prune_network(struct request *r, const char *id, json_t *name)
+{
+	bool is_removed = await_rpc_for_object(r, METHOD_NetworkRemove, id) != NULL;
+
+	request_ignore_error(r, SW_EPRECOND);
+	request_ignore_error(r, SW_ENOTFOUND);
+	return is_removed ? json_incref(name) : NULL;
+}
+
 /*
  * Tries to remove every network that matches the filters. A network that is in use is skipped,
  * because the managers refuse to remove it.
@@ -186,17 +195,20 @@ void networks_prune(struct request *r)
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	struct object_list networks = await_is_manager(r) ? await_list(r, PB__KIND__KIND_NETWORK, 0)
 							  : (struct object_list){0};
-	json_t *deleted = json_array();
+	sw_autojson json_t *names_by_id = json_object();
+	json_t *deleted = json_array(), *removed, *name;
+	const char *id;
 
-	for (size_t i = 0; i < networks.n_items && request_can_continue(r); i++) {
+	for (size_t i = 0; i < networks.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)networks.items[i];
 		sw_autojson json_t *network = docker_network_json(n, &r->json_context);
 
-		if (!n->retired && n->created_ms < cutoff_ms && passes_field_filters(r, network) &&
-		    await_rpc_for_object(r, METHOD_NetworkRemove, sw_id_format(n->id).text) != NULL)
-			json_array_append_new(deleted, json_string(n->spec->name));
-		request_ignore_error(r, SW_EPRECOND);
-		request_ignore_error(r, SW_ENOTFOUND);
+		if (!n->retired && n->created_ms < cutoff_ms && passes_field_filters(r, network))
+			json_object_set_new(names_by_id, sw_id_format(n->id).text,
+					    json_string(n->spec->name));
 	}
+	removed = await_each(r, names_by_id, prune_network);
+	json_object_foreach (removed, id, name)
+		json_array_append(deleted, name);
 	reply_json(r, 200, json_pack("{so}", "NetworksDeleted", deleted));
 }

@@ -168,7 +168,7 @@ static json_t *trusted_part_of_image(const char *text)
 			 json_at_path(image, "Config.Cmd"));
 }
 
-json_t *await_remote_image(struct request *r, const Pb__Container *c)
+json_t *await_remote_image(struct request *r, uint64_t task_id, uint64_t node_id, const char *name)
 {
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	Pb__TaskImageRequest req = PB__TASK_IMAGE_REQUEST__INIT;
@@ -179,10 +179,10 @@ json_t *await_remote_image(struct request *r, const Pb__Container *c)
 
 	if (!request_can_continue(r))
 		return json_null();
-	location.task_id = c->assignment->task->id;
-	location.node_id = c->assignment->task->node_id;
+	location.task_id = task_id;
+	location.node_id = node_id;
 	req.location = &location;
-	req.image = c->revision->task->container->image;
+	req.image = (char *)name;
 	key = sw_asprintf("%s %s", sw_id_format(location.node_id).text, req.image);
 	reply = await_rpc_with_timeout(r, METHOD_TaskImage, &req, IMAGE_TIMEOUT_MS);
 	request_ignore_error(r, 0);

@@ -27,7 +27,7 @@ bool remote_container_init_listed(struct remote_container *c, const Pb__Service 
  */
 bool find_remote_container(struct request *r, const char *ref, struct remote_container *ret);
 /**
- * Asks the container's node for its image's ports and command. Returns them in the form of
+ * Asks a task's node for the ports and command of its image. Returns them in the form of
  * `docker image inspect`, or else the node's last answer, or else null. Never fails the request.
  */
-json_t *await_remote_image(struct request *r, const Pb__Container *c);
+json_t *await_remote_image(struct request *r, uint64_t task_id, uint64_t node_id, const char *name);

@@ -176,6 +176,8 @@ static void require_manager(struct request *r)
 
 void request_run(struct request *r)
 {
+	if (!request_resume_item_loops(r))
+		return;
 	r->next_answer_index = 0;
 	r->is_waiting = false;
 	r->err.code = 0;

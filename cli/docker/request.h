@@ -13,7 +13,8 @@
  *         reply_json(r, 200, docker_node_json(n, &r->json_context));
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
- * these calls, it must have no side effects before its last await_* call.
+ * these calls, it must have no side effects before its last await_* call. A handler that makes
+ * calls for each of many objects uses await_each, since a plain loop would take quadratic time.
  *
  * To report an error, a handler sets r->err. If the request has failed or is waiting for an answer,
  * all further await_* calls return NULL. A handler therefore needs to check only the last of
@@ -103,9 +104,10 @@ struct request {
 	/* Private to request.c, await.c and reply.c. */
 	struct rpc_answer **answers;
 	size_t n_answers, answers_capacity;
-	size_t next_answer_index; /* in `answers`; reset whenever the handler runs again */
-	bool is_waiting;          /* an answer or a retry timer is pending */
-	bool finished;            /* the response has ended */
+	size_t next_answer_index;    /* in `answers`; reset whenever the handler runs again */
+	struct item_loop *item_loop; /* the innermost await_each that has not ended; may be NULL */
+	bool is_waiting;             /* an answer or a retry timer is pending */
+	bool finished;               /* the response has ended */
 	struct sw_refcount refcount;
 };
 
@@ -177,7 +179,8 @@ void request_discard_last_answer(struct request *r);
 void request_retry_in(struct request *r, uint64_t delay_ms);
 /**
  * Like request_retry_in, but the delay grows over time. After two minutes, the request fails with
- * the message "timed out waiting for ", followed by the text in `awaited`.
+ * the message "timed out waiting for ", followed by the text in `awaited`. In await_each, the time
+ * counts from the start of the step.
  */
 void request_poll_for(struct request *r, const char *awaited);
 
@@ -192,6 +195,19 @@ const Pb__ClusterReply *await_cluster(struct request *r);
 const Pb__InfoReply *await_host_info(struct request *r, bool with_description);
 /** Whether this node is a manager. */
 bool await_is_manager(struct request *r);
+/** Deals with one item for await_each. Returns a new reference to its result, or NULL. */
+typedef json_t *request_step(struct request *r, const char *key, json_t *item);
+/**
+ * Runs `step` for one member of the object `items` after the other. A step follows the rules for a
+ * handler, but an answer makes only the current step run again. The step's answers and its
+ * r->json_context last only until it is done. A step may itself call await_each.
+ *
+ * Returns the steps' results by key, which live as long as an answer. Returns NULL if the request is
+ * waiting or has failed. A step that fails ends the loop. `items` must not be changed afterward.
+ */
+json_t *await_each(struct request *r, json_t *items, request_step *step);
+/** Continues the calls of await_each that are in progress. Returns whether all of them have ended. */
+bool request_resume_item_loops(struct request *r);
 /** Cancels the call in progress, and frees the answers. */
 void request_free_answers(struct request *r);
 

@@ -294,6 +294,20 @@ void containers_remove(struct request *r)
 	reply_empty(r, 204);
 }
 
+/* Returns the number of bytes that were freed, or NULL if the container was not removed. */
+static json_t *prune_container(struct request *r, const char *id, json_t *unused)
+{
+	sw_autojson json_t *size = await_container_size(r, id, unused);
+	/* Since it was listed, someone may have started or removed the container. */
+	const Pb__Container *c = find_local_container_named(r, id);
+
+	request_ignore_error(r, SW_ENOTFOUND);
+	if (c == NULL || container_is_up(c))
+		return NULL;
+	remove_standalone(r, c);
+	return json_integer(json_integer_value(size));
+}
+
 /*
  * Prunes only standalone containers. The containers of old tasks are part of their service's task
  * history, and are removed when the managers trim that history.
@@ -302,8 +316,10 @@ void containers_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	sw_autofree const Pb__Container **all = list_local_containers(r);
-	json_t *deleted = json_array();
-	uint64_t reclaimed_bytes = 0;
+	sw_autojson json_t *ids = json_object();
+	json_t *deleted = json_array(), *sizes, *size;
+	json_int_t reclaimed_bytes = 0;
+	const char *id;
 
 	for (size_t i = 0; request_can_continue(r) && all[i] != NULL; i++) {
 		const Pb__TaskSpec *spec = all[i]->revision->task;
@@ -315,17 +331,15 @@ void containers_prune(struct request *r)
 		    all[i]->assignment->task->created_ms >= cutoff_ms ||
 		    !passes_field_filters(r, summary))
 			continue;
-		const Pb__ContainerChangesReply *changes =
-			await_changes(r, all[i], /* size_only */ true);
-
-		request_ignore_error(r, SW_EPRECOND); /* it has no files */
-		request_ignore_error(r, SW_ENOTFOUND);
-		reclaimed_bytes += changes != NULL ? changes->size : 0;
-		remove_standalone(r, all[i]);
-		json_array_append_new(deleted,
-				      json_string(container_id(all[i]->assignment->task->id).text));
+		json_object_set_new(ids, container_id(all[i]->assignment->task->id).text,
+				    json_null());
+	}
+	sizes = await_each(r, ids, prune_container);
+	json_object_foreach (sizes, id, size) {
+		json_array_append_new(deleted, json_string(id));
+		reclaimed_bytes += json_integer_value(size);
 	}
 	reply_json(r, 200,
 		   json_pack("{sosI}", "ContainersDeleted", deleted, "SpaceReclaimed",
-			     (json_int_t)reclaimed_bytes));
+			     reclaimed_bytes));
 }

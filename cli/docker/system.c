@@ -56,15 +56,13 @@ void system_info(struct request *r)
 	reply_json(r, 200, j);
 }
 
-static json_t *image_usage_json(const Pb__ImageSummary *image,
-				const Pb__Container *const *containers)
+static json_t *image_usage_json(const Pb__ImageSummary *image, const json_t *n_users_by_id)
 {
 	json_t *j = docker_image_summary(image);
-	json_int_t n_containers = 0;
 
-	for (; *containers != NULL; containers++)
-		n_containers += sw_streq((*containers)->image_id, image->id);
-	set_json_at_path(j, "Containers", json_integer(n_containers));
+	set_json_at_path(
+		j, "Containers",
+		json_integer(json_integer_value(json_object_get(n_users_by_id, image->id))));
 	set_json_at_path(j, "SharedSize", json_integer(0));
 	return j;
 }
@@ -74,7 +72,7 @@ void system_df(struct request *r)
 {
 	const Pb__ImageListReply *images = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
-	sw_autojson json_t *volumes = list_all_volumes(r);
+	sw_autojson json_t *volumes = list_all_volumes(r), *n_users_by_id = json_object();
 	json_int_t total_bytes = 0;
 	json_t *j, *volume;
 	const char *name;
@@ -82,9 +80,14 @@ void system_df(struct request *r)
 	if (!request_can_continue(r))
 		return;
 	j = json_pack("{s[]s[]s[]s[]}", "Images", "Containers", "Volumes", "BuildCache");
+	for (const Pb__Container **c = containers; *c != NULL; c++) {
+		json_int_t n = json_integer_value(json_object_get(n_users_by_id, (*c)->image_id));
+
+		json_object_set_new(n_users_by_id, (*c)->image_id, json_integer(n + 1));
+	}
 	for (size_t i = 0; i < images->n_images; i++) {
 		json_array_append_new(json_at_path(j, "Images"),
-				      image_usage_json(images->images[i], containers));
+				      image_usage_json(images->images[i], n_users_by_id));
 		total_bytes += (json_int_t)images->images[i]->size;
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)

@@ -5,13 +5,23 @@
  * the answer arrives, the handler runs again from the top, and this time the same call returns the
  * answer (see request.h).
  */
+#include "base/assert.h"
 #include "base/id.h"
+#include "base/strmap.h"
+#include "cli/client/cli.h"
 #include "cli/docker/find.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 /* As in Docker, this marks a volume that was created without a name. */
 #define ANONYMOUS_LABEL "com.docker.volume.anonymous"
+
+enum { REMOVALS_PER_CALL = 1000 }; /* a node ignores the names beyond these */
+/*
+ * The answer to a removal lists all volumes, so a prune can't afford a call for each. Nor does it
+ * make only one: a volume's files should go soon after the check that nothing needs them.
+ */
+enum { PRUNE_BATCHES = 10 };
 
 static const Pb__NodeUsage *await_local_volumes(struct request *r)
 {
@@ -20,14 +30,18 @@ static const Pb__NodeUsage *await_local_volumes(struct request *r)
 	return await_rpc(r, METHOD_NodeVolumes, &req);
 }
 
-/* Removes this node's copy of a volume. The volume's entry in the reply gives the outcome. */
-static const Pb__NodeUsage *await_local_removal(struct request *r, const char *name)
+/*
+ * Removes this node's copies of the volumes that are keys of `names`. A volume's entry in the reply
+ * gives the outcome.
+ */
+static const Pb__NodeUsage *await_local_removal(struct request *r, json_t *names)
 {
-	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
+	sw_automsg Pb__VolumesRequest *req = msg_new(&pb__volumes_request__descriptor);
 
-	req.remove = (char **)&name;
-	req.n_remove = 1;
-	return await_rpc_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */);
+	for (void *it = json_object_iter(names); it != NULL; it = json_object_iter_next(names, it))
+		msg_add_str(&req->remove, &req->n_remove, json_object_iter_key(it));
+	SW_ASSERT(req->n_remove <= REMOVALS_PER_CALL);
+	return await_rpc_with_timeout(r, METHOD_NodeVolumes, req, 0 /* no timeout */);
 }
 
 static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node_usage, const char *name)
@@ -49,24 +63,34 @@ static void add_volume(json_t *volumes_by_name, const Pb__Volume *cluster_volume
 	json_object_set_new(volumes_by_name, json_text_at_path(j, "Name"), j);
 }
 
-json_t *list_all_volumes(struct request *r)
+/* Like list_all_volumes, but leaves out all others unless `only_name` is NULL. */
+static json_t *list_volumes(struct request *r, const char *only_name)
 {
 	struct object_list cluster_volumes =
 		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0 /* service_id */)
 				    : (struct object_list){0};
 	const Pb__NodeUsage *node_usage = await_local_volumes(r);
+	struct sw_strmap usage_by_name = {0};
 	json_t *volumes_by_name;
 
 	if (node_usage == NULL)
 		return NULL;
 	volumes_by_name = json_object();
-	for (size_t i = 0; i < node_usage->n_volumes; i++)
-		add_volume(volumes_by_name, NULL, node_usage->volumes[i]);
+	for (size_t i = 0; i < node_usage->n_volumes; i++) {
+		Pb__VolumeUsage *usage = node_usage->volumes[i];
+
+		if (only_name != NULL && !sw_streq(usage->name, only_name))
+			continue;
+		add_volume(volumes_by_name, NULL, usage);
+		sw_strmap_set(&usage_by_name, usage->name, usage);
+	}
 	for (size_t i = 0; i < cluster_volumes.n_items; i++) {
 		const Pb__Volume *volume = (const Pb__Volume *)cluster_volumes.items[i];
 
+		if (only_name != NULL && !sw_streq(volume->spec->name, only_name))
+			continue;
 		add_volume(volumes_by_name, volume,
-			   find_volume_usage(node_usage, volume->spec->name));
+			   sw_strmap_get(&usage_by_name, volume->spec->name));
 		if (*node_usage->volumes_dir !=
 		    0) /* where it will be, if it has yet to be mounted */
 			set_json_at_path(json_object_get(volumes_by_name, volume->spec->name),
@@ -74,12 +98,18 @@ json_t *list_all_volumes(struct request *r)
 					 json_sprintf("%s/%s/_data", node_usage->volumes_dir,
 						      volume->spec->name));
 	}
+	sw_strmap_fini(&usage_by_name, NULL);
 	return volumes_by_name;
+}
+
+json_t *list_all_volumes(struct request *r)
+{
+	return list_volumes(r, NULL);
 }
 
 static json_t *find_volume(struct request *r, const char *name)
 {
-	sw_autojson json_t *volumes_by_name = list_all_volumes(r);
+	sw_autojson json_t *volumes_by_name = list_volumes(r, name);
 
 	if (volumes_by_name != NULL && json_object_get(volumes_by_name, name) == NULL)
 		sw_fail(&r->err, SW_ENOTFOUND, "get %s: no such volume", name);
@@ -134,38 +164,46 @@ void volumes_create(struct request *r)
 	reply_json(r, 201, find_volume(r, req->spec->name));
 }
 
-static bool has_mirrors(struct request *r, uint64_t group_id)
-{
-	struct object_list groups = await_list(r, PB__KIND__KIND_VOLUME_GROUP, 0 /* service_id */);
-
-	for (size_t i = 0; i < groups.n_items; i++) {
-		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)groups.items[i];
-
-		if (g->id == group_id)
-			return g->n_mirrors > 0;
-	}
-	return false;
-}
-
 /*
- * Removes the managers' record of the volume, but fails if the volume has copies on other nodes.
- * Without the record, the managers would lose track of those copies, and would no longer schedule
- * tasks where the data is.
+ * Returns `names` without the volumes that have copies on other nodes. The managers' records of
+ * those must stay. Otherwise the managers would lose track of the copies, and would no longer
+ * schedule tasks where the data is.
  */
-static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
+static json_t *without_data_elsewhere(struct request *r, json_t *names, uint64_t this_node_id)
 {
 	struct object_list copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0 /* service_id */);
+	struct object_list groups = {0};
+	json_t *rest = json_copy(names);
+	bool has_groups = false;
 
 	for (size_t i = 0; i < copies.n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
+		const Pb__VolumeGroup *g;
 
-		if (sw_streq(c->name, name) && (c->node_id != this_node_id ||
-						(c->group_id != 0 && has_mirrors(r, c->group_id))))
-			sw_fail(&r->err, SW_EPRECOND,
-				"volume \"%s\" has data on other nodes: "
-				"use \"swarmctl volume rm\" to delete it from every node",
-				name);
+		if (json_object_get(rest, c->name) == NULL)
+			continue;
+		if (c->node_id == this_node_id && c->group_id != 0 && !has_groups) {
+			groups = await_list(r, PB__KIND__KIND_VOLUME_GROUP, 0 /* service_id */);
+			has_groups = true;
+		}
+		g = cli_find_by_id(&groups, c->group_id);
+		if (c->node_id != this_node_id || (g != NULL && g->n_mirrors > 0))
+			json_object_del(rest, c->name);
 	}
+	return rest;
+}
+
+/* Removes the managers' record of the volume, but fails if it has copies on other nodes. */
+static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
+{
+	sw_autojson json_t *names = json_pack("{sn}", name);
+	sw_autojson json_t *removable = without_data_elsewhere(r, names, this_node_id);
+
+	if (request_can_continue(r) && json_object_size(removable) == 0)
+		sw_fail(&r->err, SW_EPRECOND,
+			"volume \"%s\" has data on other nodes: "
+			"use \"swarmctl volume rm\" to delete it from every node",
+			name);
 	await_rpc_for_object(r, METHOD_VolumeRemove, name);
 	request_ignore_error(r, SW_ENOTFOUND);
 }
@@ -174,6 +212,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 	const char *name = json_text_at_path(volume, "Name");
+	sw_autojson json_t *names = json_pack("{sn}", name);
 	const Pb__VolumeUsage *local_volume;
 
 	if (host == NULL)
@@ -182,7 +221,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
-	local_volume = find_volume_usage(await_local_removal(r, name), name);
+	local_volume = find_volume_usage(await_local_removal(r, names), name);
 	if (local_volume != NULL && !local_volume->removed)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, local_volume->error);
 }
@@ -197,6 +236,68 @@ void volumes_remove(struct request *r)
 	reply_empty(r, 204);
 }
 
+/* Returns whether the managers had a record to remove, or NULL if they need the volume. */
+static json_t *prune_record(struct request *r, const char *name, json_t *unused)
+{
+	bool had_record = await_rpc_for_object(r, METHOD_VolumeRemove, name) != NULL;
+
+	(void)unused;
+	request_ignore_error(r, SW_ENOTFOUND);
+	return request_ignore_error(r, SW_EPRECOND) ? NULL : json_boolean(had_record);
+}
+
+/* Returns a list of the volumes among `names` that this request, and nobody else, has removed. */
+static json_t *prune_batch(struct request *r, const char *key, json_t *names)
+{
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
+	const Pb__NodeUsage *node_usage;
+	json_t *deleted, *is_deleted;
+	const char *name;
+
+	(void)key;
+	if (host != NULL && host->in_cluster && host->role == PB__NODE_ROLE__MANAGER) {
+		sw_autojson json_t *removable = without_data_elsewhere(r, names, host->node_id);
+
+		names = await_each(r, removable, prune_record);
+	}
+	if (json_object_size(names) == 0 || (node_usage = await_local_removal(r, names)) == NULL)
+		return NULL;
+	/* If this node had the volume, its answer decides. */
+	sw_autojson json_t *outcomes = json_copy(names);
+
+	for (size_t i = 0; i < node_usage->n_volumes; i++) {
+		const Pb__VolumeUsage *usage = node_usage->volumes[i];
+
+		if (json_object_get(outcomes, usage->name) != NULL)
+			json_object_set_new(outcomes, usage->name, json_boolean(usage->removed));
+	}
+	deleted = json_array();
+	json_object_foreach (outcomes, name, is_deleted)
+		if (json_is_true(is_deleted))
+			json_array_append_new(deleted, json_string(name));
+	return deleted;
+}
+
+/* Divides the list `names` evenly among batches. Each batch is an object with names as its keys. */
+static json_t *divide_into_batches(const json_t *names)
+{
+	size_t n = json_array_size(names), n_batches = n / REMOVALS_PER_CALL + PRUNE_BATCHES;
+	json_t *batches = json_object();
+
+	for (size_t b = 0; b < n_batches; b++) {
+		size_t first = b * n / n_batches, end = (b + 1) * n / n_batches;
+		sw_autojson json_t *batch = json_object();
+
+		for (size_t i = first; i < end; i++)
+			json_object_set_new(batch, json_string_value(json_array_get(names, i)),
+					    json_null());
+		if (first < end)
+			json_object_set(batches, json_string_value(json_array_get(names, first)),
+					batch);
+	}
+	return batches;
+}
+
 /*
  * Removes unused volumes. Named volumes are removed only if the filter all=true is given and this
  * node is a manager. A worker can't tell whether a service still needs a named volume. Kept data
@@ -207,7 +308,8 @@ void volumes_prune(struct request *r)
 	bool is_manager = await_is_manager(r);
 	bool include_named = query_parse_flag(filters_value(r->filters, "all", 0)) && is_manager;
 	sw_autojson json_t *volumes_by_name = list_all_volumes(r);
-	json_t *deleted = json_array(), *j;
+	sw_autojson json_t *unused = json_array(), *batches = NULL;
+	json_t *deleted = json_array(), *deleted_by_batch, *j;
 	const char *name;
 
 	json_object_foreach (volumes_by_name, name, j) {
@@ -217,9 +319,11 @@ void volumes_prune(struct request *r)
 		     (!is_manager ||
 		      json_object_get(json_at_path(j, "Labels"), ANONYMOUS_LABEL) == NULL)))
 			continue;
-		remove_volume(r, j);
-		if (!request_ignore_error(r, SW_EPRECOND))
-			json_array_append_new(deleted, json_string(name));
+		json_array_append_new(unused, json_string(name));
 	}
+	batches = divide_into_batches(unused);
+	deleted_by_batch = await_each(r, batches, prune_batch);
+	json_object_foreach (deleted_by_batch, name, j)
+		json_array_extend(deleted, j);
 	reply_json(r, 200, json_pack("{sosi}", "VolumesDeleted", deleted, "SpaceReclaimed", 0));
 }

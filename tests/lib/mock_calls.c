@@ -20,7 +20,7 @@
 
 #include <jansson.h>
 
-enum { OBJECTS_MAX = 64, QUEUED_BYTES_MAX = 1 << 20 };
+enum { OBJECTS_MAX = 256, QUEUED_BYTES_MAX = 1 << 20 };
 
 /* One call. The RPC layer represents every call as a stream. */
 struct rpc_stream {
