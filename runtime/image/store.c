@@ -402,18 +402,17 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 }
 
 /*
- * Discards the layers that no image or build step uses: renames their directories, and adds the new
- * paths to *trash for empty_trash to delete. Only layers older than `cutoff_ms` are discarded.
- * Layers that have a hold or are listed in `keep` are skipped.
+ * Discards the given layers, which no image or build step uses: renames their directories, and adds
+ * the new paths to *trash for empty_trash to delete. Only layers older than `cutoff_ms` are
+ * discarded. Layers that have a hold or are listed in `keep` are skipped.
  *
  * A layer's database row is deleted before its directory is renamed. A crash between the two steps
  * leaves an orphaned directory, which img_db_recover_from_crash removes.
  */
-static int trash_unused_layers(struct img_store *s, int64_t cutoff_ms, const struct sw_strmap *keep,
-			       char ***trash, struct sw_error *err)
+static int trash_layers(struct img_store *s, char **dir_names, char **diff_ids, int64_t cutoff_ms,
+			const struct sw_strmap *keep, char ***trash, struct sw_error *err)
 {
-	char **dir_names = NULL, **diff_ids = NULL;
-	int rc = img_db_list_unused_layers(s->db, &dir_names, &diff_ids, err);
+	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && dir_names != NULL && dir_names[i] != NULL; i++) {
 		sw_autofree char *path = NULL, *trash_path = NULL, *split_path = NULL;
@@ -431,9 +430,16 @@ static int trash_unused_layers(struct img_store *s, int64_t cutoff_ms, const str
 				*trash = sw_strv_add(*trash, trash_path);
 		}
 	}
-	sw_strv_free(dir_names);
-	sw_strv_free(diff_ids);
 	return rc;
+}
+
+static int trash_unused_layers(struct img_store *s, int64_t cutoff_ms, const struct sw_strmap *keep,
+			       char ***trash, struct sw_error *err)
+{
+	sw_autostrv char **dir_names = NULL, **diff_ids = NULL;
+	int rc = img_db_list_unused_layers(s->db, &dir_names, &diff_ids, err);
+
+	return rc != 0 ? rc : trash_layers(s, dir_names, diff_ids, cutoff_ms, keep, trash, err);
 }
 
 /*
@@ -464,19 +470,20 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
  */
 static int remove_image(struct img_store *s, const char *id, char ***trash, struct sw_error *err)
 {
-	struct sw_strmap already_unused = {0};
+	const struct sw_strmap no_layers_to_keep = {0};
+	sw_autostrv char **dir_names = NULL, **diff_ids = NULL;
 	int rc;
 
 	if (is_in_use(s, &s->pins, id))
 		return sw_fail(err, SW_EPRECOND, "image %.19s is used by a container", id);
-	rc = collect_unused_layers(s, &already_unused, err);
+	rc = img_db_list_own_layers(s->db, id, &dir_names, &diff_ids, err);
 	if (rc == 0)
 		rc = img_db_drop_image(s->db, id, err);
 	sw_strmap_remove(&s->copies, id);
 	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0)
-		rc = trash_unused_layers(s, INT64_MAX, &already_unused, trash, err);
-	sw_strmap_fini(&already_unused, NULL);
+		rc = trash_layers(s, dir_names, diff_ids, INT64_MAX, &no_layers_to_keep, trash,
+				  err);
 	return rc;
 }
 

@@ -465,11 +465,9 @@ int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err)
 	return run_statement(db, db_prepare(db, "DELETE FROM images WHERE id = ?", "s", id), err);
 }
 
-int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
-			      struct sw_error *err)
+static int query_layers(struct img_db *db, sqlite3_stmt *stmt, char ***ret_dir_names,
+			char ***ret_diff_ids, struct sw_error *err)
 {
-	sqlite3_stmt *stmt = db_prepare(
-		db, "SELECT n, diff_id FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", "");
 	int rc = SQLITE_ERROR;
 
 	while (stmt != NULL && (rc = sqlite3_step(stmt)) == SQLITE_ROW) {
@@ -481,6 +479,29 @@ int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***
 	rc = rc == SQLITE_DONE ? 0 : db_fail(db, err);
 	sqlite3_finalize(stmt);
 	return rc;
+}
+
+int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
+			      struct sw_error *err)
+{
+	sqlite3_stmt *stmt = db_prepare(
+		db, "SELECT n, diff_id FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", "");
+
+	return query_layers(db, stmt, ret_dir_names, ret_diff_ids, err);
+}
+
+int img_db_list_own_layers(struct img_db *db, const char *id, char ***ret_dir_names,
+			   char ***ret_diff_ids, struct sw_error *err)
+{
+	sqlite3_stmt *stmt = db_prepare(
+		db,
+		"SELECT n, diff_id FROM layers"
+		" WHERE n IN (SELECT layer FROM image_layers WHERE image = ?1)"
+		" AND NOT EXISTS (SELECT 1 FROM image_layers WHERE layer = n AND image <> ?1)"
+		" AND NOT EXISTS (SELECT 1 FROM steps WHERE layer = n)",
+		"s", id);
+
+	return query_layers(db, stmt, ret_dir_names, ret_diff_ids, err);
 }
 
 bool img_db_has_layer(struct img_db *db, const char *diff_id)

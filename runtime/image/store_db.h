@@ -45,6 +45,9 @@ int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
 /** Returns the directory names and diff IDs of the layers that no image or build step uses. */
 int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
 			      struct sw_error *err);
+/** Likewise, for the layers that only the image `id` uses. It does not look at other layers. */
+int img_db_list_own_layers(struct img_db *db, const char *id, char ***ret_dir_names,
+			   char ***ret_diff_ids, struct sw_error *err) SW_MUST_CHECK;
 bool img_db_has_layer(struct img_db *db, const char *diff_id);
 /**
  * Moves the unpacked layer from `tmp_dir` to `store_dir`/l/NAME, where NAME is the layer's number

@@ -619,14 +619,31 @@ int vol_rename(struct vol_store *s, const char *from, const char *to, const char
 	return rc;
 }
 
+/* Runs for every container that is removed, so it neither copies nor sorts the other names. */
+static int list_anonymous(struct vol_store *s, const char *container_id, char ***ret,
+			  struct sw_error *err)
+{
+	DIR *dir = opendir(s->dir);
+	int rc = 0;
+
+	if (dir == NULL)
+		return sw_fail_sys(err, errno, "can't list %s", s->dir);
+	for (const struct dirent *e; errno = 0, (e = readdir(dir)) != NULL;)
+		if (strstr(e->d_name, container_id) != NULL && vol_name_is_valid(e->d_name) &&
+		    anonymous_volume_belongs_to(e->d_name, container_id))
+			*ret = sw_strv_add(*ret, e->d_name);
+	if (errno != 0)
+		rc = sw_fail_sys(err, errno, "can't list %s", s->dir);
+	closedir(dir);
+	return rc;
+}
+
 int vol_remove_anonymous(struct vol_store *s, const char *container_id, struct sw_error *err)
 {
 	char **names = NULL;
-	int rc = vol_list(s, &names, err);
+	int rc = list_anonymous(s, container_id, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
-		if (!anonymous_volume_belongs_to(*name, container_id))
-			continue;
 		sw_autostrv char **users = vol_list_containers(s, *name);
 
 		if (users == NULL) /* another container may have mounted it by name */
