@@ -157,6 +157,8 @@ static int make_dirs(const char *path, mode_t mode, bool should_sync, struct sw_
 
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 {
+	if (mkdir(path, mode) == 0 || errno == EEXIST) /* the parents usually exist */
+		return 0;
 	return make_dirs(path, mode, false, err);
 }
 

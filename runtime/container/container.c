@@ -16,6 +16,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
+#include "runtime/container/crun.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/profile.h"
 #include "runtime/container/rootfs.h"
@@ -170,6 +171,7 @@ static void finish_create(struct rt_op *op)
 	watch_shim(c);
 	if (op->rc == 0) {
 		c->state = RT_CREATED;
+		c->has_no_hooks = op->device_edits == NULL;
 		track_main_process(c, op->pid);
 		return;
 	}
@@ -524,13 +526,6 @@ static void report_pending_exits(struct sw_deferred *deferred)
 	}
 }
 
-static bool accepts_compiled_seccomp(const char *runtime)
-{
-	const char *slash = strrchr(runtime, '/');
-
-	return sw_skip_prefix(slash != NULL ? slash + 1 : runtime, "crun") != NULL;
-}
-
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
@@ -546,7 +541,8 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->runtime = sw_strdup(options->runtime != NULL ? options->runtime : "crun");
 	rt->runtime_root = sw_asprintf("%s/runtime", options->run_dir);
 	rt->secrets_dir = sw_asprintf("%s/files", options->run_dir);
-	if (accepts_compiled_seccomp(rt->runtime))
+	rt->is_crun = rt_is_crun(rt->runtime);
+	if (rt->is_crun)
 		rt->seccomp_cache = rt_seccomp_cache_new();
 	rt->shim = sw_strdup(options->shim);
 	rt->cgroup_parent = sw_strdup(options->cgroup_parent);

@@ -37,6 +37,7 @@ struct rt {
 	char *(*keep_log)(const struct rt_container *, void *);
 	struct img_store *images;
 	struct vol_store *volumes;
+	bool is_crun;
 	struct rt_seccomp_cache *seccomp_cache; /* NULL unless the runtime is crun */
 	/*
 	 * A sealed (unmodifiable) in-memory copy of the OCI runtime, or NULL if the installed
@@ -78,6 +79,7 @@ struct rt_container {
 	uint64_t thawed_at_ms;       /* monotonic, or 0 */
 	struct rt_data data;         /* its volumes point into `mounted` */
 	bool survey_started;
+	bool has_no_hooks;   /* known only of a container that this process has created */
 	bool has_only_files; /* the OCI runtime has never heard of it (rt_spec.files_only) */
 	bool keeps_volumes;  /* set by rt_keep_volumes, like `heir` */
 	struct volume_slot heir;

@@ -19,6 +19,7 @@
 #include "base/str.h"
 #include "proto/container_options.h"
 #include "proto/msg.h"
+#include "runtime/container/crun.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/image_mounts.h"
 #include "runtime/container/limits.h"
@@ -314,7 +315,11 @@ static int mount_volumes(struct rt_op *op)
 
 static int start_container(struct rt_op *op)
 {
-	return run_runtime(op->container, "start", NULL, &op->err);
+	const struct rt_container *c = op->container;
+
+	if (c->rt->is_crun && c->has_no_hooks && rt_crun_release(c->rt->runtime_root, c->record.id))
+		return 0;
+	return run_runtime(c, "start", NULL, &op->err);
 }
 
 /*

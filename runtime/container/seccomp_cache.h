@@ -2,7 +2,7 @@
  * Compiles seccomp profiles into BPF programs in advance. By default, crun (the OCI runtime)
  * compiles the profile again for every container, which accounts for a third of the container's
  * creation time. To avoid that, we pass crun a compiled profile in an annotation. Other runtimes
- * ignore the annotation, so the uncompiled profile also stays in config.json.
+ * ignore the annotation, so they get no cache.
  */
 #pragma once
 

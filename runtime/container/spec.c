@@ -651,7 +651,7 @@ static void add_annotations(const struct config_draft *d, json_t *config)
 {
 	json_t *annotations = json_object();
 	struct sw_buf groups = SW_BUF_INIT(ANNOTATION_BYTES_MAX);
-	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
+	json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
 	sw_autofree char *bpf_program =
 		seccomp != NULL && d->input->seccomp_cache != NULL
 			? rt_seccomp_cache_get(d->input->seccomp_cache, seccomp)
@@ -663,9 +663,17 @@ static void add_annotations(const struct config_draft *d, json_t *config)
 	if (json_object_get(config, "hooks") != NULL)
 		json_object_set_new(annotations, "run.oci.hooks.stderr",
 				    json_string(d->input->hook_log));
-	if (bpf_program != NULL)
+	if (bpf_program != NULL) {
 		json_object_set_new(annotations, RT_SECCOMP_BPF_ANNOTATION,
-				    json_string(bpf_program));
+				    json_string_nocheck(bpf_program));
+		/*
+		 * crun would parse the rules only to ignore them. What is left refuses every call,
+		 * so no container runs unconfined if the annotation is overlooked.
+		 */
+		if (sw_streq(json_string_value(json_object_get(seccomp, "defaultAction")),
+			     "SCMP_ACT_ERRNO"))
+			json_object_del(seccomp, "syscalls");
+	}
 	for (size_t i = 0; i < d->spec->n_group_add; i++)
 		sw_buf_addf(&groups, "%s%s", i > 0 ? ":" : "", d->spec->group_add[i]);
 	if (groups.len > 0)

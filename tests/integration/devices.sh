@@ -23,6 +23,7 @@ containerEdits:
   mounts: [{hostPath: /srv/lib.so, containerPath: /usr/lib/gpu.so, options: [ro, bind]}]
   hooks:
   - {hookName: createContainer, path: /bin/sh, args: [sh, -c, "[ ! -e /srv/fail ] || { echo no driver >&2; exit 3; }"]}
+  - {hookName: poststart, path: /bin/touch, args: [touch, /srv/poststart]}
 YAML
 
 echo "== limits, seccomp and mounts"
@@ -82,6 +83,7 @@ YAML
 check "the node offers the devices" within 20 output_matches "GPU-a.*0" ctl n1 node inspect --pretty n2
 check "the stack deploys" ctl n1 stack deploy -c "$work_dir/gpus.yml" g
 check "a user may open its device" output_matches "No such device" inside g_named 'cat /dev/gpu0'
+check "a poststart hook has run" on_node n2 test -e /srv/poststart
 # shellcheck disable=SC2016
 check "the other task has the other device" output_is "/dev/gpu1 GPU-b void driver" inside g_counted \
 	'echo /dev/gpu* $DOCKER_RESOURCE_GPU $NVIDIA_VISIBLE_DEVICES $(cat /usr/lib/gpu.so)'

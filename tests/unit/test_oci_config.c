@@ -317,13 +317,17 @@ static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **stat
 
 	(void)state;
 	fixture_init(&f);
-	f.input.seccomp_cache = filter_cache;
 	config = make_config(&f);
 	compiled_filter = rt_seccomp_cache_get(filter_cache, json_at(config, "linux.seccomp"));
+	json_decref(config);
+	f.input.seccomp_cache = filter_cache;
+	config = make_config(&f);
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
-							      RT_SECCOMP_BPF_ANNOTATION))
-				    ?: "",
-			    compiled_filter ?: "");
+							      RT_SECCOMP_BPF_ANNOTATION)),
+			    compiled_filter);
+	/* A runtime that overlooked the compiled filter would refuse every call. */
+	expect_json(config, "linux.seccomp.defaultAction", "\"SCMP_ACT_ERRNO\"");
+	assert_null(json_at(config, "linux.seccomp.syscalls"));
 	json_decref(config);
 	f.container.privileged = true;
 	config = make_config(&f);
