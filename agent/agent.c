@@ -751,9 +751,14 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 
 static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 {
-	session_send_status(((struct agent *)arg)->session, status);
-	duties_on_task_status(((struct agent *)arg)->duties, status);
-	recorder_on_task_status(((struct agent *)arg)->recorder, status);
+	struct agent *a = arg;
+
+	if (tasks_status_can_wait(a->tasks, status))
+		session_send_status_soon(a->session, status);
+	else
+		session_send_status(a->session, status);
+	duties_on_task_status(a->duties, status);
+	recorder_on_task_status(a->recorder, status);
 }
 
 static void agent_on_image_pulled(void *arg)

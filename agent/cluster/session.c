@@ -34,6 +34,7 @@
  */
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 enum { PATIENT_HANDSHAKE_MS = 9000 };
+enum { STATUS_DELAY_MAX_MS = 100 };
 
 static const struct rpc_method session_method = {RPC_Dispatch_Session};
 
@@ -69,6 +70,7 @@ struct session {
 	struct ordered_map statuses;    /* unsent Pb__TaskStatus, by task ID */
 	struct ordered_map acks;        /* unsent struct network_ack, by network ID */
 	struct sw_timer retry_timer, heartbeat_timer;
+	struct sw_timer status_timer; /* while it is set, every queued status can wait */
 	struct sw_deferred deferred_flush;
 	struct sw_backoff backoff;
 	bool description_changed;    /* the host's description must be resent in a hello message */
@@ -134,12 +136,18 @@ static void dequeue_statuses_of_hello(struct session *s)
 	free(m.statuses);
 }
 
+static bool has_due_statuses(const struct session *s)
+{
+	return ordered_map_count(&s->statuses) > 0 && !sw_timer_is_set(&s->status_timer);
+}
+
 static bool send_updates(struct session *s, bool is_heartbeat)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 	bool ok;
 
-	add_queued_statuses(s, &m);
+	if (has_due_statuses(s))
+		add_queued_statuses(s, &m);
 	add_queued_acks(s, &m);
 	m.heartbeat = is_heartbeat;
 	ok = rpc_stream_send(s->stream, &m.base);
@@ -160,7 +168,7 @@ static void session_on_flush(struct sw_deferred *deferred)
 
 	if (s->attached && s->description_changed && !send_hello(s))
 		return;
-	while (s->attached && ordered_map_count(&s->statuses) + ordered_map_count(&s->acks) > 0)
+	while (s->attached && (has_due_statuses(s) || ordered_map_count(&s->acks) > 0))
 		if (!send_updates(s, false))
 			return;
 }
@@ -187,14 +195,33 @@ static void session_on_writable(struct rpc_stream *stream, void *arg)
 	session_on_flush(&((struct session *)arg)->deferred_flush);
 }
 
-void session_send_status(struct session *s, const Pb__TaskStatus *status)
+static void session_on_status_timer(struct sw_timer *t)
+{
+	session_on_flush(&container_of(t, struct session, status_timer)->deferred_flush);
+}
+
+static void queue_status(struct session *s, const Pb__TaskStatus *status)
 {
 	Pb__TaskStatus *old = ordered_map_set(&s->statuses, ordered_map_id_key(status->task_id),
 					      msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
 	s->statuses_changed = true;
+}
+
+void session_send_status(struct session *s, const Pb__TaskStatus *status)
+{
+	queue_status(s, status);
+	sw_timer_stop(&s->status_timer);
 	sw_deferred_schedule(&s->deferred_flush);
+}
+
+void session_send_status_soon(struct session *s, const Pb__TaskStatus *status)
+{
+	/* Otherwise it goes with the statuses that are queued already. */
+	if (ordered_map_count(&s->statuses) == 0)
+		sw_timer_set(&s->status_timer, STATUS_DELAY_MAX_MS);
+	queue_status(s, status);
 }
 
 void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t version,
@@ -546,6 +573,7 @@ struct session *session_new(const struct session_env *env)
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);
 	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat_timer);
+	sw_timer_init(&s->status_timer, env->loop, NULL, session_on_status_timer);
 	sw_deferred_init(&s->deferred_flush, env->loop, NULL, session_on_flush);
 	return s;
 }

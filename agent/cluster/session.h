@@ -65,6 +65,8 @@ void session_start(struct session *s);
 void session_stop(struct session *s);
 /** Queues a task's status for sending, replacing any unsent status of the same task. */
 void session_send_status(struct session *s, const Pb__TaskStatus *status);
+/** Likewise, but the status may wait for a tenth of a second, to be replaced or to have company. */
+void session_send_status_soon(struct session *s, const Pb__TaskStatus *status);
 /**
  * Reports that the given version of a network's configuration has been applied to the kernel. If
  * `err` is set, reports that error instead.

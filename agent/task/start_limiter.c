@@ -71,7 +71,7 @@ bool start_limiter_release(struct start_limiter *limiter, struct start_permit *p
 		return false;
 	permit->granted = false;
 	limiter->n_granted--;
-	return !sw_list_is_empty(&limiter->turns);
+	return start_limiter_has_backlog(limiter);
 }
 
 struct start_permit *start_limiter_next(struct start_limiter *limiter)

@@ -35,6 +35,11 @@ static inline bool start_permit_is_queued(const struct start_permit *permit)
 {
 	return sw_list_is_linked(&permit->link);
 }
+/** Whether any task is waiting for a permit. */
+static inline bool start_limiter_has_backlog(const struct start_limiter *limiter)
+{
+	return !sw_list_is_empty(&limiter->turns);
+}
 /**
  * Releases a granted permit, or removes a queued one from the queue. Returns true if a waiting task
  * may now proceed.

@@ -7,6 +7,7 @@
  * `key.first` is the ID.
  */
 #include "agent/task/data.h"
+#include "agent/task/hooks.h"
 #include "agent/task/listening.h"
 #include "agent/task/project.h"
 #include "agent/task/records.h"
@@ -147,6 +148,29 @@ bool tasks_acquire_permit(struct tasks *tasks, struct task *t)
 {
 	t->wait.permit.service_id = t->assignment->task->service_id;
 	return start_limiter_acquire(&tasks->start_limiter, &t->wait.permit);
+}
+
+bool tasks_status_can_wait(const struct tasks *tasks, const Pb__TaskStatus *status)
+{
+	const struct task *t = ordered_map_get(&tasks->tasks, ordered_map_id_key(status->task_id));
+
+	/* The managers must learn at once where data is, and what a Docker client has started. */
+	if (t == NULL || status->data != NULL || task_is_standalone(t))
+		return false;
+	switch (status->state) {
+	case PB__TASK_STATE__TASK_PREPARING:
+		return true;
+	case PB__TASK_STATE__TASK_READY:
+		return t->wait.reasons == 0;
+	case PB__TASK_STATE__TASK_STARTING: /* it lasts if it has a health check or a hook to pass */
+		return t->step == STEP_STARTING && rt_health_config_of(t->container) == NULL &&
+		       !hooks_are_pending(t);
+	case PB__TASK_STATE__TASK_RUNNING:
+		return start_limiter_has_backlog(&tasks->start_limiter) && !status->restarting &&
+		       status->health != PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+	default:
+		return false;
+	}
 }
 
 void tasks_release_permit(struct tasks *tasks, struct task *t)

@@ -167,6 +167,12 @@ int tasks_hold_files(struct tasks *tasks, uint64_t task_id, Pb__TaskSpec **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 void tasks_release_files(struct tasks *tasks, uint64_t task_id);
 
+/**
+ * Whether a status from on_status may be held back for a moment: either the next one is about to
+ * replace it, or many tasks are starting. Each report costs the managers a Raft entry.
+ */
+bool tasks_status_can_wait(const struct tasks *tasks, const Pb__TaskStatus *status);
+
 /*
  * The functions below are asynchronous: the result is reported later, as a task_event.
  * tasks_start_container and tasks_stop_container return SW_EEXIST if the container is already in

@@ -295,6 +295,30 @@ static void statuses_wait_for_room_in_the_queue_and_are_sent_in_batches(void **s
 	assert_int_equal(f->last_batch_size, 3);
 }
 
+static void a_status_that_can_wait_goes_with_an_urgent_one_or_after_100_ms(void **state)
+{
+	Pb__TaskStatus status = PB__TASK_STATUS__INIT;
+
+	(void)state;
+	start_and_attach();
+	for (status.task_id = 1; status.task_id <= 3; status.task_id++) {
+		session_send_status_soon(f->session, &status);
+		session_send_network_ack(f->session, 7, status.task_id, NULL);
+		advance_clock(30);
+	}
+	assert_int_equal(f->n_statuses, 0);
+	advance_clock(10); /* later statuses have not put the first one off */
+	assert_int_equal(f->n_statuses, 3);
+
+	session_send_status_soon(f->session, &status);
+	status.task_id++;
+	session_send_status(f->session, &status);
+	status.task_id++;
+	session_send_status_soon(f->session, &status);
+	advance_clock(0);
+	assert_int_equal(f->n_statuses, 6);
+}
+
 static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 {
 	Pb__TaskAssignment task = PB__TASK_ASSIGNMENT__INIT, *tasks[] = {&task};
@@ -347,6 +371,8 @@ int main(void)
 		cmocka_unit_test_setup(the_stream_is_canceled_if_the_hello_cannot_be_sent, setup),
 		cmocka_unit_test_setup(statuses_wait_for_room_in_the_queue_and_are_sent_in_batches,
 				       setup),
+		cmocka_unit_test_setup(
+			a_status_that_can_wait_goes_with_an_urgent_one_or_after_100_ms, setup),
 		cmocka_unit_test_setup(new_assignments_contain_no_leftovers_from_earlier_ones,
 				       setup),
 		cmocka_unit_test_setup(manager_addresses_are_saved_once_for_each_change, setup),

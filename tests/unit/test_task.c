@@ -58,6 +58,7 @@ static struct fixture {
 	struct host_networking *net;
 	char requests[400];        /* "pull join create start …" */
 	char reported_states[400]; /* the states that were reported to the managers */
+	char urgent_states[400];   /* those of them that could not wait */
 	/* The next four members come from the last status report. */
 	Pb__TaskState state;
 	uint32_t restarts;
@@ -388,6 +389,8 @@ static void node_on_status(void *arg, const Pb__TaskStatus *s)
 	(void)arg;
 	if (s->state != fixture->state)
 		append_word(fixture->reported_states, sizeof fixture->reported_states, name);
+	if (s->state != fixture->state && !tasks_status_can_wait(fixture->tasks, s))
+		append_word(fixture->urgent_states, sizeof fixture->urgent_states, name);
 	fixture->state = s->state;
 	fixture->restarts = s->restarts;
 	fixture->awaiting_restart = s->restarting;
@@ -603,7 +606,20 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	complete_request(c, NULL);
 	expect_no_requests();
 	assert_string_equal(fixture->reported_states, "preparing ready starting running");
+	assert_string_equal(fixture->urgent_states, "running");
 	assert_int_equal(tasks_count_running(fixture->tasks), 1);
+}
+
+static void a_task_that_is_to_stay_ready_says_so_at_once(void **state)
+{
+	(void)state;
+	fixture->has_image = true;
+	assign_task(5, 1, PB__TASK_STATE__TASK_READY);
+	expect_requests("join");
+	fixture->join_done(fixture->join_arg, "/ns", NULL);
+	expect_requests("create");
+	complete_request(fixture->containers, NULL);
+	assert_string_equal(fixture->urgent_states, "ready");
 }
 
 static void an_image_is_pulled_according_to_the_policy(void **state)
@@ -965,6 +981,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_task_pulls_its_image_joins_its_networks_and_starts),
+		TEST(a_task_that_is_to_stay_ready_says_so_at_once),
 		cmocka_unit_test(an_image_is_pulled_according_to_the_policy),
 		TEST(a_task_that_is_stopped_during_an_image_pull_gets_no_container),
 		TEST(an_error_while_starting_the_process_fails_the_task),
