@@ -1,22 +1,25 @@
-"""Measures Swarm and Debian's Docker, each as three managers in a lab, and prints README's table.
+"""Measures Swarm and Debian's newest Docker (see current-docker), each as three managers in a lab. Prints README's table.
 
     tests/bench/run peer        RUNS=3 ONLY=swarm|docker ROWS=1 (stops after that many rows)
 
 Both get the same stack files from the same docker CLI, and are watched through the same Docker API calls. Services
-use dnsrr, because Docker's virtual IPs need IPVS, which not every kernel has.
+use dnsrr, because Docker's virtual IPs need IPVS, which not every kernel has. Swarm's deploys take turns with
+those of bare crun (bench_floor.c).
 """
 import http.client
 import itertools
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
 import statistics
 import subprocess
+import tempfile
 import time
 
-from lab import IDLE, REPO, Lab, children, name_of, run, status_mib, timed, wait_for
+from lab import BIN, IDLE, REPO, Lab, children, name_of, run, status_mib, timed, wait_for
 
 RUNS = int(os.environ.get("RUNS", 3))
 SETTLE_S = 10
@@ -77,7 +80,7 @@ class System:
     def deploy(self, replicas):
         service = {"image": "busybox", "command": IDLE, "deploy": {"replicas": replicas, "endpoint_mode": "dnsrr"}}
         path = self.lab.write_stack({"version": "3.8", "services": {"web": service}})
-        self.docker("n1", "stack", "deploy", "--resolve-image", "never", "-c", path, "s")
+        self.command_s = timed(lambda: self.docker("n1", "stack", "deploy", "--resolve-image", "never", "-c", path, "s"))
         wait_for("the tasks to run", lambda: len(self.running("n1")) == replicas)
 
     def remove(self):
@@ -94,6 +97,18 @@ class Swarm(System):
 
     def __init__(self):
         self.lab = Lab("peer", 3, 3)
+        self.floors = {}  # replicas -> for each run, the seconds of bare crun and of the docker command
+
+    def measure_floor(self, replicas):
+        self.deploy(1)
+        directory, = self.lab.state_dir.glob("n*/containers/containers/*")
+        mounts = pathlib.Path("/proc", (directory / "pid").read_text(), "mounts").read_text()
+        layers = ":".join(re.findall(r"lowerdir\+?=([^,]+)", mounts.splitlines()[0]))
+        with tempfile.TemporaryDirectory(dir=self.lab.state_dir) as work_dir:
+            seconds = run(*self.lab.enter("n1"), BIN / "bench_floor", directory, layers, work_dir, replicas)
+        self.floors.setdefault(replicas, []).append((float(seconds), self.command_s))
+        self.remove()
+        time.sleep(2)
 
     def start(self):
         pass
@@ -121,6 +136,10 @@ class Docker(System):
     def __init__(self):
         self.lab = Lab("peer", 3, 3, "--empty")
         self.processes = {}
+        self.dockerd = run(REPO / "tests/bench/current-docker").strip()
+
+    def measure_floor(self, replicas):
+        pass
 
     def socket(self, node):
         return self.lab.work_dir / node / "docker.sock"
@@ -135,7 +154,7 @@ class Docker(System):
         (directory / "pid").unlink(missing_ok=True)
         with open(directory / "log", "a") as log:
             self.processes[node] = subprocess.Popen(
-                [*self.lab.enter(node), "dockerd", "--config-file", directory / "daemon.json"], stdout=log, stderr=log)
+                [*self.lab.enter(node), self.dockerd, "--config-file", directory / "daemon.json"], stdout=log, stderr=log)
         wait_for("dockerd to start", lambda: self.api(node, "/version"), 120)
 
     def start(self):
@@ -185,6 +204,7 @@ def measure_deploys(system, replicas):
     for _ in range(RUNS):
         times.append((timed(lambda: system.deploy(replicas)), timed(system.remove)))
         time.sleep(2)  # the kernel frees namespaces in the background
+        system.measure_floor(replicas)
     return map(statistics.median, zip(*times))
 
 
@@ -238,7 +258,7 @@ def measure(system):
 
 
 def format_value(value, unit):
-    return f"{value:.{2 if value < 1 else 1 if value < 100 else 0}f} {unit}" if unit else value
+    return f"{value:.{2 if value < 10 else 1 if value < 100 else 0}f} {unit}" if unit else value
 
 
 def main():
@@ -259,6 +279,13 @@ def main():
         label, ours, unit = row[0]
         ratio = f"{row[1][1] / ours:.1f}" if unit and len(row) == 2 else ""
         print(f"| {label} | " + " | ".join(format_value(value, unit) for _, value, _ in row) + f" | {ratio} |")
+    ours = {label: value for label, value, _ in results[0]}
+    for replicas, times in getattr(systems[0], "floors", {}).items():
+        floor, command = map(statistics.median, zip(*times))
+        deploy = next(value for label, value in ours.items() if label.startswith(f"deploy {replicas} "))
+        print(f"bare crun starts {replicas} in {floor:.3f} s. Swarm takes {deploy:.3f} s, or {deploy / floor:.2f} times that; "
+              f"the docker command alone takes {command:.3f} s")
 
 
-main()
+if __name__ == "__main__":
+    main()
