@@ -238,12 +238,29 @@ static size_t forget_claims(const struct control *c, struct store_tx *tx, const 
 	return n_forgotten;
 }
 
+/* A volume need not be declared, and its name beats the start of another volume's ID. */
+static int find_declared_volume(const struct store *s, const char *ref,
+				const struct store_object **ret, struct sw_error *err)
+{
+	int rc = store_find_by_id_or_name(s, PB__KIND__KIND_VOLUME, ref, ret, err);
+	struct store_iter it = {0};
+
+	if (rc == SW_ENOTFOUND || store_find_by_name(s, PB__KIND__KIND_VOLUME, ref) != NULL)
+		return rc;
+	for (const struct store_object *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (held_data_find((const Pb__Node *)o, ref) != NULL) {
+			*ret = NULL;
+			return SW_ENOTFOUND;
+		}
+	return rc;
+}
+
 int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	const struct store_object *object = NULL;
-	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
+	int rc = find_declared_volume(c->env.store, ref, &object, err);
 	sw_autofree char *parsed = member_parse_name(ref);
 	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : parsed;
 	const Pb__Service *keeper = keeper_of(c, name);
