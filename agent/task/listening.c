@@ -6,12 +6,16 @@
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
 
+#include <sys/param.h>
+
 enum {
 	/* Most programs listen by then, and so cause no status report. `up` watches for longer. */
 	FIRST_LOOK_MS = 3000,
 	QUICK_POLL_MS = 100,
 	SLOW_POLL_MS = 5000,
-	POLLS_PER_AGE = 50, /* the interval grows with the time since the start */
+	FIRST_POLL_MS = 5,
+	EARLY_POLLS_PER_AGE = 3, /* until that comes to QUICK_POLL_MS; a look takes a millisecond */
+	POLLS_PER_AGE = 50,      /* the interval grows with the time since the start */
 };
 
 /* A container that may change its routes may also redirect a port on which nothing listens. */
@@ -54,10 +58,13 @@ static void look_again_in(struct task *t, uint64_t delay_ms)
 
 static void keep_looking(struct task *t)
 {
-	int64_t delay_ms = (sw_wall_ms() - t->started_wall_ms) / POLLS_PER_AGE;
+	int64_t age_ms = sw_wall_ms() - t->started_wall_ms;
+	/* An update waits for the port, and many programs open it within milliseconds. */
+	int64_t least_ms =
+		age_ms < 0 ? QUICK_POLL_MS /* the clock was set back */
+			   : MIN(FIRST_POLL_MS + age_ms / EARLY_POLLS_PER_AGE, QUICK_POLL_MS);
+	int64_t delay_ms = MAX(age_ms / POLLS_PER_AGE, least_ms);
 
-	if (delay_ms < QUICK_POLL_MS)
-		delay_ms = QUICK_POLL_MS;
 	if (t->listening.problem != NULL)
 		look_again_in(t, delay_ms < SLOW_POLL_MS ? (uint64_t)delay_ms : SLOW_POLL_MS);
 }
