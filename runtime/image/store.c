@@ -44,6 +44,8 @@ struct img_store {
 	atomic_uint_fast64_t change_count;
 	struct sw_strmap damaged_layers; /* diff IDs of layers that failed verification */
 	struct sw_strmap copies;         /* IDs of the images that have `has_borrowed_names` set */
+	uint64_t n_layers_written;       /* added or replaced; protected by `lock` */
+	uint64_t next_sync_at;           /* a sync is due once n_layers_written has reached this */
 	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
 	struct sw_strmap pins;           /* image ID -> count, cast to a pointer */
 	struct sw_strmap holds;          /* diff ID -> count, cast to a pointer */
@@ -672,6 +674,7 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 		rc = replace_layer(s, diff_id, tmp_dir, err);
 	else
 		rc = SW_EEXIST;
+	s->n_layers_written += rc != SW_EEXIST;
 	unlock_store(s);
 	if (rc < 0)
 		img_store_remove_tmp_dir(tmp_dir);
@@ -743,6 +746,32 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	return rc;
 }
 
+/*
+ * Makes the layers up to *ret_last_layer durable. A sync waits for all that anyone has written to the
+ * file system, so there is none if no layer is new, as after a build from the cache.
+ */
+static int sync_layers(struct img_store *s, int64_t *ret_last_layer, struct sw_error *err)
+{
+	sw_autoclose int fd = -1;
+	uint64_t n_written;
+	bool is_due;
+
+	lock_store(s);
+	*ret_last_layer = img_db_last_layer_number(s->db);
+	n_written = s->n_layers_written;
+	is_due = n_written >= s->next_sync_at;
+	unlock_store(s);
+	if (!is_due)
+		return 0;
+	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0 || syncfs(fd) < 0)
+		return sw_fail_sys(err, errno, "can't sync %s", s->dir);
+	lock_store(s);
+	s->next_sync_at = n_written + 1;
+	unlock_store(s);
+	return 0;
+}
+
 static int add_image(struct img_store *s, const void *config, size_t config_len,
 		     const void *manifest, size_t manifest_len, char *const *names, bool is_copy,
 		     char **ret_id, struct sw_error *err)
@@ -751,7 +780,6 @@ static int add_image(struct img_store *s, const void *config, size_t config_len,
 	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, config_len, hex));
 	sw_autofree char *digest = NULL;
 	struct img_config parsed = {0};
-	sw_autoclose int fd = -1;
 	int64_t last_synced_layer;
 	int rc = img_config_parse(config, config_len, &parsed, err);
 
@@ -760,13 +788,8 @@ static int add_image(struct img_store *s, const void *config, size_t config_len,
 	digest = manifest == NULL
 			 ? sw_strdup("")
 			 : sw_asprintf("sha256:%s", sw_sha256_hex(manifest, manifest_len, hex));
-	lock_store(s);
-	last_synced_layer = img_db_last_layer_number(s->db);
-	unlock_store(s);
 	/* The layers' files must be on disk before the database refers to them. */
-	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (fd < 0 || syncfs(fd) < 0)
-		rc = sw_fail_sys(err, errno, "can't sync %s", s->dir);
+	rc = sync_layers(s, &last_synced_layer, err);
 	lock_store(s);
 	if (rc == 0)
 		rc = img_db_add_image(s->db, id, digest, config, config_len, manifest, manifest_len,

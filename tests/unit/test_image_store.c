@@ -76,6 +76,21 @@ int fdatasync(int fd)
 	return 0;
 }
 
+static atomic_bool file_system_synced;
+
+int syncfs(int fd)
+{
+	(void)fd;
+	file_system_synced = true;
+	return 0;
+}
+
+static void do_print_file_system_syncs(char *args)
+{
+	(void)args;
+	sandbox_print(atomic_exchange(&file_system_synced, false) ? "synced" : "not synced");
+}
+
 static void do_print_synced(char *args)
 {
 	(void)args;
@@ -560,6 +575,7 @@ int main(void)
 {
 	static const struct transcript_command commands[] = {
 		{"synced", do_print_synced},
+		{"syncfs", do_print_file_system_syncs},
 		{"locks", do_print_lock_count},
 		{"clock", do_print_or_set_clock},
 		{"reopen", do_reopen},
