@@ -6,13 +6,18 @@
 #include "base/units.h"
 #include "cli/tunnel/saved.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 
 enum { NO_SUDO_STATUS = 77, SSH_ERROR_STATUS = 255, MAX_COMMAND_BYTES = 64 * 1024 };
+enum { LOGIN_POLL_MS = 5 };
 
 /* Runs its arguments as root. It is one quoted line, so that any login shell passes it on. */
 #define AS_ROOT                                                                                \
@@ -37,12 +42,18 @@ static void add_option(struct ssh *s, const char *option, const char *value)
 	s->argv = sw_strv_add(sw_strv_add(s->argv, option), value);
 }
 
-/* The socket is in /tmp, because a home directory's path may be too long for a socket. */
+/* The sockets are in /tmp, because a home directory's path may be too long for a socket. */
+static char *socket_dir(void)
+{
+	return sw_asprintf("/tmp/swarm-ssh-%u", (unsigned)geteuid());
+}
+
+/* Only ssh knows %C, which follows its configuration. The prefix lets us find the socket anyway. */
 static void share_login(struct ssh *s, const char *program)
 {
-	sw_autofree char *dir = sw_asprintf("/tmp/swarm-ssh-%u", (unsigned)geteuid());
-	sw_autofree char *option =
-		sw_asprintf("ControlPath=%s/%%C%08" PRIx32, dir, (uint32_t)sw_hash_str(program));
+	const char *port = s->destination.port[0] != 0 ? s->destination.port : "22";
+	sw_autofree char *key = sw_asprintf("%s %s %s", program, s->destination.login, port);
+	sw_autofree char *dir = socket_dir(), *option = NULL;
 	struct stat st;
 
 	(void)mkdir(dir, 0700);
@@ -51,6 +62,9 @@ static void share_login(struct ssh *s, const char *program)
 		fprintf(stderr, "warning: ssh logins are not shared: %s is not private\n", dir);
 		return;
 	}
+	snprintf(s->socket_prefix, sizeof s->socket_prefix, "%08" PRIx32,
+		 (uint32_t)sw_hash_str(key));
+	option = sw_asprintf("ControlPath=%s/%s%%C", dir, s->socket_prefix);
 	add_option(s, "-o", "ControlMaster=auto");
 	add_option(s, "-o", "ControlPersist=60");
 	add_option(s, "-o", option);
@@ -99,6 +113,42 @@ static char **build_argv(const struct ssh *s, const char *command)
 	sw_buf_add_str(&line, AS_ROOT);
 	ssh_append_quoted(&line, script);
 	return sw_strv_add(argv, sw_buf_str(&line));
+}
+
+static bool is_listening(const char *dir, const char *name)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	sw_autoclose int fd = sw_stream_socket(AF_UNIX, SW_IO_NONBLOCKING);
+	int len = snprintf(address.sun_path, sizeof address.sun_path, "%s/%s", dir, name);
+
+	return fd >= 0 && (size_t)len < sizeof address.sun_path &&
+	       connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
+}
+
+/* ssh creates the socket once it has authenticated, at first under a temporary name with a dot. */
+static bool is_logged_in(const struct ssh *s)
+{
+	sw_autofree char *path = socket_dir();
+	DIR *dir = opendir(path);
+	bool found = false;
+
+	if (dir == NULL)
+		return false;
+	for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;)
+		found = sw_skip_prefix(e->d_name, s->socket_prefix) != NULL &&
+			strchr(e->d_name, '.') == NULL && is_listening(path, e->d_name);
+	closedir(dir);
+	return found;
+}
+
+/* The wait ends at the latest with ssh, whose end closes `output_fd`. */
+static void report_login(const struct ssh *s, int output_fd)
+{
+	while (!is_logged_in(s))
+		if (poll(&(struct pollfd){.fd = output_fd, .events = POLLIN}, 1, LOGIN_POLL_MS) !=
+		    0)
+			return;
+	s->on_login(s->arg);
 }
 
 /* Returns false if the output does not fit. */
@@ -154,6 +204,8 @@ int ssh_run(const struct ssh *s, const char *command, int input_fd, struct sw_bu
 	sw_close_fd(&pipe_fds[1]);
 	if (rc != 0)
 		return rc;
+	if (output != NULL && s->on_login != NULL && *s->socket_prefix != 0)
+		report_login(s, output_fd);
 	if (output != NULL && !read_output(output_fd, output)) {
 		kill(pid, SIGKILL);
 		sw_child_wait(pid);

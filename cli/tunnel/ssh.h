@@ -12,6 +12,14 @@
 struct ssh {
 	struct ssh_destination destination;
 	char **argv; /* everything before the remote command */
+	/* How the name of the shared login's socket begins; empty if logins are not shared. */
+	char socket_prefix[9];
+	/*
+	 * If set, an ssh_run with an `output` calls this once, as soon as a login is open that other commands can use
+	 * without prompting. It is not called if logins are not shared, or if the command ends first.
+	 */
+	void (*on_login)(void *arg);
+	void *arg;
 };
 
 /** `program` is the value of --ssh. If it is NULL, the one saved for this host is used, or ssh. */

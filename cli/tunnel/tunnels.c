@@ -2,8 +2,10 @@
 
 #include "base/portable.h"
 #include "base/process.h"
+#include "base/str.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 
 enum { MAX_STRAY_BYTES = 64 * 1024 };
@@ -30,7 +32,8 @@ static void reap_finished(struct tunnels *t)
 			t->pids[i] = t->pids[--t->n_pids];
 }
 
-int tunnels_open(struct tunnels *t, const char *url, const char *daemon, struct sw_error *err)
+static int start_tunnel(struct tunnels *t, const char *url, const char *daemon,
+			struct sw_error *err)
 {
 	sw_autofree char *command = sw_asprintf("exec swarmctl dial-stdio %s", daemon);
 	sw_auto(ssh) struct ssh s = {0};
@@ -53,8 +56,64 @@ int tunnels_open(struct tunnels *t, const char *url, const char *daemon, struct 
 	return fds[0];
 }
 
+static void close_spare(struct tunnels *t)
+{
+	if (t->spare_name != NULL)
+		close(t->spare_fd);
+	free(take_ptr(&t->spare_name));
+}
+
+static bool has_hung_up(int fd)
+{
+	struct pollfd p = {.fd = fd, .events = POLLIN};
+
+	return poll(&p, 1, 0) > 0 && (p.revents & POLLHUP) != 0;
+}
+
+struct preparation {
+	struct tunnels *tunnels;
+	const char *url, *daemon;
+};
+
+static void preparation_on_login(void *arg)
+{
+	const struct preparation *p = arg;
+	struct tunnels *t = p->tunnels;
+	struct sw_error ignored; /* tunnels_open tries again, and reports it */
+
+	t->spare_fd = start_tunnel(t, p->url, p->daemon, &ignored);
+	if (t->spare_fd >= 0)
+		t->spare_name = sw_asprintf("%s %s", p->daemon, p->url);
+}
+
+int tunnels_prepare(struct tunnels *t, const char *url, const char *daemon, struct sw_error *err)
+{
+	struct preparation p = {t, url, daemon};
+	sw_auto(ssh) struct ssh s = {.on_login = preparation_on_login, .arg = &p};
+	int rc;
+
+	close_spare(t);
+	rc = ssh_init(&s, url, NULL, err) ?: tunnel_log_in(&s, daemon, err);
+	if (rc != 0)
+		close_spare(t);
+	return rc;
+}
+
+int tunnels_open(struct tunnels *t, const char *url, const char *daemon, struct sw_error *err)
+{
+	sw_autofree char *name = sw_asprintf("%s %s", daemon, url);
+
+	if (t->spare_name != NULL && has_hung_up(t->spare_fd))
+		close_spare(t);
+	if (t->spare_name == NULL || !sw_streq(t->spare_name, name))
+		return start_tunnel(t, url, daemon, err);
+	free(take_ptr(&t->spare_name));
+	return t->spare_fd;
+}
+
 void tunnels_fini(struct tunnels *t)
 {
+	close_spare(t);
 	for (; t->n_pids > 0; t->n_pids--) {
 		kill(t->pids[t->n_pids - 1], SIGKILL);
 		sw_child_wait(t->pids[t->n_pids - 1]);

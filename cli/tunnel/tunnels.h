@@ -12,10 +12,19 @@ enum { MAX_TUNNELS = 128 };
 struct tunnels {
 	pid_t pids[MAX_TUNNELS];
 	size_t n_pids;
+	/* The tunnel that tunnels_prepare has opened, if `spare_name` is set. */
+	char *spare_name; /* "DAEMON URL" */
+	int spare_fd;
 };
 
 /** Logs in, and checks that the daemon listens. Blocks, and may prompt. */
 int tunnel_log_in(const struct ssh *s, const char *daemon, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Like tunnel_log_in. Meanwhile it opens the tunnel for the next tunnels_open if it can, which
+ * saves two round trips.
+ */
+int tunnels_prepare(struct tunnels *t, const char *url, const char *daemon,
+		    struct sw_error *err) SW_MUST_CHECK;
 /** Returns a socket at once, or an error code. If the host is not reached, the socket closes. */
 int tunnels_open(struct tunnels *t, const char *url, const char *daemon,
 		 struct sw_error *err) SW_MUST_CHECK;
