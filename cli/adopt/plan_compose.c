@@ -127,7 +127,8 @@ static int load_files(struct plan *p, const json_t *containers, struct compose_r
 		return sw_fail(err, SW_EINVAL,
 			       "its files use an external secret or config, which Compose can't "
 			       "have given it");
-	return selection_merge_with_deployed(p->survey->cli, ret, /* prune */ true, err);
+	return selection_merge_with_deployed(p->survey->cli, ret, /* known */ NULL,
+					     /* prune */ true, err);
 }
 
 /* ---- comparing a container with its service ---- */

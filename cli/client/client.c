@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "cli/client/ahead.h"
 #include "cli/client/cli.h"
 #include "cli/client/context.h"
 #include "cli/tunnel/tunnels.h"
@@ -40,6 +41,7 @@ struct client {
 	struct tunnels tunnels;
 	struct rpc_tls *tls;
 	struct rpc_channel *manager_channel, *agent_channel;
+	struct ahead ahead;
 	/* The call in progress. */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
@@ -83,6 +85,7 @@ void client_free(struct client *c)
 {
 	if (c == NULL)
 		return;
+	ahead_drop(&c->ahead);
 	if (c->manager_channel != NULL)
 		rpc_channel_close(c->manager_channel, NULL, NULL);
 	if (c->agent_channel != NULL)
@@ -143,11 +146,9 @@ static void prefer_address(struct client *c, size_t i)
 }
 
 /* Logs in before any call starts, so that no deadline runs while ssh prompts. */
-static int log_in(const char *address, const char *daemon, struct sw_error *err)
+static int log_in(struct client *c, const char *address, const char *daemon, struct sw_error *err)
 {
-	sw_auto(ssh) struct ssh s = {0};
-
-	if (ssh_init(&s, address, NULL, err) != 0 || tunnel_log_in(&s, daemon, err) != 0)
+	if (tunnels_prepare(&c->tunnels, address, daemon, err) != 0)
 		return err->code = SW_EUNAVAIL;
 	return 0;
 }
@@ -160,7 +161,7 @@ static int connect_agent_over_ssh(struct client *c, struct sw_error *err)
 						      .dial = dial_agent,
 						      .arg = c};
 
-		if (log_in(o.address, "agent", err) == 0) {
+		if (log_in(c, o.address, "agent", err) == 0) {
 			c->agent_channel = rpc_channel_new(&c->loop, &o);
 			prefer_address(c, i);
 			return 0;
@@ -447,13 +448,17 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 							 .on_end = client_on_end};
 	/* If ops->next is set, each tick polls it for messages, so ticks must be frequent. */
 	uint64_t tick_ms = ops->next != NULL ? 1 : ops->tick_ms;
+	/* The probe of a manager that is not yet chosen has a deadline of its own. */
+	struct rpc_stream *started = request != NULL && ch == c->manager_channel
+					     ? ahead_take(&c->ahead, m, request)
+					     : NULL;
 
 	uv_update_time(&c->loop); /* the loop may have stood still for minutes, while ssh ran */
 	c->ops = ops;
 	c->arg = arg;
 	c->finished = c->canceled = c->interrupted = c->half_closed = false;
 	c->status = (struct sw_error){0};
-	c->stream = rpc_call(ch, &cli_methods[m], ops->timeout_ms, &stream_ops, c);
+	c->stream = started ?: rpc_call(ch, &cli_methods[m], ops->timeout_ms, &stream_ops, c);
 	uv_timer_init(&c->loop, &c->tick_timer);
 	c->tick_timer.data = c;
 	if (tick_ms != 0)
@@ -466,7 +471,10 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_THRESHOLD_MS, 0);
 	watch_signal(c, &c->sigint, SIGINT);
 	watch_signal(c, &c->sigterm, SIGTERM);
-	if (request != NULL) {
+	if (started != NULL) {
+		rpc_stream_set_ops(started, &stream_ops, c);
+		rpc_stream_set_paused(started, false);
+	} else if (request != NULL) {
 		if (!rpc_stream_send(c->stream, request))
 			sw_fail(&c->status, SW_ETOOBIG, "the request is too large to send");
 		rpc_stream_half_close(c->stream);
@@ -527,8 +535,11 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 						      .timeout_ms = MANAGER_PROBE_TIMEOUT_MS};
 		sw_automsg Pb__ClusterReply *reply = NULL;
 		struct rpc_channel *ch = open_channel(c, *address);
-		int rc = uses_ssh ? log_in(*address, "manager", err) : 0;
+		int rc = uses_ssh ? log_in(c, *address, "manager", err) : 0;
 
+		uv_update_time(&c->loop); /* ssh may have prompted for minutes */
+		if (rc == 0)
+			ahead_start(&c->ahead, ch, CALL_TIMEOUT_MS);
 		/* The last ssh host is used even if it has no leader, as on the host itself. */
 		if (rc == 0 && (!uses_ssh || address[1] != NULL))
 			rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, &reply, err);
@@ -630,6 +641,7 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 					.backoff = {.first_ms = 50, .max_ms = 1000}};
 	if (sw_mono_ms() >= retry->deadline_ms)
 		return false;
+	ahead_drop(&c->ahead); /* they went to the same manager, and are older than the retry */
 	client_backoff_sleep(&retry->backoff);
 	if (c->is_remote) {
 		struct rpc_channel *old_channel = c->manager_channel;
@@ -702,7 +714,33 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 	return rc;
 }
 
+void client_call_ahead(struct client *c, enum cli_method m, const ProtobufCMessage *request)
+{
+	if (!c->is_remote)
+		return;
+	ahead_add(&c->ahead, m, request);
+	uv_update_time(&c->loop);
+	if (c->manager_channel != NULL)
+		ahead_start(&c->ahead, c->manager_channel, CALL_TIMEOUT_MS);
+}
+
+void client_drop_calls_ahead(struct client *c)
+{
+	ahead_drop(&c->ahead);
+}
+
 /* ---- lists ---- */
+
+void client_list_ahead(struct client *c, Pb__Kind kind, const char *ref, uint64_t stack_id)
+{
+	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
+
+	request.kind = kind;
+	request.ref = (char *)ref;
+	request.stack_id = stack_id;
+	request.port_ranges = kind == PB__KIND__KIND_SERVICE && *ref == 0;
+	client_call_ahead(c, METHOD_List, &request.base);
+}
 
 const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 {

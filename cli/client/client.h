@@ -29,6 +29,17 @@ void client_free(struct client *c);
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
+/**
+ * Starts a call that only reads, and that the command expects to make later with an equal request.
+ * That later call then gets this one's answer, without a round trip of its own, so the answer may
+ * be a few seconds old. Does not wait or connect. Does nothing if the manager is on this host.
+ */
+void client_call_ahead(struct client *c, enum cli_method m, const ProtobufCMessage *request);
+/** The same for client_get with a `ref`, or for cli_fetch_filtered with an empty one. */
+void client_list_ahead(struct client *c, Pb__Kind kind, const char *ref, uint64_t stack_id);
+/** Cancels the calls that were started ahead. Call it once their answers would be out of date. */
+void client_drop_calls_ahead(struct client *c);
+
 /** The return values of client_stream_ops.next. */
 enum {
 	CLIENT_NEXT_END = 0,       /* there are no more messages */

@@ -11,6 +11,7 @@
 #include "base/str.h"
 #include "proto/task_state.h"
 
+#include <strings.h>
 #include <sys/param.h>
 
 enum {
@@ -47,15 +48,18 @@ static struct outcome_tally count_job_tasks(const struct observed_state *observe
 	return tally;
 }
 
-static int64_t monitor_period_ms(const struct observed_state *observed, const Pb__Service *s)
+/* `c` may be NULL. */
+static int64_t configured_monitor_ms(const Pb__UpdateConfig *c)
 {
-	const Pb__UpdateConfig *c = s->spec->update;
-
-	if (observed->monitor_ms >= 0)
-		return observed->monitor_ms;
 	return c != NULL && c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS
 		       ? (int64_t)c->monitor_ms
 		       : DEFAULT_MONITOR_MS;
+}
+
+static int64_t monitor_period_ms(const struct observed_state *observed, const Pb__Service *s)
+{
+	return observed->monitor_ms >= 0 ? observed->monitor_ms
+					 : configured_monitor_ms(s->spec->update);
 }
 
 static bool task_is_up(const Pb__Task *t)
@@ -296,6 +300,105 @@ static bool waits_in_vain(const struct observed_state *observed, const Pb__Servi
 bool outcome_has_failed(const struct observed_state *observed, const Pb__Service *s)
 {
 	return has_failed_itself(observed, s) || waits_in_vain(observed, s);
+}
+
+/* The agents don't look at the ports of a container that could redirect them. */
+static bool may_reroute(const Pb__ContainerSpec *c)
+{
+	for (size_t i = 0; i < c->n_cap_add; i++)
+		if (strcasecmp(c->cap_add[i], "ALL") == 0 ||
+		    strcasecmp(c->cap_add[i], "NET_ADMIN") == 0 ||
+		    strcasecmp(c->cap_add[i], "CAP_NET_ADMIN") == 0)
+			return true;
+	return c->privileged;
+}
+
+/* Whether a task that starts beside its predecessor runs only once it listens (agent/task/listening.c). */
+static bool awaits_ports(const struct observed_state *observed, const Pb__Service *s)
+{
+	bool has_tcp_port = s->spec->n_http > 0;
+
+	for (size_t i = 0; i < s->spec->n_ports; i++)
+		has_tcp_port |= s->spec->ports[i]->protocol == PB__PROTOCOL__TCP;
+	return observed->nodes_await_ports && has_tcp_port && spec_updates_safely(s->spec) &&
+	       service_is_updating(s) && !may_reroute(s->spec->task->container);
+}
+
+/* `old` is the previous task of the slot, or NULL. After the grace period, a task runs regardless. */
+static bool was_held_until_listening(const Pb__Task *t, const Pb__Task *old)
+{
+	if (old == NULL || t->restarts > 0 || t->running_ms - t->created_ms >= TASK_LISTEN_GRACE_MS)
+		return false;
+	if (old->state == PB__TASK_STATE__TASK_RUNNING)
+		return old->desired == PB__TASK_STATE__TASK_RUNNING ||
+		       old->updated_ms >= t->running_ms;
+	return old->state == PB__TASK_STATE__TASK_SHUTDOWN && old->state_ms > t->running_ms;
+}
+
+/* Maps each slot to its newest task of another revision that has run. */
+static struct ordered_map find_predecessors(const struct observed_state *observed,
+					    const Pb__Service *s)
+{
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
+	struct ordered_map by_slot = {0};
+
+	for (Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		if (t->service_id != s->id || t->revision_id == s->revision_id || t->slot == 0 ||
+		    t->running_ms == 0)
+			continue;
+		const Pb__Task *other = ordered_map_get(&by_slot, ordered_map_id_key(t->slot));
+
+		if (other == NULL || other->created_ms < t->created_ms)
+			ordered_map_set(&by_slot, ordered_map_id_key(t->slot), t);
+	}
+	return by_slot;
+}
+
+/* The managers time an update, whatever the command's own monitor period is. */
+static int64_t trial_period_ms(const struct observed_state *observed, const Pb__Service *s)
+{
+	if (!service_is_updating(s))
+		return monitor_period_ms(observed, s);
+	return configured_monitor_ms(s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING
+					     ? s->spec->rollback
+					     : s->spec->update);
+}
+
+struct outcome_trial outcome_find_trial(const struct observed_state *observed, const Pb__Service *s)
+{
+	struct outcome_trial trial = {.period_ms = trial_period_ms(observed, s)};
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
+	uint64_t n_up = 0, n_healthy = 0, n_listening = 0;
+
+	/* An automatic rollback is bad news, which must not look like a new version's start. */
+	if (trial.period_ms == 0 || service_is_job(s) || *s->blocked_reason != 0 || s->must_start ||
+	    (service_is_updating(s) && s->update->automatic) ||
+	    outcome_has_converged(observed, s) || outcome_has_failed(observed, s))
+		return trial;
+	sw_auto(ordered_map) struct ordered_map predecessors = find_predecessors(observed, s);
+
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		if (t->service_id != s->id || t->desired > PB__TASK_STATE__TASK_RUNNING ||
+		    task_is_stopped(t))
+			continue;
+		if (t->revision_id != s->revision_id || !task_is_up(t) || !t->reachable ||
+		    t->restarts > 0 || task_closed_port(t) != NULL ||
+		    t->health == PB__TASK_HEALTH__HEALTH_STARTING ||
+		    t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
+			return trial;
+		n_up++;
+		n_healthy += t->health == PB__TASK_HEALTH__HEALTH_HEALTHY;
+		n_listening += was_held_until_listening(
+			t, ordered_map_get(&predecessors, ordered_map_id_key(t->slot)));
+	}
+	if (n_up == 0 || n_up != outcome_count_tasks(observed, s).n_desired)
+		return trial;
+	if (n_healthy == n_up)
+		trial.state = s->spec->n_ports + s->spec->n_http > 0 ? "serving" : "healthy";
+	else
+		trial.state =
+			n_listening == n_up && awaits_ports(observed, s) ? "serving" : "running";
+	return trial;
 }
 
 const char *outcome_state_text(const struct observed_state *observed, const Pb__Service *s)

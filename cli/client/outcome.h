@@ -20,6 +20,8 @@ struct observed_state {
 	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */
 	/* The user requested a rollback, so completing it counts as success. */
 	bool rollback_requested;
+	/* All agents are known to hold back a task that replaces another until its port is open. */
+	bool nodes_await_ports;
 };
 
 /** The result of counting a service's tasks. */
@@ -43,5 +45,19 @@ bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Se
 /** Returns a task that is in a crash loop, or NULL. */
 const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed,
 					   const Pb__Service *s);
+
+/** A service whose tasks are all new and up, and that only has its monitor period to outlast. */
+struct outcome_trial {
+	/*
+	 * The most that is known of all tasks, or NULL if the service is not on trial. "serving" means
+	 * that the nodes lead a port or route to them, and that each has passed its health check or
+	 * was seen to listen. Otherwise they are "healthy" or "running".
+	 */
+	const char *state;
+	int64_t period_ms;
+};
+struct outcome_trial outcome_find_trial(const struct observed_state *observed,
+					const Pb__Service *s);
+
 /** Returns a short description of the service's state, for display. */
 const char *outcome_state_text(const struct observed_state *observed, const Pb__Service *s);

@@ -78,6 +78,7 @@ static int deploy_or_plan(struct cli *cli, bool dry_run, struct sw_error *err)
 					 .build = cli_flag_is_on(cli, "build") ? BUILD_ALL
 						  : dry_run                    ? BUILD_NONE
 									       : BUILD_MISSING,
+					 .will_wait = !cli_flag_is_on(cli, "detach"),
 					 .prune = cli_flag_is_on(cli, "prune")};
 	sw_auto(compose_result) struct compose_result stack_file = {0};
 	uint64_t stack_id = 0;

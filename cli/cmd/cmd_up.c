@@ -9,7 +9,6 @@
 #include "cli/cmd/compose_watch.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
-#include "cli/output/addresses.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -169,17 +168,12 @@ static int show_logs(struct cli *cli, struct compose_view *v, int64_t began_ms,
 static int wait_and_report(struct cli *cli, struct compose_view *v, int64_t began_ms,
 			   struct sw_error *err)
 {
-	sw_auto(object_list) struct object_list tasks = {0};
-	int rc = wait_until_converged(cli, v->stack_id, 0 /* all services */,
-				      false /* not a rollback */, err);
+	int rc = wait_until_up(cli, v->stack_id, err);
 
 	if (rc != 0 || cli->exit_status != 0 || cli_flag_is_on(cli, "quiet"))
 		return rc;
-	rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, v->stack_id, 0, 0, &tasks, err)
-		     ?: addresses_print(cli, v->stack_id, &tasks, err);
 	/* In a script, nobody is there to press Ctrl-C. */
-	if (rc != 0 || cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait") ||
-	    !isatty(STDOUT_FILENO))
+	if (cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait") || !isatty(STDOUT_FILENO))
 		return rc;
 	return show_logs(cli, v, began_ms, err);
 }
@@ -196,6 +190,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
 		.prune = cli_flag_is_on(cli, "remove-orphans"),
 		.dry_run = cli_flag_is_on(cli, "dry-run"),
+		.will_wait = !aborts_on_exit(cli),
 		.before_apply = aborts_on_exit(cli) ? note_state_before_deploy : NULL,
 		.arg = &up,
 	};

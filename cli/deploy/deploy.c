@@ -5,6 +5,7 @@
 #include "cli/deploy/deploy_selection.h"
 #include "cli/deploy/git_commit.h"
 #include "cli/deploy/grants_check.h"
+#include "cli/deploy/wait.h"
 #include "cli/image/registry_share.h"
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
@@ -176,6 +177,67 @@ static void free_project(struct sending **project)
 	project_free(*project);
 }
 
+/*
+ * Through a context, each call takes a round trip, so a deploy makes its calls in three groups. The
+ * first needs only the files. Returns its lookup of images, which the caller frees, or NULL.
+ */
+static Pb__ImageResolveRequest *start_first_reads(struct cli *cli, struct client *c,
+						  const struct compose_result *stack,
+						  const struct deploy_options *options)
+{
+	const Pb__Empty empty = PB__EMPTY__INIT;
+	Pb__ImageResolveRequest *images = NULL;
+
+	if (!cli_is_remote(cli))
+		return NULL;
+	project_read_ahead(c, stack);
+	deployed_read_ahead(c, stack->spec->name, 0);
+	build_stack_read_ahead(c, stack, options->build);
+	if (options->load.compose_rules)
+		client_call_ahead(c, METHOD_ClusterGet, &empty.base);
+	if (options->image_policy == RESOLVE_ALWAYS)
+		images = resolve_make_early_request(stack);
+	if (images != NULL)
+		client_call_ahead(c, METHOD_ImageResolve, &images->base);
+	return images;
+}
+
+/* The second group goes with the first build, and needs the stack's ID. */
+static int start_reading_services(struct cli *cli, struct client *c, const char *name,
+				  struct sw_error *err)
+{
+	struct deployed stack = {0};
+	int rc = cli_is_remote(cli) ? deployed_find(cli, name, &stack, err) : 0;
+
+	if (rc == 0)
+		deployed_read_ahead(c, name, stack.stack_id);
+	return rc;
+}
+
+/*
+ * The third group goes with the deploy itself, and is of use only if that changes nothing. The
+ * generation also shows a change by a first attempt whose reply was lost.
+ */
+static int apply_and_start_watch(struct client *c, const Pb__StackApplyRequest *request,
+				 const struct compose_result *stack_file,
+				 const struct deployed *before, bool will_wait,
+				 Pb__StackApplyReply **ret, struct sw_error *err)
+{
+	const Pb__WatchRequest watch = wait_make_request(before->stack_id, 0 /* all services */);
+	int rc;
+
+	client_drop_calls_ahead(c);
+	if (will_wait && before->stack_id != 0) {
+		client_call_ahead(c, METHOD_Watch, &watch.base);
+		client_list_ahead(c, PB__KIND__KIND_NODE, "", 0);
+	}
+	rc = apply_stack(c, request, stack_file, ret, err);
+	if (rc != 0 || (*ret)->changed || (*ret)->n_started > 0 ||
+	    (*ret)->generation != before->generation)
+		client_drop_calls_ahead(c);
+	return rc;
+}
+
 int deploy_stack(struct cli *cli, const struct deploy_options *options, struct compose_result *ret,
 		 uint64_t *ret_stack_id, struct sw_error *err)
 {
@@ -184,6 +246,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	sw_automsg Pb__StackApplyReply *reply = NULL;
 	__attribute__((cleanup(free_project))) struct sending *project = NULL;
 	sw_autofree char *commit = NULL;
+	sw_automsg Pb__ImageResolveRequest *early_images = NULL;
+	sw_auto(deployed) struct deployed deployed = {0};
 	struct rpc_channel *unused_channel;
 	uv_loop_t *unused_loop;
 	struct client *c;
@@ -202,6 +266,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		cli_name_context(cli,
 				 options->is_for_one_off ? "Running a command in" : "Deploying",
 				 ret->name);
+	if (rc == 0)
+		early_images = start_first_reads(cli, c, ret, options);
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
@@ -214,16 +280,20 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	if (rc == 0 && load.compose_rules)
 		rc = grants_check(c, ret, project_get_record(project), err);
 	if (rc == 0)
-		rc = build_stack_images(cli, ret, options->build, err);
+		rc = start_reading_services(cli, c, ret->spec->name, err)
+			     ?: build_stack_images(cli, ret, options->build, err);
 	if (rc == 0)
-		rc = resolve_images_for_stack(cli, ret, options->image_policy, err);
+		rc = deployed_fetch(cli, ret->spec->name, &deployed, err)
+			     ?: resolve_stack(cli, ret, &deployed.services, options->image_policy,
+					      early_images, err);
 	if (rc == 0 && !options->dry_run && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, ret->spec, err);
 	if (rc == 0 && options->before_apply != NULL)
 		rc = options->before_apply(options->arg, ret, err);
 	if (rc == 0 && load.compose_rules)
 		rc = selection_adopt_networks(cli, ret->spec, err)
-			     ?: selection_merge_with_deployed(cli, ret, options->prune, err);
+			     ?: selection_merge_with_deployed(cli, ret, &deployed, options->prune,
+							      err);
 	if (rc != 0)
 		return rc;
 	request.spec = ret->spec;
@@ -235,7 +305,11 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	/* This is about the whole stack. Named services have got new volumes in their specs. */
 	request.renew_anonymous_volumes =
 		cli_flag_is_on(cli, "renew-anon-volumes") && load.services == NULL;
-	rc = check_before_changing_files(cli, c, request, ret, err) ?: project_prepare_nodes(project, err) ?: apply_stack(c, &request, ret, &reply, err);
+	rc = check_before_changing_files(cli, c, request, ret, err)
+		     ?: project_prepare_nodes(project, err);
+	if (rc == 0)
+		rc = apply_and_start_watch(c, &request, ret, &deployed,
+					   options->will_wait && !options->dry_run, &reply, err);
 	if (rc != 0)
 		return rc;
 	bool is_unbuilt = load.compose_rules && options->build == BUILD_NONE && ret->n_builds > 0;

@@ -11,6 +11,7 @@ struct deploy_options {
 	bool prune;
 	bool dry_run;
 	bool is_for_one_off; /* so a stack that needs no change is not worth a word */
+	bool will_wait;      /* the caller waits for the whole stack next */
 	/* If set, this may change the project once its images and files are ready. */
 	int (*before_apply)(void *arg, struct compose_result *project, struct sw_error *err);
 	void *arg;

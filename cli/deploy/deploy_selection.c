@@ -126,24 +126,14 @@ static void keep_deployed_spec(Pb__ServiceSpec *s, const Pb__ServiceSpec *deploy
 		s->replicas = from_files.replicas;
 }
 
-static int merge_services(struct cli *cli, const struct compose_result *project, bool prune,
-			  struct sw_error *err)
+static int merge_services(struct cli *cli, const struct compose_result *project,
+			  const struct deployed *deployed, bool prune, struct sw_error *err)
 {
-	sw_auto(object_list) struct object_list services = {0};
-	sw_automsg Pb__Stack *stack = NULL;
 	Pb__StackSpec *spec = project->spec;
 	size_t n_selected = spec->n_services;
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err);
 
-	if (rc != 0)
-		return rc;
-	rc = client_get(c, PB__KIND__KIND_STACK, spec->name, &stack, err);
-	if (rc != 0 || !sw_streq(stack->name, spec->name)) /* a prefix of an ID matches too */
-		return rc == SW_ENOTFOUND ? 0 : rc;
-	rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &services, err);
-	for (size_t i = 0; rc == 0 && i < services.n_items; i++) {
-		const Pb__Service *old = (const Pb__Service *)services.items[i];
+	for (size_t i = 0; i < deployed->services.n_items; i++) {
+		const Pb__Service *old = (const Pb__Service *)deployed->services.items[i];
 		Pb__ServiceSpec *s = stack_spec_find_service(spec, old->spec->name);
 
 		if (old->removing || old->one_off)
@@ -164,9 +154,9 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 				 "\"swarmctl up --remove-orphans\"",
 				 old->spec->name);
 	}
-	return rc == 0 && spec->n_services > n_selected
-		       ? keep_used_networks(cli, stack->id, spec, err)
-		       : rc;
+	return spec->n_services > n_selected
+		       ? keep_used_networks(cli, deployed->stack_id, spec, err)
+		       : 0;
 }
 
 /* With --no-deps, a service starts even if its dependencies have never been deployed. */
@@ -182,11 +172,19 @@ static void drop_absent_dependencies(const Pb__StackSpec *spec, Pb__ServiceSpec 
 	s->n_depends_on = n_kept;
 }
 
-int selection_merge_with_deployed(struct cli *cli, const struct compose_result *project, bool prune,
-				  struct sw_error *err)
+int selection_merge_with_deployed(struct cli *cli, const struct compose_result *project,
+				  const struct deployed *known, bool prune, struct sw_error *err)
 {
-	int rc = merge_services(cli, project, prune, err);
+	sw_auto(deployed) struct deployed fresh = {0};
+	int rc = 0;
 
+	/* Whole specs are sent back in these cases, and an old one would undo somebody's change. */
+	if (known == NULL || project->omitted_services != NULL ||
+	    cli_flag_is_on(cli, "no-recreate")) {
+		rc = deployed_fetch(cli, project->spec->name, &fresh, err);
+		known = &fresh;
+	}
+	rc = rc ?: merge_services(cli, project, known, prune, err);
 	for (size_t i = 0; project->omitted_services && i < project->spec->n_services; i++)
 		drop_absent_dependencies(project->spec, project->spec->services[i]);
 	return rc;

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/deploy/deployed.h"
 #include "cli/deploy/docker_data.h"
 #include "cli/deploy/optional_settings.h"
 #include "cli/image/build_stack.h"
@@ -36,35 +37,30 @@ static int fill_route_ports(struct cli *cli, const struct compose_result *stack,
 	return rc;
 }
 
+int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
+		  const struct object_list *deployed_services, enum resolve_policy policy,
+		  const Pb__ImageResolveRequest *early, struct sw_error *err)
+{
+	Pb__StackSpec *spec = loaded_stack->spec;
+	int rc = optional_settings_fit_to_cluster(cli, spec, err);
+
+	if (rc == 0)
+		rc = resolve_remaining_images(cli, spec->services, spec->n_services,
+					      deployed_services, policy, early, err);
+	if (rc == 0)
+		rc = docker_data_check(cli, spec, deployed_services, err);
+	if (rc == 0)
+		build_stack_warn_about_unbuilt_images(loaded_stack);
+	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)
+		rc = fill_route_ports(cli, loaded_stack, spec->services[i], deployed_services, err);
+	return rc;
+}
+
 int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
 			     enum resolve_policy policy, struct sw_error *err)
 {
-	sw_auto(object_list) struct object_list deployed_services = {0};
-	sw_automsg Pb__Stack *deployed_stack = NULL;
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err);
+	sw_auto(deployed) struct deployed deployed = {0};
 
-	if (rc == 0)
-		rc = client_get(c, PB__KIND__KIND_STACK, loaded_stack->spec->name, &deployed_stack,
-				err);
-	if (rc == 0)
-		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, deployed_stack->id,
-					0 /* any service */, 0 /* any node */, &deployed_services,
-					err);
-	else if (rc == SW_ENOTFOUND)
-		rc = 0;
-	if (rc == 0)
-		rc = optional_settings_fit_to_cluster(cli, loaded_stack->spec, err);
-	if (rc == 0)
-		rc = resolve_images(cli, loaded_stack->spec->services,
-				    loaded_stack->spec->n_services, &deployed_services, policy,
-				    err);
-	if (rc == 0)
-		rc = docker_data_check(cli, loaded_stack->spec, &deployed_services, err);
-	if (rc == 0)
-		build_stack_warn_about_unbuilt_images(loaded_stack);
-	for (size_t i = 0; rc == 0 && i < loaded_stack->spec->n_services; i++)
-		rc = fill_route_ports(cli, loaded_stack, loaded_stack->spec->services[i],
-				      &deployed_services, err);
-	return rc;
+	return deployed_fetch(cli, loaded_stack->spec->name, &deployed, err)
+		       ?: resolve_stack(cli, loaded_stack, &deployed.services, policy, NULL, err);
 }

@@ -16,20 +16,25 @@
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
 #include "proto/container.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum {
 	DEFAULT_TIMEOUT_MS = 10 * 60 * 1000,
 	TICK_MS = 100,
+	TABLE_MIN_LINES = 5, /* no footer leaves the table fewer lines than this */
 	LOG_TAIL_LINES = 10,
 	LOG_TIMEOUT_MS = 3000,
 };
+
+#define WATCHING_TEXT "Watching for early failures. Ctrl-C only ends this wait.\n"
 
 /*
  * The state of a command that is waiting. The command learns of changes through a watch, which is a
@@ -53,7 +58,8 @@ struct waiter {
 	bool needs_redraw;
 	bool done, timed_out, interrupted;
 	bool stdout_is_terminal, quiet, is_for_stack;
-	char *last_printed; /* the progress table as it was last printed */
+	bool has_explained_watching; /* the output, if it is not a terminal, has WATCHING_TEXT */
+	char *last_printed;          /* the progress table as it was last printed */
 };
 
 /*
@@ -117,6 +123,23 @@ static void evaluate_services(struct waiter *w)
 
 /* ---- the progress table, or "board" (cli/output/board.h) ---- */
 
+struct state_text {
+	char text[80];
+};
+
+/* Returns false unless the service has nothing left to do but to outlast its monitor period. */
+static bool describe_watching(const struct waiter *w, const Pb__Service *s, struct state_text *ret)
+{
+	struct outcome_trial trial = outcome_find_trial(&w->observed, s);
+	char period[40];
+
+	if (trial.state == NULL)
+		return false;
+	unit_format_duration(trial.period_ms * 1000000, period);
+	snprintf(ret->text, sizeof ret->text, "%s; watching it for %s", trial.state, period);
+	return true;
+}
+
 static struct board_row progress_row(const struct waiter *w, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(&w->observed, s);
@@ -143,7 +166,8 @@ static int compare_by_name(const void *pa, const void *pb)
  * Replaces the previous table, which is just above the cursor. The terminal may have been resized
  * in the meantime.
  */
-static void redraw_in_place(struct waiter *w, const struct board_row *rows, size_t n)
+static void redraw_in_place(struct waiter *w, const struct board_row *rows, size_t n,
+			    bool is_watching)
 {
 	struct winsize size = {0};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
@@ -151,7 +175,15 @@ static void redraw_in_place(struct waiter *w, const struct board_row *rows, size
 	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0 || size.ws_row == 0)
 		size = (struct winsize){.ws_col = 80, .ws_row = 24};
 	/* Leave the terminal's last line free for the cursor. */
-	board_format_table(&b, rows, n, size.ws_col, size.ws_row - 1u);
+	unsigned height = size.ws_row - 1u,
+		 footer_height = board_count_lines(WATCHING_TEXT, size.ws_col);
+	bool has_footer = is_watching && height >= footer_height + MIN(n + 1, TABLE_MIN_LINES);
+
+	board_format_table(&b, rows, n, size.ws_col, has_footer ? height - footer_height : height);
+	if (has_footer)
+		sw_buf_add_str(&b, WATCHING_TEXT);
+	if (w->last_printed != NULL && is_watching && sw_streq(w->last_printed, sw_buf_str(&b)))
+		return;
 	if (w->last_printed != NULL) /* move the cursor up, and erase everything below it */
 		printf("\033[%uA\033[J", board_count_lines(w->last_printed, size.ws_col));
 	fputs(sw_buf_str(&b), stdout);
@@ -159,7 +191,8 @@ static void redraw_in_place(struct waiter *w, const struct board_row *rows, size
 	w->last_printed = sw_strdup(sw_buf_str(&b));
 }
 
-static void print_changes(struct waiter *w, const struct board_row *rows, size_t n)
+static void print_changes(struct waiter *w, const struct board_row *rows, size_t n,
+			  bool is_watching)
 {
 	sw_auto(sw_buf) struct sw_buf current = SW_BUF_INIT(1 << 20),
 				      changes = SW_BUF_INIT(1 << 20);
@@ -168,6 +201,9 @@ static void print_changes(struct waiter *w, const struct board_row *rows, size_t
 	board_append_changed_lines(&changes, w->last_printed != NULL ? w->last_printed : "",
 				   sw_buf_str(&current));
 	fputs(sw_buf_str(&changes), stdout);
+	if (is_watching && !w->has_explained_watching)
+		fputs(WATCHING_TEXT, stdout);
+	w->has_explained_watching |= is_watching;
 	free(w->last_printed);
 	w->last_printed = sw_strdup(sw_buf_str(&current));
 }
@@ -176,20 +212,28 @@ static void show_progress(struct waiter *w)
 {
 	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
 	sw_autofree struct board_row *rows = NULL;
+	sw_autofree struct state_text *texts = NULL;
+	bool is_watching = false;
 	size_t n = 0;
 
 	if (w->quiet || !w->snapshot_complete || !w->needs_redraw || w->removal_id != 0)
 		return;
-	w->needs_redraw = false;
 	rows = sw_new_n(struct board_row, ordered_map_count(&w->observed.services) + 1);
-	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
-		rows[n++] = progress_row(w, s);
+	texts = sw_new_n(struct state_text, ordered_map_count(&w->observed.services) + 1);
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL; n++) {
+		rows[n] = progress_row(w, s);
+		if (describe_watching(w, s, &texts[n])) {
+			rows[n].state = texts[n].text;
+			is_watching = true;
+		}
+	}
+	w->needs_redraw = is_watching; /* no event tells of the end of a first start's period */
 	if (n > 1)
 		qsort(rows, n, sizeof *rows, compare_by_name);
 	if (w->stdout_is_terminal)
-		redraw_in_place(w, rows, n);
+		redraw_in_place(w, rows, n, is_watching);
 	else
-		print_changes(w, rows, n);
+		print_changes(w, rows, n, is_watching);
 	fflush(stdout);
 }
 
@@ -497,14 +541,10 @@ static int fail_not_converged(struct waiter *w, struct sw_error *err)
 		       "it continues in the background");
 }
 
-int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
-			 bool rollback_requested, struct sw_error *err)
+Pb__WatchRequest wait_make_request(uint64_t stack_id, uint64_t service_id)
 {
-	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
+	static Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct waiter w = {.observed.rollback_requested = rollback_requested,
-			   .is_for_stack = stack_id != 0};
-	int rc = wait_init(&w, cli, err);
 
 	req.kinds = kinds;
 	req.n_kinds = SW_COUNT(kinds);
@@ -512,6 +552,19 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 	req.service_id = service_id;
 	req.port_ranges = true;
 	req.snapshot = true;
+	return req;
+}
+
+static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t service_id,
+			     bool rollback_requested, bool prints_addresses, struct sw_error *err)
+{
+	const Pb__WatchRequest req = wait_make_request(stack_id, service_id);
+	struct waiter w = {
+		.observed = {.rollback_requested = rollback_requested,
+			     .nodes_await_ports = cli->cluster_format >= FORMAT_VERSION(0, 3)},
+		.is_for_stack = stack_id != 0};
+	int rc = wait_init(&w, cli, err);
+
 	if (rc == 0)
 		rc = run_watch(&w, &req, err);
 	project_print_notices(&w.observed);
@@ -523,7 +576,7 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 		print_failure(&w);
 		rc = fail_not_converged(&w, err);
 	} else if (rc == 0) {
-		rc = ports_warn_if_kept(cli, &w.observed.services, err)
+		rc = ports_report(cli, &w.observed, prints_addresses && !w.quiet, err)
 			     ?: wait_for_routes(cli, stack_id, service_id, &w.observed.services,
 						err);
 	}
@@ -531,6 +584,20 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 	clear_objects(&w.observed.tasks);
 	free(w.last_printed);
 	return rc;
+}
+
+int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
+			 bool rollback_requested, struct sw_error *err)
+{
+	return wait_for_services(cli, stack_id, service_id, rollback_requested,
+				 /* prints_addresses */ false, err);
+}
+
+int wait_until_up(struct cli *cli, uint64_t stack_id, struct sw_error *err)
+{
+	return wait_for_services(cli, stack_id, 0 /* all services */,
+				 /* rollback_requested */ false,
+				 /* prints_addresses */ true, err);
 }
 
 int wait_until_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,

@@ -20,6 +20,10 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
  */
 int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 			 bool rollback_requested, struct sw_error *err) SW_MUST_CHECK;
+/** Like wait_until_converged for a stack. Then prints its ports' addresses, unless --quiet. */
+int wait_until_up(struct cli *cli, uint64_t stack_id, struct sw_error *err) SW_MUST_CHECK;
+/** Returns the request with which those two begin, for client_call_ahead. It owns no memory. */
+Pb__WatchRequest wait_make_request(uint64_t stack_id, uint64_t service_id);
 /** Waits until the node has no running tasks. Used by `node update --availability drain --wait`. */
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the stack or service no longer exists. `name` is used only in error messages. */

@@ -375,6 +375,20 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
 	image->n_names = n_kept;
 }
 
+/* Whether register_tags would change nothing. `known` may be NULL. */
+static bool is_registered(const Pb__Image *known, const Pb__ImageSummary *image)
+{
+	size_t n_known_names = 0;
+
+	if (known == NULL || !known->local || known->local_claimed || known->digest_unconfirmed ||
+	    !sw_streq(known->image_id, image->id) || !sw_streq(known->digest, image->digest))
+		return false;
+	for (size_t i = 0; i < image->n_names; i++)
+		for (size_t k = 0; k < known->n_names; k++)
+			n_known_names += sw_streq(image->names[i], known->names[k]);
+	return n_known_names == image->n_names;
+}
+
 /*
  * Registers the image's tags with the managers. The builder can't do this itself, because it may be
  * on a worker node, and workers are not allowed to tag images for the cluster.
@@ -443,7 +457,9 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 		rc = sw_fail(err, SW_EINTERNAL, "the builder returned no image");
 	if (rc == 0 && b->via_manager)
 		keep_requested_tags(b->start, ex->image);
-	if (rc == 0 && b->via_manager && ex->image->n_names > 0)
+	if (rc == 0 && !is_registered(b->known_image, ex->image))
+		b->known_image = NULL;
+	if (rc == 0 && b->via_manager && ex->image->n_names > 0 && b->known_image == NULL)
 		rc = register_tags(ex->client, ex->image, err);
 	if (rc == 0 && ret != NULL)
 		*ret = take_ptr(&ex->image);

@@ -22,6 +22,11 @@ struct build_request {
 	 * start->node. If that name is empty, the manager chooses a node.
 	 */
 	bool via_manager;
+	/*
+	 * The managers' record of the image that had the tags before, or NULL. If the build yields that
+	 * image again, they need not be told. Otherwise, the build sets this to NULL.
+	 */
+	const Pb__Image *known_image;
 	int output_fd; /* file descriptor for --output, or -1 */
 };
 

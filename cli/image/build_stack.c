@@ -101,8 +101,11 @@ static int read_dockerfile_and_context(struct build_request *request,
 }
 
 static int build_service_image(struct cli *cli, const struct compose_build *section,
-			       const Pb__Node *node, Pb__ImageSummary **ret, struct sw_error *err)
+			       struct inventory *inventory, Pb__ImageSummary **ret,
+			       struct sw_error *err)
 {
+	const Pb__Image *previous = inventory_find_image(inventory, section->image);
+	const Pb__Node *node = inventory_find_holder(inventory, previous);
 	struct build_request request = build_request_new();
 	int rc;
 
@@ -110,6 +113,7 @@ static int build_service_image(struct cli *cli, const struct compose_build *sect
 	request.quiet = cli_flag_is_on(cli, "quiet");
 	request.live_progress = isatty(STDERR_FILENO);
 	request.via_manager = cli_is_remote(cli);
+	request.known_image = inventory->has_old_names ? NULL : previous;
 	if (request.via_manager && node != NULL && node->spec != NULL &&
 	    node->description != NULL && *node->description->problem == 0 &&
 	    node->spec->availability == PB__AVAILABILITY__ACTIVE)
@@ -119,6 +123,7 @@ static int build_service_image(struct cli *cli, const struct compose_build *sect
 		rc = add_secrets_and_contexts(&request, section, err);
 	if (rc == 0)
 		rc = build_run(cli, &request, ret, err);
+	inventory->has_old_names |= request.known_image == NULL;
 	build_request_fini(&request);
 	if (rc != 0)
 		sw_wrap(err, "failed to build %s", section->service);
@@ -193,6 +198,15 @@ static int check_image_will_do(struct cli *cli, const struct inventory *inventor
 	return resolve_ask_registry(cli, section->image, ret, err);
 }
 
+void build_stack_read_ahead(struct client *c, const struct compose_result *stack,
+			    enum build_policy policy)
+{
+	if (policy == BUILD_NONE || stack->n_builds == 0)
+		return;
+	client_list_ahead(c, PB__KIND__KIND_IMAGE, "", 0);
+	client_list_ahead(c, PB__KIND__KIND_NODE, "", 0);
+}
+
 int build_stack_images(struct cli *cli, struct compose_result *stack, enum build_policy policy,
 		       struct sw_error *err)
 {
@@ -215,11 +229,7 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 			       section->image);
 		if (rc != 0 || exists)
 			continue;
-		rc = build_service_image(
-			cli, section,
-			inventory_find_holder(&inventory,
-					      inventory_find_image(&inventory, section->image)),
-			&image, err);
+		rc = build_service_image(cli, section, &inventory, &image, err);
 		if (rc == 0)
 			pin_built_image(stack->spec, section, image);
 		if (rc == 0 && !quiet)

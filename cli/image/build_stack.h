@@ -10,6 +10,7 @@
 /** The images and nodes of the cluster. */
 struct inventory {
 	struct object_list images, nodes;
+	bool has_old_names; /* a build has moved names since */
 };
 /** The caller frees `ret`, even after an error. */
 int inventory_fetch(struct cli *cli, struct inventory *ret, struct sw_error *err) SW_MUST_CHECK;
@@ -32,6 +33,10 @@ enum build_policy {
  */
 int build_stack_images(struct cli *cli, struct compose_result *stack, enum build_policy policy,
 		       struct sw_error *err) SW_MUST_CHECK;
+
+/** Starts the reads of build_stack_images (see client_call_ahead). */
+void build_stack_read_ahead(struct client *c, const struct compose_result *stack,
+			    enum build_policy policy);
 
 /**
  * Suggests --build if a service has a build section but its image could not be resolved to a

@@ -121,15 +121,11 @@ static void warn_about_lookup_error(const char *image, const char *deployed_imag
 			 image, resolved->error);
 }
 
-/* Asks a manager for the digest of each image. Only the keys of `image_names` are used. */
-static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
-			   Pb__ImageResolveReply **ret, struct sw_error *err)
+/* Only the keys of `image_names` are used. */
+static Pb__ImageResolveRequest *make_request(const struct sw_strmap *image_names)
 {
-	Pb__ImageResolveRequest *req = sw_new(Pb__ImageResolveRequest);
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err);
+	Pb__ImageResolveRequest *req = msg_new(&pb__image_resolve_request__descriptor);
 
-	pb__image_resolve_request__init(req);
 	for (size_t i = 0; i < image_names->n_entries; i++) {
 		Pb__ImageToResolve *image = sw_new(Pb__ImageToResolve);
 		sw_autofree char *auth = registry_auth_for_image(image_names->entries[i].key);
@@ -139,14 +135,61 @@ static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
 		msg_set_str(&image->auth, auth != NULL ? auth : "");
 		msg_add(&req->images, &req->n_images, image);
 	}
+	return req;
+}
+
+/* A service may run the image that another one builds. */
+static bool may_be_built(const struct compose_result *stack, const char *image)
+{
+	for (const struct compose_build *b = stack->builds; b < stack->builds + stack->n_builds;
+	     b++) {
+		if (image_equal_ignoring_digest(b->image, image))
+			return true;
+		for (char **tag = b->tags; tag != NULL && *tag != NULL; tag++)
+			if (image_equal_ignoring_digest(*tag, image))
+				return true;
+	}
+	return false;
+}
+
+Pb__ImageResolveRequest *resolve_make_early_request(const struct compose_result *stack)
+{
+	struct sw_strmap names = {0};
+	Pb__ImageResolveRequest *request;
+
+	for (size_t i = 0; i < stack->spec->n_services; i++) {
+		const char *image = stack->spec->services[i]->task->container->image;
+
+		if (!image_is_pinned(image) && !may_be_built(stack, image))
+			sw_strmap_set(&names, image, NULL);
+	}
+	request = names.n_entries > 0 ? make_request(&names) : NULL;
+	sw_strmap_fini(&names, NULL);
+	return request;
+}
+
+static int send_request(struct cli *cli, const Pb__ImageResolveRequest *req,
+			Pb__ImageResolveReply **ret, struct sw_error *err)
+{
+	struct client *c;
+	int rc = cli_get_client(cli, &c, err);
+
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImageResolve, &req->base, ret, err);
-	msg_free(&req->base);
-	if (rc == 0 && (*ret)->n_images != image_names->n_entries)
+	if (rc == 0 && (*ret)->n_images != req->n_images)
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "the manager returned the wrong number of images (%zu, not %zu)",
-			     (*ret)->n_images, image_names->n_entries);
+			     (*ret)->n_images, req->n_images);
 	return rc;
+}
+
+/* Asks a manager for the digest of each image. */
+static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
+			   Pb__ImageResolveReply **ret, struct sw_error *err)
+{
+	sw_automsg Pb__ImageResolveRequest *req = make_request(image_names);
+
+	return send_request(cli, req, ret, err);
 }
 
 int resolve_ask_registry(struct cli *cli, const char *image, bool *ret_exists, struct sw_error *err)
@@ -242,18 +285,39 @@ static int pin_mounted_images(struct cli *cli, Pb__ServiceSpec *spec,
 	return rc;
 }
 
+/* `request` may be NULL. */
+static bool find_in_request(const Pb__ImageResolveRequest *request, const char *image, size_t *ret)
+{
+	for (*ret = 0; request != NULL && *ret < request->n_images; ++*ret)
+		if (sw_streq(request->images[*ret]->name, image))
+			return true;
+	return false;
+}
+
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct object_list *deployed_services, enum resolve_policy policy,
 		   struct sw_error *err)
 {
+	return resolve_remaining_images(cli, specs, n, deployed_services, policy, NULL, err);
+}
+
+int resolve_remaining_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
+			     const struct object_list *deployed_services,
+			     enum resolve_policy policy, const Pb__ImageResolveRequest *early,
+			     struct sw_error *err)
+{
 	struct sw_strmap image_names = {0};
-	Pb__ImageResolveReply *reply = NULL;
+	sw_automsg Pb__ImageResolveReply *reply = NULL;
+	sw_automsg Pb__ImageResolveReply *early_reply = NULL;
+	size_t index;
 	int rc = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		char **image = &specs[i]->task->container->image;
 		const char *deployed_image = find_deployed_image(deployed_services, specs[i]);
 
+		if (find_in_request(early, *image, &index))
+			continue;
 		if (needs_lookup(*image, deployed_image, policy))
 			sw_strmap_set(&image_names, *image, cli); /* only the key matters */
 		else if (deployed_image != NULL)
@@ -261,6 +325,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 	}
 	if (image_names.n_entries > 0)
 		rc = request_digests(cli, &image_names, &reply, err);
+	if (rc == 0 && early != NULL)
+		rc = send_request(cli, early, &early_reply, err);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		char **image = &specs[i]->task->container->image;
 		const Pb__ResolvedImage *resolved = NULL;
@@ -268,6 +334,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		for (size_t k = 0; reply != NULL && k < image_names.n_entries; k++)
 			if (sw_streq(*image, image_names.entries[k].key))
 				resolved = reply->images[k];
+		if (find_in_request(early, *image, &index))
+			resolved = early_reply->images[index];
 		if (resolved != NULL)
 			pin_image(image, resolved,
 				  find_deployed_image(deployed_services, specs[i]));
@@ -275,8 +343,6 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 				    resolved);
 		rc = pin_mounted_images(cli, specs[i], deployed_services, policy, err);
 	}
-	if (reply != NULL)
-		msg_free(&reply->base);
 	sw_strmap_fini(&image_names, NULL);
 	return rc;
 }

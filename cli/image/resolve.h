@@ -37,15 +37,26 @@ int resolve_policy_from_pull(const char *text, enum resolve_policy *ret,
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct object_list *deployed_services, enum resolve_policy policy,
 		   struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Returns the request for the images that RESOLVE_ALWAYS looks up whatever is deployed or built, for
+ * client_call_ahead. Returns NULL if there are none. The caller frees the result.
+ */
+Pb__ImageResolveRequest *resolve_make_early_request(const struct compose_result *stack);
+/** Like resolve_images, but asks for the images of `early` (may be NULL) with that request. */
+int resolve_remaining_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
+			     const struct object_list *deployed_services,
+			     enum resolve_policy policy, const Pb__ImageResolveRequest *early,
+			     struct sw_error *err) SW_MUST_CHECK;
 /** Finds out whether the image can be pulled. A registry that does not answer counts as a no. */
 int resolve_ask_registry(struct cli *cli, const char *image, bool *ret_exists,
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Adds a digest to the image of a single service, unless `--no-resolve-image` was given. */
 int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
 			  struct sw_error *err) SW_MUST_CHECK;
-/**
- * Fetches the stack's deployed services, then calls resolve_images for the services in
- * `loaded_stack`.
- */
+/** Calls resolve_remaining_images for the services in `loaded_stack`, and fits them to the cluster. */
+int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
+		  const struct object_list *deployed_services, enum resolve_policy policy,
+		  const Pb__ImageResolveRequest *early, struct sw_error *err) SW_MUST_CHECK;
+/** Fetches the stack's deployed services, then calls resolve_stack. */
 int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
 			     enum resolve_policy policy, struct sw_error *err) SW_MUST_CHECK;

@@ -33,16 +33,15 @@ static void add_address(struct address_list *list, const Pb__PortConfig *p, uint
 }
 
 static void print_port(const Pb__Service *s, const Pb__PortConfig *p, size_t port_index,
-		       const struct object_list *tasks, const struct object_list *nodes)
+		       const struct ordered_map *tasks, const struct object_list *nodes)
 {
+	struct ordered_map_iter it = ordered_map_begin(tasks);
 	struct address_list list = {.text = SW_BUF_INIT(4096)};
 	bool is_host_mode = p->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
 	bool is_loopback = is_at_one_address(p) &&
 			   (sw_skip_prefix(p->host_ip, "127.") || sw_streq(p->host_ip, "::1"));
 
-	for (size_t i = 0; is_host_mode && i < tasks->n_items; i++) {
-		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
-
+	for (const Pb__Task *t; is_host_mode && (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id == s->id && task_counts_as_replica(t))
 			add_address(&list, p, task_host_port(t, p, port_index),
 				    cli_find_by_id(nodes, t->node_id));
@@ -69,26 +68,24 @@ static int by_service_name(const void *a, const void *b)
 				   (*(Pb__Service *const *)b)->spec->name);
 }
 
-int addresses_print(struct cli *cli, uint64_t stack_id, const struct object_list *tasks,
-		    struct sw_error *err)
+void addresses_print(const struct observed_state *observed, const struct object_list *nodes)
 {
-	sw_auto(object_list) struct object_list services = {0}, nodes = {0};
-	int rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack_id, 0, 0, &services, err)
-			 ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+	struct ordered_map_iter it = ordered_map_begin(&observed->services);
+	size_t n = ordered_map_count(&observed->services);
+	sw_autofree const Pb__Service **services = sw_new_n(const Pb__Service *, n + 1);
 
-	if (services.n_items > 1)
-		qsort(services.items, services.n_items, sizeof(ProtobufCMessage *),
-		      by_service_name);
-	for (size_t i = 0; rc == 0 && i < services.n_items; i++) {
-		const Pb__Service *s = (const Pb__Service *)services.items[i];
+	for (size_t i = 0; i < n; i++)
+		services[i] = ordered_map_next(&it);
+	qsort(services, n, sizeof(Pb__Service *), by_service_name);
+	for (size_t i = 0; i < n; i++) {
+		const Pb__Service *s = services[i];
 
 		for (size_t k = 0, n_covered; !s->removing && k < s->n_ports; k += n_covered) {
 			Pb__PortConfig range;
 
 			n_covered = ports_next_range(s->ports + k, s->n_ports - k, &range);
-			print_port(s, &range, k, tasks, &nodes);
+			print_port(s, &range, k, &observed->tasks, nodes);
 		}
 	}
 	fflush(stdout);
-	return rc;
 }

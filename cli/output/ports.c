@@ -1,6 +1,7 @@
 #include "cli/output/ports.h"
 
 #include "base/mem.h"
+#include "cli/output/addresses.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -34,8 +35,10 @@ static bool any_publishes_port(const struct ordered_map *services)
 	return false;
 }
 
-int ports_warn_if_kept(struct cli *cli, const struct ordered_map *services, struct sw_error *err)
+int ports_report(struct cli *cli, const struct observed_state *observed, bool prints_addresses,
+		 struct sw_error *err)
 {
+	const struct ordered_map *services = &observed->services;
 	sw_auto(object_list) struct object_list nodes = {0};
 	size_t n_kept = 0;
 
@@ -59,5 +62,7 @@ int ports_warn_if_kept(struct cli *cli, const struct ordered_map *services, stru
 	}
 	if (n_kept > WARNINGS_MAX)
 		cli_warn("programs on the hosts keep %zu more ports", n_kept - WARNINGS_MAX);
+	if (prints_addresses)
+		addresses_print(observed, &nodes);
 	return 0;
 }

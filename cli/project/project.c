@@ -44,20 +44,37 @@ static void find_local_node(struct sending *s)
 	}
 }
 
-static int ask_cluster(struct sending *s, struct sw_error *err)
+static Pb__ProjectGetRequest *make_get_request(const struct compose_result *stack)
 {
-	Pb__ProjectGetRequest request = PB__PROJECT_GET_REQUEST__INIT;
+	Pb__ProjectGetRequest *request = msg_new(&pb__project_get_request__descriptor);
 	sw_autofree char *boot_id = NULL;
-	int rc;
 
-	request.stack = s->stack->name;
-	if (s->stack->project_paths != NULL &&
+	msg_set_str(&request->stack, stack->name);
+	if (stack->project_paths != NULL &&
 	    sw_read_file("/proc/sys/kernel/random/boot_id", 64, &boot_id, NULL, NULL) == 0) {
 		*sw_strchr_or_end(boot_id, '\n') = 0;
-		request.boot_id = boot_id;
+		msg_set_str(&request->boot_id, boot_id);
 	}
-	rc = cli_get_client(s->cli, &s->client, err)
-		     ?: client_call(s->client, METHOD_ProjectGet, &request.base, &s->cluster, err);
+	return request;
+}
+
+void project_read_ahead(struct client *c, const struct compose_result *stack)
+{
+	sw_automsg Pb__ProjectGetRequest *request = make_get_request(stack);
+
+	if (stack->project_paths != NULL || stack->outline != NULL)
+		client_call_ahead(c, METHOD_ProjectGet, &request->base);
+	if (stack->project_paths != NULL)
+		client_list_ahead(c, PB__KIND__KIND_STACK, stack->name, 0);
+}
+
+static int ask_cluster(struct sending *s, struct sw_error *err)
+{
+	sw_automsg Pb__ProjectGetRequest *request = make_get_request(s->stack);
+	int rc = cli_get_client(s->cli, &s->client, err)
+			 ?: client_call(s->client, METHOD_ProjectGet, &request->base, &s->cluster,
+					err);
+
 	if (rc != SW_EUNSUPP)
 		return rc;
 	s->cluster = msg_new(&pb__project_get_reply__descriptor);

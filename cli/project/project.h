@@ -38,3 +38,5 @@ int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply,
 			      struct sw_error *err) SW_MUST_CHECK;
 /** Warns about the current tasks that did not get the files as they were sent. */
 void project_print_notices(const struct observed_state *state);
+/** Starts the first reads of project_send (see client_call_ahead). */
+void project_read_ahead(struct client *c, const struct compose_result *stack);

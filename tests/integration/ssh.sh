@@ -161,6 +161,18 @@ background_pids+=($!)
 check "the dashboard starts" within 30 test -s dashboard.link
 check "the dashboard reaches a manager" output_matches app_web \
 	"${on_laptop[@]}" python3 "$integration_dir/dashboard_client.py" "$(<dashboard.link)" Overview '{"once":true}'
+# On n1, the check of the login now ends only once the tunnel has started, so a tunnel that waits for it fails.
+rm n1-bin/swarmctl
+install /dev/stdin n1-bin/swarmctl <<SCRIPT
+#!/bin/sh
+case \$* in
+"dial-stdio --check manager") timeout 30 sh -c 'until [ -e $work_dir/dialed ]; do sleep 0.01; done' || exit ;;
+"dial-stdio manager") touch $work_dir/dialed ;;
+esac
+exec $bin/swarmctl "\$@"
+SCRIPT
+check "the tunnel opens while the login is checked" output_matches app_web client --context ssh://root@n1:22 service ls
+ln -sf "$bin/swarmctl" n1-bin/
 check "backup" client cluster backup --passphrase-file user_key.pub backup
 check "info reaches the agent" output_matches "Is Manager: true" client info
 check "all of that took one login, after the one that was cut" output_is 2 grep -c "Accepted.* for root" n1.log

@@ -5,6 +5,7 @@
  */
 #include "tests/lib/fake_manager.h"
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -482,6 +483,38 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	}
 }
 
+/* Carries out the "round of" lines, one after the other. */
+static void collect_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	static struct held_call {
+		struct rpc_stream *stream;
+		ProtobufCMessage *request;
+		void *arg;
+	} held[16];
+	static size_t n_held, round_size;
+	sw_autofree char *size_text = NULL;
+
+	if (arg == &canned_methods[METHOD_Quorum]) {
+		handle_call(s, m, arg);
+		return;
+	}
+	if (n_held == 0) {
+		size_text = consume_line("round", "of");
+		round_size = size_text != NULL ? strtoul(size_text, NULL, 10) : 1;
+	}
+	if (n_held + 1 < round_size) {
+		SW_ASSERT(m != NULL && n_held < SW_COUNT(held));
+		held[n_held++] = (struct held_call){s, msg_clone(m), arg};
+		return;
+	}
+	for (size_t i = 0; i < n_held; i++) {
+		handle_call(held[i].stream, held[i].request, held[i].arg);
+		msg_free(held[i].request);
+	}
+	n_held = 0;
+	handle_call(s, m, arg);
+}
+
 /* ---- the process ---- */
 
 static void listen_for_operators(struct rpc_server *server)
@@ -518,7 +551,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 		*m = cli_methods[i];
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
 		m->routing = RPC_NOT_ROUTED;
-		m->handle = handle_call;
+		m->handle = collect_call;
 		canned_methods[i] = (struct canned_method){&fake->canned, m, handle_stream_message};
 		tables[n_tables++] = (struct rpc_method_table){m, &canned_methods[i]};
 	}

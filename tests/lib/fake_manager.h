@@ -13,6 +13,8 @@
  *     later TASK id: 7               a change that Watch reports after the existing objects
  *     later -TASK id: 7              a removal that Watch reports after the existing objects
  *     interrupt Watch                sends SIGINT to the test instead of replying
+ *     round of 3                     answers none of the next 3 calls until all have arrived, which
+ *                                    proves that they take one round trip; only the last may upload
  *     refuse Watch:now SW_EFULL      an immediate refusal, before any object is sent
  */
 #pragma once

@@ -478,7 +478,8 @@ static void run_shell(struct transcript *t, const char *command)
 /* Whether the line tells the fake manager how to respond to the next command. */
 static bool is_answer_line(const char *line)
 {
-	static const char *const words[] = {"answer ", "refuse ", "once ", "later ", "interrupt "};
+	static const char *const words[] = {"answer ", "refuse ",    "once ",
+					    "later ",  "interrupt ", "round "};
 
 	for (size_t i = 0; i < SW_COUNT(words); i++)
 		if (sw_skip_prefix(line, words[i]) != NULL)

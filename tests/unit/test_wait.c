@@ -8,14 +8,18 @@
  * running for the monitor period (5 s by default).
  */
 #include "base/backoff.h"
+#include "base/str.h"
 #include "cli/client/client.h"
 #include "cli/command.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
+#include "proto/compose_rules.h"
 #include "proto/control.pb-c.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 #include "tests/unit/frozen_time.h"
 
 #include <setjmp.h>
@@ -66,6 +70,7 @@ static struct {
 	bool shows_progress;
 	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
+	uint32_t cluster_format;
 } fake;
 
 /* The next two functions simulate the command-line options --timeout and --quiet. */
@@ -125,11 +130,10 @@ int wait_for_routes(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 	return 0;
 }
 
-int ports_warn_if_kept(struct cli *cli, const struct ordered_map *services, struct sw_error *err)
+int ports_report(struct cli *cli, const struct observed_state *observed, bool prints_addresses,
+		 struct sw_error *err)
 {
-	(void)cli;
-	(void)services;
-	(void)err;
+	(void)cli, (void)observed, (void)prints_addresses, (void)err;
 	return 0;
 }
 
@@ -331,7 +335,7 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
 	sw_autoclose int saved_out = dup(1), saved_err = dup(2),
 			 output_fd = memfd_create("output", 0);
-	struct cli cli = {0};
+	struct cli cli = {.cluster_format = fake.cluster_format};
 	int rc;
 
 	fake.script = script;
@@ -514,8 +518,9 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 		{{.ws_row = 5, .ws_col = 80}, "\033[4A\033[J", 2},
 		/* If the table does not fit, converged services are hidden first. */
 		{{.ws_row = 4, .ws_col = 80}, "\033[3A\033[J", 1},
-		{{.ws_row = 4}, "\033[4A\033[J", 2},
-		{{.ws_col = 10}, "\033[4A\033[J", 2},
+		/* An unknown size counts as 80 by 24, which has room for the footer. */
+		{{.ws_row = 4}, "\033[5A\033[J", 2},
+		{{.ws_col = 10}, "\033[5A\033[J", 2},
 	};
 	struct test_service web, db, idle;
 
@@ -614,10 +619,176 @@ static void the_progress_display_ignores_partial_snapshots_and_shows_a_failure_o
 	close(saved_out);
 }
 
+/* An update under Compose's rules. The new task has just started beside the old one. */
+struct test_update {
+	struct test_service web;
+	Pb__Task old, other;
+	Pb__UpdateStatus status;
+	Pb__UpdateConfig config;
+	Pb__TaskSpec task_spec;
+	Pb__ContainerSpec container;
+	Pb__PortConfig port, *ports[1];
+	Pb__KeyValue rules, *labels[1];
+};
+
+static void update_init(struct test_update *u)
+{
+	reset_fake("1s");
+	fake.shows_progress = true;
+	fake.cluster_format = FORMAT_VERSION(0, 3);
+	*u = (struct test_update){.status = PB__UPDATE_STATUS__INIT,
+				  .config = PB__UPDATE_CONFIG__INIT,
+				  .task_spec = PB__TASK_SPEC__INIT,
+				  .container = PB__CONTAINER_SPEC__INIT,
+				  .port = PB__PORT_CONFIG__INIT,
+				  .ports = {&u->port},
+				  .rules = PB__KEY_VALUE__INIT,
+				  .labels = {&u->rules}};
+	service_init(&u->web, 5, "web");
+	u->rules.key = (char *)RULES_LABEL;
+	u->rules.value = (char *)RULES_COMPOSE;
+	u->task_spec.container = &u->container;
+	u->web.spec.task = &u->task_spec;
+	u->web.spec.labels = u->labels;
+	u->web.spec.ports = u->ports;
+	u->web.spec.n_labels = u->web.spec.n_ports = 1;
+	u->status.state = PB__UPDATE_STATE__UPDATE_RUNNING;
+	u->web.service.update = &u->status;
+	u->web.service.revision_id = u->web.task.revision_id = 2;
+	u->web.task.created_ms = u->web.task.running_ms - 100;
+	u->old = u->web.task;
+	u->old.id = 4;
+	u->old.revision_id = 1;
+	u->old.desired = PB__TASK_STATE__TASK_SHUTDOWN;
+	u->old.updated_ms = u->web.task.running_ms;
+	u->old.state_ms = u->old.running_ms = u->old.created_ms = sw_wall_ms() - MINUTE_MS;
+	u->other = u->web.task;
+	u->other.id = 6;
+	u->other.service_id = 9; /* so it plays no part yet */
+}
+
+/* Checks what the first tick prints. `state` is the start of the service's state. */
+static void expect_state(struct test_update *u, const char *state)
+{
+	sw_autofree char *text = sw_asprintf("   %s", state);
+
+	assert_int_equal(
+		run_script(PB__KIND__KIND_NONE,
+			   SCRIPT({PUT, &u->web.service}, {PUT, &u->web.task}, {PUT, &u->old},
+				  {PUT, &u->other}, {SYNC, NULL}, {TICK, NULL}, {INTERRUPT, NULL})),
+		0);
+	if (strstr(fake.printed, text) == NULL ||
+	    (strstr(fake.printed, "Ctrl-C") != NULL) != (strstr(state, "watching") != NULL))
+		fail_msg("expected \"%s\", but got: %s", state, fake.printed);
+	update_init(u);
+}
+
+static void serving_is_said_only_of_what_was_observed(void **state)
+{
+	struct test_update u;
+
+	(void)state;
+	update_init(&u);
+	expect_state(&u, "serving; watching it for 5s\n");
+	u.old.state = PB__TASK_STATE__TASK_SHUTDOWN;
+	u.old.state_ms = u.web.task.running_ms + 1;
+	expect_state(&u, "serving; watching it for 5s\n");
+
+	/* Nobody has looked at the port in these cases. */
+	u.old.state = PB__TASK_STATE__TASK_SHUTDOWN;
+	u.old.state_ms = u.web.task.running_ms;
+	expect_state(&u, "running; watching it for 5s\n");
+	fake.cluster_format = FORMAT_VERSION(0, 2);
+	expect_state(&u, "running; watching");
+	u.web.spec.n_ports = 0;
+	expect_state(&u, "running; watching");
+	u.port.protocol = PB__PROTOCOL__UDP;
+	expect_state(&u, "running; watching");
+	u.container.privileged = true;
+	expect_state(&u, "running; watching");
+	u.web.task.created_ms -= MINUTE_MS;
+	expect_state(&u, "running; watching");
+	u.web.service.update = NULL;
+	expect_state(&u, "running; watching");
+	u.web.spec.update = &u.config;
+	u.config._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
+	u.config.monitor_ms = 90000;
+	expect_state(&u, "running; watching it for 1m30s\n");
+
+	u.web.spec.update = &u.config;
+	u.web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	expect_state(&u, "serving; watching");
+	u.web.spec.n_ports = 0;
+	u.web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	expect_state(&u, "healthy; watching");
+	u.status.state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
+	expect_state(&u, "serving; watching");
+}
+
+static void nothing_is_watched_until_all_tasks_are_new_and_up(void **state)
+{
+	struct test_update u;
+
+	(void)state;
+	update_init(&u);
+	u.web.task.reachable = false;
+	expect_state(&u, "updating\n");
+	u.web.task.state = PB__TASK_STATE__TASK_STARTING;
+	expect_state(&u, "updating\n");
+	u.web.task.restarts = 1;
+	expect_state(&u, "updating\n");
+	u.web.task.message = (char *)TASK_PORT_CLOSED "80";
+	expect_state(&u, "updating: ");
+	u.web.spec.replicas = 2;
+	expect_state(&u, "updating\n");
+	u.web.spec.replicas = u.other.slot = 2;
+	u.other.service_id = 5;
+	u.other.revision_id = 1;
+	expect_state(&u, "updating\n");
+	u.status.state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
+	u.status.automatic = true;
+	expect_state(&u, "rolling back\n");
+	u.web.spec.mode = PB__SERVICE_MODE__REPLICATED_JOB;
+	u.web.service.update = NULL;
+	expect_state(&u, "starting\n");
+}
+
+static void watching_is_explained_once_and_leaves_the_terminal_at_the_end(void **state)
+{
+	struct test_update u;
+	Pb__Service done;
+	const struct step *script = SCRIPT({PUT, &u.web.service}, {PUT, &u.web.task}, {PUT, &u.old},
+					   {SYNC, NULL}, {TICK, NULL}, {TICK, NULL}, {PUT, &done});
+
+	(void)state;
+	update_init(&u);
+	u.web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	done = u.web.service;
+	done.update = NULL;
+	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), 0);
+	assert_string_equal(fake.printed,
+			    "web                        1/1   serving; watching it for 5s\n"
+			    "Watching for early failures. Ctrl-C only ends this wait.\n"
+			    "web                        1/1   converged\n");
+	fake.is_terminal = true;
+	fake.window = (struct winsize){.ws_row = 20, .ws_col = 50};
+	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), 0);
+	assert_string_equal(fake.printed,
+			    "SERVICE   TASKS STATE\n"
+			    "web       1/1   serving; watching it for 5s\n"
+			    "Watching for early failures. Ctrl-C only ends this wait.\n"
+			    "\033[4A\033[J"
+			    "SERVICE   TASKS STATE\n"
+			    "web       1/1   converged\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_wait_respects_its_timeout),
+		cmocka_unit_test(serving_is_said_only_of_what_was_observed),
+		cmocka_unit_test(nothing_is_watched_until_all_tasks_are_new_and_up),
+		cmocka_unit_test(watching_is_explained_once_and_leaves_the_terminal_at_the_end),
 		cmocka_unit_test(a_wait_times_out_while_no_manager_answers),
 		cmocka_unit_test(
 			the_monitor_period_comes_from_the_environment_and_uses_the_cluster_clock),

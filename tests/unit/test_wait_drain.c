@@ -69,11 +69,10 @@ int wait_for_routes(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 	return 0;
 }
 
-int ports_warn_if_kept(struct cli *cli, const struct ordered_map *services, struct sw_error *err)
+int ports_report(struct cli *cli, const struct observed_state *observed, bool prints_addresses,
+		 struct sw_error *err)
 {
-	(void)cli;
-	(void)services;
-	(void)err;
+	(void)cli, (void)observed, (void)prints_addresses, (void)err;
 	return 0;
 }
 
