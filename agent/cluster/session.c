@@ -5,6 +5,7 @@
  */
 #include "agent/cluster/session.h"
 
+#include "agent/cluster/held_views.h"
 #include "agent/cluster/manager_choice.h"
 #include "base/backoff.h"
 #include "base/buf.h"
@@ -66,6 +67,7 @@ struct session {
 	 * current version.
 	 */
 	uint64_t seen_version;
+	struct held_views held_views;
 	struct sw_buf assignment_parts; /* the parts received so far */
 	struct ordered_map statuses;    /* unsent Pb__TaskStatus, by task ID */
 	struct ordered_map acks;        /* unsent struct network_ack, by network ID */
@@ -286,6 +288,7 @@ static void apply_assignments(struct session *s, const Pb__Assignments *m)
 {
 	if (m->version > s->seen_version)
 		s->seen_version = m->version;
+	held_views_update(&s->held_views, m);
 	s->env.on_assignments(s->env.arg, m);
 }
 
@@ -418,11 +421,13 @@ static bool send_hello(struct session *s)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
+	sw_automsg Pb__HeldViews *held = s->attached ? NULL : held_views_describe(&s->held_views);
 	bool ok;
 
 	hello.description = s->env.describe_node(s->env.arg);
 	hello.last_version = s->seen_version;
 	hello.was_refused = s->was_refused;
+	hello.held_views = held;
 	m.hello = &hello;
 	m.heartbeat = true;
 	/*
@@ -546,6 +551,7 @@ void session_stop(struct session *s)
 	s->running = false;
 	s->was_refused = false;
 	s->seen_version = 0; /* the node may join a different cluster next */
+	held_views_clear(&s->held_views);
 	free(take_ptr(&s->announced_manager));
 	s->obstacle = (struct sw_error){0};
 	sw_timer_stop(&s->retry_timer);

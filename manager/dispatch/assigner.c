@@ -132,6 +132,24 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_i
 	session_wake(s);
 }
 
+void assigner_resume_views(struct assigner *a, uint64_t node_id, const Pb__HeldViews *held)
+{
+	struct agent_session *s = session_of(a, node_id);
+
+	SW_ASSERT(s != NULL && s->needs_full_state);
+	/* The first message waits only for `agent_raft_index`, so no view may be newer. */
+	if (held == NULL || held->format != newest_supported_format ||
+	    held->version > s->agent_raft_index)
+		return;
+	for (size_t i = 0; i < held->n_network_ids; i++) {
+		uint64_t id = held->network_ids[i];
+		struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(id));
+
+		if (net != NULL && net->needs_full_view)
+			session_network_resume(net, held->version);
+	}
+}
+
 void assigner_detach(struct assigner *a, uint64_t node_id)
 {
 	struct agent_session *s = ordered_map_remove(&a->sessions, ordered_map_id_key(node_id));
@@ -354,6 +372,11 @@ static bool changes_ingress(const Pb__HttpSettings *old, const Pb__HttpSettings 
 	       old->tls_port != new->tls_port;
 }
 
+static uint32_t wireguard_port_of(const Pb__Cluster *c)
+{
+	return c != NULL ? c->wireguard_port : 0;
+}
+
 static void assigner_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct assigner *a = arg;
@@ -374,6 +397,9 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 					 (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_CLUSTER:
+		if (wireguard_port_of((const Pb__Cluster *)c->old) !=
+		    wireguard_port_of((const Pb__Cluster *)c->new))
+			views_restart_logs(a);
 		assigner_drop_cache(a); /* it has the port for WireGuard */
 		if (format_version_of_cluster((const Pb__Cluster *)c->old) <
 		    format_version_of_cluster((const Pb__Cluster *)c->new))
@@ -389,8 +415,7 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 		assigner_on_registry_changed(a, c->id, (const Pb__Registry *)c->new);
 		return;
 	case PB__KIND__KIND_NETWORK:
-		if (c->new != NULL)
-			views_on_network_changed(a, c->id);
+		views_on_network_changed(a, c->id);
 		return;
 	default:
 		return;
@@ -427,6 +452,7 @@ void assigner_free(struct assigner *a)
 	for (uint64_t node_id; (node_id = assigner_next_node(a, 0)) != 0;)
 		assigner_detach(a, node_id);
 	ordered_map_fini(&a->sessions);
+	views_restart_logs(a);
 	ordered_map_fini(&a->logs);
 	views_fini(a);
 	free(a);
@@ -624,15 +650,22 @@ static void flush_networks(struct agent_session *s, Pb__Assignments *m, struct s
 {
 	struct ordered_map_iter it = ordered_map_begin(&s->networks);
 	sw_auto(sw_buf) struct sw_buf view = SW_BUF_INIT(SIZE_MAX);
+	bool has_all_changes = true;
 
-	for (struct session_network *net;
-	     views->len < MESSAGE_MAX_VIEW_BYTES && (net = ordered_map_next(&it)) != NULL;) {
+	for (struct session_network *net; (net = ordered_map_next(&it)) != NULL;) {
 		if (!session_network_is_dirty(net))
 			continue;
+		has_all_changes = views->len < MESSAGE_MAX_VIEW_BYTES;
+		if (!has_all_changes)
+			break;
 		sw_buf_reset(&view);
 		views_pack(s, it.key.first, net, &view);
 		msg_append_field(views, NETWORKS_FIELD, &view);
 	}
+	if (has_all_changes || m->snapshot) /* a snapshot's views are the session's only ones */
+		s->views_version = m->version;
+	m->views_version = s->views_version;
+	m->views_format = m->snapshot ? newest_supported_format : 0;
 	it = ordered_map_begin(&s->networks_to_remove);
 	while (ordered_map_next(&it) != NULL)
 		append_id(&m->removed_networks, &m->n_removed_networks, it.key.first);

@@ -42,6 +42,11 @@ void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, u
  */
 void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_index);
 /**
+ * Lets the session send only the changes to the views that the agent has kept, where this manager
+ * knows them. Call this right after assigner_attach. `held` may be NULL.
+ */
+void assigner_resume_views(struct assigner *a, uint64_t node_id, const Pb__HeldViews *held);
+/**
  * Supplies the Raft index of the leader's store. The index must have been read after the session
  * began.
  */

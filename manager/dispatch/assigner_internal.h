@@ -35,7 +35,8 @@ struct agent_session {
 	 * until this manager's store has reached this index.
 	 */
 	uint64_t agent_raft_index;
-	bool needs_full_state; /* the first message, with all assignments, is yet to be sent */
+	uint64_t views_version; /* as in the last message */
+	bool needs_full_state;  /* the first message, with all assignments, is yet to be sent */
 	/* Set when `on_wake` is called, and cleared once there are no more messages to send. */
 	bool wake_is_pending;
 	struct ordered_map dirty_tasks; /* (task, 0): tasks to be sent or removed */
@@ -55,7 +56,8 @@ struct assigner {
 	struct store *store;
 	struct store_watcher watcher;
 	struct ordered_map sessions; /* (node, 0) -> struct agent_session */
-	struct ordered_map logs;     /* (network, 0) -> struct view_log, if a session uses it */
+	struct ordered_map logs;     /* (network, 0) -> struct view_log */
+	uint64_t logs_start;         /* the logs lack changes up to this Raft index */
 	/*
 	 * (network, task): the network's members. A task is a member if it has not ended and has an
 	 * address or a published port on the network.
@@ -110,12 +112,16 @@ bool node_is_superseded(const struct assigner *a, const Pb__Node *n);
 struct session_network *session_network_new(struct agent_session *s, uint64_t network_id);
 /** Marks one item of a network as changed in every session that uses the network. */
 void views_mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id);
+/** Replaces the whole view by the changes after the Raft index `version`, if the log has them all. */
+void session_network_resume(struct session_network *net, uint64_t version);
 void session_network_mark_clean(struct session_network *net);
 bool session_network_is_dirty(const struct session_network *net);
 void session_network_free(struct session_network *net);
 /** The set of (item_kind, ID) that the session has yet to be sent; empty if it needs them all. */
 struct ordered_map session_network_changes(const struct session_network *net);
 void views_on_network_changed(struct assigner *a, uint64_t id);
+/** Frees the logs that no session reads, and resumes no view from before the current index. */
+void views_restart_logs(struct assigner *a);
 
 /* view_items.c */
 /**

@@ -156,6 +156,7 @@ static void handle_hello(struct session_stream *s, const Pb__AgentHello *hello)
 	/* `last_version` is the Raft index of the last assignments that the agent received. */
 	assigner_attach(s->dispatcher->assigner, s->node_id,
 			hello->last_version != 0 ? hello->last_version : ASSIGNER_INDEX_UNKNOWN);
+	assigner_resume_views(s->dispatcher->assigner, s->node_id, hello->held_views);
 	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 

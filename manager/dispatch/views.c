@@ -375,8 +375,10 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 	/* These are not worth sending again, but a new session should get their current values. */
 	if (old != NULL && old->description != NULL && n->description != NULL &&
 	    (!sw_streq(old->description->hostname, n->description->hostname) ||
-	     old->description->wireguard_port != n->description->wireguard_port))
+	     old->description->wireguard_port != n->description->wireguard_port)) {
 		assigner_drop_cache(a);
+		views_restart_logs(a);
+	}
 	if (http_node_probes(old) != http_node_probes(updated) ||
 	    http_node_is_probed(old) != http_node_is_probed(updated))
 		views_mark_dirty(a, INGRESS, PEER, n->id);
@@ -429,4 +431,5 @@ void views_rebuild_from_store(struct assigner *a)
 	while ((object = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
 		if (task_uses_networks((const Pb__Task *)object))
 			for_each_network(a, (const Pb__Task *)object, add_to_member_index);
+	views_restart_logs(a);
 }

@@ -7,7 +7,7 @@ set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_view
 	cluster_reboots.c cluster_recovery.c cluster_check.c cluster_devices.c cluster_indexes.c cluster_overview.c
 	cluster_health.c cluster_stops.c)
 add_executable(cluster_sim ${cluster_sources} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_jobs.c
-	sim_host.c sim_loop.c)
+	sim_host.c sim_loop.c ${PROJECT_SOURCE_DIR}/agent/cluster/held_views.c)
 target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dispatch sw_control sw_agent_task)
 # The manager libraries pull in base/loop.c, which defines the same functions as sim_loop.c. The linker keeps the first
 # definitions, which are those in sim_loop.c.

@@ -22,6 +22,7 @@
  */
 #pragma once
 
+#include "agent/cluster/held_views.h"
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/ordered_map.h"
@@ -96,10 +97,11 @@ struct agent {
 	struct ordered_map endpoints;
 	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
 	uint64_t assignments_version;        /* the latest version received; 0 after a restart */
-	uint64_t highest_version_ever_seen;  /* assignments_version, kept across restarts */
-	uint64_t last_not_ready_ms; /* when a manager last considered this node not ready */
-	bool is_down;               /* the host is down */
-	uint64_t shutdown_since_ms; /* when the host began to shut down, or 0 */
+	struct held_views held_views;
+	uint64_t highest_version_ever_seen; /* assignments_version, kept across restarts */
+	uint64_t last_not_ready_ms;         /* when a manager last considered this node not ready */
+	bool is_down;                       /* the host is down */
+	uint64_t shutdown_since_ms;         /* when the host began to shut down, or 0 */
 	bool shutdown_is_done;
 	bool is_cut_off;              /* cut off from all managers */
 	uint64_t credentials_version; /* version of the agent's registry credentials, or 0 */

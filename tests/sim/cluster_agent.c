@@ -78,6 +78,7 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 	record_received_credentials(a, assignments);
 	if (assignments->version > a->assignments_version)
 		a->assignments_version = assignments->version;
+	held_views_update(&a->held_views, assignments);
 	tasks_apply_assignments(a->host.tasks, assignments);
 	check_tasks_accepted(a, assignments);
 }
@@ -88,7 +89,6 @@ static void detach(struct agent *a)
 		assigner_detach(a->world->managers[a->manager_index].assigner, a->node_id);
 	a->manager_index = -1;
 	a->statuses_sent_epoch = 0;
-	drop_network_changes(a, /* including_applied */ false);
 	a->next_attach_ms = a->world->sim.now_ms + 50 + sw_rand_below(&a->world->sim.rand, 500);
 }
 
@@ -103,6 +103,9 @@ static void attach(struct agent *a)
 	assigner_attach(a->world->managers[manager_index].assigner, a->node_id,
 			a->assignments_version != 0 ? a->assignments_version
 						    : ASSIGNER_INDEX_UNKNOWN);
+	sw_automsg Pb__HeldViews *held = held_views_describe(&a->held_views);
+
+	assigner_resume_views(a->world->managers[manager_index].assigner, a->node_id, held);
 	send_report(a);
 }
 
@@ -155,6 +158,8 @@ void agent_tick(struct agent *a)
 void agent_kill(struct agent *a, uint64_t downtime_ms)
 {
 	detach(a);
+	drop_network_changes(a, /* including_applied */ false);
+	held_views_clear(&a->held_views);
 	host_kill_agent(&a->host);
 	a->shutdown_since_ms = 0;
 	a->shutdown_is_done = false;
@@ -191,5 +196,6 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 void agent_fini(struct agent *a)
 {
 	drop_network_changes(a, /* including_applied */ true);
+	held_views_clear(&a->held_views);
 	host_fini(&a->host);
 }
