@@ -31,14 +31,6 @@ size_t address_host_length(const char *address)
 	return port != NULL ? (size_t)(port - address) : strlen(address);
 }
 
-static bool is_same_host(const struct conn *a, const struct conn *b)
-{
-	size_t host_len = address_host_length(a->address);
-
-	return host_len == address_host_length(b->address) &&
-	       memcmp(a->address, b->address, host_len) == 0;
-}
-
 /* Connections that have sent no data are evicted first. In a tie, the older one is evicted. */
 static bool should_evict_older_first(const struct conn *older, const struct conn *newer)
 {
@@ -50,6 +42,7 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 {
 	struct conn *victim = NULL, *same_host_victim = NULL;
 	struct sw_error err;
+	size_t host_len = address_host_length(c->address);
 	unsigned n_same_host = 0;
 
 	sw_list_each (l, &s->anonymous_conns) {
@@ -57,7 +50,7 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 
 		if (victim == NULL || !should_evict_older_first(victim, other))
 			victim = other;
-		if (!is_same_host(c, other))
+		if (memcmp(c->address, other->address, host_len + 1) != 0) /* with the colon */
 			continue;
 		if (same_host_victim == NULL || !should_evict_older_first(same_host_victim, other))
 			same_host_victim = other;

@@ -25,6 +25,7 @@ enum {
 	TLS_RECORD_SIZE = 16 * 1024,
 	READ_BUF_SIZE = 64 * 1024,
 	FREE_BUFFERS_MS = 1000, /* not more often, because a transfer needs them again at once */
+	HANDSHAKE_EXTENSION_MS = 7000,
 	TCP_USER_TIMEOUT_MS = 30000,
 	TCP_KEEPALIVE_S = 20
 };
@@ -275,6 +276,28 @@ static void maybe_send_final_goaway(struct conn *c)
 			      NULL, 0);
 }
 
+static void send_ping(struct conn *c)
+{
+	c->ping_pending = true;
+	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, NULL);
+	/* The peer gets 1.5 keepalive intervals to answer, but at most RPC_PING_TIMEOUT_MS. */
+	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_TIMEOUT_MS
+					? c->keepalive_ms * 3 / 2
+					: RPC_PING_TIMEOUT_MS);
+}
+
+/*
+ * Sends a keepalive that is due in one packet with other output, such as an agent's heartbeat. An idle
+ * manager spends most of its time on packets.
+ */
+static void maybe_add_ping(struct conn *c)
+{
+	if (c->channel != NULL && c->ready && !c->ping_pending &&
+	    uv_now(c->reactor->loop) - c->last_received_ms >= c->keepalive_ms &&
+	    nghttp2_session_want_write(c->h2) != 0 && rpc_tls_trusts_peer(c))
+		send_ping(c);
+}
+
 void conn_flush(struct conn *c)
 {
 	bool has_more = false;
@@ -283,6 +306,7 @@ void conn_flush(struct conn *c)
 		return;
 	if (c->h2 != NULL) {
 		maybe_send_final_goaway(c);
+		maybe_add_ping(c);
 		if (!gather_output(c, &has_more))
 			return;
 	}
@@ -512,12 +536,26 @@ static void disconnect_from_untrusted_server(struct conn *c)
 	conn_fail(c, &err);
 }
 
+/* Timers run before sockets are read. So after a pause of this process, an answer may be waiting. */
+static bool has_unread_input(const struct conn *c)
+{
+	char byte;
+	int fd;
+
+	return !c->uses_fake_io && uv_fileno(&c->uv.handle, &fd) == 0 &&
+	       recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+}
+
 static void check_keepalive(struct conn *c)
 {
 	uint64_t idle_ms = uv_now(c->reactor->loop) - c->last_received_ms;
 
 	if (!rpc_tls_trusts_peer(c)) {
 		disconnect_from_untrusted_server(c);
+		return;
+	}
+	if (c->ping_pending && has_unread_input(c)) {
+		sw_timer_set(&c->timer, c->keepalive_ms);
 		return;
 	}
 	if (c->ping_pending) {
@@ -528,13 +566,24 @@ static void check_keepalive(struct conn *c)
 		sw_timer_set(&c->timer, c->keepalive_ms - idle_ms);
 		return;
 	}
-	c->ping_pending = true;
-	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, NULL);
+	send_ping(c);
 	conn_schedule_flush(c);
-	/* The peer gets 1.5 keepalive intervals to answer, but at most RPC_PING_TIMEOUT_MS. */
-	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_TIMEOUT_MS
-					? c->keepalive_ms * 3 / 2
-					: RPC_PING_TIMEOUT_MS);
+}
+
+/*
+ * A server that has begun to answer is alive, and has done most of its share of the handshake. If it
+ * is swamped, starting over would add to its load, and to that of the other managers.
+ */
+static bool deserves_more_time(const struct conn *c)
+{
+	return c->channel != NULL && !c->is_handshake_extended &&
+	       (c->has_received_data || has_unread_input(c));
+}
+
+static void extend_handshake(struct conn *c)
+{
+	c->is_handshake_extended = true;
+	sw_timer_set(&c->timer, HANDSHAKE_EXTENSION_MS);
 }
 
 static void conn_on_timer(struct sw_timer *t)
@@ -549,6 +598,8 @@ static void conn_on_timer(struct sw_timer *t)
 	else if (c->ready)
 		fail_with_message(c, SW_EUNAVAIL,
 				  "connections without a certificate are limited to two minutes");
+	else if (deserves_more_time(c))
+		extend_handshake(c);
 	else
 		fail_with_message(c, SW_ETIMEOUT, "timed out while connecting");
 }

@@ -148,6 +148,7 @@ struct conn {
 	bool ping_pending;          /* a keepalive PING is unanswered */
 	bool refused;               /* conn_refuse was called, so reading has stopped */
 	bool has_received_data;     /* the peer has sent something */
+	bool is_handshake_extended; /* a client gives a slow server more time once */
 	bool peer_rejects_our_cert; /* client: because of its root CA, or the time */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool peer_root_is_untrusted;

@@ -109,7 +109,11 @@ static SSL_CTX *new_base_context(struct sw_error *err)
 		return NULL;
 	}
 	SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-	SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
+	/*
+	 * By default, OpenSSL verifies our own certificate in each handshake, in order to send its root
+	 * along. The peer would decode that root, and could still trust only its own copy.
+	 */
+	SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
 	SSL_CTX_set_verify_depth(ctx, 3);
 	SSL_CTX_set_alpn_select_cb(ctx, tls_on_alpn, NULL);
 	return ctx;

@@ -36,7 +36,7 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 			advance_clock(w, cases[i].idle_ms + cases[i].ping_timeout_ms);
 			RUN_UNTIL(c->last_received_ms == uv_now(&w->loop));
 		}
-		advance_clock(w, cases[i].ping_timeout_ms - 1);
+		advance_clock(w, cases[i].idle_ms - 1);
 		call_and_expect(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
 		/* The server stops reading, so the next ping goes unanswered. */
 		uv_read_stop(&newest_conn(w->server)->uv.stream);
@@ -67,6 +67,70 @@ static void connecting_to_a_silent_server_times_out(void **state)
 		advance_clock(w, 1);
 		expect_calls_ended(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
 	}
+}
+
+static void a_keepalive_that_is_due_goes_out_with_a_call(void **state)
+{
+	struct world *w = *state;
+	struct conn *c;
+
+	start_server(w);
+	REOPEN_CHANNEL(.keepalive_ms = 1000);
+	c = start_held_call(w)->conn;
+	call_and_expect(w, UNARY, 0, "");
+	advance_clock(w, 1000);
+	RUN_UNTIL(c->last_received_ms == uv_now(&w->loop));
+	uv_read_stop(&newest_conn(w->server)->uv.stream);
+	advance_clock(w, 1000); /* The timer runs for another 500 ms. */
+	assert_false(c->ping_pending);
+	start_call(w, &methods[UNARY]);
+	advance_clock(w, 0);
+	assert_true(c->ping_pending);
+	advance_clock(w, 1499);
+	assert_true(rpc_channel_is_up(w->channel));
+	advance_clock(w, 1);
+	expect_calls_ended(w, 3, SW_EUNAVAIL, "no answer to a keepalive");
+}
+
+/* If the client has been paused, its timer fires before it has read the server's answer. */
+static void an_unread_answer_to_a_keepalive_counts(void **state)
+{
+	struct world *w = *state;
+	struct conn *c;
+	char byte;
+	int fd;
+
+	start_server(w);
+	REOPEN_CHANNEL(.keepalive_ms = 1000);
+	c = start_held_call(w)->conn;
+	call_and_expect(w, UNARY, 0, "");
+	assert_int_equal(uv_fileno(&c->uv.handle, &fd), 0);
+	uv_read_stop(&c->uv.stream);
+	advance_clock(w, 1000);
+	assert_true(c->ping_pending);
+	RUN_UNTIL(recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1);
+	advance_clock(w, 1500);
+	assert_true(rpc_channel_is_up(w->channel));
+}
+
+static void a_server_that_has_begun_its_handshake_gets_more_time_once(void **state)
+{
+	struct world *w = *state;
+	sw_autoclose int listener = -1;
+	sw_autoclose int fd = -1;
+
+	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &listener, NULL), 0);
+	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", sw_socket_port(listener));
+	REOPEN_CHANNEL(.connect_timeout_ms = 700);
+	start_call(w, &methods[UNARY]);
+	advance_clock(w, 0);
+	RUN_UNTIL(fd >= 0 || (fd = accept(listener, NULL, NULL)) >= 0);
+	assert_int_equal(write(fd, "\x16", 1), 1); /* the first byte of a handshake record */
+	advance_clock(w, 700);
+	advance_clock(w, 6999);
+	assert_int_equal(w->n_ended_client_calls, 0);
+	advance_clock(w, 1);
+	expect_calls_ended(w, 1, SW_EUNAVAIL, "timed out while connecting");
 }
 
 static void anonymous_connections_expire(void **state)
@@ -460,6 +524,9 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
+		TEST(an_unread_answer_to_a_keepalive_counts),
+		TEST(a_server_that_has_begun_its_handshake_gets_more_time_once),
+		TEST(a_keepalive_that_is_due_goes_out_with_a_call),
 		TEST(keepalives_distinguish_an_idle_server_from_a_dead_one),
 		TEST(connecting_to_a_silent_server_times_out),
 		TEST(anonymous_connections_expire),
