@@ -202,16 +202,15 @@ uint64_t propagation_applied_index(const struct propagation *prop, uint64_t node
 
 /* ---- ending the waits ---- */
 
-/* Always true for a node that is gone or not ready, so that no task waits for such a node. */
-static bool has_applied(const struct propagation *prop, const struct store_tx *tx, uint64_t node_id,
-			uint64_t index)
+/* UINT64_MAX for a node that is gone or not ready, so that no task waits for such a node. */
+static uint64_t awaited_index_of(const struct propagation *prop, const struct store_tx *tx,
+				 uint64_t node_id)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
-	const struct node_progress *p =
-		ordered_map_get(&prop->progress, ordered_map_id_key(node_id));
 
-	return n == NULL || n->state != PB__NODE_STATE__NODE_READY ||
-	       (p != NULL && p->index >= index);
+	if (n == NULL || n->state != PB__NODE_STATE__NODE_READY)
+		return UINT64_MAX;
+	return propagation_applied_index(prop, node_id);
 }
 
 /* The index up to which every ready node has applied its views. */
@@ -222,30 +221,55 @@ static uint64_t lowest_applied_index(const struct propagation *prop, const struc
 
 	for (const struct store_object *object;
 	     (object = store_next(prop->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
-		const struct node_progress *p =
-			ordered_map_get(&prop->progress, ordered_map_id_key(object->id));
-		uint64_t index = p != NULL ? p->index : 0;
+		uint64_t index = awaited_index_of(prop, tx, object->id);
 
-		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY && index < lowest)
-			lowest = index;
+		lowest = index < lowest ? index : lowest;
 	}
 	return lowest;
 }
 
+/*
+ * How far one pass has got in checking a network's nodes. The network's tasks share this, or else
+ * the work would grow with the square of their number.
+ */
+struct network_check {
+	struct ordered_map_iter unchecked; /* in task_counts */
+	uint64_t lowest;                   /* of the checked nodes' applied indexes */
+	bool is_complete;
+};
+
+/* `checks` maps network IDs to struct network_check. */
+static bool network_has_applied(const struct propagation *prop, const struct store_tx *tx,
+				struct ordered_map *checks, uint64_t network_id, uint64_t index)
+{
+	struct ordered_map_key key = ordered_map_id_key(network_id);
+	struct network_check *c = ordered_map_get(checks, key);
+
+	if (c == NULL) {
+		c = sw_new(struct network_check);
+		c->unchecked = ordered_map_seek(&prop->task_counts, key);
+		c->lowest = UINT64_MAX;
+		ordered_map_set(checks, key, c);
+	}
+	while (!c->is_complete && c->lowest >= index) {
+		uint64_t applied;
+
+		c->is_complete = ordered_map_next_with_prefix(&c->unchecked, network_id) == NULL;
+		if (c->is_complete)
+			break;
+		applied = awaited_index_of(prop, tx, c->unchecked.key.second);
+		c->lowest = applied < c->lowest ? applied : c->lowest;
+	}
+	return c->lowest >= index;
+}
+
 /* Whether every node that uses one of the task's networks has applied its views up to `index`. */
 static bool peers_have_applied(const struct propagation *prop, const struct store_tx *tx,
-			       const Pb__Task *t, uint64_t index)
+			       struct ordered_map *checks, const Pb__Task *t, uint64_t index)
 {
-	for (size_t i = 0; i < t->n_networks; i++) {
-		uint64_t network_id = t->networks[i]->network_id;
-		struct ordered_map_iter it =
-			ordered_map_seek(&prop->task_counts, ordered_map_id_key(network_id));
-
-		while (ordered_map_next_with_prefix(&it, network_id) != NULL)
-			if (!has_applied(prop, tx, it.key.second, index))
-				return false;
-	}
+	for (size_t i = 0; i < t->n_networks; i++)
+		if (!network_has_applied(prop, tx, checks, t->networks[i]->network_id, index))
+			return false;
 	return true;
 }
 
@@ -266,23 +290,26 @@ static bool publishes_ingress_port(const struct store_tx *tx, const Pb__Task *t)
  */
 static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
-	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
+	const Pb__Node *n;
 
 	if (t->n_networks == 0 && !publishes_ingress_port(tx, t))
 		return true;
-	return wait_kind_of(t) == WAIT_UNTIL_MAY_STOP &&
-	       ((t->state != PB__TASK_STATE__TASK_RUNNING && !task_is_left_unhealthy(t)) ||
-		n == NULL || n->state == PB__NODE_STATE__NODE_DOWN);
+	if (wait_kind_of(t) != WAIT_UNTIL_MAY_STOP)
+		return false;
+	n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
+	return (t->state != PB__TASK_STATE__TASK_RUNNING && !task_is_left_unhealthy(t)) ||
+	       n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }
 
 /* `lowest_applied` is the result of lowest_applied_index. */
 static bool is_wait_over(const struct propagation *prop, const struct store_tx *tx,
-			 const Pb__Task *t, const struct task_wait *w, uint64_t lowest_applied,
-			 uint64_t mono_ms)
+			 struct ordered_map *checks, const Pb__Task *t, const struct task_wait *w,
+			 uint64_t lowest_applied, uint64_t mono_ms)
 {
 	return w->index <= lowest_applied || can_skip_wait(tx, t) ||
 	       mono_ms >= w->since_ms + PROPAGATION_TIMEOUT_MS ||
-	       (!publishes_ingress_port(tx, t) && peers_have_applied(prop, tx, t, w->index));
+	       (peers_have_applied(prop, tx, checks, t, w->index) &&
+		!publishes_ingress_port(tx, t));
 }
 
 static void end_wait(struct store_tx *tx, const Pb__Task *t)
@@ -327,6 +354,7 @@ void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mon
 	struct ordered_map_iter it = ordered_map_begin(&prop->waits);
 	uint64_t lowest_applied =
 		ordered_map_count(&prop->waits) > 0 ? lowest_applied_index(prop, tx) : 0;
+	struct ordered_map checks = {0};
 
 	end_skippable_waits(tx);
 	for (struct task_wait *w;
@@ -336,9 +364,10 @@ void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mon
 		if (w->since_ms == 0)
 			w->since_ms = mono_ms > 0 ? mono_ms : 1;
 		if (wait_kind_of(t) == w->kind &&
-		    is_wait_over(prop, tx, t, w, lowest_applied, mono_ms))
+		    is_wait_over(prop, tx, &checks, t, w, lowest_applied, mono_ms))
 			end_wait(tx, t);
 	}
+	free_map_and_values(&checks);
 }
 
 uint64_t propagation_ms_until_due(const struct propagation *prop, uint64_t mono_ms)
