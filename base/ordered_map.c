@@ -5,6 +5,8 @@
 #include <string.h>
 
 enum { CHUNK_ENTRIES = 128, FIRST_CHUNK_ENTRIES = 4, PREFETCH_STRIDE = 8 };
+/* A smaller map tends to stay in the cache, where prefetching would only take time. */
+enum { PREFETCH_CHUNKS_MIN = 128 };
 
 struct entry {
 	struct ordered_map_key key;
@@ -68,7 +70,8 @@ static uint32_t find_slot(const struct ordered_map *m, const struct chunk *chunk
 	uint32_t lo = 0, hi;
 
 	/* Without prefetching, each step of the search would miss the cache in a large map. */
-	for (size_t i = 0; m->n_chunks > 1 && i < CHUNK_ENTRIES; i += PREFETCH_STRIDE)
+	for (size_t i = 0; m->n_chunks >= PREFETCH_CHUNKS_MIN && i < CHUNK_ENTRIES;
+	     i += PREFETCH_STRIDE)
 		__builtin_prefetch(&chunk->entries[i]);
 	hi = chunk->n_entries;
 	while (lo < hi) {

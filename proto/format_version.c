@@ -1,5 +1,6 @@
 #include "proto/format_version.h"
 
+#include "base/assert.h"
 #include "base/str.h"
 #include "proto/msg.h"
 #include "proto/overview.pb-c.h"
@@ -169,10 +170,34 @@ int format_check_cluster_not_too_old(uint32_t oldest_supported, const Pb__Cluste
 
 /* ---- searching a message for fields that need a newer format version ---- */
 
+enum { ROWS_PER_MESSAGE_MAX = 32 };
+
 struct requirement_search {
 	const struct format_requirement *table, *found;
 	uint32_t version;
+	/* The rows that `version` does not meet, of the type of message that was visited last. */
+	const ProtobufCMessageDescriptor *message;
+	const struct format_requirement *rows[ROWS_PER_MESSAGE_MAX];
+	size_t n_rows;
 };
+
+/* Every object that is written gets searched, so the table is not read again for each field. */
+static void select_rows(struct requirement_search *s, const ProtobufCMessageDescriptor *message)
+{
+	s->message = message;
+	s->n_rows = 0;
+	for (const struct format_requirement *row = s->table; row->min_version != 0; row++) {
+		if (row->message != message || row->min_version <= s->version)
+			continue;
+		SW_ASSERT(s->n_rows < ROWS_PER_MESSAGE_MAX);
+		s->rows[s->n_rows++] = row;
+	}
+}
+
+static bool is_same_field(const char *a, const char *b)
+{
+	return a == NULL || b == NULL ? a == b : a[0] == b[0] && sw_streq(a, b);
+}
 
 static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *m,
 					     const char *field)
@@ -181,12 +206,11 @@ static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *
 
 	if (m->descriptor == &pb__node_description__descriptor)
 		return MSG_SKIP;
-	for (const struct format_requirement *row = s->table;
-	     row->min_version != 0 && s->found == NULL; row++)
-		if (row->min_version > s->version && row->message == m->descriptor &&
-		    (field == NULL ? row->field == NULL
-				   : row->field != NULL && sw_streq(row->field, field)))
-			s->found = row;
+	if (m->descriptor != s->message)
+		select_rows(s, m->descriptor);
+	for (size_t i = 0; i < s->n_rows && s->found == NULL; i++)
+		if (is_same_field(s->rows[i]->field, field))
+			s->found = s->rows[i];
 	return s->found != NULL ? MSG_FOUND : MSG_CONTINUE;
 }
 

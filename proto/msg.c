@@ -301,12 +301,21 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 
 static bool is_zero_or_empty(const ProtobufCFieldDescriptor *f, const void *p)
 {
-	static const char zero[sizeof(ProtobufCBinaryData)];
+	static const char zero[sizeof(uint64_t)];
 	char *const *str = p;
 
-	return f->type == PROTOBUF_C_TYPE_STRING
-		       ? *str == NULL || **str == 0
-		       : memcmp(p, zero, msg_field_type_size(f->type)) == 0;
+	if (f->type == PROTOBUF_C_TYPE_STRING)
+		return *str == NULL || **str == 0;
+	/* With a constant size, the compiler replaces memcmp by one comparison. */
+	switch (msg_field_type_size(f->type)) {
+	case sizeof(uint32_t):
+		return memcmp(p, zero, sizeof(uint32_t)) == 0;
+	case sizeof(uint64_t):
+		return memcmp(p, zero, sizeof(uint64_t)) == 0;
+	default:
+		SW_ASSERT(f->type == PROTOBUF_C_TYPE_BYTES);
+		return ((const ProtobufCBinaryData *)p)->len == 0;
+	}
 }
 
 bool msg_find(const ProtobufCMessage *m,

@@ -56,6 +56,9 @@ struct service_view {
 	size_t n_tasks;
 	struct slot *slots;
 	size_t n_slots;
+	/* Nodes that have been looked up, by their IDs' low bits. No node is edited through a view. */
+	const Pb__Node **node_cache;
+	size_t node_cache_mask;
 };
 
 static inline void service_view_wake_at(struct service_view *v, int64_t time_ms)
@@ -84,6 +87,8 @@ void service_view_fini(struct service_view *v);
 Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t);
 /** Returns an editable copy of the service. The view uses that copy from then on. */
 Pb__Service *service_view_edit_service(struct service_view *v);
+/** Returns the task's node, or NULL if it has none or the node was removed. */
+const Pb__Node *service_view_node_of(const struct service_view *v, const Pb__Task *t);
 /**
  * Whether the task's node is lost. A node is lost if it has been removed, is down, or is past its
  * drain deadline.

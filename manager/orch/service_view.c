@@ -40,6 +40,24 @@ static int compare_tasks(const void *pa, const void *pb)
 	return a->task->id < b->task->id ? -1 : a->task->id > b->task->id;
 }
 
+/*
+ * Usually, the tasks fill the slots 1 to n, so each task's position is known without comparing. If
+ * they don't, returns false and leaves them in some other order.
+ */
+static bool sort_by_position(struct sort_entry *entries, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		while (entries[i].key != i + 1) {
+			struct sort_entry e = entries[i];
+
+			if (e.key == 0 || e.key > n || entries[e.key - 1].key == e.key)
+				return false;
+			entries[i] = entries[e.key - 1];
+			entries[e.key - 1] = e;
+		}
+	return true;
+}
+
 static void load_tasks(struct service_view *v)
 {
 	bool has_edits = !store_tx_is_empty(v->tx);
@@ -56,7 +74,7 @@ static void load_tasks(struct service_view *v)
 		sw_grow(sorted, cap, n + 1);
 		sorted[n++] = (struct sort_entry){slot_key(v->service, t), t};
 	}
-	if (n > 0)
+	if (n > 0 && !sort_by_position(sorted, n))
 		qsort(sorted, n, sizeof *sorted, compare_tasks);
 	v->tasks = sw_new_n(const Pb__Task *, n);
 	v->slots = sw_new_n(struct slot, n);
@@ -82,12 +100,16 @@ void service_view_init(struct service_view *v, struct orch *o, struct store_tx *
 	v->revision = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
 	v->family_id = v->revision != NULL ? revision_family_id(v->revision) : s->revision_id;
 	load_tasks(v);
+	while (v->node_cache_mask < 2 * v->n_tasks)
+		v->node_cache_mask = 2 * v->node_cache_mask + 1;
+	v->node_cache = sw_new_n(const Pb__Node *, v->node_cache_mask + 1);
 }
 
 void service_view_fini(struct service_view *v)
 {
 	free(v->tasks);
 	free(v->slots);
+	free(v->node_cache);
 }
 
 /*
@@ -138,9 +160,16 @@ int64_t node_drain_deadline_ms(const Pb__Node *n)
 							  : DEFAULT_DRAIN_TIMEOUT_MS);
 }
 
-static const Pb__Node *node_of_task(const struct service_view *v, const Pb__Task *t)
+/* Reconciling a service asks for each task's node about ten times. */
+const Pb__Node *service_view_node_of(const struct service_view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) : NULL;
+	const Pb__Node **cached = &v->node_cache[t->node_id & v->node_cache_mask];
+
+	if (t->node_id == 0)
+		return NULL;
+	if (*cached == NULL || (*cached)->id != t->node_id)
+		*cached = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
+	return *cached;
 }
 
 /* A node counts as lost if it was removed, is down, or has passed its drain deadline. */
@@ -152,7 +181,7 @@ static bool is_node_lost(const struct service_view *v, const Pb__Node *n)
 
 bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 && is_node_lost(v, node_of_task(v, t));
+	return t->node_id != 0 && is_node_lost(v, service_view_node_of(v, t));
 }
 
 /*
@@ -175,7 +204,7 @@ static bool is_node_drained_or_excluded(const struct service_view *v, const Pb__
 
 bool service_view_is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t)
 {
-	const Pb__Node *n = node_of_task(v, t);
+	const Pb__Node *n = service_view_node_of(v, t);
 
 	return n != NULL && is_node_drained_or_excluded(v, t, n);
 }
@@ -196,7 +225,7 @@ bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 
 	if (!task_counts_as_replica(t) || t->node_id == 0)
 		return task_counts_as_replica(t);
-	n = node_of_task(v, t);
+	n = service_view_node_of(v, t);
 	if (is_node_lost(v, n) || task_has_lost_anchor(v->tx, t) ||
 	    (node_is_shutting_down(n) && t->state >= PB__TASK_STATE__TASK_ASSIGNED))
 		return false;

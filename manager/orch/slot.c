@@ -41,7 +41,7 @@ const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *
  */
 static bool was_moved_by_update(const struct service_view *v, const Pb__Task *t)
 {
-	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
+	const Pb__Node *n = service_view_node_of(v, t);
 
 	return t->revision_id != v->service->revision_id && task_has_ended(t) &&
 	       t->state != PB__TASK_STATE__TASK_COMPLETE && !service_is_global(v->service) &&
@@ -132,8 +132,8 @@ void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)
 {
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
-		bool is_orphan = t->node_id != 0 && !task_has_ended(t) &&
-				 store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) == NULL;
+		bool is_orphan =
+			t->node_id != 0 && !task_has_ended(t) && service_view_node_of(v, t) == NULL;
 		/* A stopped container waits on its node, even if that is down or drained. */
 		bool is_kept = task_is_stopped(t) && !task_has_ended(t) && !is_orphan;
 

@@ -31,9 +31,10 @@ struct node_info {
 	struct ordered_map ports; /* host-mode ports: a port index, tagged by binding -> count */
 	struct ordered_map reserved_generic_resources; /* sched_resource_key -> amount held */
 	struct ordered_map network_task_counts;        /* (network, 0) -> number of tasks */
-	struct ordered_map egress_tasks; /* (task, 0): the tasks that have an egress address */
-	uint64_t load;                   /* the first part of its key in nodes_by_load */
-	struct sw_list stale_link;       /* in stale_nodes */
+	/* (task, 0): the tasks without an egress address, which are usually the few */
+	struct ordered_map internal_tasks;
+	uint64_t load;             /* the first part of its key in nodes_by_load */
+	struct sw_list stale_link; /* in stale_nodes */
 };
 
 struct sched {
@@ -45,6 +46,8 @@ struct sched {
 	struct ordered_map service_task_counts;
 	/* (family of revisions, node) -> number of tasks that should keep running */
 	struct ordered_map family_task_counts;
+	/* Like those two, for the tasks that this pass has placed. They are empty between passes. */
+	struct ordered_map tentative_service_counts, tentative_family_counts;
 	struct ordered_map failures; /* (revision, node) -> struct recent_failures */
 	/* (service, task) -> committed Pb__Task waiting to be placed */
 	struct ordered_map waiting_tasks;
@@ -235,13 +238,11 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 /** Returns one of `p`'s host-mode ports that a task on the node already has, or 0. */
 uint32_t sched_find_used_port(const struct node_info *n, const Pb__PortConfig *p);
 /**
- * Reserves the resources of a task that was placed in this pass, and counts the task in
- * `family_task_counts`. The task will be counted again when the transaction is applied, so
- * sched_run undoes both changes at the end of the pass, by calling this function with a `sign` of
- * -1.
+ * Reserves the resources of a task that was placed on `n` in this pass, and counts the task. That
+ * will be done again when the transaction is applied, so sched_run undoes it at the end of the pass.
  */
-void sched_account_for_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
-				      int sign);
+void sched_add_tentative_task(struct sched *s, struct node_info *n, const Pb__Task *t,
+			      const Pb__Revision *r);
 
 struct companions;
 /** Whether the members' constraints or data leave no node for all of them. */

@@ -59,7 +59,7 @@ bool egress_subnet_has_room(const struct sched *s, const struct task_group *g,
 
 	(void)s;
 	return !g->needs_egress_address || d == NULL || d->egress_addresses == 0 ||
-	       ordered_map_count(&n->egress_tasks) < d->egress_addresses;
+	       n->n_tasks - ordered_map_count(&n->internal_tasks) < d->egress_addresses;
 }
 
 void explain_egress_subnet(const struct task_group *g, const struct node_info *n, struct sw_buf *b)

@@ -16,13 +16,21 @@ enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
 /* Adjusts a count in a map whose values are integers cast to pointers. Zeros are not stored. */
 static void adjust_count(struct ordered_map *m, struct ordered_map_key key, int64_t delta)
 {
-	intptr_t n = (intptr_t)ordered_map_get(m, key) + (intptr_t)delta;
+	/* Most counts start at zero, and then one search of the map is enough. */
+	void *old = delta > 0 ? ordered_map_set(m, key, (void *)(intptr_t)delta)
+			      : ordered_map_get(m, key);
+	intptr_t n = (intptr_t)old + (intptr_t)delta;
 
 	SW_ASSERT(n >= 0);
 	if (n == 0)
 		ordered_map_remove(m, key);
-	else
+	else if (old != NULL)
 		ordered_map_set(m, key, (void *)n);
+}
+
+static uint64_t get_count(const struct ordered_map *m, struct ordered_map_key key)
+{
+	return (uint64_t)(uintptr_t)ordered_map_get(m, key);
 }
 
 struct sched *sched_new(struct store *store)
@@ -43,7 +51,7 @@ static void sched_clear(struct sched *s)
 		ordered_map_fini(&n->ports);
 		ordered_map_fini(&n->reserved_generic_resources);
 		ordered_map_fini(&n->network_task_counts);
-		ordered_map_fini(&n->egress_tasks);
+		ordered_map_fini(&n->internal_tasks);
 		free(n);
 	}
 	it = ordered_map_begin(&s->failures);
@@ -96,8 +104,10 @@ struct ordered_map_iter sched_nodes_by_load(struct sched *s)
 
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)ordered_map_get(&s->service_task_counts,
-						    ordered_map_pair_key(service_id, node_id));
+	struct ordered_map_key key = {service_id, node_id};
+
+	return get_count(&s->service_task_counts, key) +
+	       get_count(&s->tentative_service_counts, key);
 }
 
 /*
@@ -112,7 +122,9 @@ static struct ordered_map_key family_key(const Pb__Revision *r, uint64_t node_id
 
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)ordered_map_get(&s->family_task_counts, family_key(r, node_id));
+	struct ordered_map_key key = family_key(r, node_id);
+
+	return get_count(&s->family_task_counts, key) + get_count(&s->tentative_family_counts, key);
 }
 
 /* Whether the task is on a node, and is not due to be stopped or moved. */
@@ -205,9 +217,9 @@ static void account_networks(const struct sched *s, struct node_info *n, const P
 	 * A count would not do here, because the networks may be gone by the time of the release.
 	 */
 	if (sign < 0)
-		ordered_map_remove(&n->egress_tasks, ordered_map_id_key(t->id));
-	else if (revision_needs_egress_address(s->store, r))
-		ordered_map_set(&n->egress_tasks, ordered_map_id_key(t->id), n);
+		ordered_map_remove(&n->internal_tasks, ordered_map_id_key(t->id));
+	else if (!revision_needs_egress_address(s->store, r))
+		ordered_map_set(&n->internal_tasks, ordered_map_id_key(t->id), n);
 }
 
 void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task *t,
@@ -216,8 +228,6 @@ void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 
-	adjust_count(&s->service_task_counts, ordered_map_pair_key(t->service_id, t->node_id),
-		     sign);
 	if (n == NULL)
 		return;
 	n->n_tasks += (uint64_t)sign;
@@ -259,12 +269,22 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 	}
 }
 
-void sched_account_for_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
-				      int sign)
+void sched_add_tentative_task(struct sched *s, struct node_info *n, const Pb__Task *t,
+			      const Pb__Revision *r)
 {
-	sched_account_for_task(s, node_info_get(s, t->node_id), t, r, sign);
+	sched_account_for_task(s, n, t, r, 1);
+	adjust_count(&s->tentative_service_counts, ordered_map_pair_key(t->service_id, t->node_id),
+		     1);
 	if (r != NULL)
-		adjust_count(&s->family_task_counts, family_key(r, t->node_id), sign);
+		adjust_count(&s->tentative_family_counts, family_key(r, t->node_id), 1);
+}
+
+static void account_for_committed_task(struct sched *s, const Pb__Task *t, int sign)
+{
+	adjust_count(&s->service_task_counts, ordered_map_pair_key(t->service_id, t->node_id),
+		     sign);
+	sched_account_for_task(s, node_info_get(s, t->node_id), t,
+			       store_revision(s->store, t->revision_id), sign);
 }
 
 static bool is_waiting(const Pb__Task *t)
@@ -285,8 +305,7 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 	update_family_count(s, before, after);
 	if (was_holding && (!is_holding || before->node_id != after->node_id ||
 			    before->revision_id != after->revision_id)) {
-		sched_account_for_task(s, node_info_get(s, before->node_id), before,
-				       store_revision(s->store, before->revision_id), -1);
+		account_for_committed_task(s, before, -1);
 		s->must_retry_waiting_tasks = true;
 		was_holding = false;
 	}
@@ -301,8 +320,7 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 	    (before->state != after->state || before->desired != after->desired))
 		s->must_retry_waiting_tasks |= s->has_waiting_sidecars;
 	if (is_holding && !was_holding)
-		sched_account_for_task(s, node_info_get(s, after->node_id), after,
-				       store_revision(s->store, after->revision_id), 1);
+		account_for_committed_task(s, after, 1);
 	if (after != NULL && task_state_info(after->state)->failed && after->node_id != 0 &&
 	    (before == NULL || !task_state_info(before->state)->failed))
 		record_failure(s, after);
@@ -349,7 +367,7 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 		ordered_map_fini(&n->ports);
 		ordered_map_fini(&n->reserved_generic_resources);
 		ordered_map_fini(&n->network_task_counts);
-		ordered_map_fini(&n->egress_tasks);
+		ordered_map_fini(&n->internal_tasks);
 		free(n);
 	} else if (n == NULL) {
 		add_node(s, after);

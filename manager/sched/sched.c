@@ -197,7 +197,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 	n = b->heap[0].info;
 	t->node_id = n->id;
 	sched_claim_generic_resources(n, g->revision, t);
-	sched_account_for_tentative_task(p->sched, t, g->revision, 1);
+	sched_add_tentative_task(p->sched, n, t, g->revision);
 	b->n_family_tasks++;
 	b->heap[0].n_family_tasks++;
 	b->heap[0].n_service_tasks++;
@@ -294,10 +294,9 @@ static struct branch *tree_build_preferred(struct pass *p, const struct task_gro
 	return root == NULL && c.n > 1 ? tree_build_for_companions(p, g, &c, n_tasks) : root;
 }
 
-static void assign_task(struct pass *p, const struct task_group *g, Pb__Task *t)
+static void assign_task(struct pass *p, const struct task_group *g, struct node_info *n,
+			Pb__Task *t)
 {
-	struct node_info *n = node_info_get(p->sched, t->node_id);
-
 	sched_choose_ports(n, g->revision, t);
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->state_ms = store_tx_now(p->tx);
@@ -321,12 +320,13 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 			  uint64_t node_id)
 {
 	Pb__Task *t = store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id);
+	struct node_info *n = node_info_get(p->sched, node_id);
 
 	t->node_id = node_id;
 	t->home_node_id = 0;
-	sched_claim_generic_resources(node_info_get(p->sched, node_id), g->revision, t);
-	sched_account_for_tentative_task(p->sched, t, g->revision, 1);
-	assign_task(p, g, t);
+	sched_claim_generic_resources(n, g->revision, t);
+	sched_add_tentative_task(p->sched, n, t, g->revision);
+	assign_task(p, g, n, t);
 }
 
 /*
@@ -415,7 +415,8 @@ static void place_sidecar(struct pass *p, const struct task_group *g, const Pb__
 /* Places the task on the node that has its last container's files, if that node can take it. */
 static bool place_on_last_node(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
-	const struct node_info *n = node_info_get(p->sched, returns_node_of(p->tx, &p->returns, t));
+	uint64_t node_id = returns_node_of(p->tx, &p->returns, t);
+	const struct node_info *n = node_id != 0 ? node_info_get(p->sched, node_id) : NULL;
 
 	if (n == NULL || first_failing_filter(p->sched, g, n) >= 0)
 		return false;
@@ -508,15 +509,14 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 			root = tree_build_preferred(p, &g, &companions, n - i);
 		if (root == NULL)
 			root = tree_build(p, &g, NULL, 0, n - i, refusal_counts);
-		if (root->n_available > 0 &&
+		if (root->n_available > 0 && ordered_map_count(&p->returns) > 0 &&
 		    wait_for_last_node(p, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i])))
 			continue;
 		if (root->n_available > 0) {
 			Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
 			edited->home_node_id = 0;
-			tree_place_task(p, &g, root, edited);
-			assign_task(p, &g, edited);
+			assign_task(p, &g, tree_place_task(p, &g, root, edited), edited);
 			continue;
 		}
 		/*
@@ -599,6 +599,21 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	return waiting;
 }
 
+static void undo_reservations(const struct pass *p)
+{
+	const Pb__Revision *r = NULL;
+
+	for (size_t i = 0; i < p->n_placed; i++) {
+		const Pb__Task *t = p->placed[i];
+
+		if (r == NULL || r->id != t->revision_id) /* they were placed group by group */
+			r = store_tx_get(p->tx, PB__KIND__KIND_REVISION, t->revision_id);
+		sched_account_for_task(p->sched, node_info_get(p->sched, t->node_id), t, r, -1);
+	}
+	ordered_map_fini(&p->sched->tentative_service_counts);
+	ordered_map_fini(&p->sched->tentative_family_counts);
+}
+
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 {
 	struct pass p = {.sched = s, .tx = tx};
@@ -626,10 +641,7 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	s->must_retry_waiting_tasks = next < n; /* some tasks were not reached */
 	/* The service that filled this pass goes last in the next one. */
 	s->next_turn = next > 0 && next < n ? s->next_turn + waiting[next - 1].turn + 1 : 0;
-	for (size_t i = 0; i < p.n_placed; i++)
-		sched_account_for_tentative_task(
-			s, p.placed[i],
-			store_tx_get(tx, PB__KIND__KIND_REVISION, p.placed[i]->revision_id), -1);
+	undo_reservations(&p);
 	free(p.placed);
 	return next < n;
 }

@@ -8,6 +8,8 @@
 
 #include <string.h>
 
+enum { COMMAND_ROWS_FIELD = 2, ROW_OBJECT_FIELD = 4 }; /* see store.proto */
+
 /* A change to one object. store_tx_pack turns each edit into one row of a Raft command. */
 struct edit {
 	/* A reference to the version that was read, or NULL for a new object. */
@@ -17,7 +19,8 @@ struct edit {
 
 struct store_tx {
 	const struct store *store;
-	struct ordered_map edits; /* (kind, id) -> struct edit */
+	struct ordered_map edits;          /* (kind, id) -> struct edit */
+	bool has_edited[STORE_KIND_COUNT]; /* if not, a read need not search `edits` */
 	int64_t now_ms;
 };
 
@@ -65,6 +68,12 @@ static struct ordered_map_key edit_key(Pb__Kind kind, uint64_t id)
 	return ordered_map_pair_key(kind, id);
 }
 
+static void add_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id, struct edit *owned_edit)
+{
+	tx->has_edited[kind] = true;
+	ordered_map_set(&tx->edits, edit_key(kind, id), owned_edit);
+}
+
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
 {
 	struct store_object *object = owned_object;
@@ -76,7 +85,7 @@ void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
 	object->created_ms = object->updated_ms = tx->now_ms;
 	if (e == NULL) {
 		e = sw_new(struct edit);
-		ordered_map_set(&tx->edits, edit_key(kind, object->id), e);
+		add_edit(tx, kind, object->id, e);
 	}
 	e->object = object;
 	return object;
@@ -97,7 +106,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	/* Keep unknown fields: they were written by a newer release, which may still need them. */
 	e->object = msg_clone_with_unknown_fields(&old->object->base);
 	e->object->updated_ms = tx->now_ms;
-	ordered_map_set(&tx->edits, edit_key(kind, id), e);
+	add_edit(tx, kind, id, e);
 	return e->object;
 }
 
@@ -119,12 +128,13 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	if (old == NULL)
 		return;
 	e = edit_new(old);
-	ordered_map_set(&tx->edits, edit_key(kind, id), e);
+	add_edit(tx, kind, id, e);
 }
 
 const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	const struct edit *e = ordered_map_get(&tx->edits, edit_key(kind, id));
+	const struct edit *e =
+		tx->has_edited[kind] ? ordered_map_get(&tx->edits, edit_key(kind, id)) : NULL;
 
 	return e != NULL ? e->object : store_get(tx->store, kind, id);
 }
@@ -231,30 +241,41 @@ int store_tx_check_format_version(const struct store_tx *tx, struct sw_error *er
 	return 0;
 }
 
+/* Appends a Row. `object` is scratch space. */
+static void pack_row(struct ordered_map_key key, const struct edit *e, struct sw_buf *object,
+		     struct sw_buf *out)
+{
+	Pb__Row row = PB__ROW__INIT;
+
+	row.kind = (Pb__Kind)key.first;
+	row.id = key.second;
+	row.expected_version = e->original != NULL ? e->original->object->version : 0;
+	msg_append(out, &row.base);
+	if (e->object == NULL)
+		return;
+	sw_buf_reset(object);
+	msg_append(object, &e->object->base);
+	msg_append_field(out, ROW_OBJECT_FIELD, object);
+}
+
+/* The rows are appended one by one, which saves an allocation for each, and measuring it twice. */
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 {
-	size_t n_rows = ordered_map_count(&tx->edits), i = 0, len;
+	sw_auto(sw_buf) struct sw_buf object = SW_BUF_INIT(SIZE_MAX);
+	sw_auto(sw_buf) struct sw_buf row = SW_BUF_INIT(SIZE_MAX);
+	struct sw_buf out = SW_BUF_INIT(SIZE_MAX);
 	Pb__Command command = PB__COMMAND__INIT;
-	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
 	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
 	SW_ASSERT(store_tx_check_format_version(tx, NULL) == 0);
 	command.format_version = format_version_of_tx(tx);
-	command.rows = sw_new_n(Pb__Row *, n_rows);
-	command.n_rows = n_rows;
-	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL; i++) {
-		pb__row__init(&rows[i]);
-		rows[i].kind = (Pb__Kind)it.key.first;
-		rows[i].id = it.key.second;
-		rows[i].expected_version = e->original != NULL ? e->original->object->version : 0;
-		if (e->object != NULL)
-			rows[i].object.len = msg_pack(&e->object->base, &rows[i].object.data);
-		command.rows[i] = &rows[i];
+	msg_append(&out, &command.base);
+	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL;) {
+		sw_buf_reset(&row);
+		pack_row(it.key, e, &object, &row);
+		msg_append_field(&out, COMMAND_ROWS_FIELD, &row);
 	}
-	len = msg_pack(&command.base, ret);
-	for (i = 0; i < n_rows; i++)
-		free(rows[i].object.data);
-	free(rows);
-	free(command.rows);
-	return len;
+	SW_ASSERT(!out.overflow);
+	*ret = (uint8_t *)out.data;
+	return out.len;
 }
