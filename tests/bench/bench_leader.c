@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "manager/leader/leader.h"
 #include "proto/cluster.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <malloc.h>
@@ -53,6 +54,7 @@ static void create_cluster(struct bench *b, uint64_t n_nodes)
 	pb__cluster__init(c);
 	c->id = 1;
 	cluster_set_defaults(c);
+	c->format_version = newest_supported_format; /* as in any new cluster */
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	for (uint64_t id = 1; id <= n_nodes; id++) {
 		Pb__Node *node = sw_new(Pb__Node);

@@ -4,6 +4,7 @@
 
 Each service has 100 replicas and an overlay network of its own. One service publishes a port, so every node is sent the
 list of all nodes. After the deploy, a follower's host loses power; it returns, and then the leader's host does.
+The last lines compare each recovery at the largest size with that at the smallest.
 """
 import os
 import subprocess
@@ -69,7 +70,13 @@ def lose_manager(lab, fleet, victim):
             end, last = time.monotonic(), counts["attachments"]
         if end > start + 120:
             raise TimeoutError("the agents did not settle within 120 s")
-    return f"{end - start:.1f} s, {fleet.counts()['attachments'] - before} reconnections"
+    return end - start, fleet.counts()["attachments"] - before
+
+
+def is_calm(pid: int) -> bool:
+    before = cpu_s(pid)
+    time.sleep(1)
+    return cpu_s(pid) - before < 0.1
 
 
 def count_marked_down(lab):
@@ -77,9 +84,17 @@ def count_marked_down(lab):
     return sum('"node is down"' in line and "10.99." in line for line in logs.splitlines())
 
 
-def measure(size):
+def measure(size: int) -> dict[str, float]:
+    """Returns the time of each recovery that has ended, by the role of the lost manager."""
+    recoveries = {}
+
     def show(label, value):
         print(f"{size:5} agents  {label:58} {value}")
+
+    def recover(role: str, victim: str) -> None:
+        recoveries[role], n_moved = lose_manager(lab, fleet, victim)
+        show(f"the {role}'s host dies: until all agents are served again",
+             f"{recoveries[role]:.1f} s, {n_moved} reconnections")
 
     with Lab("fleet", 3, 3) as lab:
         lab.ctl("update", "--dispatcher-heartbeat", HEARTBEAT)
@@ -99,18 +114,25 @@ def measure(size):
                  ", ".join(f"{(cpu_s(pid) - used) / IDLE_S:.1%}" for pid, used in zip(pids, before)))
             show("their RSS", ", ".join(f"{status_mib(pid, 'VmRSS'):.0f} MiB" for pid in pids))
             show("reconnections so far", fleet.counts()["attachments"] - size)
-            show("a follower's host dies: until all agents are served again", lose_manager(lab, fleet, nodes[1]))
+            recover("follower", nodes[1])
             lab.script("reboot", nodes[1])
             wait_for("the follower to return", lambda: "Unreachable" not in lab.ctl(
                 "node", "ls", "-f", "role=manager", "--format", "{{.ManagerStatus}}", node=nodes[2]))
             time.sleep(CALM_S)
-            show("the leader's host dies: the same", lose_manager(lab, fleet, leader))
+            # Until it has replayed its log, losing another manager would mean losing the majority.
+            wait_for("the follower to catch up", lambda: is_calm(lab.manager_pid(nodes[1])), 60)
+            recover("leader", lab.leader(nodes[2]))
             show(f"healthy nodes marked as down, with a heartbeat of {HEARTBEAT}", count_marked_down(lab))
         except (TimeoutError, RuntimeError) as error:
             show("failed", error)
         finally:
             fleet.close()
+    return recoveries
 
 
-for n in os.environ.get("SIZES", "500 2000 5000").split():
-    measure(int(n))
+results = {int(n): measure(int(n)) for n in os.environ.get("SIZES", "500 2000 5000").split()}
+small, large = min(results), max(results)
+for lost in ("follower", "leader") if small < large else ():
+    ratio = f"{results[large][lost] / results[small][lost]:.1f}" if all(lost in results[n] for n in (small, large)) else "failed"
+    print(f"recovery from the loss of the {lost}'s host with {large:,} agents, of that with {small:,}: {ratio}; "
+          f"target: at most {large / small:g}")
