@@ -100,13 +100,14 @@ class Swarm(System):
         self.floors = {}  # replicas -> for each run, the seconds of bare crun and of the docker command
 
     def measure_floor(self, replicas):
+        command_s = self.command_s
         self.deploy(1)
         directory, = self.lab.state_dir.glob("n*/containers/containers/*")
         mounts = pathlib.Path("/proc", (directory / "pid").read_text(), "mounts").read_text()
         layers = ":".join(re.findall(r"lowerdir\+?=([^,]+)", mounts.splitlines()[0]))
         with tempfile.TemporaryDirectory(dir=self.lab.state_dir) as work_dir:
             seconds = run(*self.lab.enter("n1"), BIN / "bench_floor", directory, layers, work_dir, replicas)
-        self.floors.setdefault(replicas, []).append((float(seconds), self.command_s))
+        self.floors.setdefault(replicas, []).append((float(seconds), command_s))
         self.remove()
         time.sleep(2)
 

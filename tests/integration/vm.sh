@@ -7,6 +7,7 @@ LAB=${LAB:-vm}
 "$repo_dir/deploy/install-deps" build run lab vm ||
 	{ echo "skipped: the required packages can't be installed"; exit 77; }
 cache_dir=$repo_dir/build/lab-vm
+program=$(realpath "${VM_PROGRAM:-$integration_dir/vm/checks.sh}") # what the machine runs
 virtiofsd=/usr/lib/qemu/virtiofsd
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -63,8 +64,9 @@ run_machine() {
 		-object memory-backend-memfd,id=memory,size=3072M,share=on -numa node,memdev=memory \
 		-chardev socket,id=files,path="$socket" -device vhost-user-fs-pci,chardev=files,tag=host \
 		-kernel "$cache_dir"/kernel/boot/vmlinuz-* -initrd "$work_dir/initrd.cpio" -pidfile "$work_dir/qemu.pid" \
-		-append "console=ttyS0 quiet panic=-1 SWARM_BIN=$SWARM_BIN" </dev/null 2>&1 | watch_console | tee "$work_dir/console" |
-		grep -E --line-buffered '^(ok|FAIL|==|     |---|\{)'
+		-append "console=ttyS0 quiet panic=-1 SWARM_BIN=$SWARM_BIN VM_PROGRAM=$program" </dev/null 2>&1 |
+		watch_console | tee "$work_dir/console" |
+		grep -E --line-buffered '^(ok|FAIL|==|     |---|\{|\|)'
 }
 
 if [ ! -e "$cache_dir/kernel/.done" ]; then

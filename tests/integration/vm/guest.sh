@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs inside the virtual machine that vm.sh boots.
-# Mounts the usual kernel file systems, runs checks.sh, and powers off.
+# Mounts the usual kernel file systems, runs VM_PROGRAM, and powers off.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb
 # Make all timeouts ten times longer, because the processor is emulated and the host may be busy.
 export SWARM_SLOWDOWN=10
@@ -29,7 +29,7 @@ hostname machine
 # a file whose name has never been used. The answer can't come from a cache, so it proves that the host's file server
 # (virtiofsd) is still responding.
 while sleep 10; do [ -e "/usr/absent-$SECONDS" ] || echo heartbeat; done &
-"$(dirname "$(readlink -f "$0")")/checks.sh" 2>&1
+"$VM_PROGRAM" 2>&1
 echo "exit $?"
 echo o >/proc/sysrq-trigger
 sleep 60
