@@ -20,6 +20,7 @@ void cli_fini(struct cli *cli)
 	free(cli->options);
 	sw_strv_free(cli->args);
 	free(cli->current_context_name);
+	sw_strv_free(cli->deployed_services);
 	*cli = (struct cli){0};
 }
 

@@ -56,10 +56,11 @@ struct cli {
 	struct client_options client_options; /* how to reach the cluster; set by cli_get_client */
 	struct client *client;                /* created by cli_get_client */
 	char *current_context_name;           /* from `context use`, unless a project pins one */
-	uint64_t began_ms;       /* the first use of the cluster, on the monotonic clock */
-	uint32_t cluster_format; /* the cluster's format version, or 0 if it has not been read */
-	bool has_named_context;  /* cli_name_context has printed its line */
-	int exit_status;         /* if not 0, overrides the default exit status */
+	char **deployed_services; /* the names of those that deploy_stack has taken from the files */
+	uint64_t began_ms;        /* the first use of the cluster, on the monotonic clock */
+	uint32_t cluster_format;  /* the cluster's format version, or 0 if it has not been read */
+	bool has_named_context;   /* cli_name_context has printed its line */
+	int exit_status;          /* if not 0, overrides the default exit status */
 };
 
 extern const struct cli_option cli_global_options[];

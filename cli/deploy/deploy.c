@@ -238,6 +238,15 @@ static int apply_and_start_watch(struct client *c, const Pb__StackApplyRequest *
 	return rc;
 }
 
+/* Call this before the spec is given the stack's other services, which the deploy only keeps. */
+static void note_deployed_services(struct cli *cli, const Pb__StackSpec *spec)
+{
+	sw_strv_free(take_ptr(&cli->deployed_services));
+	for (size_t i = 0; i < spec->n_services; i++)
+		cli->deployed_services =
+			sw_strv_add(cli->deployed_services, spec->services[i]->name);
+}
+
 int deploy_stack(struct cli *cli, const struct deploy_options *options, struct compose_result *ret,
 		 uint64_t *ret_stack_id, struct sw_error *err)
 {
@@ -290,6 +299,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		rc = send_registry_credentials(cli, ret->spec, err);
 	if (rc == 0 && options->before_apply != NULL)
 		rc = options->before_apply(options->arg, ret, err);
+	if (rc == 0)
+		note_deployed_services(cli, ret->spec);
 	if (rc == 0 && load.compose_rules)
 		rc = selection_adopt_networks(cli, ret->spec, err)
 			     ?: selection_merge_with_deployed(cli, ret, &deployed, options->prune,

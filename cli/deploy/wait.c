@@ -11,6 +11,7 @@
 #include "base/units.h"
 #include "cli/client/outcome.h"
 #include "cli/deploy/wait_http.h"
+#include "cli/deploy/wait_scope.h"
 #include "cli/output/board.h"
 #include "cli/output/human.h"
 #include "cli/output/ports.h"
@@ -51,8 +52,9 @@ struct waiter {
 	uint64_t removal_id;
 	uint64_t deadline_ms;           /* on the monotonic clock */
 	struct observed_state observed; /* the latest known services and tasks */
-	int64_t clock_offset_ms;        /* the managers' clock minus ours */
-	bool still_exists;              /* the object being removed still exists */
+	struct wait_scope scope;
+	int64_t clock_offset_ms; /* the managers' clock minus ours */
+	bool still_exists;       /* the object being removed still exists */
 	bool any_service_paused, any_service_rolled_back, any_service_failed;
 	bool snapshot_complete; /* the whole snapshot has arrived */
 	bool needs_redraw;
@@ -104,12 +106,15 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 
 static void evaluate_services(struct waiter *w)
 {
-	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
-	bool all_finished = ordered_map_count(&w->observed.services) > 0;
-
 	if (!w->snapshot_complete || w->removal_id != 0)
 		return;
 	w->observed.now_ms = sw_wall_ms() + w->clock_offset_ms;
+	wait_scope_apply(&w->scope, &w->observed);
+
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
+	bool all_finished =
+		ordered_map_count(&w->scope.known) + ordered_map_count(&w->observed.services) > 0;
+
 	w->any_service_failed = w->any_service_paused = w->any_service_rolled_back = false;
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		all_finished &= outcome_has_converged(&w->observed, s) ||
@@ -118,7 +123,7 @@ static void evaluate_services(struct waiter *w)
 		w->any_service_paused |= service_update_is_paused(s);
 		w->any_service_rolled_back |= outcome_was_rolled_back(&w->observed, s);
 	}
-	w->done = all_finished;
+	w->done = all_finished || w->scope.overtaken != NULL;
 }
 
 /* ---- the progress table, or "board" (cli/output/board.h) ---- */
@@ -216,7 +221,8 @@ static void show_progress(struct waiter *w)
 	bool is_watching = false;
 	size_t n = 0;
 
-	if (w->quiet || !w->snapshot_complete || !w->needs_redraw || w->removal_id != 0)
+	if (w->quiet || !w->snapshot_complete || !w->needs_redraw || w->removal_id != 0 ||
+	    w->scope.overtaken != NULL)
 		return;
 	rows = sw_new_n(struct board_row, ordered_map_count(&w->observed.services) + 1);
 	texts = sw_new_n(struct state_text, ordered_map_count(&w->observed.services) + 1);
@@ -562,16 +568,24 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 	struct waiter w = {
 		.observed = {.rollback_requested = rollback_requested,
 			     .nodes_await_ports = cli->cluster_format >= FORMAT_VERSION(0, 3)},
+		.scope = {.service_id = service_id, .names = cli->deployed_services},
 		.is_for_stack = stack_id != 0};
 	int rc = wait_init(&w, cli, err);
 
 	if (rc == 0)
 		rc = run_watch(&w, &req, err);
 	project_print_notices(&w.observed);
+	for (char **name = w.scope.left_out; name != NULL && *name != NULL; name++)
+		fprintf(stderr,
+			"%s had failed before, and is not part of this deploy; to see why, run: "
+			"swarmctl explain %s\n",
+			*name, *name);
 	if (rc == 0 && w.interrupted) {
 		fprintf(stderr, "Interrupted. The change continues in the background; "
 				"check its progress with: swarmctl service ls\n");
 		cli->exit_status = EXIT_INTERRUPTED;
+	} else if (rc == 0 && w.scope.overtaken != NULL) {
+		rc = sw_fail(err, SW_EPRECOND, "%s", w.scope.overtaken);
 	} else if (rc == 0 && (w.timed_out || w.any_service_failed)) {
 		print_failure(&w);
 		rc = fail_not_converged(&w, err);
@@ -580,6 +594,7 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 			     ?: wait_for_routes(cli, stack_id, service_id, &w.observed.services,
 						err);
 	}
+	wait_scope_fini(&w.scope);
 	clear_objects(&w.observed.services);
 	clear_objects(&w.observed.tasks);
 	free(w.last_printed);

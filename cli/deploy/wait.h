@@ -12,7 +12,7 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
  * for a rollback, so that a completed rollback counts as success.
  *
  * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. Returns SW_EPRECOND if a
- * service, an update or a job fails. A paused or rolled-back update also sets the command's exit
+ * service, an update or a job fails, or if another command overtakes the change (wait_scope.h). A paused or rolled-back update also sets the command's exit
  * status to EXIT_PAUSED or EXIT_ROLLED_BACK.
  *
  * Progress is redrawn in place on a terminal, printed line by line elsewhere, and suppressed by

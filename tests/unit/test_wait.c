@@ -71,6 +71,7 @@ static struct {
 	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
 	uint32_t cluster_format;
+	char **deployed_services; /* if set, the command has deployed these in a stack */
 } fake;
 
 /* The next two functions simulate the command-line options --timeout and --quiet. */
@@ -335,7 +336,9 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
 	sw_autoclose int saved_out = dup(1), saved_err = dup(2),
 			 output_fd = memfd_create("output", 0);
-	struct cli cli = {.cluster_format = fake.cluster_format};
+	struct cli cli = {.cluster_format = fake.cluster_format,
+			  .deployed_services = fake.deployed_services};
+	bool is_for_stack = fake.deployed_services != NULL;
 	int rc;
 
 	fake.script = script;
@@ -344,7 +347,8 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 	dup2(output_fd, 2);
 	rc = removed_kind != PB__KIND__KIND_NONE
 		     ? wait_until_removed(&cli, removed_kind, 5, "web", &fake.err)
-		     : wait_until_converged(&cli, 0, 5, false, &fake.err);
+		     : wait_until_converged(&cli, is_for_stack ? 1 : 0, is_for_stack ? 0 : 5, false,
+					    &fake.err);
 	fflush(stdout);
 	dup2(saved_out, 1);
 	dup2(saved_err, 2);
@@ -432,6 +436,64 @@ static void an_update_that_is_resumed_during_the_wait_can_still_succeed(void **s
 	expect_wait_result(SCRIPT({PUT, &paused_web.service}, {PUT, &web.task}, {PUT, &db.service},
 				  {PUT, &db.task}, {SYNC, NULL}, {PUT, &web.service}),
 			   0, 5000);
+}
+
+static void a_change_that_a_later_command_overtakes_has_not_converged(void **state)
+{
+	struct test_service web, later, db;
+
+	(void)state;
+	reset_fake("10s");
+	fake.shows_progress = true;
+	fake.deployed_services = (char *[]){"web", "db", NULL};
+	service_init(&web, 5, "web");
+	service_init(&later, 5, "web");
+	later.task.revision_id = ++later.service.revision_id;
+	later.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	expect_wait_result(SCRIPT({PUT, &web.service}, {SYNC, NULL}, {PUT, &later.service},
+				  {PUT, &later.task}),
+			   SW_EPRECOND, 0);
+	assert_string_equal(fake.err.msg,
+			    "another command has changed service web before this change converged");
+	assert_null(strstr(fake.printed, "converged"));
+	expect_wait_result(SCRIPT({PUT, &web.service}, {SYNC, NULL}, {BREAK, NULL}, {SYNC, NULL}),
+			   SW_EPRECOND, 100);
+	assert_string_equal(fake.err.msg,
+			    "another command has removed service web before this change converged");
+
+	/* A service that has converged may change again. */
+	service_init(&db, 6, "db");
+	web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	expect_wait_result(SCRIPT({PUT, &web.service}, {PUT, &web.task}, {PUT, &db.service},
+				  {PUT, &db.task}, {SYNC, NULL}, {PUT, &later.service},
+				  {PUT, &later.task}),
+			   0, 5000);
+}
+
+static void an_earlier_failure_counts_only_in_a_service_that_is_deployed(void **state)
+{
+	Pb__UpdateStatus update = PB__UPDATE_STATUS__INIT;
+	struct test_service web, db;
+	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task},
+					   {PUT, &db.service}, {PUT, &db.task}, {SYNC, NULL});
+
+	(void)state;
+	reset_fake("10s");
+	service_init(&web, 5, "web");
+	service_init(&db, 6, "db");
+	web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	update.state = PB__UPDATE_STATE__UPDATE_PAUSED;
+	db.service.update = &update;
+	fake.deployed_services = (char *[]){"web", "db", NULL};
+	expect_wait_result(script, SW_EPRECOND, 0);
+	assert_int_equal(fake.exit_status, EXIT_PAUSED);
+
+	fake.deployed_services = (char *[]){"web", NULL};
+	expect_wait_result(script, 0, 0);
+	assert_non_null(strstr(fake.printed, "db had failed before, and is not part"));
+	db.service.removing = true;
+	expect_wait_result(script, 0, 0);
+	assert_string_equal(fake.printed, "");
 }
 
 static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state)
@@ -794,6 +856,8 @@ int main(void)
 			the_monitor_period_comes_from_the_environment_and_uses_the_cluster_clock),
 		cmocka_unit_test(objects_that_are_gone_do_not_affect_the_outcome),
 		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
+		cmocka_unit_test(a_change_that_a_later_command_overtakes_has_not_converged),
+		cmocka_unit_test(an_earlier_failure_counts_only_in_a_service_that_is_deployed),
 		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),
 		cmocka_unit_test(a_progress_line_is_printed_only_when_it_changes),
 		cmocka_unit_test(a_terminal_shows_one_table_that_fits_its_window),
