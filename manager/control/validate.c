@@ -179,9 +179,13 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 		const char *target = c->mounts[i]->target, *source = c->mounts[i]->source;
 
 		if (target[0] != '/')
-			return sw_fail(err, SW_EINVAL,
-				       "service %s: mount target \"%s\" is not an absolute path",
-				       s->name, target);
+			return sw_fail(
+				err, SW_EINVAL,
+				"service %s: mount target \"%s\" is not an absolute path%s",
+				s->name, target,
+				*target != 0 && target[1] == ':'
+					? " (a name of one letter is read as a Windows drive)"
+					: "");
 		/* A source that begins with a {{template}} may expand to an absolute path. */
 		if (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_BIND && source[0] != '/' &&
 		    source[0] != '{')
