@@ -61,6 +61,7 @@ static void list_images(struct answer_job *job)
 	Pb__ImageListReply *r = sw_new(Pb__ImageListReply);
 
 	pb__image_list_reply__init(r);
+	r->layer_bytes = img_store_layer_bytes(env_of(job)->store);
 	for (size_t i = 0; i < n_images; i++) {
 		msg_add(&r->images, &r->n_images, summary_of(images[i]));
 		img_image_free(images[i]);

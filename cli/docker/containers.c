@@ -334,6 +334,17 @@ static const json_t *await_images(struct request *r, const struct container_list
 	return await_each(r, sources, await_container_image);
 }
 
+static void check_status_filter(struct request *r)
+{
+	static char *const states[] = {"created", "restarting", "running", "removing",
+				       "paused",  "exited",     "dead",    NULL};
+	const char *value;
+
+	for (size_t i = 0; (value = filters_value(r->filters, "status", i)) != NULL; i++)
+		if (request_can_continue(r) && !sw_strv_has(states, value))
+			sw_fail(&r->err, SW_EINVAL, "invalid filter 'status=%.60s'", value);
+}
+
 void containers_list(struct request *r)
 {
 	int64_t limit = request_int_param(r, "limit", 0);
@@ -348,6 +359,7 @@ void containers_list(struct request *r)
 	json_t *list = json_array(), *sizes, *size;
 	const char *id;
 
+	check_status_filter(r);
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {

@@ -166,21 +166,17 @@ void images_tag(struct request *r)
 	reply_empty(r, 201);
 }
 
-/*
- * Removes the image, and records the outcome in `report`. Returns whether the image was deleted,
- * rather than just untagged.
- */
-static bool remove_image(struct request *r, const char *name, json_t *report)
+/* Removes the image, and records the outcome in `report`. */
+static void remove_image(struct request *r, const char *name, json_t *report)
 {
 	const Pb__ImageRemoveReply *reply = await_image_rpc(r, METHOD_ImageRemove, name);
 
 	if (reply == NULL)
-		return false;
+		return;
 	for (size_t i = 0; i < reply->n_untagged; i++)
 		json_array_append_new(report, json_pack("{ss}", "Untagged", reply->untagged[i]));
 	for (size_t i = 0; i < reply->n_deleted; i++)
 		json_array_append_new(report, json_pack("{ss}", "Deleted", reply->deleted[i]));
-	return reply->n_deleted > 0;
 }
 
 void images_remove(struct request *r)
@@ -192,16 +188,16 @@ void images_remove(struct request *r)
 }
 
 /* Returns the image's part of the response. */
-static json_t *prune_image(struct request *r, const char *id, json_t *size)
+static json_t *prune_image(struct request *r, const char *id, json_t *unused)
 {
 	json_t *report = json_array();
-	bool is_deleted = remove_image(r, id, report);
 
+	(void)unused;
+	remove_image(r, id, report);
 	/* Skip an image that can't be removed, or is already gone. */
 	request_ignore_error(r, SW_EPRECOND);
 	request_ignore_error(r, SW_ENOTFOUND);
-	return json_pack("{sosI}", "report", report, "bytes",
-			 is_deleted ? json_integer_value(size) : 0);
+	return report;
 }
 
 void images_prune(struct request *r)
@@ -210,7 +206,7 @@ void images_prune(struct request *r)
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImageListReply *listing = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
-	sw_autojson json_t *sizes_by_id = json_object();
+	sw_autojson json_t *unused_ids = json_object();
 	json_t *report = json_array(), *outcomes, *outcome;
 	json_int_t reclaimed_bytes = 0;
 	const char *id;
@@ -221,18 +217,20 @@ void images_prune(struct request *r)
 
 		if (image->created_ms < cutoff_ms && passes_field_filters(r, summary) &&
 		    (include_tagged || !is_set_at_path(summary, "RepoTags")))
-			json_object_set_new(sizes_by_id, image->id,
-					    json_integer((json_int_t)image->size));
+			json_object_set_new(unused_ids, image->id, json_null());
 	}
 	for (const Pb__Container **c = containers; *c != NULL; c++) {
-		json_object_del(sizes_by_id, (*c)->image_id);
-		json_object_del(sizes_by_id, (*c)->revision->task->container->image);
+		json_object_del(unused_ids, (*c)->image_id);
+		json_object_del(unused_ids, (*c)->revision->task->container->image);
 	}
-	outcomes = await_each(r, sizes_by_id, prune_image);
-	json_object_foreach (outcomes, id, outcome) {
-		json_array_extend(report, json_at_path(outcome, "report"));
-		reclaimed_bytes += json_integer_value(json_at_path(outcome, "bytes"));
-	}
+	outcomes = await_each(r, unused_ids, prune_image);
+	json_object_foreach (outcomes, id, outcome)
+		json_array_extend(report, outcome);
+	/* Images share layers, so their sizes don't add up to what is freed. */
+	const Pb__ImageListReply *after = json_array_size(report) > 0 ? list_local_images(r) : NULL;
+
+	if (after != NULL && after->layer_bytes < listing->layer_bytes)
+		reclaimed_bytes = (json_int_t)(listing->layer_bytes - after->layer_bytes);
 	reply_json(r, 200,
 		   json_pack("{sosI}", "ImagesDeleted", report, "SpaceReclaimed", reclaimed_bytes));
 }

@@ -73,7 +73,6 @@ void system_df(struct request *r)
 	const Pb__ImageListReply *images = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	sw_autojson json_t *volumes = list_all_volumes(r), *n_users_by_id = json_object();
-	json_int_t total_bytes = 0;
 	json_t *j, *volume;
 	const char *name;
 
@@ -88,7 +87,6 @@ void system_df(struct request *r)
 	for (size_t i = 0; i < images->n_images; i++) {
 		json_array_append_new(json_at_path(j, "Images"),
 				      image_usage_json(images->images[i], n_users_by_id));
-		total_bytes += (json_int_t)images->images[i]->size;
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)
 		json_array_append_new(json_at_path(j, "Containers"),
@@ -97,7 +95,7 @@ void system_df(struct request *r)
 	json_object_foreach (volumes, name, volume) {
 		json_array_append(json_at_path(j, "Volumes"), volume);
 	}
-	set_json_at_path(j, "LayersSize", json_integer(total_bytes));
+	set_json_at_path(j, "LayersSize", json_integer((json_int_t)images->layer_bytes));
 	reply_json(r, 200, j);
 }
 

@@ -246,11 +246,20 @@ static json_t *prune_record(struct request *r, const char *name, json_t *unused)
 	return request_ignore_error(r, SW_EPRECOND) ? NULL : json_boolean(had_record);
 }
 
-/* Returns a list of the volumes among `names` that this request, and nobody else, has removed. */
+static const Pb__NodeUsage *await_sizes(struct request *r, json_t *names)
+{
+	sw_automsg Pb__VolumesRequest *req = msg_new(&pb__volumes_request__descriptor);
+
+	for (void *it = json_object_iter(names); it != NULL; it = json_object_iter_next(names, it))
+		msg_add_str(&req->measure, &req->n_measure, json_object_iter_key(it));
+	return await_rpc(r, METHOD_NodeVolumes, req);
+}
+
+/* Returns the sizes of the volumes among `names` that this request, and nobody else, has removed. */
 static json_t *prune_batch(struct request *r, const char *key, json_t *names)
 {
 	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
-	const Pb__NodeUsage *node_usage;
+	const Pb__NodeUsage *sizes = await_sizes(r, names), *node_usage;
 	json_t *deleted, *is_deleted;
 	const char *name;
 
@@ -271,10 +280,13 @@ static json_t *prune_batch(struct request *r, const char *key, json_t *names)
 		if (json_object_get(outcomes, usage->name) != NULL)
 			json_object_set_new(outcomes, usage->name, json_boolean(usage->removed));
 	}
-	deleted = json_array();
+	deleted = json_object();
 	json_object_foreach (outcomes, name, is_deleted)
 		if (json_is_true(is_deleted))
-			json_array_append_new(deleted, json_string(name));
+			json_object_set_new(deleted, name, json_integer(0));
+	for (size_t i = 0; i < sizes->n_volumes; i++)
+		json_integer_set(json_object_get(deleted, sizes->volumes[i]->name),
+				 (json_int_t)sizes->volumes[i]->n_bytes);
 	return deleted;
 }
 
@@ -309,8 +321,9 @@ void volumes_prune(struct request *r)
 	bool include_named = query_parse_flag(filters_value(r->filters, "all", 0)) && is_manager;
 	sw_autojson json_t *volumes_by_name = list_all_volumes(r);
 	sw_autojson json_t *unused = json_array(), *batches = NULL;
-	json_t *deleted = json_array(), *deleted_by_batch, *j;
-	const char *name;
+	json_t *deleted = json_array(), *deleted_by_batch, *j, *size;
+	json_int_t n_bytes = 0;
+	const char *name, *batch;
 
 	json_object_foreach (volumes_by_name, name, j) {
 		if (is_in_use(j) || member_kept_suffix(name) != NULL ||
@@ -323,7 +336,11 @@ void volumes_prune(struct request *r)
 	}
 	batches = divide_into_batches(unused);
 	deleted_by_batch = await_each(r, batches, prune_batch);
-	json_object_foreach (deleted_by_batch, name, j)
-		json_array_extend(deleted, j);
-	reply_json(r, 200, json_pack("{sosi}", "VolumesDeleted", deleted, "SpaceReclaimed", 0));
+	json_object_foreach (deleted_by_batch, batch, j)
+		json_object_foreach (j, name, size) {
+			json_array_append_new(deleted, json_string(name));
+			n_bytes += json_integer_value(size);
+		}
+	reply_json(r, 200,
+		   json_pack("{sosI}", "VolumesDeleted", deleted, "SpaceReclaimed", n_bytes));
 }

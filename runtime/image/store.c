@@ -325,6 +325,16 @@ static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret
 	return rc != 0 ? rc : load_images(s, ids, ret, ret_n, NULL, err);
 }
 
+uint64_t img_store_layer_bytes(struct img_store *s)
+{
+	uint64_t n;
+
+	lock_store(s);
+	n = img_db_total_layer_bytes(s->db);
+	unlock_store(s);
+	return n;
+}
+
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err)
 {

@@ -63,6 +63,8 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
  */
 int img_store_get_and_pin(struct img_store *s, const char *name, struct img_image **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
+/** The size of all layers, including those that only the build cache uses. */
+uint64_t img_store_layer_bytes(struct img_store *s);
 /** Lists all images, newest first; the caller frees each image and the array. */
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;
