@@ -159,19 +159,6 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 		       : 0;
 }
 
-/* With --no-deps, a service starts even if its dependencies have never been deployed. */
-static void drop_absent_dependencies(const Pb__StackSpec *spec, Pb__ServiceSpec *s)
-{
-	size_t n_kept = 0;
-
-	for (size_t i = 0; i < s->n_depends_on; i++)
-		if (stack_spec_find_service(spec, s->depends_on[i]->service) != NULL)
-			s->depends_on[n_kept++] = s->depends_on[i];
-		else
-			msg_free(&s->depends_on[i]->base);
-	s->n_depends_on = n_kept;
-}
-
 int selection_merge_with_deployed(struct cli *cli, const struct compose_result *project,
 				  const struct deployed *known, bool prune, struct sw_error *err)
 {
@@ -185,7 +172,8 @@ int selection_merge_with_deployed(struct cli *cli, const struct compose_result *
 		known = &fresh;
 	}
 	rc = rc ?: merge_services(cli, project, known, prune, err);
+	/* With --no-deps, a service starts even if its dependencies have never been deployed. */
 	for (size_t i = 0; project->omitted_services && i < project->spec->n_services; i++)
-		drop_absent_dependencies(project->spec, project->spec->services[i]);
+		stack_spec_drop_absent_dependencies(project->spec, project->spec->services[i]);
 	return rc;
 }

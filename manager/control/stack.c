@@ -13,6 +13,7 @@
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/service_action.h"
+#include "manager/control/unselected.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -632,7 +633,18 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 		return sw_fail(
 			err, SW_EINVAL,
 			"commit: expected 40 or 64 hexadecimal digits, and optionally -dirty");
-	return apply_or_plan(c, tx, r, /* target_ms */ NULL, (Pb__StackApplyReply *)reply, err);
+	sw_automsg Pb__StackSpec *fresh =
+		r->n_unselected > 0 ? unselected_refresh(c->env.store, r) : NULL;
+	Pb__StackApplyRequest request = *r;
+	Pb__StackSpec spec = *r->spec;
+
+	if (fresh != NULL) {
+		spec.services = fresh->services;
+		spec.n_services = fresh->n_services;
+		request.spec = &spec;
+	}
+	return apply_or_plan(c, tx, &request, /* target_ms */ NULL, (Pb__StackApplyReply *)reply,
+			     err);
 }
 
 /*
