@@ -316,12 +316,14 @@ static bool may_reroute(const Pb__ContainerSpec *c)
 /* Whether a task that starts beside its predecessor runs only once it listens (agent/task/listening.c). */
 static bool awaits_ports(const struct observed_state *observed, const Pb__Service *s)
 {
-	bool has_tcp_port = s->spec->n_http > 0;
+	size_t n_tcp_ports = 0;
 
 	for (size_t i = 0; i < s->spec->n_ports; i++)
-		has_tcp_port |= s->spec->ports[i]->protocol == PB__PROTOCOL__TCP;
-	return observed->nodes_await_ports && has_tcp_port && spec_updates_safely(s->spec) &&
-	       service_is_updating(s) && !may_reroute(s->spec->task->container);
+		n_tcp_ports += s->spec->ports[i]->protocol == PB__PROTOCOL__TCP;
+	/* Of several published ports, the agent waits for only one. */
+	return observed->nodes_await_ports && (s->spec->n_http > 0 || n_tcp_ports == 1) &&
+	       spec_updates_safely(s->spec) && service_is_updating(s) &&
+	       !may_reroute(s->spec->task->container);
 }
 
 /* `old` is the previous task of the slot, or NULL. After the grace period, a task runs regardless. */
@@ -372,7 +374,8 @@ struct outcome_trial outcome_find_trial(const struct observed_state *observed, c
 
 	/* An automatic rollback is bad news, which must not look like a new version's start. */
 	if (trial.period_ms == 0 || service_is_job(s) || *s->blocked_reason != 0 || s->must_start ||
-	    (service_is_updating(s) && s->update->automatic) ||
+	    (service_is_updating(s) && s->update->automatic &&
+	     s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING) ||
 	    outcome_has_converged(observed, s) || outcome_has_failed(observed, s))
 		return trial;
 	sw_auto(ordered_map) struct ordered_map predecessors = find_predecessors(observed, s);

@@ -109,7 +109,7 @@ static void evaluate_services(struct waiter *w)
 	if (!w->snapshot_complete || w->removal_id != 0)
 		return;
 	w->observed.now_ms = sw_wall_ms() + w->clock_offset_ms;
-	wait_scope_apply(&w->scope, &w->observed);
+	wait_scope_update(&w->scope, &w->observed);
 
 	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
 	bool all_finished =
@@ -117,6 +117,8 @@ static void evaluate_services(struct waiter *w)
 
 	w->any_service_failed = w->any_service_paused = w->any_service_rolled_back = false;
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		if (!wait_scope_includes(&w->scope, s))
+			continue;
 		all_finished &= outcome_has_converged(&w->observed, s) ||
 				outcome_has_failed(&w->observed, s);
 		w->any_service_failed |= outcome_has_failed(&w->observed, s);
@@ -395,6 +397,18 @@ static void print_failure(struct waiter *w)
 			print_what_runs(w, s);
 }
 
+static void warn_about_other_services(const struct waiter *w)
+{
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
+
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
+		if (!s->removing && outcome_has_failed(&w->observed, s))
+			fprintf(stderr,
+				"%s has failed, but is not part of this deploy; to see why, run: "
+				"swarmctl explain %s\n",
+				s->spec->name, s->spec->name);
+}
+
 /* ---- the watch ---- */
 
 static void apply_event(struct ordered_map *objects, const ProtobufCMessageDescriptor *descriptor,
@@ -575,11 +589,6 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 	if (rc == 0)
 		rc = run_watch(&w, &req, err);
 	project_print_notices(&w.observed);
-	for (char **name = w.scope.left_out; name != NULL && *name != NULL; name++)
-		fprintf(stderr,
-			"%s had failed before, and is not part of this deploy; to see why, run: "
-			"swarmctl explain %s\n",
-			*name, *name);
 	if (rc == 0 && w.interrupted) {
 		fprintf(stderr, "Interrupted. The change continues in the background; "
 				"check its progress with: swarmctl service ls\n");
@@ -590,6 +599,7 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 		print_failure(&w);
 		rc = fail_not_converged(&w, err);
 	} else if (rc == 0) {
+		warn_about_other_services(&w);
 		rc = ports_report(cli, &w.observed, prints_addresses && !w.quiet, err)
 			     ?: wait_for_routes(cli, stack_id, service_id, &w.observed.services,
 						err);

@@ -2,22 +2,19 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/msg.h"
 
 struct known_service {
 	char *name;
 	uint64_t revision_id;
-	bool is_pending; /* the command has changed it, and has not seen it converge */
-	bool is_left_out;
+	bool has_converged;
 };
 
-static bool is_own(const struct wait_scope *scope, const Pb__Service *s)
+bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s)
 {
 	if (s->removing)
 		return false;
-	if (scope->service_id != 0)
-		return s->id == scope->service_id;
-	return scope->names != NULL ? sw_strv_has(scope->names, s->spec->name) : !s->one_off;
+	return scope->names == NULL || scope->service_id != 0 ||
+	       sw_strv_has(scope->names, s->spec->name);
 }
 
 static void learn_services(struct wait_scope *scope, const struct observed_state *observed)
@@ -25,15 +22,13 @@ static void learn_services(struct wait_scope *scope, const struct observed_state
 	struct ordered_map_iter it = ordered_map_begin(&observed->services);
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		if (!wait_scope_includes(scope, s) ||
+		    (scope->service_id != 0 ? s->id != scope->service_id : s->one_off))
+			continue;
 		struct known_service *known = sw_new(struct known_service);
 
-		*known = (struct known_service){.name = sw_strdup(s->spec->name),
-						.revision_id = s->revision_id,
-						.is_pending = is_own(scope, s),
-						.is_left_out = !is_own(scope, s) &&
-							       outcome_has_failed(observed, s)};
-		if (known->is_left_out && !s->removing)
-			scope->left_out = sw_strv_add(scope->left_out, known->name);
+		known->name = sw_strdup(s->spec->name);
+		known->revision_id = s->revision_id;
 		ordered_map_set(&scope->known, it.key, known);
 	}
 	scope->has_begun = true;
@@ -57,7 +52,7 @@ static const char *find_interference(struct known_service *known, const Pb__Serv
 	return s->revision_id != known->revision_id ? "changed" : NULL;
 }
 
-void wait_scope_apply(struct wait_scope *scope, struct observed_state *observed)
+void wait_scope_update(struct wait_scope *scope, const struct observed_state *observed)
 {
 	if (!scope->has_begun)
 		learn_services(scope, observed);
@@ -67,9 +62,7 @@ void wait_scope_apply(struct wait_scope *scope, struct observed_state *observed)
 		const Pb__Service *s = ordered_map_get(&observed->services, it.key);
 		const char *verb;
 
-		if (known->is_left_out)
-			msg_free(ordered_map_remove(&observed->services, it.key));
-		if (!known->is_pending || scope->overtaken != NULL)
+		if (known->has_converged || scope->overtaken != NULL)
 			continue;
 		verb = find_interference(known, s);
 		if (verb != NULL)
@@ -77,7 +70,7 @@ void wait_scope_apply(struct wait_scope *scope, struct observed_state *observed)
 				"another command has %s service %s before this change converged",
 				verb, known->name);
 		else
-			known->is_pending = !outcome_has_converged(observed, s);
+			known->has_converged = outcome_has_converged(observed, s);
 	}
 }
 
@@ -91,5 +84,4 @@ void wait_scope_fini(struct wait_scope *scope)
 	}
 	ordered_map_fini(&scope->known);
 	free(scope->overtaken);
-	sw_strv_free(scope->left_out);
 }

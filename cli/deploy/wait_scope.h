@@ -10,15 +10,16 @@
 struct wait_scope {
 	uint64_t service_id;      /* the one service that it changed, or 0 */
 	char *const *names;       /* the services that it deployed, or NULL */
-	struct ordered_map known; /* the services of the first snapshot, by ID */
+	struct ordered_map known; /* the command's own services in the first snapshot, by ID */
 	bool has_begun;
 	char *overtaken; /* why the change will never converge, or NULL */
-	char **left_out; /* the names of other services that had failed already */
 };
 
+/** Whether the command's outcome depends on the service. */
+bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s);
 /**
- * Call this whenever `observed` is complete and has changed. Removes the services whose failure is
- * not this command's from it, and sets `overtaken` if a later command has undone the change.
+ * Sets `overtaken` if a later command has undone the change. Call this whenever `observed` is complete
+ * and has changed.
  */
-void wait_scope_apply(struct wait_scope *scope, struct observed_state *observed);
+void wait_scope_update(struct wait_scope *scope, const struct observed_state *observed);
 void wait_scope_fini(struct wait_scope *scope);

@@ -342,6 +342,7 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 	s->update->state = PB__UPDATE_STATE__UPDATE_RUNNING;
 	s->update->started_ms = store_tx_now(tx);
 	s->update->completed_ms = 0;
+	s->update->automatic = false; /* that was said of an earlier rollback */
 	msg_set_str(&s->update->message, "update in progress");
 }
 

@@ -490,7 +490,7 @@ static void an_earlier_failure_counts_only_in_a_service_that_is_deployed(void **
 
 	fake.deployed_services = (char *[]){"web", NULL};
 	expect_wait_result(script, 0, 0);
-	assert_non_null(strstr(fake.printed, "db had failed before, and is not part"));
+	assert_non_null(strstr(fake.printed, "db has failed, but is not part"));
 	db.service.removing = true;
 	expect_wait_result(script, 0, 0);
 	assert_string_equal(fake.printed, "");
