@@ -271,6 +271,8 @@ static int action_begin(struct action *a, const Pb__ContainerActionRequest *requ
 	case PB__CONTAINER_ACTION__ACTION_UNPAUSE:
 		return set_paused(a->call.env, c,
 				  request->action == PB__CONTAINER_ACTION__ACTION_PAUSE, err);
+	case PB__CONTAINER_ACTION__ACTION_RESERVE_REMOVAL:
+		return tasks_reserve_removal(tasks, request->task_id, err) ?: ACTION_COMPLETE;
 	case PB__CONTAINER_ACTION__ACTION_RESIZE:
 		return resize_terminal(tasks, request, err);
 	case PB__CONTAINER_ACTION__ACTION_WAIT_NOT_RUNNING:

@@ -272,6 +272,32 @@ static int check_stop_would_last(const struct task *t, struct sw_error *err)
 		       t->assignment->service_name);
 }
 
+static bool is_reserved_for_removal(const struct task *t)
+{
+	return sw_mono_ms() < t->standalone.reserved_until_ms;
+}
+
+int tasks_reserve_removal(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
+{
+	enum { RESERVATION_MS = 30000 };
+	struct task *t = lookup_task(tasks, task_id, err);
+
+	if (t == NULL)
+		return SW_ENOTFOUND;
+	if (!task_is_standalone(t))
+		return sw_fail(err, SW_EPRECOND, "the container is managed by a service");
+	if (task_has_program(t) ||
+	    container_state_of(t) == PB__CONTAINER_STATE__CONTAINER_RESTARTING ||
+	    (t->step < STEP_ENDED && t->standalone.should_run && t->standalone.start_requested))
+		return sw_fail(err, SW_EPRECOND,
+			       "container is running: stop the container before removing or force "
+			       "remove");
+	if (is_reserved_for_removal(t))
+		return sw_fail(err, SW_EEXIST, "the container is being removed");
+	t->standalone.reserved_until_ms = sw_mono_ms() + RESERVATION_MS;
+	return 0;
+}
+
 int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
 	struct task *t = lookup_task(tasks, task_id, err);
@@ -291,7 +317,7 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error
 			       "the container is managed by a service: use "
 			       "\"docker service update --force %s\"",
 			       t->assignment->service_name);
-	if (t->step >= STEP_ENDED || task_should_stop(t))
+	if (t->step >= STEP_ENDED || task_should_stop(t) || is_reserved_for_removal(t))
 		return sw_fail(err, SW_EPRECOND, "the container can't be started again: %s",
 			       t->step >= STEP_ENDED && *t->status.message != 0
 				       ? t->status.message

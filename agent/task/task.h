@@ -143,6 +143,7 @@ struct task {
 		bool should_run;      /* the user wants it to run */
 		bool start_requested; /* a client waits for the start in progress */
 		char *start_error;
+		uint64_t reserved_until_ms; /* monotonic; see tasks_reserve_removal */
 		bool must_update_networks, must_update_limits, is_updating;
 		char *change_error;
 		unsigned n_file_users; /* it does not start while its files are mounted for these */

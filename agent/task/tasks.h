@@ -173,6 +173,13 @@ void tasks_release_files(struct tasks *tasks, uint64_t task_id);
  */
 bool tasks_status_can_wait(const struct tasks *tasks, const Pb__TaskStatus *status);
 
+/**
+ * Refuses to start the standalone container for half a minute, in which the caller has it removed.
+ * Returns SW_EPRECOND if it is up or is about to start, and SW_EEXIST if it is reserved already.
+ */
+int tasks_reserve_removal(struct tasks *tasks, uint64_t task_id,
+			  struct sw_error *err) SW_MUST_CHECK;
+
 /*
  * The functions below are asynchronous: the result is reported later, as a task_event.
  * tasks_start_container and tasks_stop_container return SW_EEXIST if the container is already in

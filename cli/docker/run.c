@@ -224,6 +224,23 @@ static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c
 }
 
 /*
+ * Only the agent can tell that the container is stopped, and keep it so until the managers have
+ * removed it. Returns false if another request has done that already.
+ */
+static bool reserve_removal(struct request *r, const Pb__Container *c)
+{
+	Pb__ContainerActionRequest req =
+		make_action_request(c, PB__CONTAINER_ACTION__ACTION_RESERVE_REMOVAL);
+
+	if (!await_is_manager(r)) /* the removal will be refused */
+		return true;
+	await_rpc(r, METHOD_ContainerAction, &req);
+	request_ignore_error(r,
+			     SW_EUNSUPP); /* the agent has yet to be restarted after an upgrade */
+	return !request_ignore_error(r, SW_EEXIST) && !request_ignore_error(r, SW_ENOTFOUND);
+}
+
+/*
  * Removes a standalone container, and waits until its name, ports and volumes are free. The
  * container's service is removed first, so that the container goes away even if this process
  * crashes.
@@ -287,7 +304,9 @@ void containers_remove(struct request *r)
 			"cannot remove container \"%s\": container is running: "
 			"stop the container before removing or force remove",
 			r->name_from_url);
-	else
+	else if (!request_bool_param(r, "force"))
+		reserve_removal(r, c);
+	if (request_can_continue(r))
 		remove_standalone(r, c);
 	if (request_bool_param(r, "v"))
 		remove_anonymous_volumes(r, c);
@@ -302,7 +321,8 @@ static json_t *prune_container(struct request *r, const char *id, json_t *unused
 	const Pb__Container *c = find_local_container_named(r, id);
 
 	request_ignore_error(r, SW_ENOTFOUND);
-	if (c == NULL || container_is_up(c))
+	if (c == NULL || container_is_up(c) || !reserve_removal(r, c) ||
+	    request_ignore_error(r, SW_EPRECOND))
 		return NULL;
 	remove_standalone(r, c);
 	return json_integer(json_integer_value(size));

@@ -67,6 +67,13 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 	return NULL;
 }
 
+int tasks_reserve_removal(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
+{
+	(void)tasks, (void)task_id, (void)err;
+	sw_buf_add_str(&trace, "reserve;");
+	return 0;
+}
+
 int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;

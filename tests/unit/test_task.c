@@ -966,6 +966,27 @@ static void a_standalone_container_is_started_and_stopped_manually(void **state)
 	expect_requests("leave join");
 }
 
+static void of_a_start_and_a_removal_only_the_first_succeeds(void **state)
+{
+	struct sw_error err;
+
+	(void)state;
+	fixture->standalone = fixture->has_image = true;
+	for (uint32_t id = 5; id <= 6; id++) {
+		assign_task(id, id, PB__TASK_STATE__TASK_RUNNING);
+		expect_requests("create");
+		complete_request(fixture->containers, NULL);
+	}
+	assert_int_equal(tasks_reserve_removal(fixture->tasks, 5, &err), 0);
+	assert_int_equal(tasks_reserve_removal(fixture->tasks, 5, &err), SW_EEXIST);
+	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EPRECOND);
+	assert_string_equal(err.msg, "the container can't be started again: it is being removed");
+
+	assert_int_equal(tasks_start_container(fixture->tasks, 6, &err), 0);
+	assert_int_equal(tasks_reserve_removal(fixture->tasks, 6, &err), SW_EPRECOND);
+	expect_requests("join");
+}
+
 static void a_task_of_a_service_cannot_be_started_manually(void **state)
 {
 	struct sw_error err;
@@ -996,6 +1017,7 @@ int main(void)
 		cmocka_unit_test(a_task_waits_for_a_predecessor_stopped_by_the_same_message),
 		TEST(a_container_that_could_not_be_restarted_is_removed),
 		TEST(a_standalone_container_is_started_and_stopped_manually),
+		TEST(of_a_start_and_a_removal_only_the_first_succeeds),
 		TEST(a_task_of_a_service_cannot_be_started_manually),
 	};
 
