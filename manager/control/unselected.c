@@ -1,14 +1,18 @@
 #include "manager/control/unselected.h"
 
 #include "base/mem.h"
+#include "manager/control/compose_checks.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
+/* Only Compose's rules keep a service that the request leaves out; `stack deploy` may prune it. */
 static void put_service(Pb__StackSpec *spec, const Pb__ServiceSpec *s)
 {
-	Pb__ServiceSpec *old = stack_spec_find_service(spec, s->name),
-			*copy = msg_clone_of(Pb__ServiceSpec, s);
+	Pb__ServiceSpec *old = stack_spec_find_service(spec, s->name), *copy;
 
+	if (old == NULL && !stack_spec_follows_compose(spec))
+		return;
+	copy = msg_clone_of(Pb__ServiceSpec, s);
 	for (size_t i = 0; old != NULL && i < spec->n_services; i++)
 		if (spec->services[i] == old)
 			spec->services[i] = copy;
