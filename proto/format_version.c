@@ -78,6 +78,8 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 3), &pb__group_member__descriptor, "kept_name"},
 	{FORMAT_VERSION(0, 3), &pb__group_mirror__descriptor, "lacks"},
 	{FORMAT_VERSION(0, 3), &pb__group_operation__descriptor, "is_adoption"},
+	{FORMAT_VERSION(0, 3), &pb__volume_policy__descriptor, "sync_size"},
+	{FORMAT_VERSION(0, 3), &pb__sync_disk__descriptor, NULL},
 	{FORMAT_VERSION(0, 3), &pb__service__descriptor, "stopped"},
 	{FORMAT_VERSION(0, 3), &pb__service__descriptor, "must_start"},
 	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "request"},

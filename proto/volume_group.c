@@ -12,6 +12,25 @@
 
 enum { CREDENTIALS_MAX_BYTES = 32768 };
 
+static const Pb__SyncReport no_report = PB__SYNC_REPORT__INIT;
+
+const Pb__SyncDisk *group_sync(const Pb__VolumeGroup *g)
+{
+	static const Pb__SyncDisk none = PB__SYNC_DISK__INIT;
+
+	return g->sync ?: &none;
+}
+
+const Pb__SyncReport *group_primary_report(const Pb__VolumeGroup *g)
+{
+	return group_sync(g)->primary ?: &no_report;
+}
+
+const Pb__SyncReport *group_standby_report(const Pb__VolumeGroup *g)
+{
+	return group_sync(g)->standby ?: &no_report;
+}
+
 const Pb__GroupOperation *group_operation(const Pb__VolumeGroup *g)
 {
 	static const Pb__GroupOperation none = PB__GROUP_OPERATION__INIT;
@@ -73,6 +92,14 @@ bool group_is_established(const Pb__VolumeGroup *g)
 	return g->n_members > 0;
 }
 
+bool group_has_discarded(const Pb__VolumeGroup *g, const char *name)
+{
+	for (size_t i = 0; i < g->n_discarded; i++)
+		if (sw_streq(g->discarded[i], name))
+			return true;
+	return false;
+}
+
 bool group_is_restoring(const Pb__VolumeGroup *g)
 {
 	return g->state != PB__GROUP_STATE__GROUP_STEADY && group_operation(g)->unpacker_id != 0;
@@ -90,15 +117,17 @@ uint64_t group_home_id(const Pb__VolumeGroup *g)
 
 uint64_t group_next_node(const Pb__VolumeGroup *g, size_t *position)
 {
-	const uint64_t others[] = {g->primary_id, group_target_id(g),
+	const uint64_t others[] = {g->primary_id, group_target_id(g), group_sync(g)->standby_id,
 				   group_is_restoring(g) ? g->operation->unpacker_id : 0};
+	size_t i;
 
 	while (*position < SW_COUNT(others))
 		if (others[(*position)++] != 0)
 			return others[*position - 1];
-	return *position - SW_COUNT(others) < g->n_mirrors
-		       ? g->mirrors[(*position)++ - SW_COUNT(others)]->node_id
-		       : 0;
+	i = (*position)++ - SW_COUNT(others);
+	if (i < g->n_mirrors)
+		return g->mirrors[i]->node_id;
+	return i - g->n_mirrors < g->n_spares ? g->spares[i - g->n_mirrors]->node_id : 0;
 }
 
 bool group_involves_node(const Pb__VolumeGroup *g, uint64_t node_id)

@@ -9,7 +9,15 @@
 enum { GROUP_DEFAULT_MAX_PAUSE_MS = 5000 };
 #define GROUP_EPOCH_MAX (1ULL << 48) /* a node that reports a later epoch is not believed */
 
+/** Each SyncDisk has a TCP port of its own, which is used only inside the WireGuard tunnel. */
+enum { SYNC_FIRST_PORT = 7800, SYNC_DISKS_MAX = 200 };
+#define SYNC_SIZE_MIN (64ULL << 20)
+#define SYNC_SIZE_MAX (2ULL << 40)
+
 /** These never return NULL. */
+const Pb__SyncDisk *group_sync(const Pb__VolumeGroup *g);
+const Pb__SyncReport *group_primary_report(const Pb__VolumeGroup *g);
+const Pb__SyncReport *group_standby_report(const Pb__VolumeGroup *g);
 const Pb__GroupOperation *group_operation(const Pb__VolumeGroup *g);
 const Pb__GroupBackup *group_backup(const Pb__VolumeGroup *g);
 const Pb__VolumePolicy *group_policy(const Pb__VolumeGroup *g);
@@ -21,6 +29,8 @@ const Pb__GroupMember *group_find_member(const Pb__VolumeGroup *g, const char *n
 /** Whether some node has a copy that a promotion could use. */
 bool group_has_complete_mirror(const Pb__VolumeGroup *g);
 bool group_is_established(const Pb__VolumeGroup *g);
+/** Whether an operator has removed the volume. */
+bool group_has_discarded(const Pb__VolumeGroup *g, const char *name);
 bool group_is_restoring(const Pb__VolumeGroup *g);
 /** The target of the operation that is under way, or 0. */
 uint64_t group_target_id(const Pb__VolumeGroup *g);

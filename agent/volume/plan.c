@@ -45,6 +45,10 @@ static enum plan_step plan_for_primary(const Pb__GroupMember *m, const struct co
 		return PLAN_DONE;
 	if (m->is_established)
 		return PLAN_MISSING;
+	if (m->origin == PB__ORIGIN__ORIGIN_DISK)
+		return PLAN_AWAIT_DISK;
+	if (m->origin == PB__ORIGIN__ORIGIN_FOUND && m->is_new && !f->has_data)
+		return PLAN_CREATE;
 	if (m->origin == PB__ORIGIN__ORIGIN_FOUND)
 		return f->has_data ? PLAN_STAMP : PLAN_MISSING;
 	if (m->origin == PB__ORIGIN__ORIGIN_NEWEST && is_stamped(m, f) && f->has_data &&
@@ -103,6 +107,10 @@ enum plan_step plan_next_step(const Pb__VolumeGroup *g, const Pb__GroupMember *m
 	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING && g->operation->is_adoption &&
 	    group_target_id(g) == node_id)
 		return PLAN_DONE;
+	/* A mount point can't be renamed, so no step below may touch one. */
+	if (f->disk_id != 0 && (f->disk_id != group_sync(g)->id || g->primary_id != node_id ||
+				!is_stamped(m, f) || f->stamp_epoch != m->epoch))
+		return PLAN_AWAIT_DISK;
 	step = g->primary_id == node_id ? plan_for_primary(m, f)
 					: plan_for_former_primary(m, entry, f);
 	/* While the data is missing, whatever else the node has may be all that is left. */

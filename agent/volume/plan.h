@@ -19,17 +19,19 @@ struct copy_facts {
 	bool has_files; /* and is not empty */
 	uint64_t stamp_lineage, stamp_epoch;
 	struct side_copy mirror, restored;
-	bool has_kept; /* the member's kept_name exists */
+	bool has_kept;    /* the member's kept_name exists */
+	uint64_t disk_id; /* the SyncDisk that has the data under the stamp, or 0 */
 };
 
 enum plan_step {
 	PLAN_DONE,
-	PLAN_MISSING, /* this is the primary, and it lacks the data */
-	PLAN_NEWER,   /* the node has data of an epoch that the managers don't know */
-	PLAN_STAMP,   /* record the member's lineage and epoch beside the place that tasks mount */
-	PLAN_CLEAR,   /* remove that place, which is empty, and its stamp */
-	PLAN_KEEP,    /* give the data there another name */
-	PLAN_RETIRE,  /* make it the mirror */
+	PLAN_MISSING,    /* this is the primary, and it lacks the data */
+	PLAN_NEWER,      /* the node has data of an epoch that the managers don't know */
+	PLAN_AWAIT_DISK, /* the next step is that of a SyncDisk (sync_plan.h) */
+	PLAN_STAMP,  /* record the member's lineage and epoch beside the place that tasks mount */
+	PLAN_CLEAR,  /* remove that place, which is empty, and its stamp */
+	PLAN_KEEP,   /* give the data there another name */
+	PLAN_RETIRE, /* make it the mirror */
 	PLAN_ADOPT_MIRROR,
 	PLAN_ADOPT_RESTORED,
 	PLAN_ADOPT_KEPT,

@@ -5,8 +5,11 @@
 #include "manager/store/access.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/origin.h"
+#include "proto/cluster.h"
 #include "proto/container.h"
 #include "proto/registry_login.h"
+
+#include <arpa/inet.h>
 
 static void mark(struct agent_session *s, uint64_t group_id)
 {
@@ -40,6 +43,8 @@ static bool has_moved(const Pb__Node *old, const Pb__Node *n)
 {
 	return old != NULL && n != NULL && old->description != NULL && n->description != NULL &&
 	       (!sw_streq(old->description->address, n->description->address) ||
+		!sw_streq(old->description->wireguard_key, n->description->wireguard_key) ||
+		old->number != n->number ||
 		old->description->peer_port != n->description->peer_port);
 }
 
@@ -54,7 +59,15 @@ void duties_on_change(struct assigner *a, const struct store_change *c)
 		   has_moved((const Pb__Node *)c->old, (const Pb__Node *)c->new)) {
 		for (const struct store_object *o;
 		     (o = store_next(a->store, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;)
-			mark_nodes_of(a, (const Pb__VolumeGroup *)o);
+			if (group_involves_node((const Pb__VolumeGroup *)o, c->id))
+				mark_nodes_of(a, (const Pb__VolumeGroup *)o);
+	} else if (c->kind == PB__KIND__KIND_VOLUME_COPY && c->new != NULL) {
+		/* A new task has started, whose image the standby needs too. */
+		const Pb__VolumeGroup *g =
+			store_volume_group(a->store, ((const Pb__VolumeCopy *)c->new)->group_id);
+
+		if (g != NULL && g->sync != NULL)
+			mark_nodes_of(a, g);
 	}
 }
 
@@ -118,11 +131,37 @@ static void add_images(const struct store *store, Pb__VolumeDuty *duty)
 	store_tx_free(tx);
 }
 
+/* The peer counts as lost a little sooner than its node counts as down. */
+static void add_link(const struct store *store, uint64_t node_id, uint64_t peer_id,
+		     Pb__VolumeDuty *duty)
+{
+	enum { TIMEOUT_PERIODS = 3 };
+	const Pb__Node *self = store_node(store, node_id), *peer = store_node(store, peer_id);
+	const Pb__Cluster *cluster = store_cluster(store);
+	struct in_addr address;
+	Pb__SyncLink *link;
+
+	if (self == NULL || peer == NULL || self->description == NULL ||
+	    peer->description == NULL || self->number == 0 || peer->number == 0 ||
+	    inet_pton(AF_INET, peer->description->address, &address) != 1)
+		return;
+	link = duty->link = msg_new(&pb__sync_link__descriptor);
+	link->own_number = self->number;
+	link->own_wireguard_port = cluster->wireguard_port ?: self->description->wireguard_port;
+	link->peer_number = peer->number;
+	link->peer_address = ntohl(address.s_addr);
+	msg_set_str(&link->peer_key, peer->description->wireguard_key);
+	link->peer_wireguard_port = cluster->wireguard_port ?: peer->description->wireguard_port;
+	link->port = duty->group->sync->port;
+	link->timeout_ms = (uint32_t)(TIMEOUT_PERIODS * cluster_heartbeat_ms(cluster));
+}
+
 static Pb__VolumeDuty *build_duty(const struct store *store, const Pb__VolumeGroup *g,
 				  uint64_t node_id)
 {
 	const Pb__Node *source = store_node(store, group_source_for(g, node_id));
 	Pb__VolumeDuty *duty = msg_new(&pb__volume_duty__descriptor);
+	uint64_t standby_id = group_sync(g)->standby_id;
 
 	duty->group = msg_clone_of(Pb__VolumeGroup, g);
 	if (source != NULL && source->description != NULL)
@@ -130,7 +169,10 @@ static Pb__VolumeDuty *build_duty(const struct store *store, const Pb__VolumeGro
 						   source->description->peer_port);
 	duty->backup_host = origin_of_cluster(store);
 	add_target(store, node_id, duty);
-	if (g->state == PB__GROUP_STATE__GROUP_COPYING && node_id == group_target_id(g))
+	if (node_id == g->primary_id || node_id == standby_id)
+		add_link(store, node_id, node_id == standby_id ? g->primary_id : standby_id, duty);
+	if (node_id == standby_id ||
+	    (g->state == PB__GROUP_STATE__GROUP_COPYING && node_id == group_target_id(g)))
 		add_images(store, duty);
 	return duty;
 }

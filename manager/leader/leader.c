@@ -491,6 +491,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	propagation_run(l->propagation, tx, mono_ms, l->max_changes);
 	l->has_backlog = allocator_run(l->allocator, tx, l->max_changes);
 	l->has_backlog |= sched_run(l->sched, tx, l->max_changes);
+	groups_follow_placements(l->groups, tx);
 	l->needs_pass = more_work || l->has_backlog || l->has_urgent_reports;
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);

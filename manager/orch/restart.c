@@ -8,6 +8,8 @@
  */
 #include "manager/orch/internal.h"
 
+#include "base/mem.h"
+#include "proto/local_data.h"
 #include "proto/task_state.h"
 
 enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_LIFETIME_MS = 60 * 1000 };
@@ -34,6 +36,26 @@ static bool was_lost(const Pb__Task *dead_task)
 {
 	return !task_has_ended(dead_task) || dead_task->state == PB__TASK_STATE__TASK_ORPHANED ||
 	       dead_task->state == PB__TASK_STATE__TASK_SHUTDOWN;
+}
+
+/* Such a standby asks for the service to outlive its node, though Compose's default is "no". */
+static bool has_synchronous_standby(const struct service_view *v, const Pb__Task *t)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(v->service, t->slot);
+
+	for (size_t i = 0; t->job_run == 0 && !v->service->one_off && i < ties.n; i++) {
+		struct store_iter it = {0};
+
+		for (const Pb__VolumeCopy *c;
+		     (c = store_next_volume_copy(v->orch->store, ties.items[i].name, &it)) !=
+		     NULL;) {
+			const Pb__VolumeGroup *g = store_volume_group(v->orch->store, c->group_id);
+
+			if (g != NULL && g->sync != NULL)
+				return v->service->spec->task->standalone == NULL;
+		}
+	}
+	return false;
 }
 
 /* How many times the slot's task has been restarted within the policy's window. */
@@ -118,7 +140,8 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 		*ret_attempt = 0;
 		return true;
 	}
-	if (!condition_allows_restart(p, dead_task, lost))
+	if (!condition_allows_restart(p, dead_task, lost) &&
+	    !(lost && has_synchronous_standby(v, dead_task)))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead_task) >= p->max_attempts)

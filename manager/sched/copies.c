@@ -321,6 +321,15 @@ void copies_record_found(struct store_tx *tx, const Pb__Service *service, const 
 		add_user(&s, path, volume_copy_id(path, node_id), /* is_unchanged */ false);
 }
 
+void copies_record_placed(struct store_tx *tx, const Pb__Service *service, const Pb__Task *t,
+			  const char *name)
+{
+	uint64_t id = volume_copy_id(name, t->node_id);
+
+	add_user(&(struct sighting){tx, service, t}, name, id, /* is_unchanged */ false);
+	((Pb__VolumeCopy *)store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, id))->unchanged = false;
+}
+
 void copies_forget_deleted_services(struct store_tx *tx)
 {
 	struct store_iter it = {0};

@@ -1,7 +1,7 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/requests.h"
-#include "manager/volumes/row.h"
+#include "manager/volumes/sync.h"
 #include "proto/task_state.h"
 
 /* Such a task would be created where its data was then. Its successor is placed with open eyes. */
@@ -43,6 +43,7 @@ void volumes_distrust_records(struct store_tx *tx)
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 			msg_set_str(&g->operation->error,
 				    "the managers have gone back to older state");
+		sync_distrust(tx, g);
 		row_save(tx, g);
 	}
 	while ((o = store_next(s, PB__KIND__KIND_TASK, &tasks)) != NULL)

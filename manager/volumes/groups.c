@@ -4,7 +4,9 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
+#include "manager/volumes/first_use.h"
 #include "manager/volumes/reconcile.h"
+#include "manager/volumes/sync.h"
 
 struct groups {
 	const struct store *store;
@@ -15,6 +17,7 @@ struct groups {
 	struct ordered_map dirty_copies; /* a set of (copy, 0): they may need a group */
 	struct ordered_map timers;       /* a set of (wall-clock ms, group) */
 	bool must_check_all_groups, must_check_all_copies;
+	bool has_sync_policies; /* in any stack */
 };
 
 struct groups *groups_new(const struct store *s, const struct sched *sched)
@@ -178,7 +181,7 @@ static bool wind_up(struct group_view *v)
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&g->backup));
 	copies_forget_group(v->tx, g->id);
-	return g->n_discarded == 0 || g->n_mirrors == 0;
+	return g->n_discarded == 0 || g->n_mirrors + g->n_spares == 0;
 }
 
 /*
@@ -227,8 +230,12 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 	}
 	gathering_fini(&v.gathering);
 	v.g = g;
-	if (members_drop_unrecorded(tx, g) && g->state != PB__GROUP_STATE__GROUP_STEADY)
-		msg_set_str(&g->operation->error, "a volume has been forgotten");
+	sync_discard_if_empty(g);
+	if (members_drop_unrecorded(tx, g)) {
+		sync_recheck(tx, g);
+		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
+			msg_set_str(&g->operation->error, "a volume has been forgotten");
+	}
 	for (size_t i = g->n_mirrors; i-- > 0;)
 		if (store_node(groups->store, g->mirrors[i]->node_id) == NULL)
 			row_remove_at(g->mirrors, &g->n_mirrors, i);
@@ -242,6 +249,7 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 	if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 		operation_reconcile(&v);
 	gathering_fini(&v.gathering);
+	failover_reconcile(&v);
 	if (g->n_members == 0 && wind_up(&v))
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_GROUP, id);
 	else
@@ -258,8 +266,10 @@ bool groups_run(struct groups *groups, struct store_tx *tx, size_t max_changes)
 	struct store_change change;
 	unsigned n_checks = 0;
 
-	if (groups->must_check_all_copies)
+	if (groups->must_check_all_copies) {
 		mark_all(groups->store, PB__KIND__KIND_VOLUME_COPY, &groups->dirty_copies);
+		groups->has_sync_policies = first_use_matters(groups->store);
+	}
 	if (groups->must_check_all_groups)
 		mark_all(groups->store, PB__KIND__KIND_VOLUME_GROUP, &groups->dirty_groups);
 	groups->must_check_all_copies = groups->must_check_all_groups = false;
@@ -282,6 +292,21 @@ bool groups_run(struct groups *groups, struct store_tx *tx, size_t max_changes)
 			return false;
 	}
 	return true;
+}
+
+void groups_follow_placements(struct groups *groups, struct store_tx *tx)
+{
+	sw_auto(ordered_map) struct ordered_map placed = {0};
+	struct store_iter it = {0};
+	struct store_change c;
+
+	while (groups->has_sync_policies && store_tx_next_change(tx, PB__KIND__KIND_TASK, &it, &c))
+		if (c.new != NULL && ((const Pb__Task *)c.new)->node_id != 0 &&
+		    (c.old == NULL || ((const Pb__Task *)c.old)->node_id == 0))
+			mark(&placed, c.id);
+	for (uint64_t id; (id = take_first(&placed)) != 0;)
+		reconcile_group(groups, tx,
+				first_use_record(tx, store_tx_get(tx, PB__KIND__KIND_TASK, id)));
 }
 
 int64_t groups_next_due_ms(const struct groups *groups)

@@ -22,5 +22,7 @@ void groups_on_change(struct groups *groups, const struct store_change *c);
 void groups_reset(struct groups *groups);
 /** Returns true if work is left, because `tx` holds `max_changes` changes. */
 bool groups_run(struct groups *groups, struct store_tx *tx, size_t max_changes);
+/** Call this after the scheduler's part of the pass (first_use.h). */
+void groups_follow_placements(struct groups *groups, struct store_tx *tx);
 /** When groups_run must be called next, in wall-clock ms, or INT64_MAX. */
 int64_t groups_next_due_ms(const struct groups *groups);

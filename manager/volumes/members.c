@@ -6,6 +6,7 @@
 #include "manager/sched/companions.h"
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
+#include "manager/volumes/sync.h"
 #include "proto/project_mount.h"
 #include "proto/task_state.h"
 
@@ -42,8 +43,8 @@ static const Pb__Mount *first_mount(const struct store_tx *tx, const Pb__VolumeC
 	return m;
 }
 
-static const Pb__VolumePolicy *policy_of_mount(const struct store_tx *tx, const Pb__Service *s,
-					       const Pb__Mount *m)
+const Pb__VolumePolicy *members_policy_of_mount(const struct store_tx *tx, const Pb__Service *s,
+						const Pb__Mount *m)
 {
 	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id);
 
@@ -64,7 +65,7 @@ bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c)
 					     ? mount_of_user(tx, c, i, &s)
 					     : NULL;
 
-		if (m != NULL && policy_of_mount(tx, s, m) != NULL)
+		if (m != NULL && members_policy_of_mount(tx, s, m) != NULL)
 			return true;
 	}
 	return false;
@@ -143,7 +144,9 @@ static bool runs_elsewhere(const struct store_tx *tx, const Pb__Service *s, uint
 static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 {
 	x->policy = msg_new(&pb__volume_policy__descriptor);
-	for (size_t i = 0; i < x->n_copies; i++)
+	for (size_t i = 0; i < x->n_copies; i++) {
+		uint64_t sync_size = 0;
+
 		for (size_t k = 0; k < x->copies[i]->n_users; k++) {
 			const Pb__Service *s = NULL;
 			const Pb__Mount *m = mount_of_user(tx, x->copies[i], k, &s);
@@ -153,8 +156,10 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 			if (m == NULL)
 				continue;
 			x->is_mounted = true;
-			if ((policy = policy_of_mount(tx, s, m)) != NULL)
+			if ((policy = members_policy_of_mount(tx, s, m)) != NULL)
 				add_policy(x->policy, policy);
+			if (policy != NULL && policy->sync_size > sync_size)
+				sync_size = policy->sync_size;
 			if (policy != NULL && policy->backup != NULL &&
 			    !msg_equal(&policy->backup->base, &x->policy->backup->base))
 				x->ignored = policy;
@@ -169,6 +174,10 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 				gather_ties(tx, &c.members[j].ties, x);
 			}
 		}
+		x->policy->sync_size += sync_size; /* the members share one disk */
+	}
+	if (x->policy->sync_size != 0)
+		x->policy->standby_every_ms = 0;
 }
 
 /* Of several copies, picks the one that a group has, or else the only one that tasks use. */
@@ -271,7 +280,7 @@ static Pb__VolumeGroup *new_group(const struct store_tx *tx, const char *name, u
 }
 
 /* No mirror has the new member yet. Each stays good for the others until its next update. */
-static void add_member(const struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember *owned_member)
+static void add_member(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember *owned_member)
 {
 	for (size_t i = g->n_members; i-- > 0;)
 		if (member_contains(owned_member->name, g->members[i]->name))
@@ -282,6 +291,7 @@ static void add_member(const struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupM
 			g->discarded[i] = g->discarded[--g->n_discarded];
 		}
 	msg_add(&g->members, &g->n_members, owned_member);
+	sync_recheck(tx, g);
 	for (size_t i = 0; i < g->n_mirrors; i++) {
 		Pb__GroupMirror *m = g->mirrors[i];
 
@@ -324,13 +334,20 @@ static bool can_merge(const Pb__VolumeGroup *g)
 	for (size_t i = 0; i < g->n_mirrors; i++)
 		if (g->mirrors[i]->was_primary)
 			return false;
+	if (g->sync != NULL && !group_primary_report(g)->is_serving)
+		return false;
 	return g->state == PB__GROUP_STATE__GROUP_STEADY && g->newer == NULL &&
 	       !group_backup(g)->is_running;
 }
 
 /* The other group's mirrors are taken over as old copies, so that they are reused or expire. */
-static void merge(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeGroup *other)
+static void merge(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t other_id)
 {
+	sw_automsg Pb__VolumeGroup *other = row_load(tx, other_id);
+
+	sync_give_up(other, /* has_whole_primary */ true);
+	while (other->n_spares > 0)
+		msg_add(&g->spares, &g->n_spares, other->spares[--other->n_spares]);
 	for (size_t i = 0; i < other->n_members; i++)
 		add_member(tx, g, msg_clone_of(Pb__GroupMember, other->members[i]));
 	for (size_t i = 0; i < other->n_mirrors; i++)
@@ -365,8 +382,9 @@ uint64_t members_unite(struct store_tx *tx, const struct gathering *x)
 		if (c->group_id == g->id)
 			continue;
 		if (other != NULL) {
-			if (can_merge(g) && can_merge(other))
-				merge(tx, g, other);
+			if (can_merge(g) && can_merge(other) &&
+			    (other->sync == NULL || group_is_established(other)))
+				merge(tx, g, other->id);
 			continue;
 		}
 		if (group_find_member(g, c->name) == NULL) {
@@ -401,6 +419,11 @@ void members_split(struct store_tx *tx, Pb__VolumeGroup *g, const bool *stays)
 	part->id = row_new_token(tx, g->id ^ sw_hash_str(part->members[0]->name));
 	msg_free((ProtobufCMessage *)take_ptr(&part->operation));
 	msg_free((ProtobufCMessage *)take_ptr(&part->newer));
+	/* The disk stays with `g`. The part gets its own only if a stack asks for that. */
+	sync_recheck(tx, g);
+	sync_give_up(part, /* has_whole_primary */ false);
+	if (part->policy != NULL)
+		part->policy->sync_size = 0;
 	while (part->n_discarded > 0)
 		free(part->discarded[--part->n_discarded]);
 	if (part->backup != NULL)
@@ -494,6 +517,8 @@ int members_check_node(const struct store_tx *tx, const struct sched *sched,
 		return sw_fail(err, SW_EPRECOND, "%s is drained or paused", name);
 	if (*d->problem != 0)
 		return sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", name, d->problem);
+	if (group_policy(g)->sync_size != 0 && sync_check_node(g, n, err) != 0)
+		return SW_EPRECOND;
 	if (*g->arch != 0 && d->platform != NULL && !sw_streq(g->arch, d->platform->arch))
 		return sw_fail(err, SW_EPRECOND,
 			       "%s is an %s host, and programs may misread data from an %s host",
@@ -533,6 +558,8 @@ uint64_t members_choose_node(const struct store_tx *tx, const struct sched *sche
 		for (size_t i = 0; i < g->n_members; i++)
 			if (copies_find(tx, g->members[i]->name, o->id) != NULL)
 				score = 1;
+		if (o->id == group_sync(g)->standby_id)
+			score = UINT64_MAX;
 		if (o->id != g->primary_id && score > best_score &&
 		    members_check_node(tx, sched, g, x, (const Pb__Node *)o, NULL) == 0) {
 			best_id = o->id;

@@ -12,6 +12,7 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/reconcile.h"
+#include "manager/volumes/sync.h"
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };
 
@@ -122,6 +123,8 @@ static void choose_origins(struct group_view *v)
 		if (g->operation->is_adoption) {
 			choose_adopted_data(v, m);
 			displace_other_copies(v, m);
+		} else if (g->operation->uses_disk) {
+			m->origin = PB__ORIGIN__ORIGIN_DISK;
 		} else if (group_is_restoring(g)) {
 			m->origin = PB__ORIGIN__ORIGIN_RESTORE;
 		} else if (g->newer != NULL) {
@@ -157,6 +160,8 @@ static const char *action_of(const Pb__VolumeGroup *g)
 		return "move";
 	if (group_is_restoring(g))
 		return "restore";
+	if (g->operation->is_takeover)
+		return "takeover";
 	return g->operation->is_adoption ? "adopt" : "promote";
 }
 
@@ -165,6 +170,7 @@ static void switch_primary(struct group_view *v)
 	Pb__VolumeGroup *g = v->g;
 	Pb__GroupOperation *op = g->operation;
 	bool is_move = g->state == PB__GROUP_STATE__GROUP_CLOSING;
+	bool swaps_roles = op->uses_disk && (is_move || op->is_takeover);
 	bool had_data = g->members[0]->origin != PB__ORIGIN__ORIGIN_NONE;
 	Pb__GroupMirror *m = group_find_mirror(g, op->target_id);
 	const Pb__Node *target = store_node(v->store, op->target_id);
@@ -173,14 +179,23 @@ static void switch_primary(struct group_view *v)
 	if (!is_move) {
 		op->stopped_ms = v->now_ms;
 		stop_tasks_on(v, g->primary_id);
-		protect_other_branches(v);
+		if (!swaps_roles)
+			protect_other_branches(v);
 	}
+	if (swaps_roles)
+		sync_swap_roles(v->tx, g);
+	else if (op->uses_disk)
+		sync_disown_peer(v->tx, g);
+	else
+		sync_give_up(g, row_primary_can_serve(v->store, g) &&
+					group_primary_report(g)->is_serving &&
+					group_is_established(g));
 	choose_origins(v);
-	if (m != NULL) {
+	if (m != NULL && !op->uses_disk) {
 		m->is_standby = m->was_primary = false;
 		m->instant_ms = m->expires_ms = m->handed_over_ms = 0;
 	}
-	if (op->target_id != g->primary_id && had_data) {
+	if (op->target_id != g->primary_id && had_data && !swaps_roles) {
 		m = row_need_mirror(g, g->primary_id);
 		m->was_primary = true;
 		m->handed_over_ms = is_move ? op->stopped_ms : 0;
@@ -195,6 +210,37 @@ static void switch_primary(struct group_view *v)
 	row_set_state(g, PB__GROUP_STATE__GROUP_STEADY, v->now_ms);
 }
 
+static bool is_step_done(const Pb__VolumeGroup *g)
+{
+	if (!g->operation->uses_disk)
+		return g->operation->step_is_done;
+	if (!sync_standby_has_everything(g) || g->sync->standby_id != g->operation->target_id)
+		return false;
+	return g->state == PB__GROUP_STATE__GROUP_CLOSING ? group_primary_report(g)->is_released
+							  : g->operation->step_is_done;
+}
+
+/* Returns why the target can't go on from the disk, or "". */
+static const char *find_disk_obstacle(const Pb__VolumeGroup *g)
+{
+	bool is_standby = group_sync(g)->standby_id == g->operation->target_id;
+
+	if (g->sync == NULL)
+		return "it no longer has a synchronous standby";
+	if (g->state == PB__GROUP_STATE__GROUP_COPYING) {
+		if (g->sync->state == PB__SYNC_STATE__SYNC_BOTH &&
+		    !group_primary_report(g)->is_broken)
+			return "";
+		return is_standby && *group_primary_report(g)->error == 0
+			       ? group_standby_report(g)->error
+			       : group_primary_report(g)->error;
+	}
+	if (!is_standby || (g->state == PB__GROUP_STATE__GROUP_CLOSING &&
+			    g->sync->state != PB__SYNC_STATE__SYNC_BOTH))
+		return "the standby fell behind";
+	return "";
+}
+
 /* Returns why the operation can't go on, or NULL. The caller frees the result. */
 static char *find_obstacle(struct group_view *v)
 {
@@ -207,8 +253,10 @@ static char *find_obstacle(struct group_view *v)
 		return sw_strdup(op->error);
 	if (!row_node_is_ready(v->store, op->target_id))
 		return sw_asprintf("%s went down", row_node_name(v->store, op->target_id));
+	if (op->uses_disk && *find_disk_obstacle(g) != 0)
+		return sw_strdup(find_disk_obstacle(g));
 	/* The target has everything then, whatever has become of the source. */
-	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING || (is_closing && op->step_is_done))
+	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING || (is_closing && is_step_done(g)))
 		return NULL;
 	if (!row_node_is_ready(v->store, source_id))
 		return sw_asprintf("%s went down", row_node_name(v->store, source_id));
@@ -282,7 +330,7 @@ void operation_reconcile(struct group_view *v)
 		give_up(v, obstacle);
 	else if (g->state == PB__GROUP_STATE__GROUP_PROMOTING)
 		switch_primary(v);
-	else if (!g->operation->step_is_done)
+	else if (!is_step_done(g))
 		return;
 	else if (g->state == PB__GROUP_STATE__GROUP_UNPACKING)
 		row_set_state(g, PB__GROUP_STATE__GROUP_COPYING, v->now_ms);

@@ -30,3 +30,5 @@ static inline bool group_view_has_reached(struct group_view *v, int64_t time_ms)
 void operation_reconcile(struct group_view *v);
 /** Follows the policy: schedules backups, and chooses and drops mirrors. */
 void upkeep_reconcile(struct group_view *v);
+/** Follows `sync: true`: makes and gives up the disk, chooses its standby, and begins a switch. */
+void failover_reconcile(struct group_view *v);

@@ -3,7 +3,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/volumes/requests.h"
-#include "manager/volumes/row.h"
+#include "manager/volumes/sync.h"
 #include "proto/backup_rules.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
@@ -99,6 +99,8 @@ static void record_primary(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 	set_text(&g->problem, r->problem);
 	for (size_t i = 0; r->is_settled && i < g->n_members; i++)
 		g->members[i]->is_established = g->members[i]->origin != PB__ORIGIN__ORIGIN_NONE;
+	if (r->is_settled)
+		sync_drop_former_disks(g);
 }
 
 static void record_mirror(Pb__VolumeGroup *g, Pb__GroupMirror *m, const Pb__VolumeReport *r,
@@ -161,6 +163,8 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 
 	if (g == NULL || !group_involves_node(g, r->node_id))
 		return;
+	if (r->sync != NULL)
+		sync_apply_report(tx, g, r->node_id, r->sync);
 	record_kept(tx, g, r);
 	record_backup(tx, g, r);
 	if (r->transition == g->transition && !awaits_adoption(g, r)) {

@@ -9,6 +9,7 @@
 #include "manager/store/access.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/sync.h"
 #include "proto/service_state.h"
 
 enum { DISCARDED_MAX = 64, BACKUP_RETRY_MS = 10 * 60 * 1000 };
@@ -134,10 +135,16 @@ static int begin_move(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t target_i
 
 	if (rc != 0)
 		return rc;
+	if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT)
+		return sw_fail(err, SW_EPRECOND,
+			       "its standby may have newer data (swarmctl status)");
+	if (!group_sync(g)->is_made) /* perhaps for lack of room, which the move remedies */
+		sync_give_up(g, /* has_whole_primary */ true);
 	/* Any other mirror is written to directly from now on. */
-	if (!group_mirror_is_protected(g, target_id))
+	if (g->sync == NULL && !group_mirror_is_protected(g, target_id))
 		row_need_mirror(g, target_id)->instant_ms = 0;
 	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_COPYING, target_id, reply);
+	g->operation->uses_disk = g->sync != NULL;
 	row_save(tx, g);
 	return 0;
 }
@@ -197,15 +204,33 @@ int volumes_move(struct store_tx *tx, const struct sched *sched, const Pb__Volum
 
 /* ---- promotions ---- */
 
-/* Returns the newest complete mirror on a node that can run the tasks, or NULL. */
+/* Describes the standby's half of the disk as if it were a mirror. */
+static Pb__GroupMirror describe_half(const struct store_tx *tx, const Pb__VolumeGroup *g)
+{
+	Pb__GroupMirror half = PB__GROUP_MIRROR__INIT;
+
+	half.node_id = group_sync(g)->standby_id;
+	if (store_tx_get(tx, PB__KIND__KIND_NODE, half.node_id) != NULL &&
+	    group_standby_report(g)->content >= PB__SYNC_CONTENT__CONTENT_PAST)
+		half.instant_ms = g->sync->state == PB__SYNC_STATE__SYNC_BOTH
+					  ? store_tx_now(tx)
+					  : g->sync->both_until_ms;
+	return half;
+}
+
+/* Returns the newest complete mirror, or `half`, on a node that can run the tasks, or NULL. */
 static const Pb__GroupMirror *find_best_mirror(const struct store_tx *tx, const Pb__VolumeGroup *g,
-					       struct sw_error *err)
+					       const Pb__GroupMirror *half, struct sw_error *err)
 {
 	sw_auto(gathering) struct gathering x = {0};
 	const Pb__GroupMirror *best = NULL;
 
 	members_gather_group(tx, g, &x);
 	sw_fail(err, SW_EPRECOND, "it has no complete standby (x-standby)");
+	if (half->instant_ms != 0 &&
+	    members_check_node(tx, NULL, g, &x,
+			       store_tx_get(tx, PB__KIND__KIND_NODE, half->node_id), err) == 0)
+		best = half;
 	for (size_t i = 0; i < g->n_mirrors; i++) {
 		const Pb__GroupMirror *m = g->mirrors[i];
 		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, m->node_id);
@@ -244,15 +269,19 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	char instant[32];
 
 	sw_time_rfc3339(m->instant_ms, instant);
-	if (*g->problem != 0)
+	if (*g->problem != 0 || group_primary_report(g)->is_broken)
 		sw_buf_addf(&b, "%s has lost the data. ", primary);
 	else if (row_node_is_ready(s, g->primary_id))
 		sw_buf_addf(&b, "%s is up, but is not asked for its last changes. ", primary);
 	else
 		sw_buf_addf(&b, "%s is out of reach, and may still be running its tasks. ",
 			    primary);
-	sw_buf_addf(&b, "The copy on %s lacks all writes after %.10s %.8s UTC, %s ago.\n", name,
-		    instant, instant + 11, age_text(store_tx_now(tx) - m->instant_ms).text);
+	if (m != group_find_mirror(g, m->node_id) && g->sync->state != PB__SYNC_STATE__SYNC_ALONE)
+		sw_buf_addf(&b, "%s was its standby, but may lack the last writes.\n", name);
+	else
+		sw_buf_addf(&b, "The copy on %s lacks all writes after %.10s %.8s UTC, %s ago.\n",
+			    name, instant, instant + 11,
+			    age_text(store_tx_now(tx) - m->instant_ms).text);
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *member = member_display_name(g->members[i]->name);
 
@@ -264,23 +293,51 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	return sw_buf_take(&b);
 }
 
+/* Managers that have gone back to older state have heard from the primary, but not the standby. */
+static void end_doubt(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumePromoteRequest *r,
+		      Pb__VolumeReply *reply)
+{
+	const struct store *s = store_tx_get_store(tx);
+
+	reply->node_id = g->primary_id;
+	if (r->confirmed_node_id != g->primary_id) {
+		reply->question = sw_asprintf("%s is out of reach, and may have taken over at a "
+					      "time that the managers have "
+					      "forgotten. If it returns, what it has is kept.\nGo "
+					      "on with the data on %s?",
+					      row_node_name(s, g->sync->standby_id),
+					      row_node_name(s, g->primary_id));
+		return;
+	}
+	sync_disown_peer(tx, g);
+	row_save(tx, g);
+}
+
 int volumes_promote(struct store_tx *tx, const struct sched *sched,
 		    const Pb__VolumePromoteRequest *r, Pb__VolumeReply *reply, struct sw_error *err)
 {
 	const struct store *s = store_tx_get_store(tx);
 	sw_automsg Pb__VolumeGroup *g = NULL;
 	const Pb__GroupMirror *m = NULL;
+	Pb__GroupMirror half;
 	int rc = load_group(tx, r->volume, &g, err);
 
 	if (g == NULL || (rc = volumes_check_is_steady(s, g, err)) != 0)
 		return rc;
 	reply->group_id = g->id;
-	if (g->newer == NULL && (m = find_best_mirror(tx, g, err)) == NULL)
+	if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT && g->sync->primary != NULL &&
+	    row_primary_can_serve(s, g)) {
+		end_doubt(tx, g, r, reply);
+		return 0;
+	}
+	half = describe_half(tx, g);
+	if (g->newer == NULL && (m = find_best_mirror(tx, g, &half, err)) == NULL)
 		return sw_wrap(err, "can't promote %s", r->volume);
-	if (m != NULL && row_primary_can_serve(s, g) && !r->force) {
+	if (m != NULL && row_primary_can_serve(s, g) && !group_primary_report(g)->is_broken &&
+	    !r->force) {
 		const Pb__GroupMirror *standby = group_find_standby(g);
 		Pb__VolumeMoveRequest move = PB__VOLUME_MOVE_REQUEST__INIT;
-		struct sw_id_text id = sw_id_format((standby ?: m)->node_id);
+		struct sw_id_text id = sw_id_format(half.node_id ?: (standby ?: m)->node_id);
 
 		move.volume = r->volume;
 		move.node = id.text;
@@ -298,6 +355,7 @@ int volumes_promote(struct store_tx *tx, const struct sched *sched,
 		return 0;
 	}
 	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_PROMOTING, reply->node_id, reply);
+	g->operation->uses_disk = m == &half;
 	row_save(tx, g);
 	return 0;
 }

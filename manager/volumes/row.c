@@ -27,7 +27,8 @@ static bool needs_transition(const Pb__VolumeGroup *old, const Pb__VolumeGroup *
 {
 	if (old->state != g->state || old->primary_id != g->primary_id ||
 	    old->n_members != g->n_members || (old->newer == NULL) != (g->newer == NULL) ||
-	    group_operation(old)->id != group_operation(g)->id)
+	    group_operation(old)->id != group_operation(g)->id ||
+	    group_sync(old)->id != group_sync(g)->id)
 		return true;
 	for (size_t i = 0; i < g->n_members; i++)
 		if (old->members[i]->lineage != g->members[i]->lineage ||

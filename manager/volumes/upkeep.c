@@ -102,6 +102,8 @@ static bool is_last_resort(const Pb__VolumeGroup *g, const Pb__GroupMirror *m)
 {
 	const Pb__GroupMirror *standby = group_find_standby(g);
 
+	if (group_policy(g)->sync_size != 0)
+		return m->instant_ms != 0 && group_sync(g)->state != PB__SYNC_STATE__SYNC_BOTH;
 	return group_policy(g)->standby_every_ms != 0 && m->instant_ms != 0 &&
 	       (standby == NULL || standby->instant_ms == 0);
 }

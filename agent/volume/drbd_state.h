@@ -1,0 +1,28 @@
+/** What the kernel says about a DRBD device. This file does no I/O. */
+#pragma once
+
+#include "proto/volume.pb-c.h"
+
+#include <stdbool.h>
+
+enum drbd_link {
+	LINK_OFF,
+	LINK_WAITING, /* DRBD connects by itself as soon as it can */
+	LINK_CONNECTED,
+};
+
+struct drbd_state {
+	bool exists;
+	bool is_primary, peer_is_primary;
+	bool is_held;    /* all I/O waits, because the peer is lost */
+	bool is_in_sync; /* it is connected, and both halves are up to date */
+	enum drbd_link link;
+	Pb__SyncContent content;
+	unsigned percent; /* of a resync */
+	/* drbd_state_parse leaves the rest 0. */
+	bool has_failed; /* the content is gone because of an I/O error, not because it was detached */
+	uint64_t size;
+};
+
+/** Finds the device in the text of /proc/drbd, as version 8.4 writes it. */
+struct drbd_state drbd_state_parse(const char *text, unsigned minor);

@@ -1,0 +1,329 @@
+#include "agent/volume/sync_plan.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/msg.h"
+
+/* DRBD refuses a half that may have writes which the primary lacks. It is then kept, and replaced. */
+enum { REFUSALS_MAX = 5 };
+
+/* ---- the node's part ---- */
+
+static bool has_role(const Pb__VolumeGroup *g, uint64_t node_id, uint64_t disk_id)
+{
+	return g->sync != NULL && g->sync->id == disk_id &&
+	       (g->primary_id == node_id || g->sync->standby_id == node_id);
+}
+
+bool sync_plan_is_named(const Pb__VolumeGroup *g, uint64_t node_id, uint64_t disk_id)
+{
+	for (size_t i = 0; i < g->n_spares; i++)
+		if (g->spares[i]->node_id == node_id && g->spares[i]->disk_id == disk_id)
+			return true;
+	return has_role(g, node_id, disk_id);
+}
+
+static bool is_ours(const struct sync_node *n, const Pb__SpareDisk *spare)
+{
+	return spare->node_id == n->node_id && spare->disk_id == n->disk_id;
+}
+
+enum sync_part sync_plan_part(const struct sync_node *n)
+{
+	const Pb__VolumeGroup *g = n->duty != NULL ? n->duty->group : NULL;
+	const Pb__SyncRecord *r = n->record;
+
+	if (r != NULL && r->is_retired)
+		return PART_RETIRED;
+	if (!n->has_heard)
+		return PART_UNKNOWN;
+	if (g == NULL || (n->n_refusals >= REFUSALS_MAX && n->drbd.link == LINK_OFF))
+		return PART_RETIRED;
+	if (has_role(g, n->node_id, n->disk_id)) {
+		if (r != NULL && r->generation > g->sync->generation)
+			return PART_RETIRED; /* the managers have forgotten a change of roles */
+		if (g->primary_id == n->node_id)
+			return PART_PRIMARY;
+		if (r == NULL || r->pair == g->sync->pair)
+			return PART_STANDBY;
+	}
+	for (size_t i = 0; r != NULL && i < g->n_spares; i++)
+		if (is_ours(n, g->spares[i]) && g->spares[i]->pair == r->pair)
+			return g->spares[i]->is_dropped ? PART_DROPPED : PART_SPARE;
+	return PART_RETIRED;
+}
+
+static bool is_paired(enum sync_part part)
+{
+	return part == PART_PRIMARY || part == PART_STANDBY;
+}
+
+static bool is_attached(const struct sync_node *n)
+{
+	return n->drbd.content != PB__SYNC_CONTENT__CONTENT_NONE;
+}
+
+static bool is_serving(const struct sync_node *n)
+{
+	return n->drbd.is_primary && !n->drbd.is_held &&
+	       n->drbd.content == PB__SYNC_CONTENT__CONTENT_CURRENT;
+}
+
+/* For the primary. */
+static bool must_release(const struct sync_node *n)
+{
+	return n->is_shutting_down || n->duty->group->state == PB__GROUP_STATE__GROUP_CLOSING;
+}
+
+static bool is_unmounted(const struct sync_node *n)
+{
+	return n->reached >= GOAL_UNMOUNT;
+}
+
+/* ---- the record ---- */
+
+static void add_name(Pb__SyncRecord *r, const char *name)
+{
+	for (size_t i = 0; i < r->n_names; i++)
+		if (sw_streq(r->names[i], name))
+			return;
+	msg_add_str(&r->names, &r->n_names, name);
+}
+
+Pb__SyncRecord *sync_plan_record(const struct sync_node *n)
+{
+	enum sync_part part = sync_plan_part(n);
+	Pb__SyncRecord *r = n->record != NULL ? msg_clone_with_unknown_fields(&n->record->base)
+					      : msg_new(&pb__sync_record__descriptor);
+	const Pb__VolumeGroup *g;
+
+	r->disk_id = n->disk_id;
+	r->is_retired = part == PART_RETIRED;
+	if (!is_paired(part))
+		return r;
+	g = n->duty->group;
+	if (n->duty->link != NULL || r->pair != g->sync->pair) {
+		msg_free((ProtobufCMessage *)r->link);
+		r->link = n->duty->link != NULL ? msg_clone(&n->duty->link->base) : NULL;
+	}
+	r->pair = g->sync->pair;
+	r->generation = g->sync->generation;
+	/* In that state, the primary has taken all former members off the disk. */
+	while (g->sync->state == PB__SYNC_STATE__SYNC_BOTH && r->n_names > 0)
+		free(r->names[--r->n_names]);
+	for (size_t i = 0; i < g->n_members; i++) {
+		add_name(r, g->members[i]->name);
+		r->epoch = g->members[i]->epoch;
+	}
+	return r;
+}
+
+static bool record_is_current(const struct sync_node *n)
+{
+	sw_automsg Pb__SyncRecord *wanted = sync_plan_record(n);
+
+	return n->record != NULL && msg_equal(&wanted->base, &n->record->base);
+}
+
+/* ---- the files ---- */
+
+enum sync_goal sync_plan_goal(const struct sync_node *n)
+{
+	enum sync_part part = sync_plan_part(n);
+
+	if (n->record == NULL)
+		return GOAL_NONE;
+	if (n->is_shutting_down)
+		return GOAL_UNMOUNT;
+	switch (part) {
+	case PART_UNKNOWN:
+		return GOAL_NONE;
+	case PART_PRIMARY:
+		if (must_release(n) || !n->drbd.is_primary ||
+		    (!is_attached(n) && !n->drbd.has_failed))
+			return GOAL_UNMOUNT;
+		return record_is_current(n) ? GOAL_SERVE : GOAL_NONE;
+	case PART_RETIRED:
+		if (!n->record->is_retired)
+			return GOAL_NONE;
+		/* The files are read through a device that still works, or else without DRBD. */
+		return !n->drbd.exists || is_serving(n) || n->reached == GOAL_UNPACK ? GOAL_UNPACK
+										     : GOAL_UNMOUNT;
+	default:
+		return GOAL_DISOWN;
+	}
+}
+
+enum sync_member_step sync_plan_member(const Pb__GroupMember *m, uint64_t disk_id,
+				       const struct copy_facts *f)
+{
+	if (plan_newest_epoch(m, f) > m->epoch || (f->disk_id != 0 && f->disk_id != disk_id))
+		return MEMBER_AWAIT_SETTLING;
+	if (f->disk_id == disk_id)
+		return MEMBER_MOUNT;
+	if (m->origin == PB__ORIGIN__ORIGIN_DISK && !m->is_established)
+		return f->has_files ? MEMBER_PUT_ASIDE : MEMBER_MOUNT;
+	return f->has_data && f->stamp_lineage == m->lineage && f->stamp_epoch == m->epoch
+		       ? MEMBER_PACK
+		       : MEMBER_AWAIT_SETTLING;
+}
+
+/* ---- the device ---- */
+
+/* The number was made up after the need arose, so no earlier answer can pass for this one. */
+static enum sync_step if_granted(const struct sync_node *n, uint64_t grant, enum sync_step step)
+{
+	return n->ask != 0 && n->ask == grant ? step : SYNC_ASK;
+}
+
+/* Held writes must fail, and may do so only once nobody is left to take that for a success. */
+static enum sync_step step_to_take_down(const struct sync_node *n)
+{
+	if (n->drbd.is_primary && (n->drbd.is_held || n->has_users))
+		return SYNC_EVICT;
+	return n->drbd.exists && is_unmounted(n) ? SYNC_DOWN : SYNC_WAIT;
+}
+
+static enum sync_step step_to_serve(const struct sync_node *n, const Pb__SyncDisk *s)
+{
+	if (n->drbd.is_held)
+		return if_granted(n, s->primary_grant, SYNC_RESUME);
+	if (must_release(n))
+		return n->drbd.is_primary && is_unmounted(n) ? SYNC_DEMOTE : SYNC_WAIT;
+	/* A former primary that is still connected can acknowledge nothing after the disconnect. */
+	if (!n->drbd.is_primary)
+		return n->drbd.link != LINK_OFF ? SYNC_DISCONNECT
+						: if_granted(n, s->primary_grant, SYNC_PROMOTE);
+	if (n->drbd.link == LINK_OFF && n->record->link != NULL)
+		return SYNC_CONNECT;
+	if (n->drbd.is_in_sync && n->drbd.size < n->record->size &&
+	    n->drbd.size < group_standby_report(n->duty->group)->file_size)
+		return SYNC_RESIZE;
+	return n->record->size < s->size ? SYNC_GROW : SYNC_WAIT;
+}
+
+static enum sync_step step_for_primary(const struct sync_node *n, const Pb__SyncDisk *s)
+{
+	if (!n->drbd.exists)
+		return SYNC_UP;
+	if (n->drbd.has_failed || n->drbd.content == PB__SYNC_CONTENT__CONTENT_PARTIAL)
+		return SYNC_WAIT;
+	return is_attached(n) ? step_to_serve(n, s) : step_to_take_down(n);
+}
+
+static enum sync_step step_for_standby(const struct sync_node *n, const Pb__SyncDisk *s)
+{
+	if (!n->drbd.exists)
+		return SYNC_UP;
+	if (n->drbd.is_primary || !is_attached(n))
+		return step_to_take_down(n);
+	if (n->drbd.link == LINK_OFF && n->record->link != NULL)
+		return if_granted(n, s->standby_grant, SYNC_CONNECT);
+	return n->record->size < s->size ? SYNC_GROW : SYNC_WAIT;
+}
+
+static enum sync_step step_for_leftover(const struct sync_node *n, enum sync_part part)
+{
+	if (!n->drbd.exists)
+		return part != PART_SPARE && n->reached == sync_plan_goal(n) ? SYNC_DELETE
+									     : SYNC_WAIT;
+	/* A primary that is copying its files out has nobody to ask, so it needs its peer to the end. */
+	if (part != PART_DROPPED && n->drbd.peer_is_primary)
+		return SYNC_WAIT;
+	if (part == PART_RETIRED && is_serving(n) && n->reached != GOAL_UNPACK)
+		return SYNC_WAIT;
+	return step_to_take_down(n);
+}
+
+/* The leader gives the disk to the standby as soon as it hears that the primary has released it. */
+static bool is_handing_over(const struct sync_node *n)
+{
+	return sync_plan_part(n) == PART_PRIMARY && n->drbd.is_in_sync &&
+	       n->duty->group->sync->state == PB__SYNC_STATE__SYNC_BOTH;
+}
+
+static enum sync_step choose_step(const struct sync_node *n)
+{
+	enum sync_part part = sync_plan_part(n);
+	const Pb__SyncDisk *s = is_paired(part) ? n->duty->group->sync : NULL;
+
+	if (n->is_shutting_down && !is_handing_over(n))
+		return step_to_take_down(n);
+	if (part == PART_UNKNOWN)
+		return SYNC_WAIT;
+	if (n->record == NULL) {
+		if (s == NULL || s->state != PB__SYNC_STATE__SYNC_ALONE)
+			return SYNC_WAIT;
+		return part == PART_STANDBY || !s->is_made ? SYNC_CREATE : SYNC_WAIT;
+	}
+	if (s != NULL && n->record->pair != s->pair && n->drbd.link != LINK_OFF)
+		return SYNC_DISCONNECT;
+	if (!record_is_current(n))
+		return SYNC_SAVE;
+	if (s == NULL)
+		return step_for_leftover(n, part);
+	return part == PART_PRIMARY ? step_for_primary(n, s) : step_for_standby(n, s);
+}
+
+enum sync_step sync_plan_step(struct sync_node *n, uint64_t nonce)
+{
+	enum sync_step step;
+
+	if (n->drbd.link == LINK_CONNECTED || n->record == NULL || n->duty == NULL ||
+	    group_sync(n->duty->group)->standby_id != n->node_id)
+		n->n_refusals = 0;
+	step = choose_step(n);
+	n->ask = step == SYNC_ASK ? n->ask ?: nonce : 0;
+	return step;
+}
+
+/* ---- what others are told ---- */
+
+static void add_deleted_pairs(const struct sync_node *n, Pb__SyncReport *r)
+{
+	const Pb__VolumeGroup *g = n->duty->group;
+
+	r->deleted_pairs = sw_new_n(uint64_t, g->n_spares + 1);
+	for (size_t i = 0; i < g->n_spares; i++)
+		if (is_ours(n, g->spares[i]) && g->spares[i]->is_dropped &&
+		    (n->record == NULL || n->record->pair != g->spares[i]->pair))
+			r->deleted_pairs[r->n_deleted_pairs++] = g->spares[i]->pair;
+}
+
+Pb__SyncReport *sync_plan_report(const struct sync_node *n)
+{
+	const Pb__VolumeGroup *g = n->duty->group;
+	const Pb__SyncDisk *s = group_sync(g);
+	Pb__SyncReport *r = msg_new(&pb__sync_report__descriptor);
+	enum sync_part part = sync_plan_part(n);
+
+	r->disk_id = n->disk_id;
+	r->turn = s->turn;
+	add_deleted_pairs(n, r);
+	r->is_stranger = n->record == NULL || !is_paired(part);
+	r->is_broken = g->primary_id == n->node_id && s->is_made &&
+		       (r->is_stranger || n->cannot_attach || n->drbd.has_failed ||
+			n->drbd.content == PB__SYNC_CONTENT__CONTENT_PARTIAL);
+	/* Until the record is saved, what the kernel says may be about another peer or role. */
+	if (r->is_stranger || !record_is_current(n) || (part == PART_STANDBY && n->drbd.is_primary))
+		return r;
+	r->ask = n->ask;
+	r->content = n->drbd.content;
+	r->is_serving = is_serving(n);
+	r->is_connected = n->drbd.link == LINK_CONNECTED;
+	r->is_in_sync = n->drbd.is_in_sync;
+	r->holds_members = n->reached == GOAL_SERVE;
+	r->is_released = part == PART_PRIMARY && must_release(n) && is_unmounted(n);
+	r->percent = n->drbd.percent / 10 * 10;
+	r->file_size = n->record->size;
+	r->device_size = n->drbd.size;
+	return r;
+}
+
+bool sync_plan_is_open(const struct sync_node *n)
+{
+	enum sync_part part = sync_plan_part(n);
+
+	return is_serving(n) &&
+	       (part == PART_UNKNOWN || (part == PART_PRIMARY && !must_release(n)));
+}

@@ -1,0 +1,88 @@
+/**
+ * Decides what a node does with its half of a SyncDisk (docs/protocols/failover.md). This file does no
+ * I/O.
+ *
+ * Two threads work on a half, because whatever touches its files hangs while DRBD holds the writes.
+ * One takes the steps, which change the device. The other works toward a goal for the files.
+ */
+#pragma once
+
+#include "agent/volume/drbd_state.h"
+#include "agent/volume/plan.h"
+
+enum sync_part {
+	PART_UNKNOWN, /* no manager has spoken since the agent started */
+	PART_PRIMARY,
+	PART_STANDBY,
+	PART_SPARE,   /* the half lies idle until it is dropped */
+	PART_DROPPED, /* it is to be deleted */
+	PART_RETIRED, /* the managers don't know it, so its files are kept */
+};
+
+enum sync_goal {
+	GOAL_NONE,
+	GOAL_SERVE,   /* all members are on the disk, and mounted where tasks find them */
+	GOAL_UNMOUNT, /* nothing is mounted */
+	GOAL_DISOWN,  /* likewise, and no stamp names the disk */
+	GOAL_UNPACK,  /* likewise, after its files have become ordinary volumes */
+};
+
+enum sync_step {
+	SYNC_WAIT,
+	SYNC_ASK,    /* wait for the leader to grant sync_node.ask */
+	SYNC_CREATE, /* make the half and its record; the primary's gets a file system */
+	SYNC_SAVE,   /* write the record from sync_plan_record */
+	SYNC_UP,     /* attach it to a device */
+	SYNC_DISCONNECT,
+	SYNC_PROMOTE, /* take writes, alone */
+	SYNC_RESUME,  /* disconnect, and let the held writes go on, alone */
+	SYNC_CONNECT,
+	SYNC_GROW,   /* enlarge the file, and save the record */
+	SYNC_RESIZE, /* enlarge the device */
+	SYNC_DEMOTE,
+	SYNC_EVICT, /* kill the containers, disconnect, detach, and fail all I/O */
+	SYNC_DOWN,
+	SYNC_DELETE,
+	SYNC_N_STEPS
+};
+
+/** All that a node knows. Only the record and the kernel's state outlast its agent. */
+struct sync_node {
+	uint64_t node_id, disk_id;
+	bool has_heard;               /* the managers have sent this agent all its duties */
+	const Pb__VolumeDuty *duty;   /* the one that names the disk, or NULL */
+	const Pb__SyncRecord *record; /* NULL if the node has no half */
+	struct drbd_state drbd;       /* read after the last step had ended */
+	enum sync_goal reached;       /* for the duty's members; GOAL_NONE while the thread works */
+	bool has_users;               /* a container has the disk's files mounted */
+	bool is_shutting_down;        /* the host is, and its tasks have stopped */
+	bool cannot_attach;           /* the last SYNC_UP has failed */
+	uint64_t ask;                 /* only sync_plan_step changes this */
+	unsigned n_refusals; /* the SYNC_CONNECTs that have succeeded since the last connection */
+};
+
+/** Whether the group gives the node anything to do about the disk. */
+bool sync_plan_is_named(const Pb__VolumeGroup *g, uint64_t node_id, uint64_t disk_id);
+enum sync_part sync_plan_part(const struct sync_node *n);
+enum sync_goal sync_plan_goal(const struct sync_node *n);
+/**
+ * Returns the next step. A grant is good only for the step that this returns for it, so make no report
+ * until that has ended. `nonce` is random, and not 0.
+ */
+enum sync_step sync_plan_step(struct sync_node *n, uint64_t nonce);
+/** Returns what the record should be, apart from `minor` and a new `size`. The caller frees it. */
+Pb__SyncRecord *sync_plan_record(const struct sync_node *n);
+/** Returns the report without its errors, after sync_plan_step. Needs a duty. The caller frees it. */
+Pb__SyncReport *sync_plan_report(const struct sync_node *n);
+/** Whether containers may start with files that are mounted from the disk. */
+bool sync_plan_is_open(const struct sync_node *n);
+
+/** What GOAL_SERVE takes for one member. */
+enum sync_member_step {
+	MEMBER_AWAIT_SETTLING, /* plan.h has yet to put the data in place */
+	MEMBER_PACK,           /* copy it onto the disk, and then mount it */
+	MEMBER_PUT_ASIDE,      /* keep the other data that is in its place, and then mount it */
+	MEMBER_MOUNT,          /* stamp it as being on the disk, and mount it */
+};
+enum sync_member_step sync_plan_member(const Pb__GroupMember *m, uint64_t disk_id,
+				       const struct copy_facts *f);
