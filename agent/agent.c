@@ -420,6 +420,19 @@ static void stop_node(void *agent, void (*cb)(void *arg), void *arg)
 	tear_down_node(agent, /* permanent */ false, cb, arg);
 }
 
+struct shutdown {
+	struct duties *duties;
+	void (*cb)(void *arg);
+	void *arg;
+};
+
+static void shutdown_on_tasks_stopped(void *arg)
+{
+	sw_autofree struct shutdown *s = arg;
+
+	duties_shut_down_host(s->duties, s->cb, s->arg);
+}
+
 static void stop_tasks_for_shutdown(void *agent, void (*cb)(void *arg), void *arg)
 {
 	/* The leader itself waits up to ten seconds for slow nodes to stop sending connections. */
@@ -428,7 +441,9 @@ static void stop_tasks_for_shutdown(void *agent, void (*cb)(void *arg), void *ar
 	bool expects_answer = session_was_attached_within(a->session, MANAGERS_WAIT_MS);
 
 	sw_info("stopping tasks: the host is shutting down");
-	tasks_shut_down_host(a->tasks, expects_answer ? MANAGERS_WAIT_MS : 0, cb, arg);
+	tasks_shut_down_host(
+		a->tasks, expects_answer ? MANAGERS_WAIT_MS : 0, shutdown_on_tasks_stopped,
+		sw_memdup(&(struct shutdown){a->duties, cb, arg}, sizeof(struct shutdown)));
 	session_send_description(a->session);
 }
 
@@ -988,7 +1003,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 							  o->serve_http, &a->net, a->access_log});
 	a->duties = duties_new(&(struct duties_env){loop, o->state_dir, o->run_dir, o->shim,
 						    &a->identity, a->session, &a->tls, a->volumes,
-						    a->images, a->puller, &a->tasks});
+						    a->images, a->puller, &a->tasks, &a->net});
 	a->recorder = recorder_new(
 		loop, &(struct recorder_env){&a->call_env, &a->identity, a->access_log,
 					     o->state_dir, o->run_dir, o->history_interval_ms});

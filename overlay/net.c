@@ -574,8 +574,7 @@ static void net_free(struct host_networking *net)
 	free(net->queued_removals);
 	gate_free(net->gate);
 	net_kept_fini(&net->kept);
-	explicit_bzero(&net->wireguard_key, sizeof net->wireguard_key);
-	free(net->wireguard_error);
+	wireguard_fini(net);
 	sw_trouble_set(firewall_trouble, NULL);
 	free(net->firewall_error);
 	free(net->run_dir);

@@ -87,6 +87,12 @@ uint32_t net_egress_capacity(const struct host_networking *net);
  */
 const char *net_wireguard_public_key(const struct host_networking *net, const char **ret_error);
 
+/**
+ * Keeps a WireGuard tunnel to the other node of a SyncDisk, or ends that if `link` is NULL. While there
+ * is any, only the kernel may use the disks' ports, and only through the tunnel. `link` is copied.
+ */
+void net_set_disk_link(struct host_networking *net, uint64_t disk_id, const Pb__SyncLink *link);
+
 /** Adds the published ports that programs on this host keep. */
 void net_describe_kept_ports(const struct host_networking *net, Pb__NodeDescription *d);
 /**

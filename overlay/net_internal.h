@@ -106,7 +106,8 @@ struct host_networking {
 	uint64_t low_mtu_node_id;    /* a node whose MTU is too small to use, or 0 */
 	struct host_net_config host; /* `peers` is set only in a batch's copy */
 	struct wireguard_key wireguard_key;
-	char *wireguard_error; /* why this host can't encrypt */
+	char *wireguard_error;         /* why this host can't encrypt */
+	struct ordered_map disk_links; /* (disk, 0) -> Pb__SyncLink */
 	struct net_kept kept;
 	struct gate *gate;
 	bool gate_takeover_attempted; /* we have tried to take over an earlier agent's rules */
@@ -238,6 +239,7 @@ void net_remove_saved_views(const struct host_networking *net);
 /* net_wireguard.c: the WireGuard interface */
 /** Loads or creates this host's key, or records why the host can't encrypt. */
 void wireguard_init_key(struct host_networking *net);
+void wireguard_fini(struct host_networking *net);
 void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch);
 /** Returns this node's number (NodePeer.number) from the view, or 0 if it is not known. */
 uint32_t net_own_node_number(const struct host_networking *net, const struct view *v);

@@ -1,12 +1,13 @@
 /*
  * Builds the configuration of this host's WireGuard interface, and adds it to a batch of changes
  * that another thread applies to the kernel. The peers come from the views of the encrypted
- * networks. A view is the managers' description of one network.
+ * networks, and from the links of synchronous disks. A view is the managers' description of one network.
  */
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/net_internal.h"
+#include "proto/msg.h"
 
 #include <stdlib.h>
 
@@ -25,6 +26,31 @@ const char *net_wireguard_public_key(const struct host_networking *net, const ch
 {
 	*ret_error = net->wireguard_error != NULL ? net->wireguard_error : "";
 	return net->wireguard_error == NULL ? net->wireguard_key.public : "";
+}
+
+void wireguard_fini(struct host_networking *net)
+{
+	struct ordered_map_iter it = ordered_map_begin(&net->disk_links);
+
+	for (ProtobufCMessage *link; (link = ordered_map_next(&it)) != NULL;)
+		msg_free(link);
+	ordered_map_fini(&net->disk_links);
+	explicit_bzero(&net->wireguard_key, sizeof net->wireguard_key);
+	free(net->wireguard_error);
+}
+
+void net_set_disk_link(struct host_networking *net, uint64_t disk_id, const Pb__SyncLink *link)
+{
+	const Pb__SyncLink *old = ordered_map_get(&net->disk_links, ordered_map_id_key(disk_id));
+
+	if (old == NULL || link == NULL ? old == link : msg_equal(&old->base, &link->base))
+		return;
+	msg_free(ordered_map_remove(&net->disk_links, ordered_map_id_key(disk_id)));
+	if (link != NULL)
+		ordered_map_set(&net->disk_links, ordered_map_id_key(disk_id),
+				msg_clone(&link->base));
+	net->host.has_disk_links = ordered_map_count(&net->disk_links) > 0;
+	net_schedule_batch(net);
 }
 
 static int compare_node_numbers(const void *a, const void *b)
@@ -66,6 +92,31 @@ static void add_peers(const struct host_networking *net, const struct view *v,
 	}
 }
 
+static void add_disk_peers(const struct host_networking *net, struct sync_batch *batch,
+			   struct wireguard_peer **peers, size_t *n_peers, size_t *cap_peers)
+{
+	struct ordered_map_iter it = ordered_map_begin(&net->disk_links);
+
+	for (const Pb__SyncLink *link; (link = ordered_map_next(&it)) != NULL;) {
+		size_t i = 0;
+
+		if (batch->wireguard.node_number == 0) {
+			batch->wireguard.node_number = link->own_number;
+			batch->wireguard.port = (uint16_t)link->own_wireguard_port;
+		}
+		batch->wireguard.should_configure = true;
+		while (i < *n_peers && (*peers)[i].node_number != link->peer_number)
+			i++;
+		if (i < *n_peers || !wireguard_is_valid_key(link->peer_key))
+			continue;
+		sw_grow(*peers, *cap_peers, *n_peers + 1);
+		(*peers)[i] = (struct wireguard_peer){.node_number = link->peer_number,
+						      .underlay_address = link->peer_address,
+						      .port = (uint16_t)link->peer_wireguard_port};
+		memcpy((*peers)[(*n_peers)++].public_key, link->peer_key, WIREGUARD_KEY_LEN + 1);
+	}
+}
+
 void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch)
 {
 	struct ordered_map_iter it = ordered_map_begin(&net->networks);
@@ -82,6 +133,7 @@ void batch_add_wireguard(const struct host_networking *net, struct sync_batch *b
 			ordered_map_get(&network->view->peers, ordered_map_id_key(net->node_id)));
 		add_peers(net, network->view, &peers, &n_peers, &cap_peers);
 	}
+	add_disk_peers(net, batch, &peers, &n_peers, &cap_peers);
 	if (!batch->wireguard.should_configure)
 		return;
 	if (n_peers > 0)

@@ -367,6 +367,25 @@ int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int6
 	return 0;
 }
 
+void tasks_remount(struct tasks *tasks, uint64_t task_id)
+{
+	struct task *t = lookup_task(tasks, task_id, NULL);
+
+	if (t == NULL || t->busy || task_should_stop(t) || tasks_is_host_shutting_down(tasks))
+		return;
+	if (t->step == STEP_CREATED) {
+		task_set_step(t, STEP_AWAITING_RESTART);
+		task_restart(t);
+	} else if (t->step == STEP_RUNNING && !t->stop.is_manual &&
+		   t->assignment->task->job_run == 0) {
+		t->restart.is_owed = !task_is_standalone(t);
+		tasks_save_record(tasks, t);
+		task_prepare_manual_stop(t);
+		hooks_cancel(t);
+		hooks_stop_container(t);
+	}
+}
+
 int task_kill(struct task *t, int signal, struct sw_error *err)
 {
 	if (signal == SIGKILL || signal == rt_stop_signal(t->container)) {

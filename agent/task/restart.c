@@ -112,7 +112,8 @@ bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
 	t->restart.reset_files = false;
 	if (task_must_stay_stopped(t))
 		return false;
-	if (t->stop.is_manual && (task_is_standalone(t) || task_can_stay_stopped(t))) {
+	if (t->stop.is_manual &&
+	    (task_is_standalone(t) || task_can_stay_stopped(t) || t->restart.is_owed)) {
 		/* Its user has asked for this restart, so the policy has no say. */
 		*ret_delay_ms = 0;
 		t->restart.at_ms = now_ms;

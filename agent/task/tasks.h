@@ -100,6 +100,12 @@ int tasks_load(struct tasks *tasks, struct sw_error *err) SW_MUST_CHECK;
 void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m);
 /** Call this when env->volume_wait_reason may have another answer. */
 void tasks_retry_waiting_for_volumes(struct tasks *tasks);
+/**
+ * Makes the task's container anew, so that it lets go of its mounts until env->volume_wait_reason lets
+ * it have them again. One that runs is restarted whatever its policy, unless it is a job's. Does
+ * nothing while the task is busy or stopping, so repeat the call until the container is gone.
+ */
+void tasks_remount(struct tasks *tasks, uint64_t task_id);
 /** Sends the status of every task to the managers again. */
 void tasks_report_all(struct tasks *tasks);
 /** Call this when a container has exited. */

@@ -5,6 +5,7 @@
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/path.h"
 #include "base/str.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
@@ -15,6 +16,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 
 #define DIR_FLAGS (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
@@ -85,6 +87,30 @@ static char *stamp_path(const struct copies *c, const char *member)
 char *copies_group_path(const struct copies *c, uint64_t group_id, const char *file)
 {
 	return sw_asprintf("%s/%s/%s", c->groups_dir, sw_id_format(group_id).text, file);
+}
+
+char *copies_disk_dir(const struct copies *c, uint64_t disk_id)
+{
+	return sw_asprintf("%s/%s", c->disks_dir, sw_id_format(disk_id).text);
+}
+
+bool copies_is_reached_by(const struct copies *c, const char *member, const Pb__Mount *m)
+{
+	sw_autofree char *path = copies_live_path(c, member);
+
+	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME)
+		return sw_streq(m->source, member);
+	return sw_path_is_within(m->source, path) ||
+	       (sw_path_is_within(m->source, c->projects_dir) &&
+		sw_path_is_within(path, m->source));
+}
+
+pthread_mutex_t *copies_lock_of(const char *member)
+{
+	enum { N_LOCKS = 256 };
+	static pthread_mutex_t locks[] = {[0 ... N_LOCKS - 1] = PTHREAD_MUTEX_INITIALIZER};
+
+	return &locks[sw_hash_str(member) % N_LOCKS];
 }
 
 /* The place that containers mount, as an entry of an open directory. */
@@ -182,17 +208,44 @@ int copies_write_state(const char *dir, const Pb__CopyState *state, struct sw_er
 
 /* ---- opening and looking ---- */
 
+/* Returns NULL if there is none. A stamp that names a disk is void without that disk. */
+static Pb__CopyState *read_stamp(const struct copies *c, const char *member)
+{
+	sw_autofree char *path = stamp_path(c, member), *record = NULL;
+	sw_automsg Pb__CopyState *stamp = copies_read_message(path, &pb__copy_state__descriptor);
+
+	if (stamp != NULL && stamp->disk_id != 0)
+		record = sw_asprintf("%s/%s/record", c->disks_dir,
+				     sw_id_format(stamp->disk_id).text);
+	return record == NULL || sw_path_exists(record) ? take_ptr(&stamp) : NULL;
+}
+
+uint64_t copies_disk_of(const struct copies *c, const char *member)
+{
+	sw_automsg Pb__CopyState *stamp = read_stamp(c, member);
+
+	return stamp != NULL ? stamp->disk_id : 0;
+}
+
+static bool is_mount_point(const struct place *p)
+{
+	struct statx st;
+
+	return statx(p->dir_fd, p->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
+	       (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+}
+
 int copies_open_live(const struct copies *c, const Pb__GroupMember *m, int *ret_fd,
 		     struct sw_error *err)
 {
-	sw_autofree char *path = stamp_path(c, m->name);
-	sw_automsg Pb__CopyState *stamp = copies_read_message(path, &pb__copy_state__descriptor);
+	sw_automsg Pb__CopyState *stamp = read_stamp(c, m->name);
 	sw_auto(place) struct place place = {.dir_fd = -1};
 	int rc = place_open(c, m->name, /* create */ false, &place, err);
 
 	if (rc != 0)
 		return rc;
 	if (stamp == NULL || stamp->lineage != m->lineage || stamp->epoch != m->epoch ||
+	    (stamp->disk_id != 0 && !is_mount_point(&place)) ||
 	    (*ret_fd = openat(place.dir_fd, place.name, DIR_FLAGS)) < 0)
 		return sw_fail(err, SW_ENOTFOUND,
 			       "%s is missing, or is not the data that tasks have written",
@@ -226,20 +279,20 @@ static struct side_copy look_at_side(const struct copies *c, const char *area, c
 int copies_look(const struct copies *c, const char *member, struct copy_facts *ret,
 		struct sw_error *err)
 {
-	sw_autofree char *path = stamp_path(c, member);
 	sw_autofree char *options =
 		is_directory(member) ? NULL : vol_path(c->volumes, member, "options");
-	sw_automsg Pb__CopyState *stamp = copies_read_message(path, &pb__copy_state__descriptor);
+	sw_automsg Pb__CopyState *stamp = read_stamp(c, member);
 	sw_auto(place) struct place place = {.dir_fd = -1};
 	int rc = place_open(c, member, /* create */ false, &place, err);
 	struct stat st;
 
 	*ret = (struct copy_facts){.stamp_lineage = stamp != NULL ? stamp->lineage : 0,
 				   .stamp_epoch = stamp != NULL ? stamp->epoch : 0,
+				   .disk_id = stamp != NULL ? stamp->disk_id : 0,
 				   .mirror = look_at_side(c, AREA_MIRRORS, member),
 				   .restored = look_at_side(c, AREA_RESTORED, member)};
-	/* With options, a file server may be mounted there, and looking could hang. */
-	if (options != NULL && sw_path_exists(options)) {
+	/* Such a disk or, with options, a file server may be mounted there, and looking could hang. */
+	if (ret->disk_id != 0 || (options != NULL && sw_path_exists(options))) {
 		ret->has_data = ret->has_files = true;
 	} else if (place.dir_fd >= 0 &&
 		   fstatat(place.dir_fd, place.name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
@@ -274,7 +327,14 @@ static int exchange(const struct copies *c, const char *member, const char *dir,
 		       : move(side_fd, "_data", place.dir_fd, place.name, err) ?: sw_remove_tree(dir, err);
 }
 
-static int stamp(const struct copies *c, const Pb__GroupMember *m, struct sw_error *err)
+int copies_adopt_side(const struct copies *c, const char *member, const char *dir,
+		      struct sw_error *err)
+{
+	return exchange(c, member, dir, /* to_side */ false, err);
+}
+
+int copies_stamp(const struct copies *c, const Pb__GroupMember *m, uint64_t disk_id,
+		 struct sw_error *err)
 {
 	sw_autofree char *path = stamp_path(c, m->name);
 	sw_auto(place) struct place place = {.dir_fd = -1};
@@ -282,6 +342,7 @@ static int stamp(const struct copies *c, const Pb__GroupMember *m, struct sw_err
 
 	state.lineage = m->lineage;
 	state.epoch = m->epoch;
+	state.disk_id = disk_id;
 	return place_open(c, m->name, /* create */ true, &place, err)
 		       ?: copies_write_message(path, &state.base, err);
 }
@@ -302,8 +363,7 @@ static int clear(const struct copies *c, const char *member, struct sw_error *er
 	return rc;
 }
 
-/* Returns NAME.kept-EPOCH, or a variant of it that is still free. */
-static char *choose_kept_name(const struct copies *c, const char *member, uint64_t epoch)
+char *copies_choose_kept_name(const struct copies *c, const char *member, uint64_t epoch)
 {
 	for (unsigned n = 1;; n++) {
 		char *name = sw_asprintf(n == 1 ? "%.*s.kept-%" PRIu64 : "%.*s.kept-%" PRIu64 "-%u",
@@ -364,11 +424,42 @@ static int create(const struct copies *c, const char *member, struct sw_error *e
 }
 
 /* The rename keeps a crash from leaving half of the files for a task to find. */
+int copies_vacate(const struct copies *c, const char *member, struct sw_error *err)
+{
+	sw_autofree char *trash = copies_side_dir(c, AREA_TRASH, member), *path = NULL;
+	sw_auto(place) struct place place = {.dir_fd = -1};
+	int rc = place_open(c, member, /* create */ false, &place, err);
+
+	if (rc != 0 || place.dir_fd < 0)
+		return rc;
+	path = sw_asprintf("/proc/thread-self/fd/%d/%s", place.dir_fd, place.name);
+	if (copies_disk_of(c, member) != 0)
+		(void)umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW);
+	if (rmdir(path) == 0 || errno == ENOENT)
+		return 0;
+	rc = sw_remove_tree(trash, err) ?: sw_mkdir_p(trash, 0700, err);
+	return rc ?: exchange(c, member, trash, /* to_side */ true, err);
+}
+
+int copies_mount(const struct copies *c, const char *member, int fd, struct sw_error *err)
+{
+	sw_autofree char *source = sw_asprintf("/proc/thread-self/fd/%d", fd), *target = NULL;
+	sw_autoclose int target_fd = -1;
+	int rc = copies_vacate(c, member, err) ?: create(c, member, err);
+
+	if (rc != 0)
+		return rc;
+	target_fd = copies_open_in_place(c, member, /* parent */ false);
+	target = sw_asprintf("/proc/thread-self/fd/%d", target_fd);
+	if (mount(source, target, NULL, MS_BIND, NULL) != 0)
+		return sw_fail_sys(err, errno, "can't mount %s", member);
+	return 0;
+}
+
 int copies_remove_directory(const struct copies *c, const char *member, struct sw_error *err)
 {
 	sw_autofree char *trash = copies_side_dir(c, AREA_TRASH, member);
 	sw_auto(place) struct place place = {.dir_fd = -1};
-	sw_autoclose int trash_fd = -1;
 	struct stat st;
 	int rc;
 
@@ -377,12 +468,7 @@ int copies_remove_directory(const struct copies *c, const char *member, struct s
 		return rc;
 	if (place.dir_fd < 0 || fstatat(place.dir_fd, place.name, &st, AT_SYMLINK_NOFOLLOW) != 0)
 		return sw_fail(err, SW_ENOTFOUND, "%s does not exist", place.path);
-	if ((rc = sw_mkdir_p(trash, 0700, err)) != 0)
-		return rc;
-	trash_fd = open(trash, DIR_FLAGS);
-	if ((rc = move(place.dir_fd, place.name, trash_fd, "_data", err)) != 0)
-		return rc;
-	return clear(c, member, err) ?: sw_remove_tree(trash, err);
+	return copies_vacate(c, member, err) ?: clear(c, member, err) ?: sw_remove_tree(trash, err);
 }
 
 int copies_open_in_place(const struct copies *c, const char *member, bool parent)
@@ -405,18 +491,18 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 
 	switch (step) {
 	case PLAN_STAMP:
-		return stamp(c, m, err);
+		return copies_stamp(c, m, 0, err);
 	case PLAN_CLEAR:
 		return clear(c, m->name, err);
 	case PLAN_KEEP:
 		/* Data without a stamp has been in use until the epoch that has just ended. */
-		*ret_kept =
-			choose_kept_name(c, m->name, f->stamp_epoch ?: m->epoch - (m->epoch > 0));
+		*ret_kept = copies_choose_kept_name(c, m->name,
+						    f->stamp_epoch ?: m->epoch - (m->epoch > 0));
 		return keep(c, m->name, *ret_kept, err);
 	case PLAN_RETIRE:
 		return retire(c, m, dir, f, instant_ms, err);
 	case PLAN_KEEP_MIRROR:
-		*ret_kept = choose_kept_name(c, m->name, f->mirror.epoch);
+		*ret_kept = copies_choose_kept_name(c, m->name, f->mirror.epoch);
 		return exchange(c, *ret_kept, dir, /* to_side */ false, err);
 	case PLAN_ADOPT_MIRROR:
 	case PLAN_ADOPT_RESTORED:

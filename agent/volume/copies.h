@@ -4,7 +4,9 @@
  */
 #pragma once
 
+#include "agent/project/lock.h"
 #include "agent/volume/plan.h"
+#include "proto/types.pb-c.h"
 #include "runtime/volume/volume.h"
 
 #define AREA_MARKS     ".marks"
@@ -14,15 +16,17 @@
 #define AREA_RESTORED  ".restored"
 #define AREA_SNAPSHOTS ".snapshots"
 #define AREA_UNPACKED  ".unpacked"
+#define AREA_UNLOADED  ".unloaded"
 
 /** Never changes, so all threads may read it. */
 struct copies {
 	struct vol_store *volumes;
 	char *projects_dir;
 	char *groups_dir; /* has a directory for each group, with its duty, indexes and commit */
+	char *disks_dir;  /* has one for each half of a SyncDisk */
 };
 
-/** The member's name as one file name. Does not block, like the next four functions. */
+/** The member's name as one file name. Does not block, like the next six functions. */
 char *copies_key(const char *member);
 /** The reverse of copies_key. */
 char *copies_member_of_key(const char *key);
@@ -31,6 +35,13 @@ char *copies_side_dir(const struct copies *c, const char *area, const char *memb
 /** The path that containers mount. */
 char *copies_live_path(const struct copies *c, const char *member);
 char *copies_group_path(const struct copies *c, uint64_t group_id, const char *file);
+char *copies_disk_dir(const struct copies *c, uint64_t disk_id);
+/** Whether one of the mounts that a container has (rt_data.mounted) leads to the member's files. */
+bool copies_is_reached_by(const struct copies *c, const char *member, const Pb__Mount *m);
+
+/** A duty and a half each hold this while they look at a member's place and then change it. */
+#define HOLD_MEMBER(member) HOLD_LOCK(copies_lock_of(member))
+pthread_mutex_t *copies_lock_of(const char *member);
 
 /** Opens the data that containers mount, if it has the stamp of the member's epoch. */
 int copies_open_live(const struct copies *c, const Pb__GroupMember *m, int *ret_fd,
@@ -52,6 +63,22 @@ int copies_look(const struct copies *c, const char *member, struct copy_facts *r
 int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan_step step,
 		     const struct copy_facts *f, int64_t instant_ms, char **ret_kept,
 		     struct sw_error *err) SW_MUST_CHECK;
+
+/** Records the member's lineage and epoch, and the SyncDisk that has its data, or 0. */
+int copies_stamp(const struct copies *c, const Pb__GroupMember *m, uint64_t disk_id,
+		 struct sw_error *err) SW_MUST_CHECK;
+/** The SyncDisk that the member's stamp names, or 0. */
+uint64_t copies_disk_of(const struct copies *c, const char *member);
+/** Returns NAME.kept-EPOCH, or a variant of it that is still free. */
+char *copies_choose_kept_name(const struct copies *c, const char *member, uint64_t epoch);
+/** Moves a side copy's data to the place that containers mount, which must not exist. */
+int copies_adopt_side(const struct copies *c, const char *member, const char *dir,
+		      struct sw_error *err) SW_MUST_CHECK;
+/** Unmounts and removes that place. Any files in it go to AREA_TRASH, for the caller to delete. */
+int copies_vacate(const struct copies *c, const char *member, struct sw_error *err) SW_MUST_CHECK;
+/** Vacates that place, and mounts the directory `fd` on it. */
+int copies_mount(const struct copies *c, const char *member, int fd,
+		 struct sw_error *err) SW_MUST_CHECK;
 
 /** Deletes a stack's directory and its stamp. Returns SW_ENOTFOUND if the node does not have it. */
 int copies_remove_directory(const struct copies *c, const char *member,

@@ -2,7 +2,7 @@
  * Keeps the duties, and runs one job at a time for each. A new transition cancels the job and the
  * senders of the old one. The duty then settles before it does anything else.
  */
-#include "agent/volume/internal.h"
+#include "agent/volume/halves.h"
 #include "agent/volume/pace.h"
 #include "agent/volume/room.h"
 #include "base/clock.h"
@@ -16,6 +16,9 @@
 enum {
 	TICK_MS = 250,
 	RETRY_MS = 5000,
+	DISK_POLL_MS = 500,
+	IMAGES_PERIOD_MS =
+		30000, /* a prune may have removed what a synchronous standby has pulled */
 	REPORT_TIMEOUT_MS = 10000,
 	REPORT_RETRY_MS = 200,
 };
@@ -128,14 +131,21 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 		sw_warn("failed to look after a volume", SW_ID("group", job->report->group_id),
 			SW_ERR(err));
 	job->report->n_bytes = job->n_bytes;
+	if (job->awaits_disk && err->code == 0)
+		msg_set_str(&job->report->problem,
+			    halves_find_problem(duty->duties, duty->current->group));
 	duty->must_report |= !msg_equal(&duty->report->base, &job->report->base);
 	msg_free(&duty->report->base);
 	duty->report = take_ptr(&job->report);
 	if (job->kind == JOB_SETTLE) {
 		duty->must_settle = false;
 		duty->settle_again_ms = err->code != 0 ? now_ms + RETRY_MS : UINT64_MAX;
+		if (job->awaits_disk)
+			duty->settle_again_ms = now_ms + DISK_POLL_MS;
 	}
-	if (job->kind == JOB_STANDBY)
+	if (job->kind == JOB_STANDBY && every_ms == 0)
+		duty->update_due_ms = now_ms + IMAGES_PERIOD_MS;
+	else if (job->kind == JOB_STANDBY)
 		duty->update_due_ms = now_ms + pace_next_update_ms(every_ms, age_ms, err->code,
 								   &duty->n_costly_failures);
 }
@@ -168,8 +178,11 @@ static void duty_on_job_end(void *arg, const struct sw_error *err)
 		duty_free(duty);
 	else
 		duty_advance(duty);
-	if (job->kind == JOB_SETTLE)
+	if (job->kind == JOB_SETTLE) {
+		if (ordered_map_count(&d->halves.by_id) > 0)
+			halves_wake(d);
 		wake_tasks(d);
+	}
 	if (changes_holdings)
 		duties_survey_soon(d);
 }
@@ -263,7 +276,8 @@ static void start_next_job(struct duty *duty)
 		   (r->backup == NULL || r->backup->run != backup->run) &&
 		   has_room_for(d, JOB_BACKUP)) {
 		start_job(duty, JOB_BACKUP);
-	} else if (can_update && mirror != NULL && mirror->is_standby &&
+	} else if (((can_update && mirror != NULL && mirror->is_standby) ||
+		    (group_sync(g)->standby_id == self_id(d) && duty->current->n_images > 0)) &&
 		   sw_mono_ms() >= duty->update_due_ms && has_room_for(d, JOB_STANDBY)) {
 		start_job(duty, JOB_STANDBY);
 	}
@@ -378,6 +392,8 @@ void duties_on_assignments(struct duties *d, const Pb__Assignments *m)
 		if (is_valid(m->duties[i]))
 			set_duty(d, m->duties[i]);
 	if (m->snapshot || m->n_duties + m->n_removed_duties > 0) {
+		d->halves.has_heard |= m->snapshot;
+		halves_wake(d);
 		duties_on_tick(&d->timer);
 		wake_tasks(d);
 	}
@@ -389,6 +405,8 @@ void duties_forget_cluster(struct duties *d)
 
 	for (struct duty *duty; (duty = ordered_map_next(&it)) != NULL;)
 		remove_duty(duty);
+	d->halves.has_heard = true;
+	halves_wake(d);
 	duties_on_tick(&d->timer);
 }
 
@@ -396,11 +414,11 @@ void duties_start(struct duties *d)
 {
 	DIR *dir = d->has_started ? NULL : opendir(d->copies.groups_dir);
 
+	if (!d->has_started)
+		halves_start(d);
 	d->has_started = true;
 	inventory_start(d);
-	if (dir == NULL)
-		return;
-	for (const struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+	for (const struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
 		sw_autofree char *path =
 			sw_asprintf("%s/%s/duty", d->copies.groups_dir, entry->d_name);
 		sw_automsg Pb__VolumeDuty *saved = msg_new(&pb__volume_duty__descriptor);
@@ -409,7 +427,9 @@ void duties_start(struct duties *d)
 		if (is_valid(saved))
 			set_duty(d, saved);
 	}
-	closedir(dir);
+	if (dir != NULL)
+		closedir(dir);
+	halves_wake(d);
 	duties_on_tick(&d->timer);
 }
 
@@ -419,7 +439,9 @@ struct duties *duties_new(const struct duties_env *env)
 
 	d->env = *env;
 	d->copies = (struct copies){env->volumes, sw_asprintf("%s/projects", env->state_dir),
-				    sw_asprintf("%s/volume-groups", env->state_dir)};
+				    sw_asprintf("%s/volume-groups", env->state_dir),
+				    sw_asprintf("%s/volume-disks", env->state_dir)};
+	halves_init(d);
 	sw_list_init(&d->senders);
 	sw_timer_init(&d->timer, env->loop, NULL, duties_on_tick);
 	pause_thaw_leftovers(d);

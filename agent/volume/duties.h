@@ -22,6 +22,7 @@ struct duties_env {
 	struct img_store *images;
 	struct img_puller *puller;
 	struct tasks *const *tasks;
+	struct host_networking *const *net;
 };
 
 /** Also thaws the containers that an earlier agent may have left frozen. */
@@ -30,6 +31,11 @@ struct duties *duties_new(const struct duties_env *env);
 void duties_start(struct duties *d);
 /** Gives up all duties. Complete mirrors become ordinary volumes. */
 void duties_forget_cluster(struct duties *d);
+/**
+ * Call this once the tasks have stopped for the host's shutdown. Hands over and detaches the
+ * synchronous disks, and calls `cb` after that, or after half a minute.
+ */
+void duties_shut_down_host(struct duties *d, void (*cb)(void *arg), void *arg);
 /** Call this before the tasks get the same message. */
 void duties_on_assignments(struct duties *d, const Pb__Assignments *m);
 /** Returns why a container with these mounts must wait, or NULL. The caller frees the result. */

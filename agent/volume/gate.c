@@ -1,5 +1,5 @@
 /* Says whether a container may have a group's data: only the primary's copy, of the current epoch. */
-#include "agent/volume/internal.h"
+#include "agent/volume/halves.h"
 #include "base/blocking.h"
 #include "base/str.h"
 
@@ -35,28 +35,33 @@ static const char *describe_wait(struct duty *duty, const Pb__GroupMember *m)
 					   : "is being prepared";
 }
 
-static bool overlaps(const Pb__Mount *mount, const Pb__GroupMember *m)
+bool gate_mount_overlaps(const Pb__Mount *mount, const char *member)
 {
-	return member_contains(m->name, mount->source) ||
-	       (mount->project != NULL && mount->project->shared &&
-		member_contains(mount->source, m->name));
+	if (mount->project == NULL)
+		return member_contains(member, mount->source);
+	return mount->project->shared &&
+	       (member_contains(member, mount->source) || member_contains(mount->source, member));
 }
 
 char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec)
 {
 	struct ordered_map_iter it = ordered_map_begin(&d->by_id);
 
+	for (size_t i = 0; i < spec->n_mounts; i++) {
+		char *reason = halves_wait_reason(d, spec->mounts[i]);
+
+		if (reason != NULL)
+			return reason;
+	}
 	for (struct duty *duty; (duty = ordered_map_next(&it)) != NULL;) {
 		const Pb__VolumeGroup *g = duty->current->group;
 
 		for (size_t i = 0; !duty->is_removed && i < g->n_members; i++)
 			for (size_t k = 0; k < spec->n_mounts; k++) {
 				const Pb__Mount *mount = spec->mounts[k];
-				const char *phrase =
-					overlaps(mount, g->members[i]) && (mount->project == NULL ||
-									   mount->project->shared)
-						? describe_wait(duty, g->members[i])
-						: NULL;
+				const char *phrase = gate_mount_overlaps(mount, g->members[i]->name)
+							     ? describe_wait(duty, g->members[i])
+							     : NULL;
 				sw_autofree char *name =
 					phrase != NULL ? member_display_name(g->members[i]->name)
 						       : NULL;

@@ -13,7 +13,8 @@
 
 /** What the node's disk holds. While `is_busy`, `saving` and `found` belong to the job's thread. */
 struct inventory {
-	Pb__DataInventory *current, *found; /* `current` is NULL until the node has started */
+	Pb__DataInventory *current, *found;       /* `current` is NULL until the node has started */
+	Pb__SyncSupport *support, *found_support; /* likewise */
 	struct sw_strmap marks, saving; /* a directory -> the enum holding_mark that it is to get */
 	struct sw_timer timer;
 	struct sw_job job;
@@ -21,13 +22,23 @@ struct inventory {
 	bool is_busy;
 };
 
-/** Only `env` and `copies` may be read on other threads. */
+/** See halves.h. */
+struct halves {
+	struct ordered_map by_id; /* (disk, 0) -> struct half */
+	struct sw_timer timer;
+	bool has_heard;       /* the duties are the managers' word, not just the saved ones */
+	uint64_t shutdown_ms; /* monotonic; 0 unless the host is going down */
+	struct halves_waiter *waiters;
+};
+
 enum job_kind { JOB_SETTLE, JOB_ABANDON, JOB_STEP, JOB_BACKUP, JOB_STANDBY, N_JOB_KINDS };
 
+/** Only `env` and `copies` may be read on other threads. */
 struct duties {
 	struct duties_env env;
 	struct copies copies;
 	struct inventory inventory;
+	struct halves halves;
 	struct ordered_map by_id; /* (group, 0) -> struct duty */
 	struct sw_list senders;   /* of struct sender */
 	struct sw_timer timer;
@@ -46,6 +57,7 @@ struct job {
 	char **members_in_use; /* of all the node's groups, which are not orphans */
 	Pb__VolumeReport *report;
 	_Atomic uint64_t n_bytes;
+	bool awaits_disk; /* settling has ended at PLAN_AWAIT_DISK */
 	bool is_outdated; /* a new transition has begun; only the loop uses this */
 };
 
@@ -66,6 +78,10 @@ struct duty {
 /* duties.c */
 /** Has the duty look at the disk again. */
 void duty_recheck(struct duty *duty);
+
+/* gate.c */
+/** Whether a mount in a task's spec leads to the member's files. */
+bool gate_mount_overlaps(const Pb__Mount *mount, const char *member);
 
 /* inventory.c */
 /** Surveys the disk at once, so that the node's first message already has the result. */

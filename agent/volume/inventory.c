@@ -2,10 +2,12 @@
  * Keeps the inventory in the node's description up to date. The disk is surveyed on a thread, soon
  * after anything that may have changed it, and now and then for what an operator did by hand.
  */
+#include "agent/volume/drbd.h"
 #include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/dir.h"
 #include "base/str.h"
 
 enum {
@@ -44,6 +46,32 @@ static void schedule_periodic_survey(struct inventory *v)
 	survey_after(v, has_empty ? EMPTY_PERIOD_MS : PERIOD_MS);
 }
 
+static Pb__SyncSupport *survey_support(const struct duties *d)
+{
+	Pb__SyncSupport *support = msg_new(&pb__sync_support__descriptor);
+	struct sw_error err;
+
+	if (drbd_check_support(&err) != 0)
+		msg_set_str(&support->error, err.msg);
+	else
+		support->free_bytes = sw_disk_room_in(d->env.state_dir);
+	return support;
+}
+
+/* Each description costs a Raft entry, so a small change of the free space is no news. */
+static bool take_support(struct inventory *v)
+{
+	sw_automsg Pb__SyncSupport *found = take_ptr(&v->found_support);
+	uint64_t known = v->support->free_bytes, now = found->free_bytes;
+
+	if (sw_streq(found->error, v->support->error) &&
+	    (now > known ? now - known : known - now) <= known / 32)
+		return false;
+	msg_free(&v->support->base);
+	v->support = take_ptr(&found);
+	return true;
+}
+
 static void survey_in_thread(struct sw_job *job)
 {
 	struct duties *d = container_of(job, struct duties, inventory.job);
@@ -58,13 +86,14 @@ static void survey_in_thread(struct sw_job *job)
 			sw_strmap_remove(&v->saving, name);
 	}
 	v->found = holdings_survey(&d->copies);
+	v->found_support = survey_support(d);
 }
 
 static void inventory_on_surveyed(struct sw_job *job)
 {
 	struct duties *d = container_of(job, struct duties, inventory.job);
 	struct inventory *v = &d->inventory;
-	bool has_changed = !msg_equal(&v->found->base, &v->current->base);
+	bool has_changed = take_support(v) || !msg_equal(&v->found->base, &v->current->base);
 	uint64_t now_ms = sw_mono_ms();
 
 	msg_free(&v->current->base);
@@ -98,6 +127,7 @@ void inventory_start(struct duties *d)
 	if (v->current == NULL) {
 		sw_timer_init(&v->timer, d->env.loop, NULL, inventory_on_timer);
 		v->due_ms = UINT64_MAX;
+		v->support = survey_support(d);
 	}
 	msg_free((ProtobufCMessage *)v->current);
 	v->current = holdings_survey(&d->copies);
@@ -106,8 +136,10 @@ void inventory_start(struct duties *d)
 
 void duties_describe(const struct duties *d, Pb__NodeDescription *description)
 {
-	if (d->inventory.current != NULL)
-		description->data = msg_clone_of(Pb__DataInventory, d->inventory.current);
+	if (d->inventory.current == NULL)
+		return;
+	description->data = msg_clone_of(Pb__DataInventory, d->inventory.current);
+	description->sync = msg_clone_of(Pb__SyncSupport, d->inventory.support);
 }
 
 static bool is_unchanged(const Pb__TaskData *data, size_t mount_index)

@@ -62,6 +62,15 @@ static int fetch_image(const struct job *job, struct worker *w, const Pb__DutyIm
 					  : 0;
 }
 
+static int fetch_images(const struct job *job, struct worker *w, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < job->duty->n_images; i++)
+		rc = fetch_image(job, w, job->duty->images[i], err);
+	return rc;
+}
+
 /* ---- the steps of a move or a restore ---- */
 
 /* What a project merely sent to the node is no obstacle: the switch puts it aside. */
@@ -87,11 +96,9 @@ static int do_step(struct job *job, struct worker *w, struct sw_error *err)
 		return backup_unpack(job, w, err);
 	for (size_t i = 0; rc == 0 && !group_is_restoring(g) && i < g->n_members; i++)
 		rc = check_name_is_free(job, g->members[i], err);
-	for (size_t i = 0; rc == 0 && i < job->duty->n_images; i++)
-		rc = fetch_image(job, w, job->duty->images[i], err);
-	rc = rc
-		     ?: receive_update(job, w,
-				       is_closing ? CLOSING_PATIENCE_MS : COPYING_PATIENCE_MS, err);
+	if ((rc = rc ?: fetch_images(job, w, err)) != 0 || g->operation->uses_disk)
+		return rc;
+	rc = receive_update(job, w, is_closing ? CLOSING_PATIENCE_MS : COPYING_PATIENCE_MS, err);
 	/* A source of release 0.2 gives up if its pause is too long. The last update then does it all. */
 	return rc == SW_ETIMEOUT && !is_closing && !group_is_restoring(g) ? 0 : rc;
 }
@@ -119,7 +126,7 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 	case JOB_SETTLE:
 		report->newer_epoch = 0;
 		rc = settle_with_reserve(job, w, err);
-		report->is_settled = rc == 0;
+		report->is_settled = rc == 0 && !job->awaits_disk;
 		msg_set_str(&report->problem, rc != 0 ? err->msg : "");
 		return rc;
 	case JOB_STEP:
@@ -137,7 +144,10 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 		msg_set_str(&report->backup->error, rc != 0 ? err->msg : "");
 		break;
 	case JOB_STANDBY:
-		rc = receive_update(job, w, STANDBY_PATIENCE_MS, err);
+		if (group_sync(job->duty->group)->standby_id == job->node_id)
+			rc = fetch_images(job, w, err);
+		else
+			rc = receive_update(job, w, STANDBY_PATIENCE_MS, err);
 		msg_set_str(&report->error, rc != 0 ? err->msg : "");
 		break;
 	default:

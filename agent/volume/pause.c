@@ -7,7 +7,6 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"
-#include "base/path.h"
 #include "base/process.h"
 #include "base/str.h"
 #include "runtime/container/driver.h"
@@ -36,19 +35,9 @@ static char *lock_path(const struct duties *d)
 
 static bool writes_to(const struct pause *p, const Pb__Mount *m)
 {
-	const struct copies *c = &p->duties->copies;
-
-	for (size_t i = 0; i < p->group->n_members && !m->read_only; i++) {
-		const char *member = p->group->members[i]->name;
-		sw_autofree char *path = copies_live_path(c, member);
-
-		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME
-			    ? sw_streq(m->source, member)
-			    : sw_path_is_within(m->source, path) ||
-				      (sw_path_is_within(m->source, c->projects_dir) &&
-				       sw_path_is_within(path, m->source)))
+	for (size_t i = 0; i < p->group->n_members && !m->read_only; i++)
+		if (copies_is_reached_by(&p->duties->copies, p->group->members[i]->name, m))
 			return true;
-	}
 	return false;
 }
 

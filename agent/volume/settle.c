@@ -68,6 +68,7 @@ static int look(const struct job *job, const Pb__GroupMember *m, struct copy_fac
 
 static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_error *err)
 {
+	HOLD_MEMBER(m->name);
 	struct copy_facts f;
 	int rc = 0;
 
@@ -77,7 +78,8 @@ static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_er
 		if ((rc = look(job, m, &f, err) ?: check_is_ours(job, m, &f, err)) != 0)
 			return rc;
 		step = plan_next_step(job->duty->group, m, job->node_id, &f);
-		if (step == PLAN_DONE)
+		job->awaits_disk |= step == PLAN_AWAIT_DISK;
+		if (step == PLAN_DONE || step == PLAN_AWAIT_DISK)
 			return 0;
 		if (step == PLAN_MISSING)
 			return fail_for_missing_data(job, m, err);

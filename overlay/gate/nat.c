@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "proto/ports.h"
 #include "proto/proxy_source.h"
+#include "proto/volume_group.h"
 
 #include <stdio.h>
 
@@ -206,9 +207,13 @@ static void append_inbound_chains(const struct host_net_config *host, enum addr_
 {
 	struct addr_text gateway = addr_format(ADDR_IPV4, host->gateway);
 
+	sw_buf_add_str(out, "chain published { }\n"
+			    "chain pre { type nat hook prerouting priority dstnat - 1;\n");
+	if (host->has_disk_links) /* a service may publish the same port as a disk uses */
+		sw_buf_addf(out, "iifname \"%s\" tcp dport %d-%d return\n",
+			    host->wireguard_interface, SYNC_FIRST_PORT,
+			    SYNC_FIRST_PORT + SYNC_DISKS_MAX - 1);
 	sw_buf_addf(out,
-		    "chain published { }\n"
-		    "chain pre { type nat hook prerouting priority dstnat - 1;\n"
 		    "%sfib daddr type local jump published\n}\n"
 		    "chain out { type nat hook output priority -101;\n"
 		    "%sfib daddr type local jump published\n",
@@ -270,6 +275,24 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port);
+	sw_buf_add_str(out, "}\n");
+}
+
+/*
+ * DRBD sends plain text, and believes whoever has its peer's address. So its packets must not take the
+ * default route if the tunnel is missing, and no program may use its ports there. The kernel's own
+ * sockets have no owner.
+ */
+static void append_disk_rules(const struct host_net_config *host, struct sw_buf *out)
+{
+	sw_buf_addf(out,
+		    "chain disk {\noifname != \"%s\" drop\nmeta skuid >= 0 drop\n}\n"
+		    "chain disks { type filter hook output priority filter;\n",
+		    host->wireguard_interface);
+	for (const char *end = "sd"; *end != 0; end++)
+		sw_buf_addf(out, "ip daddr %s/16 tcp %cport %d-%d jump disk\n",
+			    addr_format(ADDR_IPV4, node_mesh_address(0)).text, *end,
+			    SYNC_FIRST_PORT, SYNC_FIRST_PORT + SYNC_DISKS_MAX - 1);
 	sw_buf_add_str(out, "}\n");
 }
 
@@ -338,6 +361,8 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 					    "auto-merge; }\n");
 		append_inbound_chains(host, f, out);
 		append_drop_rules(host, f, out);
+		if (f == ADDR_IPV4 && host->has_disk_links)
+			append_disk_rules(host, out);
 		append_proxy_rules(host, f, out);
 		append_forward_and_snat_chains(host, f, out);
 		sw_buf_add_str(out, "}\n");

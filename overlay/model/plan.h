@@ -161,6 +161,7 @@ struct host_net_config {
 	uint16_t agent_port;
 	uint16_t manager_port;   /* where this host's manager listens, or would listen; may be 0 */
 	uint32_t tunnel_address; /* if not 0, the gates talk through WireGuard, from this address */
+	bool has_disk_links;     /* see net_set_disk_link */
 	bool has_inside_ports;   /* the proxy needs a route to the gate */
 	uint16_t last_lane;      /* the highest lane of any ingress port (see node_lane_address) */
 	bool is_proxy_source_taken; /* containers here have a subnet that overlaps the proxy's */

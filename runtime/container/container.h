@@ -156,6 +156,13 @@ int rt_set_frozen(struct rt_container *c, bool frozen, struct sw_error *err) SW_
 int rt_begin_brief_freeze(struct rt_container *c, struct sw_error *err) SW_MUST_CHECK;
 /** Ends either kind of freeze, if there is one. */
 void rt_thaw(struct rt_container *c);
+/**
+ * Freezes the container until this is called with `false`, whatever the three calls above ask for. The
+ * freeze outlasts the agent, so the next one must call this again.
+ */
+void rt_set_held(struct rt_container *c, bool is_held);
+/** Sends SIGKILL to every process of the container, even if the main one hangs, and ends any freeze. */
+void rt_kill_all(struct rt_container *c);
 /** Sends a signal to the container's main process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -78,6 +78,7 @@ struct rt_container {
 	char *pause_lock;            /* NULL unless it is frozen */
 	uint64_t thawed_at_ms;       /* monotonic, or 0 */
 	struct rt_data data;         /* its volumes point into `mounted` */
+	bool is_held;                /* by rt_set_held */
 	bool survey_started;
 	bool has_no_hooks;   /* known only of a container that this process has created */
 	bool has_only_files; /* the OCI runtime has never heard of it (rt_spec.files_only) */

@@ -53,7 +53,7 @@ void rt_set_paused(struct rt_container *c, const char *lock_path)
 
 bool rt_was_paused_since(const struct rt_container *c, uint64_t since_ms)
 {
-	return c->pause_lock != NULL || c->data.is_frozen ||
+	return c->pause_lock != NULL || c->is_held || c->data.is_frozen ||
 	       (c->thawed_at_ms != 0 && c->thawed_at_ms >= since_ms);
 }
 

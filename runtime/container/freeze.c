@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -57,7 +58,7 @@ static int set_frozen(struct rt_container *c, bool frozen, const char *note, str
 
 	if (frozen && sw_write_file_nosync(marker, note, strlen(note), 0600, err) != 0)
 		return SW_EIO;
-	int rc = write_freezer(c, frozen, err);
+	int rc = write_freezer(c, frozen || c->is_held, err);
 
 	if (rc != 0 && is_exiting(c->pid))
 		rc = sw_fail(err, SW_EPRECOND, "the container is not running");
@@ -96,6 +97,25 @@ void rt_thaw(struct rt_container *c)
 {
 	if (c->data.is_frozen)
 		(void)set_frozen(c, false, "", NULL);
+}
+
+void rt_set_held(struct rt_container *c, bool is_held)
+{
+	c->is_held = is_held;
+	c->thawed_at_ms = sw_mono_ms();
+	(void)write_freezer(c, is_held || c->data.is_frozen, NULL);
+}
+
+/* While they are frozen, none can start a process that would be missed. */
+void rt_kill_all(struct rt_container *c)
+{
+	sw_autofree char *dir = rt_own_cgroup(c->record.id, c->pid, "freezer");
+
+	rt_set_held(c, true);
+	if (dir != NULL)
+		rt_cgroup_kill(dir);
+	(void)!rt_kill(c, SIGKILL, NULL);
+	rt_set_held(c, false);
 }
 
 void rt_take_over_freeze(struct rt_container *c)

@@ -256,14 +256,17 @@ static void release_claim(struct vol_store *s, const char *name)
  * The caller must hold both the lock and a claim on the volume. The lock is released during the
  * unmount, because writing back cached data can take seconds, or longer if a file server is down.
  */
-static void unmount_if_unused(struct vol_store *s, const char *name)
+static void unmount_if_unused(struct vol_store *s, const char *name, bool is_removal)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s/_data", s->dir, name);
+	sw_autofree char *path = vol_path(s, name, "_data"),
+			 *options = vol_path(s, name, "options");
 
 	if (find_usage_record(s, name) != NULL)
 		return;
 	pthread_mutex_unlock(&s->lock);
-	while (is_mounted(path) && umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
+	/* Without options, the mount is not ours, and the next container needs it too. */
+	while ((is_removal || sw_path_exists(options)) && is_mounted(path) &&
+	       umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
 		;
 	pthread_mutex_lock(&s->lock);
 }
@@ -340,7 +343,7 @@ void vol_release(struct vol_store *s, const char *container_id)
 		if (find_usage_record(s, *name) != NULL)
 			continue;
 		claim_volume(s, *name);
-		unmount_if_unused(s, *name);
+		unmount_if_unused(s, *name, /* is_removal */ false);
 		release_claim(s, *name);
 	}
 	pthread_mutex_unlock(&s->lock);
@@ -566,7 +569,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	trash_dir = sw_asprintf("%s/" TRASH_PREFIX "XXXXXX", s->dir);
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
-	unmount_if_unused(s, name);
+	unmount_if_unused(s, name, /* is_removal */ true);
 	record = find_usage_record(s, name);
 	if (record != NULL)
 		rc = sw_fail(err, SW_EPRECOND, "volume \"%s\" is used by container %.*s", name,
