@@ -228,8 +228,9 @@ static const char *find_disk_obstacle(const Pb__VolumeGroup *g)
 	if (g->sync == NULL)
 		return "it no longer has a synchronous standby";
 	if (g->state == PB__GROUP_STATE__GROUP_COPYING) {
-		if (g->sync->state == PB__SYNC_STATE__SYNC_BOTH &&
-		    !group_primary_report(g)->is_broken)
+		if (group_primary_report(g)->is_broken)
+			return "its node can't use its half of the disk";
+		if (g->sync->state == PB__SYNC_STATE__SYNC_BOTH)
 			return "";
 		return is_standby && *group_primary_report(g)->error == 0
 			       ? group_standby_report(g)->error
