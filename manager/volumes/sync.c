@@ -211,7 +211,9 @@ static void decide(struct store_tx *tx, Pb__VolumeGroup *g)
 		s->primary_grant = primary->ask;
 		s->is_made = true;
 		begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
-	} else if (primary->is_serving && standby->ask != 0 && standby->ask != s->standby_grant) {
+	} else if (primary->is_serving && !primary->is_in_sync && standby->ask != 0 &&
+		   standby->ask != s->standby_grant) {
+		/* A primary that claims to be in sync has yet to notice the break, or is lost. */
 		s->standby_grant = standby->ask;
 		begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
 	} else if (s->state == PB__SYNC_STATE__SYNC_BOTH) {
