@@ -193,11 +193,11 @@ static void resolve_doubt(struct store_tx *tx, Pb__VolumeGroup *g)
 		begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
 }
 
-/* A disk that is about to grow may need a resync for that. */
+/* A primary that still asks could use its grant later. A disk that grows may need a resync. */
 static bool are_in_sync(const Pb__SyncReport *primary, const Pb__SyncReport *standby)
 {
-	return primary->is_serving && primary->is_in_sync && primary->holds_members &&
-	       standby->is_in_sync &&
+	return primary->ask == 0 && primary->is_serving && primary->is_in_sync &&
+	       primary->holds_members && standby->is_in_sync &&
 	       (primary->device_size >= primary->file_size ||
 		primary->device_size >= standby->file_size);
 }
