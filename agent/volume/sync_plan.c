@@ -211,12 +211,22 @@ static enum sync_step step_for_primary(const struct sync_node *n, const Pb__Sync
 	return is_attached(n) ? step_to_serve(n, s) : step_to_take_down(n);
 }
 
+/* The leader swaps the roles only once the standby has disconnected with its half intact. */
+static bool is_about_to_take_over(const Pb__VolumeGroup *g)
+{
+	return g->state == PB__GROUP_STATE__GROUP_CLOSING
+		       ? group_primary_report(g)->is_released
+		       : g->state == PB__GROUP_STATE__GROUP_PROMOTING && g->operation->is_takeover;
+}
+
 static enum sync_step step_for_standby(const struct sync_node *n, const Pb__SyncDisk *s)
 {
 	if (!n->drbd.exists)
 		return SYNC_UP;
 	if (n->drbd.is_primary || !is_attached(n))
 		return step_to_take_down(n);
+	if (n->drbd.link != LINK_OFF && is_about_to_take_over(n->duty->group))
+		return SYNC_DISCONNECT;
 	if (n->drbd.link == LINK_OFF && n->record->link != NULL)
 		return if_granted(n, s->standby_grant, SYNC_CONNECT);
 	return n->record->size < s->size ? SYNC_GROW : SYNC_WAIT;

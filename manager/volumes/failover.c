@@ -199,8 +199,6 @@ static bool switch_if_needed(struct group_view *v)
 				g->sync->standby_id, &unused);
 	g->operation->uses_disk = true;
 	g->operation->is_takeover = is_lost;
-	if (is_lost) /* in this very transaction, or the primary might be allowed to go on first */
-		operation_reconcile(v);
 	return true;
 }
 

@@ -212,12 +212,16 @@ static void switch_primary(struct group_view *v)
 
 static bool is_step_done(const Pb__VolumeGroup *g)
 {
+	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING && !g->operation->is_takeover)
+		return true;
 	if (!g->operation->uses_disk)
 		return g->operation->step_is_done;
 	if (!sync_standby_has_everything(g) || g->sync->standby_id != g->operation->target_id)
 		return false;
-	return g->state == PB__GROUP_STATE__GROUP_CLOSING ? group_primary_report(g)->is_released
-							  : g->operation->step_is_done;
+	if (g->state == PB__GROUP_STATE__GROUP_COPYING)
+		return g->operation->step_is_done;
+	return sync_standby_is_sealed(g) &&
+	       (g->operation->is_takeover || group_primary_report(g)->is_released);
 }
 
 /* Returns why the target can't go on from the disk, or "". */
@@ -236,8 +240,8 @@ static const char *find_disk_obstacle(const Pb__VolumeGroup *g)
 			       ? group_standby_report(g)->error
 			       : group_primary_report(g)->error;
 	}
-	if (!is_standby || (g->state == PB__GROUP_STATE__GROUP_CLOSING &&
-			    g->sync->state != PB__SYNC_STATE__SYNC_BOTH))
+	if (!is_standby || ((g->operation->is_move || g->operation->is_takeover) &&
+			    !sync_standby_has_everything(g)))
 		return "the standby fell behind";
 	return "";
 }
@@ -329,10 +333,10 @@ void operation_reconcile(struct group_view *v)
 
 	if (obstacle != NULL)
 		give_up(v, obstacle);
-	else if (g->state == PB__GROUP_STATE__GROUP_PROMOTING)
-		switch_primary(v);
 	else if (!is_step_done(g))
 		return;
+	else if (g->state == PB__GROUP_STATE__GROUP_PROMOTING)
+		switch_primary(v);
 	else if (g->state == PB__GROUP_STATE__GROUP_UNPACKING)
 		row_set_state(g, PB__GROUP_STATE__GROUP_COPYING, v->now_ms);
 	else if (g->state == PB__GROUP_STATE__GROUP_CLOSING)

@@ -100,10 +100,19 @@ bool sync_standby_has_everything(const Pb__VolumeGroup *g)
 	       group_standby_report(g)->content == PB__SYNC_CONTENT__CONTENT_CURRENT;
 }
 
+/*
+ * While the two are connected, the standby's disk may fail, and the primary then goes on without
+ * asking. A standby that asks has disconnected, and can't connect again in this turn.
+ */
+bool sync_standby_is_sealed(const Pb__VolumeGroup *g)
+{
+	return sync_standby_has_everything(g) && group_standby_report(g)->ask != 0;
+}
+
 /* Both still have everything, until the new primary asks to write. */
 void sync_swap_roles(struct store_tx *tx, Pb__VolumeGroup *g)
 {
-	SW_ASSERT(sync_standby_has_everything(g));
+	SW_ASSERT(sync_standby_is_sealed(g));
 	begin_turn(tx, g, PB__SYNC_STATE__SYNC_BOTH);
 	g->sync->standby_id = g->primary_id;
 	g->sync->generation++;

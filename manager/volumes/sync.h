@@ -17,6 +17,8 @@ void sync_distrust(struct store_tx *tx, Pb__VolumeGroup *g);
 
 /** Whether the standby could take over now without losing an acknowledged write. */
 bool sync_standby_has_everything(const Pb__VolumeGroup *g);
+/** Likewise, and it has disconnected, so that this holds however late its report is. */
+bool sync_standby_is_sealed(const Pb__VolumeGroup *g);
 /** Makes the primary the standby, provided the above holds. The caller sets the new primary. */
 void sync_swap_roles(struct store_tx *tx, Pb__VolumeGroup *g);
 /** Gives the disk another standby, or none. The old one keeps its half until the new one is complete. */
