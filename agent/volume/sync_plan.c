@@ -323,7 +323,8 @@ Pb__SyncReport *sync_plan_report(const struct sync_node *n)
 	r->is_connected = n->drbd.link == LINK_CONNECTED;
 	r->is_in_sync = n->drbd.is_in_sync;
 	r->holds_members = n->reached == GOAL_SERVE;
-	r->is_released = part == PART_PRIMARY && must_release(n) && is_unmounted(n);
+	r->is_released =
+		part == PART_PRIMARY && must_release(n) && is_unmounted(n) && !n->drbd.is_primary;
 	r->percent = n->drbd.percent / 10 * 10;
 	r->file_size = n->record->size;
 	r->device_size = n->drbd.size;
