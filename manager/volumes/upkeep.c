@@ -31,6 +31,10 @@ static void adopt_policy(struct group_view *v)
 
 	if (!v->gathering.is_mounted || msg_equal(&p->base, &group_policy(g)->base))
 		return;
+	/* Two groups that are about to merge must not get a disk each. */
+	for (size_t i = 0; p->sync_size != 0 && i < v->gathering.n_copies; i++)
+		if (v->gathering.copies[i]->group_id != g->id)
+			return;
 	if (p->backup != NULL || g->backup != NULL)
 		row_need_backup(g)->next_ms =
 			p->backup != NULL ? next_scheduled_ms(v, p->backup, v->now_ms) : 0;
