@@ -16,7 +16,7 @@ enum {
 	MIB = 1 << 20,
 };
 
-/* Room and tools appear on a node without any change to the group. */
+/* Room, tools and inventories appear on a node without any change to the group. */
 static void retry_later(struct group_view *v)
 {
 	group_view_has_reached(v, (v->now_ms / RETRY_MS + 1) * RETRY_MS);
@@ -71,7 +71,7 @@ static void add_disk(struct group_view *v, uint64_t size)
 static bool primary_is_serving(const struct group_view *v)
 {
 	return row_primary_can_serve(v->store, v->g) && group_primary_report(v->g)->is_serving &&
-	       v->g->sync->state != PB__SYNC_STATE__SYNC_IN_DOUBT && group_is_established(v->g);
+	       group_is_established(v->g);
 }
 
 static void follow_policy(struct group_view *v)
@@ -211,7 +211,7 @@ static void forget_removed_nodes(struct group_view *v)
 			row_remove_at(g->spares, &g->n_spares, i);
 	/* While in doubt, the primary must first say that it knows of no later standby. */
 	if (group_sync(g)->standby_id != 0 && store_node(v->store, g->sync->standby_id) == NULL &&
-	    g->sync->primary != NULL)
+	    g->sync->primary != NULL && !g->sync->primary->is_stranger)
 		sync_disown_peer(v->tx, g);
 }
 
@@ -222,6 +222,11 @@ void failover_reconcile(struct group_view *v)
 	forget_removed_nodes(v);
 	if (g->n_members == 0) {
 		sync_give_up(g, /* has_whole_primary */ false);
+		return;
+	}
+	if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT) {
+		sync_resolve_doubt(v->tx, g);
+		retry_later(v);
 		return;
 	}
 	if (g->state == PB__GROUP_STATE__GROUP_STEADY) {

@@ -293,7 +293,7 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	return sw_buf_take(&b);
 }
 
-/* Managers that have gone back to older state have heard from the primary, but not the standby. */
+/* Managers that have gone back to older state have heard from the primary, but not from all others. */
 static void end_doubt(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumePromoteRequest *r,
 		      Pb__VolumeReply *reply)
 {
@@ -301,15 +301,21 @@ static void end_doubt(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeP
 
 	reply->node_id = g->primary_id;
 	if (r->confirmed_node_id != g->primary_id) {
-		reply->question = sw_asprintf("%s is out of reach, and may have taken over at a "
-					      "time that the managers have "
-					      "forgotten. If it returns, what it has is kept.\nGo "
-					      "on with the data on %s?",
-					      row_node_name(s, g->sync->standby_id),
-					      row_node_name(s, g->primary_id));
+		reply->question =
+			sw_asprintf("%s is out of reach, and may have taken over at a "
+				    "time that the managers have "
+				    "forgotten. If it returns, what it has is kept.\nGo "
+				    "on with the data on %s?",
+				    g->sync->standby == NULL && !g->sync->primary->is_stranger
+					    ? row_node_name(s, g->sync->standby_id)
+					    : "Another node",
+				    row_node_name(s, g->primary_id));
 		return;
 	}
-	sync_disown_peer(tx, g);
+	if (g->sync->primary->is_stranger)
+		sync_give_up(g, /* has_whole_primary */ false);
+	else
+		sync_disown_peer(tx, g);
 	row_save(tx, g);
 }
 

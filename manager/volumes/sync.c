@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/held_data.h"
 #include "proto/sync_support.h"
 
 enum { TEXT_MAX_BYTES = 400 };
@@ -164,6 +165,35 @@ void sync_discard_if_empty(Pb__VolumeGroup *g)
 	drop_spares(g);
 }
 
+/* ---- doubt ---- */
+
+static bool knows_all_inventories(const struct store *store)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (held_data_of((const Pb__Node *)o)->is_outdated)
+			return false;
+	return true;
+}
+
+/*
+ * A node saves each change of roles before it acts on it. So if both know of no later one, the
+ * primary is still the primary. Otherwise any node may have the newest data, as its inventory shows.
+ */
+void sync_resolve_doubt(struct store_tx *tx, Pb__VolumeGroup *g)
+{
+	const Pb__SyncDisk *s = g->sync;
+
+	if (group_primary_report(g)->is_stranger || group_standby_report(g)->is_stranger) {
+		if (knows_all_inventories(store_tx_get_store(tx)))
+			sync_give_up(g, /* has_whole_primary */ false);
+	} else if (s->primary != NULL && (s->standby != NULL || s->standby_id == 0)) {
+		begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
+	}
+}
+
 /* ---- reports ---- */
 
 static void forget_deleted_spares(Pb__VolumeGroup *g, uint64_t node_id, const Pb__SyncReport *r)
@@ -186,20 +216,6 @@ static void store_report(Pb__SyncReport **field, const Pb__SyncReport *r)
 	bounded.n_deleted_pairs = 0;
 	msg_free((ProtobufCMessage *)*field);
 	*field = msg_clone(&bounded.base);
-}
-
-/*
- * A node saves each change of roles before it acts on it. So if both know of no later one, the
- * primary is still the primary. Otherwise the nodes' inventories show where the newest data is.
- */
-static void resolve_doubt(struct store_tx *tx, Pb__VolumeGroup *g)
-{
-	const Pb__SyncDisk *s = g->sync;
-
-	if (group_primary_report(g)->is_stranger || group_standby_report(g)->is_stranger)
-		sync_give_up(g, /* has_whole_primary */ false);
-	else if (s->primary != NULL && (s->standby != NULL || s->standby_id == 0))
-		begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
 }
 
 /* A primary that still asks could use its grant later. A disk that grows may need a resync. */
@@ -251,9 +267,7 @@ void sync_apply_report(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node_id
 		store_report(&s->standby, r);
 		s->apart_ms = r->is_connected ? 0 : s->apart_ms ?: store_tx_now(tx);
 	}
-	if (s->state == PB__SYNC_STATE__SYNC_IN_DOUBT)
-		resolve_doubt(tx, g);
-	else if (g->newer == NULL)
+	if (s->state != PB__SYNC_STATE__SYNC_IN_DOUBT && g->newer == NULL)
 		decide(tx, g);
 }
 

@@ -14,6 +14,8 @@ void sync_apply_report(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node_id
 void sync_recheck(struct store_tx *tx, Pb__VolumeGroup *g);
 /** Call this when the managers go back to older state. */
 void sync_distrust(struct store_tx *tx, Pb__VolumeGroup *g);
+/** For a disk in SYNC_IN_DOUBT. Call it after looking for newer data in the inventories. */
+void sync_resolve_doubt(struct store_tx *tx, Pb__VolumeGroup *g);
 
 /** Whether the standby could take over now without losing an acknowledged write. */
 bool sync_standby_has_everything(const Pb__VolumeGroup *g);
