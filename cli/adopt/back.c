@@ -2,6 +2,7 @@
 #include "cli/adopt/internal.h"
 
 #include "cli/deploy/wait.h"
+#include "proto/volume_group.h"
 
 /* What this cluster has of the projects now. */
 struct present {
@@ -107,6 +108,35 @@ static int check_is_unchanged(const Pb__AdoptRecord *r, const Pb__ServiceSpec *t
 			       "what this one wrote; --force returns it anyway",
 			       then->name);
 	return 0;
+}
+
+/* The standby's half is dropped only when the files have left the disk. */
+static bool uses_sync_disk(const Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; i < g->n_spares; i++)
+		if (!g->spares[i]->is_dropped)
+			return true;
+	return g->sync != NULL;
+}
+
+/* Docker gets a volume by a rename, which would give it only the mount point of a replicated disk. */
+static int check_is_plain(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list groups = {0};
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
+
+	for (size_t i = 0; rc == 0 && i < groups.n_items; i++) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)groups.items[i];
+
+		for (size_t k = 0; k < r->n_volumes; k++)
+			if (uses_sync_disk(g) && group_find_member(g, r->volumes[k]->name) != NULL)
+				return sw_fail(
+					err, SW_EPRECOND,
+					"volume %s has a synchronous standby: remove x-standby, "
+					"deploy, and wait until its tasks run again",
+					r->volumes[k]->name);
+	}
+	return rc;
 }
 
 static int check_can_return(struct cli *cli, const struct present *p, const Pb__AdoptRecord *r,
@@ -299,7 +329,8 @@ int adopt_back(struct cli *cli, char *const *names, struct sw_error *err)
 				       "Docker has begun to forget %s, so there is no way back",
 				       names[i]);
 		record_name_anonymous_volumes(r, &p.services);
-		if ((rc = check_can_return(cli, &p, r, names, err)) != 0)
+		rc = p.volumes->has_groups ? check_is_plain(cli, r, err) : 0;
+		if (rc != 0 || (rc = check_can_return(cli, &p, r, names, err)) != 0)
 			sw_wrap(err, "%s can't return, and nothing was changed", names[i]);
 	}
 	if (rc == 0 && (rc = give_back(cli, &records, err)) != 0)

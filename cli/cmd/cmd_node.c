@@ -15,6 +15,7 @@
 #include "proto/local.pb-c.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/volume_group.h"
 
 #include <stdio.h>
 
@@ -263,6 +264,24 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 	return rc;
 }
 
+/* Returns false if the copy has no synchronous standby. */
+static bool warn_about_sync(const Pb__VolumeCopy *copy, const Pb__VolumeGroup *g, uint64_t node_id)
+{
+	sw_autofree char *name = member_display_name(copy->name);
+
+	if (g == NULL || g->sync == NULL)
+		return false;
+	if (g->primary_id == node_id)
+		cli_warn("%s will move with %s to its standby, once that is in sync and can take "
+			 "over (swarmctl status)",
+			 copy->last_user, name);
+	else if (g->sync->standby_id == node_id)
+		cli_warn("this node is the standby of %s, which will have no failover until "
+			 "another node is in sync (swarmctl volume ls)",
+			 name);
+	return true;
+}
+
 /*
  * Before a drain, warns about tasks whose volumes are on the node. Those tasks can't run until the
  * node is active again.
@@ -273,7 +292,7 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
  */
 static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct sw_error *err)
 {
-	sw_auto(object_list) struct object_list volume_copies = {0}, services = {0};
+	sw_auto(object_list) struct object_list volume_copies = {0}, services = {0}, groups = {0};
 	struct client *c;
 	sw_automsg Pb__Node *n = NULL;
 	int rc = cli_get_client(cli, &c, err);
@@ -288,6 +307,10 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)volume_copies.items[i];
 		enum hold firmest = HOLD_NONE;
 
+		if (copy->group_id != 0 && groups.n_items == 0)
+			rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
+		if (warn_about_sync(copy, cli_find_by_id(&groups, copy->group_id), n->id))
+			continue;
 		for (size_t k = 0; copy->node_id == n->id && k < copy->n_users; k++) {
 			const Pb__VolumeUser *u = copy->users[k];
 			enum hold hold = tie_hold_at_risk(

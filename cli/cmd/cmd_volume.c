@@ -12,6 +12,7 @@
 #include "base/strmap.h"
 #include "cli/cmd/volume_data.h"
 #include "proto/msg.h"
+#include "proto/sync_state.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
@@ -133,6 +134,27 @@ static const char *node_name(const Pb__UsageReply *r, uint64_t node_id)
 	return "a removed node";
 }
 
+/* The nodes are fetched only if a synchronous standby's state depends on them. */
+static int fetch_groups(struct cli *cli, struct object_list *groups, struct object_list *nodes,
+			struct sw_error *err)
+{
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, groups, err);
+
+	for (size_t i = 0; rc == 0 && i < groups->n_items; i++)
+		if (group_is_synchronous((const Pb__VolumeGroup *)groups->items[i]))
+			return cli_fetch_all(cli, PB__KIND__KIND_NODE, nodes, err);
+	return rc;
+}
+
+static json_t *describe_disks(const Pb__VolumeGroup *g, const struct object_list *nodes)
+{
+	sw_autofree char *text =
+		group_describe_disks(g, cli_find_by_id(nodes, g->primary_id),
+				     cli_find_by_id(nodes, group_sync(g)->standby_id));
+
+	return json_string(text);
+}
+
 static json_t *describe_standby(const Pb__VolumeGroup *g, const Pb__UsageReply *r)
 {
 	const Pb__GroupMirror *m = group_find_standby(g);
@@ -145,12 +167,15 @@ static json_t *describe_standby(const Pb__VolumeGroup *g, const Pb__UsageReply *
 			    age_text(sw_wall_ms() - m->instant_ms).text);
 }
 
-static void add_group_columns(json_t *row, const Pb__VolumeGroup *g, const Pb__UsageReply *r)
+static void add_group_columns(json_t *row, const Pb__VolumeGroup *g, const Pb__UsageReply *r,
+			      const struct object_list *nodes)
 {
 	static const Pb__VolumeGroup none = PB__VOLUME_GROUP__INIT;
 	const Pb__GroupBackup *b = group_backup(g = g ?: &none);
 
-	json_object_set_new(row, "Standby", describe_standby(g, r));
+	json_object_set_new(row, "Standby",
+			    group_is_synchronous(g) ? describe_disks(g, nodes)
+						    : describe_standby(g, r));
 	json_object_set_new(
 		row, "LastBackup",
 		b->instant_ms != 0
@@ -185,7 +210,8 @@ static bool collect_groups(const struct cli *cli, struct sw_strmap *volumes,
 			v->is_directory = *g->members[k]->name == '/';
 			if (v->nodes == NULL)
 				v->nodes = sw_strv_add(NULL, node_name(r, g->primary_id));
-			any |= g->backup != NULL || group_policy(g)->standby_every_ms != 0;
+			any |= g->backup != NULL || group_is_synchronous(g) ||
+			       group_policy(g)->standby_every_ms != 0;
 		}
 	}
 	return any;
@@ -195,7 +221,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 {
 	/* The Name field is shown under the header VOLUME NAME. */
 	static const char *const headers[] = {"Name", "VOLUME NAME", NULL};
-	sw_auto(object_list) struct object_list declared_volumes = {0}, groups = {0};
+	sw_auto(object_list) struct object_list declared_volumes = {0}, groups = {0}, nodes = {0};
 	bool shows_copies = false;
 	struct sw_strmap volumes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
@@ -210,7 +236,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = send_volumes_request(cli, NULL, &r, err);
 	if (rc == 0 && r->has_groups)
-		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
+		rc = fetch_groups(cli, &groups, &nodes, err);
 	if (rc == 0) {
 		collect_volumes(&volumes, r);
 		if (!cli_flag_is_on(cli, "quiet"))
@@ -221,7 +247,7 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 		const struct volume *v = volumes.entries[i].value;
 		json_t *row = volume_row(volumes.entries[i].key, v);
 
-		add_group_columns(row, v->group, r);
+		add_group_columns(row, v->group, r, &nodes);
 		json_array_append_new(rows, row);
 	}
 	if (rc == 0)
@@ -274,12 +300,39 @@ static json_t *describe_volume_on_node(const Pb__NodeUsage *node_usage,
 	return object;
 }
 
+/* Returns NULL unless the volume has a synchronous standby. */
+static json_t *describe_sync(const char *name, const struct object_list *groups,
+			     const struct object_list *nodes, const Pb__UsageReply *r)
+{
+	sw_autofree char *path = member_parse_name(name);
+
+	for (size_t i = 0; i < groups->n_items; i++) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)groups->items[i];
+		const Pb__SyncReport *own = group_primary_report(g),
+				     *peer = group_standby_report(g);
+		uint64_t id = group_sync(g)->standby_id;
+
+		if (group_is_synchronous(g) && group_find_member(g, path) != NULL)
+			return json_pack(
+				"{sb, so, ss, ss, sI, ss, ss}", "InSync",
+				group_is_on_two_disks(g, cli_find_by_id(nodes, g->primary_id),
+						      cli_find_by_id(nodes, id)),
+				"State", describe_disks(g, nodes), "Primary",
+				node_name(r, g->primary_id), "Node",
+				id != 0 ? node_name(r, id) : "", "Size",
+				(json_int_t)group_sync(g)->size, "PrimaryError", own->error,
+				"Error", *peer->error != 0 ? peer->error : peer->image_error);
+	}
+	return NULL;
+}
+
 /*
  * Returns the fields of `docker volume inspect`, plus a list of the nodes that have the volume.
  * Returns NULL if there is no such volume. "Mountpoint" is taken from the first node.
  */
 static json_t *describe_volume(const char *name, const struct object_list *declared_volumes,
-			       const Pb__UsageReply *r, const struct object_list *volume_copies)
+			       const Pb__UsageReply *r, const struct object_list *volume_copies,
+			       json_t *standby)
 {
 	sw_autofree char *path = member_parse_name(name);
 	const Pb__VolumeSpec *spec = NULL;
@@ -295,7 +348,7 @@ static json_t *describe_volume(const char *name, const struct object_list *decla
 			json_array_append_new(
 				nodes, describe_volume_on_node(r->nodes[i], u, volume_copies));
 	}
-	if (spec == NULL && json_array_size(nodes) == 0) {
+	if (spec == NULL && standby == NULL && json_array_size(nodes) == 0) {
 		json_decref(nodes);
 		return NULL;
 	}
@@ -308,12 +361,15 @@ static json_t *describe_volume(const char *name, const struct object_list *decla
 	json_object_set(object, "Mountpoint",
 			json_object_get(json_array_get(nodes, 0), "Mountpoint"));
 	json_object_set_new(object, "Nodes", nodes);
+	if (standby != NULL)
+		json_object_set(object, "Standby", standby);
 	return object;
 }
 
 int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list declared_volumes = {0}, volume_copies = {0};
+	sw_auto(object_list) struct object_list groups = {0}, nodes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	sw_automsg Pb__VolumesRequest *request = msg_new(&pb__volumes_request__descriptor);
 	sw_autojson json_t *results = json_array();
@@ -325,9 +381,12 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 		msg_add(&request->measure, &request->n_measure, member_parse_name(cli->args[i]));
 	if (rc == 0)
 		rc = ask_nodes(cli, request, &r, err);
+	if (rc == 0 && r->has_groups)
+		rc = fetch_groups(cli, &groups, &nodes, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
-		json_t *object =
-			describe_volume(cli->args[i], &declared_volumes, r, &volume_copies);
+		sw_autojson json_t *standby = describe_sync(cli->args[i], &groups, &nodes, r);
+		json_t *object = describe_volume(cli->args[i], &declared_volumes, r, &volume_copies,
+						 standby);
 
 		if (object == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "no such volume: %s", cli->args[i]);

@@ -6,6 +6,7 @@
 #include "cli/deploy/wait.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/sync_state.h"
 #include "proto/volume_group.h"
 
 #include <stdio.h>
@@ -62,10 +63,19 @@ static char *describe_phase(const Pb__VolumeStatusReply *s)
 	case PB__GROUP_STATE__GROUP_COPYING:
 		return sw_asprintf("copying to %s", s->target);
 	case PB__GROUP_STATE__GROUP_CLOSING:
-		return sw_strdup("stopping the tasks, and copying the last changes");
+		return sw_strdup(group_operation(s->group)->uses_disk
+					 ? "stopping the tasks"
+					 : "stopping the tasks, and copying the last changes");
 	default:
 		return sw_asprintf("starting on %s", s->target);
 	}
+}
+
+static bool is_resyncing(const Pb__VolumeGroup *g)
+{
+	return g->state == PB__GROUP_STATE__GROUP_COPYING && group_operation(g)->uses_disk &&
+	       group_sync(g)->standby_id == group_target_id(g) &&
+	       !group_standby_report(g)->is_in_sync;
 }
 
 /* A terminal gets one line that changes. A log gets a line for each phase, and one now and then. */
@@ -79,7 +89,9 @@ static void show_progress(struct progress *p, const char *name, const Pb__Volume
 	     sw_mono_ms() - p->shown_ms < PROGRESS_LINE_MS))
 		return;
 	fprintf(stderr, "%s%s: %s", is_terminal ? "\r\033[K" : "", name, phase);
-	if (s->n_bytes > 0)
+	if (is_resyncing(s->group))
+		fprintf(stderr, " (%u %%)", group_standby_report(s->group)->percent);
+	else if (s->n_bytes > 0)
 		fprintf(stderr, " (%.1f MB)", (double)s->n_bytes / 1e6);
 	fputs(is_terminal ? "" : "\n", stderr);
 	free(p->phase);
@@ -106,9 +118,10 @@ static void print_outcome(const char *name, const Pb__VolumeStatusReply *s)
 		       : s->n_running > 1 ? "were down for"
 					  : "was down for",
 		       (double)(s->last_started_ms - g->operation->stopped_ms) / 1000);
-	printf(".%s\n", is_move && group_policy(g)->standby_every_ms == 0
-				? " The old copy stays for 24 hours."
-				: "");
+	printf(".%s\n",
+	       is_move && !group_is_synchronous(g) && group_policy(g)->standby_every_ms == 0
+		       ? " The old copy stays for 24 hours."
+		       : "");
 }
 
 int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)

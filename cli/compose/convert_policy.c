@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
+#include "proto/volume_group.h"
 
 enum { DEFAULT_STANDBY_EVERY_MS = 60000, KEEP_MAX = 100000 };
 
@@ -56,11 +57,39 @@ static uint64_t convert_standby(struct converter *c, const struct yaml_node *sta
 	const char *promote = yaml_get_text(standby, "promote");
 
 	if (promote != NULL && !sw_streq(promote, "manual"))
-		converter_report_error(
-			c, yaml_get(standby, "promote"), path, "promote",
-			"only \"manual\" is supported: run \"swarmctl volume promote\" "
-			"when the volume's node is lost");
+		converter_report_error(c, yaml_get(standby, "promote"), path, "promote",
+				       "expected \"manual\": only a standby with \"sync: true\" "
+				       "takes over by itself");
+	if (yaml_get(standby, "size") != NULL)
+		converter_report_error(c, yaml_get(standby, "size"), path, "size",
+				       "only a standby with \"sync: true\" has a size");
 	return convert_period(c, standby, "every", DEFAULT_STANDBY_EVERY_MS, path);
+}
+
+/* Returns the size. */
+static uint64_t convert_sync_standby(struct converter *c, const struct yaml_node *standby,
+				     const struct compose_path *path)
+{
+	const struct yaml_node *size = yaml_get(standby, "size"),
+			       *every = yaml_get(standby, "every");
+	uint64_t n_bytes = convert_byte_size(standby, "size");
+
+	if (every != NULL)
+		converter_report_error(
+			c, every, path, "every",
+			"a standby with \"sync: true\" gets each write at once: remove this key");
+	if (!sw_streq(yaml_get_text(standby, "promote") ?: "auto", "auto"))
+		converter_report_error(c, yaml_get(standby, "promote"), path, "promote",
+				       "expected \"auto\": a standby with \"sync: true\" always "
+				       "takes over by itself");
+	if (size == NULL && !standby->had_errors)
+		converter_report_error(c, standby, path, NULL,
+				       "\"sync: true\" needs the space to set aside on both nodes, "
+				       "as in \"size: 20G\"");
+	if (size != NULL && (n_bytes < SYNC_SIZE_MIN || n_bytes > SYNC_SIZE_MAX))
+		converter_report_error(c, size, path, "size", "expected %lluM to %lluG",
+				       SYNC_SIZE_MIN >> 20, SYNC_SIZE_MAX >> 30);
+	return n_bytes;
 }
 
 void convert_volume_policy(struct converter *c, const struct yaml_node *owner, const char *source,
@@ -82,7 +111,10 @@ void convert_volume_policy(struct converter *c, const struct yaml_node *owner, c
 	msg_set_str(&p->source, source);
 	if (backup != NULL)
 		p->backup = convert_backup(c, backup, &(struct compose_path){path, "x-backup", 0});
-	if (standby != NULL)
+	if (convert_bool(standby, "sync"))
+		p->sync_size = convert_sync_standby(c, standby,
+						    &(struct compose_path){path, "x-standby", 0});
+	else if (standby != NULL)
 		p->standby_every_ms =
 			convert_standby(c, standby, &(struct compose_path){path, "x-standby", 0});
 	p->max_pause_ms = convert_period(c, owner, "x-max-pause", 0, path);

@@ -146,9 +146,10 @@ SECTION(backup_keep, "keep", {"last", TYPE_INT}, {"hourly", TYPE_INT}, {"daily",
 SECTION(backup, "x-backup", {"to", TYPE_TEXT, REQUIRED}, {"cron", TYPE_TEXT},
 	{"timezone", TYPE_TEXT}, {"keep", TYPE_OBJECT, SUBSECTION(backup_keep)});
 
-SECTION(standby, "x-standby", {"every", TYPE_DURATION}, {"promote", TYPE_TEXT},
+SECTION(standby, "x-standby", {"every", TYPE_DURATION}, {"promote", TYPE_TEXT}, {"sync", TYPE_BOOL},
+	{"size", TYPE_BYTES},
 	{"max-loss", TYPE_DURATION,
-	 REFUSE("it limits automatic promotion, which is not supported")});
+	 REFUSE("only a standby with \"sync: true\" takes over by itself, and it loses nothing")});
 
 #define VOLUME_POLICY_KEYS                                       \
 	{"x-backup", TYPE_OBJECT, SUBSECTION(backup)},           \

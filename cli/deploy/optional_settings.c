@@ -168,6 +168,22 @@ static int warn_about_default_route(struct cli *cli, const Pb__StackSpec *spec,
 	return 0;
 }
 
+/* A manager of an earlier release would take the key for no standby at all. */
+static int check_sync_standbys(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *err)
+{
+	bool has_sync = false, unused;
+
+	for (size_t i = 0; i < spec->n_volume_policies; i++)
+		has_sync |= spec->volume_policies[i]->sync_size != 0;
+	if (has_sync && fetch_has_new_format(cli, &unused, err) != 0)
+		return err->code;
+	if (has_sync && cli->cluster_format < FORMAT_VERSION(0, 3))
+		return sw_fail(err, SW_EPRECOND,
+			       "a synchronous standby needs format version 0.3: see \"swarmctl "
+			       "cluster inspect\"");
+	return 0;
+}
+
 int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struct sw_error *err)
 {
 	struct optional_support support = {0};
@@ -208,5 +224,5 @@ int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struc
 		for (char **text = warnings; text != NULL && *text != NULL; text++)
 			cli_warn("service %s: %s", s->name, *text);
 	}
-	return warn_about_default_route(cli, spec, err);
+	return check_sync_standbys(cli, spec, err) ?: warn_about_default_route(cli, spec, err);
 }

@@ -82,6 +82,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The standby of {{ $labels.volume }} is missing or too old. Run "swarmctl status".
+      # The due time allows for a first copy that is making progress.
+      - alert: SwarmVolumeOnOneDisk
+        expr: time() > max by (job, volume) (swarm_volume_sync_due_timestamp_seconds)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The synchronous standby of {{ $labels.volume }} is not in sync. Run "swarmctl status".
       # Certificates are normally renewed with at least 20% of their lifetime left. If the lifetime (--cert-expiry) is
       # under 70 days, lower the 14-day threshold to avoid false alarms.
       - alert: SwarmCertificateExpiring

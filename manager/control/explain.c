@@ -414,7 +414,8 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	list_service_troubles(c->env.store, reply, s);
 	add_exit_lines(c->env.store, reply, &latest);
 	explain_job(reply, s);
-	volumes_explain(c->env.store, s, sw_wall_ms(), &reply->lines, &reply->n_lines);
+	volumes_explain(c->env.store, leader_get_scheduler(c->env.leader), s, sw_wall_ms(),
+			&reply->lines, &reply->n_lines);
 	list_disputed_data(c, reply, s);
 	ctl_explain_http(c, s->id, reply);
 	it = (struct store_iter){0};

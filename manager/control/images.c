@@ -557,7 +557,7 @@ static bool node_has_task_pinned_to(const struct store *s, uint64_t node_id, con
 	return false;
 }
 
-/* The target of a move pulls the images before the tasks arrive. */
+/* The target of a move and a synchronous standby pull the images before the tasks arrive. */
 static bool node_awaits_task_using_image(const struct store *s, uint64_t node_id,
 					 const Pb__Image *image)
 {
@@ -567,7 +567,7 @@ static bool node_awaits_task_using_image(const struct store *s, uint64_t node_id
 	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
 		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
 
-		if (group_target_id(g) == node_id &&
+		if ((group_target_id(g) == node_id || group_sync(g)->standby_id == node_id) &&
 		    node_has_task_using_image(s, g->primary_id, image))
 			return true;
 	}

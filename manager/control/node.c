@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/holders.h"
+#include "manager/volumes/row.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/operator.h"
@@ -120,6 +121,12 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		const Pb__VolumeGroup *g = store_volume_group(c->env.store, copy->group_id);
 		bool used = false;
 
+		if (!force && g != NULL && group_sync(g)->standby_id == node->id &&
+		    !row_primary_can_serve(c->env.store, g))
+			return sw_fail(err, SW_EPRECOND,
+				       "node %s is the standby of %s, and may have its only copy: "
+				       "bring one of the two nodes back, or use --force",
+				       row_node_name(c->env.store, node->id), copy->name);
 		if (copy->node_id != node->id)
 			continue;
 		for (size_t i = 0; !copy->unchanged && i < copy->n_users; i++)
@@ -131,8 +138,8 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 				    volumes_in_use.len > 0 ? ", " : "", copy->name,
 				    copy->last_user);
 		/* Tasks go on waiting for data that a promotion or a restore can bring back. */
-		if (g != NULL &&
-		    (group_has_complete_mirror(g) || group_backup(g)->instant_ms != 0)) {
+		if (g != NULL && (group_has_complete_mirror(g) || group_sync(g)->standby_id != 0 ||
+				  group_backup(g)->instant_ms != 0)) {
 			some_wait |= used;
 			continue;
 		}

@@ -85,6 +85,11 @@ static int check_policy(const struct control *c, const Pb__StackSpec *spec,
 	if (p->standby_every_ms != 0 && (p->standby_every_ms < STANDBY_EVERY_MIN_MS ||
 					 p->standby_every_ms > STANDBY_EVERY_MAX_MS))
 		return sw_fail(err, SW_EINVAL, "x-standby.every: expected 1s to 168h");
+	if (p->sync_size != 0 && (p->sync_size < SYNC_SIZE_MIN || p->sync_size > SYNC_SIZE_MAX))
+		return sw_fail(err, SW_EINVAL, "x-standby.size: expected %lluM to %lluG",
+			       SYNC_SIZE_MIN >> 20, SYNC_SIZE_MAX >> 30);
+	if (p->sync_size != 0 && p->standby_every_ms != 0)
+		return sw_fail(err, SW_EINVAL, "x-standby: expected sync or every, but not both");
 	if (check_users(spec, p, err) != 0)
 		return sw_wrap(err, "can't have a backup or a standby");
 	return p->backup != NULL && check_backup_policy(c, p->backup, err) != 0

@@ -7,6 +7,7 @@
 #include "manager/control/internal.h"
 #include "manager/sched/companions.h"
 #include "manager/volumes/left_out.h"
+#include "proto/sync_state.h"
 
 /* The services as `tx` has them, and the policies of the stack that is being deployed. */
 struct view {
@@ -17,7 +18,7 @@ struct view {
 /* The keys that apply to one service's data. */
 struct cover {
 	struct companions services;
-	const Pb__VolumePolicy *backup, *standby;
+	const Pb__VolumePolicy *backup, *standby, *sync;
 	const Pb__VolumePolicy *rival; /* has another x-backup than `backup` */
 };
 
@@ -28,7 +29,9 @@ static void cover_fini(struct cover *c)
 
 static void add_policy(struct cover *c, const Pb__VolumePolicy *p)
 {
-	if (p->standby_every_ms != 0 && c->standby == NULL)
+	if (p->sync_size != 0 && c->sync == NULL)
+		c->sync = p;
+	if ((p->standby_every_ms != 0 || p->sync_size != 0) && c->standby == NULL)
 		c->standby = p;
 	if (p->backup != NULL && c->backup == NULL)
 		c->backup = p;
@@ -65,14 +68,19 @@ static const char *describe_keys(bool has_backup, bool has_standby)
 }
 
 /* Services that go together come to the same conclusions, which are reported once. */
-static void add_warning(Pb__StackApplyReply *reply, char *owned_text)
+static void add_once(char ***lines, size_t *n, char *owned_text)
 {
 	sw_autofree char *text = owned_text;
 
-	for (size_t i = 0; i < reply->n_warnings; i++)
-		if (sw_streq(reply->warnings[i], text))
+	for (size_t i = 0; i < *n; i++)
+		if (sw_streq((*lines)[i], text))
 			return;
-	msg_add_str(&reply->warnings, &reply->n_warnings, text);
+	msg_add_str(lines, n, text);
+}
+
+static void add_warning(Pb__StackApplyReply *reply, char *owned_text)
+{
+	add_once(&reply->warnings, &reply->n_warnings, owned_text);
 }
 
 static void warn_about_left_out(const struct view *v, const Pb__Service *s, const struct cover *c,
@@ -88,6 +96,10 @@ static void warn_about_left_out(const struct view *v, const Pb__Service *s, cons
 		add_warning(reply, sw_asprintf("the %s of %s will leave out %s: " LEFT_OUT_ADVICE,
 					       describe_keys(c->backup != NULL, c->standby != NULL),
 					       name, sw_buf_str(&list)));
+	if (list.len > 0 && c->sync != NULL)
+		add_warning(reply, sw_asprintf("the standby of %s will not take over by itself "
+					       "while data is left out",
+					       name));
 }
 
 /* A volume that no service mounts any more keeps its last policy, so only those in use count. */
@@ -116,11 +128,32 @@ static void warn_about_endings(const struct view *before, const Pb__Service *s,
 		bool ends_backups = old.backup != NULL && c->backup == NULL,
 		     ends_standby = old.standby != NULL && c->standby == NULL;
 
+		if (old.sync != NULL && c->sync == NULL)
+			add_once(&reply->notes, &reply->n_notes,
+				 sw_asprintf("%s goes back to one disk, with no automatic "
+					     "failover. Its tasks restart once",
+					     name));
 		if (ends_backups || ends_standby)
 			add_warning(reply,
 				    sw_asprintf("this ends the %s of %s",
 						describe_keys(ends_backups, ends_standby), name));
 	}
+}
+
+static void note_new_sync(const Pb__Stack *old, const Pb__VolumePolicy *p,
+			  Pb__StackApplyReply *reply)
+{
+	sw_autofree char *name = member_display_name(p->source);
+	uint64_t old_size = stack_sync_size(old, p->source);
+
+	if (p->sync_size > old_size)
+		add_once(
+			&reply->notes, &reply->n_notes,
+			sw_asprintf(
+				"%s is on one disk until \"swarmctl volume ls\" says \"in sync\"%s",
+				name,
+				old_size == 0 ? ". If it exists already, its tasks restart once"
+					      : ", because it grows"));
 }
 
 static int review_service(const struct view *before, const struct view *after, const Pb__Service *s,
@@ -167,5 +200,7 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 				store_tx_get(tx, PB__KIND__KIND_SERVICE, id), reply, err);
 	}
 	store_tx_free(unchanged);
+	for (size_t i = 0; i < stack->n_volume_policies; i++)
+		note_new_sync(old, stack->volume_policies[i], reply);
 	return rc;
 }

@@ -10,11 +10,13 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/status.h"
+#include "manager/volumes/sync_status.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/service_state.h"
+#include "proto/sync_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
 
@@ -717,6 +719,28 @@ static char *summarize_nodes(const struct store *s)
 	return sw_asprintf("%s up.", phrase);
 }
 
+static void add_disks_to_summary(const struct store *s, Pb__OverviewReply *r)
+{
+	sw_autofree char *phrase = NULL, *before = NULL;
+	struct store_iter it = {0};
+	size_t n = 0, n_in_sync = 0;
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		if (!group_is_synchronous(g))
+			continue;
+		n += g->n_members;
+		n_in_sync += sync_due_ms(s, g) == 0 ? g->n_members : 0;
+	}
+	if (n == 0)
+		return;
+	phrase = format_count_with_verb(n_in_sync, n, "synchronous volume");
+	before = r->summary;
+	r->summary = sw_asprintf("%s %s on two disks.", before, phrase);
+}
+
 void reply_builder_add_problems(struct reply_builder *b)
 {
 	sw_autofree char *task_summary = summarize_tasks(b),
@@ -736,7 +760,8 @@ void reply_builder_add_problems(struct reply_builder *b)
 		add_service_problems(b, &b->verdicts[i]);
 	add_notices_for_data_left_behind(b);
 	holders_list_rivals(b->overview->store, add_notice_for_rival, b);
-	volumes_list_alerts(b->overview->store, b->context->now_ms, add_volume_problem, b);
+	volumes_list_alerts(b->overview->store, b->context->sched, b->context->now_ms,
+			    add_volume_problem, b);
 	add_notice_for_kept_ports(b);
 	reply_builder_add_troubles(b);
 	if (r->n_problems > max_problems(b))
@@ -749,6 +774,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	}
 	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", task_summary, node_summary)
 					   : take_ptr(&node_summary);
+	add_disks_to_summary(b->overview->store, r);
 	r->headline = r->total_problems > 0 ? format_headline(r->total_problems)
 					    : take_ptr(&task_summary);
 }

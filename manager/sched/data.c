@@ -18,6 +18,7 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
+#include "proto/sync_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
 
@@ -340,7 +341,12 @@ static void suggest_promotion(const Pb__VolumeGroup *g, const char *name, struct
 	sw_autofree char *promote = tie_command("promote", name),
 			 *restore = tie_command("restore", name);
 
-	if (group_has_complete_mirror(g))
+	if (group_has_complete_half(g))
+		sw_buf_addf(b,
+			    "If its standby does not take over, \"swarmctl status\" says why. To "
+			    "go on from it anyway, run: %s. ",
+			    promote);
+	else if (group_has_complete_mirror(g))
 		sw_buf_addf(b, "To go on from %s, run: %s. ",
 			    standby != NULL && standby->instant_ms != 0
 				    ? "its standby"

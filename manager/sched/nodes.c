@@ -7,6 +7,7 @@
 #include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
+#include "proto/sync_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
 
@@ -394,6 +395,7 @@ static bool group_affects_placement(const Pb__VolumeGroup *old, const Pb__Volume
 {
 	return old->transition != g->transition || !sw_streq(old->problem, g->problem) ||
 	       group_has_complete_mirror(old) != group_has_complete_mirror(g) ||
+	       group_has_complete_half(old) != group_has_complete_half(g) ||
 	       group_is_established(old) != group_is_established(g) ||
 	       (g->newer != NULL && !msg_equal(&old->newer->base, &g->newer->base));
 }

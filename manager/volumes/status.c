@@ -6,13 +6,16 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/volumes/left_out.h"
+#include "manager/volumes/sync_status.h"
 #include "proto/held_data.h"
+#include "proto/sync_state.h"
 #include "proto/task_state.h"
 
 enum { BACKUP_MARGIN_MS = 3600 * 1000, STANDBY_MARGIN_MS = 30 * 1000, STANDBY_PERIODS = 3 };
 
 struct alerts {
 	const struct store *store;
+	const struct sched *sched;
 	int64_t now_ms;
 	volume_alert_fn *fn;
 	void *arg;
@@ -151,7 +154,9 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 	else if (*g->problem != 0)
 		alert(a, name,
 		      sw_asprintf("is not usable on %s", row_node_name(a->store, g->primary_id)),
-		      g->problem, group_find_standby(g) != NULL ? "promote" : "backups",
+		      g->problem,
+		      group_find_standby(g) != NULL || group_has_complete_half(g) ? "promote"
+										  : "backups",
 		      g->updated_ms);
 	for (size_t i = 0; i < g->n_mirrors; i++)
 		if (*g->mirrors[i]->damage != 0)
@@ -159,6 +164,8 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 			      sw_asprintf("differed from its mirror on %s",
 					  row_node_name(a->store, g->mirrors[i]->node_id)),
 			      g->mirrors[i]->damage, "ls", 0);
+	if (group_is_synchronous(g))
+		sync_list_alerts(a->store, a->sched, g, a->now_ms, a->fn, a->arg);
 	check_standby(a, g);
 	check_backup(a, g);
 	check_coverage(a, g);
@@ -195,9 +202,10 @@ static void check_copies_without_group(const struct alerts *a)
 	store_tx_free(tx);
 }
 
-void volumes_list_alerts(const struct store *s, int64_t now_ms, volume_alert_fn *fn, void *arg)
+void volumes_list_alerts(const struct store *s, const struct sched *sched, int64_t now_ms,
+			 volume_alert_fn *fn, void *arg)
 {
-	const struct alerts a = {s, now_ms, fn, arg};
+	const struct alerts a = {s, sched, now_ms, fn, arg};
 	struct store_iter it = {0};
 
 	for (const struct store_object *o;
@@ -232,13 +240,17 @@ static char *summarize(const struct store *s, const Pb__VolumeGroup *g, int64_t 
 {
 	const Pb__GroupMirror *standby = group_find_standby(g);
 	sw_autofree char *name = group_display_name(g);
+	sw_autofree char *disks = group_is_synchronous(g) ? sync_describe(s, g) : NULL;
 	struct sw_buf b = SW_BUF_INIT(8192);
 
 	sw_buf_addf(&b, "data: %s on %s", name, row_node_name(s, g->primary_id));
 	if (group_target_id(g) != 0)
 		sw_buf_addf(&b, "; being %s to %s", group_is_restoring(g) ? "restored" : "moved",
 			    row_node_name(s, group_target_id(g)));
-	if (standby != NULL && standby->instant_ms != 0)
+	if (disks != NULL)
+		sw_buf_addf(&b, "; %s%s", sync_due_ms(s, g) == 0 ? "two disks; standby on " : "",
+			    disks);
+	else if (standby != NULL && standby->instant_ms != 0)
 		sw_buf_addf(&b, "; standby on %s, %s old", row_node_name(s, standby->node_id),
 			    age_text(now_ms - standby->instant_ms).text);
 	if (group_backup(g)->instant_ms != 0)
@@ -247,11 +259,11 @@ static char *summarize(const struct store *s, const Pb__VolumeGroup *g, int64_t 
 	return sw_buf_take(&b);
 }
 
-void volumes_explain(const struct store *s, const Pb__Service *service, int64_t now_ms,
-		     char ***lines, size_t *n_lines)
+void volumes_explain(const struct store *s, const struct sched *sched, const Pb__Service *service,
+		     int64_t now_ms, char ***lines, size_t *n_lines)
 {
 	enum { SLOTS_MAX = 16 };
-	const struct alerts a = {s, now_ms, add_alert_line, &(struct lines){lines, n_lines}};
+	const struct alerts a = {s, sched, now_ms, add_alert_line, &(struct lines){lines, n_lines}};
 	sw_auto(ordered_map) struct ordered_map seen = {0};
 	struct store_tx *tx = store_tx_new(s, now_ms);
 
@@ -347,11 +359,24 @@ static double pause_of(const Pb__VolumeGroup *g)
 	return g->_pause_case != 0 ? (double)g->pause_ms / 1000 : -1;
 }
 
+static double disks_of(const struct store *s, const Pb__VolumeGroup *g)
+{
+	return !group_is_synchronous(g) ? -1 : sync_due_ms(s, g) == 0 ? 2 : 1;
+}
+
+static double sync_due_of(const struct store *s, const Pb__VolumeGroup *g)
+{
+	int64_t due_ms = group_is_synchronous(g) ? sync_due_ms(s, g) : 0;
+
+	return due_ms != 0 ? (double)due_ms / 1000 : -1;
+}
+
 void volumes_write_metrics(const struct store *s, struct sw_buf *out)
 {
 	static const struct {
 		const char *name, *help;
 		double (*value)(const Pb__VolumeGroup *g);
+		double (*value_in_store)(const struct store *s, const Pb__VolumeGroup *g);
 	} metrics[] = {
 		{"swarm_volume_usable", "Whether a volume's node has its newest data.", usable_of},
 		{"swarm_volume_backup_timestamp_seconds",
@@ -364,6 +389,11 @@ void volumes_write_metrics(const struct store *s, struct sw_buf *out)
 		 "When a volume's standby counts as too old.", standby_due_of},
 		{"swarm_volume_pause_seconds",
 		 "How long a volume's tasks were last frozen for a copy.", pause_of},
+		{"swarm_volume_disks",
+		 "2 while a volume's synchronous standby is in sync, and otherwise 1.", NULL,
+		 disks_of},
+		{"swarm_volume_sync_due_timestamp_seconds",
+		 "When a volume has been on one disk for too long.", NULL, sync_due_of},
 	};
 
 	for (size_t k = 0; k < SW_COUNT(metrics); k++) {
@@ -374,11 +404,13 @@ void volumes_write_metrics(const struct store *s, struct sw_buf *out)
 		for (const struct store_object *o;
 		     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
 			const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+			double value = metrics[k].value != NULL ? metrics[k].value(g)
+								: metrics[k].value_in_store(s, g);
 
-			for (size_t i = 0; i < g->n_members && metrics[k].value(g) >= 0; i++) {
+			for (size_t i = 0; i < g->n_members && value >= 0; i++) {
 				sw_autofree char *name = member_display_name(g->members[i]->name);
 
-				sw_metric_add(m, metrics[k].value(g), "volume", name, NULL);
+				sw_metric_add(m, value, "volume", name, NULL);
 			}
 		}
 	}

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/buf.h"
-#include "manager/store/tx.h"
+#include "manager/sched/sched.h"
 
 /** Something about a volume that needs attention. The strings last only for the call. */
 struct volume_alert {
@@ -14,10 +14,12 @@ struct volume_alert {
 };
 typedef void volume_alert_fn(void *arg, const struct volume_alert *alert);
 
-void volumes_list_alerts(const struct store *s, int64_t now_ms, volume_alert_fn *fn, void *arg);
+/** If `sched` is NULL, standbys' nodes are not checked for room. */
+void volumes_list_alerts(const struct store *s, const struct sched *sched, int64_t now_ms,
+			 volume_alert_fn *fn, void *arg);
 /** Appends lines about the groups that the service uses to a repeated field. */
-void volumes_explain(const struct store *s, const Pb__Service *service, int64_t now_ms,
-		     char ***lines, size_t *n_lines);
+void volumes_explain(const struct store *s, const struct sched *sched, const Pb__Service *service,
+		     int64_t now_ms, char ***lines, size_t *n_lines);
 /** Fills in all but `n_bytes`. */
 void volumes_describe(const struct store *s, const Pb__VolumeGroup *g,
 		      Pb__VolumeStatusReply *reply);

@@ -134,7 +134,7 @@ static void add_alert(void *arg, const struct volume_alert *alert)
 static const char *alerts(void)
 {
 	sw_buf_reset(&said);
-	volumes_list_alerts(w->store, w->now_ms, add_alert, NULL);
+	volumes_list_alerts(w->store, NULL, w->now_ms, add_alert, NULL);
 	return sw_buf_str(&said);
 }
 
