@@ -21,6 +21,13 @@ uint64_t stack_sync_size(const Pb__Stack *stack, const char *source)
 	return 0;
 }
 
+uint64_t tie_sync_size(const Pb__Stack *stack, const Pb__Service *s, const struct tie *tie)
+{
+	if (tie->mount_index == SIZE_MAX)
+		return 0;
+	return stack_sync_size(stack, s->spec->task->container->mounts[tie->mount_index]->source);
+}
+
 bool group_is_synchronous(const Pb__VolumeGroup *g)
 {
 	return g->sync != NULL || group_policy(g)->sync_size != 0;

@@ -4,11 +4,13 @@
  */
 #pragma once
 
-#include "proto/types.pb-c.h"
+#include "proto/local_data.h"
 #include "proto/volume_group.h"
 
 /** The size that the stack, which may be NULL, gives to a mount's source, or 0. */
 uint64_t stack_sync_size(const Pb__Stack *stack, const char *source);
+/** Likewise for a tie of the service. */
+uint64_t tie_sync_size(const Pb__Stack *stack, const Pb__Service *s, const struct tie *tie);
 /** Whether the group has a SyncDisk, or is to get one. */
 bool group_is_synchronous(const Pb__VolumeGroup *g);
 /** Whether the standby's half holds an instant from which a promotion could go on. */

@@ -202,5 +202,5 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 	store_tx_free(unchanged);
 	for (size_t i = 0; i < stack->n_volume_policies; i++)
 		note_new_sync(old, stack->volume_policies[i], reply);
-	return rc;
+	return rc ?: ctl_review_sync_disks(tx, spec, old, stack, err);
 }

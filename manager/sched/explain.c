@@ -45,19 +45,25 @@ void explain_resources(const struct task_group *g, const struct node_info *n, st
 		n->node->description != NULL ? n->node->description->resources : NULL;
 	uint64_t nano_cpus = capacity != NULL ? capacity->nano_cpus : 0;
 	uint64_t memory = capacity != NULL ? capacity->memory : 0;
+	struct kept_room kept = standbys_kept_room(g->sched, n, g->service_id);
+	uint64_t taken_cpus = n->reserved_nano_cpus + kept.nano_cpus;
+	uint64_t taken_memory = n->reserved_memory + kept.memory;
 
-	if (!g->may_exceed_cpus &&
-	    requested->nano_cpus > saturating_sub(nano_cpus, n->reserved_nano_cpus))
+	if (!g->may_exceed_cpus && requested->nano_cpus > saturating_sub(nano_cpus, taken_cpus))
 		sw_buf_addf(b, "%sCPUs: %.2f requested, %.2f of %.2f free", b->len > 0 ? "; " : "",
 			    (double)requested->nano_cpus / 1e9,
-			    (double)saturating_sub(nano_cpus, n->reserved_nano_cpus) / 1e9,
+			    (double)saturating_sub(nano_cpus, taken_cpus) / 1e9,
 			    (double)nano_cpus / 1e9);
-	if (requested->memory > saturating_sub(memory, n->reserved_memory))
+	if (requested->memory > saturating_sub(memory, taken_memory))
 		sw_buf_addf(b,
 			    "%smemory: %" PRIu64 " MiB requested, %" PRIu64 " of %" PRIu64
 			    " MiB free",
 			    b->len > 0 ? "; " : "", requested->memory >> 20,
-			    saturating_sub(memory, n->reserved_memory) >> 20, memory >> 20);
+			    saturating_sub(memory, taken_memory) >> 20, memory >> 20);
+	if (b->len > 0 && kept.nano_cpus + kept.memory > 0)
+		sw_buf_addf(b, " (%.2f CPUs and %" PRIu64 " MiB are kept for a failover of %s%s)",
+			    (double)kept.nano_cpus / 1e9, kept.memory >> 20, kept.service,
+			    kept.has_others ? " and others" : "");
 	(void)sched_generic_resources_fit(n, requested, b);
 }
 
@@ -163,6 +169,21 @@ double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 	return cpu_score < memory_score ? cpu_score : memory_score;
 }
 
+static void describe_shortage(const struct task_group *g, const struct node_info *n,
+			      struct sched_node_result *result)
+{
+	const Pb__Resources *capacity =
+		n->node->description != NULL ? n->node->description->resources : NULL;
+	struct kept_room kept = standbys_kept_room(g->sched, n, g->service_id);
+
+	result->requested = g->revision->task->reservations;
+	if (capacity == NULL)
+		return;
+	result->free_nano_cpus =
+		saturating_sub(capacity->nano_cpus, n->reserved_nano_cpus + kept.nano_cpus);
+	result->free_memory = saturating_sub(capacity->memory, n->reserved_memory + kept.memory);
+}
+
 void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg)
 {
@@ -171,12 +192,11 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 	struct home_node home;
 	struct task_group g;
 
-	task_group_init(&g, s, NULL, t);
+	task_group_init(&g, s, tx, t);
+	g.new_sync_bytes = standbys_new_bytes(s, tx, &g, t->slot);
 	home = sched_find_home_node(s, tx, &g, t, NULL, 0);
 	store_tx_free(tx);
 	for (struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
-		const Pb__Resources *capacity =
-			n->node->description != NULL ? n->node->description->resources : NULL;
 		const struct sched_filter *f = find_refusing_filter(s, &g, n);
 		sw_autofree char *reason = f != NULL ? reason_without_placeholder(f) : NULL;
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
@@ -184,16 +204,8 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 
 		if (f != NULL && f->add_detail != NULL)
 			f->add_detail(&g, n, &detail);
-		if (f != NULL && f->add_detail == explain_resources) {
-			result.requested = g.revision->task->reservations;
-			result.free_nano_cpus =
-				capacity != NULL
-					? saturating_sub(capacity->nano_cpus, n->reserved_nano_cpus)
-					: 0;
-			result.free_memory = capacity != NULL ? saturating_sub(capacity->memory,
-									       n->reserved_memory)
-							      : 0;
-		}
+		if (f != NULL && f->add_detail == explain_resources)
+			describe_shortage(&g, n, &result);
 		if (f == NULL && home.obstacle != NULL &&
 		    (home.node_id == 0 || home.node_id == n->id)) {
 			result.reason = "would fit, but the task waits for its data";

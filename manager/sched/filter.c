@@ -26,13 +26,15 @@ void task_group_init(struct task_group *g, const struct sched *s, const struct s
 {
 	const Pb__Placement *p;
 
-	*g = (struct task_group){.service_id = t->service_id, .store = s->store};
+	*g = (struct task_group){.service_id = t->service_id, .store = s->store, .sched = s};
 	g->service = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id)
 				: store_service(s->store, t->service_id);
 	g->revision = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id)
 				 : store_revision(s->store, t->revision_id);
 	if (g->revision == NULL || g->revision->task == NULL)
 		return;
+	if (tx != NULL && g->service != NULL)
+		g->stack = store_tx_get(tx, PB__KIND__KIND_STACK, g->service->stack_id);
 	g->needs_egress_address = revision_needs_egress_address(s->store, g->revision);
 	g->may_exceed_cpus = g->service != NULL && spec_follows_compose(g->service->spec);
 	g->binpack = sched_uses_binpack(s->store, g->revision->task);
@@ -87,16 +89,18 @@ static bool resources_ok(const struct sched *s, const struct task_group *g,
 		g->revision != NULL ? g->revision->task->reservations : NULL;
 	const Pb__Resources *capacity =
 		n->node->description != NULL ? n->node->description->resources : NULL;
+	struct kept_room kept;
 
-	(void)s;
 	if (requested == NULL)
 		return true;
+	kept = standbys_kept_room(s, n, g->service_id);
 	if (requested->nano_cpus > 0 && !g->may_exceed_cpus &&
 	    (capacity == NULL ||
-	     n->reserved_nano_cpus + requested->nano_cpus > capacity->nano_cpus))
+	     n->reserved_nano_cpus + kept.nano_cpus + requested->nano_cpus > capacity->nano_cpus))
 		return false;
 	if (requested->memory > 0 &&
-	    (capacity == NULL || n->reserved_memory + requested->memory > capacity->memory))
+	    (capacity == NULL ||
+	     n->reserved_memory + kept.memory + requested->memory > capacity->memory))
 		return false;
 	return sched_generic_resources_fit(n, requested, NULL);
 }
@@ -204,6 +208,8 @@ const struct sched_filter sched_filters[] = {
 	{"bridge_ports", bridges_have_room, "network is full %s", false, explain_bridges},
 	{"egress_addresses", egress_subnet_has_room, "egress subnet is full %s", false,
 	 explain_egress_subnet},
+	{"sync_disk", standbys_disk_fits, "a synchronous volume cannot be made %s", false,
+	 explain_sync_disk},
 };
 const size_t sched_n_filters = SW_COUNT(sched_filters);
 

@@ -33,6 +33,7 @@ struct node_info {
 	struct ordered_map network_task_counts;        /* (network, 0) -> number of tasks */
 	/* (task, 0): the tasks without an egress address, which are usually the few */
 	struct ordered_map internal_tasks;
+	uint64_t new_sync_bytes;   /* the sum for the tasks that this pass has placed here */
 	uint64_t load;             /* the first part of its key in nodes_by_load */
 	struct sw_list stale_link; /* in stale_nodes */
 };
@@ -56,6 +57,10 @@ struct sched {
 	 * those with a mirror or kept data, and key 0 for those whose inventory is outdated.
 	 */
 	struct ordered_map holders;
+	/* (node, service) -> number of tasks that go with the node's SyncDisks (standbys.c) */
+	struct ordered_map rooms;
+	bool has_stale_rooms; /* `rooms` and the next member are worked out on demand */
+	bool has_sync_disks;
 	/* set when a waiting task may now fit, for example because resources were freed */
 	bool must_retry_waiting_tasks;
 	uint64_t next_turn;       /* the service ID at which the next pass begins */
@@ -78,7 +83,10 @@ struct task_group {
 	uint64_t service_id;
 	const Pb__Service *service; /* NULL if the service no longer exists */
 	const Pb__Revision *revision;
+	const Pb__Stack *stack; /* may be NULL */
 	const struct store *store;
+	const struct sched *sched;
+	uint64_t new_sync_bytes; /* standbys_new_bytes, for the task that is being placed */
 	bool needs_egress_address;
 	struct constraint *constraints;
 	size_t n_constraints;
@@ -135,6 +143,23 @@ bool egress_subnet_has_room(const struct sched *s, const struct task_group *g,
 			    const struct node_info *n);
 void explain_bridges(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
 void explain_egress_subnet(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+
+/* standbys.c */
+/** The size of the slot's synchronous volumes that do not exist yet. */
+uint64_t standbys_new_bytes(const struct sched *s, const struct store_tx *tx,
+			    const struct task_group *g, uint32_t slot);
+bool standbys_disk_fits(const struct sched *s, const struct task_group *g,
+			const struct node_info *n);
+void explain_sync_disk(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
+void standbys_on_change(struct sched *s, const struct store_change *c);
+struct kept_room {
+	uint64_t nano_cpus, memory;
+	const char *service; /* one that it is kept for, or NULL */
+	bool has_others;
+};
+/** What a task of the service must leave free on the node, for the tasks that a takeover brings. */
+struct kept_room standbys_kept_room(const struct sched *s, const struct node_info *n,
+				    uint64_t service_id);
 
 /** The first filter: whether the node is up and accepts tasks. */
 bool passes_availability_filter(const struct sched *s, const struct task_group *g,

@@ -66,6 +66,8 @@ static void sched_clear(struct sched *s)
 	ordered_map_fini(&s->family_task_counts);
 	ordered_map_fini(&s->waiting_tasks);
 	ordered_map_fini(&s->holders);
+	ordered_map_fini(&s->rooms);
+	s->has_stale_rooms = true;
 }
 
 void sched_free(struct sched *s)
@@ -402,6 +404,7 @@ static bool group_affects_placement(const Pb__VolumeGroup *old, const Pb__Volume
 
 void sched_on_change(struct sched *s, const struct store_change *c)
 {
+	standbys_on_change(s, c);
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
 		sched_on_task_changed(s, (const Pb__Task *)c->old, (const Pb__Task *)c->new);

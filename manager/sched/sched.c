@@ -198,6 +198,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 	t->node_id = n->id;
 	sched_claim_generic_resources(n, g->revision, t);
 	sched_add_tentative_task(p->sched, n, t, g->revision);
+	n->new_sync_bytes += g->new_sync_bytes;
 	b->n_family_tasks++;
 	b->heap[0].n_family_tasks++;
 	b->heap[0].n_service_tasks++;
@@ -264,8 +265,11 @@ static struct branch *tree_build_for_companions(struct pass *p, const struct tas
 	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
 	struct branch *root;
 
-	for (size_t i = 1; i < c->n; i++)
+	for (size_t i = 1; i < c->n; i++) {
 		task_group_init_for_service(&others[i - 1], p->sched, p->tx, c->members[i].service);
+		others[i - 1].new_sync_bytes =
+			standbys_new_bytes(p->sched, p->tx, &others[i - 1], 1);
+	}
 	root = tree_build(p, g, others, c->n - 1, n_tasks, refusal_counts);
 	for (size_t i = 1; i < c->n; i++)
 		task_group_fini(&others[i - 1]);
@@ -326,6 +330,7 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 	t->home_node_id = 0;
 	sched_claim_generic_resources(n, g->revision, t);
 	sched_add_tentative_task(p->sched, n, t, g->revision);
+	n->new_sync_bytes += g->new_sync_bytes;
 	assign_task(p, g, n, t);
 }
 
@@ -451,23 +456,29 @@ static bool wait_for_last_node(struct pass *p, const Pb__Task *t)
  * node's resources. Moves the IDs of the remaining tasks to the front of `ids`, and returns how
  * many there are.
  */
-static size_t place_pinned_tasks(struct pass *p, const struct task_group *g, uint64_t *ids,
-				 size_t n, bool may_have_home)
+static size_t place_pinned_tasks(struct pass *p, struct task_group *g, uint64_t *ids, size_t n,
+				 bool may_have_home)
 {
+	uint64_t most_bytes = 0;
 	size_t n_unpinned = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Task *t = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]);
 
+		g->new_sync_bytes = standbys_new_bytes(p->sched, p->tx, g, t->slot);
 		if (g->revision != NULL && g->revision->task != NULL &&
 		    g->revision->task->n_anchors > 0)
 			place_sidecar(p, g, t);
 		else if (t->node_id != 0)
 			place_preassigned(p, g, t);
 		else if ((!may_have_home || !place_on_home_node(p, g, t)) &&
-			 !place_on_last_node(p, g, t))
+			 !place_on_last_node(p, g, t)) {
 			ids[n_unpinned++] = ids[i];
+			if (g->new_sync_bytes > most_bytes)
+				most_bytes = g->new_sync_bytes;
+		}
 	}
+	g->new_sync_bytes = most_bytes; /* the remaining tasks share one tree of nodes */
 	return n_unpinned;
 }
 
@@ -605,10 +616,12 @@ static void undo_reservations(const struct pass *p)
 
 	for (size_t i = 0; i < p->n_placed; i++) {
 		const Pb__Task *t = p->placed[i];
+		struct node_info *n = node_info_get(p->sched, t->node_id);
 
 		if (r == NULL || r->id != t->revision_id) /* they were placed group by group */
 			r = store_tx_get(p->tx, PB__KIND__KIND_REVISION, t->revision_id);
-		sched_account_for_task(p->sched, node_info_get(p->sched, t->node_id), t, r, -1);
+		sched_account_for_task(p->sched, n, t, r, -1);
+		n->new_sync_bytes = 0;
 	}
 	ordered_map_fini(&p->sched->tentative_service_counts);
 	ordered_map_fini(&p->sched->tentative_family_counts);

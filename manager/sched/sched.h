@@ -74,6 +74,9 @@ bool sched_node_is_eligible_for_spec(const Pb__TaskSpec *spec, const Pb__Node *n
 bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_id,
 			    uint64_t node_id, int64_t now_ms);
 
+/** Whether the node has the CPUs and memory for the tasks of all its synchronous standbys at once. */
+bool sched_has_room_for_takeovers(const struct sched *s, uint64_t node_id);
+
 /** Whether the service's tasks stay with their data or with other services, and so can't move. */
 bool sched_service_is_tied(const struct store *s, const Pb__Service *service);
 
@@ -114,7 +117,7 @@ double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg);
 
-enum { SCHED_N_REASONS = 12 };
+enum { SCHED_N_REASONS = 13 };
 /** The main reason why a pending task has no node, as a number below SCHED_N_REASONS. */
 size_t sched_wait_reason(const Pb__Task *t);
 /** The reason's label in metrics, such as "resources". */

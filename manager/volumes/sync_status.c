@@ -198,15 +198,24 @@ static void alert_about_one_disk(const struct survey *v)
 	      sw_buf_take(&b), subcommand, one_disk_since_ms(v->store, g));
 }
 
+static int check_takeover(const struct survey *v, struct sw_error *err)
+{
+	if (v->sched != NULL && !sched_has_room_for_takeovers(v->sched, v->standby->id))
+		return sw_fail(err, SW_EPRECOND,
+			       "%s lacks the CPUs or memory for the tasks of all its standbys: "
+			       "move other tasks away, or lower the reservations",
+			       v->standby_name);
+	return failover_check_takeover(v->tx, v->g, err)
+		       ?: members_check_node(v->tx, v->sched, v->g, &v->gathering, v->standby, err);
+}
+
 static void check_two_disks(const struct survey *v)
 {
 	sw_auto(sw_buf) struct sw_buf errors = SW_BUF_INIT(8192);
 	struct sw_error err;
 
 	/* During a move, the group's own tasks hold ports on the standby's node. */
-	if (v->g->state == PB__GROUP_STATE__GROUP_STEADY &&
-	    (failover_check_takeover(v->tx, v->g, &err) != 0 ||
-	     members_check_node(v->tx, v->sched, v->g, &v->gathering, v->standby, &err) != 0))
+	if (v->g->state == PB__GROUP_STATE__GROUP_STEADY && check_takeover(v, &err) != 0)
 		alert(v, "has a standby that could not take over", sw_strdup(err.msg), "inspect",
 		      0);
 	add_errors(v, &errors);

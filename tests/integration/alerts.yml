@@ -20,6 +20,7 @@ tests:
       - { series: 'swarm_volume_usable{volume="db"}', values: 1+0x15 0+0x15 }
       - { series: 'swarm_volume_backup_due_timestamp_seconds{volume="db"}', values: -2000+0x15 -2000+0x15 }
       - { series: 'swarm_volume_standby_due_timestamp_seconds{volume="db"}', values: 200+60x15 1100+0x15 }
+      - { series: 'swarm_volume_sync_due_timestamp_seconds{volume="db"}', values: 200+60x15 1100+0x15 }
       - { series: 'swarm_disk_free_ratio', values: 0.2+0x15 0.05+0x15 }
       - { series: 'swarm_webhooks_failing', values: 0+0x15 1+0x15 }
       - { series: 'swarm_http_node_up{node="n1"}', values: 1+0x15 0+0x15 }
@@ -44,6 +45,7 @@ tests:
           - { labels: '{alertname="SwarmVolumeUnusable"}', value: 1 }
           - { labels: '{alertname="SwarmVolumeBackupMissed"}', value: 1 }
           - { labels: '{alertname="SwarmVolumeStandbyOld"}', value: 1 }
+          - { labels: '{alertname="SwarmVolumeOnOneDisk"}', value: 1 }
           - { labels: '{alertname="SwarmDiskLow"}', value: 1 }
           - { labels: '{alertname="SwarmWebhookFailing"}', value: 1 }
           - { labels: '{alertname="SwarmHttpCertificateNeeded"}', value: 1 }

@@ -40,7 +40,8 @@ static const struct {
 	{"services.*.isolation", "only one value is supported"},
 
 	{"services.*.volumes[].consistency", "it has no effect on Linux"},
-	{"*.x-standby.promote", "only one value is supported"},
+	{"*.x-standby.promote", "each kind of standby supports only one value"},
+	{"*.x-standby.s*", "sync and size need three managers (see test_sync_standby)"},
 	{"networks.*.ipam.driver", "only one value is supported"},
 	{"secrets.*.driver", "it is refused"},
 	{"secrets.*.driver_opts", "secret drivers are refused"},

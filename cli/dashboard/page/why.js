@@ -46,8 +46,6 @@ const factList = pairs =>
 
 // ---- a service ----
 
-const DATA_REFRESH_MS = 5000;
-
 /** Draws the service's tasks as blocks. During an update, the old and new versions are shown separately. */
 function tasksByVersion(row) {
 	const [oldVersion, newVersion] = versionNames(row), { running, ...otherCounts } = row.total;
@@ -133,17 +131,14 @@ const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job 
 
 export async function explanationPane(pane, { id, name }, signal) {
 	const versionsBox = html('div'), actions = html('div.actions'), reasons = html('div'), factsBox = html('div');
-	let data = [];
-	// The overview does not say when a standby changes, so a service that has volume groups is polled.
-	const watchedState = () => [data.length > 0 && Math.floor(Date.now() / DATA_REFRESH_MS),
-		serviceRow(id)?.total, serviceRow(id)?.version,
+	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version,
 		cluster.overview.problems.filter(problem => problem.service_id === id).map(problem => problem.key)];
 
 	setChildren(pane, html('div.why', html('div', versionsBox, actions), html('div', reasons, factsBox)));
 	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, explanation) => {
 		const { tasks, troubles, exits, http, omitted: omittedCount } = explanation;
+		const data = explanation.lines.flatMap(line => line.match(/^data: (.*)/)?.[1] ?? []);
 
-		data = explanation.lines.filter(line => line.startsWith('data: ')).map(line => line.replace('data: ', ''));
 		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
 			setChildren(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
