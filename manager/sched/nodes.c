@@ -7,6 +7,7 @@
 #include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
+#include "proto/sync_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
 
@@ -65,6 +66,8 @@ static void sched_clear(struct sched *s)
 	ordered_map_fini(&s->family_task_counts);
 	ordered_map_fini(&s->waiting_tasks);
 	ordered_map_fini(&s->holders);
+	ordered_map_fini(&s->rooms);
+	s->has_stale_rooms = true;
 }
 
 void sched_free(struct sched *s)
@@ -394,12 +397,14 @@ static bool group_affects_placement(const Pb__VolumeGroup *old, const Pb__Volume
 {
 	return old->transition != g->transition || !sw_streq(old->problem, g->problem) ||
 	       group_has_complete_mirror(old) != group_has_complete_mirror(g) ||
+	       group_has_complete_half(old) != group_has_complete_half(g) ||
 	       group_is_established(old) != group_is_established(g) ||
 	       (g->newer != NULL && !msg_equal(&old->newer->base, &g->newer->base));
 }
 
 void sched_on_change(struct sched *s, const struct store_change *c)
 {
+	standbys_on_change(s, c);
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
 		sched_on_task_changed(s, (const Pb__Task *)c->old, (const Pb__Task *)c->new);

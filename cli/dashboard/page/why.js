@@ -137,6 +137,7 @@ export async function explanationPane(pane, { id, name }, signal) {
 	setChildren(pane, html('div.why', html('div', versionsBox, actions), html('div', reasons, factsBox)));
 	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, explanation) => {
 		const { tasks, troubles, exits, http, omitted: omittedCount } = explanation;
+		const data = explanation.lines.flatMap(line => line.match(/^data: (.*)/)?.[1] ?? []);
 
 		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
@@ -149,9 +150,10 @@ export async function explanationPane(pane, { id, name }, signal) {
 				omittedCount > 0 &&
 					html('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
 				tasks.length + troubles.length === 0 && html('h3', 'No task is waiting or failing'));
-		if (dataChanged(factsBox, [serviceFacts(service), exits, http]))
+		if (dataChanged(factsBox, [serviceFacts(service), exits, http, data]))
 			setChildren(factsBox, factList([
 				['Exits', exits.length > 0 && exits.map(line => html('div', withLocalTimes(line)))],
+				['Data', data.length > 0 && data.map(line => html('div', line))],
 				...serviceFacts(service),
 				['Routes', http.length > 0 && http.map(line => html('div', line))]]));
 	});
