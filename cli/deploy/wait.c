@@ -32,7 +32,8 @@ enum {
 	TICK_MS = 100,
 	TABLE_MIN_LINES = 5, /* no footer leaves the table fewer lines than this */
 	LOG_TAIL_LINES = 10,
-	LOG_TIMEOUT_MS = 3000,
+	LOG_TIMEOUT_MS = 30000, /* for all tasks; the node of a failing task is often overloaded */
+	LOG_TIMEOUT_MIN_MS = 1000,
 };
 
 #define WATCHING_TEXT "Watching for early failures. Ctrl-C only ends this wait.\n"
@@ -320,8 +321,8 @@ static const Pb__Task *find_rolled_back_task(const struct waiter *w, const Pb__S
 /* Prints the last log lines of failing tasks, which usually explain why they exited. */
 static void print_logs_of_failing_tasks(struct waiter *w)
 {
-	const struct client_stream_ops ops = {.on_message = print_log_line,
-					      .timeout_ms = LOG_TIMEOUT_MS};
+	struct client_stream_ops ops = {.on_message = print_log_line};
+	uint64_t deadline_ms = sw_mono_ms() + LOG_TIMEOUT_MS;
 	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
@@ -329,8 +330,10 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 			       *problem_task = outcome_count_tasks(&w->observed, s).problem_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		sw_autofree char *task_name = NULL;
+		uint64_t now_ms = sw_mono_ms();
 		struct sw_id_text id;
-		struct sw_error ignored;
+		struct sw_error err;
+		int rc;
 
 		/* With a health check, a task can run and fail without ever counting as running. */
 		if (problem_task != NULL &&
@@ -349,8 +352,13 @@ static void print_logs_of_failing_tasks(struct waiter *w)
 		req.tail = LOG_TAIL_LINES;
 		req.until_ms = task_failed_exit_ms(t);
 		task_name = task_short_name(t, s);
-		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops,
-					     &(struct log_tail){.task_name = task_name}, &ignored);
+		ops.timeout_ms = MAX(deadline_ms, now_ms + LOG_TIMEOUT_MIN_MS) - now_ms;
+		rc = client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops,
+					   &(struct log_tail){.task_name = task_name}, &err);
+		if (rc != 0 && sw_code_is_retryable(rc))
+			fprintf(stderr,
+				"Can't read the output of %s (%s); try: swarmctl service logs %s\n",
+				task_name, err.msg, s->spec->name);
 	}
 }
 

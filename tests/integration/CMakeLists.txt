@@ -67,8 +67,9 @@ foreach(label long slow)
 	list(TRANSFORM ${label}_tests PREPEND integration.)
 	set_tests_properties(${${label}_tests} PROPERTIES LABELS "integration;${label}")
 endforeach()
-# The vm test emulates a machine, which is slow. Reserve three processors for it, so that few tests run alongside it.
-set_tests_properties(integration.vm PROPERTIES PROCESSORS 3)
+# The vm test emulates a machine, which is slow. The alerts test causes 28 faults at once. Reserve three processors for
+# each, so that few tests run alongside it.
+set_tests_properties(integration.vm integration.alerts PROPERTIES PROCESSORS 3)
 # The longest tests start first, so that none of them runs alone at the end.
 foreach(name apps old_release old_release_0_2 disk rotate settings tags)
 	set_tests_properties(integration.${name} PROPERTIES COST 100)

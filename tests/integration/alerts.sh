@@ -73,8 +73,6 @@ break_taken() {
 }
 repair_taken() { timeout=60s deploy taken "command: httpd -f, ports: [8081:80]"; }
 break_backup() {
-	echo "a password for the backups" >password
-	laptop backup-target create offsite "$work_dir/repository" --password-file password || return
 	mv repository unmounted
 	deploy backup "$good, volumes: [data:/data]" 'volumes: {data: {x-backup: {to: offsite, cron: "*/5 * * * * *"}}}'
 }
@@ -153,6 +151,9 @@ check "and comes back" laptop node update --availability active n2
 check "an agent restarts" eval '"$lab_script" kill n4 agent && "$lab_script" start n4'
 check "no alert is posted" throughout 10 output_is "webhook.test  []" posts
 check "the authority is an address in the lab" laptop update --http-authority https://192.168.77.254:14000/dir
+# restic's key derivation is slow by design, and would miss its deadline among all the faults.
+echo "a password for the backups" >password
+check "there is a backup target" laptop backup-target create offsite "$work_dir/repository" --password-file password
 
 echo "== the faults"
 declare -A pids
