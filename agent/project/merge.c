@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 
 enum { SINGLE_SYNCS_MAX = 64 };
@@ -285,6 +286,41 @@ static bool set_attributes(const struct merge *m, int parent_fd, const Pb__Proje
 	return fd >= 0 && fchown(fd, e->uid, e->gid) == 0 && fchmod(fd, e->mode & ALLPERMS) == 0;
 }
 
+/* A container may swap the name for a link, so the file gets a name only once it is finished. */
+static bool copy_staged_file(const char *staged, int parent_fd, const char *name,
+			     const Pb__ProjectEntry *e)
+{
+	sw_autoclose int in = open(staged, O_RDONLY | O_CLOEXEC);
+	sw_autoclose int out = openat(parent_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+	ssize_t n;
+
+	while ((n = sendfile(out, in, NULL, 1 << 24)) > 0)
+		;
+	return n == 0 && fchown(out, e->uid, e->gid) == 0 && fchmod(out, e->mode & ALLPERMS) == 0 &&
+	       fsync(out) == 0 && linkat(out, "", parent_fd, name, AT_EMPTY_PATH) == 0;
+}
+
+/* No rename leads onto a synchronous standby's disk, so there the entry is staged once more. */
+static bool move_staged(const struct merge *m, const char *staged, int parent_fd,
+			const Pb__ProjectEntry *e, unsigned flags)
+{
+	static const char beside[] = ".swarm-staged";
+	const char *name = basename(e->path);
+
+	if (renameat2(AT_FDCWD, staged, parent_fd, name, flags) == 0)
+		return true;
+	if (errno != EXDEV)
+		return errno == EINVAL && renameat(AT_FDCWD, staged, parent_fd, name) == 0;
+	if (is_dir(e))
+		return mkdirat(parent_fd, name, 0755) == 0 && set_attributes(m, parent_fd, e);
+	(void)unlinkat(parent_fd, beside, 0);
+	if (S_ISLNK(e->mode) ? symlinkat(e->link, parent_fd, beside) != 0
+			     : !copy_staged_file(staged, parent_fd, beside, e))
+		return false;
+	return renameat2(parent_fd, beside, parent_fd, name, flags) == 0 &&
+	       (!S_ISLNK(e->mode) || set_attributes(m, parent_fd, e));
+}
+
 static bool put_entry(struct merge *m, const Pb__ProjectEntry *new, const char *staged)
 {
 	const Pb__ProjectEntry *old = listing_find(m->workdir->placed, new->path);
@@ -296,10 +332,7 @@ static bool put_entry(struct merge *m, const Pb__ProjectEntry *new, const char *
 	    (found == NULL || (found->mode & S_IFMT) != (new->mode &S_IFMT)))
 		return true;
 	if (found == NULL)
-		return renameat2(AT_FDCWD, staged, parent_fd, basename(new->path),
-				 RENAME_NOREPLACE) == 0 ||
-		       (errno == EINVAL &&
-			renameat(AT_FDCWD, staged, parent_fd, basename(new->path)) == 0);
+		return move_staged(m, staged, parent_fd, new, RENAME_NOREPLACE);
 	wanted = choose_attributes(old, new, found);
 	if (entry_same_content(found, new) || is_about_attributes(old, new))
 		return (wanted.mode == found->mode && has_same_owner(&wanted, found)) ||
@@ -312,13 +345,16 @@ static bool put_entry(struct merge *m, const Pb__ProjectEntry *new, const char *
 				   chmod(staged, wanted.mode & ALLPERMS) != 0))
 		return false;
 	return (!sw_streq(new->path, m->place) || keep_replaced_file(m, parent_fd, old)) &&
-	       renameat(AT_FDCWD, staged, parent_fd, basename(new->path)) == 0;
+	       move_staged(m, staged, parent_fd, &wanted, 0);
 }
 
 static bool sync_changes(const struct merge *m)
 {
-	if (m->changes->n_entries > SINGLE_SYNCS_MAX)
-		return syncfs(m->workdir->fd) == 0;
+	if (m->changes->n_entries > SINGLE_SYNCS_MAX) {
+		sw_autoclose int fd = workdir_open_entry(m->workdir, m->place);
+
+		return syncfs(fd >= 0 ? fd : m->workdir->fd) == 0;
+	}
 	for (size_t i = 0; i < m->changes->n_entries; i++) {
 		sw_autoclose int fd = workdir_open_parent(m->workdir, m->changes->entries[i]->path);
 

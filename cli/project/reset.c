@@ -82,6 +82,11 @@ static int check_groups(const struct object_list *groups, const struct source *s
 		    g->state != PB__GROUP_STATE__GROUP_STEADY)
 			return sw_fail(err, SW_EPRECOND,
 				       "it is being moved or restored: try again afterward");
+		for (size_t k = 0; g->sync != NULL && k < g->n_members; k++)
+			if (member_contains(source->place, g->members[k]->name))
+				return sw_fail(err, SW_EPRECOND,
+					       "it is on a synchronous standby's disk: deploy "
+					       "without \"sync\" first");
 	}
 	return 0;
 }
