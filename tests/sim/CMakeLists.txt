@@ -16,8 +16,12 @@ add_executable(agent_sim agent_sim.c sim_seeds.c sim_host.c sim_loop.c sim_time.
 target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
 add_executable(http_sim http_sim.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(http_sim PRIVATE sw_flags sw_sites sw_certs sw_dispatch)
-add_executable(volume_sim volume_sim.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/plan.c)
+set(volume_sources volume_managers.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/plan.c)
+add_executable(volume_sim volume_sim.c ${volume_sources})
 target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
+add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
+	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
+target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
 # Under sanitizers, each run takes several seconds, so the tests use fewer seeds. tests/sim/soak runs many more.
 set(n_seeds 100)
 set(n_cluster_seeds 30)
@@ -36,10 +40,11 @@ add_test(NAME sim.agent COMMAND agent_sim --seeds ${n_seeds} --from 1)
 add_test(NAME sim.agent.fresh COMMAND agent_sim --seeds 10 --from fresh)
 add_test(NAME sim.http COMMAND http_sim --seeds ${n_cluster_seeds} --from 10)
 add_test(NAME sim.volume COMMAND volume_sim --seeds ${n_cluster_seeds} --from 1)
+add_test(NAME sim.failover COMMAND failover_sim --seeds ${n_seeds} --from 1)
 # With this seed, kept data is put back before the target of a move has taken over its mirror.
 add_test(NAME sim.volume.adoption COMMAND volume_sim --seeds 1 --from 152)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
 add_test(NAME sim.agent.stopping COMMAND agent_sim --seeds 1 --from 4213)
 set_tests_properties(sim.cluster sim.cluster.fresh sim.agent sim.agent.fresh sim.agent.stopping sim.http sim.volume
-	sim.volume.adoption PROPERTIES TIMEOUT 1800 LABELS sim)
+	sim.volume.adoption sim.failover PROPERTIES TIMEOUT 1800 LABELS sim)
 set_tests_properties(sim.cluster PROPERTIES COST 200) # the longest test starts first

@@ -8,27 +8,25 @@
  */
 #include "agent/volume/plan.h"
 #include "base/mem.h"
-#include "base/rand.h"
 #include "base/str.h"
 #include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
 #include "manager/sched/copies.h"
 #include "manager/volumes/requests.h"
-#include "proto/cluster.h"
 #include "proto/format_version.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
 #include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/sim_seeds.h"
+#include "tests/sim/volume_managers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { N_NODES = 4, N_MEMBERS = 2, N_TICKS = 2000, N_CALM_TICKS = 300, TICK_MS = 200 };
-enum { VERSIONS_MAX = 40000, EPOCHS_MAX = 400, KEPT_MAX = 4000, TASKS_MAX = 64, MANAGER_ID = 1 };
-enum { NAMED_KEPT_MAX = 6, SNAPSHOT_MAX_BYTES = 8 << 20 };
-#define REQUIRE(condition) ((condition) ? (void)0 : fail(#condition, __LINE__))
+enum { N_MEMBERS = 2, N_TICKS = 2000, N_CALM_TICKS = 300, TICK_MS = 200 };
+enum { VERSIONS_MAX = 40000, EPOCHS_MAX = 400, KEPT_MAX = 4000, TASKS_MAX = 64 };
+enum { NAMED_KEPT_MAX = 6 };
 
 struct side {
 	struct side_copy state;
@@ -72,12 +70,6 @@ struct node {
 };
 
 static struct world {
-	uint64_t seed, index, mono_ms;
-	struct sw_rand rand;
-	int64_t now_ms;
-	struct store *store;
-	struct leader *leader;
-	struct assigner *assigner;
 	struct node nodes[N_NODES];
 	unsigned parents[VERSIONS_MAX], n_versions, backup;
 	unsigned kept[N_MEMBERS][KEPT_MAX], n_kept[N_MEMBERS]; /* with those on lost disks */
@@ -87,25 +79,12 @@ static struct world {
 		bool began_with_move;
 	} epochs[EPOCHS_MAX];
 	unsigned n_moves, n_breaks, n_put_back, n_adopted;
-	uint8_t *snapshot; /* the managers' backup */
-	size_t snapshot_len;
 	unsigned must_include; /* once the managers are restored: the last write before that */
 } w;
 
-static _Noreturn void fail(const char *rule, int line)
-{
-	printf("seed %" PRIu64 ": FAILED at line %d: %s\n", w.seed, line, rule);
-	exit(1);
-}
-
-static int below(int n)
-{
-	return (int)sw_rand_below(&w.rand, (uint64_t)n);
-}
-
 static const Pb__VolumeGroup *stored_group(void)
 {
-	return (const Pb__VolumeGroup *)store_next_after(w.store, PB__KIND__KIND_VOLUME_GROUP, 0);
+	return (const Pb__VolumeGroup *)store_next_after(sim.store, PB__KIND__KIND_VOLUME_GROUP, 0);
 }
 
 static bool includes(unsigned version, unsigned ancestor)
@@ -116,16 +95,6 @@ static bool includes(unsigned version, unsigned ancestor)
 }
 
 /* ---- the managers ---- */
-
-static int commit(struct store_tx *tx)
-{
-	sw_autofree uint8_t *entry = NULL;
-	size_t n = store_tx_pack(tx, &entry);
-	int rc = store_tx_is_empty(tx) ? 0 : store_apply(w.store, ++w.index, entry, n, NULL);
-
-	store_tx_free(tx);
-	return rc;
-}
 
 static void note_epoch(void *arg, const struct store_change *c, uint64_t index)
 {
@@ -148,39 +117,11 @@ static void note_epoch(void *arg, const struct store_change *c, uint64_t index)
 
 static void make_request(int kind)
 {
-	static char snapshot[65] =
-		"0000000000000000000000000000000000000000000000000000000000000000";
-	const struct sched *sched = leader_get_scheduler(w.leader);
-	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
-	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
-	char node[] = {'n', (char)('1' + below(N_NODES)), 0}, *volume = below(2) ? "a" : "b";
-	Pb__VolumeMoveRequest move = PB__VOLUME_MOVE_REQUEST__INIT;
-	Pb__VolumePromoteRequest promote = PB__VOLUME_PROMOTE_REQUEST__INIT;
-	Pb__VolumeBackupRequest backup = PB__VOLUME_BACKUP_REQUEST__INIT;
-	Pb__VolumeRestoreRequest restore = PB__VOLUME_RESTORE_REQUEST__INIT;
-	struct sw_error err;
-	int rc;
+	char name[] = {'n', (char)('1' + below(N_NODES)), 0};
+	const char *volume = below(2) ? "a" : "b", *node = below(2) ? name : "";
 
-	move.volume = promote.volume = backup.volume = restore.volume = volume;
-	move.node = restore.node = below(2) ? node : "";
-	move.cancel = kind == 0;
-	promote.force = kind == 1;
-	restore.snapshot = snapshot;
-	if (kind == 1 || kind == 2) {
-		rc = volumes_promote(tx, sched, &promote, reply, &err);
-		promote.confirmed_node_id = reply->node_id;
-		if (rc == 0 && *reply->question != 0)
-			rc = volumes_promote(tx, sched, &promote, reply, &err);
-	} else if (kind == 3) {
-		rc = w.backup != 0 ? volumes_restore(tx, &restore, reply, &err) : 0;
-	} else {
-		rc = kind == 4 ? volumes_back_up(tx, &backup, reply, &err)
-			       : volumes_move(tx, sched, &move, reply, &err);
-	}
-	if (rc == 0)
-		REQUIRE(commit(tx) == 0);
-	else
-		store_tx_free(tx);
+	if (kind != REQUEST_RESTORE || w.backup != 0)
+		operator_request(kind, volume, node);
 }
 
 static Pb__NodeDescription *describe(const struct node *n)
@@ -211,27 +152,6 @@ static Pb__NodeDescription *describe(const struct node *n)
 	return d;
 }
 
-/* Returns false if the managers refuse. */
-static bool adopt(const char *node, const char *kept)
-{
-	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
-	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
-	Pb__VolumeAdoptRequest r = PB__VOLUME_ADOPT_REQUEST__INIT;
-	struct sw_error err;
-
-	r.volume = "a";
-	r.node = (char *)node;
-	r.kept = (char *)kept;
-	if (volumes_adopt(tx, leader_get_scheduler(w.leader), &r, reply, &err) == 0) {
-		REQUIRE(*reply->question != 0 && store_tx_is_empty(tx)); /* it asks first */
-		r.confirmed_node_id = reply->node_id;
-		if (volumes_adopt(tx, leader_get_scheduler(w.leader), &r, reply, &err) == 0)
-			return commit(tx) == 0;
-	}
-	store_tx_free(tx);
-	return false;
-}
-
 /* The operator puts back a pair of kept copies that belong together, and that `volume ls` shows. */
 static void put_back(const struct node *n)
 {
@@ -240,21 +160,21 @@ static void put_back(const struct node *n)
 	sw_automsg Pb__NodeDescription *d = describe(n);
 
 	if (*a->name != 0 && sw_streq(a->name + 1, b->name + 1) && a->version == b->version &&
-	    msg_equal(&d->base, &store_node(w.store, n->id)->description->base))
-		w.n_put_back += adopt(d->hostname, a->name);
+	    msg_equal(&d->base, &store_node(sim.store, n->id)->description->base))
+		w.n_put_back += operator_adopt("a", d->hostname, a->name);
 }
 
 static void run_passes(bool has_faults)
 {
 	for (int i = 0; i < 3; i++) {
-		struct store_tx *tx = leader_compute_pass(w.leader, w.now_ms, w.mono_ms);
+		struct store_tx *tx = leader_compute_pass(sim.leader, sim.now_ms, sim.mono_ms);
 
-		REQUIRE(leader_last_rule_violation(w.leader) == NULL);
+		REQUIRE(leader_last_rule_violation(sim.leader) == NULL);
 		if (tx == NULL)
 			continue;
 		if (has_faults && stored_group() != NULL && below(60) == 0)
 			make_request(below(9));
-		leader_finish_pass(w.leader, commit(tx));
+		leader_finish_pass(sim.leader, managers_commit(tx));
 	}
 }
 
@@ -450,7 +370,7 @@ static void begin_update(struct node *n, struct node *source, bool is_restore)
 		unsigned version = is_restore ? source->unpacked : source->copies[i].version;
 
 		n->incoming[i] = (struct side){{true, g->members[i]->lineage, g->members[i]->epoch,
-						is_live ? 0 : w.now_ms},
+						is_live ? 0 : sim.now_ms},
 					       is_live && below(2) ? w.parents[version] : version,
 					       g->transition};
 		if (is_restore || !group_mirror_is_protected(n->group, n->id) ||
@@ -507,7 +427,7 @@ static void work(struct node *n)
 static void report(struct node *n)
 {
 	const struct side *a = &n->copies[0].mirror, *b = &n->copies[1].mirror;
-	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
+	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
 
 	n->report.node_id = n->id;
 	n->report.group_id = n->group->id;
@@ -518,7 +438,7 @@ static void report(struct node *n)
 	n->report.backup = &n->backup;
 	REQUIRE(n->report.instant_ms == 0 || a->version == b->version); /* invariant 3 */
 	volumes_apply_report(tx, &n->report);
-	REQUIRE(commit(tx) == 0);
+	REQUIRE(managers_commit(tx) == 0);
 	/* Invariant 9: a mirror that the managers offer for a promotion can be promoted. */
 	if (stored_group() != NULL && stored_group()->transition == n->group->transition &&
 	    n->report.is_settled && group_find_mirror(stored_group(), n->id) != NULL &&
@@ -549,8 +469,8 @@ static void write_once(struct node *n, const struct task *t)
 	struct epoch *epoch = &w.epochs[c->stamp_epoch ?: 1];
 
 	if (t->writes_to_kept_data) {
-		REQUIRE(store_task(w.store, t->id) == NULL ||
-			store_task(w.store, t->id)->desired > PB__TASK_STATE__TASK_RUNNING);
+		REQUIRE(store_task(sim.store, t->id) == NULL ||
+			store_task(sim.store, t->id)->desired > PB__TASK_STATE__TASK_RUNNING);
 		return;
 	}
 	REQUIRE(c[0].has_data && c[1].has_data && c[0].version == c[1].version);
@@ -567,7 +487,8 @@ static void write_once(struct node *n, const struct task *t)
 static void check_start(const struct node *n)
 {
 	for (const struct node *other = w.nodes; other < w.nodes + N_NODES; other++) {
-		bool is_ready = store_node(w.store, other->id)->state == PB__NODE_STATE__NODE_READY;
+		bool is_ready =
+			store_node(sim.store, other->id)->state == PB__NODE_STATE__NODE_READY;
 
 		REQUIRE(n->copies[0].has_data || !is_ready || other->copies[0].version == 0);
 	}
@@ -594,7 +515,7 @@ static void run_tasks(struct node *n)
 				       ? PB__TASK_STATE__TASK_READY
 				       : t->state;
 		if (is_connected(n))
-			leader_record_status(w.leader, n->id, &status);
+			leader_record_status(sim.leader, n->id, &status);
 	}
 }
 
@@ -629,7 +550,7 @@ static void apply_task(struct node *n, const Pb__Task *assigned)
 
 static void receive_assignments(struct node *n)
 {
-	sw_automsg Pb__Assignments *m = assigner_next_message(w.assigner, n->id);
+	sw_automsg Pb__Assignments *m = assigner_next_message(sim.assigner, n->id);
 
 	if (m == NULL)
 		return;
@@ -647,7 +568,7 @@ static void receive_assignments(struct node *n)
 	for (size_t i = 0; i < m->n_tasks; i++)
 		apply_task(n, m->tasks[i]->task);
 	for (size_t i = n->n_tasks; i-- > 0;)
-		if (store_task(w.store, n->tasks[i].id) == NULL) {
+		if (store_task(sim.store, n->tasks[i].id) == NULL) {
 			n->tasks[i].must_stop = true;
 			if (n->tasks[i].state != PB__TASK_STATE__TASK_RUNNING)
 				n->tasks[i] = n->tasks[--n->n_tasks];
@@ -664,22 +585,22 @@ static void send_description(struct node *n)
 	if (n->described != 0 && (n->described == sw_hash(packed, len) || below(2) == 0))
 		return;
 	n->described = sw_hash(packed, len);
-	leader_record_description(w.leader, n->id, d);
+	leader_record_description(sim.leader, n->id, d);
 }
 
 static void run_node(struct node *n)
 {
 	if (n->down_ticks == 0)
 		run_tasks(n);
-	if (is_connected(n) != assigner_is_attached(w.assigner, n->id))
-		is_connected(n) ? assigner_attach(w.assigner, n->id, 0)
-				: assigner_detach(w.assigner, n->id);
+	if (is_connected(n) != assigner_is_attached(sim.assigner, n->id))
+		is_connected(n) ? assigner_attach(sim.assigner, n->id, 0)
+				: assigner_detach(sim.assigner, n->id);
 	if (!is_connected(n))
 		n->described = 0;
 	if (is_connected(n)) {
 		send_description(n);
-		leader_record_heartbeat(w.leader, n->id, w.mono_ms);
-		leader_record_network_applied_index(w.leader, n->id, w.index);
+		leader_record_heartbeat(sim.leader, n->id, sim.mono_ms);
+		leader_record_network_applied_index(sim.leader, n->id, sim.index);
 		if (below(3) != 0)
 			receive_assignments(n);
 	}
@@ -737,26 +658,18 @@ static void inject_fault(void)
 		/* Until the volumes have their first stamp, nothing can tell that a disk is new. */
 		reboot(n, below(5) == 0 && stored_group()->members[0]->epoch > 1);
 	} else if (kind < 25) {
-		leader_end_term(w.leader);
-		leader_begin_term(w.leader, w.mono_ms);
+		leader_end_term(sim.leader);
+		leader_begin_term(sim.leader, sim.mono_ms);
 		for (n = w.nodes; n < w.nodes + N_NODES; n++)
 			n->described = 0;
 	} else if (kind < 26) {
-		w.now_ms += 25 * 3600 * 1000;
+		sim.now_ms += 25 * 3600 * 1000;
 	} else if (kind < 32) {
 		put_back(n);
 	}
 }
 
 /* ---- the run ---- */
-
-static void create(struct store_tx *tx, Pb__Kind kind, uint64_t id, const char *text)
-{
-	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, text);
-
-	object->id = id;
-	store_tx_create(tx, kind, object);
-}
 
 #define ONE_OFF_TASK                                                                          \
 	"task { container { image: \"du\" mounts { type: MOUNT_VOLUME source: \"a\" target: " \
@@ -767,57 +680,45 @@ static void create_cluster(void)
 #define TASK                                                                                  \
 	"task { container { image: \"db\" mounts { type: MOUNT_VOLUME source: \"a\" target: " \
 	"\"/a\" } mounts { type: MOUNT_VOLUME source: \"b\" target: \"/b\" } } }"
-	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
-	Pb__Cluster *cluster = msg_new(&pb__cluster__descriptor);
+	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
 
-	cluster->id = 1;
-	cluster_set_defaults(cluster);
-	cluster->format_version = newest_supported_format;
-	store_tx_create(tx, PB__KIND__KIND_CLUSTER, cluster);
+	managers_create_cluster(tx);
 	for (unsigned id = 1; id <= N_NODES; id++) {
-		const char *role = id == MANAGER_ID ? "MANAGER" : "WORKER";
-		sw_autofree char *text =
-			sw_asprintf("role: %s spec { role: %s } description { hostname: \"n%u\" "
-				    "address: \"192.0.2.%u\" format_version: %u resources { "
-				    "nano_cpus: 1000000000 memory: 1000000000 } }",
-				    role, role, id, id, newest_supported_format);
-
-		create(tx, PB__KIND__KIND_NODE, id, text);
 		w.nodes[id - 1].id = id;
 		restart_agent(&w.nodes[id - 1], 0);
 	}
-	create(tx, PB__KIND__KIND_BACKUP_TARGET, 1,
-	       "spec { name: \"offsite\" repository: \"s3:x\" password: \"p\" node_id: 1 }");
-	create(tx, PB__KIND__KIND_STACK, 1,
-	       "name: \"shop\" volume_policies { source: \"a\" standby_every_ms: 1000 backup { "
-	       "target: \"offsite\" cron: \"@daily\" } }");
-	create(tx, PB__KIND__KIND_REVISION, 1, "service_id: 1 " TASK);
-	create(tx, PB__KIND__KIND_SERVICE, 1,
-	       "stack_id: 1 revision_id: 1 spec { name: \"db\" replicas: 1 " TASK " }");
-	REQUIRE(commit(tx) == 0);
+	managers_create(
+		tx, PB__KIND__KIND_STACK, 1,
+		"name: \"shop\" volume_policies { source: \"a\" standby_every_ms: 1000 backup { "
+		"target: \"offsite\" cron: \"@daily\" } }");
+	managers_create(tx, PB__KIND__KIND_REVISION, 1, "service_id: 1 " TASK);
+	managers_create(tx, PB__KIND__KIND_SERVICE, 1,
+			"stack_id: 1 revision_id: 1 spec { name: \"db\" replicas: 1 " TASK " }");
+	REQUIRE(managers_commit(tx) == 0);
 }
 
 /* The record of a finished `run` that mounted the database's volume and another application's. */
 static void add_one_off(void)
 {
-	struct store_tx *tx = store_tx_new(w.store, w.now_ms);
-	const Pb__VolumeCopy *a = store_next_volume_copy(w.store, "a", &(struct store_iter){0});
+	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
+	const Pb__VolumeCopy *a = store_next_volume_copy(sim.store, "a", &(struct store_iter){0});
 	Pb__VolumeCopy *copies[] = {store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, a->id),
 				    copies_record_unused(tx, "stranger", a->node_id)};
 
-	create(tx, PB__KIND__KIND_REVISION, 2, "service_id: 2 " ONE_OFF_TASK);
-	create(tx, PB__KIND__KIND_SERVICE, 2,
-	       "one_off: true revision_id: 2 spec { name: \"du\" replicas: 0 " ONE_OFF_TASK " }");
+	managers_create(tx, PB__KIND__KIND_REVISION, 2, "service_id: 2 " ONE_OFF_TASK);
+	managers_create(tx, PB__KIND__KIND_SERVICE, 2,
+			"one_off: true revision_id: 2 spec { name: \"du\" replicas: 0 " ONE_OFF_TASK
+			" }");
 	for (size_t i = 0; i < SW_COUNT(copies); i++)
 		msg_add(&copies[i]->users, &copies[i]->n_users,
 			msg_text_read(&pb__volume_user__descriptor, "service_id: 2 slot: 1"));
-	REQUIRE(commit(tx) == 0);
+	REQUIRE(managers_commit(tx) == 0);
 }
 
 static void tick(bool has_faults)
 {
-	w.now_ms += TICK_MS;
-	w.mono_ms += TICK_MS;
+	sim.now_ms += TICK_MS;
+	sim.mono_ms += TICK_MS;
 	if (has_faults && stored_group() != NULL)
 		inject_fault();
 	for (int i = 0, first = below(N_NODES); i < N_NODES; i++)
@@ -832,7 +733,8 @@ static bool recover(void)
 
 	for (int i = 0; i < N_CALM_TICKS; i++, g = stored_group()) {
 		if (*g->problem != 0 && g->state == PB__GROUP_STATE__GROUP_STEADY && i % 20 == 0)
-			make_request(group_has_complete_mirror(g) ? 2 : 3);
+			make_request(group_has_complete_mirror(g) ? REQUEST_PROMOTION
+								  : REQUEST_RESTORE);
 		tick(false);
 	}
 	REQUIRE(g->state == PB__GROUP_STATE__GROUP_STEADY);
@@ -840,73 +742,23 @@ static bool recover(void)
 		return false;
 	REQUIRE(has_writer(&w.nodes[g->primary_id - 1]) && group_is_established(g));
 	REQUIRE(group_find_standby(g) != NULL &&
-		w.now_ms - group_find_standby(g)->instant_ms < 60000);
+		sim.now_ms - group_find_standby(g)->instant_ms < 60000);
 	REQUIRE(!group_backup(g)->is_running);
 	return true;
-}
-
-static void start_manager(void)
-{
-	static struct store_watcher watcher;
-
-	watcher = (struct store_watcher){.on_change = note_epoch};
-	w.leader = leader_new(w.store, sw_rand_below(&w.rand, UINT32_MAX));
-	w.assigner = assigner_new(w.store);
-	store_watch(w.store, &watcher);
-}
-
-static void back_up_managers(void)
-{
-	struct store_snapshot *snapshot = store_snapshot_begin(w.store);
-
-	w.snapshot = sw_alloc(SNAPSHOT_MAX_BYTES);
-	for (size_t n = 1; n > 0; w.snapshot_len += n)
-		n = store_snapshot_read(snapshot, w.snapshot + w.snapshot_len,
-					SNAPSHOT_MAX_BYTES - w.snapshot_len);
-	store_snapshot_end(snapshot);
-}
-
-/* The operator does what a waiting task advises. */
-static void follow_advice(void)
-{
-	static const char advice[] = "run: swarmctl volume adopt ";
-	struct store_iter it = {0};
-
-	for (const Pb__Task *t; (t = store_next_node_task(w.store, 0, &it)) != NULL;) {
-		const char *command = strstr(t->message, advice);
-		sw_autofree char *node =
-			command != NULL ? sw_strndup(command + sizeof advice + 1, 2) : NULL;
-
-		if (node != NULL && t->desired <= PB__TASK_STATE__TASK_RUNNING) {
-			w.n_adopted += adopt(node, "");
-			return;
-		}
-	}
 }
 
 /* The nodes find the restored manager one by one. The database must go on from its last write. */
 static void restore_managers(void)
 {
-	struct store_tx *tx;
 	unsigned n_versions = w.n_versions;
 
 	w.must_include = w.nodes[stored_group()->primary_id - 1].copies[0].version;
-	leader_free(w.leader);
-	assigner_free(w.assigner);
-	store_free(w.store);
-	w.store = store_new();
-	REQUIRE(store_restore(w.store, w.snapshot, w.snapshot_len, NULL) == 0);
-	tx = store_tx_new(w.store, w.now_ms);
-	volumes_distrust_records(tx);
-	REQUIRE(commit(tx) == 0);
-	start_manager();
-	leader_begin_term(w.leader, w.mono_ms);
-	leader_allow_time_to_reconnect(w.leader);
+	managers_restore();
 	for (struct node *n = w.nodes; n < w.nodes + N_NODES; n++)
 		n->cut_ticks = 1 + below(100);
 	for (int i = 0; i < 2 * N_CALM_TICKS; i++) {
 		if (i > 120 && i % 20 == 0)
-			follow_advice();
+			w.n_adopted += operator_follow_advice();
 		if (i == 2 * N_CALM_TICKS - 50)
 			n_versions = w.n_versions;
 		tick(false);
@@ -920,24 +772,22 @@ static bool run(void *arg, uint64_t seed)
 	int backup_tick;
 
 	(void)arg;
-	w = (struct world){
-		.seed = seed, .now_ms = 1800000000000, .mono_ms = 1000, .store = store_new()};
-	sw_rand_init(&w.rand, seed);
+	w = (struct world){0};
+	managers_init(seed);
 	backup_tick =
 		3 + below(below(3) == 0 ? 8 : N_TICKS - 3); /* perhaps before the first write */
-	start_manager();
+	managers_start(note_epoch);
 	create_cluster();
-	leader_begin_term(w.leader, w.mono_ms);
+	leader_begin_term(sim.leader, sim.mono_ms);
 	for (int i = 0; i < N_TICKS; i++) {
 		if (i == backup_tick)
-			back_up_managers();
+			managers_back_up();
 		if (i == N_TICKS / 4)
 			add_one_off();
 		tick(true);
 	}
 	if (recover())
 		restore_managers();
-	free(w.snapshot);
 	printf("seed %" PRIu64 ": %u writes, %u moves, %u promotions and restores, %u put back, %u "
 	       "adopted\n",
 	       seed, w.n_versions, w.n_moves, w.n_breaks, w.n_put_back, w.n_adopted);
