@@ -224,11 +224,14 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 	if (g == NULL)
 		return;
 	members_gather_group(tx, g, &v.gathering);
-	if (v.gathering.n_copies > 0 && members_unite(tx, &v.gathering) == id) {
+	if (v.gathering.n_copies > 0) {
+		members_unite(tx, &v.gathering);
 		msg_free(&g->base);
 		g = row_load(tx, id);
 	}
 	gathering_fini(&v.gathering);
+	if (g == NULL) /* it has been merged into another */
+		return;
 	v.g = g;
 	sync_discard_if_empty(g);
 	if (members_drop_unrecorded(tx, g)) {

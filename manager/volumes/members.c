@@ -382,9 +382,18 @@ uint64_t members_unite(struct store_tx *tx, const struct gathering *x)
 		if (c->group_id == g->id)
 			continue;
 		if (other != NULL) {
-			if (can_merge(g) && can_merge(other) &&
-			    (other->sync == NULL || group_is_established(other)))
-				merge(tx, g, other->id);
+			uint64_t merged_id = other->id;
+
+			if (!can_merge(g) || !can_merge(other) ||
+			    (other->sync != NULL && !group_is_established(other)))
+				continue;
+			if (g->sync == NULL && other->sync != NULL) { /* the disk must stay */
+				merged_id = g->id;
+				row_save(tx, g);
+				msg_free(&g->base);
+				g = row_load(tx, other->id);
+			}
+			merge(tx, g, merged_id);
 			continue;
 		}
 		if (group_find_member(g, c->name) == NULL) {
