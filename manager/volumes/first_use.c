@@ -67,7 +67,10 @@ uint64_t first_use_record(struct store_tx *tx, const Pb__Task *t)
 	for (size_t i = 0; i < ties.n; i++)
 		if (wants_sync(tx, s, &ties.items[i]))
 			name = ties.items[i].name;
-	for (size_t i = 0; name != NULL && i < ties.n; i++) {
+	/* The target of a move has no group yet, so nothing would create a volume that is recorded. */
+	if (name == NULL || is_elsewhere(tx, name, t->node_id))
+		return 0;
+	for (size_t i = 0; i < ties.n; i++) {
 		const struct tie *tie = &ties.items[i];
 		const Pb__VolumeCopy *c = copies_find(tx, tie->name, t->node_id);
 
