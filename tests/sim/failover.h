@@ -16,9 +16,10 @@ enum { TICK_MS = 250, SECOND = 1000 / TICK_MS }; /* all durations are in ticks *
 enum { N_VOLUMES = 2 }; /* "a" has the policy, and "b" joins and leaves its group */
 enum { HALVES_MAX = 6, DUTIES_MAX = 6, TASKS_MAX = 32, KEPT_MAX = 4 };
 
-/* NOLINTNEXTLINE(bugprone-macro-parentheses): `item` is declared here */
+/* NOLINTBEGIN(bugprone-macro-parentheses): `item` is declared here */
 #define EACH(item, array) \
 	for (__auto_type item = &(array)[0]; item < (array) + SW_COUNT(array); item++)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 struct file {
 	bool exists;
@@ -91,6 +92,7 @@ struct node {
 	/* The ticks at which faults end. */
 	int agent_until, link_until, managers_until, deaf_until, mute_until, drained_until;
 	int back_off_until; /* the agent reports what it has asked for, but takes no step */
+	int copying_until;  /* no goal for the files is reached before */
 	int crash_tick;
 	int shutdown_tick; /* when the host stops waiting for its agent, or 0 */
 	bool has_heard;

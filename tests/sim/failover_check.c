@@ -46,6 +46,9 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 	(void)arg, (void)index;
 	if (w.is_tracing && c->new != NULL)
 		trace_change(c);
+	/* A merge must not cost a group its disk. */
+	if (c->kind == PB__KIND__KIND_VOLUME_GROUP && old != NULL && g == NULL)
+		REQUIRE(old->sync == NULL || w.may_need_operator);
 	if (c->kind != PB__KIND__KIND_VOLUME_GROUP || old == NULL || g == NULL ||
 	    g->n_members == 0 || old->n_members == 0)
 		return;

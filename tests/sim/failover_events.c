@@ -214,7 +214,7 @@ static void change_members(struct node *n)
 
 static const struct event {
 	const char *name;
-	int rarity; /* one seed in this many has such events */
+	size_t rarity; /* one seed in this many has such events */
 	void (*begin)(struct node *n, int ticks);
 	void (*happen)(struct node *n); /* for an event without a duration */
 	bool may_need_operator;
@@ -258,7 +258,7 @@ static void make_event(const struct event *e)
 	w.may_need_operator |= e->may_need_operator;
 	if (e->begin != NULL)
 		e->begin(n, ticks);
-	else
+	if (e->happen != NULL)
 		e->happen(n);
 }
 
@@ -271,7 +271,7 @@ void events_run_at_random(void)
 	uint64_t turn = 0;
 
 	EACH (e, events)
-		if (below(e->rarity * sparseness) == 0)
+		if (below((int)e->rarity * sparseness) == 0)
 			chosen[n_chosen++] = e;
 	for (w.has_faults = true; w.tick < FAULT_TICKS; world_tick()) {
 		bool has_decided = turn != group_sync(stored_group())->turn;
@@ -341,11 +341,43 @@ static void restore_volume_in_doubt(struct node *primary, struct node *standby)
 	operator_request(REQUEST_RESTORE, "a", name_of(1 + below(N_NODES)));
 }
 
+static void lose_lone_primary(struct node *primary, struct node *standby)
+{
+	cut_link(standby, 25 * SECOND);
+	wait_about(10);
+	lose_disk(primary, SECOND);
+}
+
+static void bypass_lone_primary(struct node *primary, struct node *standby)
+{
+	(void)primary;
+	cut_link(standby, 25 * SECOND);
+	wait_about(10);
+	operator_request(REQUEST_FORCED_PROMOTION, "a", "");
+}
+
+static void lose_primary_while_packing(struct node *primary, struct node *standby)
+{
+	(void)standby;
+	deploy_policy(false);
+	wait_about(10);
+	primary->copying_until = w.tick + 15 * SECOND;
+	deploy_policy(true);
+	wait_about(12);
+	node_power_off(primary, 20 * SECOND);
+}
+
 void events_run_story(void)
 {
-	static void (*const stories[])(struct node * primary, struct node * standby) = {
-		fail_standby_during_takeover, fail_standby_unnoticed, break_twice, forget_takeover,
-		restore_volume_in_doubt};
+	static void (*const stories[])(struct node * primary,
+				       struct node * standby) = {fail_standby_during_takeover,
+								 fail_standby_unnoticed,
+								 break_twice,
+								 forget_takeover,
+								 restore_volume_in_doubt,
+								 lose_lone_primary,
+								 bypass_lone_primary,
+								 lose_primary_while_packing};
 	const Pb__VolumeGroup *g = stored_group();
 	int story = below(SW_COUNT(stories));
 

@@ -327,7 +327,7 @@ void halves_run(struct node *n)
 		choose_goal(h);
 		if (h->step == SYNC_WAIT)
 			begin_step(h);
-		if (below(4) != 0)
+		if (below(4) != 0 && w.tick >= n->copying_until)
 			work_on_files(h);
 		if (h->record == NULL && h->plan.duty == NULL && h->step == SYNC_WAIT)
 			h->plan.disk_id = 0;
