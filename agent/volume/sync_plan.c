@@ -1,5 +1,6 @@
 #include "agent/volume/sync_plan.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
@@ -69,10 +70,17 @@ static bool is_serving(const struct sync_node *n)
 	       n->drbd.content == PB__SYNC_CONTENT__CONTENT_CURRENT;
 }
 
+/* For the primary and the standby. */
+static const Pb__VolumeGroup *group_of(const struct sync_node *n)
+{
+	SW_ASSERT(n->duty != NULL && n->duty->group != NULL);
+	return n->duty->group;
+}
+
 /* For the primary. */
 static bool must_release(const struct sync_node *n)
 {
-	return n->is_shutting_down || n->duty->group->state == PB__GROUP_STATE__GROUP_CLOSING;
+	return n->is_shutting_down || group_of(n)->state == PB__GROUP_STATE__GROUP_CLOSING;
 }
 
 static bool is_unmounted(const struct sync_node *n)
@@ -249,13 +257,13 @@ static enum sync_step step_for_leftover(const struct sync_node *n, enum sync_par
 static bool is_handing_over(const struct sync_node *n)
 {
 	return sync_plan_part(n) == PART_PRIMARY && n->drbd.is_in_sync &&
-	       n->duty->group->sync->state == PB__SYNC_STATE__SYNC_BOTH;
+	       group_of(n)->sync->state == PB__SYNC_STATE__SYNC_BOTH;
 }
 
 static enum sync_step choose_step(const struct sync_node *n)
 {
 	enum sync_part part = sync_plan_part(n);
-	const Pb__SyncDisk *s = is_paired(part) ? n->duty->group->sync : NULL;
+	const Pb__SyncDisk *s = is_paired(part) ? group_of(n)->sync : NULL;
 
 	if (n->is_shutting_down && !is_handing_over(n))
 		return step_to_take_down(n);
