@@ -111,7 +111,7 @@ void convert_volume_policy(struct converter *c, const struct yaml_node *owner, c
 	msg_set_str(&p->source, source);
 	if (backup != NULL)
 		p->backup = convert_backup(c, backup, &(struct compose_path){path, "x-backup", 0});
-	if (convert_bool(standby, "sync"))
+	if (standby != NULL && convert_bool(standby, "sync"))
 		p->sync_size = convert_sync_standby(c, standby,
 						    &(struct compose_path){path, "x-standby", 0});
 	else if (standby != NULL)
