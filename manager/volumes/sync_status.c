@@ -157,6 +157,8 @@ static void add_why_no_takeover(const struct survey *v, struct sw_buf *b)
 
 	if (failover_check_takeover(v->tx, v->g, &err) != 0)
 		sw_buf_addf(b, "; %s", err.msg);
+	else if (v->g->state == PB__GROUP_STATE__GROUP_PROMOTING)
+		sw_buf_addf(b, "; %s has yet to confirm that it has disconnected", v->standby_name);
 	else if (sync_standby_has_everything(v->g))
 		sw_buf_addf(b, "; %s waits for up to a minute while %s still replicates",
 			    v->standby_name, v->primary_name);
@@ -179,7 +181,13 @@ static void alert_about_one_disk(const struct survey *v)
 
 	sw_buf_add_str(&b, reason);
 	add_errors(v, &b);
-	if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT) {
+	if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT &&
+	    (group_primary_report(g)->is_stranger || group_standby_report(g)->is_stranger)) {
+		sw_buf_add_str(&b,
+			       "; the managers have gone back to older state, and any node may "
+			       "have the newest data: bring back or remove those that are down");
+		subcommand = NULL;
+	} else if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT) {
 		sw_buf_add_str(&b,
 			       "; the managers have gone back to older state, and must hear from "
 			       "both nodes. A promotion goes on without the one that is absent");

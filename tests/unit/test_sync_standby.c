@@ -32,7 +32,7 @@
 #define EDIT(type, kind, id, statement)                                  \
 	do {                                                             \
 		struct store_tx *tx = store_tx_new(w->store, w->now_ms); \
-		type *it = store_tx_edit(tx, kind, id);                  \
+		typeof(type) *it = store_tx_edit(tx, kind, id);          \
 		statement;                                               \
 		commit(w, tx);                                           \
 		store_tx_free(tx);                                       \
@@ -278,7 +278,7 @@ static void the_room_outlasts_a_takeover(void **state)
 	(void)state;
 	start_in_sync();
 	deploy(DB SYNC("a", G2) SERVICE("big", 1, "", RESERVE(G2) ON("n2")));
-	set_disk("apart_ms: 1 " IN_SYNC(""));
+	set_disk("apart_ms: 1 " IN_SYNC("ask: 1"));
 	take_down(1);
 	assert_contains(explain_wait("big"), "1024 of 3072 MiB free");
 	assert_int_equal(group()->primary_id, 2);
@@ -320,6 +320,8 @@ static void alerts_give_the_cause(void **state)
 		{IN_SYNC("image_error: denied"), "lacks an image of its tasks: on n2: denied"},
 		{"standby_id: 2 primary { error: bad } standby { error: full }",
 		 "on n1: bad; on n2: full"},
+		{"state: SYNC_IN_DOUBT primary { is_stranger: true }",
+		 "any node may have the newest"},
 		{"standby_id: 2 state: SYNC_IN_DOUBT",
 		 "that is absent (swarmctl volume promote a)"},
 		{"standby_id: 2 primary { is_broken: true }",
