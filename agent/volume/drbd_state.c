@@ -50,6 +50,7 @@ struct drbd_state drbd_state_parse(const char *text, unsigned minor)
 		s.link = sw_streq(peer_role, "Unknown") ? LINK_WAITING : LINK_CONNECTED;
 	s.is_in_sync = sw_streq(link, "Connected") && sw_streq(disk, "UpToDate") &&
 		       sw_streq(peer_disk, "UpToDate");
+	s.awaits_bitmap = sw_skip_prefix(link, "WFBitMap") != NULL;
 	s.percent = parse_percent(text);
 	return s;
 }

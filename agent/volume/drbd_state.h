@@ -14,8 +14,9 @@ enum drbd_link {
 struct drbd_state {
 	bool exists;
 	bool is_primary, peer_is_primary;
-	bool is_held;    /* all I/O waits, because the peer is lost */
-	bool is_in_sync; /* it is connected, and both halves are up to date */
+	bool is_held;       /* all I/O waits, because the peer is lost */
+	bool is_in_sync;    /* it is connected, and both halves are up to date */
+	bool awaits_bitmap; /* the last part of a handshake before a resync */
 	enum drbd_link link;
 	Pb__SyncContent content;
 	unsigned percent; /* of a resync */

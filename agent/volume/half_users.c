@@ -180,7 +180,8 @@ static const char *describe_wait(const struct half *h, const char *name, const P
 			       ? NULL
 			       : "is on a synchronous disk that is not ready";
 	/* A failure to convert existing data must not keep its service down. */
-	if (m != NULL && (m->is_new || *half_error(h) == 0))
+	if (m != NULL && (m->is_new || *half_error(h) == 0 ||
+			  h->node.duty->group->sync->state != PB__SYNC_STATE__SYNC_ALONE))
 		return "is being put on its synchronous disk";
 	return NULL;
 }

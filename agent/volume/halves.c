@@ -21,6 +21,7 @@ enum {
 	QUIET_FAILURES_MAX = 3,   /* a device is often busy, or an address missing, for a moment */
 	REPORT_TIMEOUT_MS = 3000, /* writes may be waiting for the answer */
 	REPORT_PERIOD_MS = 5000,  /* a late report may have replaced the last one */
+	BITMAP_WAIT_MS = 20000,
 	SHUTDOWN_WAIT_MS = 30000,
 };
 
@@ -53,8 +54,9 @@ static const struct duty *find_duty(const struct half *h)
 static void update_tunnel(const struct half *h)
 {
 	struct host_networking *net = *h->duties->env.net;
-	bool is_needed = h->record != NULL && (sync_plan_part(&h->node) <= PART_STANDBY ||
-					       !h->node.has_heard || h->node.drbd.link == LINK_CONNECTED);
+	bool is_needed =
+		h->record != NULL && (sync_plan_part(&h->node) <= PART_STANDBY ||
+				      !h->node.has_heard || h->node.drbd.link == LINK_CONNECTED);
 
 	if (net != NULL)
 		net_set_disk_link(net, h->node.disk_id, is_needed ? h->record->link : NULL);
@@ -90,7 +92,9 @@ static void end_job(struct half_job *job, struct half_thread *t, const struct sw
 
 	t->worker = NULL;
 	if (err->code != SW_ECANCELED) {
-		if (err->code != 0 && err->code != SW_EUNAVAIL && !sw_streq(err->msg, t->err.msg))
+		if (err->code != 0 && err->code != SW_EUNAVAIL &&
+		    (t == &h->device ? t->n_failures == QUIET_FAILURES_MAX
+				     : !sw_streq(err->msg, t->err.msg)))
 			sw_warn("failed to look after a synchronous disk",
 				SW_ID("disk", h->node.disk_id), SW_ERR(err));
 		t->err = err->code != 0 && err->code != SW_EUNAVAIL ? *err : (struct sw_error){0};
@@ -107,7 +111,8 @@ static void end_job(struct half_job *job, struct half_thread *t, const struct sw
 
 const char *half_error(const struct half *h)
 {
-	if (h->node.drbd.has_failed)
+	if (h->node.drbd.has_failed ||
+	    (h->record != NULL && h->record->is_behind && sync_plan_part(&h->node) == PART_PRIMARY))
 		return "its half of the disk has had an I/O error: see the kernel's log";
 	if (h->record == NULL && sync_plan_part(&h->node) == PART_PRIMARY &&
 	    h->node.duty->group->sync->is_made)
@@ -332,6 +337,8 @@ static bool look(struct half *h)
 	if (n->drbd.is_held || h->is_holding)
 		half_hold_users(h, n->drbd.is_held);
 	h->is_holding = n->drbd.is_held;
+	h->bitmap_ms = n->drbd.awaits_bitmap ? h->bitmap_ms ?: sw_mono_ms() : 0;
+	n->is_stuck = h->bitmap_ms != 0 && sw_mono_ms() - h->bitmap_ms > BITMAP_WAIT_MS;
 	n->has_users = n->drbd.is_primary && !sync_plan_is_open(n) && half_has_users(h);
 	return true;
 }

@@ -25,8 +25,9 @@ struct half {
 	Pb__SyncRecord *record; /* what node.record points to */
 	unsigned minor;
 	struct half_thread device, files;
-	bool is_closed;  /* containers must wait, because their files are changing places */
-	bool is_holding; /* containers may be frozen */
+	bool is_closed;     /* containers must wait, because their files are changing places */
+	bool is_holding;    /* containers may be frozen */
+	uint64_t bitmap_ms; /* monotonic: since when DRBD has awaited a bitmap, or 0 */
 	Pb__SyncReport *reported;
 	bool is_reporting;
 	uint64_t report_again_ms;

@@ -83,6 +83,12 @@ static bool must_release(const struct sync_node *n)
 	return n->is_shutting_down || group_of(n)->state == PB__GROUP_STATE__GROUP_CLOSING;
 }
 
+static bool is_damaged(const struct sync_node *n)
+{
+	return n->drbd.has_failed || n->drbd.content == PB__SYNC_CONTENT__CONTENT_PARTIAL ||
+	       n->record->is_behind;
+}
+
 static bool is_unmounted(const struct sync_node *n)
 {
 	return n->reached >= GOAL_UNMOUNT;
@@ -107,6 +113,9 @@ Pb__SyncRecord *sync_plan_record(const struct sync_node *n)
 
 	r->disk_id = n->disk_id;
 	r->is_retired = part == PART_RETIRED;
+	/* After a reboot, such a half would look as good as any. */
+	r->is_behind |= n->drbd.has_failed && n->drbd.is_primary && n->drbd.link == LINK_CONNECTED;
+	r->is_behind &= !n->drbd.is_in_sync;
 	if (!is_paired(part))
 		return r;
 	g = n->duty->group;
@@ -214,7 +223,7 @@ static enum sync_step step_for_primary(const struct sync_node *n, const Pb__Sync
 {
 	if (!n->drbd.exists)
 		return SYNC_UP;
-	if (n->drbd.has_failed || n->drbd.content == PB__SYNC_CONTENT__CONTENT_PARTIAL)
+	if (is_damaged(n))
 		return SYNC_WAIT;
 	return is_attached(n) ? step_to_serve(n, s) : step_to_take_down(n);
 }
@@ -274,7 +283,7 @@ static enum sync_step choose_step(const struct sync_node *n)
 			return SYNC_WAIT;
 		return part == PART_STANDBY || !s->is_made ? SYNC_CREATE : SYNC_WAIT;
 	}
-	if (s != NULL && n->record->pair != s->pair && n->drbd.link != LINK_OFF)
+	if (s != NULL && (n->record->pair != s->pair || n->is_stuck) && n->drbd.link != LINK_OFF)
 		return SYNC_DISCONNECT;
 	if (!record_is_current(n))
 		return SYNC_SAVE;
@@ -320,8 +329,7 @@ Pb__SyncReport *sync_plan_report(const struct sync_node *n)
 	add_deleted_pairs(n, r);
 	r->is_stranger = n->record == NULL || !is_paired(part);
 	r->is_broken = g->primary_id == n->node_id && s->is_made &&
-		       (r->is_stranger || n->cannot_attach || n->drbd.has_failed ||
-			n->drbd.content == PB__SYNC_CONTENT__CONTENT_PARTIAL);
+		       (r->is_stranger || n->cannot_attach || is_damaged(n));
 	/* Until the record is saved, what the kernel says may be about another peer or role. */
 	if (r->is_stranger || !record_is_current(n) || (part == PART_STANDBY && n->drbd.is_primary))
 		return r;

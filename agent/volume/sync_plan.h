@@ -57,6 +57,7 @@ struct sync_node {
 	bool has_users;               /* a container has the disk's files mounted */
 	bool is_shutting_down;        /* the host is, and its tasks have stopped */
 	bool cannot_attach;           /* the last SYNC_UP has failed */
+	bool is_stuck;                /* a handshake has taken too long, and blocks the writes */
 	uint64_t ask;                 /* only sync_plan_step changes this */
 	unsigned n_refusals; /* the SYNC_CONNECTs that have succeeded since the last connection */
 };

@@ -105,6 +105,10 @@ static bool should_replace_standby(struct group_view *v)
 {
 	const Pb__Node *n = store_node(v->store, v->g->sync->standby_id);
 
+	/* The first resync would compete with the conversion, at whose end the tasks are down. */
+	if (v->g->sync->generation == 0)
+		return group_primary_report(v->g)->holds_members ||
+		       *group_primary_report(v->g)->error != 0;
 	if (n == NULL)
 		return true;
 	if (n->state != PB__NODE_STATE__NODE_READY)

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/volumes/members.h"
+#include "proto/sync_state.h"
 
 bool first_use_matters(const struct store *s)
 {
@@ -18,12 +19,7 @@ bool first_use_matters(const struct store *s)
 
 static bool wants_sync(const struct store_tx *tx, const Pb__Service *s, const struct tie *tie)
 {
-	const Pb__VolumePolicy *p;
-
-	if (tie->mount_index == SIZE_MAX)
-		return false;
-	p = members_policy_of_mount(tx, s, s->spec->task->container->mounts[tie->mount_index]);
-	return p != NULL && p->sync_size != 0;
+	return tie_sync_size(store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id), s, tie) != 0;
 }
 
 static bool is_elsewhere(const struct store_tx *tx, const char *name, uint64_t node_id)

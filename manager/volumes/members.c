@@ -43,8 +43,8 @@ static const Pb__Mount *first_mount(const struct store_tx *tx, const Pb__VolumeC
 	return m;
 }
 
-const Pb__VolumePolicy *members_policy_of_mount(const struct store_tx *tx, const Pb__Service *s,
-						const Pb__Mount *m)
+static const Pb__VolumePolicy *policy_of_mount(const struct store_tx *tx, const Pb__Service *s,
+					       const Pb__Mount *m)
 {
 	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id);
 
@@ -65,7 +65,7 @@ bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c)
 					     ? mount_of_user(tx, c, i, &s)
 					     : NULL;
 
-		if (m != NULL && members_policy_of_mount(tx, s, m) != NULL)
+		if (m != NULL && policy_of_mount(tx, s, m) != NULL)
 			return true;
 	}
 	return false;
@@ -156,7 +156,7 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 			if (m == NULL)
 				continue;
 			x->is_mounted = true;
-			if ((policy = members_policy_of_mount(tx, s, m)) != NULL)
+			if ((policy = policy_of_mount(tx, s, m)) != NULL)
 				add_policy(x->policy, policy);
 			if (policy != NULL && policy->sync_size > sync_size)
 				sync_size = policy->sync_size;

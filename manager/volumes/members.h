@@ -36,9 +36,6 @@ void members_split(struct store_tx *tx, Pb__VolumeGroup *g, const bool *stays);
 void members_split_if_apart(struct store_tx *tx, Pb__VolumeGroup *g);
 /** Creates a group for a volume that a restore is going to bring to the node. */
 uint64_t members_create_empty(struct store_tx *tx, const char *name, uint64_t node_id);
-/** Returns what the service's stack says about the mount's source, or NULL. */
-const Pb__VolumePolicy *members_policy_of_mount(const struct store_tx *tx, const Pb__Service *s,
-						const Pb__Mount *m);
 /** Whether a stack has a policy for the copy. */
 bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c);
 /** Drops the members that an operator has forgotten or removed. Returns true if there were any. */
