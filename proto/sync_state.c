@@ -53,10 +53,13 @@ char *group_explain_one_disk(const Pb__VolumeGroup *g, const Pb__Node *primary,
 	const Pb__SyncReport *own = group_primary_report(g), *peer = group_standby_report(g);
 
 	if (!is_ready(primary))
-		return sw_asprintf("%s is down", name_of(primary));
+		return sw_asprintf("its own node %s is down", name_of(primary));
 	if (own->is_broken)
 		return sw_asprintf("%s can't use its disk", name_of(primary));
-	if (!group_sync(g)->is_made)
+	if (*own->error != 0)
+		return sw_asprintf("%s has an error", name_of(primary));
+	if (!group_sync(g)->is_made ||
+	    (g->sync->generation == 0 && own->is_serving && !own->holds_members))
 		return sw_strdup("not set up yet");
 	if (standby == NULL)
 		return sw_strdup("no standby");

@@ -429,6 +429,7 @@ int copies_vacate(const struct copies *c, const char *member, struct sw_error *e
 	sw_autofree char *trash = copies_side_dir(c, AREA_TRASH, member), *path = NULL;
 	sw_auto(place) struct place place = {.dir_fd = -1};
 	int rc = place_open(c, member, /* create */ false, &place, err);
+	struct stat from, to;
 
 	if (rc != 0 || place.dir_fd < 0)
 		return rc;
@@ -437,8 +438,12 @@ int copies_vacate(const struct copies *c, const char *member, struct sw_error *e
 		(void)umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW);
 	if (rmdir(path) == 0 || errno == ENOENT)
 		return 0;
-	rc = sw_remove_tree(trash, err) ?: sw_mkdir_p(trash, 0700, err);
-	return rc ?: exchange(c, member, trash, /* to_side */ true, err);
+	if ((rc = sw_remove_tree(trash, err) ?: sw_mkdir_p(trash, 0700, err)) != 0)
+		return rc;
+	if (fstat(place.dir_fd, &from) == 0 && stat(trash, &to) == 0 && from.st_dev != to.st_dev)
+		return sw_remove_tree(path,
+				      err); /* it is inside a directory on a synchronous disk */
+	return exchange(c, member, trash, /* to_side */ true, err);
 }
 
 int copies_mount(const struct copies *c, const char *member, int fd, struct sw_error *err)

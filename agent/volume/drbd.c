@@ -291,12 +291,13 @@ int drbd_up(const struct drbd_half *h, bool is_primary, struct sw_error *err)
 	if (rc == 0)
 		rc = run(err, "drbdsetup new-minor swarm%u %u 0", minor, minor);
 	if (rc == 0)
-		rc = run(err,
-			 "drbdsetup attach %u /dev/loop%u /dev/loop%u flexible %s "
-			 "--on-io-error=detach "
-			 "--resync-rate=100M --c-plan-ahead=10 --c-fill-target=2M --c-max-rate=1G "
-			 "--c-min-rate=20M",
-			 minor, data_loop(h), meta_loop(h), fencing_option(!is_primary));
+		rc = run(
+			err,
+			"drbdsetup attach %u /dev/loop%u /dev/loop%u flexible %s "
+			"--on-io-error=detach "
+			"--resync-rate=100M --c-plan-ahead=10 --c-fill-target=2M --c-max-rate=100M "
+			"--c-min-rate=20M",
+			minor, data_loop(h), meta_loop(h), fencing_option(!is_primary));
 	return rc ?: sw_write_file_nosync(marker, "", 0, 0600, err);
 }
 

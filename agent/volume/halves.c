@@ -9,9 +9,11 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/methods.h"
 
 #include <fcntl.h>
+#include <sys/statvfs.h>
 
 enum {
 	TICK_MS = 200,
@@ -355,6 +357,21 @@ static void advance(struct half *h)
 		report_if_needed(h);
 }
 
+/* Returns NULL unless less than a tenth is free. ext4 answers from memory, even while I/O is held. */
+static char *describe_shortage(const struct half *h)
+{
+	sw_autofree char *root = sw_asprintf("%s/root", h->dir), *name = NULL;
+	struct statvfs fs;
+
+	if (h->node.reached != GOAL_SERVE || h->node.duty == NULL || statvfs(root, &fs) != 0 ||
+	    (fs.f_bavail >= fs.f_blocks / 10 && fs.f_favail >= fs.f_files / 10))
+		return NULL;
+	name = group_display_name(h->node.duty->group);
+	return sw_asprintf(
+		"the disk of %.200s has less than a tenth of its %s free: raise x-standby.size",
+		name, fs.f_bavail < fs.f_blocks / 10 ? "space" : "inodes");
+}
+
 static bool is_idle(const struct half *h)
 {
 	return h->device.worker == NULL && h->files.worker == NULL && !h->is_reporting;
@@ -373,6 +390,7 @@ static void halves_on_timer(struct sw_timer *timer)
 	struct halves *halves = container_of(timer, struct halves, timer);
 	struct ordered_map_iter it = ordered_map_begin(&halves->by_id);
 	struct half *unneeded = NULL;
+	sw_autofree char *shortage = NULL;
 	bool are_down = true;
 
 	if (ordered_map_count(&halves->by_id) > 0)
@@ -380,10 +398,12 @@ static void halves_on_timer(struct sw_timer *timer)
 	for (struct half *h; (h = ordered_map_next(&it)) != NULL;) {
 		h->node.is_shutting_down = halves->shutdown_ms != 0;
 		advance(h);
+		shortage = shortage ?: describe_shortage(h);
 		are_down &= !h->node.drbd.exists && h->device.worker == NULL;
 		if (h->record == NULL && h->node.duty == NULL && is_idle(h))
 			unneeded = h;
 	}
+	sw_trouble_set("has a synchronous volume that is almost full", shortage);
 	if (unneeded != NULL)
 		half_free(unneeded);
 	while (halves->waiters != NULL &&

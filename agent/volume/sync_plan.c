@@ -255,7 +255,7 @@ static enum sync_step step_for_leftover(const struct sync_node *n, enum sync_par
 		return part != PART_SPARE && n->reached == sync_plan_goal(n) ? SYNC_DELETE
 									     : SYNC_WAIT;
 	/* A primary that is copying its files out has nobody to ask, so it needs its peer to the end. */
-	if (part != PART_DROPPED && n->drbd.peer_is_primary)
+	if (part != PART_DROPPED && n->drbd.peer_is_primary && n->drbd.is_in_sync)
 		return SYNC_WAIT;
 	if (part == PART_RETIRED && is_serving(n) && n->reached != GOAL_UNPACK)
 		return SYNC_WAIT;
@@ -335,6 +335,8 @@ Pb__SyncReport *sync_plan_report(const struct sync_node *n)
 		return r;
 	r->ask = n->ask;
 	r->content = n->drbd.content;
+	if (n->record->is_behind && r->content > PB__SYNC_CONTENT__CONTENT_PARTIAL)
+		r->content = PB__SYNC_CONTENT__CONTENT_PARTIAL; /* so that nobody promotes it */
 	r->is_serving = is_serving(n);
 	r->is_connected = n->drbd.link == LINK_CONNECTED;
 	r->is_in_sync = n->drbd.is_in_sync;

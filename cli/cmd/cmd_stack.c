@@ -239,6 +239,14 @@ static void describe_changed_service(const Pb__ServiceSpec *old, const Pb__Servi
 	sw_buf_add_char(out, ')');
 }
 
+static bool has_same_volume_policies(const Pb__StackSpec *a, const Pb__StackSpec *b)
+{
+	for (size_t i = 0; i < a->n_volume_policies && i < b->n_volume_policies; i++)
+		if (!msg_equal(&a->volume_policies[i]->base, &b->volume_policies[i]->base))
+			return false;
+	return a->n_volume_policies == b->n_volume_policies;
+}
+
 /* A secret or config with new content is a new object, so its ID shows the change. */
 static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
 			     const char *stack, struct sw_buf *out)
@@ -263,6 +271,8 @@ static void describe_changes(const Pb__StackGeneration *g, const Pb__StackGenera
 	for (size_t i = 0; i < spec->n_configs && i < g->n_config_ids; i++)
 		if (!has_id(before->config_ids, before->n_config_ids, g->config_ids[i]))
 			add_change(out, stack, "new config", spec->configs[i]->name);
+	if (!has_same_volume_policies(spec, before->spec))
+		add_change(out, stack, "changed", "backups or standbys");
 	if (out->len == 0)
 		sw_buf_add_str(out, "the same services again");
 }

@@ -213,6 +213,16 @@ static bool collect_groups(const struct cli *cli, struct sw_strmap *volumes,
 			any |= g->backup != NULL || group_is_synchronous(g) ||
 			       group_policy(g)->standby_every_ms != 0;
 		}
+		for (size_t k = 0; k < volumes->n_entries; k++) { /* directories inside a member */
+			struct volume *v = volumes->entries[k].value;
+			sw_autofree char *path =
+				v->is_directory && v->group == NULL
+					? member_parse_name(volumes->entries[k].key)
+					: NULL;
+
+			if (path != NULL && group_find_member(g, path) != NULL)
+				v->group = g;
+		}
 	}
 	return any;
 }

@@ -374,12 +374,12 @@ static void add_extension(void *places, const char *path, const struct schema_ke
 		sw_strmap_set(places, k->name, sw_strdup(path));
 }
 
-/* Any x- key is allowed, but one of ours in the wrong place is a mistake. The top holds anchors. */
+/* Any x- key is allowed, but one of ours that is misspelled or in the wrong place is a mistake. The top holds anchors. */
 static void warn_if_misplaced(struct schema_checker *c, const struct schema_section *section,
 			      const struct yaml_pair *pair, const struct compose_path *path)
 {
 	static struct sw_strmap places; /* each of our x- keys -> a path where it belongs */
-	const char *place;
+	const char *place, *similar = schema_suggest_key(section, pair->key->text);
 
 	if (places.n_entries == 0)
 		schema_walk(&schema_top_level, add_extension, &places);
@@ -387,6 +387,9 @@ static void warn_if_misplaced(struct schema_checker *c, const struct schema_sect
 	if (place != NULL && section != &schema_top_level)
 		diag_report(c->diag, DIAG_WARNING, pair->key, path,
 			    "has no effect here: its place is %s", place);
+	else if (similar != NULL && section != &schema_top_level)
+		diag_report(c->diag, DIAG_WARNING, pair->key, path,
+			    "has no effect; did you mean \"%s\"?", similar);
 }
 
 static bool check_entry(struct schema_checker *c, const struct schema_section *section,

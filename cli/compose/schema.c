@@ -364,6 +364,8 @@ const char *schema_suggest_key(const struct schema_section *section, const char 
 	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
 	const char *nearest = NULL;
 
+	if (sw_skip_prefix(name, "x-") != NULL) /* most such keys are meant for other programs */
+		best_distance = 2;
 	for (size_t i = 0; i < section->n_keys; i++) {
 		unsigned distance = edit_distance(name, section->keys[i].name);
 

@@ -6,6 +6,7 @@
 #include "cli/deploy/git_commit.h"
 #include "cli/deploy/grants_check.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_disks.h"
 #include "cli/image/registry_share.h"
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
@@ -337,5 +338,5 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		 reply->n_created + reply->n_updated + reply->n_started > 0)
 		deploy_print_changes(cli, reply, "the file");
 	*ret_stack_id = reply->stack_id;
-	return 0;
+	return options->will_wait && !options->dry_run ? wait_for_disks(cli, ret->spec, err) : 0;
 }

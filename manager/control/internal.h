@@ -230,7 +230,8 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 			       Pb__StackApplyReply *reply, struct sw_error *err) SW_MUST_CHECK;
 /** The part of that for synchronous standbys (sync_review.c). `old` is NULL for a new stack. */
 int ctl_review_sync_disks(struct store_tx *tx, const Pb__StackSpec *spec, const Pb__Stack *old,
-			  const Pb__Stack *stack, struct sw_error *err) SW_MUST_CHECK;
+			  const Pb__Stack *stack, Pb__StackApplyReply *reply,
+			  struct sw_error *err) SW_MUST_CHECK;
 /** The stack's services must have been checked. */
 int ctl_check_volume_policies(const struct control *c, const Pb__StackSpec *spec,
 			      struct sw_error *err) SW_MUST_CHECK;

@@ -27,6 +27,7 @@ struct review {
 	struct store_tx *tx;
 	const struct store *store;
 	const Pb__Stack *old, *stack;
+	Pb__StackApplyReply *reply;
 	char **seen;        /* the members of the disks that have been looked at */
 	struct disk *disks; /* those that need space */
 	size_t n_disks, cap_disks;
@@ -110,14 +111,15 @@ static int add_disk_of_slot(struct review *r, const Pb__Service *s, uint32_t slo
 		return 0;
 	grows = d.size > d.old_size;
 	d.size = (d.size + MIB - 1) / MIB * MIB;
-	if (d.size < allocated_bytes(&d) && (!grows || d.old_size == 0))
-		sw_fail(err, SW_EPRECOND,
-			"its disk has %lluM, and can't shrink: remove x-standby, deploy, and add "
-			"it again with the smaller size",
-			(unsigned long long)(allocated_bytes(&d) / MIB));
-	else if (!grows || d.size <= allocated_bytes(&d))
+	if (d.size < allocated_bytes(&d)) /* a refusal would also stop a rollback */
+		msg_add(&r->reply->warnings, &r->reply->n_warnings,
+			sw_asprintf(
+				"the disk of %s keeps its %lluM: to shrink it, remove x-standby, "
+				"deploy, and add it again",
+				d.name, (unsigned long long)(allocated_bytes(&d) / MIB)));
+	if (!grows || d.size <= allocated_bytes(&d))
 		return 0;
-	else if (d.size > SYNC_SIZE_MAX)
+	if (d.size > SYNC_SIZE_MAX)
 		sw_fail(err, SW_EINVAL,
 			"volumes that are used together share a disk of at most %lluG: lower their "
 			"sizes",
@@ -261,9 +263,9 @@ static int compare_largest_first(const void *pa, const void *pb)
 }
 
 int ctl_review_sync_disks(struct store_tx *tx, const Pb__StackSpec *spec, const Pb__Stack *old,
-			  const Pb__Stack *stack, struct sw_error *err)
+			  const Pb__Stack *stack, Pb__StackApplyReply *reply, struct sw_error *err)
 {
-	sw_auto(review) struct review r = {tx, store_tx_get_store(tx), old, stack};
+	sw_auto(review) struct review r = {tx, store_tx_get_store(tx), old, stack, reply};
 	int rc = find_disks(&r, spec, err);
 
 	if (rc != 0 || r.n_disks == 0)

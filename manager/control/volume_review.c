@@ -98,7 +98,7 @@ static void warn_about_left_out(const struct view *v, const Pb__Service *s, cons
 					       name, sw_buf_str(&list)));
 	if (list.len > 0 && c->sync != NULL)
 		add_warning(reply, sw_asprintf("the standby of %s will not take over by itself "
-					       "while data is left out",
+					       "once a task has written to data that is left out",
 					       name));
 }
 
@@ -202,5 +202,5 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 	store_tx_free(unchanged);
 	for (size_t i = 0; i < stack->n_volume_policies; i++)
 		note_new_sync(old, stack->volume_policies[i], reply);
-	return rc ?: ctl_review_sync_disks(tx, spec, old, stack, err);
+	return rc ?: ctl_review_sync_disks(tx, spec, old, stack, reply, err);
 }

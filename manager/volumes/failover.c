@@ -88,8 +88,11 @@ static void follow_policy(struct group_view *v)
 	} else if (size == 0) {
 		/* Removing the key is also the way out for a primary that can't run DRBD any more. */
 		if (primary_is_serving(v) || !g->sync->is_made ||
-		    group_primary_report(g)->is_broken)
+		    group_primary_report(g)->is_broken) {
 			sync_give_up(g, primary_is_serving(v));
+			row_add_event(v->tx, g, "one_disk",
+				      "no stack asks for its synchronous standby any more");
+		}
 	} else if (size > g->sync->size && primary_is_serving(v)) {
 		g->sync->size = size;
 		sync_recheck(v->tx, g);
@@ -126,7 +129,9 @@ static void choose_standby(struct group_view *v)
 	if (node_id == 0) {
 		if (!should_replace_standby(v))
 			return;
-		node_id = members_choose_node(v->tx, v->sched, g, &v->gathering);
+		/* A primary that has lost its tools could not connect to another standby. */
+		if (sync_check_node(g, store_node(v->store, g->primary_id), NULL) == 0)
+			node_id = members_choose_node(v->tx, v->sched, g, &v->gathering);
 	}
 	if (node_id == 0)
 		retry_later(v);

@@ -605,6 +605,7 @@ int volumes_discard(struct store_tx *tx, const char *name, struct sw_error *err)
 	const Pb__VolumeGroup *stored = copies_find_group(tx, name);
 	sw_automsg Pb__VolumeGroup *g = stored != NULL ? row_load(tx, stored->id) : NULL;
 	sw_auto(gathering) struct gathering x = {0};
+	const Pb__GroupMember *member;
 	int rc = g != NULL ? volumes_check_is_steady(store_tx_get_store(tx), g, err) : 0;
 
 	if (g == NULL || rc != 0)
@@ -613,7 +614,8 @@ int volumes_discard(struct store_tx *tx, const char *name, struct sw_error *err)
 		msg_add_str(&g->discarded, &g->n_discarded, name);
 	/* The policy outlasts `down` for the next `up`, but not the removal of the data. */
 	members_gather_group(tx, g, &x);
-	if (!x.is_mounted) {
+	member = group_find_member(g, name);
+	if (!x.is_mounted && (member == NULL || sw_streq(member->name, name))) {
 		msg_free((ProtobufCMessage *)take_ptr(&g->policy));
 		if (g->backup != NULL)
 			g->backup->next_ms = g->backup->due_ms = 0;

@@ -105,6 +105,7 @@ FAKE_THAT_RETURNS(NULL, struct log_keeper *log_keeper_new(const struct log_keepe
 FAKE_THAT_RETURNS(NULL, char *log_keeper_accept(struct log_keeper *k, const struct rt_container *c))
 FAKE_THAT_RETURNS(3, int log_keeper_files_per_container(uint64_t max_service_bytes))
 FAKE_THAT_RECORDS(log_keeper_forget_cluster, struct log_keeper *k)
+FAKE_THAT_RECORDS(duties_shut_down_host, struct duties *d, void (*cb)(void *arg), void *arg)
 FAKE_THAT_RECORDS(duties_forget_cluster, struct duties *d)
 FAKE_THAT_RECORDS(duties_on_assignments, struct duties *d, const Pb__Assignments *m)
 FAKE_THAT_RETURNS(NULL, char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec))
@@ -375,6 +376,7 @@ void tasks_remove_all(struct tasks *t, void (*cb)(void *), void *arg)
 void tasks_shut_down_host(struct tasks *t, uint64_t managers_wait_ms, void (*cb)(void *), void *arg)
 {
 	script_print("tasks_shut_down_host wait=%d", (int)managers_wait_ms);
+	cb(arg);
 }
 
 /* ---- commands ---- */

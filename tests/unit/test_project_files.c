@@ -1,5 +1,5 @@
 // links: agent_project
-// wraps: renameat
+// wraps: renameat2
 /* Sends a directory through a node's blob store, and mounts it, while "containers" write to it. */
 #include "agent/project/places.h"
 #include "base/fs.h"
@@ -28,15 +28,17 @@ static struct {
 	struct project_place place;
 	struct sw_error err;
 	int renames_left; /* before one fails; 0 for no limit */
-	bool is_in_use;
+	bool is_in_use, is_on_another_disk;
 } f;
 static const uint8_t key[PROJECT_KEY_SIZE];
 
-__typeof__(renameat) __wrap_renameat, __real_renameat;
-int __wrap_renameat(int from_fd, const char *from, int to_fd, const char *to)
+__typeof__(renameat2) __wrap_renameat2, __real_renameat2;
+int __wrap_renameat2(int from_fd, const char *from, int to_fd, const char *to, unsigned flags)
 {
-	errno = EIO;
-	return --f.renames_left == 0 ? -1 : __real_renameat(from_fd, from, to_fd, to);
+	errno = f.is_on_another_disk ? EXDEV : EIO;
+	if (f.is_on_another_disk ? from_fd == AT_FDCWD : flags == 0 && --f.renames_left == 0)
+		return -1;
+	return __real_renameat2(from_fd, from, to_fd, to, flags);
 }
 
 /* The project's source is "p", and $M is where the node has it. */
@@ -138,6 +140,17 @@ static void content_modes_and_links_arrive_and_only_changes_are_sent(void **stat
 	sh(SAME " && ! grep -q more first/d/big");
 	places_remove_versions(f.places, (char *[]){f.tree, NULL}, INT64_MAX);
 	sh(SAME " && [ ! -e first ]");
+}
+
+static void a_directory_on_another_disk_is_updated_too(void **state)
+{
+	(void)state;
+	f.is_on_another_disk = true;
+	deploy("mkdir -p p/d && chmod 750 p/d && seq 100000 >p/d/big && : >p/empty && ln -s a "
+	       "p/link");
+	sh(SAME);
+	deploy("echo 2 >p/d/big && chmod 600 p/d/big && ln -sfn b p/link && rm p/empty");
+	sh(SAME);
 }
 
 static void a_file_that_changes_while_it_is_sent_is_refused(void **state)
@@ -482,6 +495,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(content_modes_and_links_arrive_and_only_changes_are_sent),
+		TEST(a_directory_on_another_disk_is_updated_too),
 		TEST(a_file_that_changes_while_it_is_sent_is_refused),
 		TEST(what_a_container_wrote_is_never_lost),
 		TEST(a_fresh_checkout_removes_nothing_once_a_container_has_written),

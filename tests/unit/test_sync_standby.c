@@ -222,7 +222,8 @@ static void a_disk_grows_but_does_not_shrink(void **state)
 {
 	(void)state;
 	start_in_sync();
-	assert_contains(deploy(DB SYNC("a", G1)), "has 2048M, and can't shrink: remove x-standby");
+	assert_contains(deploy(DB SYNC("a", G1)),
+			"keeps its 2048M: to shrink it, remove x-standby");
 	EDIT_NODE(2, it->description->sync->free_bytes = 1 << 30);
 	assert_contains(deploy(DB SYNC("a", G4)),
 			"the data is on n2: n2 has room for 1.00 of 2.00");
@@ -239,7 +240,8 @@ static void left_out_data_is_warned_of(void **state)
 	assert_contains(
 		deploy(SERVICE("db", 1, VOLUME("a") "mounts { type: MOUNT_VOLUME target: \"/x\" } ",
 			       "") SYNC("a", G1)),
-		"the standby of a will not take over by itself while data is left out");
+		"the standby of a will not take over by itself once a task has written to data "
+		"that is left out");
 }
 
 static void a_new_volume_waits_for_a_node_that_can_hold_it(void **state)

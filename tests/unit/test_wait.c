@@ -223,7 +223,7 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 		Pb__LogLine line = PB__LOG_LINE__INIT;
 
 		assert_int_equal(((const Pb__LogsRequest *)request)->tail, 10);
-		assert_int_equal(ops->timeout_ms, 3000);
+		assert_in_range(ops->timeout_ms, 20000, 30000);
 		line.line = (ProtobufCBinaryData){strlen("panic"), (uint8_t *)"panic"};
 		ops->on_message(&line.base, arg);
 		return 0;

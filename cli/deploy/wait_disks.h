@@ -1,0 +1,11 @@
+/** The part of a deploy's wait that puts its volumes on their synchronous disks. */
+#pragma once
+
+#include "cli/output/output.h"
+
+/**
+ * Waits for those conversions, but not for the standbys' first copies, and fails if a node reports that
+ * one can't be done. Makes no call for a stack without `sync: true`. Wait for the services after this,
+ * because a conversion restarts them.
+ */
+int wait_for_disks(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *err) SW_MUST_CHECK;
