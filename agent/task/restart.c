@@ -121,9 +121,10 @@ bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
 	}
 	/*
 	 * A nonzero `job_run` means that the task belongs to a job. `status_lost` means that the
-	 * exit status is unknown.
+	 * exit status is unknown, as when the agent was restarted while it made the container anew.
 	 */
-	if (t->assignment->task->job_run != 0 || (e->status_lost && !task_is_standalone(t)) ||
+	if (t->assignment->task->job_run != 0 ||
+	    (e->status_lost && !task_is_standalone(t) && !t->restart.is_owed) ||
 	    !policy_allows_restart(t, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))

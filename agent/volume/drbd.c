@@ -18,6 +18,7 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/mount.h>
 
 #define HELPER_PARAMETER "/sys/module/drbd/parameters/usermode_helper"
@@ -28,11 +29,23 @@ enum { PROGRAM_TIMEOUT_MS = 120000, OUTPUT_MAX_BYTES = 1024, STATUS_MAX_BYTES = 
 
 /* ---- programs ---- */
 
-static int run_argv(char *const *argv, char *output, struct sw_error *err)
+/*
+ * A program outlives an agent that is killed, and might then release writes on a grant that is long
+ * void. So it inherits the lock of its half, unless `h` is NULL, and no later one overtakes it.
+ */
+static int run_argv(const struct drbd_half *h, char *const *argv, char *output,
+		    struct sw_error *err)
 {
-	int status = 0;
-	int rc = rt_run_program(argv, PROGRAM_TIMEOUT_MS, output, OUTPUT_MAX_BYTES, &status, err);
+	sw_autofree char *lock =
+		h != NULL ? sw_asprintf("%s/drbd%u-lock", h->run_dir, h->record->minor) : NULL;
+	sw_autoclose int lock_fd = -1;
+	int status = 0, rc = lock != NULL ? sw_lock_file(lock, &lock_fd, err) : 0;
 
+	if (rc == 0)
+		rc = rt_run_program_on(lock_fd, argv, PROGRAM_TIMEOUT_MS, output, OUTPUT_MAX_BYTES,
+				       &status, err);
+	if (lock_fd >= 0) /* another thread's child may have the descriptor for a moment */
+		(void)flock(lock_fd, LOCK_UN);
 	if (rc != 0 || status == 0)
 		return rc;
 	for (char *p = output; (p = strchr(p, '\n')) != NULL;)
@@ -42,7 +55,8 @@ static int run_argv(char *const *argv, char *output, struct sw_error *err)
 }
 
 /* Splits the command at spaces, so it is not for paths or for anything that a user has written. */
-__attribute__((format(printf, 2, 3))) static int run(struct sw_error *err, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static int run(const struct drbd_half *h,
+						     struct sw_error *err, const char *format, ...)
 {
 	char text[OUTPUT_MAX_BYTES];
 	sw_autostrv char **argv = NULL;
@@ -52,7 +66,7 @@ __attribute__((format(printf, 2, 3))) static int run(struct sw_error *err, const
 	vsnprintf(text, sizeof text, format, ap);
 	va_end(ap);
 	argv = sw_strv_split(text, ' ');
-	return run_argv(argv, text, err);
+	return run_argv(h, argv, text, err);
 }
 
 static char *file_path(const struct drbd_half *h, const char *name)
@@ -65,7 +79,8 @@ static int run_drbdmeta(const struct drbd_half *h, char *command, char *argument
 {
 	sw_autofree char *minor = sw_asprintf("%u", h->record->minor), *path = file_path(h, "meta");
 
-	return run_argv((char *[]){"drbdmeta", "--force", minor, "v08", path, "flex-external",
+	return run_argv(h,
+			(char *[]){"drbdmeta", "--force", minor, "v08", path, "flex-external",
 				   command, argument, NULL},
 			output, err);
 }
@@ -108,7 +123,7 @@ int drbd_check_support(struct sw_error *err)
 	}
 	if (sw_read_file("/proc/drbd", STATUS_MAX_BYTES, &status, NULL, NULL) == 0)
 		return check_module(status, err);
-	has_module = has_module || run(NULL, "modprobe --dry-run drbd") == 0;
+	has_module = has_module || run(NULL, NULL, "modprobe --dry-run drbd") == 0;
 	if (!has_module)
 		return sw_fail(err, SW_EUNSUPP,
 			       "the kernel lacks the module drbd: install a kernel that has it (on "
@@ -119,7 +134,7 @@ int drbd_check_support(struct sw_error *err)
 static int load_module(struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
-	int rc = sw_path_exists("/proc/drbd") ? 0 : run(err, "modprobe drbd");
+	int rc = sw_path_exists("/proc/drbd") ? 0 : run(NULL, err, "modprobe drbd");
 
 	if (rc != 0 || (rc = drbd_check_support(err)) != 0)
 		return rc;
@@ -193,7 +208,8 @@ static int format(const struct drbd_half *h, struct sw_error *err)
 	sw_autofree char *generation =
 		sw_asprintf("%016" PRIX64 ":0:0:0:1:1", (sw_rand_new_seed() | 8) << 1);
 	char output[OUTPUT_MAX_BYTES];
-	int rc = run_argv((char *[]){"mkfs.ext4", "-qF", "-b4096", "-m0", "-Tdefault",
+	int rc = run_argv(h,
+			  (char *[]){"mkfs.ext4", "-qF", "-b4096", "-m0", "-Tdefault",
 				     "-Enodiscard,lazy_itable_init=1,lazy_journal_init=1", data,
 				     NULL},
 			  output, err);
@@ -232,7 +248,7 @@ int drbd_grow(const struct drbd_half *h, struct sw_error *err)
 /* The new part is all zeros on both nodes. */
 int drbd_resize(const struct drbd_half *h, struct sw_error *err)
 {
-	return run(err, "drbdsetup resize %u --assume-clean", h->record->minor);
+	return run(h, err, "drbdsetup resize %u --assume-clean", h->record->minor);
 }
 
 bool drbd_is_partial(const struct drbd_half *h)
@@ -287,12 +303,12 @@ int drbd_up(const struct drbd_half *h, bool is_primary, struct sw_error *err)
 	if (rc == 0)
 		rc = loop_device_attach(meta_loop(h), meta, &meta_fd, err);
 	if (rc == 0)
-		rc = run(err, "drbdsetup new-resource swarm%u", minor);
+		rc = run(h, err, "drbdsetup new-resource swarm%u", minor);
 	if (rc == 0)
-		rc = run(err, "drbdsetup new-minor swarm%u %u 0", minor, minor);
+		rc = run(h, err, "drbdsetup new-minor swarm%u %u 0", minor, minor);
 	if (rc == 0)
 		rc = run(
-			err,
+			h, err,
 			"drbdsetup attach %u /dev/loop%u /dev/loop%u flexible %s "
 			"--on-io-error=detach "
 			"--resync-rate=100M --c-plan-ahead=10 --c-fill-target=2M --c-max-rate=100M "
@@ -343,11 +359,11 @@ int drbd_connect(const struct drbd_half *h, struct sw_error *err)
 
 	tenths = tenths < TENTHS_MAX ? tenths : TENTHS_MAX;
 	if (rc == 0)
-		rc = run(err, "drbdsetup disk-options %u %s", h->record->minor,
+		rc = run(h, err, "drbdsetup disk-options %u %s", h->record->minor,
 			 fencing_option(true));
 	if (rc != 0)
 		return rc;
-	return run(err,
+	return run(h, err,
 		   "drbdsetup connect swarm%u %s --protocol=C --ping-int=1 --ping-timeout=%u "
 		   "--timeout=%u --connect-int=2 --ko-count=5 --max-buffers=8000",
 		   h->record->minor, ends, tenths, 2 * tenths);
@@ -366,7 +382,7 @@ int drbd_disconnect(const struct drbd_half *h, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND, "another program has connected /dev/drbd%u",
 			       h->record->minor);
 	ends = name_ends(h->record->link);
-	return run(err, "drbdsetup disconnect %s --force", ends);
+	return run(h, err, "drbdsetup disconnect %s --force", ends);
 }
 
 /* The leader has answered what the fence helper would be asked. drbd_connect turns fencing on again. */
@@ -376,23 +392,23 @@ int drbd_promote(const struct drbd_half *h, struct sw_error *err)
 	int rc = read_state(h, &state, err);
 
 	if (rc == 0)
-		rc = run(err, "drbdsetup disk-options %u %s", h->record->minor,
+		rc = run(h, err, "drbdsetup disk-options %u %s", h->record->minor,
 			 fencing_option(false));
 	if (rc != 0)
 		return rc;
-	return run(err, "drbdsetup primary %u%s", h->record->minor,
+	return run(h, err, "drbdsetup primary %u%s", h->record->minor,
 		   state.content == PB__SYNC_CONTENT__CONTENT_PAST ? " --force" : "");
 }
 
 /* A handshake that is under way would not learn of the writes that this lets through. */
 int drbd_resume(const struct drbd_half *h, struct sw_error *err)
 {
-	return drbd_disconnect(h, err) ?: run(err, "drbdsetup resume-io %u", h->record->minor);
+	return drbd_disconnect(h, err) ?: run(h, err, "drbdsetup resume-io %u", h->record->minor);
 }
 
 int drbd_demote(const struct drbd_half *h, struct sw_error *err)
 {
-	return run(err, "drbdsetup secondary %u", h->record->minor);
+	return run(h, err, "drbdsetup secondary %u", h->record->minor);
 }
 
 /* This leaves the half as a power cut would, so DRBD can later undo the writes that the peer lacks. */
@@ -404,8 +420,8 @@ int drbd_evict(const struct drbd_half *h, struct sw_error *err)
 
 	(void)unlink(marker);
 	if (rc == 0 && state.content != PB__SYNC_CONTENT__CONTENT_NONE)
-		rc = run(err, "drbdsetup detach %u --force", h->record->minor);
-	return rc ?: run(err, "drbdsetup resume-io %u", h->record->minor);
+		rc = run(h, err, "drbdsetup detach %u --force", h->record->minor);
+	return rc ?: run(h, err, "drbdsetup resume-io %u", h->record->minor);
 }
 
 int drbd_down(const struct drbd_half *h, struct sw_error *err)
@@ -417,7 +433,7 @@ int drbd_down(const struct drbd_half *h, struct sw_error *err)
 		rc = drbd_demote(h, err);
 	if (rc == 0 && state.exists)
 		rc = drbd_disconnect(h, err)
-			     ?: run(err, "drbdsetup down swarm%u", h->record->minor);
+			     ?: run(h, err, "drbdsetup down swarm%u", h->record->minor);
 	loop_device_remove(data_loop(h));
 	loop_device_remove(meta_loop(h));
 	return rc;

@@ -54,6 +54,7 @@ struct client {
 	struct sw_error status;
 	uv_timer_t tick_timer, slow_call_timer;
 	bool warned_about_quorum; /* the user was warned that quorum is lost */
+	char quorum_warning[512]; /* what the last manager that knows no leader has said, or "" */
 	uv_signal_t sigint, sigterm;
 };
 
@@ -403,27 +404,38 @@ void client_cancel_call(struct client *c)
 		rpc_stream_cancel(c->stream);
 }
 
+static void warn_about_quorum(struct client *c)
+{
+	if (*c->quorum_warning == 0 || c->warned_about_quorum)
+		return;
+	c->warned_about_quorum = true;
+	cli_warn("%s", c->quorum_warning);
+}
+
 static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				   void *arg)
 {
 	const Pb__QuorumReply *r = (const Pb__QuorumReply *)reply;
 	struct client *c = arg;
-	struct sw_buf lost_names = {.max = 4096};
+	struct sw_buf lost_names = {.max = 300};
 
 	(void)status;
 	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->warned_about_quorum)
 		return;
-	c->warned_about_quorum = true;
 	for (size_t i = 0; i < r->n_lost_managers; i++) {
 		if (i > 0)
 			sw_buf_add_str(&lost_names, i + 1 < r->n_lost_managers ? ", " : " and ");
 		sw_buf_add_str(&lost_names, r->lost_managers[i]);
 	}
-	cli_warn("the managers have no majority: %s %s not answering. "
+	snprintf(c->quorum_warning, sizeof c->quorum_warning,
+		 "the managers have no majority: %s %s not answering. "
 		 "To continue without %s, run: swarmctl cluster recover",
 		 sw_buf_str(&lost_names), r->n_lost_managers == 1 ? "is" : "are",
 		 r->n_lost_managers == 1 ? "it" : "them");
 	sw_buf_fini(&lost_names);
+	/* A manager that is only being tried may itself be the one that is cut off. */
+	if (c->call_channel == c->manager_channel)
+		warn_about_quorum(c);
 }
 
 /*
@@ -556,6 +568,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 			first_err = *err;
 		rpc_channel_close(ch, NULL, NULL);
 	}
+	warn_about_quorum(c);
 	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s%s",
 		       first_err.msg,
 		       uses_ssh ? ""

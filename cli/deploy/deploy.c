@@ -338,5 +338,7 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		 reply->n_created + reply->n_updated + reply->n_started > 0)
 		deploy_print_changes(cli, reply, "the file");
 	*ret_stack_id = reply->stack_id;
-	return options->will_wait && !options->dry_run ? wait_for_disks(cli, ret->spec, err) : 0;
+	if (!options->will_wait || options->dry_run)
+		return 0;
+	return wait_for_disks(cli, ret->spec, reply->changed, err);
 }

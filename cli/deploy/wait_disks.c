@@ -10,8 +10,8 @@
 
 enum {
 	DEFAULT_TIMEOUT_MS = 10 * 60 * 1000,
-	/* The leader adds the disk in its next pass. A task that can't be placed has none. */
-	LEADER_WAIT_MS = 2000,
+	/* After a change, the leader adds the disk or its new members in its next passes. */
+	LEADER_WAIT_MS = 1500,
 	NODE_WAIT_MS = 30000, /* for the primary's first report; its node may be down */
 };
 
@@ -36,9 +36,8 @@ static bool has_failed(const Pb__VolumeGroup *g, const Pb__VolumePolicy *p)
 
 static bool is_converting(const Pb__VolumeGroup *g, uint64_t waited_ms)
 {
-	if (g == NULL || g->sync == NULL)
-		return waited_ms < LEADER_WAIT_MS;
-	if (g->sync->state != PB__SYNC_STATE__SYNC_ALONE || g->sync->both_until_ms != 0)
+	if (g->sync->state != PB__SYNC_STATE__SYNC_ALONE ||
+	    (g->sync->both_until_ms != 0 && g->sync->n_lacks == 0))
 		return false;
 	if (g->sync->primary == NULL)
 		return waited_ms < NODE_WAIT_MS || g->sync->generation == 1;
@@ -46,7 +45,7 @@ static bool is_converting(const Pb__VolumeGroup *g, uint64_t waited_ms)
 }
 
 static int wait_for_disk(struct cli *cli, const Pb__VolumePolicy *p, uint64_t began_ms,
-			 struct sw_error *err)
+			 bool has_changed, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 100, .max_ms = 1000};
 	sw_autofree char *name = member_display_name(p->source);
@@ -58,21 +57,24 @@ static int wait_for_disk(struct cli *cli, const Pb__VolumePolicy *p, uint64_t be
 		sw_auto(object_list) struct object_list groups = {0};
 		uint64_t waited_ms = sw_mono_ms() - began_ms;
 		const Pb__VolumeGroup *g;
+		bool is_busy, is_early;
 
 		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
 		g = find_group(&groups, p->source);
-		if (g != NULL && has_failed(g, p) && waited_ms >= LEADER_WAIT_MS)
+		is_busy = g != NULL && g->sync != NULL && is_converting(g, waited_ms);
+		is_early = has_changed && waited_ms < LEADER_WAIT_MS;
+		if (g != NULL && has_failed(g, p) && !is_early)
 			return sw_fail(err, SW_EPRECOND,
 				       "the stack is deployed, but %.100s has no standby: %s", name,
 				       g->sync->primary->error);
-		if (rc != 0 || (!is_converting(g, waited_ms) && (g == NULL || !has_failed(g, p))))
+		if (rc != 0 || (!is_busy && !is_early))
 			break;
-		if (timeout_ms != 0 && waited_ms > timeout_ms)
+		if (is_busy && timeout_ms != 0 && waited_ms > timeout_ms)
 			return sw_fail(err, SW_ETIMEOUT,
 				       "%.100s is not on its synchronous disk yet; the work goes "
 				       "on (swarmctl volume ls)",
 				       name);
-		if (must_announce && g != NULL && g->sync != NULL) {
+		if (must_announce && is_busy) {
 			printf("Putting %s on its synchronous disk\n", name);
 			fflush(stdout);
 			must_announce = false;
@@ -83,7 +85,8 @@ static int wait_for_disk(struct cli *cli, const Pb__VolumePolicy *p, uint64_t be
 	return rc;
 }
 
-int wait_for_disks(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *err)
+int wait_for_disks(struct cli *cli, const Pb__StackSpec *spec, bool has_changed,
+		   struct sw_error *err)
 {
 	uint64_t began_ms = sw_mono_ms();
 	int rc = 0;
@@ -91,6 +94,7 @@ int wait_for_disks(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *
 	for (size_t i = 0; rc == 0 && i < spec->n_volume_policies; i++)
 		if (spec->volume_policies[i]->sync_size != 0 &&
 		    strstr(spec->volume_policies[i]->source, "{{") == NULL)
-			rc = wait_for_disk(cli, spec->volume_policies[i], began_ms, err);
+			rc = wait_for_disk(cli, spec->volume_policies[i], began_ms, has_changed,
+					   err);
 	return rc;
 }

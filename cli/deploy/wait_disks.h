@@ -8,4 +8,5 @@
  * one can't be done. Makes no call for a stack without `sync: true`. Wait for the services after this,
  * because a conversion restarts them.
  */
-int wait_for_disks(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *err) SW_MUST_CHECK;
+int wait_for_disks(struct cli *cli, const Pb__StackSpec *spec, bool has_changed,
+		   struct sw_error *err) SW_MUST_CHECK;

@@ -72,7 +72,8 @@ static int check_users(const Pb__StackSpec *spec, const Pb__VolumePolicy *p, str
 		return sw_fail(
 			err, SW_EINVAL,
 			"the replicas of %s would have different data there on each node: give "
-			"each a volume of its own, as in NAME-{{.Task.Slot}}",
+			"each a volume of its own, as in NAME-{{.Task.Slot}}. Compose's rules "
+			"expand no such name, so under \"up\", define one service for each",
 			user->name);
 	return 0;
 }

@@ -292,6 +292,10 @@ static void add_member(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember 
 		}
 	msg_add(&g->members, &g->n_members, owned_member);
 	sync_recheck(tx, g);
+	if (g->sync != NULL && g->sync->n_lacks < MEMBERS_MAX)
+		msg_add_str(&g->sync->lacks, &g->sync->n_lacks, owned_member->name);
+	else if (g->sync != NULL)
+		g->sync->both_until_ms = 0; /* no promotion could say what it loses */
 	for (size_t i = 0; i < g->n_mirrors; i++) {
 		Pb__GroupMirror *m = g->mirrors[i];
 

@@ -210,6 +210,8 @@ static Pb__GroupMirror describe_half(const struct store_tx *tx, const Pb__Volume
 	Pb__GroupMirror half = PB__GROUP_MIRROR__INIT;
 
 	half.node_id = group_sync(g)->standby_id;
+	half.lacks = group_sync(g)->lacks;
+	half.n_lacks = group_sync(g)->n_lacks;
 	if (store_tx_get(tx, PB__KIND__KIND_NODE, half.node_id) != NULL &&
 	    group_standby_report(g)->content >= PB__SYNC_CONTENT__CONTENT_PAST)
 		half.instant_ms = g->sync->state == PB__SYNC_STATE__SYNC_BOTH

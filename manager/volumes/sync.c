@@ -248,6 +248,8 @@ static void decide(struct store_tx *tx, Pb__VolumeGroup *g)
 	} else if (are_in_sync(primary, standby)) {
 		set_state(tx, g, PB__SYNC_STATE__SYNC_BOTH);
 		drop_spares(g);
+		while (s->n_lacks > 0)
+			free(s->lacks[--s->n_lacks]);
 		for (size_t i = 0; i < g->n_members; i++)
 			g->members[i]->is_new = false;
 	}

@@ -59,6 +59,12 @@ static bool collect_output(int fd, uint64_t deadline_ms, char *out, size_t out_s
 int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
 		   int *ret_exit_code, struct sw_error *err)
 {
+	return rt_run_program_on(-1, argv, timeout_ms, out, out_size, ret_exit_code, err);
+}
+
+int rt_run_program_on(int input_fd, char *const *argv, uint64_t timeout_ms, char *out,
+		      size_t out_size, int *ret_exit_code, struct sw_error *err)
+{
 	int fds[2], exit_code, rc;
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
 	bool finished_in_time;
@@ -67,7 +73,8 @@ int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out
 	SW_WARN_IF_ON_LOOP_THREAD();
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "can't create a pipe");
-	rc = sw_spawn_in_new_process_group(argv, (const int[]){-1, fds[1], fds[1]}, 3, &pid, err);
+	rc = sw_spawn_in_new_process_group(argv, (const int[]){input_fd, fds[1], fds[1]}, 3, &pid,
+					   err);
 	close(fds[1]);
 	if (rc < 0) {
 		close(fds[0]);

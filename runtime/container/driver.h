@@ -18,6 +18,9 @@
  */
 int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
 		   int *ret_exit_code, struct sw_error *err) SW_MUST_CHECK;
+/** Likewise, with `input_fd` as the command's stdin. */
+int rt_run_program_on(int input_fd, char *const *argv, uint64_t timeout_ms, char *out,
+		      size_t out_size, int *ret_exit_code, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Starts the shim and waits until the container has been created. The shim inherits lock_fd.

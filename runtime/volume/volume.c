@@ -582,7 +582,8 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data_dir);
 	if (rc == 0 && mkdtemp(trash_dir) == NULL)
 		rc = sw_fail_sys(err, errno, "can't create %s", trash_dir);
-	if (rc == 0 && rename(path, trash_dir) < 0)
+	/* A synchronous disk removes its member's mount point too, and may have been quicker. */
+	if (rc == 0 && rename(path, trash_dir) < 0 && errno != ENOENT)
 		rc = sw_fail_sys(err, errno, "can't rename %s", path);
 	pthread_mutex_lock(&s->lock);
 	release_claim(s, name);

@@ -250,6 +250,24 @@ static void expect_new_channel(size_t attempt, const char *address, const char *
 	assert_true(peer.options.fail_fast);
 }
 
+/* Each manager is slow, and says that it misses the others. Only the search's outcome tells. */
+static bool search_warns_of_lost_quorum(int code)
+{
+	char printed[256] = "";
+	FILE *f = fmemopen(printed, sizeof printed, "w");
+	struct rpc_channel *channel;
+	uv_loop_t *loop;
+
+	reconnect(dir, "ann");
+	peer = (struct rpc_stream){
+		.duration_ms = 2010, .quorum_reply = "lost_managers: b", .code = code};
+	cli_redirect_warnings(f);
+	assert_int_equal(client_connect_manager(client, &channel, &loop, &error), code);
+	cli_redirect_warnings(NULL);
+	fclose(f);
+	return strstr(printed, "no majority") != NULL;
+}
+
 static void the_managers_of_a_context_are_tried_in_turn(void **state)
 {
 	struct context context = {.addresses = (char *[]){"a:1", "b:2", NULL}};
@@ -281,6 +299,8 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 			 SW_EUNAVAIL);
 	assert_int_equal(peer.options.connect_timeout_ms, 4000);
 	assert_int_equal(peer.timeout_ms, 6000);
+	assert_false(search_warns_of_lost_quorum(0));
+	assert_true(search_warns_of_lost_quorum(SW_EUNAVAIL));
 	free(text);
 	context.key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
 	text = context_serialize(&context);

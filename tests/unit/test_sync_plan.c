@@ -30,7 +30,8 @@ static void a_half_that_failed_under_a_primary_is_not_trusted_after_a_reboot(voi
 	(void)state;
 	n.drbd.has_failed = true;
 	assert_int_equal(sync_plan_step(&n, 1), SYNC_SAVE);
-	n.record = failed = sync_plan_record(&n);
+	failed = sync_plan_record(&n);
+	n.record = failed;
 
 	n.drbd = (struct drbd_state){.exists = true, .content = PB__SYNC_CONTENT__CONTENT_CURRENT};
 	assert_int_equal(sync_plan_step(&n, 1), SYNC_WAIT);

@@ -363,6 +363,25 @@ static void removing_nodes_does_not_give_up_the_standbys_half(void **state)
 	assert_contains(w->err.msg, "will wait until you adopt, promote or restore another copy");
 }
 
+static void a_promotion_names_a_member_that_has_not_reached_the_standby(void **state)
+{
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+	sw_automsg Pb__VolumePromoteRequest *r =
+		msg_text_read(&pb__volume_promote_request__descriptor, "volume: a");
+
+	(void)state;
+	start_in_sync();
+	deploy(DB SERVICE("web", 1, VOLUME("a") VOLUME("b"), "") SYNC("a", G2));
+	run_until_idle(w);
+	assert_int_equal(group()->n_members, 2);
+	EDIT(Pb__VolumeGroup, PB__KIND__KIND_VOLUME_GROUP, group()->id,
+	     it->sync->standby =
+		     msg_text_read(&pb__sync_report__descriptor, "content: CONTENT_CURRENT"));
+	take_down(1);
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_promote, r, reply), 0);
+	assert_contains(reply->question, "b was added after that, and may start empty");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -377,6 +396,7 @@ int main(void)
 		TEST(two_disks_are_shown_only_while_that_is_so),
 		TEST(a_first_copy_alerts_only_if_it_is_stuck),
 		TEST(alerts_give_the_cause),
+		TEST(a_promotion_names_a_member_that_has_not_reached_the_standby),
 		TEST(removing_nodes_does_not_give_up_the_standbys_half),
 	};
 
