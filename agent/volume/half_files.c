@@ -339,7 +339,7 @@ static bool belongs_on_disk(const struct work *k, const char *name)
 	return m != NULL && sw_streq(m->name, name);
 }
 
-/* Nothing is deleted but what an operator has removed. */
+/* Nothing is deleted but what an operator has removed. Files that may lack writes are only kept. */
 static int unload_others(struct work *k, struct sw_error *err)
 {
 	int rc = 0;
@@ -355,7 +355,7 @@ static int unload_others(struct work *k, struct sw_error *err)
 		if (k->job->group != NULL && group_has_discarded(k->job->group, name))
 			rc = unbind_member(k, name, /* disowns */ true, err)
 				     ?: discard(k, name, err);
-		else if (f.disk_id == k->job->record->disk_id)
+		else if (f.disk_id == k->job->record->disk_id && !k->job->record->is_behind)
 			add_transfer(k, name, INTO_PLACE, &f);
 		else if ((lstat(path, &st) == 0 || errno != ENOENT) && !vol_dir_is_empty(path))
 			add_transfer(k, name, TO_KEPT, &f);

@@ -127,6 +127,9 @@ enum plan_access plan_access(const Pb__VolumeGroup *g, const Pb__GroupMember *m,
 		return ACCESS_MOVING;
 	if (g->primary_id != node_id)
 		return ACCESS_ELSEWHERE;
+	/* The target of an adoption counts as settled whatever its disk holds. */
+	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING && g->operation->is_adoption)
+		return ACCESS_MOVING;
 	if (g->newer != NULL)
 		return ACCESS_IN_DOUBT;
 	/* Nothing has been copied from it yet, and its tasks may be about to create it. */

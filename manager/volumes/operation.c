@@ -147,7 +147,7 @@ static void begin_epoch(Pb__VolumeGroup *g)
 		latest = g->members[i]->epoch > latest ? g->members[i]->epoch : latest;
 	for (size_t i = 0; i < g->n_members; i++) {
 		g->members[i]->epoch = latest + 1;
-		g->members[i]->is_established = false;
+		g->members[i]->is_established = g->members[i]->is_new = false;
 		msg_set_str(&g->members[i]->restored_from, "");
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&g->newer));
@@ -231,9 +231,9 @@ static const char *find_disk_obstacle(const Pb__VolumeGroup *g)
 
 	if (g->sync == NULL)
 		return "it no longer has a synchronous standby";
+	if (g->operation->is_move && group_primary_report(g)->is_broken)
+		return "its node can't use its half of the disk";
 	if (g->state == PB__GROUP_STATE__GROUP_COPYING) {
-		if (group_primary_report(g)->is_broken)
-			return "its node can't use its half of the disk";
 		if (g->sync->state == PB__SYNC_STATE__SYNC_BOTH)
 			return "";
 		return is_standby && *group_primary_report(g)->error == 0
