@@ -367,6 +367,18 @@ static void lose_primary_while_packing(struct node *primary, struct node *standb
 	node_power_off(primary, 20 * SECOND);
 }
 
+/* The halves are in sync all along, but lack the new member. */
+static void lose_primary_while_member_joins(struct node *primary, struct node *standby)
+{
+	(void)standby;
+	deploy_service(1, "");
+	wait_about(10);
+	primary->copying_until = w.tick + 15 * SECOND;
+	deploy_service(N_VOLUMES, "");
+	wait_about(12);
+	node_power_off(primary, 20 * SECOND);
+}
+
 void events_run_story(void)
 {
 	static void (*const stories[])(struct node * primary,
@@ -377,7 +389,8 @@ void events_run_story(void)
 								 restore_volume_in_doubt,
 								 lose_lone_primary,
 								 bypass_lone_primary,
-								 lose_primary_while_packing};
+								 lose_primary_while_packing,
+								 lose_primary_while_member_joins};
 	const Pb__VolumeGroup *g = stored_group();
 	int story = below(SW_COUNT(stories));
 
