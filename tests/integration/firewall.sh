@@ -255,7 +255,7 @@ table inet host {
 	}
 }
 NFT
-check "three nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 3
+check "four nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 4
 # If the rules blocked n3's heartbeats, the node would be marked as down after 4 s.
 check "n3 stays ready with these rules" throughout 5 node_is n3 ready
 check "'swarmctl net check' finds no problems" ctl n1 net check
