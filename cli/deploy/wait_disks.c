@@ -28,7 +28,7 @@ static bool has_failed(const Pb__VolumeGroup *g, const Pb__VolumePolicy *p)
 {
 	const Pb__SyncReport *r = group_primary_report(g);
 
-	return *r->error != 0 && !r->holds_members &&
+	return g->sync != NULL && *r->error != 0 && !r->holds_members &&
 	       g->sync->state == PB__SYNC_STATE__SYNC_ALONE &&
 	       (!g->sync->is_made ||
 		(r->device_size >= g->sync->size && r->device_size >= p->sync_size));
