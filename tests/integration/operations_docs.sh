@@ -10,7 +10,8 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, and adopt*.sh those that need Docker.
-		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving).md$ ]] ||
+		# failover.md shows the same commands as volumes.md, on a volume that needs DRBD, which the lab lacks.
+		[[ $page =~ /(failover|firewall|volumes|troubleshooting|history|logs|moving).md$ ]] ||
 			sed -nE '/^## Back up volumes/,$d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
