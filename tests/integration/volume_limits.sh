@@ -54,7 +54,9 @@ check "that ends the alert" within 10 output_lacks "differed" despite_alerts ask
 echo "== a standby with room for one update"
 in_db 'mv /data/z /data/a'
 check "a renamed directory arrives" within 20 cmp "$live/a/big" "$mirror/_data/a/big"
-in_db 'head -c 35000000 /dev/urandom >/data/new'
+# The file must appear whole. Caught half written, it would arrive in two updates, and each would fit.
+head -c 35000000 /dev/urandom >"$(state_of n2)/new"
+mv "$(state_of n2)/new" "$live/new"
 check "an update that can't be applied is refused" within 20 grep -q "too full for the data: it lacks" "$run_dir/n3/agent.log"
 in_db 'rm /data/new /data/a/big'
 check "the standby catches up" within 30 not test -e "$mirror/_data/a/big"
