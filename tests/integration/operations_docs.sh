@@ -10,8 +10,7 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, and adopt*.sh those that need Docker.
-		# failover.md shows the same commands as volumes.md, on a volume that needs DRBD, which the lab lacks.
-		[[ $page =~ /(failover|firewall|volumes|troubleshooting|history|logs|moving).md$ ]] ||
+		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving).md$ ]] ||
 			sed -nE '/^## Back up volumes/,$d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
@@ -74,6 +73,10 @@ services:
 volumes: {db: {}}
 YAML
 check_doc_example n1 'swarmctl stack deploy --renew-anon-volumes -c compose.yaml shop'
+# These two are from failover.md. The lab has no DRBD, so the volume has no standby.
+check "the volume is listed" within 20 output_matches "shop_db +n3" run_doc_example n1 'swarmctl volume ls'
+check "a promotion needs a standby" output_matches "no complete standby" \
+	not run_doc_example n1 'swarmctl volume promote shop_db'
 check "the volume has a file" ctl n1 exec shop_db touch /db/row
 check_doc_example n1 'swarmctl volume adopt shop_db n3' y
 check "the service stops" ctl n1 service scale shop_db=0
