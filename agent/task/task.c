@@ -454,6 +454,7 @@ static void begin_container_creation(struct task *t)
 	rc = create_container(t, task_spec, &err);
 	msg_free(&task_spec->base);
 	if (rc == 0) {
+		t->restart.is_reset = false;
 		rt_set_ctx(t->container, t);
 		return;
 	}
@@ -627,14 +628,14 @@ static void task_on_container_reset(struct rt_container *c, const struct sw_erro
 
 	(void)c;
 	t->busy = false;
-	if (err != NULL && !task_should_stop(t)) {
+	t->restart.is_reset = err == NULL;
+	if (task_should_stop(t)) {
+		task_set_step(t, STEP_ENDED);
+	} else if (err != NULL) {
 		fail_task(t, err);
-	} else if (err == NULL) {
-		t->container = NULL;
+	} else {
 		/* After a reboot, the task must join its networks again. */
 		task_set_step(t, t->netns != NULL ? STEP_CREATING : STEP_JOINING_NETWORKS);
-	} else {
-		task_set_step(t, STEP_ENDED);
 	}
 	task_advance(t);
 }
@@ -645,6 +646,7 @@ void task_restart(struct task *t)
 
 	if (sidecar_postpone_restart(t))
 		return;
+	t->restart.is_reset = false;   /* a client may have used its files since */
 	t->restart.at_ms = UINT64_MAX; /* the restart is now in progress */
 	if (t->standalone.n_file_users > 0)
 		return; /* tasks_release_files tries again */
@@ -809,11 +811,32 @@ void task_stop_when_idle(struct task *t)
 }
 
 /*
+ * Ends a task that is in the middle of a restart. Its container stays, because the log of the earlier
+ * runs is what explains a failure. Returns true if a process that waits for its start has to be
+ * killed first; task_advance is called after that.
+ */
+static bool abandon_restart(struct task *t)
+{
+	struct sw_error ignored; /* the removal kills the process too */
+
+	t->busy = t->step == STEP_CREATED && !t->unassigned &&
+		  rt_reset(t->container, task_on_container_reset, t, &ignored) == 0;
+	if (!t->busy)
+		task_set_step(t, STEP_ENDED);
+	return t->busy;
+}
+
+/*
  * Begins the next step for a task that should no longer run: stopping it, reporting SHUTDOWN, or
  * cleaning it up.
  */
 static void advance_shutdown(struct task *t)
 {
+	bool has_run = t->started_wall_ms != 0 || t->status.restarts > 0 ||
+		       t->assignment->task->running_ms != 0;
+
+	if (has_run && t->container != NULL && t->step <= STEP_CREATED && abandon_restart(t))
+		return;
 	switch (t->step) {
 	case STEP_RUNNING:
 		task_set_step(t, STEP_STOPPING);
@@ -851,7 +874,7 @@ static void advance_shutdown(struct task *t)
 
 static void advance_creation(struct task *t)
 {
-	if (task_is_standalone(t) && t->container != NULL) {
+	if (task_is_standalone(t) && t->container != NULL && !t->restart.is_reset) {
 		task_restart(t);
 		return;
 	}

@@ -106,6 +106,7 @@ struct task {
 		bool crashed;           /* a failure caused the last of those restarts */
 		uint32_t n_resets;      /* how many of them began with a fresh file system */
 		bool reset_files;       /* the next container does */
+		bool is_reset;          /* `container` is ready to be created again (rt_reset) */
 		bool is_owed; /* a service's container exited with 0, but is due to restart */
 	} restart;
 

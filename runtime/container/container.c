@@ -137,7 +137,8 @@ static void container_on_closed(struct sw_refcount *refcount)
 
 static void forget_container(struct rt_container *c)
 {
-	sw_strmap_remove(&c->rt->containers, c->record.id);
+	if (rt_find(c->rt, c->record.id) == c) /* otherwise, it has been created again */
+		sw_strmap_remove(&c->rt->containers, c->record.id);
 	if (c->record.image_id != NULL)
 		img_store_unpin(c->rt->images, c->record.image_id);
 	for (char **image = c->record.mounted_images; image != NULL && *image != NULL; image++)
@@ -183,6 +184,21 @@ static void finish_create(struct rt_op *op)
 	snprintf(c->exit.reason, sizeof c->exit.reason, "%.199s", op->err.msg);
 }
 
+/* The next run may be long in coming, or never come. Until then, a prune must spare the volumes. */
+static void finish_reset(struct rt_op *op)
+{
+	struct rt_container *c = op->container;
+
+	c->state = RT_EXITED;
+	if (op->rc != 0)
+		return;
+	c->is_reset = c->has_only_files = true;
+	c->pid = 0;
+	sw_close_fd(&c->pid_fd);
+	c->pid_fd = -1;
+	keep_volumes_in_use(c);
+}
+
 static void container_on_op_ended(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
@@ -200,13 +216,12 @@ static void container_on_op_ended(struct rt_op *op)
 		finish_create(op);
 	else if (op->kind == RT_OP_START && c->state == RT_STARTING)
 		c->state = op->rc == 0 ? RT_RUNNING : RT_CREATED;
-	bool was_reset = op->kind == RT_OP_RESET && op->rc == 0;
-	if (was_reset)
-		forget_container(c); /* before the callback, which may reuse the ID */
-	op->done(was_reset ? NULL : c, err, op->ctx);
+	else if (op->kind == RT_OP_RESET)
+		finish_reset(op);
+	op->done(c, err, op->ctx);
 	if (op->kind == RT_OP_REMOVE && op->rc == 0)
 		forget_container(c);
-	else if ((op->kind == RT_OP_REMOVE || op->kind == RT_OP_RESET) && !was_reset)
+	else if (op->kind == RT_OP_REMOVE)
 		c->state = RT_EXITED;
 }
 
@@ -247,7 +262,6 @@ static struct rt_container *container_new(struct rt *rt, const char *id)
 	c->log_path = sw_asprintf("%s/log/log", c->dir);
 	c->pid_fd = c->lock_fd = -1;
 	sw_timer_init(&c->stop_timer, rt->loop, &c->refcount, container_on_stop_timer);
-	sw_strmap_set(&rt->containers, id, c);
 	return c;
 }
 
@@ -262,7 +276,7 @@ static bool is_valid_id(const char *id)
 int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
-	struct rt_container *c;
+	struct rt_container *previous = rt_find(rt, spec->id), *c;
 	int rc;
 
 	if (!is_valid_id(spec->id))
@@ -274,7 +288,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	if (spec->netns == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: no network namespace was given",
 			       spec->id);
-	if (sw_strmap_has(&rt->containers, spec->id))
+	if (previous != NULL && (!previous->is_reset || previous->state != RT_EXITED))
 		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	c = container_new(rt, spec->id);
 	rc = rt_record_from_spec(&c->record, spec, rt->log_max_size, rt->log_max_files, err);
@@ -282,6 +296,9 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 		forget_container(c);
 		return rc;
 	}
+	sw_strmap_set(&rt->containers, spec->id, c);
+	if (previous != NULL)
+		forget_container(previous);
 	rt_op_enqueue((struct rt_op){.kind = RT_OP_CREATE,
 				     .container = c,
 				     .done = done,
@@ -319,7 +336,6 @@ int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_erro
 	return 0;
 }
 
-/* Cleans up the container, but keeps its writable layer and its log for the next rt_create. */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_EXITED && c->state != RT_CREATED)
@@ -474,6 +490,7 @@ static void take_over_container(struct rt *rt, const char *id)
 	char **volume;
 	int fd;
 
+	sw_strmap_set(&rt->containers, id, c);
 	if (rt_record_load(c->dir, &c->record, &err) < 0)
 		snprintf(c->exit.reason, sizeof c->exit.reason, "%.190s", err.msg);
 	if (c->record.image_id != NULL)

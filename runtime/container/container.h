@@ -166,8 +166,9 @@ void rt_kill_all(struct rt_container *c);
 /** Sends a signal to the container's main process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cleans up a CREATED or EXITED container, but keeps its writable layer and its log for the next rt_create
- * with the same ID. On success, the container is freed and the callback's `c` is NULL.
+ * Cleans up a CREATED or EXITED container, but keeps its writable layer, its log and its claim to its
+ * image and volumes. The container is then EXITED. It is freed by rt_remove, or by a successful call
+ * to rt_create with the same ID, which takes over the files.
  */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;

@@ -81,7 +81,8 @@ struct rt_container {
 	bool is_held;                /* by rt_set_held */
 	bool survey_started;
 	bool has_no_hooks;   /* known only of a container that this process has created */
-	bool has_only_files; /* the OCI runtime has never heard of it (rt_spec.files_only) */
+	bool has_only_files; /* the OCI runtime doesn't know it (rt_spec.files_only, rt_reset) */
+	bool is_reset;       /* rt_create may replace it */
 	bool keeps_volumes;  /* set by rt_keep_volumes, like `heir` */
 	struct volume_slot heir;
 	void *ctx;

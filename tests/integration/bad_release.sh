@@ -82,6 +82,15 @@ check "a release fails" fails_with 6 release 5 'exit 3'
 check "restart ends" timeout 60 "$lab_script" ctl n1 compose restart -t 1
 check "ps has the task that serves on top" output_matches "^Running" eval "ctl n1 service ps p_web --format '{{.CurrentState}}' | head -n 1"
 
+echo "== a rollback in the middle of a restart"
+# Without a delay, the failing task is often between two containers when it is stopped.
+echo 'services: {web: {deploy: {restart_policy: {delay: 0s}}}}' >eager.yml
+for n in 1 2 3; do
+	check "a release fails" fails_with 6 release "5.$n" "echo FATAL: attempt $n; exit 3" -f compose.yml -f eager.yml
+	last_said "up shows the output" "^    FATAL: attempt $n"
+	check "and so do the logs" output_matches "FATAL: attempt $n" ctl n1 service logs p_web
+done
+
 echo "== a typo in a constraint"
 echo 'services: {web: {deploy: {placement: {constraints: [node.hostname==typo]}}}}' >typo.yml
 check "up does not succeed" fails_with 3 release 4 "sleep 2; $serve" -f compose.yml -f typo.yml --timeout 2s

@@ -60,10 +60,11 @@ struct rt_container {
 	struct rt_data data;
 	struct rt_container *anchor; /* the container whose network it shares, or NULL */
 	bool has_sidecars;
+	bool is_reset;
 };
 
 struct op { /* an asynchronous operation on a container */
-	/* RESET removes an exited container so that it can be created again with the same ID. */
+	/* RESET cleans up an exited container so that it can be created again with the same ID. */
 	enum { CREATE, START, REMOVE, RESET } kind;
 	struct rt_container *container;
 	rt_done_fn done;
@@ -431,14 +432,10 @@ static void finish_removal(struct rt_container *c)
 		c->state = RT_EXITED;
 		return;
 	}
-	forget_container(c); /* before the callback, which may reuse the container's ID */
-	if (is_reset) {
-		sw_autofree struct op *op = take_ptr(&c->op);
-
-		op->done(NULL, NULL, op->ctx);
-	} else {
-		finish_op(c, RT_REMOVING, NULL);
-	}
+	c->is_reset = is_reset;
+	if (!is_reset)
+		forget_container(c); /* before the callback, which may reuse the container's ID */
+	finish_op(c, is_reset ? RT_EXITED : RT_REMOVING, NULL);
 }
 
 static void op_on_due(void *arg, bool should_run)
@@ -500,7 +497,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	uint64_t task_id = 0;
 
 	(void)sw_id_parse(spec->id, &task_id);
-	if (ordered_map_get(&h->containers, ordered_map_id_key(task_id)) != NULL)
+	c = ordered_map_get(&h->containers, ordered_map_id_key(task_id));
+	if (c != NULL && (!c->is_reset || c->state != RT_EXITED))
 		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	if (h->ops->on_create != NULL)
 		h->ops->on_create(h->arg, task_id, spec);
@@ -858,7 +856,7 @@ static void interrupt_op(struct rt_container *c)
 		start_program(c);
 	} else if (kind == START || (kind == CREATE && took_effect)) {
 		c->state = RT_CREATED;
-	} else if (kind != CREATE && took_effect) {
+	} else if (kind == REMOVE && took_effect) {
 		forget_container(c);
 	} else {
 		c->state = RT_EXITED;
@@ -875,9 +873,13 @@ void host_kill_agent(struct host *h)
 	h->agent_process->dead = true;
 	h->agent_process = NULL;
 	h->tasks = NULL;
-	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
+	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next) {
 		if (c->op != NULL)
 			interrupt_op(c);
+		else if (c->is_reset) /* the reset has deleted the exit status */
+			c->exit = (struct rt_exit){.code = EXIT_SIGKILL, .status_lost = true};
+		c->is_reset = false;
+	}
 }
 
 /* ---- the host ---- */

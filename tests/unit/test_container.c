@@ -70,7 +70,7 @@ static void container_on_reset(struct rt_container *c, const struct sw_error *er
 {
 	(void)ctx;
 	assert_null(err);
-	assert_null(c);
+	assert_ptr_equal(c, fixture.exited_container);
 	fixture.reset_done = true;
 }
 
@@ -166,7 +166,8 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	assert_int_equal(rt_reset(fixture.exited_container, container_on_reset, NULL, &err), 0);
 	while (!fixture.reset_done)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_null(rt_find(fixture.rt, "web1"));
+	assert_ptr_equal(rt_find(fixture.rt, "web1"), fixture.exited_container);
+	assert_int_equal(rt_state_of(fixture.exited_container), RT_EXITED);
 	/* An old exit file would be mistaken for the next run's exit status. */
 	assert_false(exists(CONTAINER_DIR "/exit"));
 	assert_false(exists(CONTAINER_DIR "/shim.pid"));

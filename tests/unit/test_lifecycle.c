@@ -123,7 +123,9 @@ static void op_on_due(void *arg, bool should_run)
 	} else if (sw_streq(op, "join")) {
 		c->on_join_done(c->ctx, err == NULL ? "/ns" : NULL, err);
 	} else {
-		if (err == NULL && c->state == RT_REMOVING)
+		if (sw_streq(op, "reset"))
+			c->state = RT_EXITED;
+		else if (err == NULL && c->state == RT_REMOVING)
 			c->exists = false;
 		else if (err == NULL && c->state != RT_EXITED)
 			c->state++; /* RT_CREATING to RT_CREATED, or RT_STARTING to RT_RUNNING */
