@@ -174,7 +174,7 @@ static bool is_credible(const Pb__KeptMark *m, const Pb__Node *source)
 
 static char *mark_text(const Pb__KeptMark *m, const Pb__Node *source)
 {
-	if (!sw_streq(m->mark->kind, "exit"))
+	if (source == NULL || !sw_streq(m->mark->kind, "exit"))
 		return sw_strdup(m->mark->text);
 	if (m->count <= 1)
 		return sw_asprintf("%.140s, on %s", m->mark->text, hostname_of(source));
@@ -196,8 +196,9 @@ static void add_mark(struct summary *s, const Pb__KeptMark *m, const Pb__Node *s
 	    strlen(m->subject) > HISTORY_NAME_MAX ||
 	    !history_selects(r->marked, r->n_marked, m->subject))
 		return;
-	identity = ordered_map_pair_key(sw_hash_str(m->subject) +
-						(sw_streq(m->mark->kind, "exit") ? source->id : 0),
+	bool is_per_node = source != NULL && sw_streq(m->mark->kind, "exit");
+
+	identity = ordered_map_pair_key(sw_hash_str(m->subject) + (is_per_node ? source->id : 0),
 					m->key);
 	kept = ordered_map_get(&s->marks, identity);
 	if (kept == NULL) {
