@@ -75,6 +75,15 @@ bool service_is_updating(const Pb__Service *s)
 				      PB__UPDATE_STATE__ROLLBACK_RUNNING);
 }
 
+int64_t update_monitor_ms(const Pb__UpdateConfig *c)
+{
+	enum { DEFAULT_MONITOR_MS = 5000 };
+
+	return c != NULL && c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS
+		       ? (int64_t)c->monitor_ms
+		       : DEFAULT_MONITOR_MS;
+}
+
 bool service_update_is_paused(const Pb__Service *s)
 {
 	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_PAUSED,

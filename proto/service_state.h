@@ -25,6 +25,8 @@ bool service_uses_network(const Pb__Service *s, uint64_t network_id);
 bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_update_is_paused(const Pb__Service *s);
+/** How long a new task must stay up for its update to count as a success. `c` may be NULL. */
+int64_t update_monitor_ms(const Pb__UpdateConfig *c);
 /**
  * Returns a job's last run, or NULL if there is none. If the job has no cron schedule, only a run
  * of its current revision counts.

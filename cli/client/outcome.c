@@ -14,10 +14,6 @@
 #include <strings.h>
 #include <sys/param.h>
 
-enum {
-	DEFAULT_MONITOR_MS = 5000, /* the same default that rolling updates use */
-};
-
 /*
  * Counts the tasks of the job's most recent run. A job's progress is measured in completed tasks,
  * so tally.n_running counts those instead of running tasks. The count includes completed tasks that
@@ -48,18 +44,10 @@ static struct outcome_tally count_job_tasks(const struct observed_state *observe
 	return tally;
 }
 
-/* `c` may be NULL. */
-static int64_t configured_monitor_ms(const Pb__UpdateConfig *c)
-{
-	return c != NULL && c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS
-		       ? (int64_t)c->monitor_ms
-		       : DEFAULT_MONITOR_MS;
-}
-
 static int64_t monitor_period_ms(const struct observed_state *observed, const Pb__Service *s)
 {
 	return observed->monitor_ms >= 0 ? observed->monitor_ms
-					 : configured_monitor_ms(s->spec->update);
+					 : update_monitor_ms(s->spec->update);
 }
 
 static bool task_is_up(const Pb__Task *t)
@@ -361,9 +349,9 @@ static int64_t trial_period_ms(const struct observed_state *observed, const Pb__
 {
 	if (!service_is_updating(s))
 		return monitor_period_ms(observed, s);
-	return configured_monitor_ms(s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING
-					     ? s->spec->rollback
-					     : s->spec->update);
+	return update_monitor_ms(s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING
+					 ? s->spec->rollback
+					 : s->spec->update);
 }
 
 struct outcome_trial outcome_find_trial(const struct observed_state *observed, const Pb__Service *s)

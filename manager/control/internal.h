@@ -392,7 +392,8 @@ int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec,
 enum { CTL_SERVICE_UNCHANGED, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 /**
  * Creates or updates the service named in the spec. The spec must already be resolved
- * (ctl_resolve_names). Sets *ret_change to a CTL_SERVICE_ value.
+ * (ctl_resolve_names). Sets *ret_change to a CTL_SERVICE_ value. An unchanged spec resumes a paused
+ * update if its new tasks have recovered.
  */
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 		     uint64_t stack_id, int *ret_change);

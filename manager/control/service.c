@@ -12,6 +12,7 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
+#include "proto/task_state.h"
 
 #include <arpa/inet.h>
 
@@ -360,6 +361,30 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 	return s->id;
 }
 
+/*
+ * Whether an update is paused although its new tasks have since stayed up, as they do once a missing
+ * file or a full disk has been put right. To resume any other would cost a working replica each time.
+ */
+static bool has_recovered(const struct store_tx *tx, const Pb__Service *s)
+{
+	int64_t started_by_ms = store_tx_now(tx) - update_monitor_ms(s->spec->update);
+	struct store_iter it = {0};
+	bool has_new_tasks = false;
+
+	if (!service_update_is_paused(s))
+		return false;
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;) {
+		if (t->revision_id != s->revision_id || t->desired > PB__TASK_STATE__TASK_RUNNING)
+			continue;
+		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting ||
+		    task_up_since_ms(t) > started_by_ms)
+			return false;
+		has_new_tasks = true;
+	}
+	return has_new_tasks;
+}
+
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 		     uint64_t stack_id, int *ret_change)
 {
@@ -375,7 +400,10 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ow
 	ctl_undo_cosmetic_changes(old->spec, owned_spec);
 	if (msg_equal(&old->spec->base, &owned_spec->base)) {
 		msg_free(&owned_spec->base);
-		*ret_change = CTL_SERVICE_UNCHANGED;
+		*ret_change = has_recovered(tx, old) ? CTL_SERVICE_UPDATED : CTL_SERVICE_UNCHANGED;
+		if (*ret_change == CTL_SERVICE_UPDATED)
+			resume_or_clear_update(store_tx_edit(tx, PB__KIND__KIND_SERVICE, id),
+					       store_tx_now(tx));
 		return;
 	}
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, id), owned_spec);

@@ -32,7 +32,7 @@
 
 #include <inttypes.h>
 
-enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
+enum { DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct slot_tally {
 	size_t n_slots;                 /* all slots that take part in the update */
@@ -113,12 +113,6 @@ static size_t parallelism_of(const Pb__UpdateConfig *c, size_t n_slots)
 	return c->parallelism == 0 ? n_slots : (size_t)c->parallelism;
 }
 
-static int64_t monitor_period_ms(const Pb__UpdateConfig *c)
-{
-	return c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS ? (int64_t)c->monitor_ms
-									  : DEFAULT_MONITOR_MS;
-}
-
 static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 {
 	int64_t ms = c->_progress_timeout_case ==
@@ -181,7 +175,7 @@ static bool holds_up_rollback(const struct service_view *v, const Pb__Task *old)
  */
 static const Pb__Task *find_failed_task(const struct service_view *v, const struct slot *s)
 {
-	int64_t monitor_ms = monitor_period_ms(effective_update_config(v->service));
+	int64_t monitor_ms = update_monitor_ms(effective_update_config(v->service));
 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
@@ -613,8 +607,8 @@ void rolling_update_reconcile(struct service_view *v)
 		start_replacements(v, parallelism - tally.n_busy);
 	if (!service_is_updating(v->service) || tally.n_old > 0 || tally.n_busy > 0)
 		return;
-	if (v->now_ms < tally.latest_start_ms + monitor_period_ms(c)) {
-		service_view_wake_at(v, tally.latest_start_ms + monitor_period_ms(c));
+	if (v->now_ms < tally.latest_start_ms + update_monitor_ms(c)) {
+		service_view_wake_at(v, tally.latest_start_ms + update_monitor_ms(c));
 		return;
 	}
 	mark_leftovers_moving(v);

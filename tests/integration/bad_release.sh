@@ -120,6 +120,12 @@ check "the history keeps the failure" output_matches "^1 .* failed" ctl n1 stack
 check "is not rolled back" fails_with 5 release 2 'exit 1' -f db.yml
 last_said "up says how to go back" "To go back, run: swarmctl stack rollback d"
 check "which works" ctl n1 stack rollback d
+needs_file='[ -e /data/ready ] && exec sleep 1000; exit 1'
+check "a release lacks a file" fails_with 5 release 3 "$needs_file" -f db.yml
+check "the same deploy leaves it paused" fails_with 5 release 3 "$needs_file" -f db.yml
+touch "/var/lib/swarm-lab/$LAB/$(nodes_of_service d_db)/volumes/d_data/_data/ready"
+check "but resumes it once the task has recovered" within 40 release 3 "$needs_file" -f db.yml
+check "and the update completes" output_is completed ctl n1 service inspect -f '{{.UpdateStatus.State}}' d_db
 
 echo "== one service of two is deployed"
 mkdir two && cd two || exit
