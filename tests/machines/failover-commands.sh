@@ -2,7 +2,7 @@
 # the clients write. `primary` and `standby` are the nodes before the command.
 # shellcheck shell=bash disable=SC2016,SC2034,SC2154
 
-commands=(convert grow move drain restart reboot restore replace)
+commands=(convert grow move drain restart reboot restore replace promote)
 
 third_node() { printf '%s\n' n1 n2 n3 | grep -vxE "$primary|$standby"; }
 start_time() { sql 'select pg_postmaster_start_time()'; }
@@ -91,6 +91,22 @@ do_replace() {
 	must "$standby deletes its half" eventually has_no_half "$standby"
 }
 
+# A standby that has rebooted can't know whether the primary went on without it, so a person must decide.
+do_promote() {
+	local n_kept
+	count_kept() { ctl "$via" volume ls -q | grep -c '^sync_data\.kept-'; }
+	via=$(third_node) n_kept=$(count_kept)
+	vms power-off "$primary" "$standby"
+	must "$standby boots" vms power-on "$standby"
+	must "status names the command" eventually output_matches 'volume promote sync_data' ctl "$via" status
+	check "the standby does not take over by itself" throughout 20 not has_commit_since "$(date +%s.%N)" "$via"
+	must "it is promoted" eventually ctl "$via" volume promote --detach --yes sync_data
+	must "and serves" eventually output_is "$standby" find_primary
+	wait_for_commits "$via"
+	repair
+	must "the old primary's data is kept" eventually output_is $((n_kept + 1)) count_kept
+}
+
 run_command() {
 	local primary standby since
 	deploy_sync
@@ -98,7 +114,7 @@ run_command() {
 	primary=$(find_primary) && standby=$(find_standby) && since=$(date +%s.%N) || exit
 	"do_$1"
 	end_fault
-	[ "$1" = restore ] || report "$1: no commit for $("$clients" pause "$log" "$since") s"
+	[[ $1 = @(restore|promote) ]] || report "$1: no commit for $("$clients" pause "$log" "$since") s"
 }
 
 # Runs each command once, in an order that depends only on SEED.
