@@ -60,7 +60,8 @@ set(long_tests acme adopt adopt_stack api_changes api_cluster api_host apps auto
 	docker downgrade faults firewall hostile http http_faults
 	image_kills ingress installer interruptions members monitoring names node_limits old_release old_release_0_2
 	operations_docs ports ports_upgrade project_data project_files reboots registries release sidecars ssh task_access
-	history logs troubleshooting up_down upgrade volume_backups volume_limits volume_moves volume_standby)
+	history logs troubleshooting up_down upgrade volume_backups volume_limits volume_moves volume_standby
+	address_change distribution rotate settings tags)
 # These keep a processor busy for minutes. Only `tests/run slow` runs them.
 set(slow_tests atsea dockerfile multistage package vm)
 foreach(label long slow)
