@@ -368,14 +368,20 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 static bool has_recovered(const struct store_tx *tx, const Pb__Service *s)
 {
 	int64_t started_by_ms = store_tx_now(tx) - update_monitor_ms(s->spec->update);
+	sw_auto(ordered_map) struct ordered_map newest = {0};
 	struct store_iter it = {0};
 	bool has_new_tasks = false;
 
 	if (!service_update_is_paused(s))
 		return false;
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;) {
-		if (t->revision_id != s->revision_id || t->desired > PB__TASK_STATE__TASK_RUNNING)
+	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;)
+		if (t->revision_id == s->revision_id)
+			newest_tasks_add(&newest, t);
+	struct ordered_map_iter slots = ordered_map_begin(&newest);
+
+	for (const Pb__Task *t; (t = ordered_map_next(&slots)) != NULL;) {
+		if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_state_info(t->state)->failed)
 			continue;
 		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting ||
 		    task_up_since_ms(t) > started_by_ms)
