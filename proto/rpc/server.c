@@ -16,13 +16,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BACKLOG = 4096, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000 };
+enum { BACKLOG = 4096, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000, ACCEPTS_PER_RUN = 32 };
 
 struct listener {
 	struct sw_list link;
 	struct rpc_server *server;
-	struct rpc_tls *tls; /* NULL for a Unix socket */
-	char *path;          /* path of the Unix socket, which is removed on close */
+	struct rpc_tls *tls;    /* NULL for a Unix socket */
+	char *path;             /* path of the Unix socket, which is removed on close */
+	unsigned n_accepted;    /* in this loop iteration */
+	bool client_is_waiting; /* libuv won't report another client until we accept this one */
 	union {
 		uv_handle_t handle;
 		uv_stream_t stream;
@@ -30,6 +32,8 @@ struct listener {
 		uv_pipe_t pipe;
 	} uv;
 };
+
+static void listener_begin_batch(struct listener *l);
 
 /* ---- Lifecycle ---- */
 
@@ -47,8 +51,8 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 
 /*
  * Checks whether the connected peers are still authorized, if rpc_server_recheck_admission has been
- * called. During shutdown, also closes the reactor once no listeners, connections or streams are
- * left.
+ * called, and lets the listeners accept again. During shutdown, also closes the reactor once no
+ * listeners, connections or streams are left.
  */
 static void server_after_reactor_run(struct reactor *reactor)
 {
@@ -56,6 +60,8 @@ static void server_after_reactor_run(struct reactor *reactor)
 
 	if (s->needs_admission_recheck)
 		admission_recheck_now(s);
+	sw_list_each (link, &s->listeners)
+		listener_begin_batch(sw_list_entry(link, struct listener, link));
 	if (!s->closing || s->reactor_closed || s->n_conns > 0 || reactor->n_streams > 0 ||
 	    !sw_list_is_empty(&s->listeners))
 		return;
@@ -267,23 +273,23 @@ static void start_accepted_conn(struct listener *l, struct conn *c)
 		rpc_tls_prepare(l->tls, c);
 }
 
-static void listener_on_connection(uv_stream_t *stream, int status)
+static void listener_accept(struct listener *l)
 {
-	struct listener *l = stream->data;
 	struct rpc_server *s = l->server;
 	struct sw_error err;
 	struct conn *c;
 	int rc;
 
-	if (status < 0)
-		return;
+	l->client_is_waiting = false;
+	l->n_accepted++;
+	reactor_wake(&s->reactor); /* to begin the next batch */
 	c = server_new_conn(s);
 	c->is_unix = l->tls == NULL;
 	rc = c->is_unix ? uv_pipe_init(s->reactor.loop, &c->uv.pipe, 0)
 			: uv_tcp_init(s->reactor.loop, &c->uv.tcp);
 	SW_ASSERT(rc == 0);
 	c->uv.handle.data = c;
-	rc = uv_accept(stream, &c->uv.stream);
+	rc = uv_accept(&l->uv.stream, &c->uv.stream);
 	if (rc != 0)
 		sw_fail_uv(&err, rc, "can't accept a connection");
 	else if (s->n_conns > s->options.max_connections)
@@ -293,6 +299,28 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 		conn_fail(c, &err);
 	else
 		start_accepted_conn(l, c);
+}
+
+/*
+ * Before version 1.45, libuv accepts until the backlog is empty. A peer that reconnects as fast as it
+ * is evicted would keep the loop here forever, and no evicted connection would ever be freed.
+ */
+static void listener_on_connection(uv_stream_t *stream, int status)
+{
+	struct listener *l = stream->data;
+
+	if (status < 0)
+		return;
+	l->client_is_waiting = true;
+	if (l->n_accepted < ACCEPTS_PER_RUN)
+		listener_accept(l);
+}
+
+static void listener_begin_batch(struct listener *l)
+{
+	l->n_accepted = 0;
+	if (l->client_is_waiting && !uv_is_closing(&l->uv.handle))
+		listener_accept(l);
 }
 
 void rpc_server_adopt(struct rpc_server *s, int owned_fd)

@@ -53,6 +53,26 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 	assert_int_equal(w->server->n_anonymous_conns, 1024);
 }
 
+/* If the server emptied its backlog in one go, a peer that refills it would stall the loop forever. */
+static void a_backlog_of_connections_is_accepted_in_batches(void **state)
+{
+	struct world *w = *state;
+	int fds[100];
+
+	start_server(w);
+	for (unsigned i = 0; i < SW_COUNT(fds); i++)
+		fds[i] = connect_from_loopback(w, /* last_octet */ 2 + i);
+	for (size_t n_before = 0; n_before < SW_COUNT(fds); n_before = w->server->n_conns) {
+		RUN_UNTIL(w->server->n_conns > n_before);
+		/* One turn of the loop takes a batch of 32, and the first of the next batch. */
+		assert_in_range(w->server->n_conns - n_before, 1, 33);
+	}
+	for (size_t i = 0; i < SW_COUNT(fds); i++) {
+		assert_false(is_closed_by_peer(fds[i]));
+		close(fds[i]);
+	}
+}
+
 /* Adds a connection that has no socket. */
 static struct conn *add_conn(struct world *w, const char *address)
 {
@@ -417,6 +437,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(an_address_over_its_limit_loses_its_oldest_silent_connection),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
+		TEST(a_backlog_of_connections_is_accepted_in_batches),
 		TEST(silent_connections_are_evicted_first_and_then_the_oldest),
 		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
 		TEST(a_worker_over_its_rate_waits_even_after_reconnecting),
