@@ -24,7 +24,7 @@ stop_attack() {
 	wait "$attack_pid" 2>/dev/null
 }
 
-count_elections() { cat "$run_dir"/n[123]/agent.log | grep -c '"event":"leading"'; }
+count_elections() { cat "$run_dir"/n[1234]/agent.log | grep -c '"event":"leading"'; }
 # Succeeds if there has been no election since `record_baseline`.
 # A busy machine may cause an occasional election by itself, whereas an effective attack causes one every time.
 # After an election, this function therefore repeats the attacks by calling $attack_function, and fails only if a
@@ -108,11 +108,14 @@ create_config_as() {
 	"${run_outside_cluster[@]}" "${hostile_py[@]}" forward "$work_dir/$1" "$(node_ip "$2"):2377" \
 		/swarm.v1.Control/ConfigCreate "$(encode_config_request "$3")"
 }
-config_exists() { output_matches "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
-for i in 1 2 3; do create_config_as n1 $i good; done
-check "a current manager's key can create a config on behalf of an operator" within 5 config_exists good
+n1_creates_a_config() { # only the leader takes a forwarded call
+	for i in 1 2 3 4; do create_config_as n1 $i good; done
+	output_is good ctl n1 config ls --format '{{.Name}}'
+}
+check "a current manager's key can create a config on behalf of an operator" within 10 n1_creates_a_config
 check "n4 is demoted" ctl n1 node demote n4
 check "n4 is no longer a Raft member" within 20 output_is "" manager_state n4
+record_baseline # if n4 was the leader, its demotion has caused an election
 for i in 1 2 3; do create_config_as n4 $i "demoted$i"; done
 "$lab_script" kill n4 all
 check "n4 is removed" ctl n1 node rm --force n4
