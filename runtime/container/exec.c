@@ -44,21 +44,23 @@ static void timer_on_close(uv_handle_t *h)
 	exec_on_handle_closed(container_of((uv_timer_t *)h, struct rt_exec, deadline_timer.uv));
 }
 
-/* Reads available data. Returns false at the end of the stream. */
+/*
+ * Reads only once, so that a command that prints without end can't hold the event loop. One read is
+ * enough to fill the result. Returns false at the end of the stream.
+ */
 static bool read_output(struct rt_exec *e)
 {
-	char buf[4096];
-	ssize_t n_read;
+	char buf[8 * sizeof e->result.output];
+	ssize_t n_read = read(e->output_read_fd, buf, sizeof buf);
+	size_t space = sizeof e->result.output - 1 - e->output_len, n_to_copy;
 
-	while ((n_read = read(e->output_read_fd, buf, sizeof buf)) > 0) {
-		size_t space = sizeof e->result.output - 1 - e->output_len;
-		size_t n_to_copy = (size_t)n_read < space ? (size_t)n_read : space;
-
-		memcpy(e->result.output + e->output_len, buf, n_to_copy);
-		e->output_len += n_to_copy;
-		e->result.output[e->output_len] = 0;
-	}
-	return n_read < 0 && (errno == EAGAIN || errno == EINTR);
+	if (n_read <= 0)
+		return n_read < 0 && (errno == EAGAIN || errno == EINTR);
+	n_to_copy = (size_t)n_read < space ? (size_t)n_read : space;
+	memcpy(e->result.output + e->output_len, buf, n_to_copy);
+	e->output_len += n_to_copy;
+	e->result.output[e->output_len] = 0;
+	return true;
 }
 
 static void exec_on_readable(uv_poll_t *h, int status, int events)
