@@ -184,7 +184,6 @@ static void finish_create(struct rt_op *op)
 	snprintf(c->exit.reason, sizeof c->exit.reason, "%.199s", op->err.msg);
 }
 
-/* The next run may be long in coming, or never come. Until then, a prune must spare the volumes. */
 static void finish_reset(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
@@ -196,7 +195,6 @@ static void finish_reset(struct rt_op *op)
 	c->pid = 0;
 	sw_close_fd(&c->pid_fd);
 	c->pid_fd = -1;
-	keep_volumes_in_use(c);
 }
 
 static void container_on_op_ended(struct rt_op *op)

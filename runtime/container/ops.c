@@ -373,7 +373,10 @@ static int reset_container(struct rt_op *op)
 	static const char *const stale_files[] = {"exit", "shim.pid", "frozen"};
 	int rc = sw_remove_tree(op->container->secrets_dir, &op->err);
 
-	vol_release(op->container->rt->volumes, op->container->record.id);
+	if (op->kind == RT_OP_RESET)
+		vol_suspend(op->container->rt->volumes, op->container->record.id);
+	else
+		vol_release(op->container->rt->volumes, op->container->record.id);
 	for (size_t i = 0; rc == 0 && i < SW_COUNT(stale_files); i++) {
 		sw_autofree char *path = rt_container_path(op->container, stale_files[i]);
 

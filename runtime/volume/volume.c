@@ -25,8 +25,9 @@
 
 struct vol_store {
 	char *dir;
-	pthread_mutex_t lock;           /* never held during I/O */
-	struct sw_strmap usage_records; /* a set of "CONTAINER_ID\tVOLUME_NAME" strings */
+	pthread_mutex_t lock; /* never held during I/O */
+	/* The keys are "CONTAINER_ID\tVOLUME_NAME". After vol_suspend, the value is &suspended. */
+	struct sw_strmap usage_records;
 	/*
 	 * The names of the claimed volumes. A thread holds a claim on a volume while creating,
 	 * mounting, unmounting or removing that volume.
@@ -222,15 +223,19 @@ static int mount_with_options(const char *name, const char *stored_options, cons
 
 /* ---- tracking which containers use a volume ---- */
 
+static char suspended; /* only its address matters */
+
 static const char *volume_name_in_record(const char *record)
 {
 	return strchr(record, '\t') + 1;
 }
 
-static const char *find_usage_record(const struct vol_store *s, const char *name)
+static const char *find_usage_record(const struct vol_store *s, const char *name,
+				     bool include_suspended)
 {
 	for (size_t i = 0; i < s->usage_records.n_entries; i++)
-		if (sw_streq(volume_name_in_record(s->usage_records.entries[i].key), name))
+		if ((include_suspended || s->usage_records.entries[i].value != &suspended) &&
+		    sw_streq(volume_name_in_record(s->usage_records.entries[i].key), name))
 			return s->usage_records.entries[i].key;
 	return NULL;
 }
@@ -261,7 +266,7 @@ static void unmount_if_unused(struct vol_store *s, const char *name, bool is_rem
 	sw_autofree char *path = vol_path(s, name, "_data"),
 			 *options = vol_path(s, name, "options");
 
-	if (find_usage_record(s, name) != NULL)
+	if (find_usage_record(s, name, /* include_suspended */ is_removal) != NULL)
 		return;
 	pthread_mutex_unlock(&s->lock);
 	/* Without options, the mount is not ours, and the next container needs it too. */
@@ -319,7 +324,7 @@ void vol_mark_unused(struct vol_store *s, const char *name, const char *containe
 	pthread_mutex_unlock(&s->lock);
 }
 
-void vol_release(struct vol_store *s, const char *container_id)
+static void end_use(struct vol_store *s, const char *container_id, bool keep_records)
 {
 	size_t id_len = strlen(container_id);
 	char **names = NULL;
@@ -332,7 +337,10 @@ void vol_release(struct vol_store *s, const char *container_id)
 			sw_autofree char *record = sw_strdup(s->usage_records.entries[i].key);
 
 			names = sw_strv_add(names, volume_name_in_record(record));
-			sw_strmap_remove(&s->usage_records, record);
+			if (keep_records)
+				sw_strmap_set(&s->usage_records, record, &suspended);
+			else
+				sw_strmap_remove(&s->usage_records, record);
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
@@ -340,7 +348,7 @@ void vol_release(struct vol_store *s, const char *container_id)
 		 * even claim the volume, because the claim may be held by a thread that is waiting
 		 * for a file server.
 		 */
-		if (find_usage_record(s, *name) != NULL)
+		if (find_usage_record(s, *name, /* include_suspended */ false) != NULL)
 			continue;
 		claim_volume(s, *name);
 		unmount_if_unused(s, *name, /* is_removal */ false);
@@ -348,6 +356,16 @@ void vol_release(struct vol_store *s, const char *container_id)
 	}
 	pthread_mutex_unlock(&s->lock);
 	sw_strv_free(names);
+}
+
+void vol_release(struct vol_store *s, const char *container_id)
+{
+	end_use(s, container_id, /* keep_records */ false);
+}
+
+void vol_suspend(struct vol_store *s, const char *container_id)
+{
+	end_use(s, container_id, /* keep_records */ true);
 }
 
 /* ---- populating a new volume with an image's files ---- */
@@ -570,7 +588,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
 	unmount_if_unused(s, name, /* is_removal */ true);
-	record = find_usage_record(s, name);
+	record = find_usage_record(s, name, /* include_suspended */ true);
 	if (record != NULL)
 		rc = sw_fail(err, SW_EPRECOND, "volume \"%s\" is used by container %.*s", name,
 			     (int)strcspn(record, "\t"), record);

@@ -39,6 +39,11 @@ void vol_mark_unused(struct vol_store *s, const char *name, const char *containe
  * for a file server.
  */
 void vol_release(struct vol_store *s, const char *container_id);
+/**
+ * Unmounts like vol_release, for a container that may run again. Its volumes still count as used,
+ * so that nothing removes them between two runs.
+ */
+void vol_suspend(struct vol_store *s, const char *container_id);
 
 /** Whether the volume's data directory, `path`, is empty. */
 bool vol_dir_is_empty(const char *path);

@@ -86,6 +86,34 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
+static void a_volume_is_unmounted_but_kept_between_two_runs(void **state)
+{
+	char dir[] = "/tmp/test-volume-XXXXXX";
+	char *options[] = {(char *)"type=tmpfs", (char *)"device=tmpfs", NULL};
+	sw_autofree char *path = NULL, *same_path = NULL, *file_path = NULL;
+	struct vol_store *s = NULL;
+	struct sw_error err;
+
+	(void)state;
+	if (geteuid() != 0)
+		skip();
+	assert_int_equal(vol_store_open(mkdtemp(dir), &s, &err), 0);
+	assert_int_equal(vol_acquire(s, "data", options, "c1", &path, &err), 0);
+	assert_int_equal(vol_acquire(s, "data", options, "c2", &same_path, &err), 0);
+	file_path = sw_asprintf("%s/file", path);
+	assert_int_equal(sw_write_file_nosync(file_path, "x", 1, 0600, &err), 0);
+	vol_suspend(s, "c1");
+	assert_true(sw_path_exists(file_path));
+	vol_release(s, "c2");
+	assert_false(sw_path_exists(file_path));
+	assert_int_equal(vol_remove(s, "data", &err), SW_EPRECOND);
+	assert_string_equal(err.msg, "volume \"data\" is used by container c1");
+	vol_release(s, "c1");
+	assert_int_equal(vol_remove(s, "data", &err), 0);
+	vol_store_close(s);
+	assert_int_equal(sw_remove_tree(dir, &err), 0);
+}
+
 /*
  * The kernel ignores flags such as "ro" when it creates a bind mount, so another mount call is
  * needed to apply them.
@@ -397,6 +425,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(volume_options_are_checked_before_mounting),
 		cmocka_unit_test(a_volume_in_use_cannot_be_removed_or_reconfigured),
+		cmocka_unit_test(a_volume_is_unmounted_but_kept_between_two_runs),
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
 		cmocka_unit_test(a_new_volume_gets_the_same_owner_as_the_directory_in_the_image),
 		cmocka_unit_test(a_bind_mounted_directory_can_be_read_only),
