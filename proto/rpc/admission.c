@@ -37,8 +37,11 @@ static bool should_evict_older_first(const struct conn *older, const struct conn
 	return !older->has_received_data || newer->has_received_data;
 }
 
-/* Makes room for the new connection `c`, if there are too many anonymous connections. */
-static void evict_if_full(struct rpc_server *s, const struct conn *c)
+/*
+ * Makes room for the new connection `c`, if there are too many anonymous connections. Returns whether
+ * its own address had too many.
+ */
+static bool evict_if_full(struct rpc_server *s, const struct conn *c)
 {
 	struct conn *victim = NULL, *same_host_victim = NULL;
 	struct sw_error err;
@@ -58,18 +61,20 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 	}
 	if (n_same_host < ANONYMOUS_CONNS_PER_HOST_MAX &&
 	    s->n_anonymous_conns < ANONYMOUS_CONNS_MAX)
-		return;
+		return false;
 	sw_fail(&err, SW_EFULL, "too many connections without a certificate");
 	conn_fail(n_same_host >= ANONYMOUS_CONNS_PER_HOST_MAX ? same_host_victim : victim, &err);
+	return n_same_host >= ANONYMOUS_CONNS_PER_HOST_MAX;
 }
 
-void admission_add_anonymous_conn(struct conn *c)
+bool admission_add_anonymous_conn(struct conn *c)
 {
 	struct rpc_server *s = c->server;
+	bool address_is_full = evict_if_full(s, c);
 
-	evict_if_full(s, c);
 	sw_list_append(&s->anonymous_conns, &c->anonymous_link);
 	s->n_anonymous_conns++;
+	return address_is_full;
 }
 
 void admission_remove_anonymous_conn(struct conn *c)

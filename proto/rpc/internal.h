@@ -198,8 +198,11 @@ void conn_on_stream_ended(struct conn *c);
 
 /* ---- admission.c ---- */
 
-/** Registers a new connection that has not presented a certificate yet. May evict an older one. */
-void admission_add_anonymous_conn(struct conn *c);
+/**
+ * Registers a new connection that has not presented a certificate yet. May evict an older one.
+ * Returns whether the peer's address already had as many such connections as it may.
+ */
+bool admission_add_anonymous_conn(struct conn *c);
 /** Admits the peer with its current role, or refuses it. */
 void admission_on_handshake_done(struct conn *c);
 /** Call this when the connection has presented a certificate or has ended. */

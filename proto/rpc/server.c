@@ -16,14 +16,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BACKLOG = 4096, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000, ACCEPTS_PER_RUN = 32 };
+enum { BACKLOG = 4096, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000 };
+
+/*
+ * A batch must be large. When thousands of nodes reconnect, the kernel's backlog hands out the oldest
+ * first, whereas the newest have the best chance to finish their handshake in time. A flood from one
+ * address deserves less of the loop's time, so each of its connections counts many times.
+ */
+enum { ACCEPTS_PER_RUN = 512, FLOOD_WEIGHT = 16 };
 
 struct listener {
 	struct sw_list link;
 	struct rpc_server *server;
 	struct rpc_tls *tls;    /* NULL for a Unix socket */
 	char *path;             /* path of the Unix socket, which is removed on close */
-	unsigned n_accepted;    /* in this loop iteration */
+	unsigned n_accepted;    /* in this loop iteration, weighted */
 	bool client_is_waiting; /* libuv won't report another client until we accept this one */
 	union {
 		uv_handle_t handle;
@@ -266,7 +273,8 @@ static void start_accepted_conn(struct listener *l, struct conn *c)
 	}
 	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &len) == 0)
 		format_address(&addr, c->address, sizeof c->address);
-	admission_add_anonymous_conn(c);
+	if (admission_add_anonymous_conn(c))
+		l->n_accepted += FLOOD_WEIGHT - 1;
 	sw_timer_set(&c->timer, RPC_HANDSHAKE_TIMEOUT_MS);
 	conn_start(c, rpc_tls_ctx(l->tls));
 	if (!c->dead)

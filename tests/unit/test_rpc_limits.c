@@ -15,6 +15,8 @@
  */
 #include "tests/unit/rpc_connections.h"
 
+#include <sys/resource.h>
+
 /* ---- Limits on connections, calls and messages ---- */
 
 static void an_address_over_its_limit_loses_its_oldest_silent_connection(void **state)
@@ -57,20 +59,40 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 static void a_backlog_of_connections_is_accepted_in_batches(void **state)
 {
 	struct world *w = *state;
-	int fds[100];
+	struct rlimit limit;
+	int fds[600];
 
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+	limit.rlim_cur = limit.rlim_max; /* both ends of each connection are in this process */
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	start_server(w);
 	for (unsigned i = 0; i < SW_COUNT(fds); i++)
-		fds[i] = connect_from_loopback(w, /* last_octet */ 2 + i);
+		fds[i] = connect_from_loopback(w, /* last_octet */ 2 + i % 200);
 	for (size_t n_before = 0; n_before < SW_COUNT(fds); n_before = w->server->n_conns) {
 		RUN_UNTIL(w->server->n_conns > n_before);
-		/* One turn of the loop takes a batch of 32, and the first of the next batch. */
-		assert_in_range(w->server->n_conns - n_before, 1, 33);
+		/* One turn of the loop takes a batch of 512, and the first of the next batch. */
+		assert_in_range(w->server->n_conns - n_before, 1, 513);
 	}
 	for (size_t i = 0; i < SW_COUNT(fds); i++) {
 		assert_false(is_closed_by_peer(fds[i]));
 		close(fds[i]);
 	}
+}
+
+static void a_flood_from_one_address_gets_smaller_batches(void **state)
+{
+	struct world *w = *state;
+	int fds[200];
+
+	start_server(w);
+	for (size_t i = 0; i < SW_COUNT(fds); i++)
+		fds[i] = connect_from_loopback(w, /* last_octet */ 2);
+	/* Of the connections, the newest 64 stay. Each one beyond them evicts the oldest. */
+	RUN_UNTIL(w->server->n_anonymous_conns == 64);
+	assert_false(is_closed_by_peer(fds[33]));
+	RUN_UNTIL(is_closed_by_peer(fds[SW_COUNT(fds) - 64 - 1]));
+	for (size_t i = 0; i < SW_COUNT(fds); i++)
+		close(fds[i]);
 }
 
 /* Adds a connection that has no socket. */
@@ -438,6 +460,7 @@ int main(void)
 		TEST(an_address_over_its_limit_loses_its_oldest_silent_connection),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(a_backlog_of_connections_is_accepted_in_batches),
+		TEST(a_flood_from_one_address_gets_smaller_batches),
 		TEST(silent_connections_are_evicted_first_and_then_the_oldest),
 		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
 		TEST(a_worker_over_its_rate_waits_even_after_reconnecting),
