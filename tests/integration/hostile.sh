@@ -113,9 +113,10 @@ n1_creates_a_config() { # only the leader takes a forwarded call
 	output_is good ctl n1 config ls --format '{{.Name}}'
 }
 check "a current manager's key can create a config on behalf of an operator" within 10 n1_creates_a_config
+n4_state=$(manager_state n4)
 check "n4 is demoted" ctl n1 node demote n4
 check "n4 is no longer a Raft member" within 20 output_is "" manager_state n4
-record_baseline # if n4 was the leader, its demotion has caused an election
+[ "${n4_state,,}" != leader ] || record_baseline # demoting the leader causes an election
 for i in 1 2 3; do create_config_as n4 $i "demoted$i"; done
 "$lab_script" kill n4 all
 check "n4 is removed" ctl n1 node rm --force n4
