@@ -26,10 +26,10 @@ SCRIPT
 	tar -czf "$1/swarm_$2_linux_$(dpkg --print-architecture).tar.gz" tree
 	(cd "$1" && sha256sum -- *.gz >SHA256SUMS)
 }
-make_release first 0.3.0 true
-make_release slow 0.3.0 "rm /usr/local/bin/swarmctl; touch $work_dir/begun; flock $work_dir/gate true"
-make_release next 0.4.0 "LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
-make_release broken 0.4.0 true
+make_release first 0.4.0 true
+make_release slow 0.4.0 "rm /usr/local/bin/swarmctl; touch $work_dir/begun; flock $work_dir/gate true"
+make_release next 0.5.0 "LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
+make_release broken 0.5.0 true
 sed -e "s|^@SOURCE@|URIs: file://$work_dir/next|" -e "s|^@CHECKSUMS@|$(<next/SHA256SUMS)|" \
 	"$repo_dir/deploy/install.sh" >next/install.sh
 cp -r first damaged
@@ -191,7 +191,7 @@ check "it is a worker again" within 30 output_is "" manager_state n3
 check "a release that does not take effect stops the upgrade" \
 	output_matches "stopped: n. does not report" not client cluster upgrade --release broken --timeout 1s
 check "the cluster is upgraded from a URL" client cluster upgrade --release "file://$work_dir/next"
-check "every node has the release" output_is "n1=0.4.0 n2=0.4.0 n3=0.4.0" versions
+check "every node has the release" output_is "n1=0.5.0 n2=0.5.0 n3=0.5.0" versions
 check "no manager awaits its restart" not ls "$run_dir"/n*/run/manager.outdated
 check "a second run skips every node" output_is 3 grep -c "already has" <(client cluster upgrade)
 
