@@ -355,3 +355,9 @@ bool sw_path_exists(const char *path)
 {
 	return access(path, F_OK) == 0;
 }
+
+bool sw_path_is_absent(const char *path)
+{
+	return access(path, F_OK) != 0 &&
+	       (errno == ENOENT || errno == ENOTDIR || errno == ENAMETOOLONG);
+}

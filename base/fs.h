@@ -63,6 +63,11 @@ struct sw_tree_usage {
 void sw_measure_tree(int owned_fd, uint64_t deadline_ms, struct sw_tree_usage *usage);
 
 bool sw_path_exists(const char *path);
+/**
+ * Whether there is certainly nothing at the path. After an I/O error, both this and sw_path_exists
+ * are false. Use it wherever finding nothing leads to deleting or overwriting something.
+ */
+bool sw_path_is_absent(const char *path);
 
 /** Writes all `n` bytes, continuing after partial writes. Returns 0 or -errno. */
 int sw_write_all(int fd, const void *p, size_t n);

@@ -57,7 +57,7 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 
 	if (rc != 0)
 		return rc;
-	if (!sw_path_exists(path))
+	if (sw_path_is_absent(path))
 		return generate_id(path, ret, err);
 	rc = sw_read_file(path, 64, &text, NULL, err);
 	if (rc != 0)

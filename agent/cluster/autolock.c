@@ -64,7 +64,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 	char *disk_key = NULL;
 	int rc = 0;
 
-	if (!sw_path_exists(a->stored_disk_key_path)) {
+	if (sw_path_is_absent(a->stored_disk_key_path)) {
 		/*
 		 * If the agent was killed while the node was leaving its cluster, a decrypted disk
 		 * key may still exist.
@@ -114,7 +114,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	/* There is nothing to do if the disk key is already stored in the requested form. */
 	if (can_unlock_with(a, unlock_key) && (unlock_key == NULL || !can_unlock_with(a, NULL)))
 		return 0;
-	if (sw_path_exists(a->stored_disk_key_path))
+	if (!sw_path_is_absent(a->stored_disk_key_path))
 		rc = keyfile_read_with_secret(NULL, a->decrypted_disk_key_path, &disk_key, NULL,
 					      err);
 	else
@@ -153,7 +153,7 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 {
 	int rc;
 
-	if (sw_path_exists(a->env.manager_dir)) {
+	if (!sw_path_is_absent(a->env.manager_dir)) {
 		sw_timer_set(&a->retry_timer, RETRY_MS);
 		return 0;
 	}

@@ -112,7 +112,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 
 	if (rc == 0)
 		rc = sw_read_file(ca_path, MAX_FILE_BYTES, &identity.ca, NULL, err);
-	if (rc == SW_ENOTFOUND || (rc == 0 && !sw_path_exists(key_path))) {
+	if (rc == SW_ENOTFOUND || (rc == 0 && sw_path_is_absent(key_path))) {
 		identity_fini(&identity);
 		return sw_fail(err, SW_ENOTFOUND, "this node is not in a cluster");
 	}

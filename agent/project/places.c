@@ -68,7 +68,7 @@ bool path_has_files(const char *path)
 {
 	sw_autofree char *real = realpath(path, NULL);
 
-	return real != NULL && nftw(real, stop_at_file, 8, FTW_PHYS) != 0;
+	return real != NULL ? nftw(real, stop_at_file, 8, FTW_PHYS) != 0 : !sw_path_is_absent(path);
 }
 
 static bool node_has_own_path(const Pb__ProjectMount *m)
@@ -129,7 +129,7 @@ void places_remove_versions(struct places *p, char *const *trees, int64_t wall_m
 		/* The rename keeps a crash from leaving half a version. */
 		if (**name != '.' && !sw_strv_has(trees, *name) && stat(path, &st) == 0 &&
 		    st.st_mtime * 1000 < wall_ms && sw_remove_tree(scratch, NULL) == 0 &&
-		    (!sw_path_exists(content) || sw_rename(content, scratch, NULL) == 0))
+		    (sw_path_is_absent(content) || sw_rename(content, scratch, NULL) == 0))
 			(void)!sw_remove_tree(path, NULL);
 	}
 }

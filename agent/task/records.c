@@ -49,15 +49,10 @@ void records_remove(const char *dir, uint64_t task_id)
 	unlink(path);
 }
 
-static Pb__TaskRecord *load_record(const char *path, uint64_t task_id)
+static Pb__TaskRecord *decode_record(const char *data, size_t data_len, uint64_t task_id)
 {
-	sw_autofree char *data = NULL;
-	Pb__TaskRecord *r;
-	size_t data_len;
+	Pb__TaskRecord *r = msg_unpack(&pb__task_record__descriptor, data, data_len);
 
-	if (sw_read_file(path, RECORD_MAX_BYTES, &data, &data_len, NULL) != 0)
-		return NULL;
-	r = msg_unpack(&pb__task_record__descriptor, data, data_len);
 	if (r != NULL && r->assignment != NULL && r->assignment->task != NULL &&
 	    r->assignment->task->id == task_id && r->revision != NULL &&
 	    r->revision->task != NULL && r->revision->task->container != NULL)
@@ -66,11 +61,29 @@ static Pb__TaskRecord *load_record(const char *path, uint64_t task_id)
 	return NULL;
 }
 
+/* Sets *ret to NULL if the record is damaged. One that can't be read may be whole, so that fails. */
+static int load_record(const char *path, uint64_t task_id, Pb__TaskRecord **ret,
+		       struct sw_error *err)
+{
+	sw_autofree char *data = NULL;
+	struct sw_error why;
+	size_t data_len;
+	int rc = sw_read_file(path, RECORD_MAX_BYTES, &data, &data_len, &why);
+
+	*ret = rc == 0 ? decode_record(data, data_len, task_id) : NULL;
+	if (rc == 0 || rc == SW_ETOOBIG || rc == SW_ENOTFOUND)
+		return 0;
+	return sw_fail(err, SW_EIO,
+		       "%s; check the disk, or remove that file to give up the task's container",
+		       why.msg);
+}
+
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err)
 {
 	struct dirent **entries;
 	int n = scandir(dir, &entries, NULL, alphasort); /* the same order on every file system */
+	int rc = 0;
 
 	*ret_n_damaged = 0;
 	if (n < 0)
@@ -78,12 +91,13 @@ int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_re
 	for (int i = 0; i < n; i++) {
 		sw_autofree struct dirent *e = entries[i];
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, e->d_name);
-		Pb__TaskRecord *r;
+		Pb__TaskRecord *r = NULL;
 		uint64_t task_id;
 
-		if (e->d_name[0] == '.')
+		if (rc == 0 && sw_id_parse(e->d_name, &task_id))
+			rc = load_record(path, task_id, &r, err);
+		if (rc != 0 || e->d_name[0] == '.')
 			continue;
-		r = sw_id_parse(e->d_name, &task_id) ? load_record(path, task_id) : NULL;
 		if (r != NULL) {
 			cb(arg, r);
 		} else {
@@ -92,5 +106,5 @@ int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_re
 		}
 	}
 	free(entries);
-	return 0;
+	return rc;
 }

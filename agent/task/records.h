@@ -20,7 +20,8 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 void records_remove(const char *dir, uint64_t task_id);
 /**
  * Calls `cb` for each valid record; `cb` must free the record. Removes damaged records, and counts
- * them in *ret_n_damaged.
+ * them in *ret_n_damaged. Fails at a record that it can't read, because a container without a
+ * record is removed.
  */
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err) SW_MUST_CHECK;

@@ -5,8 +5,10 @@
 #include "manager/consensus/disk_db.h"
 
 #include "base/assert.h"
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "manager/consensus/codec.h"
 #include "manager/consensus/disk.h"
 #include "manager/consensus/seal.h"
@@ -423,17 +425,10 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 /* Whether the directory holds nothing but the lock file. */
 static bool is_dir_empty(const struct disk_db *d)
 {
-	DIR *dir = opendir(d->dir);
-	struct dirent *e;
-	bool empty = true;
+	sw_autostrv char **names = NULL;
 
-	while (dir != NULL && (e = readdir(dir)) != NULL)
-		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
-		    strcmp(e->d_name, "lock") != 0)
-			empty = false;
-	if (dir != NULL)
-		closedir(dir);
-	return empty;
+	return sw_list_dir(AT_FDCWD, d->dir, /* max_names */ 1, &names) == 0 &&
+	       (names[0] == NULL || sw_streq(names[0], "lock"));
 }
 
 static int open_mark(struct disk_db *d, const char *path, int extra_flags, struct sw_error *err)
@@ -505,7 +500,7 @@ static bool is_dir_new(const struct disk_db *d)
 
 	build_path(d, NEW_MARK_NAME, new_mark_path);
 	build_path(d, "mark", mark_path);
-	return is_dir_empty(d) || (sw_path_exists(new_mark_path) && !sw_path_exists(mark_path));
+	return is_dir_empty(d) || (sw_path_exists(new_mark_path) && sw_path_is_absent(mark_path));
 }
 
 int disk_db_open(const char *dir, struct disk_db **ret, struct sw_error *err)

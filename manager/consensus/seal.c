@@ -34,7 +34,7 @@ int seal_load_key(const char *path, bool create, struct seal **ret, struct sw_er
 	size_t n = 0;
 	int rc;
 
-	if (create && !sw_path_exists(path)) {
+	if (create && sw_path_is_absent(path)) {
 		sw_rand_secure_bytes(new_key, sizeof new_key);
 		rc = keyfile_write(path, new_key, sizeof new_key, 0600, err);
 		OPENSSL_cleanse(new_key, sizeof new_key);

@@ -486,10 +486,10 @@ static void take_over_container(struct rt *rt, const char *id)
 	sw_autofree char *lock_path = rt_container_path(c, "lock");
 	struct sw_error err;
 	char **volume;
-	int fd;
+	int fd, rc;
 
 	sw_strmap_set(&rt->containers, id, c);
-	if (rt_record_load(c->dir, &c->record, &err) < 0)
+	if ((rc = rt_record_load(c->dir, &c->record, &err)) < 0)
 		snprintf(c->exit.reason, sizeof c->exit.reason, "%.190s", err.msg);
 	if (c->record.image_id != NULL)
 		img_store_pin(rt->images, c->record.image_id);
@@ -505,6 +505,12 @@ static void take_over_container(struct rt *rt, const char *id)
 		close(fd);
 		c->state = RT_EXITED;
 		rt_record_read_exit(c->dir, &c->record, &c->exit);
+		/* A half-created container is removed with its volumes. This one may have run. */
+		if (rc < 0 && rc != SW_ENOTFOUND && c->exit.creation_interrupted) {
+			c->exit.creation_interrupted = false;
+			snprintf(c->exit.reason, sizeof c->exit.reason,
+				 "lost: its record can't be read");
+		}
 		c->exit_unreported = true;
 		return;
 	}

@@ -273,7 +273,7 @@ static int take_over_files(struct rt_op *op, const char *writable_layer)
 	sw_autofree char *from =
 		sw_asprintf("%s/containers/%s/upper", c->rt->state_dir, op->spec.files_from);
 
-	if (sw_path_exists(writable_layer) || !sw_path_exists(from))
+	if (sw_path_exists(writable_layer) || sw_path_is_absent(from))
 		return 0;
 	if (sw_mkdir_p(c->dir, 0700, &op->err) != 0)
 		return op->err.code;
@@ -405,7 +405,8 @@ static void move_log_away(const struct rt_container *c)
 	struct sw_error err;
 	struct stat st;
 
-	if ((stat(c->log_path, &st) != 0 || st.st_size == 0) && !sw_path_exists(rotated))
+	if ((stat(c->log_path, &st) == 0 ? st.st_size == 0 : sw_path_is_absent(c->log_path)) &&
+	    sw_path_is_absent(rotated))
 		return;
 	*strrchr(parent, '/') = 0;
 	/* The parent is deleted whenever it is found empty, which may happen between the two calls. */

@@ -272,7 +272,8 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 	e->status_lost = true;
 	e->code = 128 + SIGKILL;
 	e->ended_by_reboot = rebooted;
-	e->creation_interrupted = !rebooted && rt_read_pid_file(dir, "pid") == 0;
+	e->creation_interrupted =
+		!rebooted && sw_path_is_absent(path) && rt_read_pid_file(dir, "pid") == 0;
 	snprintf(e->reason, sizeof e->reason, "lost: %s",
 		 rebooted                  ? "the host was restarted"
 		 : e->creation_interrupted ? "its creation was interrupted"

@@ -101,7 +101,7 @@ static int remove_orphaned_split_files(const char *dir, struct sw_error *err)
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		sw_autofree char *layer_dir = sw_asprintf("%s/l/%s", dir, e->d_name);
 
-		if (*e->d_name != '.' && !sw_path_exists(layer_dir))
+		if (*e->d_name != '.' && sw_path_is_absent(layer_dir))
 			unlinkat(dirfd(d), e->d_name, 0);
 	}
 	closedir(d);
@@ -130,7 +130,7 @@ static int open_retired_layers(struct img_store *s, const char *boot_id, struct 
 	sw_autofree char *parent = sw_asprintf("%s/retired", s->dir);
 
 	s->retired_dir = sw_asprintf("%s/%.*s", parent, (int)strcspn(boot_id, "\n"), boot_id);
-	return sw_path_exists(s->retired_dir) ? 0 : sw_remove_tree(parent, err);
+	return sw_path_is_absent(s->retired_dir) ? sw_remove_tree(parent, err) : 0;
 }
 
 int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err)

@@ -199,7 +199,7 @@ static struct service *find_or_add_service(struct sweep *w, const char *dir)
 	return sw_strmap_get(&w->services, dir);
 }
 
-/* Returns false if the log has no files. */
+/* Returns false if the log certainly has no files. */
 static bool add_files(struct service *s, const char *log_path, bool is_live)
 {
 	int64_t newer_ns = INT64_MAX;
@@ -211,6 +211,8 @@ static bool add_files(struct service *s, const char *log_path, bool is_live)
 		struct stat st;
 
 		if (stat(path, &st) != 0) {
+			if (errno != ENOENT && errno != ENOTDIR)
+				return true;
 			if (i > 0)
 				break;
 			continue;

@@ -131,7 +131,7 @@ static int read_options(const char *dir, char **ret, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/options", dir);
 
-	if (sw_path_exists(path))
+	if (!sw_path_is_absent(path))
 		return sw_read_file(path, VOLUME_OPTIONS_MAX_BYTES, ret, NULL, err);
 	*ret = sw_strdup("");
 	return 0;
@@ -153,7 +153,7 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 	 * options file. Calling mkdir on data_dir is safe either way, because that call never
 	 * hangs.
 	 */
-	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
+	bool is_new = sw_path_is_absent(options_path) && sw_path_is_absent(data_dir);
 	int rc = vol_options_check(options, err);
 
 	if (rc == 0 && is_new && *requested_options != 0)
@@ -375,8 +375,10 @@ bool vol_dir_is_empty(const char *path)
 	DIR *d = opendir(path);
 	bool empty = d != NULL;
 
+	errno = 0;
 	for (struct dirent *e; empty && (e = readdir(d)) != NULL;)
 		empty = sw_streq(e->d_name, ".") || sw_streq(e->d_name, "..");
+	empty &= errno == 0;
 	if (d != NULL)
 		closedir(d);
 	return empty;
@@ -624,7 +626,7 @@ int vol_rename(struct vol_store *s, const char *from, const char *to, const char
 	claim_volume(s, from);
 	claim_volume(s, to);
 	pthread_mutex_unlock(&s->lock);
-	if (sw_path_exists(from_dir) && !sw_path_exists(to_dir)) {
+	if (!sw_path_is_absent(from_dir) && !sw_path_exists(to_dir)) {
 		sw_autostrv char **users = vol_list_containers(s, from);
 
 		if (note_path != NULL)
