@@ -157,13 +157,30 @@ static int place_open(const struct copies *c, const char *member, bool create, s
 
 /* ---- small files ---- */
 
-void *copies_read_message(const char *path, const ProtobufCMessageDescriptor *descriptor)
+int copies_load_message(const char *path, const ProtobufCMessageDescriptor *descriptor, void *ret,
+			struct sw_error *err)
 {
 	sw_autofree char *data = NULL;
+	void **message = ret;
 	size_t n = 0;
+	int rc;
 
-	return sw_read_file(path, 1 << 20, &data, &n, NULL) == 0 ? msg_unpack(descriptor, data, n)
-								 : NULL;
+	*message = NULL;
+	if (sw_path_is_absent(path))
+		return 0;
+	if ((rc = sw_read_file(path, 1 << 20, &data, &n, err)) != 0)
+		return rc;
+	/* No record is blank, but a file that has lost its content would decode as one. */
+	if (n == 0 || (*message = msg_unpack(descriptor, data, n)) == NULL)
+		return sw_fail(err, SW_ECORRUPT, "%s is damaged", path);
+	return 0;
+}
+
+void *copies_read_message(const char *path, const ProtobufCMessageDescriptor *descriptor)
+{
+	void *message;
+
+	return copies_load_message(path, descriptor, &message, NULL) == 0 ? message : NULL;
 }
 
 int copies_write_message(const char *path, const ProtobufCMessage *m, struct sw_error *err)
@@ -191,11 +208,14 @@ int copies_remove_file(const char *path, struct sw_error *err)
 	return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "can't remove %s", path);
 }
 
-Pb__CopyState *copies_read_state(const char *dir)
+int copies_read_state(const char *dir, Pb__CopyState **ret, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/state", dir), *data = sw_asprintf("%s/_data", dir);
 
-	return sw_path_exists(data) ? copies_read_message(path, &pb__copy_state__descriptor) : NULL;
+	*ret = NULL;
+	if (sw_path_is_absent(data))
+		return 0;
+	return copies_load_message(path, &pb__copy_state__descriptor, ret, err);
 }
 
 int copies_write_state(const char *dir, const Pb__CopyState *state, struct sw_error *err)
@@ -208,23 +228,48 @@ int copies_write_state(const char *dir, const Pb__CopyState *state, struct sw_er
 
 /* ---- opening and looking ---- */
 
-/* Returns NULL if there is none. A stamp that names a disk is void without that disk. */
-static Pb__CopyState *read_stamp(const struct copies *c, const char *member)
+/* A damaged stamp counts as none: data without one is neither served nor deleted, only kept. */
+static int load_stamp(const struct copies *c, const char *member, Pb__CopyState **ret,
+		      struct sw_error *err)
 {
-	sw_autofree char *path = stamp_path(c, member), *record = NULL;
-	sw_automsg Pb__CopyState *stamp = copies_read_message(path, &pb__copy_state__descriptor);
+	sw_autofree char *path = stamp_path(c, member);
+	struct sw_error why;
+	int rc = copies_load_message(path, &pb__copy_state__descriptor, ret, &why);
 
-	if (stamp != NULL && stamp->disk_id != 0)
-		record = sw_asprintf("%s/%s/record", c->disks_dir,
-				     sw_id_format(stamp->disk_id).text);
-	return record == NULL || sw_path_exists(record) ? take_ptr(&stamp) : NULL;
+	*ret = *ret ?: msg_new(&pb__copy_state__descriptor);
+	return rc == 0 || rc == SW_ECORRUPT ? 0 : sw_fail(err, rc, "%s", why.msg);
+}
+
+/* A stamp that names a disk is void without that disk. */
+int copies_read_stamp(const struct copies *c, const char *member, Pb__CopyState **ret,
+		      struct sw_error *err)
+{
+	sw_autofree char *record = NULL;
+	int rc = load_stamp(c, member, ret, err);
+
+	if ((*ret)->disk_id == 0)
+		return rc;
+	record = sw_asprintf("%s/%s/record", c->disks_dir, sw_id_format((*ret)->disk_id).text);
+	if (sw_path_is_absent(record)) {
+		msg_free(&(*ret)->base);
+		*ret = msg_new(&pb__copy_state__descriptor);
+	}
+	return 0;
+}
+
+int copies_write_stamp(const struct copies *c, const char *member, const Pb__CopyState *stamp,
+		       struct sw_error *err)
+{
+	sw_autofree char *path = stamp_path(c, member);
+
+	return copies_write_message(path, &stamp->base, err);
 }
 
 uint64_t copies_disk_of(const struct copies *c, const char *member)
 {
-	sw_automsg Pb__CopyState *stamp = read_stamp(c, member);
+	sw_automsg Pb__CopyState *stamp = NULL;
 
-	return stamp != NULL ? stamp->disk_id : 0;
+	return copies_read_stamp(c, member, &stamp, NULL) == 0 ? stamp->disk_id : 0;
 }
 
 static bool is_mount_point(const struct place *p)
@@ -238,13 +283,13 @@ static bool is_mount_point(const struct place *p)
 int copies_open_live(const struct copies *c, const Pb__GroupMember *m, int *ret_fd,
 		     struct sw_error *err)
 {
-	sw_automsg Pb__CopyState *stamp = read_stamp(c, m->name);
+	sw_automsg Pb__CopyState *stamp = NULL;
 	sw_auto(place) struct place place = {.dir_fd = -1};
 	int rc = place_open(c, m->name, /* create */ false, &place, err);
 
-	if (rc != 0)
+	if (rc != 0 || (rc = copies_read_stamp(c, m->name, &stamp, err)) != 0)
 		return rc;
-	if (stamp == NULL || stamp->lineage != m->lineage || stamp->epoch != m->epoch ||
+	if (stamp->lineage != m->lineage || stamp->epoch != m->epoch ||
 	    (stamp->disk_id != 0 && !is_mount_point(&place)) ||
 	    (*ret_fd = openat(place.dir_fd, place.name, DIR_FLAGS)) < 0)
 		return sw_fail(err, SW_ENOTFOUND,
@@ -258,48 +303,70 @@ int copies_open_side(const char *dir, int *ret_fd, struct sw_error *err)
 	sw_autofree char *data = sw_asprintf("%s/_data", dir);
 	int rc = 0;
 
-	if (!sw_path_exists(data))
+	if (sw_path_is_absent(data))
 		rc = sw_mkdir_p_durable(dir, 0700, err) ?: copies_write_state(dir, NULL, err) ?: vol_make_data_dir(data, err) ?: sync_parent(data, err);
 	if (rc == 0 && (*ret_fd = open(data, DIR_FLAGS)) < 0)
 		return sw_fail_sys(err, errno, "can't open %s", data);
 	return rc;
 }
 
-static struct side_copy look_at_side(const struct copies *c, const char *area, const char *member)
+static int look_at_side(const struct copies *c, const char *area, const char *member,
+			struct side_copy *ret, struct sw_error *err)
 {
 	sw_autofree char *dir = copies_side_dir(c, area, member),
 			 *data = sw_asprintf("%s/_data", dir);
-	sw_automsg Pb__CopyState *state = copies_read_state(dir);
+	sw_automsg Pb__CopyState *state = NULL;
+	struct sw_error why;
+	int rc = copies_read_state(dir, &state, &why);
 
-	return state != NULL
-		       ? (struct side_copy){true, state->lineage, state->epoch, state->instant_ms}
-		       : (struct side_copy){.exists = sw_path_exists(data)};
+	if (state != NULL)
+		*ret = (struct side_copy){true, state->lineage, state->epoch, state->instant_ms,
+					  state->serial};
+	else
+		*ret = (struct side_copy){.exists = !sw_path_is_absent(data),
+					  .is_unknown = rc != 0};
+	return rc == 0 || rc == SW_ECORRUPT ? 0 : sw_fail(err, rc, "%s", why.msg);
+}
+
+static int look_in_place(const struct copies *c, const char *member, struct copy_facts *f,
+			 struct sw_error *err)
+{
+	sw_autofree char *options =
+		is_directory(member) ? NULL : vol_path(c->volumes, member, "options");
+	sw_auto(place) struct place place = {.dir_fd = -1};
+	struct sw_error why;
+	struct stat st;
+
+	if (place_open(c, member, /* create */ false, &place, &why) != 0) {
+		/* There is no data below a link or a file. Any other error may hide some. */
+		f->has_data = f->has_files = why.sys_errno != ELOOP && why.sys_errno != ENOTDIR;
+		return sw_fail(err, why.code, "%s", why.msg);
+	}
+	f->has_data = f->has_files = true;
+	/* Such a disk or, with options, a file server may be mounted there, and looking could hang. */
+	if (f->disk_id != 0 || (options != NULL && sw_path_exists(options)))
+		return 0;
+	if (place.dir_fd >= 0 && fstatat(place.dir_fd, place.name, &st, AT_SYMLINK_NOFOLLOW) == 0)
+		f->has_files = !S_ISDIR(st.st_mode) || !vol_dir_is_empty(place.path);
+	else if (place.dir_fd < 0 || errno == ENOENT)
+		f->has_data = f->has_files = false;
+	else
+		return sw_fail_sys(err, errno, "can't look at %s", place.path);
+	return 0;
 }
 
 int copies_look(const struct copies *c, const char *member, struct copy_facts *ret,
 		struct sw_error *err)
 {
-	sw_autofree char *options =
-		is_directory(member) ? NULL : vol_path(c->volumes, member, "options");
-	sw_automsg Pb__CopyState *stamp = read_stamp(c, member);
-	sw_auto(place) struct place place = {.dir_fd = -1};
-	int rc = place_open(c, member, /* create */ false, &place, err);
-	struct stat st;
+	sw_automsg Pb__CopyState *stamp = NULL;
+	int rc = copies_read_stamp(c, member, &stamp, err);
 
-	*ret = (struct copy_facts){.stamp_lineage = stamp != NULL ? stamp->lineage : 0,
-				   .stamp_epoch = stamp != NULL ? stamp->epoch : 0,
-				   .disk_id = stamp != NULL ? stamp->disk_id : 0,
-				   .mirror = look_at_side(c, AREA_MIRRORS, member),
-				   .restored = look_at_side(c, AREA_RESTORED, member)};
-	/* Such a disk or, with options, a file server may be mounted there, and looking could hang. */
-	if (ret->disk_id != 0 || (options != NULL && sw_path_exists(options))) {
-		ret->has_data = ret->has_files = true;
-	} else if (place.dir_fd >= 0 &&
-		   fstatat(place.dir_fd, place.name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
-		ret->has_data = true;
-		ret->has_files = !S_ISDIR(st.st_mode) || !vol_dir_is_empty(place.path);
-	}
-	return rc;
+	*ret = (struct copy_facts){.stamp_lineage = stamp->lineage,
+				   .stamp_epoch = stamp->epoch,
+				   .disk_id = stamp->disk_id};
+	rc = look_at_side(c, AREA_MIRRORS, member, &ret->mirror, err) ?: rc;
+	rc = look_at_side(c, AREA_RESTORED, member, &ret->restored, err) ?: rc;
+	return look_in_place(c, member, ret, err) ?: rc;
 }
 
 /* ---- steps ---- */
@@ -336,15 +403,22 @@ int copies_adopt_side(const struct copies *c, const char *member, const char *di
 int copies_stamp(const struct copies *c, const Pb__GroupMember *m, uint64_t disk_id,
 		 struct sw_error *err)
 {
-	sw_autofree char *path = stamp_path(c, m->name);
 	sw_auto(place) struct place place = {.dir_fd = -1};
+	sw_automsg Pb__CopyState *old = NULL;
 	Pb__CopyState state = PB__COPY_STATE__INIT;
+	int rc = load_stamp(c, m->name, &old, err);
 
+	if (rc != 0 || (rc = place_open(c, m->name, /* create */ true, &place, err)) != 0)
+		return rc;
 	state.lineage = m->lineage;
 	state.epoch = m->epoch;
 	state.disk_id = disk_id;
-	return place_open(c, m->name, /* create */ true, &place, err)
-		       ?: copies_write_message(path, &state.base, err);
+	/* Data that only moves onto a disk, or off it, must not seem to have gone back in time. */
+	if (old->lineage == m->lineage && old->epoch == m->epoch) {
+		state.sent = old->sent;
+		state.n_sent = old->n_sent;
+	}
+	return copies_write_stamp(c, m->name, &state, err);
 }
 
 static int clear(const struct copies *c, const char *member, struct sw_error *err)
@@ -507,7 +581,7 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 	case PLAN_RETIRE:
 		return retire(c, m, dir, f, instant_ms, err);
 	case PLAN_KEEP_MIRROR:
-		*ret_kept = copies_choose_kept_name(c, m->name, f->mirror.epoch);
+		*ret_kept = copies_choose_kept_name(c, m->name, f->mirror.epoch ?: m->epoch);
 		return exchange(c, *ret_kept, dir, /* to_side */ false, err);
 	case PLAN_ADOPT_MIRROR:
 	case PLAN_ADOPT_RESTORED:

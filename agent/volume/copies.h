@@ -48,12 +48,13 @@ int copies_open_live(const struct copies *c, const Pb__GroupMember *m, int *ret_
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Opens the data in a side copy's directory, creating both if necessary. */
 int copies_open_side(const char *dir, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
-/** Returns NULL if the side copy has no state, because it is new or being written to. */
-Pb__CopyState *copies_read_state(const char *dir);
+/** Like copies_load_message. A side copy has no state while it is new or being written to. */
+int copies_read_state(const char *dir, Pb__CopyState **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Removes the state if `state` is NULL. */
 int copies_write_state(const char *dir, const Pb__CopyState *state,
 		       struct sw_error *err) SW_MUST_CHECK;
 
+/** Fills in *ret even if it fails. Data that can't be looked at then counts as present. */
 int copies_look(const struct copies *c, const char *member, struct copy_facts *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -67,6 +68,12 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 /** Records the member's lineage and epoch, and the SyncDisk that has its data, or 0. */
 int copies_stamp(const struct copies *c, const Pb__GroupMember *m, uint64_t disk_id,
 		 struct sw_error *err) SW_MUST_CHECK;
+/** Sets *ret to the member's stamp, which is blank if there is no valid one, or after a failure. */
+int copies_read_stamp(const struct copies *c, const char *member, Pb__CopyState **ret,
+		      struct sw_error *err) SW_MUST_CHECK;
+/** Stores a stamp that was read, and then changed, under HOLD_MEMBER. */
+int copies_write_stamp(const struct copies *c, const char *member, const Pb__CopyState *stamp,
+		       struct sw_error *err) SW_MUST_CHECK;
 /** The SyncDisk that the member's stamp names, or 0. */
 uint64_t copies_disk_of(const struct copies *c, const char *member);
 /** Returns NAME.kept-EPOCH, or a variant of it that is still free. */
@@ -89,7 +96,13 @@ int copies_remove_directory(const struct copies *c, const char *member,
  */
 int copies_open_in_place(const struct copies *c, const char *member, bool parent);
 
-/** Reads a file that holds one message. Returns NULL if it is missing or damaged. */
+/**
+ * Reads a file that holds one message. Succeeds with *ret set to NULL only if there is no such file.
+ * Returns SW_ECORRUPT if its content is damaged; any other failure may be temporary.
+ */
+int copies_load_message(const char *path, const ProtobufCMessageDescriptor *descriptor, void *ret,
+			struct sw_error *err) SW_MUST_CHECK;
+/** Returns NULL after any failure too, so it is only for records whose loss costs no data. */
 void *copies_read_message(const char *path, const ProtobufCMessageDescriptor *descriptor);
 int copies_write_message(const char *path, const ProtobufCMessage *m,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -5,6 +5,7 @@
 #include "agent/volume/halves.h"
 #include "agent/volume/pace.h"
 #include "agent/volume/room.h"
+#include "agent/volume/serials.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -117,6 +118,7 @@ static void duty_free(struct duty *duty)
 	ordered_map_remove(&duty->duties->by_id, ordered_map_id_key(duty->current->group->id));
 	msg_free(&duty->current->base);
 	msg_free(&duty->report->base);
+	ordered_map_fini(&duty->followers);
 	free(duty);
 }
 
@@ -143,6 +145,8 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 		if (job->awaits_disk)
 			duty->settle_again_ms = now_ms + DISK_POLL_MS;
 	}
+	if (job->must_settle)
+		duty->settle_again_ms = 0;
 	if (job->kind == JOB_STANDBY && every_ms == 0)
 		duty->update_due_ms = now_ms + IMAGES_PERIOD_MS;
 	else if (job->kind == JOB_STANDBY)
@@ -340,11 +344,26 @@ static bool is_valid(const Pb__VolumeDuty *duty)
 	return g != NULL && (g->state == PB__GROUP_STATE__GROUP_STEADY || g->operation != NULL);
 }
 
+/*
+ * Whether a mirror has taken an update that this agent did not send. That is usual just after a
+ * restart, but only the disk can tell that it has not gone back in time meanwhile.
+ */
+static bool may_have_fallen_behind(const struct duty *duty, const Pb__VolumeGroup *next)
+{
+	for (size_t i = 0; next->primary_id == self_id(duty->duties) && i < next->n_mirrors; i++)
+		if (!ordered_map_has(&duty->followers,
+				     ordered_map_id_key(next->mirrors[i]->node_id)) &&
+		    serials_has_advanced(duty->current->group, next->mirrors[i]))
+			return true;
+	return false;
+}
+
 static void set_duty(struct duties *d, const Pb__VolumeDuty *next)
 {
 	struct duty *duty = find_duty(d, next->group->id);
 	bool is_new = duty == NULL || duty->is_removed ||
-		      duty->current->group->transition != next->group->transition;
+		      duty->current->group->transition != next->group->transition ||
+		      may_have_fallen_behind(duty, next->group);
 
 	if (duty == NULL) {
 		duty = sw_new(struct duty);

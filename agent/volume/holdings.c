@@ -24,7 +24,7 @@ static bool is_marked_written(const char *path)
 {
 	struct stat st;
 
-	return stat(path, &st) == 0 && st.st_size > 0;
+	return stat(path, &st) == 0 ? st.st_size > 0 : !sw_path_is_absent(path);
 }
 
 bool holdings_mark(const struct copies *c, const char *name, enum holding_mark mark)
@@ -129,8 +129,9 @@ static Pb__HeldData look(const struct copies *c, const char *name)
 	struct copy_facts f;
 
 	item.key = held_data_key(name);
-	item.is_gone = copies_look(c, name, &f, NULL) != 0 || !f.has_data;
-	item.has_mirror = f.mirror.instant_ms != 0;
+	(void)!copies_look(c, name, &f, NULL);
+	item.is_gone = !f.has_data;
+	item.has_mirror = f.mirror.instant_ms != 0 || f.mirror.is_unknown;
 	if (item.is_gone)
 		return item;
 	item.lineage = f.stamp_lineage;

@@ -58,6 +58,7 @@ struct job {
 	Pb__VolumeReport *report;
 	_Atomic uint64_t n_bytes;
 	bool awaits_disk; /* settling has ended at PLAN_AWAIT_DISK */
+	bool must_settle; /* an update has found a mirror that must be put aside first */
 	bool is_outdated; /* a new transition has begun; only the loop uses this */
 };
 
@@ -68,6 +69,8 @@ struct duty {
 	Pb__VolumeReport *report;
 	struct worker *worker; /* NULL unless a job is under way */
 	struct job *job;
+	struct ordered_map
+		followers; /* (node, 0), if this agent has seen that its mirror is not ahead */
 	bool is_removed, must_settle;
 	uint64_t settle_again_ms, update_due_ms; /* monotonic */
 	unsigned n_costly_failures;              /* of the last updates in a row; see pace.h */
@@ -95,7 +98,7 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHE
 int settle_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 /** Cleans up after a group that this node has no more part in. */
 int settle_abandon(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
-/** Fills in the report's `instant_ms` and `damage`. */
+/** Fills in the report's `instant_ms`, `positions` and `damage`. */
 void settle_describe_mirror(struct job *job);
 
 /* receive.c */

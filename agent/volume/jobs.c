@@ -124,7 +124,7 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 
 	switch (job->kind) {
 	case JOB_SETTLE:
-		report->newer_epoch = 0;
+		report->newer_epoch = report->ahead_id = 0;
 		rc = settle_with_reserve(job, w, err);
 		report->is_settled = rc == 0 && !job->awaits_disk;
 		msg_set_str(&report->problem, rc != 0 ? err->msg : "");

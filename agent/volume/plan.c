@@ -35,8 +35,32 @@ static enum plan_step step_to_fill(const Pb__GroupMember *m, const struct copy_f
 	return m->origin == PB__ORIGIN__ORIGIN_EMPTY ? PLAN_CREATE : PLAN_MISSING;
 }
 
+/*
+ * Whether the target of a move no longer has the mirror that it reported. Its disk may have gone back
+ * in time. Or the managers have, and the mirror is what remains of an epoch that they think is new.
+ */
+static bool has_lost_last_update(const Pb__VolumeGroup *g, const Pb__GroupMember *m,
+				 const struct side_copy *mirror)
+{
+	const Pb__GroupMirror *entry = group_find_mirror(g, g->primary_id);
+
+	if (entry == NULL || !group_operation(g)->is_move)
+		return false;
+	if (mirror->epoch >= m->epoch)
+		return true;
+	for (size_t i = 0; i < entry->n_positions; i++) {
+		const Pb__MirrorPosition *p = entry->positions[i];
+
+		if (p->lineage == m->lineage)
+			return p->epoch > mirror->epoch ||
+			       (p->epoch == mirror->epoch && p->serial > mirror->serial);
+	}
+	return false;
+}
+
 /* The stamp comes before the data, so data under this epoch's stamp is always the adopted data. */
-static enum plan_step plan_for_primary(const Pb__GroupMember *m, const struct copy_facts *f)
+static enum plan_step plan_for_primary(const Pb__VolumeGroup *g, const Pb__GroupMember *m,
+				       const struct copy_facts *f)
 {
 	bool is_current = is_stamped(m, f) && f->stamp_epoch == m->epoch;
 	enum plan_step fill = step_to_fill(m, f);
@@ -54,7 +78,8 @@ static enum plan_step plan_for_primary(const Pb__GroupMember *m, const struct co
 	if (m->origin == PB__ORIGIN__ORIGIN_NEWEST && is_stamped(m, f) && f->has_data &&
 	    f->stamp_epoch == plan_newest_epoch(m, f))
 		return PLAN_STAMP;
-	if (fill == PLAN_MISSING)
+	if (fill == PLAN_MISSING ||
+	    (fill == PLAN_ADOPT_MIRROR && has_lost_last_update(g, m, &f->mirror)))
 		return PLAN_MISSING;
 	if (f->has_data)
 		return put_aside(f);
@@ -78,7 +103,8 @@ static enum plan_step plan_for_former_primary(const Pb__GroupMember *m,
 enum plan_step plan_step_for_orphan(const struct copy_facts *f)
 {
 	if (f->mirror.exists)
-		return f->mirror.instant_ms != 0 ? PLAN_KEEP_MIRROR : PLAN_DELETE_MIRROR;
+		return f->mirror.instant_ms != 0 || f->mirror.is_unknown ? PLAN_KEEP_MIRROR
+									 : PLAN_DELETE_MIRROR;
 	return f->restored.exists ? PLAN_DELETE_RESTORED : PLAN_DONE;
 }
 
@@ -87,7 +113,8 @@ static enum plan_step plan_for_mirror(const Pb__GroupMember *m, const Pb__GroupM
 {
 	if (!f->mirror.exists)
 		return PLAN_DONE;
-	if (entry == NULL || (f->mirror.lineage != 0 && f->mirror.lineage != m->lineage))
+	if (entry == NULL || f->mirror.is_unknown ||
+	    (f->mirror.lineage != 0 && f->mirror.lineage != m->lineage))
 		return plan_step_for_orphan(f);
 	if (entry->keep_after_ms != 0 && f->mirror.epoch < m->epoch &&
 	    f->mirror.instant_ms > entry->keep_after_ms)
@@ -111,7 +138,7 @@ enum plan_step plan_next_step(const Pb__VolumeGroup *g, const Pb__GroupMember *m
 	if (f->disk_id != 0 && (f->disk_id != group_sync(g)->id || g->primary_id != node_id ||
 				!is_stamped(m, f) || f->stamp_epoch != m->epoch))
 		return PLAN_AWAIT_DISK;
-	step = g->primary_id == node_id ? plan_for_primary(m, f)
+	step = g->primary_id == node_id ? plan_for_primary(g, m, f)
 					: plan_for_former_primary(m, entry, f);
 	/* While the data is missing, whatever else the node has may be all that is left. */
 	if (step != PLAN_DONE || (step = plan_for_mirror(m, entry, f)) != PLAN_DONE)

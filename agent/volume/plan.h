@@ -12,6 +12,8 @@ struct side_copy {
 	bool exists;
 	uint64_t lineage, epoch; /* 0 while it is being written to */
 	int64_t instant_ms;      /* 0 unless it is complete */
+	uint64_t serial;         /* see serials.h */
+	bool is_unknown;         /* its state is unreadable, so it may have any writes */
 };
 
 struct copy_facts {

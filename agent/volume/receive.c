@@ -5,6 +5,7 @@
  */
 #include "agent/volume/internal.h"
 #include "agent/volume/rounds.h"
+#include "agent/volume/serials.h"
 #include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"
@@ -68,14 +69,46 @@ static bool is_target_of_move(const struct job *job)
 	       !group_is_restoring(g);
 }
 
+/*
+ * Without its commit record an update can't be finished, and the mirrors may hold a part of it. They
+ * may also be all that is left. A blank state says so: the plan keeps such a mirror, and starts anew.
+ */
+static int distrust_mirrors(const struct job *job, struct sw_error *err)
+{
+	static const Pb__CopyState blank = PB__COPY_STATE__INIT;
+	const Pb__VolumeGroup *g = job->duty->group;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
+		sw_autofree char *dir =
+			copies_side_dir(&job->duties->copies, AREA_MIRRORS, g->members[i]->name);
+
+		rc = copies_write_state(dir, &blank, err);
+	}
+	return rc;
+}
+
+static int finish_commit(struct job *job, struct worker *w, struct sw_error *err)
+{
+	sw_autofree char *path =
+		copies_group_path(&job->duties->copies, job->duty->group->id, "commit");
+	sw_automsg Pb__UpdateCommit *commit = NULL;
+	struct sw_error why;
+	int rc = copies_load_message(path, &pb__update_commit__descriptor, &commit, &why);
+
+	if (rc == SW_ECORRUPT)
+		return distrust_mirrors(job, err) ?: copies_remove_file(path, err);
+	if (rc != 0)
+		return sw_fail(err, rc, "%s", why.msg);
+	if (commit == NULL)
+		return 0;
+	return apply_commit(job, w, commit, err) ?: copies_remove_file(path, err);
+}
+
 int receive_recover(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
-	sw_autofree char *path = copies_group_path(&job->duties->copies, g->id, "commit");
-	sw_automsg Pb__UpdateCommit *commit =
-		copies_read_message(path, &pb__update_commit__descriptor);
-	int rc = commit != NULL ? apply_commit(job, w, commit, err) ?: copies_remove_file(path, err)
-				: 0;
+	int rc = finish_commit(job, w, err);
 
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
 		sw_autofree char *dir =
@@ -315,6 +348,7 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 		state->update_id = end->id;
 		state->transition = g->transition;
 		state->digest = end->digests[i];
+		state->serial = i < end->n_serials ? end->serials[i] : 0;
 		msg_add_str(&record->members, &record->n_members, g->members[i]->name);
 		msg_add(&record->states, &record->n_states, msg_clone(&state->base));
 		needs_record |=
@@ -328,12 +362,12 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 		rc = copies_write_message(path, &record->base, err)
 			     ?: receive_recover(r->job, r->worker, err);
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
-		sw_automsg Pb__CopyState *applied =
-			needs_record ? copies_read_state(r->sinks[i].dir) : NULL;
+		sw_automsg Pb__CopyState *applied = NULL;
 
 		if (!needs_record)
 			rc = copies_write_state(r->sinks[i].dir, r->sinks[i].state, err);
-		else if (applied == NULL)
+		else if ((rc = copies_read_state(r->sinks[i].dir, &applied, err)) == 0 &&
+			 applied == NULL)
 			rc = sw_fail(err, SW_EUNAVAIL, "something had changed the mirror");
 	}
 	return rc;
@@ -349,7 +383,11 @@ static int open_sink(struct receiver *r, size_t i, struct sw_error *err)
 	sink->dir =
 		copies_side_dir(&r->job->duties->copies, is_restore ? AREA_RESTORED : AREA_MIRRORS,
 				r->group->members[i]->name);
-	sink->state = state = copies_read_state(sink->dir) ?: msg_new(&pb__copy_state__descriptor);
+	if ((rc = copies_read_state(sink->dir, &state, err)) != 0) {
+		r->job->must_settle = true;
+		return rc;
+	}
+	sink->state = state = state ?: msg_new(&pb__copy_state__descriptor);
 	sink->is_journaled = !is_restore && state->instant_ms != 0 &&
 			     group_mirror_is_protected(r->group, r->job->node_id);
 	r->needs_instant |= sink->is_journaled;
@@ -381,23 +419,24 @@ static bool has_done_step(const struct receiver *r)
 static int fetch(struct receiver *r, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = r->group;
-	sw_autofree uint64_t *bases = sw_new_n(uint64_t, g->n_members);
-	Pb__UpdatePart request = PB__UPDATE_PART__INIT;
+	sw_automsg Pb__UpdatePart *request = msg_new(&pb__update_part__descriptor);
 	sw_automsg Pb__UpdatePart *part = NULL;
 	int rc;
 
-	for (size_t i = 0; i < g->n_members; i++)
-		bases[i] = r->sinks[i].base;
-	request.group_id = g->id;
-	request.transition = g->transition;
-	request.bases = bases;
-	request.n_bases = g->n_members;
-	request.read_all = r->read_all;
-	request.needs_instant = r->needs_instant;
-	request.takes_live_rounds = r->may_hold;
+	request->group_id = g->id;
+	request->transition = g->transition;
+	request->bases = sw_new_n(uint64_t, g->n_members);
+	request->n_bases = g->n_members;
+	for (size_t i = 0; i < g->n_members; i++) {
+		request->bases[i] = r->sinks[i].base;
+		serials_add_position(r->sinks[i].state, &request->positions, &request->n_positions);
+	}
+	request->read_all = r->read_all;
+	request->needs_instant = r->needs_instant;
+	request->takes_live_rounds = r->may_hold;
 	worker_dial(r->worker, r->job->duties->env.tls, r->job->source_address,
 		    group_source_for(g, r->job->node_id));
-	rc = worker_send(r->worker, &request, err);
+	rc = worker_send(r->worker, request, err);
 	while (rc == 0 && (rc = worker_receive(r->worker, &part, err)) == 0 && part->end == NULL) {
 		struct sink *sink = &r->sinks[part->member < g->n_members ? part->member : 0];
 

@@ -21,6 +21,8 @@ static int open_data(const char *dir, int *ret_fd, struct sw_error *err)
 	sw_autofree char *data = sw_asprintf("%s/_data", dir);
 
 	*ret_fd = open(data, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (*ret_fd < 0 && errno != ENOENT && errno != ENOTDIR)
+		return sw_fail_sys(err, errno, "can't open %s", data);
 	return *ret_fd < 0 ? sw_fail(err, SW_ECORRUPT, "%s has disappeared", data) : 0;
 }
 
@@ -123,7 +125,7 @@ int rounds_hold(const char *dir, uint64_t base_id, uint64_t update_id, struct sw
 	for (unsigned round = 0; rc == 0 && round < ROUNDS_MAX; round++) {
 		sw_autofree char *from = rounds_path(dir, round), *to = rounds_path(held, round);
 
-		if (sw_path_exists(from))
+		if (!sw_path_is_absent(from))
 			rc = sw_rename(from, to, err);
 	}
 	state.base_id = base_id;

@@ -6,6 +6,7 @@
  */
 #include "agent/volume/internal.h"
 #include "agent/volume/room.h"
+#include "agent/volume/serials.h"
 #include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"
@@ -45,7 +46,7 @@ struct sender {
 	Pb__UpdatePart *request;
 	struct sw_error refusal;
 	Pb__VolumeGroup *group;
-	bool is_restore;
+	bool is_restore, is_peer_ahead;
 	bool has_indexes_in_memory;
 	struct source *sources;
 	Pb__UpdateEnd end;
@@ -91,6 +92,19 @@ static void recheck_duty(void *arg)
 
 	if (duty != NULL)
 		duty_recheck(duty);
+}
+
+static void note_peer_position(void *arg)
+{
+	const struct sender *s = arg;
+	struct duty *duty = ordered_map_get(&s->duties->by_id, ordered_map_id_key(s->group_id));
+
+	if (duty != NULL && s->is_peer_ahead) {
+		ordered_map_remove(&duty->followers, ordered_map_id_key(s->peer_id));
+		duty_recheck(duty);
+	} else if (duty != NULL) {
+		ordered_map_set(&duty->followers, ordered_map_id_key(s->peer_id), duty);
+	}
 }
 
 void senders_cancel(struct duties *d, uint64_t group_id)
@@ -377,12 +391,52 @@ static int check_source_remains(struct sender *s, size_t i, struct sw_error *err
 			     : copies_open_live(&s->duties->copies, s->group->members[i], &fd, err);
 }
 
+/* The managers may not know how far the mirror has come: they may have gone back with this disk. */
+static int check_peer_is_not_ahead(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	for (size_t i = 0; i < s->group->n_members; i++) {
+		sw_automsg Pb__CopyState *stamp = NULL;
+		int rc = copies_read_stamp(&s->duties->copies, s->group->members[i]->name, &stamp,
+					   err);
+
+		if (rc != 0)
+			return rc;
+		s->is_peer_ahead |= serials_is_ahead(stamp, s->peer_id, s->request->positions,
+						     s->request->n_positions);
+	}
+	worker_run_on_loop(w, note_peer_position, s);
+	if (!s->is_peer_ahead)
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "the disk of the volume's node has gone back in time, and this mirror has "
+		       "later writes");
+}
+
+/* Data must be able to leave a disk that takes no writes. Its updates then repeat the last number. */
+static int number_update(const struct sender *s, size_t i, uint64_t *ret, struct sw_error *err)
+{
+	const Pb__GroupMember *m = s->group->members[i];
+	HOLD_MEMBER(m->name);
+	sw_automsg Pb__CopyState *stamp = NULL;
+	int rc = copies_read_stamp(&s->duties->copies, m->name, &stamp, err);
+
+	if (rc != 0)
+		return rc;
+	if (stamp->lineage != m->lineage || stamp->epoch != m->epoch)
+		return sw_fail(err, SW_EUNAVAIL, "the volume has been replaced meanwhile");
+	*ret = serials_last_sent(stamp, s->peer_id);
+	if (serials_note_update(stamp, s->peer_id, s->sources[i].last.digest, sw_wall_ms()) &&
+	    copies_write_stamp(&s->duties->copies, m->name, stamp, NULL) == 0)
+		*ret = serials_last_sent(stamp, s->peer_id);
+	return 0;
+}
+
 static int send_update(struct sender *s, struct worker *w, struct sw_error *err)
 {
 	size_t n = s->group->n_members;
-	sw_autofree uint64_t *digests = sw_new_n(uint64_t, n);
+	sw_autofree uint64_t *digests = sw_new_n(uint64_t, n), *serials = sw_new_n(uint64_t, n);
 	Pb__UpdatePart part = PB__UPDATE_PART__INIT;
-	int rc = 0;
+	int rc = s->is_restore ? 0 : check_peer_is_not_ahead(s, w, err);
 
 	s->end.id = sw_rand_new_seed() | 1;
 	s->has_indexes_in_memory = indexes_need_memory(s->duties);
@@ -392,9 +446,12 @@ static int send_update(struct sender *s, struct worker *w, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		digests[i] = s->sources[i].last.digest;
 		rc = check_source_remains(s, i, err) ?: save_index(s, i, err);
+		if (rc == 0 && !s->is_restore)
+			rc = number_update(s, i, &serials[i], err);
 	}
 	s->end.digests = digests;
-	s->end.n_digests = n;
+	s->end.serials = serials;
+	s->end.n_digests = s->end.n_serials = n;
 	part.end = &s->end;
 	return rc ?: worker_send(w, &part, err);
 }

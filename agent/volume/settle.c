@@ -2,6 +2,7 @@
 #include "agent/project/places.h"
 #include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
+#include "agent/volume/serials.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/str.h"
@@ -66,6 +67,24 @@ static int look(const struct job *job, const Pb__GroupMember *m, struct copy_fac
 	return rc;
 }
 
+/* An unsettled primary starts no task and sends no update, so both versions stay as they are. */
+static int check_is_newest(struct job *job, const Pb__GroupMember *m, struct sw_error *err)
+{
+	const Pb__VolumeGroup *g = job->duty->group;
+	sw_automsg Pb__CopyState *stamp = NULL;
+	int rc;
+
+	if (g->primary_id != job->node_id || !m->is_established)
+		return 0;
+	if ((rc = copies_read_stamp(&job->duties->copies, m->name, &stamp, err)) != 0)
+		return rc;
+	job->report->ahead_id = serials_find_mirror_ahead(g, stamp);
+	if (job->report->ahead_id == 0)
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "its disk has gone back in time, and a mirror has later writes");
+}
+
 static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_error *err)
 {
 	HOLD_MEMBER(m->name);
@@ -79,7 +98,9 @@ static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_er
 			return rc;
 		step = plan_next_step(job->duty->group, m, job->node_id, &f);
 		job->awaits_disk |= step == PLAN_AWAIT_DISK;
-		if (step == PLAN_DONE || step == PLAN_AWAIT_DISK)
+		if (step == PLAN_DONE)
+			return check_is_newest(job, m, err);
+		if (step == PLAN_AWAIT_DISK)
 			return 0;
 		if (step == PLAN_MISSING)
 			return fail_for_missing_data(job, m, err);
@@ -151,14 +172,19 @@ void settle_describe_mirror(struct job *job)
 	msg_set_str(&report->damage, "");
 	while (report->n_set_aside > 0)
 		free(report->set_aside[--report->n_set_aside]);
+	while (report->n_positions > 0)
+		msg_free(&report->positions[--report->n_positions]->base);
 	for (size_t i = 0; i < g->n_members; i++) {
 		sw_autofree char *dir =
 			copies_side_dir(&job->duties->copies, AREA_MIRRORS, g->members[i]->name);
-		sw_automsg Pb__CopyState *state = copies_read_state(dir);
+		sw_automsg Pb__CopyState *state = NULL;
 
-		if (state != NULL && state->lineage == g->members[i]->lineage)
+		if (copies_read_state(dir, &state, NULL) != 0 || state == NULL)
+			continue;
+		if (state->lineage == g->members[i]->lineage)
 			instants_ms[i] = state->instant_ms;
-		if (state != NULL && *state->damage != 0)
+		serials_add_position(state, &report->positions, &report->n_positions);
+		if (*state->damage != 0)
 			aside_report_damage(job, state);
 	}
 	plan_describe_instant(g, job->node_id, instants_ms, report);

@@ -400,6 +400,11 @@ static char *find_obstacle(const struct home_search *search, const struct home_n
 		return sw_asprintf("%s was on a node that has been removed. %s", h->subject,
 				   advice);
 	}
+	if (h->group->ahead_id != 0 && h->node_id == h->group->primary_id) {
+		advice = holders_offer_versions(search->sched->store, h->group, h->volume);
+		return sw_asprintf("%s has gone back in time on %s: %s", h->subject,
+				   node_info_hostname(n), advice);
+	}
 	if (*h->group->problem != 0 && group_is_established(h->group) &&
 	    h->node_id == h->group->primary_id) {
 		advice = suggest_ways_out(search->sched, h);

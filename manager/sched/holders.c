@@ -275,6 +275,24 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 	store_tx_free(tx);
 }
 
+static const char *name_node(const struct store *s, uint64_t id)
+{
+	const Pb__Node *n = store_node(s, id);
+
+	return n != NULL && n->description != NULL ? n->description->hostname : "a removed node";
+}
+
+char *holders_offer_versions(const struct store *s, const Pb__VolumeGroup *g, const char *name)
+{
+	sw_autofree char *promote = tie_command("promote", name),
+			 *adopt = tie_command("adopt", name);
+
+	return sw_asprintf(
+		"%s has later writes. To go on with those, run: %s. To go on with the older "
+		"data, run: %s %s. Either way, the other copy is kept",
+		name_node(s, g->ahead_id), promote, adopt, name_node(s, g->primary_id));
+}
+
 /* Returns a node whose copy has taken over from the home's since, or NULL. */
 static const Pb__Node *find_newer(const struct check *c, const Pb__Node *home)
 {

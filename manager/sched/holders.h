@@ -17,6 +17,8 @@ bool holders_has_claim(const struct store_tx *tx, const Pb__Node *n, const char 
 /** Sets whether tasks ignore the node's data under the name. Returns true if that is a change. */
 bool holders_set_forgotten(struct store_tx *tx, uint64_t node_id, const char *name,
 			   bool is_forgotten);
+/** Describes the choice when `g->ahead_id` is set, for the member `name`. The caller frees it. */
+char *holders_offer_versions(const struct store *s, const Pb__VolumeGroup *g, const char *name);
 /** Drops the marks of forgotten data that the node no longer has. */
 void holders_prune_forgotten(Pb__Node *n);
 

@@ -396,6 +396,7 @@ static void forget_failures(struct sched *s, uint64_t revision_id)
 static bool group_affects_placement(const Pb__VolumeGroup *old, const Pb__VolumeGroup *g)
 {
 	return old->transition != g->transition || !sw_streq(old->problem, g->problem) ||
+	       old->ahead_id != g->ahead_id ||
 	       group_has_complete_mirror(old) != group_has_complete_mirror(g) ||
 	       group_has_complete_half(old) != group_has_complete_half(g) ||
 	       group_is_established(old) != group_is_established(g) ||

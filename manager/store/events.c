@@ -334,7 +334,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 		{"secret", "create remove"},
 		{"config", "create remove"},
 		{"volume", "create remove left_behind move move_failed promote restore "
-			   "restore_failed keep backup backup_failed"},
+			   "restore_failed keep backup backup_failed adopt takeover went_back"},
 		{"registry", "create remove"},
 		{"cluster", "upgrade recover"},
 		{"alert", "begin change end"},

@@ -232,6 +232,7 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 {
 	const char *target = a->target->description->hostname;
 	const Pb__Node *replaced = find_other_home(a, name) ?: has_kept(a, name) ? a->target : NULL;
+	const Pb__VolumeGroup *g = copies_find_group(a->tx, name);
 	sw_autofree char *shown = member_display_name(name);
 
 	if (has_kept(a, name))
@@ -241,6 +242,9 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 	if (replaced != NULL && !held_data_is_missing(replaced, name))
 		sw_buf_addf(b, " What they have on %s is kept under another name.",
 			    row_node_name(store_tx_get_store(a->tx), replaced->id));
+	if (g != NULL && g->ahead_id != 0)
+		sw_buf_addf(b, " The later writes on %s are kept under another name.",
+			    row_node_name(store_tx_get_store(a->tx), g->ahead_id));
 	sw_buf_add_char(b, '\n');
 }
 

@@ -626,3 +626,12 @@ bool members_task_has_unrecorded_data(const struct store_tx *tx, const Pb__Task 
 			return true;
 	return false;
 }
+
+void members_stop_tasks_on(struct store_tx *tx, const Pb__VolumeGroup *g, uint64_t node_id)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = members_next_task(tx, g, node_id, &it)) != NULL;)
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->desired =
+			PB__TASK_STATE__TASK_SHUTDOWN;
+}

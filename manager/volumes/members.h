@@ -54,3 +54,5 @@ const Pb__Task *members_next_task(const struct store_tx *tx, const Pb__VolumeGro
 				  uint64_t node_id, struct store_iter *it);
 /** Whether the task may write to a volume or directory that is not on record yet. */
 bool members_task_has_unrecorded_data(const struct store_tx *tx, const Pb__Task *t);
+/** Stops the group's tasks on the node. Their successors are placed on group_home_id. */
+void members_stop_tasks_on(struct store_tx *tx, const Pb__VolumeGroup *g, uint64_t node_id);

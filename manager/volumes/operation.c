@@ -16,16 +16,6 @@
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };
 
-/* Their successors are placed on group_home_id. */
-static void stop_tasks_on(struct group_view *v, uint64_t node_id)
-{
-	struct store_iter it = {0};
-
-	for (const Pb__Task *t; (t = members_next_task(v->tx, v->g, node_id, &it)) != NULL;)
-		((Pb__Task *)store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id))->desired =
-			PB__TASK_STATE__TASK_SHUTDOWN;
-}
-
 static void give_up(struct group_view *v, const char *reason)
 {
 	Pb__VolumeGroup *g = v->g;
@@ -35,7 +25,7 @@ static void give_up(struct group_view *v, const char *reason)
 	row_add_event(v->tx, g, group_is_restoring(g) ? "restore_failed" : "move_failed", "%s",
 		      reason);
 	if (g->state == PB__GROUP_STATE__GROUP_CLOSING)
-		stop_tasks_on(v, g->operation->target_id);
+		members_stop_tasks_on(v->tx, v->g, g->operation->target_id);
 	if (m != NULL) /* the next attempt can build on what was copied */
 		m->expires_ms = v->now_ms + MIRROR_LIFETIME_MS;
 	row_set_state(g, PB__GROUP_STATE__GROUP_STEADY, v->now_ms);
@@ -113,7 +103,7 @@ static void choose_origins(struct group_view *v)
 	const Pb__GroupMirror *mirror = group_find_mirror(g, g->operation->target_id);
 
 	for (size_t i = 0; i < g->operation->n_displaced_ids; i++) {
-		stop_tasks_on(v, g->operation->displaced_ids[i]);
+		members_stop_tasks_on(v->tx, v->g, g->operation->displaced_ids[i]);
 		row_need_mirror(g, g->operation->displaced_ids[i])->was_primary = true;
 	}
 	for (size_t i = 0; i < g->n_members; i++) {
@@ -152,6 +142,7 @@ static void begin_epoch(Pb__VolumeGroup *g)
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&g->newer));
 	msg_set_str(&g->problem, "");
+	g->ahead_id = 0;
 }
 
 static const char *action_of(const Pb__VolumeGroup *g)
@@ -178,7 +169,7 @@ static void switch_primary(struct group_view *v)
 	row_add_event(v->tx, g, action_of(g), "now on %s", row_node_name(v->store, op->target_id));
 	if (!is_move) {
 		op->stopped_ms = v->now_ms;
-		stop_tasks_on(v, g->primary_id);
+		members_stop_tasks_on(v->tx, v->g, g->primary_id);
 		if (!swaps_roles)
 			protect_other_branches(v);
 	}
@@ -299,7 +290,7 @@ static void begin_closing(struct group_view *v)
 	} else if (may_close(v)) {
 		v->g->operation->stopped_ms = v->now_ms;
 		row_set_state(v->g, PB__GROUP_STATE__GROUP_CLOSING, v->now_ms);
-		stop_tasks_on(v, v->g->primary_id);
+		members_stop_tasks_on(v->tx, v->g, v->g->primary_id);
 	}
 }
 

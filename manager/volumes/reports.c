@@ -2,9 +2,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "manager/volumes/members.h"
+#include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
 #include "proto/backup_rules.h"
+#include "proto/format_version.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
 
@@ -103,6 +106,38 @@ static void record_primary(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 		sync_drop_former_disks(g);
 }
 
+/* The primary compares these with its disk. See agent/volume/serials.h. */
+static void record_positions(Pb__VolumeGroup *g, const Pb__VolumeReport *r, int64_t now_ms)
+{
+	Pb__GroupMirror *m = group_find_mirror(g, r->node_id);
+
+	/* A node in trouble may merely be unable to read its mirror, so its last word stands. */
+	if (m == NULL || (!r->is_settled && r->ahead_id == 0))
+		return;
+	/* A mirror that returns with news must last until the primary has had a look at them. */
+	if (m->keep_after_ms != 0 && r->instant_ms > m->keep_after_ms && !m->is_standby)
+		m->expires_ms = now_ms + MIRROR_LIFETIME_MS;
+	while (m->n_positions > 0)
+		msg_free(&m->positions[--m->n_positions]->base);
+	for (size_t i = 0; i < r->n_positions && i < g->n_members; i++)
+		msg_add(&m->positions, &m->n_positions, msg_clone(&r->positions[i]->base));
+}
+
+static void record_step_back(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeReport *r)
+{
+	const struct store *s = store_tx_get_store(tx);
+	bool was_known = g->ahead_id != 0;
+
+	g->ahead_id =
+		*r->problem != 0 && group_find_mirror(g, r->ahead_id) != NULL ? r->ahead_id : 0;
+	if (was_known || g->ahead_id == 0)
+		return;
+	row_add_event(tx, g, "went_back", "%s has older data than the mirror on %s",
+		      row_node_name(s, g->primary_id), row_node_name(s, g->ahead_id));
+	/* They may have started before the mirror's node was heard. Their successors wait. */
+	members_stop_tasks_on(tx, g, g->primary_id);
+}
+
 static void record_mirror(Pb__VolumeGroup *g, Pb__GroupMirror *m, const Pb__VolumeReport *r,
 			  int64_t now_ms)
 {
@@ -159,6 +194,7 @@ static bool awaits_adoption(const Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 {
 	sw_automsg Pb__VolumeGroup *g = row_load(tx, r->group_id);
+	uint32_t format = format_version_of_cluster(store_cluster(store_tx_get_store(tx)));
 	Pb__GroupMirror *m;
 
 	if (g == NULL || !group_involves_node(g, r->node_id))
@@ -176,6 +212,11 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 		}
 		if (r->node_id == g->primary_id)
 			record_primary(g, r);
+		if (format >= FORMAT_VERSION(0, 4)) {
+			record_positions(g, r, store_tx_now(tx));
+			if (r->node_id == g->primary_id)
+				record_step_back(tx, g, r);
+		}
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 			record_step(g, r);
 		record_set_aside(tx, g, r);

@@ -242,6 +242,14 @@ static const Pb__GroupMirror *find_best_mirror(const struct store_tx *tx, const 
 		    members_check_node(tx, NULL, g, &x, n, err) == 0)
 			best = m;
 	}
+	/* That is the choice on offer. A later mirror may be a copy of the older data. */
+	if (g->ahead_id != 0 && best != half) {
+		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, g->ahead_id);
+
+		if (n == NULL || members_check_node(tx, NULL, g, &x, n, err) != 0)
+			return NULL;
+		return group_find_mirror(g, g->ahead_id);
+	}
 	return best;
 }
 
@@ -271,7 +279,9 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	char instant[32];
 
 	sw_time_rfc3339(m->instant_ms, instant);
-	if (*g->problem != 0 || group_primary_report(g)->is_broken)
+	if (g->ahead_id != 0)
+		sw_buf_addf(&b, "The disk of %s has gone back in time. ", primary);
+	else if (*g->problem != 0 || group_primary_report(g)->is_broken)
 		sw_buf_addf(&b, "%s has lost the data. ", primary);
 	else if (row_node_is_ready(s, g->primary_id))
 		sw_buf_addf(&b, "%s is up, but is not asked for its last changes. ", primary);

@@ -5,6 +5,7 @@
 #include "base/metrics.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/held_data.h"
@@ -141,6 +142,16 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 {
 	const char *name = g->members[0]->name;
 
+	/* Its standby and its backups wait on purpose, so their age would only distract. */
+	if (g->ahead_id != 0 && g->newer == NULL) {
+		sw_autofree char *choice = holders_offer_versions(a->store, g, name);
+
+		alert(a, name,
+		      sw_asprintf("has gone back in time on %s",
+				  row_node_name(a->store, g->primary_id)),
+		      choice, "promote", g->updated_ms);
+		return;
+	}
 	if (g->newer != NULL)
 		alert(a, name,
 		      sw_asprintf("has newer data on %s",

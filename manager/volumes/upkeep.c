@@ -133,12 +133,29 @@ static void drop_unneeded_mirrors(struct group_view *v)
 	}
 }
 
+/*
+ * The managers may have gone back in time together with the primary, and then a mirror is newer than
+ * they think. So one whose node is away is not dropped before it has reported again. If the data
+ * moves meanwhile, the mirror is kept, unless it is the one on record.
+ */
+static void protect_unheard_mirrors(struct group_view *v)
+{
+	for (size_t i = 0; i < v->g->n_mirrors; i++) {
+		Pb__GroupMirror *m = v->g->mirrors[i];
+
+		if (m->n_positions > 0 && m->keep_after_ms == 0 &&
+		    !row_node_is_ready(v->store, m->node_id))
+			m->keep_after_ms = m->instant_ms;
+	}
+}
+
 void upkeep_reconcile(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
 
 	adopt_policy(v);
 	follow_schedule(v);
+	protect_unheard_mirrors(v);
 	/* While the primary's data is in doubt, every mirror may be the one that is needed. */
 	if (g->state != PB__GROUP_STATE__GROUP_STEADY || !group_is_established(g) ||
 	    !row_primary_can_serve(v->store, g))

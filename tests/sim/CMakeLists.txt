@@ -17,7 +17,7 @@ target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
 add_executable(http_sim http_sim.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(http_sim PRIVATE sw_flags sw_sites sw_certs sw_dispatch)
 set(volume_sources volume_managers.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/plan.c)
-add_executable(volume_sim volume_sim.c ${volume_sources})
+add_executable(volume_sim volume_sim.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/serials.c)
 target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
 	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)

@@ -2,11 +2,13 @@
  * Simulates a database with two volumes that is moved, mirrored, backed up, promoted and restored.
  * The store, the leader, the assigner and the nodes' plans are real. Agents and leaders restart, nodes
  * are cut off or lose their disks, and a pass may lose against a request. Kept data is put back, a
- * one-off task mounts a stranger's volume too, and at the end the managers go back to older state.
+ * one-off task mounts a stranger's volume too. At the end the managers go back to older state, and
+ * then the primary's disk does.
  *
  * Each write makes a new version, whose parent is the one that it changed. A copy is one version.
  */
 #include "agent/volume/plan.h"
+#include "agent/volume/serials.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/dispatch/assigner.h"
@@ -38,6 +40,7 @@ struct copy {
 	bool has_data;
 	unsigned version; /* 0 = empty */
 	uint64_t stamp_lineage, stamp_epoch;
+	Pb__SentUpdate sent[N_NODES]; /* the rest of the stamp */
 	struct side mirror, restored;
 	struct kept {
 		char name[32];
@@ -64,7 +67,7 @@ struct node {
 	Pb__VolumeGroup *group;
 	Pb__VolumeReport report;
 	Pb__GroupBackup backup;
-	bool has_target;
+	bool has_target, followers[N_NODES];
 	uint64_t described; /* a hash of the inventory that the leader has been sent, or 0 */
 	struct side incoming[N_MEMBERS]; /* an update that has been read, but not applied */
 };
@@ -79,6 +82,7 @@ static struct world {
 		bool began_with_move;
 	} epochs[EPOCHS_MAX];
 	unsigned n_moves, n_breaks, n_put_back, n_adopted;
+	bool has_gone_back;
 	unsigned must_include; /* once the managers are restored: the last write before that */
 } w;
 
@@ -231,6 +235,7 @@ static void take_step(struct node *n, size_t i, enum plan_step step)
 	if (step == PLAN_STAMP) {
 		c->stamp_lineage = n->group->members[i]->lineage;
 		c->stamp_epoch = n->group->members[i]->epoch;
+		memset(c->sent, 0, sizeof c->sent);
 		if (c->has_data)
 			w.epochs[c->stamp_epoch].last_version = c->version;
 	} else if (step == PLAN_ADOPT_KEPT) {
@@ -273,6 +278,40 @@ static void take_step(struct node *n, size_t i, enum plan_step step)
 	}
 }
 
+/* The result points into the copy, and is valid until the next call. */
+static Pb__CopyState *stamp_of(struct copy *c)
+{
+	static Pb__SentUpdate *sent[N_NODES];
+	static Pb__CopyState stamp;
+
+	for (size_t i = 0; i < N_NODES; i++) {
+		sent[i] = &c->sent[i];
+		sent[i]->node_id = i + 1;
+	}
+	stamp = (Pb__CopyState){.lineage = c->stamp_lineage,
+				.epoch = c->stamp_epoch,
+				.sent = sent,
+				.n_sent = N_NODES};
+	return &stamp;
+}
+
+/* The request with which the node would ask for an update. */
+static Pb__UpdatePart *describe_positions(const struct node *n)
+{
+	Pb__UpdatePart *request = msg_new(&pb__update_part__descriptor);
+
+	for (size_t i = 0; i < N_MEMBERS; i++) {
+		const struct side_copy *s = &n->copies[i].mirror.state;
+		const Pb__CopyState state = {.lineage = s->lineage,
+					     .epoch = s->epoch,
+					     .instant_ms = s->instant_ms,
+					     .serial = s->serial};
+
+		serials_add_position(&state, &request->positions, &request->n_positions);
+	}
+	return request;
+}
+
 /* ---- a node's agent ---- */
 
 static bool has_agent(const struct node *n)
@@ -289,6 +328,9 @@ static void set_group(struct node *n, const Pb__VolumeGroup *g)
 {
 	bool is_new = n->group == NULL || g == NULL || n->group->transition != g->transition;
 
+	for (size_t i = 0; !is_new && g->primary_id == n->id && i < g->n_mirrors; i++)
+		is_new = !n->followers[g->mirrors[i]->node_id - 1] &&
+			 serials_has_advanced(n->group, g->mirrors[i]);
 	msg_free((ProtobufCMessage *)n->group);
 	n->group = g != NULL ? msg_clone_of(Pb__VolumeGroup, g) : NULL;
 	if (!is_new)
@@ -323,6 +365,13 @@ static void settle(struct node *n)
 		enum plan_step step = plan_next_step(n->group, n->group->members[i], n->id, &facts);
 
 		REQUIRE(step != PLAN_CREATE && (step != PLAN_NEWER || w.must_include != 0));
+		n->report.ahead_id = 0;
+		if (step == PLAN_DONE && n->group->primary_id == n->id &&
+		    n->group->members[i]->is_established)
+			n->report.ahead_id = serials_find_mirror_ahead(n->group, stamp_of(c));
+		REQUIRE(n->report.ahead_id == 0 || w.has_gone_back); /* no false alarm */
+		if (n->report.ahead_id != 0)
+			step = PLAN_MISSING;
 		if (step == PLAN_DONE)
 			continue;
 		n->report.is_settled = false;
@@ -350,6 +399,7 @@ static bool has_writer(const struct node *n)
 static void begin_update(struct node *n, struct node *source, bool is_restore)
 {
 	const Pb__VolumeGroup *g = source->group;
+	sw_automsg Pb__UpdatePart *request = describe_positions(n);
 	bool is_live = n->id == group_target_id(n->group) && !is_restore &&
 		       n->group->state == PB__GROUP_STATE__GROUP_COPYING &&
 		       !(group_mirror_is_protected(n->group, n->id) &&
@@ -361,10 +411,13 @@ static void begin_update(struct node *n, struct node *source, bool is_restore)
 	    (g->state == PB__GROUP_STATE__GROUP_CLOSING && has_writer(source)))
 		return;
 	for (size_t i = 0; i < N_MEMBERS; i++)
-		if (!is_restore && !is_in_place(source, i)) {
+		if (!is_restore && (!is_in_place(source, i) ||
+				    serials_is_ahead(stamp_of(&source->copies[i]), n->id,
+						     request->positions, request->n_positions))) {
 			source->report.is_settled = false;
 			return;
 		}
+	source->followers[n->id - 1] |= !is_restore;
 	for (size_t i = 0; i < N_MEMBERS; i++) {
 		struct side *side = is_restore ? &n->copies[i].restored : &n->copies[i].mirror;
 		unsigned version = is_restore ? source->unpacked : source->copies[i].version;
@@ -373,6 +426,12 @@ static void begin_update(struct node *n, struct node *source, bool is_restore)
 						is_live ? 0 : sim.now_ms},
 					       is_live && below(2) ? w.parents[version] : version,
 					       g->transition};
+		if (!is_restore) {
+			Pb__CopyState *stamp = stamp_of(&source->copies[i]);
+
+			serials_note_update(stamp, n->id, n->incoming[i].version, sim.now_ms);
+			n->incoming[i].state.serial = serials_last_sent(stamp, n->id);
+		}
 		if (is_restore || !group_mirror_is_protected(n->group, n->id) ||
 		    side->state.instant_ms == 0) {
 			if (!is_restore && side->state.instant_ms != 0)
@@ -428,7 +487,10 @@ static void report(struct node *n)
 {
 	const struct side *a = &n->copies[0].mirror, *b = &n->copies[1].mirror;
 	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
+	sw_automsg Pb__UpdatePart *request = describe_positions(n);
 
+	n->report.positions = request->positions;
+	n->report.n_positions = request->n_positions;
 	n->report.node_id = n->id;
 	n->report.group_id = n->group->id;
 	n->report.transition = n->group->transition;
@@ -624,6 +686,7 @@ static void restart_agent(struct node *n, int ticks)
 {
 	n->agent_ticks = 1 + ticks;
 	n->has_target = false;
+	memset(n->followers, 0, sizeof n->followers);
 	n->backup = (Pb__GroupBackup)PB__GROUP_BACKUP__INIT;
 	set_group(n, NULL);
 	set_group(n, n->saved);
@@ -767,6 +830,77 @@ static void restore_managers(void)
 	REQUIRE(recover());
 }
 
+static void tick_calmly(int n_ticks)
+{
+	for (int i = 0; i < n_ticks; i++)
+		tick(false);
+}
+
+static bool is_kept(unsigned version)
+{
+	for (unsigned i = 0; i < w.n_kept[0]; i++)
+		if (includes(w.kept[0][i], version))
+			return true;
+	return false;
+}
+
+/* The standby stays away for long enough to be replaced. Returns true if the data moved meanwhile. */
+static bool go_on_without(struct node *standby)
+{
+	uint64_t primary_id = stored_group()->primary_id;
+
+	standby->cut_ticks = 2 * N_CALM_TICKS;
+	tick_calmly(N_CALM_TICKS);
+	sim.now_ms += 11 * 60 * 1000;
+	if (below(2) == 0)
+		operator_request(REQUEST_MOVE, "a", "");
+	tick_calmly(N_CALM_TICKS);
+	return stored_group()->primary_id != primary_id;
+}
+
+/*
+ * Invariant 10. The primary is restored from a snapshot, perhaps with the managers, and perhaps while
+ * the standby is away. Whichever version the operator then chooses, the other is kept.
+ */
+static void restore_primary(void)
+{
+	struct node *n = &w.nodes[stored_group()->primary_id - 1];
+	struct node *standby = &w.nodes[group_find_standby(stored_group())->node_id - 1];
+	bool with_managers = below(2), takes_newer = below(2);
+	const struct node snapshot = *n;
+	unsigned newer, older;
+
+	managers_back_up();
+	tick_calmly(N_CALM_TICKS / 3);
+	reboot(n, /* loses_disk */ false);
+	memcpy(n->copies, snapshot.copies, sizeof n->copies);
+	w.epochs[n->copies[0].stamp_epoch].last_version = n->copies[0].version;
+	w.has_gone_back = true;
+	w.must_include = 0;
+	newer = standby->copies[0].mirror.version;
+	standby->cut_ticks = below(2) * below(100);
+	if (with_managers) {
+		managers_restore();
+		for (struct node *each = w.nodes; each < w.nodes + N_NODES; each++)
+			each->described = 0;
+	}
+	if (with_managers && below(2) == 0 && go_on_without(standby)) {
+		REQUIRE(recover() && is_kept(newer));
+		return;
+	}
+	tick_calmly(N_CALM_TICKS);
+	older = n->copies[0].version;
+	REQUIRE(includes(standby->copies[0].mirror.version, newer) && !includes(older, newer));
+	REQUIRE(stored_group()->ahead_id != 0 && !has_writer(n));
+	REQUIRE(with_managers || older == snapshot.copies[0].version);
+	if (takes_newer)
+		make_request(REQUEST_PROMOTION);
+	else
+		REQUIRE(operator_follow_advice());
+	REQUIRE(recover() && includes(w.n_versions, takes_newer ? newer : older));
+	REQUIRE(is_kept(takes_newer ? older : newer));
+}
+
 static bool run(void *arg, uint64_t seed)
 {
 	int backup_tick;
@@ -786,8 +920,10 @@ static bool run(void *arg, uint64_t seed)
 			add_one_off();
 		tick(true);
 	}
-	if (recover())
+	if (recover()) {
 		restore_managers();
+		restore_primary();
+	}
 	printf("seed %" PRIu64 ": %u writes, %u moves, %u promotions and restores, %u put back, %u "
 	       "adopted\n",
 	       seed, w.n_versions, w.n_moves, w.n_breaks, w.n_put_back, w.n_adopted);

@@ -206,6 +206,26 @@ static void nothing_is_put_aside_for_a_copy_that_is_not_there(void **state)
 	}
 }
 
+static void a_move_takes_over_only_the_mirror_that_was_reported(void **state)
+{
+	Pb__MirrorPosition *reported = msg_new(&pb__mirror_position__descriptor);
+	Pb__GroupMirror *entry = add_own_entry();
+
+	(void)state;
+	group->operation = msg_new(&pb__group_operation__descriptor);
+	group->operation->is_move = true;
+	reported->lineage = LINEAGE;
+	reported->epoch = member->epoch;
+	reported->serial = 7;
+	msg_add(&entry->positions, &entry->n_positions, reported);
+	put_side(AREA_MIRRORS, "from a snapshot", 5);
+	begin_epoch(PB__ORIGIN__ORIGIN_MIRROR, SELF);
+	assert_int_equal(settle(), PLAN_MISSING);
+	put_side(AREA_MIRRORS, "handed on since", 9);
+	assert_int_equal(settle(), PLAN_MISSING);
+	expect_live("", NULL);
+}
+
 static void a_kept_name_that_is_taken_is_not_overwritten(void **state)
 {
 	sw_autofree char *name = name_with(".kept-1"), *dir = copies_live_path(&copies, name);
@@ -368,6 +388,59 @@ static void a_removal_follows_no_link_and_leaves_the_stacks_directory(void **sta
 	expect_file(inner, "not ours");
 }
 
+/* ---- records that can't be read ---- */
+
+static void a_mirror_with_an_unreadable_state_is_never_deleted(void **state)
+{
+	static const struct {
+		const char *content; /* NULL makes reading fail */
+		bool has_entry;
+		const char *kept;
+	} rows[] = {{"", false, ".kept-1"},
+		    {"\xff", false, ".kept-1-2"},
+		    {"\xff", true, ".kept-1-3"},
+		    {NULL}};
+	sw_autofree char *dir = copies_side_dir(&copies, AREA_MIRRORS, member->name);
+	sw_autofree char *path = sw_asprintf("%s/state", dir);
+	struct copy_facts f;
+	struct sw_error err;
+
+	(void)state;
+	group->primary_id = OTHER;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		put_side(AREA_MIRRORS, "last copy", 5);
+		if (rows[i].has_entry)
+			add_own_entry()->is_standby = true;
+		if (rows[i].content == NULL) {
+			assert_true(unlink(path) == 0 && symlink("state", path) == 0);
+			assert_int_equal(copies_look(&copies, member->name, &f, &err), SW_EIO);
+			assert_non_null(strstr(err.msg, path));
+			continue;
+		}
+		assert_int_equal(
+			sw_write_file(path, rows[i].content, strlen(rows[i].content), 0600, NULL),
+			0);
+		assert_int_equal(settle(), PLAN_DONE);
+		expect_live(rows[i].kept, "last copy");
+	}
+}
+
+static void data_with_an_unreadable_stamp_is_left_alone_and_reported(void **state)
+{
+	sw_autofree char *path = *member->name == '/'
+					 ? copies_side_dir(&copies, AREA_STAMPS, member->name)
+					 : vol_path(copies.volumes, member->name, "epoch");
+	struct copy_facts f;
+
+	(void)state;
+	start_with("live");
+	assert_true(holdings_mark(&copies, member->name, MARK_WRITTEN));
+	assert_true(unlink(path) == 0 && symlink(path, path) == 0);
+	assert_int_equal(copies_look(&copies, member->name, &f, NULL), SW_EIO);
+	assert_int_equal(copies_stamp(&copies, member, 0, NULL), SW_EIO);
+	assert_true(holdings_has_data(&copies, member->name));
+}
+
 int main(void)
 {
 #define FOR(name, f) cmocka_unit_test_prestate_setup_teardown(f, set_up, tear_down, (char *)(name))
@@ -375,12 +448,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		FOR_BOTH(a_restore_keeps_what_it_replaces_and_can_be_undone),
 		FOR_BOTH(nothing_is_put_aside_for_a_copy_that_is_not_there),
+		FOR_BOTH(a_move_takes_over_only_the_mirror_that_was_reported),
 		FOR_BOTH(a_kept_name_that_is_taken_is_not_overwritten),
 		FOR_BOTH(only_a_copy_that_was_handed_over_is_deleted),
 		FOR_BOTH(a_mirror_with_writes_that_the_primary_lacks_is_kept),
 		FOR_BOTH(data_of_an_unknown_epoch_is_left_alone),
 		FOR_BOTH(a_member_that_the_standby_lacks_starts_empty),
 		FOR_BOTH(the_inventory_has_stamps_and_kept_data),
+		FOR_BOTH(a_mirror_with_an_unreadable_state_is_never_deleted),
+		FOR_BOTH(data_with_an_unreadable_stamp_is_left_alone_and_reported),
 		FOR(DIRECTORY, what_a_project_sent_is_no_data),
 		FOR(DIRECTORY, a_directory_is_removed_unless_a_container_uses_it),
 		FOR(DIRECTORY, a_removal_follows_no_link_and_leaves_the_stacks_directory),
