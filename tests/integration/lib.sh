@@ -45,17 +45,14 @@ start_lab() { # NODES MANAGERS [OPTION...]: NODES is the total number of nodes, 
 }
 # Lists anything that remains after the lab has been taken down. The list should be empty.
 list_leftovers() { # CGROUP-PREFIX...
-	local prefix proc
+	local prefix
 	ip netns list 2>/dev/null | grep -E "^swl-$LAB( |\$|-)"
 	ip -o link show "swl-$LAB" 2>/dev/null
 	nft list tables | grep -w "swl_$LAB"
 	grep -F "/swarm-lab/$LAB/" /proc/self/mountinfo
 	ls -d "$run_dir" "/var/lib/swarm-lab/$LAB" 2>/dev/null
 	for prefix; do ls -d /sys/fs/cgroup/*/"$prefix" /sys/fs/cgroup/"$prefix" 2>/dev/null; done
-	for proc in /proc/[0-9]*; do
-		grep -qs -aF "/swarm-lab/$LAB/" "$proc/cmdline" && [ "$proc" != "/proc/$$" ] &&
-			tr '\0' ' ' <"$proc/cmdline"
-	done
+	pgrep -af "/swarm-lab/$LAB/" | grep -v "^$$ "
 	true
 }
 finish_test() {
