@@ -47,9 +47,11 @@ list(APPEND integration_tests integration.compare integration.compare_life)
 add_test(NAME integration.combinations COMMAND ${PROJECT_SOURCE_DIR}/tests/combinations/run --from 2 --steps 20)
 set_tests_properties(integration.combinations PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 list(APPEND integration_tests integration.combinations)
+add_test(NAME integration.old_release_0_1 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/old_release.sh 2b36ae86)
+set_tests_properties(integration.old_release_0_1 PROPERTIES ENVIRONMENT "SWARM_BIN=${bin_dir};LAB=oldrel1")
 add_test(NAME integration.old_release_0_2 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/old_release.sh 0bc165bf)
 set_tests_properties(integration.old_release_0_2 PROPERTIES ENVIRONMENT "SWARM_BIN=${bin_dir};LAB=oldrel2")
-list(APPEND integration_tests integration.old_release_0_2)
+list(APPEND integration_tests integration.old_release_0_1 integration.old_release_0_2)
 add_test(NAME integration.daily COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/api/daily.sh)
 set_tests_properties(integration.daily PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 list(APPEND integration_tests integration.daily)
@@ -57,13 +59,13 @@ set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integra
 # These tests take minutes each. CI runs them, but `tests/run` skips them by default.
 set(long_tests acme adopt adopt_stack api_changes api_cluster api_host apps autolock chaos clones
 	clouds combinations compare compare_life alerts http_public bad_release compose_rules containers daily dashboard devices
-	docker downgrade faults firewall hostile http http_faults
-	image_kills ingress installer interruptions members monitoring names node_limits old_release old_release_0_2
-	operations_docs ports ports_upgrade project_data project_files reboots registries release sidecars ssh task_access
-	history logs troubleshooting up_down upgrade volume_backups volume_limits volume_moves volume_standby
+	docker faults firewall hostile http http_faults
+	image_kills ingress installer interruptions members monitoring names node_limits old_release
+	operations_docs ports project_data project_files reboots registries release sidecars ssh task_access
+	history logs troubleshooting up_down upgrade volume_backups volume_limits volume_moves volume_snapshot volume_standby
 	address_change distribution rotate settings tags)
-# These keep a processor busy for minutes. Only `tests/run slow` runs them.
-set(slow_tests atsea dockerfile multistage package vm)
+# These keep a processor busy for minutes, some by building a release before the last. Only `tests/run slow` runs them.
+set(slow_tests atsea dockerfile downgrade multistage old_release_0_1 old_release_0_2 package ports_upgrade vm)
 foreach(label long slow)
 	list(TRANSFORM ${label}_tests PREPEND integration.)
 	set_tests_properties(${${label}_tests} PROPERTIES LABELS "integration;${label}")
@@ -72,6 +74,6 @@ endforeach()
 # each, so that few tests run alongside it.
 set_tests_properties(integration.vm integration.alerts PROPERTIES PROCESSORS 3)
 # The longest tests start first, so that none of them runs alone at the end.
-foreach(name apps old_release old_release_0_2 disk rotate settings tags)
+foreach(name apps old_release disk rotate settings tags)
 	set_tests_properties(integration.${name} PROPERTIES COST 100)
 endforeach()

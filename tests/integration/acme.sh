@@ -186,7 +186,7 @@ PY
 background_pids+=($!)
 ctl n1 update --http-authority https://$switch:14003/dir >/dev/null
 check "explain quotes it" explains "the authority said: Service busy"
-check "without advice about wildcards" not output_matches "wildcard" ctl n1 explain s_web
+check "without advice about wildcards" output_lacks wildcard ctl n1 explain s_web
 for n in 2 3; do # Two failures would have used up the hour's allowance.
 	deploy late.example.com >/dev/null 2>&1
 	check "try $n is allowed" within 30 output_is $n grep -c 'POST /newOrder' "$work_dir/busy.log"

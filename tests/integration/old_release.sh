@@ -4,7 +4,7 @@
 # requests. Then it updates the services, reboots the nodes, reads everything back, and restores the old backup.
 # With "hold", the cluster keeps the old release's data format throughout.
 set -uo pipefail
-commit=${1:-2b36ae86} format_upgrade=${2:-now}
+commit=${1:-ccd72428} format_upgrade=${2:-now}
 LAB=${LAB:-oldrel}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -19,6 +19,9 @@ databases=(named bind slash bare)
 old_release_has() { output_matches "^Usage: swarmctl $*" "$old_release/swarmctl" "$@" --help >/dev/null; }
 is_0_1() { ! old_release_has volume move; }
 since_0_2() { is_0_1 || "$@"; } # COMMAND...
+since_0_3() { ! old_release_has adopt || "$@"; } # COMMAND...
+# shellcheck source=tests/integration/old_release/past.sh
+! old_release_has adopt || . "$integration_dir/old_release/past.sh"
 old_ctl() { on_node "$1" timeout 300 "$old_release/swarmctl" --run-dir "$run_dir/$1/run" "${@:2}"; }
 runs_new_manager() { [ "/proc/$(<"$run_dir/$1/run/manager.pid")/exe" -ef "$new_release/swarm-managerd" ]; }
 with_context() { # NAME ARGS...
@@ -33,13 +36,14 @@ check_rows() { # WHEN
 		check "$1, '$name' has its data" output_is "row-of-$name" laptop exec "app_$name" cat /data/row
 	done
 }
+without_guest() { sed /guest/d | tr -s " "; } # that project goes back to Docker
 # list_objects NODE: always uses the old swarmctl, so that two lists can be compared.
 list_objects() {
 	local kind
 	for kind in service network secret config; do
-		old_ctl "$1" "$kind" ls --format "$kind {{.ID}} {{.Name}}" || return
+		old_ctl "$1" "$kind" ls --format "$kind {{.ID}} {{.Name}}" | without_guest || return
 	done
-	old_ctl "$1" stack ls && old_ctl "$1" registry ls -q && old_ctl "$1" volume ls -q --filter name=spare 2>/dev/null &&
+	old_ctl "$1" stack ls | without_guest && old_ctl "$1" registry ls -q && old_ctl "$1" volume ls -q --filter name=spare 2>/dev/null &&
 		old_ctl "$1" join-token -q worker && old_ctl "$1" join-token -q manager
 }
 check_objects() { # NODE
@@ -116,8 +120,10 @@ check "a stack file is deployed" laptop stack deploy -c stack.yml site
 for n in n1 n2 n3 n4; do on_node $n mkdir -p "/srv/laptop$(pwd -P)/data"; done # the first release does not create it
 check "a Compose file is deployed" deploy 1
 for name in "${databases[@]}"; do check "'$name' gets data" write_row "$name"; done
+since_0_3 create_past
 since_0_2 create_shop
 since_0_2 check_shop "at first"
+since_0_3 note_history
 check "the objects can be listed" list_objects n1
 objects=$(<"$work_dir/out") containers=$(list_containers)
 ! old_release_has cluster backup || check "a backup is made" ctl n1 cluster backup --passphrase-file passphrase backup
@@ -154,6 +160,7 @@ for n in n4 n3 n1 n2; do
 	[ $n = n4 ] || check "its manager restarts" within 90 runs_new_manager $n
 	check "the cluster takes changes" within 30 laptop node update --label-add upgraded=yes $n
 	since_0_2 check_shop "with $n upgraded"
+	since_0_3 check_past "with $n upgraded"
 	check "a search of the logs finds a line" within 30 output_matches 'sesame hello' search_logs SESAME
 	check "and leaves out the others" within 30 output_lacks sesame search_logs nowhere
 	# n1 runs restic: first it is the older of the two nodes, then the newer.
@@ -194,6 +201,8 @@ check "the stack file deploys" laptop stack deploy -c stack.yml site
 check "the Compose file deploys" deploy 1
 check_rows "after that deploy"
 since_0_2 check_shop_with_new_swarmctl
+since_0_3 check_past "with the new swarmctl"
+since_0_3 finish_moves
 
 echo "== reboot each node, for longer than the node timeout"
 for n in n1 n2 n3 n4; do
@@ -207,6 +216,8 @@ for n in n1 n2 n3 n4; do
 done
 check_rows "after the reboots"
 since_0_2 check_shop "after the reboots"
+since_0_3 check_past "after the reboots"
+since_0_3 start_stopped_service
 for round in 2 3; do
 	check "the databases are updated" deploy $round
 	check_rows "after that update"
