@@ -1,5 +1,6 @@
 # Simulations of clusters and of a single node, in virtual time. The same seed always gives the same run. Tests whose
-# names end in ".fresh" pick a new seed each time and print it.
+# names end in ".fresh" pick a new seed each time and print it. CI leaves them out, so that an old bug can't fail an
+# unrelated change.
 add_executable(raft_sim raft_sim.c sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c)
 target_link_libraries(raft_sim PRIVATE sw_flags sw_consensus)
 set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_secrets.c
@@ -45,6 +46,7 @@ add_test(NAME sim.failover COMMAND failover_sim --seeds ${n_seeds} --from 1)
 add_test(NAME sim.volume.adoption COMMAND volume_sim --seeds 1 --from 152)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
 add_test(NAME sim.agent.stopping COMMAND agent_sim --seeds 1 --from 4213)
-set_tests_properties(sim.cluster sim.cluster.fresh sim.agent sim.agent.fresh sim.agent.stopping sim.http sim.volume
+set_tests_properties(sim.cluster sim.agent sim.agent.stopping sim.http sim.volume
 	sim.volume.adoption sim.failover PROPERTIES TIMEOUT 1800 LABELS sim)
+set_tests_properties(sim.cluster.fresh sim.agent.fresh PROPERTIES TIMEOUT 1800 LABELS fresh)
 set_tests_properties(sim.cluster PROPERTIES COST 200) # the longest test starts first
