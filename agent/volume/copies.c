@@ -503,12 +503,13 @@ int copies_vacate(const struct copies *c, const char *member, struct sw_error *e
 	sw_autofree char *trash = copies_side_dir(c, AREA_TRASH, member), *path = NULL;
 	sw_auto(place) struct place place = {.dir_fd = -1};
 	int rc = place_open(c, member, /* create */ false, &place, err);
+	sw_automsg Pb__CopyState *stamp = NULL;
 	struct stat from, to;
 
-	if (rc != 0 || place.dir_fd < 0)
+	if (rc != 0 || place.dir_fd < 0 || (rc = copies_read_stamp(c, member, &stamp, err)) != 0)
 		return rc;
 	path = sw_asprintf("/proc/thread-self/fd/%d/%s", place.dir_fd, place.name);
-	if (copies_disk_of(c, member) != 0)
+	if (stamp->disk_id != 0)
 		(void)umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW);
 	if (rmdir(path) == 0 || errno == ENOENT)
 		return 0;
