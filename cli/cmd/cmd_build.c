@@ -126,7 +126,7 @@ static int read_named_contexts(struct cli *cli, struct build_request *b, struct 
 		else if (image != NULL)
 			build_add_image_context(b, name, image);
 		else
-			rc = build_add_dir_context(b, name, equals + 1, NULL, err);
+			rc = build_add_filtered_context(b, name, equals + 1, NULL, err);
 	}
 	return rc;
 }

@@ -95,6 +95,18 @@ int build_add_dir_context(struct build_request *b, const char *name, const char 
 	return build_context_scan(root, ignore, &b->files[b->start->n_contexts - 1], err);
 }
 
+int build_add_filtered_context(struct build_request *b, const char *name, const char *root,
+			       const char *dockerfile, struct sw_error *err)
+{
+	struct bld_ignore *ignore = NULL;
+	int rc = build_context_read_dockerignore(root, dockerfile, &ignore, err);
+
+	if (rc == 0)
+		rc = build_add_dir_context(b, name, root, ignore, err);
+	bld_ignore_free(ignore);
+	return rc;
+}
+
 void build_add_image_context(struct build_request *b, const char *name, const char *image)
 {
 	msg_set_str(&add_context(b, name)->image, image);
@@ -148,8 +160,6 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 {
 	sw_autofree char *default_path = sw_asprintf("%s/Dockerfile", context_dir);
 	const char *path = dockerfile != NULL ? dockerfile : default_path;
-	struct bld_ignore *ignore = NULL;
-	int rc;
 
 	if (sw_streq(context_dir, "-") && dockerfile == NULL) {
 		/* The Dockerfile comes from standard input, and the context is empty. */
@@ -166,13 +176,9 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 			       "context %s is not a local directory: clone the repository first",
 			       context_dir);
 	msg_set_str(&b->start->dockerfile_path, dockerfile != NULL ? dockerfile : "Dockerfile");
-	rc = read_dockerfile(b, path, err);
-	if (rc == 0)
-		rc = build_context_read_dockerignore(context_dir, path, &ignore, err);
-	if (rc == 0)
-		rc = build_add_dir_context(b, "", context_dir, ignore, err);
-	bld_ignore_free(ignore);
-	return rc;
+	if (read_dockerfile(b, path, err) != 0)
+		return err->code;
+	return build_add_filtered_context(b, "", context_dir, path, err);
 }
 
 /* ---- sending ---- */

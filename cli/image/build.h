@@ -39,6 +39,12 @@ void build_request_fini(struct build_request *b);
  */
 int build_add_dir_context(struct build_request *b, const char *name, const char *root,
 			  const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Adds a directory of the user's as a context, without what its .dockerignore excludes. `dockerfile`
+ * is NULL for a named context, to which a Dockerfile's own ignore file does not apply.
+ */
+int build_add_filtered_context(struct build_request *b, const char *name, const char *root,
+			       const char *dockerfile, struct sw_error *err) SW_MUST_CHECK;
 /** Adds a named context whose files come from an image. */
 void build_add_image_context(struct build_request *b, const char *name, const char *image);
 /** Adds the entries of `list`: NAME:ADDRESS or NAME=ADDRESS, separated by commas. */

@@ -84,6 +84,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	struct build_context_file file = {0};
 	char target[LINK_TARGET_MAX];
 	struct stat st;
+	size_t n_listed_before = w->files->n_items;
 	bool excluded;
 	int rc = 0;
 
@@ -119,11 +120,8 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 		else
 			rc = walk_dir(w, take_fd(&fd), rel_path, depth + 1);
 	}
-	/*
-	 * An excluded directory is not listed. We entered it only to find files that a "!" pattern
-	 * re-includes.
-	 */
-	if (rc < 0 || excluded) {
+	/* An excluded directory is listed only if a "!" pattern has re-included something in it. */
+	if (rc < 0 || (excluded && w->files->n_items == n_listed_before)) {
 		free(file.path);
 		free(file.link_target);
 		return rc;
@@ -195,10 +193,12 @@ void build_context_files_fini(struct build_context_files *f)
 int build_context_read_dockerignore(const char *root, const char *dockerfile,
 				    struct bld_ignore **ret, struct sw_error *err)
 {
-	sw_autofree char *dockerfile_ignore_path = sw_asprintf("%s.dockerignore", dockerfile);
+	sw_autofree char *dockerfile_ignore_path =
+		dockerfile != NULL ? sw_asprintf("%s.dockerignore", dockerfile) : NULL;
 	sw_autofree char *context_ignore_path = sw_asprintf("%s/.dockerignore", root), *text = NULL;
-	const char *path = sw_path_exists(dockerfile_ignore_path) ? dockerfile_ignore_path
-								  : context_ignore_path;
+	const char *path = dockerfile != NULL && sw_path_exists(dockerfile_ignore_path)
+				   ? dockerfile_ignore_path
+				   : context_ignore_path;
 	char **lines;
 	size_t n;
 	int rc;

@@ -36,7 +36,7 @@ int build_context_scan(const char *root, const struct bld_ignore *ignore,
 void build_context_files_fini(struct build_context_files *f);
 /**
  * Reads the ignore patterns from <dockerfile>.dockerignore or, if that file does not exist, from
- * <root>/.dockerignore. Sets *ret to NULL if neither file exists.
+ * <root>/.dockerignore. Sets *ret to NULL if neither file exists. `dockerfile` may be NULL.
  */
 int build_context_read_dockerignore(const char *root, const char *dockerfile,
 				    struct bld_ignore **ret, struct sw_error *err) SW_MUST_CHECK;

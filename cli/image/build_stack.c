@@ -68,7 +68,7 @@ static int add_secrets_and_contexts(struct build_request *request,
 		if (image != NULL)
 			build_add_image_context(request, name, image);
 		else
-			rc = build_add_dir_context(request, name, source, NULL, err);
+			rc = build_add_filtered_context(request, name, source, NULL, err);
 	}
 	return rc;
 }
@@ -79,19 +79,12 @@ static int read_dockerfile_and_context(struct build_request *request,
 	sw_autofree char *path = NULL;
 
 	if (*section->dockerfile_inline != 0) {
-		struct bld_ignore *ignore;
-		int rc;
-
 		request->start->dockerfile_text =
 			(ProtobufCBinaryData){strlen(section->dockerfile_inline),
 					      (uint8_t *)sw_strdup(section->dockerfile_inline)};
 		msg_set_str(&request->start->dockerfile_path, "dockerfile_inline");
 		path = sw_asprintf("%s/Dockerfile", section->context);
-		rc = build_context_read_dockerignore(section->context, path, &ignore, err);
-		if (rc == 0)
-			rc = build_add_dir_context(request, "", section->context, ignore, err);
-		bld_ignore_free(ignore);
-		return rc;
+		return build_add_filtered_context(request, "", section->context, path, err);
 	}
 	if (*section->dockerfile != 0)
 		path = *section->dockerfile == '/'
@@ -143,6 +136,27 @@ static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *sec
 
 		msg_set_str(&container->image, pinned);
 	}
+}
+
+/*
+ * Makes the later builds that take this build's image as a context name it by its digest. They may
+ * run on another node, and someone else may move the tag meanwhile.
+ */
+static void pin_later_contexts(struct compose_result *stack, size_t index, const char *digest)
+{
+	sw_autofree char *source = sw_asprintf("=docker-image://%s", stack->builds[index].image);
+	sw_autofree char *pinned = image_pin_to_digest(stack->builds[index].image, digest);
+
+	for (size_t i = index + 1; *digest != 0 && i < stack->n_builds; i++)
+		for (char **pair = stack->builds[i].contexts; pair != NULL && *pair != NULL;
+		     pair++) {
+			if (!sw_ends_with(*pair, source))
+				continue;
+			sw_autofree char *name = sw_strndup(*pair, strcspn(*pair, "="));
+
+			free(*pair);
+			*pair = sw_asprintf("%s=docker-image://%s", name, pinned);
+		}
 }
 
 int inventory_fetch(struct cli *cli, struct inventory *ret, struct sw_error *err)
@@ -230,8 +244,10 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 		if (rc != 0 || exists)
 			continue;
 		rc = build_service_image(cli, section, &inventory, &image, err);
-		if (rc == 0)
+		if (rc == 0) {
 			pin_built_image(stack->spec, section, image);
+			pin_later_contexts(stack, i, image->digest);
+		}
 		if (rc == 0 && !quiet)
 			printf("Built %s: %.19s\n", section->image, image->id);
 		fflush(stdout);

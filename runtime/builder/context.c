@@ -397,7 +397,7 @@ static bool passes_through_symlink(const struct bld_context *c, const char *path
 	return false;
 }
 
-int bld_context_digest(const struct bld_context *c, const char *pattern,
+int bld_context_digest(const struct bld_context *c, const char *pattern, bool globstar,
 		       const struct bld_ignore *exclude, char *hex, struct sw_error *err)
 {
 	sw_autofree char *absolute_pattern = sw_asprintf("/%s", pattern),
@@ -423,12 +423,14 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 		if (e != NULL && S_ISDIR(e->mode))
 			hash_dir_contents(hash, c, path, exclude);
 	} else {
-		rc = bld_glob_new(path, false, &glob, err);
+		rc = bld_glob_new(path, globstar, &glob, err);
 		for (size_t i = 0; rc == 0 && i < c->n_entries; i++) {
 			const struct entry *e = &c->entries[i];
 
 			if (!bld_glob_match(glob, e->path))
 				continue;
+			if (S_ISLNK(e->mode)) /* "**" reaches deeper than the check above */
+				rc = sw_fail(err, SW_EUNSUPP, "the path is a symbolic link");
 			n_matches++;
 			hash_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))

@@ -66,8 +66,9 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
  * digest to `hex` (65 bytes). Returns SW_ENOTFOUND if the pattern matches nothing. Returns
  * SW_EUNSUPP if a path passes through a symbolic link; the caller must then hash the files in the
  * directory that bld_context_get_or_create_dir returns.
+ * With `globstar`, "**" in the pattern matches any number of directories.
  */
-int bld_context_digest(const struct bld_context *c, const char *pattern,
+int bld_context_digest(const struct bld_context *c, const char *pattern, bool globstar,
 		       const struct bld_ignore *exclude, char *hex,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -470,8 +470,55 @@ static int collect_matches(const struct bld_root *from, char **parts, const char
 	return rc;
 }
 
-int bld_copy_find_matches(const struct bld_root *from, const char *pattern, char ***ret,
-			  struct sw_error *err)
+/*
+ * Appends to *found each path below `dir` that `glob` matches as a whole. The search enters neither
+ * a matching directory, which is copied with all that it holds, nor a link, which may form a cycle.
+ */
+static int collect_at_any_depth(const struct bld_root *from, const struct bld_glob *glob,
+				const char *dir, unsigned depth, char ***found,
+				struct sw_error *err)
+{
+	sw_autoclose int fd = bld_root_openat(from, dir, O_PATH | O_DIRECTORY);
+	sw_autostrv char **names = NULL;
+	int rc;
+
+	if (fd < 0)
+		return errno == ENOENT || errno == ENOTDIR
+			       ? 0
+			       : sw_fail_sys(err, errno, "can't open %s", dir);
+	if (depth > DEPTH_MAX)
+		return sw_fail(err, SW_ETOOBIG, "directories are nested too deeply");
+	rc = list_names(fd, &names, err);
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
+		sw_autofree char *path = join_path(dir, *name);
+		struct stat st;
+
+		if (bld_glob_match(glob, path))
+			*found = sw_strv_add(*found, path);
+		else if (fstatat(fd, *name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+			rc = sw_fail_sys(err, errno, "can't stat %s", path);
+		else if (S_ISDIR(st.st_mode))
+			rc = collect_at_any_depth(from, glob, path, depth + 1, found, err);
+	}
+	return rc;
+}
+
+/* Starts in the last directory before the first wildcard, since `from` may be a whole image. */
+static int collect_globstar_matches(const struct bld_root *from, const char *pattern, char ***found,
+				    struct sw_error *err)
+{
+	sw_autofree char *start = bld_glob_fixed_dir(pattern);
+	struct bld_glob *glob = NULL;
+	int rc = bld_glob_new(pattern, /* globstar */ true, &glob, err);
+
+	if (rc == 0)
+		rc = collect_at_any_depth(from, glob, start, 0, found, err);
+	bld_glob_free(glob);
+	return rc;
+}
+
+int bld_copy_find_matches(const struct bld_root *from, const char *pattern, bool globstar,
+			  char ***ret, struct sw_error *err)
 {
 	sw_autofree char *absolute_pattern = sw_asprintf("/%s", pattern);
 	sw_autofree char *clean_path = sw_path_clean(absolute_pattern);
@@ -479,7 +526,9 @@ int bld_copy_find_matches(const struct bld_root *from, const char *pattern, char
 	struct stat st;
 	int rc = 0;
 
-	if (bld_glob_has_wildcard(clean_path)) {
+	if (globstar && strstr(clean_path, "**") != NULL) {
+		rc = collect_globstar_matches(from, clean_path + 1, &found, err);
+	} else if (bld_glob_has_wildcard(clean_path)) {
 		parts = sw_strv_split(clean_path + 1, '/');
 		rc = collect_matches(from, parts, "", &found, err);
 	} else if (bld_root_stat(from, clean_path, &st)) {

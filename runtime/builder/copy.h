@@ -40,9 +40,10 @@ int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mo
 /**
  * Stores in *ret a sorted list of the paths in `from` that match the pattern. Returns SW_ENOTFOUND
  * if there are none. The caller frees the list.
+ * With `globstar`, "**" in the pattern matches any number of directories.
  */
-int bld_copy_find_matches(const struct bld_root *from, const char *pattern, char ***ret,
-			  struct sw_error *err) SW_MUST_CHECK;
+int bld_copy_find_matches(const struct bld_root *from, const char *pattern, bool globstar,
+			  char ***ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Hashes the names, types, modes, owners and contents of the files that bld_copy_path would copy.
  * Writes the digest to `hex`, which must have room for 65 bytes.

@@ -279,7 +279,8 @@ static int add_mount_to_cache_key(struct run *r, const struct run_mount *m)
 	rc = source_find(r->step, m->from != NULL ? m->from : "", &src);
 	if (rc < 0)
 		return rc;
-	rc = source_compute_digest(r->step, &src, m->source != NULL ? m->source : "/", NULL, hex);
+	rc = source_compute_digest(r->step, &src, m->source != NULL ? m->source : "/",
+				   /* globstar */ false, NULL, hex);
 	step_cache_key_add(r->step, "source", m->source != NULL ? m->source : "/");
 	step_cache_key_add(r->step, "content", hex);
 	source_fini(&src);

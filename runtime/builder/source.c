@@ -77,11 +77,11 @@ int source_open(struct step *s, const struct source *src, bool writable, struct 
 }
 
 static int hash_matching_files(struct step *s, const struct bld_root *root, const char *pattern,
-			       const struct bld_ignore *exclude, char hex[65])
+			       bool globstar, const struct bld_ignore *exclude, char hex[65])
 {
 	char **matches = NULL;
 	struct sw_buf listing = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES);
-	int rc = bld_copy_find_matches(root, pattern, &matches, s->err);
+	int rc = bld_copy_find_matches(root, pattern, globstar, &matches, s->err);
 
 	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {
 		char digest[65];
@@ -106,18 +106,18 @@ static int hash_matching_files(struct step *s, const struct bld_root *root, cons
  * SW_EUNSUPP. The files are then read and hashed, as they always are for a stage or an image.
  */
 int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
-			  const struct bld_ignore *exclude, char hex[65])
+			  bool globstar, const struct bld_ignore *exclude, char hex[65])
 {
 	struct bld_root root;
 	int rc = src->context != NULL
-			 ? bld_context_digest(src->context, pattern, exclude, hex, s->err)
+			 ? bld_context_digest(src->context, pattern, globstar, exclude, hex, s->err)
 			 : SW_EUNSUPP;
 
 	if (rc != SW_EUNSUPP)
 		return rc;
 	rc = source_open(s, src, false, &root);
 	if (rc == 0) {
-		rc = hash_matching_files(s, &root, pattern, exclude, hex);
+		rc = hash_matching_files(s, &root, pattern, globstar, exclude, hex);
 		bld_root_close(&root, NULL);
 	}
 	return rc;

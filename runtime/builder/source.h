@@ -24,9 +24,11 @@ void source_fini(struct source *src);
 /**
  * Computes a digest of the files that match `pattern` but not `exclude` (which may be NULL), and
  * writes the digest to `hex`. Returns SW_ENOTFOUND if no file matches.
+ * With `globstar`, "**" in the pattern matches any number of directories.
  */
 int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
-			  const struct bld_ignore *exclude, char hex[65]) SW_MUST_CHECK;
+			  bool globstar, const struct bld_ignore *exclude,
+			  char hex[65]) SW_MUST_CHECK;
 /** Opens the source's tree. Close it with bld_root_close, which discards any changes. */
 int source_open(struct step *s, const struct source *src, bool writable,
 		struct bld_root *ret) SW_MUST_CHECK;

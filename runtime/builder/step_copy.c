@@ -137,13 +137,6 @@ static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 		 sw_ends_with(word, "/.");
 	path = sw_path_resolve(bld_image_workdir(s->image), word);
 	c->dest = is_dir && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
-	if (sw_strv_len(c->patterns) + sw_strv_len(c->heredocs) / 2 + sw_strv_len(c->urls) > 1 &&
-	    !sw_ends_with(c->dest, "/"))
-		return sw_fail(
-			s->err, SW_EINVAL,
-			"When using %s with more than one source file, the destination must be "
-			"a directory and end with a /",
-			bld_instr_kind_name(s->instr->kind));
 	return 0;
 }
 
@@ -352,16 +345,16 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 static char *dest_with_parents(const char *pattern, const char *match, const char *dest)
 {
 	const char *marker = strstr(pattern, "/./");
-	size_t prefix_len = 0;
-	sw_autofree char *prefix = NULL;
+	sw_autofree char *head =
+		sw_asprintf("/%.*s", marker != NULL ? (int)(marker - pattern) : 0, pattern);
+	sw_autofree char *prefix = sw_path_clean(head);
 
-	if (marker != NULL) {
-		sw_autofree char *head = sw_strndup(pattern, (size_t)(marker - pattern));
-
-		prefix = sw_path_clean(*head == '/' ? head + 1 : head);
-		prefix_len = strncmp(match, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0;
+	/* The prefix may have wildcards, so it is skipped by its number of components. */
+	for (const char *p = prefix; p != NULL && p[1] != 0; p = strchr(p + 1, '/')) {
+		match += *match == '/';
+		match += strcspn(match, "/");
 	}
-	return sw_asprintf("%s/%s", dest, match + prefix_len);
+	return sw_asprintf("%s/%s", dest, match);
 }
 
 static int copy_matched_path(struct step *s, struct copy_instr *c,
@@ -377,6 +370,22 @@ static int copy_matched_path(struct step *s, struct copy_instr *c,
 	return rc == 0 ? bld_copy_path(options, match, dest, s->err) : rc < 0 ? rc : 0;
 }
 
+/* A wildcard may match nothing: "COPY yarn.lock* ./" is how Dockerfiles copy an optional file. */
+static int allow_empty_wildcard(int rc, const char *pattern)
+{
+	return rc == SW_ENOTFOUND && bld_glob_has_wildcard(pattern) ? 0 : rc;
+}
+
+/* As in Docker, only the files are optional, and not the directory in which they are sought. */
+static bool has_fixed_dir(const struct bld_root *from, const char *pattern)
+{
+	sw_autofree char *absolute = sw_path_resolve("/", pattern),
+			 *dir = bld_glob_fixed_dir(absolute);
+	struct stat st;
+
+	return *dir == 0 || bld_root_stat(from, dir, &st);
+}
+
 static int copy_all_matches(struct step *s, struct copy_instr *c,
 			    const struct bld_copy_options *options)
 {
@@ -386,12 +395,11 @@ static int copy_all_matches(struct step *s, struct copy_instr *c,
 	     pattern++) {
 		char **matches = NULL;
 
-		rc = bld_copy_find_matches(options->from, *pattern, &matches, s->err);
-		if (sw_strv_len(matches) > 1 && !sw_ends_with(c->dest, "/"))
-			rc = sw_fail(s->err, SW_EINVAL,
-				     "\"%s\" matches %zu files: the destination must end with a /",
-				     *pattern, sw_strv_len(matches));
-		for (char **match = matches; rc == 0 && *match != NULL; match++)
+		rc = bld_copy_find_matches(options->from, *pattern, c->keep_parents, &matches,
+					   s->err);
+		if (c->keep_parents || has_fixed_dir(options->from, *pattern))
+			rc = allow_empty_wildcard(rc, *pattern);
+		for (char **match = matches; rc == 0 && match != NULL && *match != NULL; match++)
 			rc = copy_matched_path(s, c, options, *pattern, *match);
 		sw_strv_free(matches);
 	}
@@ -474,7 +482,9 @@ static int copy_whole(struct step *s, struct copy_instr *c)
 	     pattern++) {
 		char hex[65] = "";
 
-		rc = source_compute_digest(s, &c->source_tree, *pattern, c->exclude, hex);
+		rc = source_compute_digest(s, &c->source_tree, *pattern, c->keep_parents,
+					   c->exclude, hex);
+		rc = allow_empty_wildcard(rc, *pattern);
 		step_cache_key_add(s, "source", *pattern);
 		step_cache_key_add(s, "content", hex);
 	}
@@ -504,8 +514,8 @@ static int copy_in_parts(struct step *s, const struct copy_instr *c, const struc
 		copies[i] = *c;
 		copies[i].source_tree.context = parts->contexts[i];
 		step_parts[i] = (struct step_part){digests[i], &copies[i]};
-		rc = source_compute_digest(s, &copies[i].source_tree, c->patterns[0], c->exclude,
-					   digests[i]);
+		rc = source_compute_digest(s, &copies[i].source_tree, c->patterns[0],
+					   c->keep_parents, c->exclude, digests[i]);
 	}
 	return rc
 		       ?: step_add_layers(s, starts_from_scratch(s, c),

@@ -28,7 +28,7 @@ class Project:
         self.file = "stack.yml" if (directory / "stack.yml").exists() else "compose.yml"
         # The caller's other variables must not reach the files.
         self.env = {k: v for k, v in os.environ.items()
-                    if k in ("PATH", "DOCKER_HOST", "DOCKER_CONFIG") or k.startswith("SWARM_") or "SAN_" in k}
+                    if k in ("PATH", "CLIENT", "DOCKER_HOST", "DOCKER_CONFIG") or k.startswith("SWARM_") or "SAN_" in k}
         self.env.update(HOME=str(directory), PWD=str(directory), IMAGE="base", V="1", DOCKER_BUILDKIT="1")
 
     def run(self, *command):

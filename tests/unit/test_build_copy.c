@@ -291,7 +291,8 @@ static void a_directory_with_too_many_entries_is_an_error(void **state)
 	n_fake_entries = DIR_ENTRIES_MAX;
 	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	n_fake_entries = DIR_ENTRIES_MAX;
-	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &matched_paths, &err), SW_ETOOBIG);
+	assert_int_equal(bld_copy_find_matches(&src_root, "d*", false, &matched_paths, &err),
+			 SW_ETOOBIG);
 }
 
 static void wildcard_matches_are_sorted_and_relative(void **state)
@@ -310,7 +311,7 @@ static void wildcard_matches_are_sorted_and_relative(void **state)
 		char **matched_paths = NULL, joined[64] = "";
 
 		assert_int_equal(
-			bld_copy_find_matches(&src_root, cases[i][0], &matched_paths, &err),
+			bld_copy_find_matches(&src_root, cases[i][0], false, &matched_paths, &err),
 			*cases[i][1] != 0 ? 0 : SW_ENOTFOUND);
 		for (size_t k = 0; k < sw_strv_len(matched_paths); k++)
 			strcat(strcat(joined, matched_paths[k]), " ");

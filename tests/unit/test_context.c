@@ -354,7 +354,8 @@ static void the_digest_of_a_directory_depends_on_its_own_files_only(void **state
 			assert_int_equal(add_file(c, "0/file", contents[i][0], &err), 0);
 			assert_int_equal(add_file(c, "1/file", contents[i][1], &err), 0);
 			assert_int_equal(bld_context_finalize(c, &err), 0);
-			assert_int_equal(bld_context_digest(c, patterns[k], NULL, hex[i], &err), 0);
+			assert_int_equal(
+				bld_context_digest(c, patterns[k], false, NULL, hex[i], &err), 0);
 			bld_context_free(c);
 		}
 		assert_string_equal(hex[0], hex[1]);
@@ -446,7 +447,7 @@ static void compute_digest(const struct digest_input *in, const char *pattern, c
 	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
 	assert_int_equal(add_file(c, log, in->log_text, &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_equal(bld_context_digest(c, pattern, exclusions, hex, &err), 0);
+	assert_int_equal(bld_context_digest(c, pattern, false, exclusions, hex, &err), 0);
 	bld_ignore_free(exclusions);
 	bld_context_free(c);
 }
@@ -499,7 +500,7 @@ static void a_path_that_includes_a_symlink_has_no_digest(void **state)
 	assert_int_equal(add_file(c, "d/link.txt", "x", &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_int_equal(bld_context_digest(c, rows[i].pattern, NULL, hex, &err),
+		assert_int_equal(bld_context_digest(c, rows[i].pattern, false, NULL, hex, &err),
 				 rows[i].rc);
 	bld_context_free(c);
 }

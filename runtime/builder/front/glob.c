@@ -295,3 +295,12 @@ bool bld_glob_has_wildcard(const char *pattern)
 	}
 	return false;
 }
+
+char *bld_glob_fixed_dir(const char *pattern)
+{
+	size_t len = strcspn(pattern, "*?[\\");
+
+	while (len > 0 && pattern[len] != '/')
+		len--;
+	return sw_strndup(pattern, len);
+}
