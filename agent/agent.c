@@ -697,6 +697,7 @@ static void create_image_modules(struct agent *a)
 		.puller = a->puller,
 		.registries = &a->pull_options.registries,
 		.peers = a->peers,
+		.role = &a->identity.role,
 		.gc = a->image_gc,
 		.state_dir = a->options.state_dir,
 		.run_dir = a->options.run_dir,

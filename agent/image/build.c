@@ -5,6 +5,7 @@
  * The build's threads reach the event loop and the caller through proto/rpc/blocking.h.
  */
 #include "agent/image/images.h"
+#include "agent/image/lookup.h"
 #include "agent/image/receive.h"
 
 #include "base/clock.h"
@@ -33,7 +34,6 @@ enum {
 
 /* A request from one of the build's threads to the loop. */
 struct loop_request {
-	const char *image_name; /* the image to pull, if that is the request */
 	void *errand;
 	struct sw_error err;
 	struct loop_request *next;
@@ -50,6 +50,7 @@ struct build_call {
 	char *dockerfile_name, *dockerfile_text;
 	size_t dockerfile_len;
 	uint64_t started_at_ms;
+	enum name_scope name_scope;
 
 	struct rpc_thread thread;
 	char *image_id;
@@ -90,31 +91,33 @@ static int send_archive_data(void *ctx, const void *p, size_t n, struct sw_error
 				       p, n, err);
 }
 
-static void pull_image(void *arg, void *errand);
 static void ensure_sandbox(void *arg, void *errand);
 static void end_build(void *arg, void *errand);
 
-/* Hands the request to the loop, and waits until it is done. */
-static int submit_and_wait(struct loop_request *r, void (*begin)(void *arg, void *errand),
-			   struct sw_error *err)
+/* Returns the caller's credentials for the image's registry, or NULL. */
+static const char *find_registry_auth(const Pb__BuildStart *start, const char *image)
 {
-	rpc_bridge_await(&r->call->thread.bridge, begin, r);
-	if (r->err.code != 0)
-		*err = r->err;
-	return r->err.code;
+	sw_autofree char *host = image_registry_host(image);
+
+	for (size_t i = 0; i < start->n_credentials; i++)
+		if (sw_streq(start->credentials[i]->name, host))
+			return start->credentials[i]->auth;
+	return NULL;
 }
 
 static int provide_image(void *ctx, const char *name, bool force_pull, struct img_image **ret,
 			 struct sw_error *err)
 {
 	struct build_call *call = ctx;
-	struct loop_request r = {.image_name = name, .call = call};
-	int rc;
+	const struct lookup lookup = {.env = call->env,
+				      .bridge = &call->thread.bridge,
+				      .scope = call->name_scope,
+				      .name = name,
+				      .auth = find_registry_auth(call->start_message, name),
+				      .pull = force_pull ? LOOKUP_ALWAYS_PULL
+							 : LOOKUP_PULL_IF_MISSING};
 
-	if (!force_pull && img_store_get(call->env->store, name, ret, err) == 0)
-		return 0;
-	rc = submit_and_wait(&r, pull_image, err);
-	return rc == 0 ? img_store_get(call->env->store, name, ret, err) : rc;
+	return lookup_get_image(&lookup, ret, err);
 }
 
 static int provide_network(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
@@ -122,13 +125,15 @@ static int provide_network(void *ctx, const char **ret_netns, const char **ret_r
 {
 	struct build_call *call = ctx;
 	struct loop_request r = {.call = call};
-	int rc = submit_and_wait(&r, ensure_sandbox, err);
 
-	if (rc == 0) {
-		*ret_netns = call->netns_path;
-		*ret_resolv_conf = call->resolv_conf;
+	rpc_bridge_await(&call->thread.bridge, ensure_sandbox, &r);
+	if (r.err.code != 0) {
+		*err = r.err;
+		return err->code;
 	}
-	return rc;
+	*ret_netns = call->netns_path;
+	*ret_resolv_conf = call->resolv_conf;
+	return 0;
 }
 
 /* 127.0.0.11 is the embedded DNS server, as in Docker. */
@@ -316,18 +321,6 @@ static void abort_build(struct build_call *call, const struct sw_error *err)
 	free_build_call(call);
 }
 
-static void build_on_image_pulled(struct img_pull *p, const char *image_id,
-				  const struct sw_error *err, void *ctx)
-{
-	struct loop_request *r = ctx;
-
-	(void)p;
-	(void)image_id;
-	if (err != NULL)
-		r->err = *err;
-	rpc_errand_end(r->errand);
-}
-
 static void build_on_sandbox_created(void *arg, const char *netns, const struct sw_error *err)
 {
 	struct build_call *call = arg;
@@ -371,28 +364,6 @@ static void ensure_sandbox(void *arg, void *errand)
 	sw_rand_secure_bytes(&call->sandbox_id, sizeof call->sandbox_id);
 	sandbox.task_id = call->sandbox_id;
 	net_sandbox_create(*call->env->net, &sandbox, build_on_sandbox_created, call);
-}
-
-/* Returns the caller's credentials for the image's registry, or NULL. */
-static const char *find_registry_auth(const Pb__BuildStart *start, const char *image)
-{
-	sw_autofree char *host = image_registry_host(image);
-
-	for (size_t i = 0; i < start->n_credentials; i++)
-		if (sw_streq(start->credentials[i]->name, host))
-			return start->credentials[i]->auth;
-	return NULL;
-}
-
-static void pull_image(void *arg, void *errand)
-{
-	struct loop_request *r = arg;
-
-	r->errand = errand;
-	if (img_pull(r->call->env->puller, r->image_name,
-		     find_registry_auth(r->call->start_message, r->image_name),
-		     build_on_image_pulled, r, &r->err) != 0)
-		rpc_errand_end(errand);
 }
 
 /*
@@ -550,13 +521,11 @@ static const struct rpc_stream_ops build_ops = {
 	.on_end = build_on_stream_end,
 };
 
-/* Handles a new ImageBuild call. */
-void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void accept_call(struct rpc_stream *s, void *arg, bool is_forwarded)
 {
 	struct build_call *call;
 	struct sw_error err;
 
-	(void)m;
 	if (n_builds >= BUILDS_MAX) {
 		sw_fail(&err, SW_EFULL, "this node is already running %u builds: try again later",
 			n_builds);
@@ -567,9 +536,22 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	call = sw_new(struct build_call);
 	call->env = arg;
 	call->stream = s;
+	call->name_scope = lookup_choose_scope(call->env, is_forwarded);
 	call->start_message = sw_new(Pb__BuildStart);
 	pb__build_start__init(call->start_message);
 	rpc_stream_set_ops(s, &build_ops, call);
+}
+
+void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	(void)m;
+	accept_call(s, arg, /* is_forwarded */ false);
+}
+
+void build_on_forwarded_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	(void)m;
+	accept_call(s, arg, /* is_forwarded */ true);
 }
 
 void images_remove_build_leftovers(const char *run_dir, const char *runtime)

@@ -6,6 +6,7 @@
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
+#include "agent/image/lookup.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/image_name.h"
@@ -131,38 +132,60 @@ void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, read_history);
 }
 
-static void tag_on_success(struct answer_job *job)
+struct tag_job {
+	struct rpc_thread thread;
+	struct lookup source;
+	Pb__ImageTagRequest *request;
+	struct img_image *image;
+};
+
+/* The managers hear of the tag before the caller does, who may deploy it at once. */
+static void announce_tag(void *arg, void *errand)
 {
-	images_emit_event(env_of(job), "tag", job->subject,
-			  ((const Pb__ImageTagRequest *)job->request)->target);
+	const struct tag_job *job = arg;
+
+	images_emit_event(job->source.env, "tag", job->image->id, job->request->target);
+	peers_report_images(job->source.env->peers, rpc_errand_end, errand);
 }
 
-static void tag_image(struct answer_job *job)
+static int tag_image(struct rpc_thread *thread, struct sw_error *err)
 {
-	const Pb__ImageTagRequest *request = (const Pb__ImageTagRequest *)job->request;
-	Pb__ImageTagReply *r = sw_new(Pb__ImageTagReply);
-	struct img_image *image = NULL;
-	int rc = img_store_get(env_of(job)->store, request->source, &image, &job->err);
+	struct tag_job *job = container_of(thread, struct tag_job, thread);
+	const Pb__ImageTagReply reply = PB__IMAGE_TAG_REPLY__INIT;
+	const char *target = job->request->target;
 
-	pb__image_tag_reply__init(r);
-	job->reply = &r->base;
-	if (rc == 0 && strchr(request->target, '@') != NULL)
-		rc = sw_fail(&job->err, SW_EINVAL,
-			     "refusing to create a tag with a digest reference: %.200s",
-			     request->target);
-	if (rc == 0) {
-		(void)!img_store_tag(env_of(job)->store, image->id, request->target, &job->err);
-		job->subject = sw_strdup(image->id);
-		job->on_success = tag_on_success;
-	}
-	img_image_free(image);
-	/* On success, report this node's images to the managers before replying. */
-	job->report_images_via = job->err.code == 0 ? env_of(job)->peers : NULL;
+	if (lookup_get_image(&job->source, &job->image, err) != 0)
+		return err->code;
+	if (strchr(target, '@') != NULL)
+		return sw_fail(err, SW_EINVAL,
+			       "refusing to create a tag with a digest reference: %.200s", target);
+	if (img_store_tag(job->source.env->store, job->image->id, target, err) != 0)
+		return err->code;
+	rpc_bridge_await(&thread->bridge, announce_tag, job);
+	return rpc_blocking_send(&thread->call, &reply.base, err);
+}
+
+static void tag_job_free(struct rpc_thread *thread)
+{
+	struct tag_job *job = container_of(thread, struct tag_job, thread);
+
+	msg_free(&job->request->base);
+	img_image_free(job->image);
+	free(job);
 }
 
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_thread_pool(loop_of(arg), arg, s, m, tag_image);
+	struct tag_job *job = sw_new(struct tag_job);
+
+	job->request = msg_clone(m);
+	job->source = (struct lookup){.env = arg,
+				      .bridge = &job->thread.bridge,
+				      .scope = lookup_choose_scope(arg, /* is_forwarded */ false),
+				      .name = job->request->source,
+				      .pull = LOOKUP_NEVER_PULL};
+	job->thread = (struct rpc_thread){tag_image, tag_job_free};
+	rpc_thread_start(&job->thread, loop_of(arg), s);
 }
 
 /* ---- remove, prune ---- */
@@ -325,6 +348,7 @@ void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 struct push_job {
 	struct rpc_thread thread;
 	const struct images_env *env;
+	enum name_scope name_scope;
 	char *ref, *auth, *digest;
 };
 
@@ -355,8 +379,16 @@ static int push_image(struct rpc_thread *thread, struct sw_error *err)
 					   .cancel = &thread->is_canceled};
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
 	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT;
-	int rc = img_push(job->env->store, job->ref, &options, &job->digest, err);
+	const struct lookup lookup = {job->env, &thread->bridge, job->name_scope,
+				      job->ref, job->auth,       LOOKUP_NEVER_PULL};
+	struct img_image *image = NULL;
+	int rc = lookup_get_image(&lookup, &image, err);
 
+	if (rc != 0)
+		return rc;
+	options.image_id = image->id;
+	rc = img_push(job->env->store, job->ref, &options, &job->digest, err);
+	img_image_free(image);
 	if (rc != 0)
 		return rc;
 	rpc_bridge_await(&thread->bridge, report_images_after_push, job);
@@ -379,14 +411,26 @@ static void push_job_free(struct rpc_thread *thread)
 	free(job);
 }
 
-void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void start_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg,
+		       bool is_forwarded)
 {
 	const Pb__ImagePushRequest *request = (const Pb__ImagePushRequest *)m;
 	struct push_job *job = sw_new(struct push_job);
 
 	job->env = arg;
+	job->name_scope = lookup_choose_scope(job->env, is_forwarded);
 	job->ref = sw_strdup(request->reference);
 	job->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
 	job->thread = (struct rpc_thread){push_image, push_job_free};
 	rpc_thread_start(&job->thread, job->env->loop, s);
+}
+
+void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	start_push(s, m, arg, /* is_forwarded */ false);
+}
+
+void images_on_forwarded_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	start_push(s, m, arg, /* is_forwarded */ true);
 }

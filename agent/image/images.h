@@ -18,6 +18,8 @@ struct images_env {
 	struct img_puller *puller;
 	const struct img_registry_config *registries;
 	struct peers *peers;
+	const Pb__NodeRole
+		*role; /* this node's; if NULL, the managers are never asked about a name */
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;
 	/** Reports a change, with the action, actor and name that Docker gives it. May be NULL. */
@@ -37,6 +39,7 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void images_on_forwarded_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
@@ -67,6 +70,8 @@ void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, voi
 /* build.c */
 /** Builds an image. */
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** The same for a call through a manager, whose image names are the cluster's (lookup.h). */
+void build_on_forwarded_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
  * Removes the leftovers of builds that were running when the agent was killed. Call this before
  * anything else uses the image store's directory.

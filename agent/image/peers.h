@@ -7,6 +7,7 @@
 #pragma once
 
 #include "agent/cluster/session.h"
+#include "proto/peer.pb-c.h"
 #include "runtime/image/pull.h"
 
 struct peers;
@@ -22,6 +23,12 @@ struct peers_env {
 struct peers *peers_new(const struct peers_env *env);
 /** Returns the callbacks that the image puller uses to fetch from other nodes. */
 const struct img_peer_ops *peers_get_puller_ops(const struct peers *p);
+/**
+ * Asks the managers about a full name or an ID. The reply's `image_id` is empty if they know no such
+ * image. The caller frees the reply. This function blocks, for three seconds at most.
+ */
+int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
+		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Schedules a report of all images, rather than just the changes. Call this when the node has
  * joined a cluster.

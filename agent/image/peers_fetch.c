@@ -91,18 +91,27 @@ static int submit_and_wait(struct peer_request *req, struct sw_error *err)
 	return req->err.code;
 }
 
-static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
-		      struct img_location *ret, struct sw_error *err)
+int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
+		     struct sw_error *err)
 {
 	static const struct rpc_method method = {RPC_Images_Find};
 	Pb__ImageFindRequest message = PB__IMAGE_FIND_REQUEST__INIT;
-	struct peer_request req = {ctx, NULL, &method, &message.base, FIND_TIMEOUT_MS};
+	struct peer_request req = {p, NULL, &method, &message.base, FIND_TIMEOUT_MS};
+	int rc;
+
+	message.name = (char *)name;
+	rc = submit_and_wait(&req, err);
+	*ret = (Pb__ImageFindReply *)req.reply;
+	return rc;
+}
+
+static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
+		      struct img_location *ret, struct sw_error *err)
+{
+	sw_automsg Pb__ImageFindReply *r = NULL;
+	int rc = peers_find_image(ctx, name, &r, err);
 
 	(void)cancel; /* the call's deadline is short */
-	message.name = (char *)name;
-	int rc = submit_and_wait(&req, err);
-	const Pb__ImageFindReply *r = (const Pb__ImageFindReply *)req.reply;
-
 	*ret = (struct img_location){0};
 	if (rc == 0 && *r->image_id != 0 && r->n_peers > 0) {
 		/* Start the list at a random node, to spread the load. */
@@ -115,7 +124,6 @@ static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 			ret->peers = sw_strv_add(ret->peers,
 						 r->peers[(first_peer + i) % r->n_peers]->address);
 	}
-	msg_free(req.reply);
 	return rc;
 }
 

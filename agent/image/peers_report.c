@@ -103,8 +103,13 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_PER_REPORT_MAX; i++) {
 		const struct img_image *image = p->images[i];
 
-		if (!r->full && (uintptr_t)sw_strmap_get(&p->reported_images, image->id) ==
-					(uintptr_t)fingerprint_of(image))
+		/*
+		 * An image that was built or tagged again is reported even if it looks the same here.
+		 * Another node may have taken its tag in between.
+		 */
+		if (!r->full && !p->lists_only_changes &&
+		    (uintptr_t)sw_strmap_get(&p->reported_images, image->id) ==
+			    (uintptr_t)fingerprint_of(image))
 			continue;
 		msg_add(&r->images, &r->n_images, new_image_change(image));
 	}

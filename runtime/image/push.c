@@ -278,7 +278,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (ref.tag == NULL)
 		rc = sw_fail(err, SW_EINVAL, "can't push %s: expected a name with a tag", name);
 	if (rc == 0)
-		rc = img_store_get_and_pin(s, name, &p.image, err);
+		rc = img_store_get_and_pin(s, options->image_id ?: name, &p.image, err);
 	if (rc == 0) {
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);

@@ -10,6 +10,8 @@ struct img_push_options {
 	void (*on_progress)(void *ctx, const char *line); /* receives progress messages */
 	void *ctx;
 	const atomic_bool *cancel;
+	const char
+		*image_id; /* if set, this image is pushed, whichever has the name in the store */
 };
 
 /**

@@ -200,6 +200,14 @@ void image_gc_run_now(struct image_gc *gc)
 	script_print("collect unused images");
 }
 
+int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
+		     struct sw_error *err)
+{
+	(void)p;
+	(void)ret;
+	return sw_fail(err, SW_EUNAVAIL, "there is no manager to ask about %s", name);
+}
+
 void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;

@@ -69,6 +69,8 @@ uint64_t img_store_change_count(const struct img_store *s)
 	return store_change_count;
 }
 
+static size_t n_images_at_listing; /* later entries of `images` have changed since */
+
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err)
 {
@@ -80,6 +82,7 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	 */
 	if (script_injected_error("session", &(struct sw_error){0}) != 0)
 		has_session = false;
+	n_images_at_listing = n_images;
 	*ret = sw_new_n(struct img_image *, MAX_IMAGES + n_filler_images);
 	for (*ret_n = 0; *ret_n < n_filler_images; ++*ret_n) {
 		struct img_image *image = (*ret)[*ret_n] = sw_new(struct img_image);
@@ -106,11 +109,28 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	return 0;
 }
 
-/* Every image counts as changed. The removed ones are those that only an earlier listing had. */
+static void drop_unchanged(struct img_image **list, size_t *n, size_t first_new)
+{
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < *n; i++) {
+		bool is_old = false;
+
+		for (size_t k = 0; k < first_new; k++)
+			is_old |= images[k] != NULL && sw_streq(images[k]->image_id, list[i]->id);
+		if (is_old)
+			img_image_free(list[i]);
+		else
+			list[n_kept++] = list[i];
+	}
+	*n = n_kept;
+}
+
 int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 			   char ***ret_removed_ids, struct sw_error *err)
 {
 	struct sw_strmap present = {0};
+	size_t first_new = n_images_at_listing;
 	int rc = img_store_list(s, ret, ret_n, err);
 
 	for (size_t i = 0; rc == 0 && i < *ret_n; i++)
@@ -119,6 +139,8 @@ int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t 
 		if (!sw_strmap_has(&present, listed_ids.entries[i].key))
 			*ret_removed_ids = sw_strv_add(*ret_removed_ids, listed_ids.entries[i].key);
 	sw_strmap_fini(&present, NULL);
+	if (rc == 0)
+		drop_unchanged(*ret, ret_n, first_new);
 	return rc;
 }
 

@@ -1,0 +1,124 @@
+#include "agent/image/lookup.h"
+
+#include "base/blocking.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/image_name.h"
+#include "proto/msg.h"
+
+/* Lives on the stack of the thread that waits for it. */
+struct awaited_pull {
+	const struct lookup *lookup;
+	const char *name;
+	void *errand;
+	struct sw_error err;
+};
+
+enum name_scope lookup_choose_scope(const struct images_env *env, bool is_forwarded)
+{
+	if (env->role == NULL)
+		return NAMES_OF_NODE;
+	if (is_forwarded)
+		return NAMES_OF_CLUSTER;
+	return *env->role == PB__NODE_ROLE__MANAGER ? NAMES_OF_CLUSTER_IF_KNOWN : NAMES_OF_NODE;
+}
+
+static void lookup_on_pulled(struct img_pull *p, const char *image_id, const struct sw_error *err,
+			     void *ctx)
+{
+	struct awaited_pull *pull = ctx;
+
+	(void)p;
+	(void)image_id;
+	if (err != NULL)
+		pull->err = *err;
+	rpc_errand_end(pull->errand);
+}
+
+static void begin_pull(void *arg, void *errand)
+{
+	struct awaited_pull *pull = arg;
+
+	pull->errand = errand;
+	if (img_pull(pull->lookup->env->puller, pull->name, pull->lookup->auth, lookup_on_pulled,
+		     pull, &pull->err) != 0)
+		rpc_errand_end(errand);
+}
+
+static int pull_and_get(const struct lookup *l, const char *name, struct img_image **ret,
+			struct sw_error *err)
+{
+	struct awaited_pull pull = {.lookup = l, .name = name};
+
+	rpc_bridge_await(l->bridge, begin_pull, &pull);
+	if (pull.err.code == 0)
+		return img_store_get(l->env->store, name, ret, err);
+	*err = pull.err;
+	return err->code;
+}
+
+/*
+ * Sets *ret to the managers' record of the tag if that overrules `own`, which is this node's image
+ * of that name, or NULL.
+ */
+static int find_moved_tag(const struct lookup *l, const struct img_image *own,
+			  Pb__ImageFindReply **ret, struct sw_error *err)
+{
+	sw_autofree char *tag = image_full_name(l->name);
+	sw_automsg Pb__ImageFindReply *found = NULL;
+	bool is_built = own != NULL && own->built_or_loaded;
+
+	if (l->scope == NAMES_OF_NODE || image_is_pinned(l->name))
+		return 0;
+	/* The managers keep a tag that this node's user has removed, as long as the image exists. */
+	if (own == NULL && l->scope != NAMES_OF_CLUSTER)
+		return 0;
+	if (peers_find_image(l->env->peers, tag, &found, err) != 0) {
+		if (is_built && l->scope == NAMES_OF_CLUSTER)
+			return sw_wrap(err, "can't ask the managers for the newest build of %s",
+				       l->name);
+		return 0;
+	}
+	if (*found->image_id != 0 && (found->local || is_built) &&
+	    (own == NULL || !sw_streq(own->id, found->image_id)))
+		*ret = take_ptr(&found);
+	return 0;
+}
+
+static int get_moved_image(const struct lookup *l, const Pb__ImageFindReply *moved,
+			   struct img_image **ret, struct sw_error *err)
+{
+	/* Without the ID, a registry's image of that name could stand in for a node that is down. */
+	sw_autofree char *pinned = image_pin_to_digest(l->name, moved->image_id);
+
+	if (img_store_get(l->env->store, moved->image_id, ret, NULL) == 0 ||
+	    pull_and_get(l, moved->local ? pinned : l->name, ret, err) == 0)
+		return 0;
+	return sw_wrap(err, "the newest %s is on another node", l->name);
+}
+
+int lookup_get_image(const struct lookup *l, struct img_image **ret, struct sw_error *err)
+{
+	sw_automsg Pb__ImageFindReply *moved = NULL;
+	struct img_image *own = NULL;
+	struct sw_error why_missing;
+	int rc;
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	if (l->pull == LOOKUP_ALWAYS_PULL && !image_is_pinned(l->name))
+		return pull_and_get(l, l->name, ret, err);
+	(void)!img_store_get(l->env->store, l->name, &own, &why_missing);
+	rc = find_moved_tag(l, own, &moved, err);
+	if (rc != 0 || moved != NULL) {
+		img_image_free(own);
+		return rc ?: get_moved_image(l, moved, ret, err);
+	}
+	if (own != NULL) {
+		*ret = own;
+		return 0;
+	}
+	if (l->pull != LOOKUP_NEVER_PULL)
+		return pull_and_get(l, l->name, ret, err);
+	*err = why_missing;
+	return err->code;
+}
