@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/expand.h"
 #include "proto/http_route.h"
@@ -71,13 +72,27 @@ static void add_hostname(Pb__Endpoint *e, const struct store *store, const Pb__S
 	free(expanded);
 }
 
+static bool has_service_name(const Pb__Endpoint *e, const char *name)
+{
+	for (size_t i = 0; i < e->n_aliases; i++)
+		if (sw_streq(e->aliases[i], name))
+			return true;
+	return sw_streq(e->service, name);
+}
+
+/* Adds a name such as "shop-web-1". It is in no spec, so tasks that run already get it too. */
+static void add_compose_name(Pb__Endpoint *e, const Pb__Service *svc, const Pb__Task *t)
+{
+	const Pb__TaskAssignment a = assignment_of_task(svc->spec, t);
+	sw_autofree char *name = compose_container_name(&a);
+
+	if (name != NULL && !has_service_name(e, name) && strcasecmp(e->hostname, name) != 0)
+		msg_add_str(&e->aliases, &e->n_aliases, name);
+}
+
 static void add_container_names(Pb__Endpoint *e, const Pb__StandaloneContainer *c)
 {
-	bool has_name = sw_streq(e->service, c->name);
-
-	for (size_t i = 0; i < e->n_aliases; i++)
-		has_name |= sw_streq(e->aliases[i], c->name);
-	if (!has_name)
+	if (!has_service_name(e, c->name))
 		msg_add_str(&e->aliases, &e->n_aliases, c->name);
 	msg_add(&e->aliases, &e->n_aliases, sw_asprintf("%.12s", container_id(e->task_id).text));
 }
@@ -108,6 +123,8 @@ static void add_endpoint(const struct store *store, Pb__NetworkView *view, const
 	if (r != NULL && r->task != NULL && r->task->standalone != NULL)
 		add_container_names(e, r->task->standalone);
 	add_hostname(e, store, svc, r, t);
+	if (svc != NULL && view->network_id != INGRESS)
+		add_compose_name(e, svc, t);
 	msg_add(&view->endpoints, &view->n_endpoints, e);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -265,9 +266,34 @@ void views_on_site_changed(struct assigner *a, uint64_t id, const Pb__HttpSite *
 	}
 }
 
+/* The name follows from the service's labels, which can change while its tasks keep running. */
+static char *name_of_first_container(const Pb__Service *s)
+{
+	const Pb__Task first = {.slot = 1};
+	const Pb__TaskAssignment a = assignment_of_task(s->spec, &first);
+
+	return compose_container_name(&a) ?: sw_strdup("");
+}
+
+static void mark_renamed_endpoints_dirty(struct assigner *a, const Pb__Service *old,
+					 const Pb__Service *updated)
+{
+	sw_autofree char *before = name_of_first_container(old),
+			 *after = name_of_first_container(updated);
+	struct store_iter it = {0};
+
+	if (sw_streq(before, after))
+		return;
+	for (const Pb__Task *t; (t = store_next_service_task(a->store, old->id, &it)) != NULL;)
+		if (task_uses_networks(t))
+			for_each_network(a, t, mark_endpoint_dirty);
+}
+
 void views_on_service_changed(struct assigner *a, const Pb__Service *old,
 			      const Pb__Service *updated)
 {
+	if (old != NULL && updated != NULL)
+		mark_renamed_endpoints_dirty(a, old, updated);
 	if (same_service_view(old, updated))
 		return;
 	if (old != NULL)

@@ -429,6 +429,15 @@ static bool endpoint_has_name(const Pb__Endpoint *e, const char *name, bool with
 	return !all_differ;
 }
 
+static bool matches_name_or_alias(const Pb__ServiceView *s, const char *name)
+{
+	bool matches = strcasecmp(s->name, name) == 0;
+
+	for (size_t i = 0; i < s->n_aliases && !matches; i++)
+		matches = strcasecmp(s->aliases[i], name) == 0;
+	return matches;
+}
+
 size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
@@ -443,23 +452,16 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 
 		/*
 		 * Hashes can collide, so compare the names themselves. A service's name and aliases
-		 * resolve to its endpoints only if the service has no virtual IP.
+		 * resolve to its endpoints only if the service has no virtual IP. An alias that
+		 * the service lacks, such as "shop-web-1", is the endpoint's own.
 		 */
-		if (!endpoint_has_name(e, name, s == NULL || s->vip == 0))
+		if (!endpoint_has_name(e, name,
+				       s == NULL || s->vip == 0 || !matches_name_or_alias(s, name)))
 			continue;
 		visit(arg, e);
 		n++;
 	}
 	return n;
-}
-
-static bool matches_name_or_alias(const Pb__ServiceView *s, const char *name)
-{
-	bool matches = strcasecmp(s->name, name) == 0;
-
-	for (size_t i = 0; i < s->n_aliases && !matches; i++)
-		matches = strcasecmp(s->aliases[i], name) == 0;
-	return matches;
 }
 
 size_t view_find_services(const struct view *v, const char *name,
