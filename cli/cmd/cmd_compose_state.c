@@ -308,46 +308,40 @@ int cmd_compose_kill(struct cli *cli, struct sw_error *err)
 
 /* ---- removing ---- */
 
-static int remove_batch(struct cli *cli, const struct compose_view *v, const struct batch *b,
-			struct sw_error *err)
+int compose_remove_services(struct cli *cli, const struct compose_view *v,
+			    const Pb__Service *const *services, size_t n_services,
+			    struct sw_error *err)
 {
-	sw_autostrv char **volumes = NULL;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < b->n; i++) {
+	for (size_t i = 0; rc == 0 && i < n_services; i++) {
 		Pb__Ref request = PB__REF__INIT;
 		sw_automsg Pb__IdReply *reply = NULL;
-		struct sw_id_text id = sw_id_format(b->services[i]->id);
+		struct sw_id_text id = sw_id_format(services[i]->id);
 
 		request.ref = id.text;
 		rc = cli_call_rpc(cli, METHOD_ServiceRemove, &request.base, &reply, err);
 	}
-	for (size_t i = 0; rc == 0 && i < b->n; i++) {
-		const Pb__Service *s = b->services[i];
+	for (size_t i = 0; rc == 0 && i < n_services; i++) {
+		const Pb__Service *s = services[i];
 
 		rc = wait_until_removed(cli, PB__KIND__KIND_SERVICE, s->id, s->spec->name, err);
 		if (rc != 0 || cli->exit_status != 0)
 			return rc;
 		report(v, s, "Removed");
 	}
-	if (rc != 0 || !cli_flag_is_on(cli, "volumes"))
-		return rc;
-	return compose_remove_volumes(cli, &volumes, b->services, b->n, err);
+	return rc;
 }
 
-int compose_remove_services(struct cli *cli, const struct compose_view *v, char *const *keys,
-			    struct sw_error *err)
+static int remove_batch(struct cli *cli, const struct compose_view *v, const struct batch *b,
+			struct sw_error *err)
 {
-	sw_auto(batch) struct batch b = {0};
+	sw_autostrv char **volumes = NULL;
+	int rc = compose_remove_services(cli, v, b->services, b->n, err);
 
-	for (size_t i = 0; i < v->services.n_items; i++) {
-		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
-		sw_autofree char *key = compose_key_of_service(s);
-
-		if (!s->removing && sw_strv_has(keys, key))
-			batch_add(&b, s);
-	}
-	return remove_batch(cli, v, &b, err);
+	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
+		return rc;
+	return compose_remove_volumes(cli, &volumes, b->services, b->n, err);
 }
 
 static bool confirm_removal(struct cli *cli, const struct compose_view *v, const struct batch *b)

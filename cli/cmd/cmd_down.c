@@ -10,12 +10,150 @@
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 
+/* ---- what goes ---- */
+
+struct plan {
+	const struct compose_view *view;
+	char *const *named_keys; /* from the command line, or NULL */
+	bool follows_compose;    /* `compose down`, which removes no more than Compose's does */
+	bool removes_orphans;
+	/* The rest is filled in by plan_services. */
+	const Pb__Service **removed;
+	size_t n_removed;
+	const Pb__Service **erased; /* those of them whose anonymous volumes -v deletes */
+	size_t n_erased;
+	char **volumes_in_use; /* by the services that stay */
+	bool keeps_stack;
+};
+
+static void plan_fini(struct plan *p)
+{
+	free(p->removed);
+	free(p->erased);
+	sw_strv_free(p->volumes_in_use);
+}
+
+static bool is_inactive(const struct plan *p, const char *key)
+{
+	sw_autofree char *name = sw_asprintf("%s_%s", p->view->name, key);
+
+	return p->named_keys == NULL && sw_strv_has(p->view->files.omitted_services, name);
+}
+
+/* Two files may share a project's name, as compose.yaml and compose.test.yaml do. */
+static bool is_orphan(const struct plan *p, const char *key)
+{
+	return p->named_keys == NULL && p->view->files.name != NULL &&
+	       !compose_has_service(&p->view->files, key);
+}
+
+/* Returns NULL if the service goes. */
+static const char *why_service_stays(const struct plan *p, const Pb__Service *s, const char *key)
+{
+	if (!p->follows_compose)
+		return NULL;
+	if (is_inactive(p, key))
+		return "its profile is not active; to remove it, use --profile";
+	if (s->one_off && !p->removes_orphans)
+		return "\"run\" started it; to remove it, use --remove-orphans";
+	if (is_orphan(p, key) && !p->removes_orphans)
+		return "these files do not define it; to remove it, use --remove-orphans";
+	return NULL;
+}
+
+/* Whether -v leaves a service's logs and anonymous volumes, even if the service goes. */
+static bool keeps_data_of(const struct plan *p, const char *key)
+{
+	if (p->follows_compose)
+		return is_inactive(p, key) || is_orphan(p, key);
+	return p->view->files.has_active_profile && is_inactive(p, key);
+}
+
+/* Returns NULL if -v deletes this volume of the stack's. */
+static const char *why_volume_stays(const struct plan *p, const char *name)
+{
+	const struct compose_result *files = &p->view->files;
+
+	if (sw_strv_has(p->volumes_in_use, name))
+		return "a service that stays mounts it";
+	if (p->follows_compose && files->name != NULL && !sw_strv_has(files->active_volumes, name))
+		return "no active service mounts it";
+	if (!p->follows_compose && files->has_active_profile &&
+	    sw_strv_has(files->inactive_volumes, name))
+		return "a service of another profile mounts it";
+	return NULL;
+}
+
+static void keep_service(struct plan *p, const Pb__Service *s, const char *reason)
+{
+	const Pb__ContainerSpec *c = s->spec->task != NULL ? s->spec->task->container : NULL;
+
+	p->keeps_stack = true;
+	for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
+		p->volumes_in_use = sw_strv_add(p->volumes_in_use, c->mounts[i]->source);
+	cli_warn("service %s stays, because %s", s->spec->name, reason);
+}
+
+static void plan_services(struct plan *p)
+{
+	const struct object_list *services = &p->view->services;
+
+	p->removed = sw_new_n(const Pb__Service *, services->n_items + 1);
+	p->erased = sw_new_n(const Pb__Service *, services->n_items + 1);
+	p->keeps_stack = p->named_keys != NULL;
+	for (size_t i = 0; i < services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services->items[i];
+		sw_autofree char *key = compose_key_of_service(s);
+		const char *reason = why_service_stays(p, s, key);
+
+		if (p->named_keys != NULL && !sw_strv_has(p->named_keys, key))
+			continue;
+		if (!s->removing && reason != NULL)
+			keep_service(p, s, reason);
+		else if (!s->removing)
+			p->removed[p->n_removed++] = s;
+		if (reason == NULL && !keeps_data_of(p, key))
+			p->erased[p->n_erased++] = s;
+	}
+}
+
+/* Whether -v deletes all of the stack's logs, with those of services that are long gone. */
+static bool erases_all_logs(const struct plan *p)
+{
+	const struct compose_result *files = &p->view->files;
+
+	return !p->keeps_stack && p->n_erased == p->view->services.n_items &&
+	       (files->omitted_services == NULL ||
+		!(p->follows_compose || files->has_active_profile));
+}
+
+/* Otherwise, it deletes the logs of these services, whether or not they are deployed. */
+static char **list_keys_with_erased_logs(const struct plan *p)
+{
+	const Pb__ProjectIdentity *outline = p->named_keys == NULL ? p->view->files.outline : NULL;
+	char **keys = NULL;
+
+	for (size_t i = 0; i < sw_strv_len(p->named_keys); i++)
+		keys = sw_strv_add(keys, p->named_keys[i]);
+	for (size_t i = 0; outline != NULL && i < outline->n_services; i++)
+		if (!keeps_data_of(p, outline->services[i]->name))
+			keys = sw_strv_add(keys, outline->services[i]->name);
+	for (size_t i = 0; i < p->n_erased; i++) {
+		sw_autofree char *key = compose_key_of_service(p->erased[i]);
+
+		if (!sw_strv_has(keys, key))
+			keys = sw_strv_add(keys, key);
+	}
+	return keys;
+}
+
+/* ---- removing it ---- */
+
 /*
  * Finds the volumes that the stack created. If the project's files were read, only those that they
  * still declare count: one that has since become external may be somebody else's by now.
  */
-static int find_named_volumes(struct cli *cli, const char *stack_name,
-			      const struct compose_result *project, char ***names,
+static int find_named_volumes(struct cli *cli, const struct plan *p, char ***names,
 			      struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list volumes = {0};
@@ -24,14 +162,17 @@ static int find_named_volumes(struct cli *cli, const char *stack_name,
 	for (size_t i = 0; rc == 0 && i < volumes.n_items; i++) {
 		const Pb__VolumeSpec *v = ((const Pb__Volume *)volumes.items[i])->spec;
 		const char *owner = msg_kv_get(v->labels, v->n_labels, STACK_LABEL);
-		bool is_declared = sw_strv_has(project->own_volumes, v->name);
+		bool is_own = owner != NULL && sw_streq(owner, p->view->name);
+		const char *reason =
+			is_own ? why_volume_stays(p, v->name) : "this project did not create it";
 
-		if (owner != NULL && sw_streq(owner, stack_name) &&
-		    (is_declared || project->name == NULL))
+		if (p->view->files.name != NULL ? !sw_strv_has(p->view->files.own_volumes, v->name)
+						: !is_own)
+			continue;
+		if (reason != NULL)
+			cli_warn("volume %s is kept, because %s", v->name, reason);
+		else
 			*names = sw_strv_add(*names, v->name);
-		else if (is_declared)
-			cli_warn("volume %s is kept, because this project did not create it",
-				 v->name);
 	}
 	return rc;
 }
@@ -83,49 +224,20 @@ int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct s
 	return 0;
 }
 
-/*
- * Two files may share a project's name, as compose.yaml and compose.test.yaml do. Like Compose,
- * `compose down` leaves the other file's services alone. Returns whether there are such orphans, and
- * adds the keys of the remaining services to *keys.
- */
-static bool spare_orphans(const struct cli *cli, const struct compose_view *v, char ***keys)
+static int remove_logs(struct cli *cli, const struct plan *p, struct sw_error *err)
 {
-	bool has_orphans = false;
-
-	if (!sw_streq(cli->command->name, "compose down") || v->files.name == NULL ||
-	    cli_flag_is_on(cli, "remove-orphans"))
-		return false;
-	for (size_t i = 0; i < v->services.n_items; i++) {
-		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
-		sw_autofree char *key = compose_key_of_service(s);
-
-		if (compose_has_service(&v->files, key)) {
-			*keys = sw_strv_add(*keys, key);
-		} else if (!s->removing && !s->one_off) {
-			has_orphans = true;
-			cli_warn(
-				"service %s stays, because these files do not define it; to remove "
-				"it, use --remove-orphans",
-				s->spec->name);
-		}
-	}
-	return has_orphans;
-}
-
-/* `keys` is NULL if the whole stack has gone. */
-static int remove_logs(struct cli *cli, const char *stack_name, char *const *keys,
-		       struct sw_error *err)
-{
+	sw_autostrv char **keys = erases_all_logs(p) ? NULL : list_keys_with_erased_logs(p);
+	const char *stack_name = p->view->name;
 	sw_automsg Pb__VolumesRequest *request = msg_new(&pb__volumes_request__descriptor);
 	sw_automsg Pb__UsageReply *r = NULL;
 	bool had_logs = false;
 	int rc;
 
-	if (keys != NULL && *keys == NULL)
+	if (keys == NULL && !erases_all_logs(p))
 		return 0;
 	msg_set_str(&request->remove_logs_of_stack, stack_name);
-	for (; keys != NULL && *keys != NULL; keys++) {
-		sw_autofree char *name = sw_asprintf("%s_%s", stack_name, *keys);
+	for (char **key = keys; key != NULL && *key != NULL; key++) {
+		sw_autofree char *name = sw_asprintf("%s_%s", stack_name, *key);
 
 		msg_add_str(&request->remove_logs_of_services, &request->n_remove_logs_of_services,
 			    name);
@@ -143,42 +255,70 @@ static int remove_logs(struct cli *cli, const char *stack_name, char *const *key
 	return rc;
 }
 
+/* A removal gives each container its own grace period, so another one needs a stop. */
+static int stop_removed_containers(struct cli *cli, const struct plan *p, struct sw_error *err)
+{
+	struct compose_view selection = *p->view; /* borrows everything */
+	sw_autofree struct compose_container *containers =
+		sw_new_n(struct compose_container, p->view->n_containers + 1);
+
+	selection.containers = containers;
+	selection.n_containers = 0;
+	for (size_t i = 0; i < p->view->n_containers; i++) {
+		const struct compose_container *c = &p->view->containers[i];
+
+		if (why_service_stays(p, c->service, c->key) == NULL)
+			containers[selection.n_containers++] = *c;
+	}
+	return compose_stop_selection(cli, &selection, err);
+}
+
+static int remove_data(struct cli *cli, const struct plan *p, struct sw_error *err)
+{
+	sw_autostrv char **volumes = NULL;
+
+	if (remove_logs(cli, p, err) != 0)
+		return err->code;
+	if (p->named_keys != NULL)
+		cli_warn("named volumes are kept, because other services may need them");
+	else if (find_named_volumes(cli, p, &volumes, err) != 0)
+		return err->code;
+	return compose_remove_volumes(cli, &volumes, p->erased, p->n_erased, err);
+}
+
 int cmd_down(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
-	sw_autostrv char **volumes = NULL, **own_keys = NULL;
-	char *const *keys = cli->args; /* NULL if the whole stack goes */
-	char *const no_keys[] = {NULL};
+	sw_auto(plan) struct plan p = {.view = &v,
+				       .named_keys = cli->args,
+				       .follows_compose =
+					       sw_streq(cli->command->name, "compose down"),
+				       .removes_orphans = cli_flag_is_on(cli, "remove-orphans")};
 	int rc = compose_find_project(cli, &v.files, &v.name, err);
 
 	if (rc != 0)
 		return rc;
+	if (!p.follows_compose && v.files.name == NULL && cli_flag_is_on(cli, "volumes") &&
+	    cli_option_value(cli, "profile") != NULL)
+		return sw_fail(err, SW_EINVAL,
+			       "only the files say which volumes belong to a profile: name them "
+			       "with -f, or leave out --profile to delete all volumes");
 	cli_name_context(cli, "Taking down", v.name);
 	if (cli_option_value(cli, "rmi") != NULL)
 		cli_warn(
 			"--rmi has no effect: a node removes unused images when it needs the room");
 	rc = project_check_claim(cli, &v.files, err)
-		     ?: compose_view_refresh(cli, keys, VIEW_ONE_OFFS, &v, err);
-	if (rc == 0 && keys == NULL && spare_orphans(cli, &v, &own_keys)) {
-		keys = own_keys ?: no_keys;
-		compose_view_select(&v, keys, VIEW_ONE_OFFS);
-	}
-	/* A removal gives each container its own grace period, so another one needs a stop. */
-	if (rc == 0 && cli_option_value(cli, "stop-timeout") != NULL)
-		rc = compose_stop_selection(cli, &v, err);
-	if (rc == 0)
-		rc = keys != NULL ? compose_remove_services(cli, &v, keys, err)
-				  : compose_remove_stack(cli, &v, err);
+		     ?: compose_view_refresh(cli, p.named_keys, VIEW_ONE_OFFS, &v, err);
+	if (rc != 0)
+		return rc;
+	plan_services(&p);
+	if (cli_option_value(cli, "stop-timeout") != NULL)
+		rc = stop_removed_containers(cli, &p, err);
+	if (rc == 0 && p.keeps_stack)
+		rc = compose_remove_services(cli, &v, p.removed, p.n_removed, err);
+	else if (rc == 0)
+		rc = compose_remove_stack(cli, &v, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
-	if (remove_logs(cli, v.name, keys, err) != 0)
-		return err->code;
-	if (cli->n_args > 0) {
-		cli_warn("named volumes are kept, because other services may need them");
-		return 0;
-	}
-	return find_named_volumes(cli, v.name, &v.files, &volumes, err)
-		       ?: compose_remove_volumes(cli, &volumes,
-						 (const Pb__Service *const *)v.services.items,
-						 keys == NULL ? v.services.n_items : 0, err);
+	return remove_data(cli, &p, err);
 }

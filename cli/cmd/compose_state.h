@@ -6,8 +6,9 @@
 /** Stops the selected containers, dependents first, within the option stop-timeout. */
 int compose_stop_selection(struct cli *cli, const struct compose_view *v,
 			   struct sw_error *err) SW_MUST_CHECK;
-/** Removes the services with these keys and, with --volumes, their anonymous volumes. */
-int compose_remove_services(struct cli *cli, const struct compose_view *v, char *const *keys,
+/** Removes these services of the view, and waits until they are gone. Keeps their volumes. */
+int compose_remove_services(struct cli *cli, const struct compose_view *v,
+			    const Pb__Service *const *services, size_t n_services,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Adds the anonymous volumes of the services to *names, and then deletes all in *names. */
 int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *const *services,

@@ -97,6 +97,9 @@ struct compose_result {
 	char *context;           /* from x-context, or NULL */
 	char **omitted_services; /* full names of the inactive or unselected services */
 	char **own_volumes;      /* full names of the declared volumes that are not external */
+	char **active_volumes;   /* those of them that a service of an active profile mounts */
+	char **inactive_volumes; /* those of them that any other service mounts */
+	bool has_active_profile; /* by --profile or COMPOSE_PROFILES */
 	char **profiles;         /* those that any service names */
 	Pb__StackSpec *spec;     /* NULL after any error, or if skip_stack_spec is set */
 	char *config;            /* the merged file, if requested; NULL when there is any error */

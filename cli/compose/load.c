@@ -389,6 +389,8 @@ void compose_result_fini(struct compose_result *r)
 	free(r->context);
 	sw_strv_free(r->omitted_services);
 	sw_strv_free(r->own_volumes);
+	sw_strv_free(r->active_volumes);
+	sw_strv_free(r->inactive_volumes);
 	sw_strv_free(r->profiles);
 	free(r->config);
 	free(r->diagnostics);

@@ -34,6 +34,7 @@ struct compose_loader {
 	struct diag *diag;
 	const char *stack_name; /* name of the stack; NULL while it is not known */
 	bool is_named_after_directory;
+	bool has_active_profile;
 	struct sw_strmap *streams;           /* what was read from pipes, by path: struct sw_buf */
 	struct yaml_node *inactive_services; /* those that apply_profiles removed */
 	char **selected_services;            /* the keys that options->services leads to */

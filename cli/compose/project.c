@@ -218,6 +218,32 @@ static void collect_profiles(const struct yaml_node *services, char ***names)
 	}
 }
 
+/* Lists the project's own volumes that the services mount, by their full names. */
+static char **list_mounted_volumes(struct converter *c, const struct yaml_node *services,
+				   const struct yaml_node *volumes)
+{
+	char **names = NULL;
+
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
+		const struct yaml_node *mounts = yaml_get(services->pairs[i].value, "volumes");
+
+		for (size_t k = 0; mounts != NULL && k < mounts->n_children; k++) {
+			const struct yaml_pair *v = yaml_get_pair(
+				volumes, yaml_get_text(mounts->items[k], "source") ?: "");
+
+			if (v == NULL || object_is_external(v->value) ||
+			    !sw_streq(yaml_get_text(mounts->items[k], "type") ?: "volume",
+				      "volume"))
+				continue;
+			sw_autofree char *name = object_full_name(c, v->value, v->key->text);
+
+			if (!sw_strv_has(names, name))
+				names = sw_strv_add(names, name);
+		}
+	}
+	return names;
+}
+
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret)
 {
@@ -235,6 +261,9 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 		outline_services(l, l->inactive_services, ret->outline);
 		collect_profiles(yaml_get(root, "services"), &ret->profiles);
 		collect_profiles(l->inactive_services, &ret->profiles);
+		ret->has_active_profile = l->has_active_profile;
+		ret->active_volumes = list_mounted_volumes(&c, yaml_get(root, "services"), volumes);
+		ret->inactive_volumes = list_mounted_volumes(&c, l->inactive_services, volumes);
 	}
 	for (size_t i = 0; volumes && i < volumes->n_children; i++) {
 		const struct yaml_pair *v = &volumes->pairs[i];

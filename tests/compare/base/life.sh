@@ -12,3 +12,4 @@ await() { # SCRIPT: waits until it succeeds; the runner's time limit ends the wa
 	until eval "$1" >/dev/null; do sleep 0.2; done
 }
 reboot() { $REBOOT >>stderr.log 2>&1; }
+volumes() { $CLIENT volume ls -q | sed -n "s/^${PWD##*/}_/volume /p" | sort -u; } # the project's named ones
