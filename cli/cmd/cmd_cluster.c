@@ -12,6 +12,7 @@
 #include "cli/cmd/host_check.h"
 #include "cli/cmd/settings.h"
 #include "cli/cmd/volume_data.h"
+#include "cli/deploy/docker_data.h"
 #include "cli/output/output.h"
 #include "cli/ssh/remote.h"
 #include "proto/local.pb-c.h"
@@ -95,6 +96,18 @@ static void print_init_result(const Pb__InitReply *r)
 	       sw_id_format(r->node_id).text, r->worker_token, r->address);
 }
 
+static void print_docker_projects(struct cli *cli)
+{
+	sw_autostrv char **projects = docker_data_list_projects(cli);
+
+	if (projects == NULL)
+		return;
+	printf("\nDocker runs these projects on this host:");
+	for (char **name = projects; *name != NULL; name++)
+		printf("%s %s", name == projects ? "" : ",", *name);
+	printf(".\nTo move them here with their data, begin with \"swarmctl adopt\".\n");
+}
+
 int cmd_init(struct cli *cli, struct sw_error *err)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
@@ -127,6 +140,8 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	print_init_result(r);
 	if (settings_any_option_given(cli) && (rc = settings_apply_options(cli, err)) != 0)
 		return sw_wrap(err, "the cluster was created, but with default settings");
+	if (cli_option_value(cli, "from-backup") == NULL)
+		print_docker_projects(cli);
 	if (!cli_flag_is_on(cli, "autolock"))
 		return 0;
 	printf("\n");

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/client/context.h"
 #include "cli/cmd/settings.h"
+#include "cli/deploy/docker_data.h"
 #include "cli/ssh/remote.h"
 #include "cli/tunnel/saved.h"
 
@@ -103,6 +104,21 @@ static int set_up(struct cli *cli, const struct ssh *s, const struct release *re
 	return 0;
 }
 
+static void print_next_step(const char *context)
+{
+	/* The new cluster is meant, whatever context the command line or the environment selects. */
+	struct cli_parsed_option option = {"context", context};
+	struct cli cli = {.options = &option, .n_options = 1};
+	sw_autostrv char **projects = docker_data_list_projects(&cli);
+
+	if (cli.client != NULL)
+		client_free(cli.client);
+	printf("\nContext %s is selected. Next, run %s, or \"swarmctl node add USER@HOST\".\n",
+	       context,
+	       projects != NULL ? "\"swarmctl adopt\" to see how Docker's projects can move here"
+				: "\"swarmctl up\" beside a Compose file");
+}
+
 int cmd_init_remote(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(release) struct release release = {0};
@@ -124,9 +140,7 @@ int cmd_init_remote(struct cli *cli, struct sw_error *err)
 		return rc;
 	if (set_up(cli, &s, &release, name, err) != 0)
 		return sw_wrap(err, "%s", cli->args[0]);
-	printf("\nContext %s is selected. Next, run \"swarmctl up\" beside a Compose file, or "
-	       "\"swarmctl node add USER@HOST\".\n",
-	       name);
+	print_next_step(name);
 	if (override != NULL && !sw_streq(override, name))
 		cli_warn("SWARM_CONTEXT overrides the selected context: unset it");
 	return 0;

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/session.h"
+#include "cli/deploy/docker_ports.h"
 #include "cli/image/registry_share.h"
 #include "cli/in_project.h"
 #include "cli/service/env_flags.h"
@@ -214,9 +215,12 @@ int run_one_off(struct cli *cli, const Pb__ServiceRunRequest *request, struct se
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct one_off_run r = {.cli = cli};
 	struct sw_error remove_err;
-	int rc = cli_get_client(cli, &r.client, err)
-			 ?: client_call(r.client, METHOD_ServiceRun, &request->base, &reply, err);
+	int rc = cli_get_client(cli, &r.client, err);
 
+	if (rc == 0 && request->spec != NULL)
+		docker_ports_check_service(cli, request->spec, NULL);
+	if (rc == 0)
+		rc = client_call(r.client, METHOD_ServiceRun, &request->base, &reply, err);
 	if (rc != 0)
 		return rc;
 	r.job_id = reply->id;

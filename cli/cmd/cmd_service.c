@@ -8,6 +8,7 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "base/units.h"
+#include "cli/deploy/docker_ports.h"
 #include "cli/deploy/optional_settings.h"
 #include "cli/deploy/wait.h"
 #include "cli/image/registry_share.h"
@@ -258,6 +259,8 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 		rc = registry_send_credentials_for_images(cli, &spec->task->container->image, 1,
 							  err);
 	if (rc == 0)
+		docker_ports_check_service(cli, spec, NULL);
+	if (rc == 0)
 		rc = optional_settings_check_routes(cli, spec, err)
 			     ?: client_call(c, METHOD_ServiceCreate, &request.base, &r, err);
 	msg_free(&spec->base);
@@ -373,8 +376,13 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
-	if (rc == 0 && !is_rollback)
+	if (rc == 0 && !is_rollback) {
+		sw_automsg Pb__ServiceSpec *before = msg_clone(&s->spec->base);
+
 		rc = apply_update_options(cli, s->spec, err);
+		if (rc == 0)
+			docker_ports_check_service(cli, s->spec, before);
+	}
 	if (rc == 0 && !is_rollback && cli_option_value(cli, "image") != NULL)
 		rc = resolve_service_image(cli, s->spec, err);
 	if (rc == 0 && !is_rollback)

@@ -91,6 +91,7 @@ const struct cli_option up_options[] = {
 	{"pull", 0, "WHEN", "Look for newer images: always (default) or missing"},
 	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
 	WRITABLE_SOURCE_OPTIONS,
+	BESIDE_DOCKER,
 	{"no-deps", 0, NULL, "Leave the dependencies of the named services as they are"},
 	{"force-recreate", 0, NULL, "Replace the tasks even if nothing has changed"},
 	{"no-recreate", 0, NULL, "Leave deployed services as they are, even if they have changed"},
@@ -121,7 +122,8 @@ const struct cli_option down_options[] = {
 	PROJECT_OPTIONS,
 	{"volumes", 'v', NULL,
 	 "Also delete the project's named and anonymous volumes, and its logs"},
-	{"profile", 0, "NAME", "Accepted for compatibility; services of all profiles are removed"},
+	{"profile", 0, "NAME",
+	 "Enable a profile; -v then keeps the data of the others (can be repeated)"},
 	{"remove-orphans", 0, NULL,
 	 "With \"compose down\", also remove services that the files lack"},
 	{"rmi", 0, "WHICH", "Accepted for compatibility; nodes remove unused images by themselves"},
@@ -261,6 +263,7 @@ const struct cli_option compose_rm_options[] = {
 
 const struct cli_option compose_run_options[] = {
 	SESSION_OPTIONS,
+	BESIDE_DOCKER,
 	{"build", 0, NULL, "Build the images even if a registry has them"},
 	{"cap-add", 0, "CAPABILITY", "Add a Linux capability (can be repeated)"},
 	{"cap-drop", 0, "CAPABILITY", "Drop a Linux capability (can be repeated)"},

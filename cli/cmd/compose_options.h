@@ -28,6 +28,11 @@
 	{                                                                                  \
 		"show-env", 0, NULL, "In a plan, show the values of environment variables" \
 	}
+#define BESIDE_DOCKER                                                                        \
+	{                                                                                    \
+		"beside-docker", 0, NULL,                                                    \
+			"Start a new project even if Docker runs one of that name on a node" \
+	}
 /* Options for the relative paths that containers write to. */
 #define WRITABLE_SOURCE_OPTIONS                                                                    \
 	{"prune-files", 0, NULL,                                                                   \

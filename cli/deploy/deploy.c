@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/deploy_selection.h"
+#include "cli/deploy/docker_data.h"
 #include "cli/deploy/git_commit.h"
 #include "cli/deploy/grants_check.h"
 #include "cli/deploy/wait.h"
@@ -203,16 +204,29 @@ static Pb__ImageResolveRequest *start_first_reads(struct cli *cli, struct client
 	return images;
 }
 
-/* The second group goes with the first build, and needs the stack's ID. */
-static int start_reading_services(struct cli *cli, struct client *c, const char *name,
-				  struct sw_error *err)
+/*
+ * Builds the images, reads what is deployed, and checks the stack against Docker's projects. That
+ * check needs the deployed services, which are the second group of calls, and go with the first
+ * build. A new stack has none, so it can be refused before builds that may take minutes.
+ */
+static int build_and_check(struct cli *cli, struct client *c, const struct deploy_options *options,
+			   struct compose_result *stack, struct deployed *ret, struct sw_error *err)
 {
-	struct deployed stack = {0};
-	int rc = cli_is_remote(cli) ? deployed_find(cli, name, &stack, err) : 0;
+	const char *one_off = options->is_for_one_off ? options->load.services[0] : NULL;
+	const Pb__StackSpec *spec = stack->spec;
+	bool checks_first = false;
 
-	if (rc == 0)
-		deployed_read_ahead(c, name, stack.stack_id);
-	return rc;
+	if (cli_is_remote(cli) || (options->build != BUILD_NONE && stack->n_builds > 0)) {
+		if (deployed_find(cli, spec->name, ret, err) != 0)
+			return err->code;
+		deployed_read_ahead(c, spec->name, ret->stack_id);
+		checks_first = ret->stack_id == 0;
+	}
+	if ((checks_first && docker_data_check(cli, spec, &ret->services, one_off, err) != 0) ||
+	    build_stack_images(cli, stack, options->build, err) != 0 ||
+	    deployed_fetch(cli, spec->name, ret, err) != 0)
+		return err->code;
+	return checks_first ? 0 : docker_data_check(cli, spec, &ret->services, one_off, err);
 }
 
 /*
@@ -290,12 +304,10 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	if (rc == 0 && load.compose_rules)
 		rc = grants_check(c, ret, project_get_record(project), err);
 	if (rc == 0)
-		rc = start_reading_services(cli, c, ret->spec->name, err)
-			     ?: build_stack_images(cli, ret, options->build, err);
+		rc = build_and_check(cli, c, options, ret, &deployed, err);
 	if (rc == 0)
-		rc = deployed_fetch(cli, ret->spec->name, &deployed, err)
-			     ?: resolve_stack(cli, ret, &deployed.services, options->image_policy,
-					      early_images, err);
+		rc = resolve_stack(cli, ret, &deployed.services, options->image_policy,
+				   early_images, err);
 	if (rc == 0 && !options->dry_run && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, ret->spec, err);
 	if (rc == 0 && options->before_apply != NULL)

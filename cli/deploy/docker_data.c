@@ -1,14 +1,20 @@
 #include "cli/deploy/docker_data.h"
 
-#include "base/json.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
-#include "proto/adopt.pb-c.h"
+#include "cli/deploy/docker_ports.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 
-enum { TIMEOUT_MS = 1000, VOLUMES_MAX = 100 };
+#include <unistd.h>
+
+enum { VOLUMES_MAX = 100, FIRST_SESSION_TIMEOUT_MS = 3000, FIRST_SESSION_POLL_MS = 20 };
+
+/* The indexes of a query's first answers. */
+enum { COMPOSE_CONTAINERS, STACK_CONTAINERS, FIRST_VOLUME };
 
 /* What a deploy mounts for the first time. */
 struct new_data {
@@ -86,8 +92,7 @@ static const char *find_common_path(const json_t *container, char *const *paths)
 static int check_no_second_writer(const Pb__NodeAdoptReply *r, const char *name, char *const *paths,
 				  struct sw_error *err)
 {
-	const ProtobufCBinaryData *body = &r->answers[0]->body;
-	sw_autojson json_t *containers = json_loadb((const char *)body->data, body->len, 0, NULL);
+	sw_autojson json_t *containers = docker_query_get_answer(r, COMPOSE_CONTAINERS);
 
 	for (size_t i = 0; i < json_array_size(containers); i++) {
 		const char *path = find_common_path(json_array_get(containers, i), paths);
@@ -117,54 +122,143 @@ static bool is_on_a_node(struct cli *cli, const char *name)
 	return false;
 }
 
-static void add_call(Pb__AdoptRequest *request, char *owned_path)
+/* Begins a query with the containers of the project or stack `name`, or of all if that is NULL. */
+static void ask_for_projects(struct docker_query *q, const char *name)
 {
-	Pb__DockerCall *call = msg_new(&pb__docker_call__descriptor);
+	static const char *const labels[] = {
+		[COMPOSE_CONTAINERS] = COMPOSE_PROJECT_LABEL, [STACK_CONTAINERS] = STACK_LABEL};
 
-	msg_set_str(&call->method, "GET");
-	call->path = owned_path;
-	msg_add(&request->calls, &request->n_calls, call);
+	for (size_t i = 0; i < SW_COUNT(labels); i++) {
+		sw_autofree char *label =
+			name != NULL ? sw_asprintf("%s=%s", labels[i], name) : sw_strdup(labels[i]);
+
+		docker_query_add_containers(q, "label", (char *[]){label, NULL});
+	}
+}
+
+/*
+ * An image that Compose has built passes the project's label on to any container, so it takes a
+ * second label to show that Compose runs it. Returns NULL for a container of no project.
+ */
+static const json_t *project_of(const json_t *container)
+{
+	const json_t *labels = json_object_get(container, "Labels");
+
+	if (sw_streq(json_string_value(json_object_get(labels, COMPOSE_ONE_OFF_LABEL)) ?: "",
+		     "False"))
+		return json_object_get(labels, COMPOSE_PROJECT_LABEL);
+	return json_object_get(labels, STACK_LABEL);
+}
+
+static char **list_projects(const Pb__NodeAdoptReply *r)
+{
+	char **names = NULL;
+
+	for (size_t answer = COMPOSE_CONTAINERS; answer <= STACK_CONTAINERS; answer++) {
+		sw_autojson json_t *containers = docker_query_get_answer(r, answer);
+
+		for (size_t i = 0; i < json_array_size(containers); i++) {
+			sw_autofree char *name =
+				docker_query_get_text(project_of(json_array_get(containers, i)));
+
+			if (*name != 0 && !sw_strv_has(names, name))
+				names = sw_strv_add(names, name);
+		}
+	}
+	return names;
+}
+
+static int check_no_namesake(const Pb__NodeAdoptReply *r, const char *name, struct sw_error *err)
+{
+	sw_autostrv char **projects = list_projects(r);
+
+	if (!sw_strv_has(projects, name))
+		return 0;
+	return sw_fail(
+		err, SW_EPRECOND,
+		"Docker on %s runs %s. A second one here would start without its data, and take "
+		"over its ports: "
+		"move it with \"swarmctl adopt %s\", or add --beside-docker to start one anyway",
+		r->node, name, name);
+}
+
+static void warn_about_empty_volumes(struct cli *cli, const Pb__NodeAdoptReply *r,
+				     char *const *volumes)
+{
+	for (size_t i = 0; volumes != NULL && volumes[i] != NULL; i++) {
+		sw_autojson json_t *theirs = docker_query_get_answer(r, FIRST_VOLUME + i);
+
+		if (theirs != NULL && !is_on_a_node(cli, volumes[i]))
+			cli_warn("volume %s starts empty, but Docker on %s has a volume of "
+				 "that name. \"swarmctl adopt\" moves a project here with its data",
+				 volumes[i], r->node);
+	}
+}
+
+/* Finds the service `name`, or any if that is NULL. A container of `run` does not count. */
+static const Pb__ServiceSpec *find_deployed(const struct object_list *services, const char *name)
+{
+	for (size_t i = 0; i < services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services->items[i];
+
+		if (!s->one_off && !s->removing && (name == NULL || sw_streq(s->spec->name, name)))
+			return s->spec;
+	}
+	return NULL;
 }
 
 int docker_data_check(struct cli *cli, const Pb__StackSpec *spec,
-		      const struct object_list *deployed, struct sw_error *err)
+		      const struct object_list *deployed, const char *one_off, struct sw_error *err)
 {
-	sw_automsg Pb__AdoptRequest *request = msg_new(&pb__adopt_request__descriptor);
-	sw_automsg Pb__AdoptReply *reply = NULL;
+	bool needs_free_name =
+		find_deployed(deployed, NULL) == NULL && !cli_flag_is_on(cli, "beside-docker");
+	sw_autofree char *one_off_name = sw_asprintf("%s_%s", spec->name, one_off ?: "");
+	sw_auto(docker_ports) struct docker_ports ports = {0};
+	sw_auto(docker_query) struct docker_query q = {0};
 	sw_auto(new_data) struct new_data d = {0};
-	struct sw_error ignored;
+	bool has_new_data;
 
-	for (size_t i = 0; i < spec->n_services; i++)
-		for (size_t k = 0; k < spec->services[i]->task->container->n_mounts; k++)
-			if (!is_mounted(deployed,
-					spec->services[i]->task->container->mounts[k]->source))
-				add_mount(&d, spec->services[i]->task->container->mounts[k]);
-	add_call(request, sw_asprintf("/containers/"
-				      "json?filters=%%7B%%22label%%22:%%5B%%22com.docker.compose."
-				      "project=%s%%22%%5D%%7D",
-				      spec->name));
-	for (size_t i = 0; d.volumes != NULL && d.volumes[i] != NULL; i++)
-		add_call(request, sw_asprintf("/volumes/%s", d.volumes[i]));
-	request->timeout_ms = TIMEOUT_MS;
-	if (d.volumes == NULL && d.paths == NULL)
-		return 0;
-	if (check_move_is_finished(cli, spec->name, err) != 0)
-		return err->code;
-	if (cli_call_rpc(cli, METHOD_Adopt, &request->base, &reply, &ignored) != 0)
-		return 0;
-	for (size_t n = 0; n < reply->n_nodes; n++) {
-		const Pb__NodeAdoptReply *r = reply->nodes[n];
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ServiceSpec *s = spec->services[i];
 
-		if (r->n_answers != request->n_calls)
-			continue;
-		if (check_no_second_writer(r, spec->name, d.paths, err) != 0)
-			return err->code;
-		for (size_t i = 0; d.volumes != NULL && d.volumes[i] != NULL; i++)
-			if (r->answers[i + 1]->status == 200 && !is_on_a_node(cli, d.volumes[i]))
-				cli_warn("volume %s starts empty, but Docker on %s has a volume of "
-					 "that name. \"swarmctl adopt\" moves a project here with "
-					 "its data",
-					 d.volumes[i], r->node);
+		for (size_t k = 0; k < s->task->container->n_mounts; k++)
+			if (!is_mounted(deployed, s->task->container->mounts[k]->source))
+				add_mount(&d, s->task->container->mounts[k]);
+		if (!sw_streq(s->name, one_off_name))
+			docker_ports_add(&ports, s, find_deployed(deployed, s->name));
 	}
+	has_new_data = d.volumes != NULL || d.paths != NULL;
+	if (!needs_free_name && !has_new_data && ports.n_items == 0)
+		return 0;
+	if (has_new_data && check_move_is_finished(cli, spec->name, err) != 0)
+		return err->code;
+	ask_for_projects(&q, spec->name);
+	for (size_t i = 0; d.volumes != NULL && d.volumes[i] != NULL; i++)
+		docker_query_add(&q, sw_asprintf("/volumes/%s", d.volumes[i]));
+	docker_ports_ask(&ports, &q);
+	docker_query_run(cli, &q);
+	for (size_t n = 0; n < q.reply->n_nodes; n++)
+		if (check_no_second_writer(q.reply->nodes[n], spec->name, d.paths, err) != 0 ||
+		    (needs_free_name && check_no_namesake(q.reply->nodes[n], spec->name, err) != 0))
+			return err->code;
+	for (size_t n = 0; n < q.reply->n_nodes; n++)
+		warn_about_empty_volumes(cli, q.reply->nodes[n], d.volumes);
+	docker_ports_warn(&ports, &q);
 	return 0;
+}
+
+char **docker_data_list_projects(struct cli *cli)
+{
+	uint64_t deadline_ms = sw_mono_ms() + FIRST_SESSION_TIMEOUT_MS;
+	sw_auto(docker_query) struct docker_query q = {0};
+
+	ask_for_projects(&q, NULL);
+	for (;; usleep(FIRST_SESSION_POLL_MS * 1000)) {
+		docker_query_run(cli, &q);
+		if (q.reply->n_nodes != 1)
+			return NULL;
+		/* The node counts as down until its agent has reached the new manager. */
+		if (!sw_streq(q.reply->nodes[0]->error, "is down") || sw_mono_ms() >= deadline_ms)
+			return list_projects(q.reply->nodes[0]);
+	}
 }

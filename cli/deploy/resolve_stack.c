@@ -48,8 +48,6 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
 		rc = resolve_remaining_images(cli, spec->services, spec->n_services,
 					      deployed_services, policy, early, err);
 	if (rc == 0)
-		rc = docker_data_check(cli, spec, deployed_services, err);
-	if (rc == 0)
 		build_stack_warn_about_unbuilt_images(loaded_stack);
 	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)
 		rc = fill_route_ports(cli, loaded_stack, spec->services[i], deployed_services, err);
@@ -61,6 +59,8 @@ int resolve_images_for_stack(struct cli *cli, const struct compose_result *loade
 {
 	sw_auto(deployed) struct deployed deployed = {0};
 
-	return deployed_fetch(cli, loaded_stack->spec->name, &deployed, err)
-		       ?: resolve_stack(cli, loaded_stack, &deployed.services, policy, NULL, err);
+	if (deployed_fetch(cli, loaded_stack->spec->name, &deployed, err) != 0 ||
+	    docker_data_check(cli, loaded_stack->spec, &deployed.services, NULL, err) != 0)
+		return err->code;
+	return resolve_stack(cli, loaded_stack, &deployed.services, policy, NULL, err);
 }

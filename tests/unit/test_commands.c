@@ -338,8 +338,12 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 			sw_asprintf("%s: %s", c->name, manager->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, INJECTED_FAILURE_MESSAGE) != NULL;
 
-		if (manager->n_calls >= manager->failing_call_number &&
-		    reported == sw_strv_has((char **)optional_calls, failed_call)) {
+		/* Only `adopt` depends on Docker. Other commands just take a look at it. */
+		bool is_optional =
+			sw_strv_has((char **)optional_calls, failed_call) ||
+			(sw_streq(manager->failed_method, "Adopt") && !sw_streq(c->name, "adopt"));
+
+		if (manager->n_calls >= manager->failing_call_number && reported == is_optional) {
 			printf("a failure of \"%s\" was %s (exit status %d)\n%s", failed_call,
 			       reported ? "reported although the call is optional" : "not reported",
 			       r.status, r.err);
