@@ -8,6 +8,7 @@ LAB=${LAB:-ssh}
 
 [ -x /usr/sbin/sshd ] || { echo "skipped: no sshd (deploy/install-deps clients)"; exit 77; }
 export SWARM_ADVERTISE=eth0 # the agents then start without an address of their own
+export SWARM_AGENT_OPTIONS="--docker-engine $work_dir/docker.sock ${SWARM_AGENT_OPTIONS:-}"
 start_lab 3 3 --empty
 bin=$(<"$run_dir/bin")
 cd "$work_dir" || exit
@@ -109,7 +110,23 @@ check "the error says so" grep -q "was cut" cut.out
 flock -u 7
 
 echo "== setting up"
+python3 - <<'PY' & # a stand-in for a Docker that runs a stack
+import socketserver
+class Docker(socketserver.StreamRequestHandler):
+    def handle(self):
+        while self.rfile.readline().strip():
+            pass
+        self.wfile.write(b'HTTP/1.0 200 OK\r\n\r\n[{"Labels": {"com.docker.stack.namespace": "old"}}]')
+socketserver.UnixStreamServer("docker.sock", Docker).serve_forever()
+PY
+docker_pid=$!
+background_pids+=($!)
+within 10 test -S docker.sock
 check "init works after all that" init --release first ssh://root@n1:22
+cp out init.out
+check "it advises adopt, since Docker runs something" grep 'Next, run "swarmctl adopt"' init.out
+kill $docker_pid
+rm docker.sock
 check "a host that is in a cluster" output_matches "already in a cluster" not init root@n1
 client --context ssh://patient@n1 node ls >patient.out 2>&1 &
 patient_pid=$!
