@@ -1,11 +1,13 @@
 #include "agent/adopt/adopt.h"
 
+#include "agent/adopt/ask_port.h"
 #include "agent/adopt/engine.h"
 #include "agent/adopt/handover.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "overlay/apply/kernel_check.h"
 #include "proto/msg.h"
 #include "runtime/image/archive.h"
 
@@ -120,6 +122,16 @@ static int move_volume(const struct adopt_call *a, struct sw_error *err)
 	return rc;
 }
 
+static int read_firewall(Pb__NodeAdoptReply *reply, struct sw_error *err)
+{
+	char *chain;
+	int rc = net_find_docker_filter(&chain, err);
+
+	if (chain != NULL)
+		reply->content = (ProtobufCBinaryData){strlen(chain), (uint8_t *)chain};
+	return rc;
+}
+
 static int act(const struct adopt_call *a, struct sw_error *err)
 {
 	const Pb__AdoptRequest *r = a->request;
@@ -140,6 +152,11 @@ static int act(const struct adopt_call *a, struct sw_error *err)
 	case PB__ADOPT_ACTION__ADOPT_TAKE_VOLUME:
 	case PB__ADOPT_ACTION__ADOPT_RETURN_VOLUME:
 		return move_volume(a, err);
+	case PB__ADOPT_ACTION__ADOPT_ASK_PORTS:
+		ask_ports(r->calls, r->n_calls, a->reply);
+		return 0;
+	case PB__ADOPT_ACTION__ADOPT_READ_FIREWALL:
+		return read_firewall(a->reply, err);
 	default:
 		return sw_fail(err, SW_EUNSUPP, "this release does not know action %d",
 			       (int)r->action);
@@ -174,8 +191,10 @@ static void adopt_on_acted(struct sw_job *job)
 {
 	struct adopt_call *a = container_of(job, struct adopt_call, job);
 	const struct call_env *calls = a->env->calls;
+	bool has_moved_data = a->request->action == PB__ADOPT_ACTION__ADOPT_TAKE_VOLUME ||
+			      a->request->action == PB__ADOPT_ACTION__ADOPT_RETURN_VOLUME;
 
-	if (a->request->action >= PB__ADOPT_ACTION__ADOPT_TAKE_VOLUME && calls->duties != NULL)
+	if (has_moved_data && calls->duties != NULL)
 		calls->on_volumes_removed(calls->duties);
 	if (*a->reply->image_id != 0)
 		peers_report_images(a->env->images->peers, finish, a);

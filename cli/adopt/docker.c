@@ -39,6 +39,26 @@ json_t *docker_find(const json_t *array, const char *path, const char *value)
 	return NULL;
 }
 
+char *texts_join(char *const *texts, const char *separator)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(SIZE_MAX);
+
+	for (size_t i = 0; texts != NULL && texts[i] != NULL; i++)
+		sw_buf_addf(&b, "%s%s", i > 0 ? separator : "", texts[i]);
+	return sw_strdup(sw_buf_str(&b));
+}
+
+static int compare_texts(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+void texts_sort(char **texts)
+{
+	if (texts != NULL)
+		qsort(texts, sw_strv_len(texts), sizeof *texts, compare_texts);
+}
+
 static void keep_reply(const ProtobufCMessage *m, void *arg)
 {
 	ProtobufCMessage **reply = arg;
@@ -65,6 +85,10 @@ int node_act(struct cli *cli, uint64_t node_id, Pb__AdoptRequest request, Pb__No
 		return rc;
 	if (reply == NULL || reply->n_nodes != 1)
 		return sw_fail(err, SW_ENOTFOUND, "the project's node is no longer in the cluster");
+	/* A node of release 0.3 has no other way to say this. */
+	if (sw_skip_prefix(reply->nodes[0]->error, "this release does not know action") != NULL)
+		return sw_fail(err, SW_EUNSUPP, "%s needs an upgrade for that",
+			       reply->nodes[0]->node);
 	if (*reply->nodes[0]->error != 0)
 		return sw_fail(err, SW_EPRECOND, "%s: %s", reply->nodes[0]->node,
 			       reply->nodes[0]->error);

@@ -10,12 +10,9 @@
 
 static json_t *join(char *const *texts)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
-	sw_autofree char *escaped = NULL;
+	sw_autofree char *text = texts_join(texts, ", ");
+	sw_autofree char *escaped = sw_escape_controls(*text != 0 ? text : "-");
 
-	for (size_t i = 0; texts != NULL && texts[i] != NULL; i++)
-		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", texts[i]);
-	escaped = sw_escape_controls(b.len > 0 ? sw_buf_str(&b) : "-");
 	return json_string(escaped) ?: json_string("?");
 }
 
@@ -33,7 +30,7 @@ static char **list_hosts(const struct survey *s, const char *project)
 
 static const char *describe_move(const struct survey *s, const Pb__AdoptRecord *r)
 {
-	if (r->phase != PB__ADOPT_PHASE__ADOPT_MOVED)
+	if (!adopt_record_has_arrived(r))
 		return "interrupted";
 	for (const struct host *h = s->hosts; h < s->hosts + s->n_hosts; h++)
 		for (size_t i = 0; i < json_array_size(h->containers); i++)
@@ -69,11 +66,6 @@ static int add_row(const struct survey *s, char *name, json_t *rows, struct sw_e
 	return 0;
 }
 
-static int compare_texts(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 int adopt_list(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(survey) struct survey s = {0};
@@ -88,8 +80,7 @@ int adopt_list(struct cli *cli, struct sw_error *err)
 			 "set \"docker-engine\" in agent.conf");
 	names = survey_list_projects(&s);
 	rc = record_list(cli, &names, err);
-	if (names != NULL)
-		qsort(names, sw_strv_len(names), sizeof *names, compare_texts);
+	texts_sort(names);
 	for (size_t i = 0; rc == 0 && names != NULL && names[i] != NULL; i++)
 		rc = add_row(&s, names[i], rows, err);
 	return rc
@@ -100,22 +91,6 @@ int adopt_list(struct cli *cli, struct sw_error *err)
 }
 
 /* ---- the move ---- */
-
-static void print_notes(const struct plan *p)
-{
-	for (char **note = p->notes; note != NULL && *note != NULL; note++) {
-		sw_autostrv char **lines = sw_strv_split(*note, '\n');
-
-		for (char **line = lines; *line != NULL; line++) {
-			sw_autofree char *text = sw_escape_controls(*line);
-
-			if (line == lines)
-				cli_warn("%s", text);
-			else
-				fprintf(stderr, "%s\n", text);
-		}
-	}
-}
 
 /* Gives each project a record, but only once all of them are known to be able to move. */
 static int plan_and_prepare(struct cli *cli, char *const *names, struct records *records,
@@ -131,7 +106,7 @@ static int plan_and_prepare(struct cli *cli, char *const *names, struct records 
 			continue;
 		plans[i] = (struct plan){&s, names[i], names};
 		rc = plan_make(&plans[i], err);
-		print_notes(&plans[i]);
+		plan_print_notes(&plans[i]);
 		if (rc != 0)
 			sw_wrap(err, "%s can't move, and nothing was changed", names[i]);
 	}
@@ -216,10 +191,19 @@ static int await_stack(struct cli *cli, const char *name, struct sw_error *err)
 	rc = rc
 		     ?: wait_until_converged(cli, stack->id, 0 /* all services */,
 					     false /* not a rollback */, err);
-	if (rc == 0 && cli->exit_status == 0)
-		printf("%s has moved. To return it to Docker, run: swarmctl adopt --back %s\n",
-		       name, name);
+	if (rc == 0 && cli->exit_status != 0)
+		return sw_fail(err, SW_ECANCELED, "%s has not been seen to start", name);
 	return rc;
+}
+
+static int confirm_arrival(struct cli *cli, Pb__AdoptRecord *r, struct sw_error *err)
+{
+	if (r->n_awaited == 0)
+		return 0;
+	if (answers_await(cli, r, err) != 0)
+		return sw_wrap(err, "%s runs here, but not as it did in Docker", r->spec->name);
+	answers_forget(r);
+	return record_save(cli, r, PB__ADOPT_PHASE__ADOPT_MOVED, err);
 }
 
 /* Projects may share a volume, so all of them stop before any data moves. */
@@ -240,6 +224,9 @@ static int switch_over(struct cli *cli, const struct records *records, struct sw
 			rc = take_and_deploy(cli, records->items[i], &services, err);
 	for (size_t i = 0; rc == 0 && i < records->n; i++)
 		rc = await_stack(cli, records->items[i]->spec->name, err);
+	/* A proxy answers well only once the projects behind it run. */
+	for (size_t i = 0; rc == 0 && i < records->n; i++)
+		rc = confirm_arrival(cli, records->items[i], err);
 	return rc;
 }
 
@@ -270,9 +257,16 @@ int adopt_move(struct cli *cli, char *const *names, struct sw_error *err)
 {
 	sw_auto(records) struct records records = {0};
 	int rc = records_load(cli, names, &records, err) ?: finish_going_back(cli, names, &records, err) ?: plan_and_prepare(cli, names, &records, err);
+	sw_autofree char *all = texts_join(names, " ");
 
 	if (rc == 0 && (rc = switch_over(cli, &records, err)) != 0 && rc != SW_ENOTFOUND)
 		fprintf(stderr,
-			"To go on, run this command again. To return to Docker, add --back.\n");
+			"To go on, run this command again. To return to Docker, run: swarmctl "
+			"adopt --back %s\n",
+			all);
+	for (size_t i = 0; rc == 0 && i < records.n; i++)
+		printf("%s has moved\n", names[i]);
+	if (rc == 0)
+		printf("To return to Docker, run: swarmctl adopt --back %s\n", all);
 	return rc;
 }

@@ -62,25 +62,6 @@ static int stop_or_start(struct cli *cli, const Pb__AdoptRecord *r, bool is_stop
 	return rc;
 }
 
-static int check_containers_run(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
-{
-	for (size_t i = 0; i < r->n_containers; i++) {
-		const Pb__AdoptedContainer *c = r->containers[i];
-		sw_autojson json_t *state = NULL;
-
-		if (docker_get(cli, r->node_id, &state, err, "/containers/%s/json", c->id) != 0)
-			return err->code;
-		if (json_is_null(state))
-			cli_warn(
-				"Docker no longer has %s: run \"docker compose up -d\" on its node",
-				c->name);
-		else if (c->was_running && !sw_streq(docker_text(state, "State.Status"), "running"))
-			cli_warn("%s has exited in Docker: see \"docker logs %s\"", c->name,
-				 c->name);
-	}
-	return 0;
-}
-
 /* ---- services ---- */
 
 static char *parked_spec(const Pb__AdoptedService *s)
@@ -241,7 +222,43 @@ int docker_unpark(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *er
 {
 	int rc = set_restart_policies(cli, r, false, err) ?: stop_or_start(cli, r, false, err);
 
-	return rc ?: update_services(cli, r, false, err) ?: check_containers_run(cli, r, err);
+	return rc ?: update_services(cli, r, false, err);
+}
+
+int docker_check_runs(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
+{
+	for (size_t i = 0; i < r->n_containers; i++) {
+		const Pb__AdoptedContainer *c = r->containers[i];
+		sw_autojson json_t *state = NULL;
+
+		if (!c->was_running)
+			continue;
+		/* The name also finds a container that Compose has made anew. */
+		if (docker_get(cli, r->node_id, &state, err, "/containers/%s/json", c->name) != 0)
+			return err->code;
+		if (json_is_null(state))
+			return sw_fail(err, SW_EPRECOND,
+				       "there is no container %s: run \"docker compose up -d\" on "
+				       "its node",
+				       c->name);
+		if (!sw_streq(docker_text(state, "State.Status"), "running"))
+			return sw_fail(err, SW_EPRECOND,
+				       "%s does not run: see \"docker logs %s\", or run \"docker "
+				       "compose up -d --force-recreate\" on its node",
+				       c->name, c->name);
+	}
+	for (size_t i = 0; i < r->n_services; i++) {
+		sw_autojson json_t *service = NULL;
+
+		if (docker_get(cli, r->node_id, &service, err, "/services/%s",
+			       r->services[i]->name) != 0)
+			return err->code;
+		if (json_is_null(service))
+			return sw_fail(err, SW_EPRECOND,
+				       "there is no service %s: run \"docker stack deploy\"",
+				       r->services[i]->name);
+	}
+	return 0;
 }
 
 /* ---- forgetting ---- */

@@ -13,10 +13,12 @@
 void plan_fini(struct plan *p)
 {
 	msg_free((ProtobufCMessage *)p->record);
+	msg_free((ProtobufCMessage *)p->scope);
 	for (size_t i = 0; i < p->n_images; i++)
 		free(p->images[i].id);
 	free(p->images);
 	free(p->file);
+	free(p->objection);
 	sw_strv_free(p->outside);
 	sw_strv_free(p->data);
 	sw_strv_free(p->notes);
@@ -34,36 +36,88 @@ void plan_note(struct plan *p, const char *format, ...)
 		p->notes = sw_strv_add(p->notes, text);
 }
 
-static char *pin_for(const struct host *h)
+void plan_print_notes(const struct plan *p)
 {
-	return sw_asprintf("node.id == %s", sw_id_format(h->node->id).text);
+	for (char **note = p->notes; note != NULL && *note != NULL; note++) {
+		sw_autostrv char **lines = sw_strv_split(*note, '\n');
+
+		for (char **line = lines; *line != NULL; line++) {
+			sw_autofree char *text = sw_escape_controls(*line);
+
+			if (line == lines)
+				cli_warn("%s", text);
+			else
+				fprintf(stderr, "%s\n", text);
+		}
+	}
 }
 
-void plan_pin(Pb__ServiceSpec *s, const struct host *h)
+void plan_object(struct plan *p, const char *format, ...)
 {
-	Pb__Placement *placement = s->task->placement ?: msg_new(&pb__placement__descriptor);
+	char reason[1024];
+	va_list args;
 
-	s->task->placement = placement;
-	msg_add(&placement->constraints, &placement->n_constraints, pin_for(h));
+	va_start(args, format);
+	vsnprintf(reason, sizeof reason, format, args);
+	va_end(args);
+	/* --force overrides all reasons at once, so the user must have been shown them all. */
+	if (cli_flag_is_on(p->survey->cli, "force") || p->objection != NULL)
+		plan_note(p, "%s: %s", p->name, reason);
+	else
+		p->objection = sw_strdup(reason);
+}
+
+const char *spec_find_pin(const Pb__ServiceSpec *s)
+{
+	const Pb__Placement *placement = s->task->placement;
+	const char *id = NULL;
+
+	for (size_t i = 0; id == NULL && placement != NULL && i < placement->n_constraints; i++)
+		id = sw_skip_prefix(placement->constraints[i], "node.id == ");
+	return id;
 }
 
 static bool is_pinned_elsewhere(const Pb__ServiceSpec *s, const struct host *h)
 {
-	const Pb__Placement *placement = s->task->placement;
-	sw_autofree char *pin = pin_for(h);
-
-	for (size_t i = 0; placement != NULL && i < placement->n_constraints; i++)
-		if (sw_skip_prefix(placement->constraints[i], "node.id == ") != NULL)
-			return !sw_streq(placement->constraints[i], pin);
-	return false;
+	return spec_find_pin(s) != NULL &&
+	       !sw_streq(spec_find_pin(s), sw_id_format(h->node->id).text);
 }
 
-void plan_add_image(struct plan *p, Pb__ServiceSpec *s, const struct host *h, const char *id,
-		    bool is_built)
+/*
+ * With containerd's image store, each build gives the image a new ID and drops the old one, even if
+ * nothing has changed. The tag will do if it still leads to the manifest that the container runs.
+ */
+static int find_rebuilt_image(const struct plan *p, const struct host *h, const json_t *container,
+			      json_t **ret, struct sw_error *err)
 {
+	const char *manifest = docker_text(container, "ImageManifestDescriptor.digest");
+
+	if (docker_get(p->survey->cli, h->node->id, ret, err, "/images/%s/json?manifests=1",
+		       docker_text(container, "Config.Image")) != 0)
+		return err->code;
+	if (*manifest != 0 && docker_find(docker_at(*ret, "Manifests"), "ID", manifest) != NULL)
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "Docker no longer has the image that %s runs: run \"%s\" first",
+		       sw_skip_prefix(docker_text(container, "Name"), "/") ?: "a container",
+		       p->is_stack ? "docker service update --force"
+				   : "docker compose up -d --force-recreate");
+}
+
+int plan_add_image(struct plan *p, Pb__ServiceSpec *s, const struct host *h,
+		   const json_t *container, bool is_built, json_t **ret, struct sw_error *err)
+{
+	int rc = docker_get(p->survey->cli, h->node->id, ret, err, "/images/%s/json",
+			    docker_text(container, "Image"));
+
+	if (rc == 0 && json_is_null(*ret))
+		rc = find_rebuilt_image(p, h, container, ret, err);
+	if (rc != 0)
+		return rc;
 	sw_grow(p->images, p->images_capacity, p->n_images + 1);
-	p->images[p->n_images++] =
-		(struct planned_image){s->task->container, h, sw_strdup(id), is_built};
+	p->images[p->n_images++] = (struct planned_image){
+		s->task->container, h, sw_strdup(docker_text(*ret, "Id")), is_built};
+	return 0;
 }
 
 Pb__Mount *spec_find_mount(const Pb__ServiceSpec *s, const char *target)
@@ -77,32 +131,6 @@ Pb__Mount *spec_find_mount(const Pb__ServiceSpec *s, const char *target)
 }
 
 /* ---- volumes ---- */
-
-static int check_no_other_user(const struct plan *p, const struct host *h, const char *volume,
-			       struct sw_error *err)
-{
-	for (size_t i = 0; i < json_array_size(h->containers); i++) {
-		const json_t *c = json_array_get(h->containers, i);
-		const char *project = container_project(c);
-
-		if (sw_strv_has(p->together, project) || !container_is_active(c) ||
-		    docker_find(docker_at(c, "Mounts"), "Name", volume) == NULL)
-			continue;
-		if (*project != 0)
-			return sw_fail(
-				err, SW_EPRECOND,
-				"%s also uses volume %s: move both, with \"swarmctl adopt %s %s\"",
-				project, volume, p->name, project);
-		return sw_fail(
-			err, SW_EPRECOND, "container %s also uses volume %s: stop it first",
-			sw_skip_prefix(json_string_value(json_array_get(docker_at(c, "Names"), 0))
-					       ?: "",
-				       "/")
-				?: "?",
-			volume);
-	}
-	return 0;
-}
 
 static int check_single_copy(const struct plan *p, const struct host *h, const char *volume,
 			     struct sw_error *err)
@@ -173,7 +201,7 @@ int plan_add_volume(struct plan *p, const struct host *h, const char *name, Pb__
 		if (sw_streq(p->record->volumes[i]->docker_name, name) &&
 		    p->record->volumes[i]->node_id == h->node->id)
 			return 0;
-	if (check_no_other_user(p, h, name, err) != 0 || check_single_copy(p, h, name, err) != 0)
+	if (check_single_copy(p, h, name, err) != 0)
 		return err->code;
 	*ret = v = msg_new(&pb__adopted_volume__descriptor);
 	msg_add(&p->record->volumes, &p->record->n_volumes, v);
@@ -229,66 +257,21 @@ static int check_names_are_free(const struct plan *p, struct sw_error *err)
 
 /* ---- other reasons to refuse ---- */
 
-static const char *find_shared_network(const json_t *a, const json_t *b)
+static int check_surroundings(struct plan *p, struct sw_error *err)
 {
-	static char *const private_networks[] = {(char *)"bridge", (char *)"host", (char *)"none",
-						 (char *)"ingress", NULL};
-	const json_t *endpoint;
-	const char *name;
+	sw_autofree char *by_volume = neighbors_in_docker(p, "volume"),
+			 *by_network = neighbors_in_docker(p, "network");
 
-	json_object_foreach (docker_at(a, "NetworkSettings.Networks"), name, endpoint) {
-		const json_t *other =
-			json_object_get(docker_at(b, "NetworkSettings.Networks"), name);
-
-		if (other != NULL && !sw_strv_has(private_networks, name) &&
-		    sw_streq(docker_text(endpoint, "NetworkID"), docker_text(other, "NetworkID")))
-			return name;
-	}
-	return NULL;
-}
-
-/* Containers here can't reach those that stay in Docker. */
-static int check_no_neighbors(const struct plan *p, const json_t *own, struct sw_error *err)
-{
-	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
-	     h++)
-		for (size_t i = 0; i < json_array_size(h->containers); i++) {
-			const json_t *c = json_array_get(h->containers, i);
-			const char *project = container_project(c), *network;
-
-			if (sw_strv_has(p->together, project) || !container_is_active(c) ||
-			    (network = find_shared_network(own, c)) == NULL)
-				continue;
-			if (*project != 0)
-				return sw_fail(err, SW_EPRECOND,
-					       "it shares network %s with %s: move both, with "
-					       "\"swarmctl adopt %s %s\"",
-					       network, project, p->name, project);
-			return sw_fail(err, SW_EPRECOND,
-				       "it shares network %s with container %.12s on %s, which "
-				       "could no longer reach it: stop that first, or use --force",
-				       network, docker_text(c, "Id"), h->name);
-		}
-	return 0;
-}
-
-static int check_surroundings(const struct plan *p, struct sw_error *err)
-{
-	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
-	     h++)
-		for (size_t i = 0; i < json_array_size(h->containers); i++) {
-			const json_t *c = json_array_get(h->containers, i);
-
-			if (sw_streq(container_project(c), p->name) &&
-			    check_no_neighbors(p, c, err) != 0)
-				return err->code;
-		}
+	if (by_volume != NULL)
+		return sw_fail(err, SW_EPRECOND, "%s", by_volume);
+	if (by_network != NULL)
+		plan_object(p, "%s", by_network);
 	for (size_t i = 0; i < p->record->spec->n_services; i++)
 		if (container_mounts_docker_socket(p->record->spec->services[i]->task->container))
-			return sw_fail(err, SW_EPRECOND,
-				       "%s mounts Docker's socket, and would see only what stays "
-				       "in Docker: move it last, with --force",
-				       p->record->spec->services[i]->name);
+			plan_object(p,
+				    "%s mounts Docker's socket, and would see only what stays "
+				    "in Docker: move it last",
+				    p->record->spec->services[i]->name);
 	return 0;
 }
 
@@ -333,6 +316,10 @@ static int add_missing_network(struct plan *p, const char *name, struct sw_error
 	msg_set_str(&spec->name, name);
 	spec->attachable = true;
 	spec->internal = json_is_true(docker_at(network, "Internal"));
+	if (sw_streq(docker_label(network, "Options", NETWORK_OPTION_ICC), "false")) {
+		msg_set_str(&spec->driver, driver); /* only a bridge keeps containers apart */
+		msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, NETWORK_OPTION_ICC, "false");
+	}
 	msg_add(&p->record->spec->networks, &p->record->spec->n_networks, spec);
 	p->outside = sw_strv_add(p->outside, name);
 	return 0;
@@ -448,6 +435,8 @@ int plan_make(struct plan *p, struct sw_error *err)
 	p->record = msg_new(&pb__adopt_record__descriptor);
 	p->record->node_id = p->host->node->id;
 	p->record->hosts = sw_new_n(uint64_t, p->survey->n_hosts);
+	record_set_together(p->record, p->together);
+	p->scope = msg_new(&pb__port_scope__descriptor);
 	rc = p->is_stack ? plan_stack(p, err) : plan_compose(p, err);
 	if (rc == 0 && stack_has_services(&p->survey->services, p->name))
 		return sw_fail(err, SW_EEXIST,
@@ -456,8 +445,10 @@ int plan_make(struct plan *p, struct sw_error *err)
 			       p->name, p->name);
 	if (rc == 0)
 		rc = add_unmounted_volumes(p, err);
-	if (rc == 0 && !cli_flag_is_on(p->survey->cli, "force"))
-		rc = check_surroundings(p, err);
+	if (rc == 0)
+		rc = check_surroundings(p, err) ?: plan_check_hosts(p, err);
+	if (rc == 0 && p->objection != NULL)
+		return sw_fail(err, SW_EPRECOND, "%s. --force moves it anyway", p->objection);
 	for (size_t i = 0; rc == 0 && i < p->record->spec->n_services; i++)
 		rc = check_has_node(p, p->record->spec->services[i], err);
 	if (rc != 0)

@@ -5,13 +5,15 @@
 #include "cli/adopt/internal.h"
 
 #include "base/path.h"
+#include "cli/adopt/compare.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/deploy_selection.h"
 #include "cli/project/project.h"
 #include "proto/anonymous_volumes.h"
-#include "proto/image_name.h"
 
-enum { CONTAINERS_MAX = 1000 };
+enum { CONTAINERS_MAX = 1000, DIFFERENCES_MAX_BYTES = 240 };
+
+#define REMEDY "give variables with --env, edit the files, or run \"docker compose up -d\" first"
 
 static const char *compose_label(const json_t *container, const char *key)
 {
@@ -131,68 +133,88 @@ static int load_files(struct plan *p, const json_t *containers, struct compose_r
 					     /* prune */ true, err);
 }
 
-/* ---- comparing a container with its service ---- */
+/* ---- what runs, and what would ---- */
 
-static bool has_port(const json_t *container, const Pb__PortConfig *port)
+static void note_default_address(struct plan *p, const json_t *container)
 {
-	const json_t *bindings;
-	const char *key;
-	char text[16];
+	const json_t *unused;
+	const char *name;
 
-	snprintf(text, sizeof text, "%u", port->published);
-	json_object_foreach (docker_at(container, "HostConfig.PortBindings"), key, bindings)
-		for (size_t i = 0; i < json_array_size(bindings); i++) {
-			const char *rest = sw_skip_prefix(
-				docker_text(json_array_get(bindings, i), "HostPort"), text);
+	json_object_foreach (docker_at(container, "NetworkSettings.Networks"), name, unused) {
+		const char *address = docker_label(docker_find(p->host->networks, "Name", name),
+						   "Options", NETWORK_OPTION_HOST_IP);
 
-			if (rest != NULL && (*rest == 0 || *rest == '-'))
-				return true;
-		}
-	return false;
+		if (!host_ip_is_wildcard(address))
+			msg_set_str(&p->scope->default_address, address);
+	}
 }
 
-/* Returns what the files say that the container does not have, or NULL. Values may be passwords. */
-static char *find_difference(const Pb__ServiceSpec *s, bool is_built, const json_t *container)
+static void find_port_scope(struct plan *p, const json_t *containers)
 {
-	const Pb__ContainerSpec *c = s->task->container;
-	sw_autojson json_t *command =
-		sw_json_strings((const char *const *)c->command, c->n_command);
-	sw_autojson json_t *entrypoint =
-		sw_json_strings((const char *const *)c->entrypoint, c->n_entrypoint);
+	Pb__PortScope *scope = p->scope;
 
-	for (size_t i = 0; i < c->n_env; i++)
-		if (strchr(c->env[i], '=') != NULL && strstr(c->env[i], "{{") == NULL &&
-		    docker_find(docker_at(container, "Config.Env"), "", c->env[i]) == NULL)
-			return sw_asprintf("the variable %.*s", (int)strcspn(c->env[i], "="),
-					   c->env[i]);
-	if (c->n_command > 0 && strstr(c->command[c->n_command - 1], "{{") == NULL &&
-	    !json_equal(command, docker_at(container, "Config.Cmd")))
-		return sw_strdup("the command");
-	if (c->n_entrypoint > 0 &&
-	    !json_equal(entrypoint, docker_at(container, "Config.Entrypoint")))
-		return sw_strdup("the entrypoint");
-	if (*c->user != 0 && !sw_streq(c->user, docker_text(container, "Config.User")))
-		return sw_strdup("the user");
-	if (*c->workdir != 0 &&
-	    !sw_path_equal(c->workdir, docker_text(container, "Config.WorkingDir")))
-		return sw_strdup("the working directory");
-	if (!is_built &&
-	    !image_equal_ignoring_digest(c->image, docker_text(container, "Config.Image")))
-		return sw_strdup("the image");
-	for (size_t i = 0; i < s->n_ports; i++)
-		if (s->ports[i]->published != 0 && *s->task->network_mode == 0 &&
-		    !has_port(container, s->ports[i]))
-			return sw_asprintf("port %u", s->ports[i]->published);
-	return NULL;
+	/* With one node, ingress mode reaches no further, and allows updates without a gap. */
+	if (p->survey->nodes.n_items > 1)
+		scope->node_id = p->host->node->id;
+	for (size_t i = 0; i < json_array_size(containers); i++) {
+		const json_t *c = json_array_get(containers, i);
+		sw_autofree char *service =
+			sw_asprintf("%s_%s", p->name, compose_label(c, "service"));
+		size_t first = scope->n_ports;
+
+		note_default_address(p, c);
+		container_add_ports(c, service, &scope->ports, &scope->n_ports);
+		/* Docker applies its default address only when it starts the container. */
+		for (size_t k = first; k < scope->n_ports && !container_has_bound_ports(c); k++)
+			if (*scope->ports[k]->host_ip == 0)
+				msg_set_str(&scope->ports[k]->host_ip, scope->default_address);
+	}
 }
 
-static int fail_different(const Pb__ServiceSpec *s, const char *what, const char *more,
-			  struct sw_error *err)
+static void compare_networks(struct plan *p)
 {
-	return sw_fail(err, SW_EPRECOND,
-		       "%s of %s differs between its files and its container: give variables with "
-		       "--env, or run \"docker compose up -d\" first%s",
-		       what, s->name, more);
+	for (size_t i = 0; i < p->record->spec->n_networks; i++) {
+		const Pb__NetworkSpec *n = p->record->spec->networks[i];
+		const json_t *theirs = docker_find(p->host->networks, "Name", n->name);
+		const char *icc = msg_kv_get(n->driver_opts, n->n_driver_opts, NETWORK_OPTION_ICC);
+
+		if (theirs != NULL && json_is_true(docker_at(theirs, "Internal")) != n->internal)
+			plan_object(p,
+				    "the files and Docker differ in enable_icc of network %s, "
+				    "which here needs \"driver: bridge\": " REMEDY,
+				    n->name);
+		if (theirs != NULL &&
+		    sw_streq(docker_label(theirs, "Options", NETWORK_OPTION_ICC), "false") !=
+			    (sw_streq(icc ?: "", "false") && sw_streq(n->driver, "bridge")))
+			plan_object(p,
+				    "the files and Docker differ in the option enable_icc of "
+				    "network %s: " REMEDY,
+				    n->name);
+	}
+}
+
+/* `running` has the service's containers that run, oldest first. */
+static int compare_containers(struct plan *p, Pb__ServiceSpec *s, bool is_built,
+			      const json_t *running, struct sw_error *err)
+{
+	const json_t *newest = json_array_get(running, json_array_size(running) - 1);
+	sw_autofree char *text = NULL, *shown = NULL;
+	sw_autostrv char **differences = NULL;
+	sw_autojson json_t *image = NULL;
+
+	if (plan_add_image(p, s, p->host, newest, is_built, &image, err) != 0)
+		return err->code;
+	for (size_t i = 0; differences == NULL && i < json_array_size(running); i++)
+		differences =
+			compare_with_container(s, is_built, json_array_get(running, i), image);
+	if (differences == NULL)
+		return 0;
+	text = texts_join(differences, "; ");
+	shown = sw_shorten(text, DIFFERENCES_MAX_BYTES);
+	for (size_t i = 0; !sw_streq(text, shown) && differences[i] != NULL; i++)
+		plan_note(p, "%s differs in %s", s->name, differences[i]);
+	plan_object(p, "the files and the container of %s differ in %s: " REMEDY, s->name, shown);
+	return 0;
 }
 
 /* ---- data ---- */
@@ -257,7 +279,6 @@ static int add_mount(struct plan *p, const struct compose_result *files, const P
 {
 	const char *name = docker_text(mount, "Name"), *target = docker_text(mount, "Destination");
 	bool is_bind = sw_streq(docker_text(mount, "Type"), "bind");
-	sw_autofree char *what = sw_asprintf("the mount at %s", target);
 	Pb__Mount *m = spec_find_mount(s, target);
 	const char *device =
 		docker_text(docker_find(p->host->volumes, "Name", name), "Options.device");
@@ -273,7 +294,10 @@ static int add_mount(struct plan *p, const struct compose_result *files, const P
 		return add_anonymous_volume(p, s, slot, mount, err);
 	if (m == NULL || is_bind != (m->type == PB__MOUNT_TYPE__MOUNT_BIND) ||
 	    (!is_bind && !sw_streq(m->source, name)))
-		return fail_different(s, what, "", err);
+		return sw_fail(
+			err, SW_EPRECOND,
+			"the files and the container of %s differ in the data at %s: " REMEDY,
+			s->name, target);
 	if (is_bind && !mount_is_docker_socket(m))
 		keep_host_path(p, files, m, docker_text(mount, "Source"));
 	else if (!is_bind && mount_host_path(m) != NULL && *device == '/')
@@ -323,7 +347,8 @@ static int add_service(struct plan *p, const struct compose_result *files, Pb__S
 		       uint32_t level, const json_t *containers, uint32_t *ret_n_running,
 		       struct sw_error *err)
 {
-	const char *image = "";
+	sw_autojson json_t *running = json_array();
+	json_t *newest = NULL;
 	bool is_built = false;
 	uint32_t slot = 0;
 
@@ -331,35 +356,31 @@ static int add_service(struct plan *p, const struct compose_result *files, Pb__S
 		is_built |= sw_streq(files->builds[i].service, s->name);
 	for (size_t i = json_array_size(containers); i-- > 0;) { /* oldest first */
 		const json_t *c = json_array_get(containers, i), *mounts = docker_at(c, "Mounts");
-		bool is_running = json_is_true(docker_at(c, "State.Running"));
-		sw_autofree char *difference = NULL;
 
 		if (!sw_streq(compose_label(c, "service"), s->name + strlen(p->name) + 1))
 			continue;
-		if (is_running && !cli_flag_is_on(p->survey->cli, "force") &&
-		    (difference = find_difference(s, is_built, c)) != NULL)
-			return fail_different(s, difference, ". --force goes by the files", err);
-		*ret_n_running += is_running;
-		image = docker_text(c, "Image");
+		newest = json_array_get(containers, i);
+		if (json_is_true(docker_at(c, "State.Running")))
+			json_array_append(running, newest);
 		slot++;
 		for (size_t k = 0; k < json_array_size(mounts); k++)
 			if (add_mount(p, files, s, slot, c, json_array_get(mounts, k), err) != 0)
 				return err->code;
 		add_container(p, level, c);
 	}
-	if (*ret_n_running == 0 && s->has_sidecars) {
+	if (json_array_size(running) == 0 && s->has_sidecars) {
 		plan_note(p,
 			  "%s does not run in Docker, but will here, since others use its volumes",
 			  s->name);
-		*ret_n_running = slot;
+		json_array_append(running, newest);
 	}
-	if (*ret_n_running > 0)
-		plan_add_image(p, s, p->host, image, is_built);
 	if (s->mode == PB__SERVICE_MODE__REPLICATED && slot > 0)
 		s->replicas = slot;
 	if (s->task->n_anchors == 0) /* a sidecar follows its anchor */
-		plan_pin(s, p->host);
-	return 0;
+		service_spec_pin(s, p->host->node->id);
+	port_scope_apply(p->scope, s);
+	*ret_n_running = (uint32_t)json_array_size(running);
+	return *ret_n_running > 0 ? compare_containers(p, s, is_built, running, err) : 0;
 }
 
 /* A service that has finished, such as one that resets a database, must not run again by itself. */
@@ -403,6 +424,8 @@ int plan_compose(struct plan *p, struct sw_error *err)
 		return rc;
 	p->record->hosts[p->record->n_hosts++] = p->host->node->id;
 	p->record->spec = take_ptr(&files.spec);
+	find_port_scope(p, containers);
+	compare_networks(p);
 	sw_autofree uint32_t *levels = find_levels(p->record->spec);
 
 	for (size_t i = p->record->spec->n_services; rc == 0 && i-- > 0;) {

@@ -1,6 +1,7 @@
 /* Plans the move of a stack of Docker's swarm mode, from its services and their running tasks. */
 #include "cli/adopt/internal.h"
 
+#include "cli/adopt/compare.h"
 #include "cli/adopt/stack_file.h"
 #include "cli/compose/compose.h"
 
@@ -358,6 +359,67 @@ static int add_volume(struct plan *p, Pb__Mount *m, const struct whereabouts *w,
 	return 0;
 }
 
+/* ---- services ---- */
+
+static void compare_service(struct plan *p, const Pb__ServiceSpec *s, const json_t *spec)
+{
+	sw_autostrv char **differences = compare_with_service(s, spec);
+	sw_autofree char *text = texts_join(differences, "; ");
+
+	if (differences != NULL)
+		plan_object(p, "a stack file for %s would differ from Docker's service in %s",
+			    s->name, text);
+}
+
+/* Only a container tells which image runs, and at which addresses its ports in host mode are. */
+static int add_running_task(struct plan *p, Pb__ServiceSpec *s, const struct whereabouts *w,
+			    struct sw_error *err)
+{
+	sw_autojson json_t *container = NULL, *unused = NULL;
+
+	if (docker_get(p->survey->cli, w->host->node->id, &container, err, "/containers/%s/json",
+		       docker_text(w->container, "Id")) != 0)
+		return err->code;
+	container_add_ports(container, s->name, &p->scope->ports, &p->scope->n_ports);
+	return plan_add_image(p, s, w->host, container, /* is_built */ false, &unused, err);
+}
+
+/* Each engine has its own default address, but a service here has one address for all nodes. */
+static void check_default_addresses(struct plan *p, const Pb__ServiceSpec *s,
+				    const Pb__PortConfig *port)
+{
+	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
+	     h++) {
+		const char *address =
+			docker_label(docker_find(h->networks, "Name", "docker_gwbridge"), "Options",
+				     NETWORK_OPTION_HOST_IP);
+
+		if (record_has_host(p->record, h->node->id) && !host_ip_is_wildcard(address) &&
+		    !sw_streq(address, port->host_ip))
+			plan_object(p,
+				    "Docker on %s publishes the ports of %s only at %s, which "
+				    "would not hold here",
+				    h->name, s->name, address);
+	}
+}
+
+static void keep_reach(struct plan *p, Pb__ServiceSpec *s)
+{
+	/* Docker's routing mesh serves only IPv4, and ours would serve IPv6 too. */
+	for (size_t i = 0; i < s->n_ports; i++) {
+		Pb__PortConfig bound = *s->ports[i];
+
+		bound.name = s->name;
+		bound.host_ip = (char *)"0.0.0.0";
+		if (bound.mode == PB__PUBLISH_MODE__PUBLISH_INGRESS)
+			msg_add(&p->scope->ports, &p->scope->n_ports, msg_clone(&bound.base));
+	}
+	port_scope_apply(p->scope, s);
+	for (size_t i = 0; i < s->n_ports; i++)
+		if (s->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST)
+			check_default_addresses(p, s, s->ports[i]);
+}
+
 static int add_service(struct plan *p, const json_t *service, struct sw_error *err)
 {
 	const struct whereabouts w = locate(p->survey, service);
@@ -394,13 +456,14 @@ static int add_service(struct plan *p, const json_t *service, struct sw_error *e
 			need(need(docker_at(back, "TaskTemplate"), "Placement", json_object),
 			     "Constraints", json_array);
 
-		plan_pin(s, home);
+		service_spec_pin(s, home->node->id);
 		if (docker_find(constraints, "", pin) == NULL)
 			json_array_append_new(constraints, json_string(pin));
 	}
-	if (w.host != NULL)
-		plan_add_image(p, s, w.host, docker_text(w.container, "ImageID"),
-			       /* is_built */ false);
+	compare_service(p, s, docker_at(service, "Spec"));
+	if (w.host != NULL && add_running_task(p, s, &w, err) != 0)
+		return err->code;
+	keep_reach(p, s);
 	msg_set_str(&adopted->id, docker_text(service, "ID"));
 	msg_set_str(&adopted->name, s->name);
 	adopted->spec = json_dumps(back, JSON_COMPACT) ?: sw_strdup("{}");

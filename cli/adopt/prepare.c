@@ -237,5 +237,10 @@ int prepare_move(struct plan *p, Pb__AdoptRecord **ret, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	*ret = copy_for_saving(p);
-	return record_save(cli, *ret, PB__ADOPT_PHASE__ADOPT_PREPARING, err) ?: create_objects(p, err) ?: record_save(cli, *ret, PB__ADOPT_PHASE__ADOPT_MOVING, err);
+	rc = record_save(cli, *ret, PB__ADOPT_PHASE__ADOPT_PREPARING, err);
+	if (rc == 0)
+		rc = create_objects(p, err) ?: scope_save(cli, p->name, p->scope, err);
+	if (rc == 0)
+		rc = answers_note(cli, *ret, err);
+	return rc ?: record_save(cli, *ret, PB__ADOPT_PHASE__ADOPT_MOVING, err);
 }

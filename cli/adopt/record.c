@@ -1,7 +1,6 @@
 /* Keeps the record of a move in a config, so that any operator can go on with it from anywhere. */
 #include "cli/adopt/internal.h"
 
-#include "cli/deploy/docker_data.h"
 #include "proto/volume_name.h"
 
 int record_load(struct cli *cli, const char *name, Pb__AdoptRecord **ret, struct sw_error *err)
@@ -15,11 +14,8 @@ int record_load(struct cli *cli, const char *name, Pb__AdoptRecord **ret, struct
 	*ret = NULL;
 	if (rc != 0)
 		return rc == SW_ENOTFOUND ? 0 : rc;
-	*ret = msg_unpack(&pb__adopt_record__descriptor, config->spec->data.data,
-			  config->spec->data.len);
-	if (*ret != NULL && (*ret)->spec != NULL && sw_streq((*ret)->spec->name, name))
+	if ((*ret = adopt_record_from_config(config)) != NULL)
 		return 0;
-	msg_free((ProtobufCMessage *)take_ptr(ret));
 	return sw_fail(err, SW_ECORRUPT, "config %s is not the record of a move", ref);
 }
 
@@ -39,13 +35,35 @@ int record_save(struct cli *cli, Pb__AdoptRecord *r, Pb__AdoptPhase phase, struc
 	return cli_call_rpc(cli, METHOD_ConfigUpdate, &update.base, &reply, err);
 }
 
-int record_remove(struct cli *cli, const char *name, struct sw_error *err)
+static int remove_config(struct cli *cli, const char *prefix, const char *name,
+			 struct sw_error *err)
 {
 	sw_automsg Pb__Ref *ref = msg_new(&pb__ref__descriptor);
 	sw_automsg Pb__IdReply *reply = NULL;
 
-	ref->ref = sw_asprintf(ADOPT_RECORD_PREFIX "%s", name);
+	ref->ref = sw_asprintf("%s%s", prefix, name);
 	return cli_call_rpc(cli, METHOD_ConfigRemove, &ref->base, &reply, err);
+}
+
+int record_remove(struct cli *cli, const char *name, struct sw_error *err)
+{
+	return remove_config(cli, ADOPT_RECORD_PREFIX, name, err);
+}
+
+void record_set_together(Pb__AdoptRecord *r, char *const *names)
+{
+	while (r->n_together > 0)
+		free(r->together[--r->n_together]);
+	for (; *names != NULL; names++)
+		msg_add_str(&r->together, &r->n_together, *names);
+}
+
+bool record_has_host(const Pb__AdoptRecord *r, uint64_t node_id)
+{
+	for (size_t i = 0; i < r->n_hosts; i++)
+		if (r->hosts[i] == node_id)
+			return true;
+	return false;
 }
 
 int record_list(struct cli *cli, char ***names, struct sw_error *err)
@@ -89,19 +107,63 @@ char *volume_first_name(const Pb__AdoptedVolume *v)
 	return *v->service == 0 ? sw_strdup(v->docker_name) : adopted_volume_name(&slot, v->target);
 }
 
+char *volume_current_name(const Pb__AdoptedVolume *v, const struct object_list *services)
+{
+	for (size_t i = 0; i < services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services->items[i];
+		const struct volume_slot slot = {s->id, v->slot,
+						 s->spec->task->anonymous_volume_generation};
+
+		if (sw_streq(s->spec->name, v->service))
+			return slot_volume_name(&slot, v->target);
+	}
+	return NULL;
+}
+
 void record_name_anonymous_volumes(Pb__AdoptRecord *r, const struct object_list *services)
 {
-	for (size_t i = 0; i < r->n_volumes; i++)
-		for (size_t k = 0; k < services->n_items; k++) {
-			const Pb__Service *s = (const Pb__Service *)services->items[k];
-			Pb__AdoptedVolume *v = r->volumes[i];
-			const struct volume_slot slot = {
-				s->id, v->slot, s->spec->task->anonymous_volume_generation};
+	for (size_t i = 0; i < r->n_volumes; i++) {
+		sw_autofree char *name = volume_current_name(r->volumes[i], services);
 
-			if (!sw_streq(s->spec->name, v->service))
-				continue;
-			sw_autofree char *name = slot_volume_name(&slot, v->target);
+		if (name != NULL && *r->volumes[i]->name == 0)
+			msg_set_str(&r->volumes[i]->name, name);
+	}
+}
 
-			msg_set_str(&v->name, name);
-		}
+/* ---- where Docker had the ports ---- */
+
+int scope_save(struct cli *cli, const char *name, const Pb__PortScope *scope, struct sw_error *err)
+{
+	Pb__ConfigCreateRequest create = PB__CONFIG_CREATE_REQUEST__INIT;
+	sw_automsg Pb__ConfigSpec *spec = msg_new(&pb__config_spec__descriptor);
+	sw_automsg Pb__IdReply *reply = NULL;
+	int rc = remove_config(cli, PORT_SCOPE_PREFIX, name, err);
+
+	if (rc != 0 && rc != SW_ENOTFOUND)
+		return rc;
+	if (scope == NULL || pb__port_scope__get_packed_size(scope) == 0)
+		return 0;
+	spec->name = sw_asprintf(PORT_SCOPE_PREFIX "%s", name);
+	spec->data.len = msg_pack(&scope->base, &spec->data.data);
+	create.spec = spec;
+	return cli_call_rpc(cli, METHOD_ConfigCreate, &create.base, &reply, err);
+}
+
+int adopt_open_ports(struct cli *cli, char *const *names, struct sw_error *err)
+{
+	for (; *names != NULL; names++) {
+		int rc = remove_config(cli, PORT_SCOPE_PREFIX, *names, err);
+
+		if (rc == SW_ENOTFOUND)
+			return sw_fail(err, rc,
+				       "%s has not moved from Docker, or its ports already go by "
+				       "its files",
+				       *names);
+		if (rc != 0)
+			return rc;
+		printf("The next deploy of %s publishes its ports as its files say, on every "
+		       "node\n",
+		       *names);
+	}
+	return 0;
 }

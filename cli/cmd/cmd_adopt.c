@@ -11,12 +11,15 @@ static int check_options(struct cli *cli, struct sw_error *err)
 {
 	static const char *const only_for_moving[] = {"env", "file"}, *const need_a_name[] = {
 									      "back", "done",
-									      "file", "timeout"};
+									      "file", "open-ports",
+									      "timeout"};
 	bool ends_move = cli_flag_is_on(cli, "back") || cli_flag_is_on(cli, "done");
 	uint64_t unused_ms;
 
 	if (cli_flag_is_on(cli, "back") && cli_flag_is_on(cli, "done"))
 		return sw_fail(err, SW_EINVAL, "--back and --done exclude each other");
+	if (cli_flag_is_on(cli, "open-ports") && ends_move)
+		return sw_fail(err, SW_EINVAL, "--open-ports does not go with --back or --done");
 	for (size_t i = 0; cli->n_args == 0 && i < SW_COUNT(need_a_name); i++)
 		if (cli_option_value(cli, need_a_name[i]) != NULL)
 			return sw_fail(err, SW_EINVAL, "--%s needs the name of a project",
@@ -59,6 +62,8 @@ int cmd_adopt(struct cli *cli, struct sw_error *err)
 		rc = adopt_back(cli, names, err);
 	else if (cli_flag_is_on(cli, "done"))
 		rc = adopt_done(cli, names, err);
+	else if (cli_flag_is_on(cli, "open-ports"))
+		rc = adopt_open_ports(cli, names, err);
 	else
 		rc = adopt_move(cli, names, err);
 	if (rc != 0) { /* the message may quote what a node has said */

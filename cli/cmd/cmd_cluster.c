@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "cli/adopt/adopt.h"
 #include "cli/backup/restore.h"
 #include "cli/cmd/host_check.h"
 #include "cli/cmd/settings.h"
@@ -212,16 +213,13 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
  */
 static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
 {
-	Pb__InfoRequest info_request = PB__INFO_REQUEST__INIT;
-	sw_automsg Pb__InfoReply *node_info = NULL;
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
 	sw_auto(object_list) struct object_list services = {0};
 	struct sw_error ignored_err;
-	int rc = client_call(c, METHOD_Info, &info_request.base, &node_info, err);
+	int rc = 0;
 
-	if (rc == 0 && node_info->role == PB__NODE_ROLE__MANAGER &&
-	    client_call(c, METHOD_ClusterGet, &request.base, &cluster, &ignored_err) == 0 &&
+	if (client_call(c, METHOD_ClusterGet, &request.base, &cluster, &ignored_err) == 0 &&
 	    cluster->n_managers == 1 &&
 	    cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, &ignored_err) == 0)
 		rc = sw_fail(
@@ -309,15 +307,23 @@ static bool warn_about_containers(struct client *c)
 int cmd_leave(struct cli *cli, struct sw_error *err)
 {
 	Pb__LeaveRequest request = PB__LEAVE_REQUEST__INIT;
+	const Pb__InfoRequest info_request = PB__INFO_REQUEST__INIT;
+	sw_automsg Pb__InfoReply *info = NULL;
 	Pb__Empty *r = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
+	bool has_data = rc == 0 && warn_about_containers(c);
+
+	if (rc != 0 || (rc = client_call(c, METHOD_Info, &info_request.base, &info, err)) != 0)
+		return rc;
+	bool has_moves = adopt_warn_before_leaving(c, info, has_data);
 
 	request.force = cli_flag_is_on(cli, "force");
-	if (rc == 0 && warn_about_containers(c) && !request.force && isatty(STDIN_FILENO) &&
+	/* The last manager always needs --force, so that says nothing about a move. */
+	if ((has_moves || (has_data && !request.force)) && isatty(STDIN_FILENO) &&
 	    isatty(STDOUT_FILENO) && !cli_confirm(cli, "Leave all the same?"))
 		rc = sw_fail(err, SW_ECANCELED, "this node is still in the cluster");
-	if (rc == 0 && !request.force)
+	if (rc == 0 && !request.force && info->role == PB__NODE_ROLE__MANAGER)
 		rc = fail_if_last_manager(cli, c, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_ClusterLeave, &request.base, &r, err);

@@ -9,6 +9,7 @@
 #include "cli/deploy/deployed.h"
 #include "cli/deploy/docker_data.h"
 #include "cli/deploy/optional_settings.h"
+#include "cli/deploy/port_scope.h"
 #include "cli/image/build_stack.h"
 #include "cli/image/route_ports.h"
 #include "cli/output/output.h"
@@ -44,6 +45,8 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
 	Pb__StackSpec *spec = loaded_stack->spec;
 	int rc = optional_settings_fit_to_cluster(cli, spec, err);
 
+	if (rc == 0)
+		rc = port_scope_enforce(cli, spec, deployed_services, err);
 	if (rc == 0)
 		rc = resolve_remaining_images(cli, spec->services, spec->n_services,
 					      deployed_services, policy, early, err);

@@ -130,6 +130,14 @@ static int refuse_other_project(struct sending *s, const Pb__ProjectIdentity *kn
 		s->stack_id != 0 ? "stack" : "the data of the removed stack", name, checkout, name);
 }
 
+static bool has_stack(const struct object_list *stacks, const char *name)
+{
+	for (size_t i = 0; i < stacks->n_items; i++)
+		if (sw_streq(((const Pb__Stack *)stacks->items[i])->name, name))
+			return true;
+	return false;
+}
+
 /* Under Compose, ./data would have moved with a renamed directory. */
 static int warn_about_former_name(struct sending *s, const Pb__ProjectIdentity *here,
 				  struct sw_error *err)
@@ -138,15 +146,13 @@ static int warn_about_former_name(struct sending *s, const Pb__ProjectIdentity *
 	int rc = cli_fetch_all(s->cli, PB__KIND__KIND_PROJECT, &projects, err)
 			 ?: cli_fetch_all(s->cli, PB__KIND__KIND_STACK, &stacks, err);
 
+	if (has_stack(&stacks, s->stack->name)) /* `adopt` or `stack deploy` has made it */
+		return rc;
 	for (size_t i = 0; rc == 0 && i < projects.n_items; i++) {
 		const Pb__Project *other = (const Pb__Project *)projects.items[i];
 		sw_autofree char *data = NULL;
-		bool is_removed = true;
 
-		for (size_t k = 0; k < stacks.n_items; k++)
-			is_removed &=
-				!sw_streq(((const Pb__Stack *)stacks.items[k])->name, other->name);
-		if (!is_removed || other->identity == NULL ||
+		if (has_stack(&stacks, other->name) || other->identity == NULL ||
 		    !identity_has_similar_services(other->identity, here))
 			continue;
 		rc = sending_fetch_copies(s, err);

@@ -147,3 +147,5 @@ char *problem_explain_node_command(const struct reply_builder *b, const Pb__Node
 
 /* troubles.c */
 void reply_builder_add_troubles(struct reply_builder *b);
+/* moves.c */
+void reply_builder_add_moves(struct reply_builder *b);

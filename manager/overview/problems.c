@@ -763,6 +763,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	volumes_list_alerts(b->overview->store, b->context->sched, b->context->now_ms,
 			    add_volume_problem, b);
 	add_notice_for_kept_ports(b);
+	reply_builder_add_moves(b);
 	reply_builder_add_troubles(b);
 	if (r->n_problems > max_problems(b))
 		msg_free(&r->problems[--r->n_problems]->base);

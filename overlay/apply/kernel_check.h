@@ -12,6 +12,8 @@
  */
 char **net_check_firewall(const char *name_prefix, const char *interface_to_gate,
 			  struct sw_error *ret_problem);
+/** Reads the host's rules, and sets *ret to the result of firewall_find_docker_filter. Blocks. */
+int net_find_docker_filter(char **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Tests the networking features that a node needs, and lists those that this kernel lacks, each

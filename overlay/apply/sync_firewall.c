@@ -223,6 +223,30 @@ static int allow_traffic_in_iptables(const struct ip_family *family,
 	return rc;
 }
 
+int net_find_docker_filter(char **ret, struct sw_error *err)
+{
+	struct firewall *chains_only = firewall_new(), *f = firewall_new();
+	int rc = read_nft_listing("list chains\n", chains_only, err);
+	struct firewall_table table;
+
+	for (enum firewall_hook hook = FIREWALL_FORWARD; hook <= FIREWALL_INPUT; hook++)
+		for (size_t cursor = 0;
+		     rc == 0 && firewall_next_table(chains_only, hook, &cursor, &table);)
+			rc = read_nft_table(&table, f, err);
+	for (size_t i = 0; rc == 0 && i < SW_COUNT(families); i++) {
+		char *argv[] = {(char *)families[i].list_program, "-w", "5", "-S", NULL};
+		sw_autofree char *listing = NULL;
+
+		if (has_filter_table(&families[i]) &&
+		    (rc = program_run(argv, "", &listing, err)) == 0)
+			firewall_read_iptables(f, families[i].name, listing);
+	}
+	*ret = rc == 0 ? firewall_find_docker_filter(f) : NULL;
+	firewall_free(chains_only);
+	firewall_free(f);
+	return rc;
+}
+
 int apply_firewall(struct sync_context *ctx, struct sync_batch *batch, bool remove_all,
 		   struct sw_error *err)
 {

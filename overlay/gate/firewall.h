@@ -86,3 +86,8 @@ char **firewall_list_blocking_chains(const struct firewall *f,
  * to precede some of the administrator's. This is the case with firewalld's zones.
  */
 bool firewall_has_no_place_for_jump(const struct firewall *f, const struct firewall_config *config);
+/**
+ * Names a chain that may keep clients from Docker's published ports, but not from ours. Returns
+ * NULL if there is none. `f` must have all the host's rules. The caller frees the result.
+ */
+char *firewall_find_docker_filter(const struct firewall *f);

@@ -84,6 +84,10 @@ echo GREETING=changed >"$shop_dir/.env"
 check "a move that would change the environment is refused" is_refused shop GREETING n1
 echo GREETING=hello >"$shop_dir/.env"
 
+on_node n1 iptables -I DOCKER-USER -p tcp --dport 5432 -j DROP
+check "a rule that may guard its port is a reason" is_listed shop 'no: .*DOCKER-USER'
+on_node n1 iptables -D DOCKER-USER 1
+
 check "a second project joins the shop's network" start_project n1 edge 'volumes: [data:/data], networks: [shop]' \
 	$'volumes: {data: {}}\nnetworks: {shop: {external: true, name: shop_default}}'
 check "the shop does not move without it" is_refused shop edge n1
@@ -137,6 +141,7 @@ check "the list reads its files" is_listed tools '/srv/tools/files.* yes$'
 on_node n1 mount -o bind,X-mount.mkdir "$(docker_root n1)/volumes/tools_data/_data" /srv/view
 check "a move stops at a volume that is mounted" output_matches 'has .*tools_data/_data mounted' not laptop adopt tools
 check "up does not start on the unfinished move" output_matches 'is unfinished' not eval '(cd tools && laptop up -d)'
+check "status shows it" output_matches 'The move of tools is unfinished' not laptop status
 on_node n1 umount /srv/view
 check "it moves" laptop adopt tools
 check "the job has not run again" output_is reset ctl n1 exec tools_app cat /data/resets
@@ -151,6 +156,8 @@ check "and back, and is removed" eval 'laptop adopt --back tools && compose n1 t
 echo "== the shop moves"
 require "the shop moves" output_matches 'shop has moved' documented 'swarmctl adopt shop'
 check_runs_here "after the move"
+check "only its own node answers" output_is n1:8080 reachable_ports 8080
+check "leave warns of the move" output_matches 'adopt --back shop' not ctl n1 leave
 check "the database was renamed, and has its owner and mode" output_is "$files_before" database_files "$state_dir/n1/volumes"
 check "the built image has its environment" output_is "hello from version 1" ask_shop n1
 check "./uploads is where it was" test -e "$shop_dir/uploads/$(tail -n 1 "$journal")"
@@ -168,9 +175,10 @@ echo "== an edit on the laptop"
 cd shop || exit 1
 sed -i 's/version 1/version 2/' web/cgi-bin/shop
 echo GREETING=welcome >.env
-check "up deploys it without a warning" output_lacks 'swarmctl adopt' documented 'swarmctl up'
+check "up deploys it without a warning" output_lacks 'warning.*swarmctl adopt' documented 'swarmctl up'
 check "the edit is served" within 30 output_is "welcome from version 2" ask_shop n1
 check_runs_here "after the edit"
+check "still only its own node answers" output_is n1:8080 reachable_ports 8080
 check "./uploads is still where it was" test -e "$shop_dir/uploads/$(tail -n 1 "$journal")"
 cd "$work_dir" || exit 1
 
@@ -215,6 +223,9 @@ check "there is no way back" not laptop adopt --back shop
 check "Docker removes all that it does not use" run_docker n1 system prune -af --volumes
 check "the services restart" eval '(cd shop && laptop compose restart)'
 check_runs_here "after --done"
+check "the user asks for the ports of the file" documented 'swarmctl adopt --open-ports shop'
+check "a deploy would publish them on every node" output_matches 'ports: \+ \{target: 8000, published: 8080\}' \
+	eval '(cd shop && laptop up --dry-run)'
 stop_docker
 kill $plugin_pid
 finish_test

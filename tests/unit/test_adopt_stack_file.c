@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/adopt/compare.h"
 #include "cli/adopt/stack_file.h"
 #include "cli/compose/compose.h"
 #include "cli/map/map.h"
@@ -91,6 +92,18 @@ static const char *get_variable(void *arg, const char *name)
 	return sw_skip_prefix(name, "HOME") != NULL ? "/from/the/user" : NULL;
 }
 
+static void assert_is_not_refused(const Pb__ServiceSpec *loaded, const char *changes)
+{
+	sw_autojson json_t *json = spec_with(changes);
+	sw_autostrv char **differences = compare_with_service(loaded, json);
+
+	if (differences != NULL)
+		fail_msg("%s: %s", changes, differences[0]);
+	set_json_text_at_path(json, "TaskTemplate.ContainerSpec.User", "another");
+	differences = compare_with_service(loaded, json);
+	assert_int_equal(sw_strv_len(differences), 1);
+}
+
 /* Checks that the file for `changes` loads as the service that Docker's API has for `expected`. */
 static void assert_loads_as(const char *changes, const char *expected)
 {
@@ -116,6 +129,7 @@ static void assert_loads_as(const char *changes, const char *expected)
 	msg_set_str(&spec->written, ""); /* only serves to answer Docker's clients */
 	msg_text_append_diff(&spec->base, &result.spec->services[0]->base, &difference);
 	assert_string_equal(sw_buf_str(&difference), "");
+	assert_is_not_refused(result.spec->services[0], changes);
 	compose_result_fini(&result);
 }
 

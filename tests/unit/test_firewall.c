@@ -516,9 +516,33 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_listed_as_default_deny
 	}
 }
 
+static void rules_for_dockers_ports_are_found(void **state)
+{
+	static const char *const cases[][2] = {
+		{"-P INPUT DROP\n-P FORWARD DROP\n-N DOCKER\n-A DOCKER-USER -j RETURN", ""},
+		{"-N DOCKER\n-A DOCKER-USER -i br0 -j ACCEPT\n-A DOCKER -j DROP", ""},
+		{"-N DOCKER\n-A DOCKER-USER -i eth0 -j DROP", "ip filter DOCKER-USER"},
+		{"-N DOCKER\n-A DOCKER-USER -j ufw-user-forward", "ip filter DOCKER-USER"},
+		{"-P INPUT ACCEPT", ""},
+		{"-P INPUT DROP", "ip filter INPUT"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		struct firewall *f = firewall_new();
+		sw_autofree char *chain = NULL;
+
+		firewall_read_iptables(f, "ip", cases[i][0]);
+		chain = firewall_find_docker_filter(f);
+		assert_string_equal(chain ?: "", cases[i][1]);
+		firewall_free(f);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(rules_for_dockers_ports_are_found),
 		cmocka_unit_test(only_chains_that_drop_packets_by_default_get_a_jump),
 		cmocka_unit_test(rules_that_drop_packets_come_before_ours),
 		cmocka_unit_test(our_rules_are_rewritten_only_when_necessary),

@@ -72,6 +72,22 @@ docker_containers() { # NODE PROJECT [OPTION...]: prints the IDs of the project'
 	run_docker "$1" ps -q --filter "label=com.docker.compose.project=$2" "${@:3}" | sort
 }
 
+use_buildkit() { # has Compose build as it does by default
+	unset DOCKER_BUILDKIT
+	# shellcheck source=tests/integration/api/plugins.sh
+	. "$integration_dir/api/plugins.sh"
+	link_docker_plugins
+}
+write_project() { mkdir -p "$(project_dir "$1" "$2")" && cat >"$(project_dir "$1" "$2")/compose.yml"; } # NODE PROJECT
+reachable_ports() { # PORT...: prints each NODE:PORT to which a client outside the two nodes can connect
+	local node port
+	for node in 1 2; do
+		for port; do
+			! run_outside timeout 1 bash -c ": </dev/tcp/192.168.77.$node/$port" 2>/dev/null || echo "n$node:$port"
+		done
+	done | xargs
+}
+
 import_postgres() { # NODE: gives the node's Docker the image postgres:lab, which no registry has
 	local root=$work_dir/postgres
 	unpack_postgresql || return

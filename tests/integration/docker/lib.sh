@@ -13,11 +13,11 @@ run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs t
 docker_root() { echo "$state_dir/docker/$1"; } # NODE: prints Docker's data-root, which is on the agent's mount
 run_docker() { timeout 300 docker -H "unix://$state_dir/srv/$1/docker.sock" "${@:2}"; } # NODE ARGS...
 
-start_docker() { # NODE
+start_docker() { # NODE [DAEMON-JSON]
 	local dir=$run_dir/$1/docker
 	mkdir -p "$dir" "$(docker_root "$1")"
 	rm -f "$dir/pid" "$dir/exec/containerd/containerd.pid" # dockerd takes a killed process for alive until it is reaped
-	echo '{}' >"$dir/daemon.json"
+	echo "${2:-"{}"}" >"$dir/daemon.json"
 	# As under systemd. If / is not shared, dockerd turns its data-root into a mount of its own.
 	on_node "$1" mount --make-shared /
 	on_node "$1" setsid -f "${DOCKERD:-dockerd}" --config-file "$dir/daemon.json" --data-root "$(docker_root "$1")" \

@@ -1,0 +1,150 @@
+#include "cli/deploy/port_scope.h"
+
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/msg.h"
+#include "proto/ports.h"
+
+#include <stdio.h>
+
+bool host_ip_is_wildcard(const char *host_ip)
+{
+	return *host_ip == 0 || sw_streq(host_ip, "0.0.0.0") || sw_streq(host_ip, "::");
+}
+
+bool host_ip_is_loopback(const char *host_ip)
+{
+	return sw_skip_prefix(host_ip, "127.") != NULL || sw_streq(host_ip, "::1");
+}
+
+bool service_spec_has_ports(const Pb__ServiceSpec *s)
+{
+	return s->n_ports > 0 || sw_streq(s->task->network_mode, "host");
+}
+
+void service_spec_pin(Pb__ServiceSpec *s, uint64_t node_id)
+{
+	Pb__Placement *placement = s->task->placement ?: msg_new(&pb__placement__descriptor);
+	sw_autofree char *pin = sw_asprintf("node.id == %s", sw_id_format(node_id).text);
+
+	s->task->placement = placement;
+	for (size_t i = 0; i < placement->n_constraints; i++)
+		if (sw_streq(placement->constraints[i], pin))
+			return;
+	msg_add_str(&placement->constraints, &placement->n_constraints, pin);
+}
+
+/* A port is still recognized after its service was renamed, or after it got another number. */
+static const Pb__PortConfig *find_bound(const Pb__PortScope *scope, const char *service,
+					const Pb__PortConfig *port)
+{
+	const Pb__PortConfig *best = NULL;
+	int best_score = 0;
+
+	for (size_t i = 0; i < scope->n_ports; i++) {
+		const Pb__PortConfig *bound = scope->ports[i];
+		bool has_number = port->published != 0 && bound->published == port->published;
+		bool has_target = sw_streq(bound->name, service) && bound->target == port->target;
+		int score =
+			4 * has_number + 2 * has_target + sw_streq(bound->host_ip, port->host_ip);
+
+		if (bound->protocol == port->protocol && (has_number || has_target) &&
+		    score > best_score) {
+			best = bound;
+			best_score = score;
+		}
+	}
+	return best;
+}
+
+static bool publishes(const Pb__ServiceSpec *s, const Pb__PortConfig *port)
+{
+	for (size_t i = 0; i < s->n_ports; i++)
+		if (port_first_shared(s->ports[i], port) != 0)
+			return true;
+	return false;
+}
+
+bool port_scope_apply(const Pb__PortScope *scope, Pb__ServiceSpec *s)
+{
+	sw_automsg Pb__ServiceSpec *before = msg_clone_of(Pb__ServiceSpec, s);
+
+	for (size_t i = 0; i < s->n_ports && *s->task->network_mode == 0; i++) {
+		Pb__PortConfig *port = s->ports[i];
+		const Pb__PortConfig *bound = find_bound(scope, s->name, port);
+
+		/* Even "0.0.0.0" is no request to open a port: it may be a variable's default. */
+		if (bound != NULL && *bound->host_ip != 0 && host_ip_is_wildcard(port->host_ip) &&
+		    *port->interface == 0)
+			msg_set_str(&port->host_ip, bound->host_ip);
+		if (bound == NULL && *port->host_ip == 0 && *port->interface == 0)
+			msg_set_str(&port->host_ip, scope->default_address);
+		/* Clients know the number that Docker has chosen. */
+		if (bound != NULL && port->published == 0 && s->replicas == 1 &&
+		    !publishes(s, bound))
+			port->published = bound->published;
+		if (scope->node_id != 0)
+			port->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
+	}
+	/* A port in host mode is wherever its task is. A sidecar follows its anchor. */
+	if (scope->node_id != 0 && service_spec_has_ports(s) && s->task->n_anchors == 0)
+		service_spec_pin(s, scope->node_id);
+	return !msg_equal(&before->base, &s->base);
+}
+
+static bool keeps_constraints(const Pb__Placement *old, const Pb__Placement *now)
+{
+	for (size_t i = 0; old != NULL && i < old->n_constraints; i++)
+		if (now == NULL || i >= now->n_constraints ||
+		    !sw_streq(old->constraints[i], now->constraints[i]))
+			return false;
+	return true;
+}
+
+static bool may_widen(const Pb__ServiceSpec *s, const struct object_list *deployed)
+{
+	if (!service_spec_has_ports(s))
+		return false;
+	for (size_t i = 0; i < deployed->n_items; i++) {
+		const Pb__ServiceSpec *old = ((const Pb__Service *)deployed->items[i])->spec;
+
+		if (sw_streq(old->name, s->name) && old->task != NULL)
+			return !ports_equivalent(old->ports, old->n_ports, s->ports, s->n_ports) ||
+			       !keeps_constraints(old->task->placement, s->task->placement);
+	}
+	return true;
+}
+
+int port_scope_enforce(struct cli *cli, Pb__StackSpec *spec, const struct object_list *deployed,
+		       struct sw_error *err)
+{
+	sw_autofree char *ref = sw_asprintf(PORT_SCOPE_PREFIX "%s", spec->name);
+	sw_automsg Pb__PortScope *scope = NULL;
+	sw_automsg Pb__Config *config = NULL;
+	bool is_needed = false, has_narrowed = false;
+	int rc;
+
+	for (size_t i = 0; !is_needed && i < spec->n_services; i++)
+		is_needed = may_widen(spec->services[i], deployed);
+	if (!is_needed)
+		return 0;
+	rc = client_get(cli->client, PB__KIND__KIND_CONFIG, ref, &config, err);
+	if (rc != 0 || !sw_streq(config->spec->name, ref))
+		return rc == SW_ENOTFOUND ? 0 : rc;
+	scope = msg_unpack(&pb__port_scope__descriptor, config->spec->data.data,
+			   config->spec->data.len);
+	if (scope == NULL)
+		return sw_fail(err, SW_ECORRUPT,
+			       "config %s does not say where Docker had the ports. To go by the "
+			       "files, run \"swarmctl adopt --open-ports %s\"",
+			       ref, spec->name);
+	for (size_t i = 0; i < spec->n_services; i++)
+		has_narrowed |= port_scope_apply(scope, spec->services[i]);
+	if (has_narrowed && !cli_flag_is_on(cli, "quiet"))
+		fprintf(stderr,
+			"The ports of %s keep the addresses%s that they had in Docker. To go by "
+			"the files, first run: swarmctl adopt --open-ports %s\n",
+			spec->name, scope->node_id != 0 ? " and the node" : "", spec->name);
+	return 0;
+}

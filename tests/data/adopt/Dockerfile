@@ -1,0 +1,10 @@
+FROM busybox
+ENV FROM_IMAGE=1 REPLACED=1 UNSET=1 BRACES={{x}}
+LABEL maker=image
+WORKDIR /tmp
+USER 5
+VOLUME /cache
+STOPSIGNAL SIGKILL
+HEALTHCHECK --interval=1h --retries=7 CMD true
+ENTRYPOINT ["env"]
+CMD ["sleep", "9999"]
