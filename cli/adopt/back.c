@@ -126,53 +126,72 @@ static int give_back(struct cli *cli, const struct records *records, struct sw_e
 	return rc;
 }
 
-/* Docker has the data whatever the verdict is, so the record goes in any case. */
-static int finish_return(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *verdict,
-			 struct sw_error *err)
+static int check_has_returned(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
 {
-	const char *name = r->spec->name;
-	struct sw_error reason;
-	int rc = docker_check_runs(cli, r, &reason) ?: answers_await(cli, r, &reason);
-
-	if (scope_save(cli, name, NULL, err) != 0 || record_remove(cli, name, err) != 0)
-		return err->code;
-	if (rc == 0) {
-		printf("%s is back in Docker, as it was defined before the move\n", name);
-		return 0;
-	}
-	if (verdict->code != 0) { /* only the last project's can be the command's error */
-		sw_autofree char *earlier = sw_escape_controls(verdict->msg);
-
-		cli_warn("%s", earlier);
-	}
-	sw_fail(verdict, rc, "Docker has the data of %s again, but %s", name, reason.msg);
+	if (docker_check_runs(cli, r, err) != 0 || answers_await(cli, r, err) != 0)
+		return sw_wrap(err,
+			       "Docker has the data of %s again, but does not serve it as before",
+			       r->spec->name);
+	printf("%s is back in Docker, as it was defined before the move\n", r->spec->name);
 	return 0;
+}
+
+static int remove_records(struct cli *cli, const struct records *records, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < records->n; i++) {
+		const Pb__AdoptRecord *r = records->items[i];
+
+		if (r != NULL)
+			rc = scope_save(cli, r->spec->name, NULL, err)
+				     ?: record_remove(cli, r->spec->name, err);
+	}
+	return rc;
+}
+
+static int plan_and_give_back(struct cli *cli, char *const *names, struct records *ret,
+			      struct sw_error *err)
+{
+	int rc = records_load(cli, names, ret, err) ?: plan_back(cli, names, ret, err);
+
+	if (rc == 0 && (rc = give_back(cli, ret, err)) != 0)
+		fprintf(stderr, "To go on, run this command again.\n");
+	return rc;
+}
+
+int back_without_verdict(struct cli *cli, char *const *names, struct sw_error *err)
+{
+	sw_auto(records) struct records records = {0};
+
+	return plan_and_give_back(cli, names, &records, err) ?: remove_records(cli, &records, err);
 }
 
 int adopt_back(struct cli *cli, char *const *names, struct sw_error *err)
 {
 	sw_auto(records) struct records records = {0};
 	sw_autofree char *all = texts_join(names, " ");
-	struct sw_error verdict = {0};
-	int rc = records_load(cli, names, &records, err) ?: plan_back(cli, names, &records, err);
+	struct sw_error verdict;
+	int rc = plan_and_give_back(cli, names, &records, err);
 
 	if (rc != 0)
 		return rc;
-	rc = give_back(cli, &records, err);
 	for (size_t i = 0; rc == 0 && i < records.n; i++)
 		if (records.items[i] != NULL)
-			rc = finish_return(cli, records.items[i], &verdict, err);
+			rc = check_has_returned(cli, records.items[i], &verdict);
+	/* While the records stay, `status` shows the move, and the command can be repeated. */
+	if (rc != 0 && !cli_flag_is_on(cli, "force"))
+		fprintf(stderr, "To check again, repeat this command; with --force, the move ends "
+				"in any case.\n");
+	else if (remove_records(cli, &records, err) != 0)
+		return err->code;
 	if (rc != 0) {
-		fprintf(stderr, "To go on, run this command again.\n");
-		return rc;
-	}
-	if (verdict.code != 0) {
 		fprintf(stderr,
-			"To move here again, once Docker runs the containers: swarmctl adopt %s\n",
+			"To return here, while Docker runs the containers: swarmctl adopt %s\n",
 			all);
 		*err = verdict;
 	}
-	return verdict.code;
+	return rc;
 }
 
 /* ---- no way back ---- */

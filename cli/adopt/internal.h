@@ -216,6 +216,11 @@ int prepare_move(struct plan *p, Pb__AdoptRecord **ret, struct sw_error *err) SW
 int plan_back(struct cli *cli, char *const *names, const struct records *records,
 	      struct sw_error *err) SW_MUST_CHECK;
 
+/* ---- back.c ---- */
+
+/** Like adopt_back, but does not wait for the ports: the projects are about to move here again. */
+int back_without_verdict(struct cli *cli, char *const *names, struct sw_error *err) SW_MUST_CHECK;
+
 /* ---- parking.c: Docker's side ---- */
 
 /** Stops the project in Docker so that it stays stopped, also after a reboot, and waits for that. */

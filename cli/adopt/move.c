@@ -250,7 +250,7 @@ static int finish_going_back(struct cli *cli, char *const *names, struct records
 		unfinished = sw_strv_add(unfinished, names[i]);
 		msg_free((ProtobufCMessage *)take_ptr(&records->items[i]));
 	}
-	return unfinished != NULL ? adopt_back(cli, unfinished, err) : 0;
+	return unfinished != NULL ? back_without_verdict(cli, unfinished, err) : 0;
 }
 
 int adopt_move(struct cli *cli, char *const *names, struct sw_error *err)

@@ -79,6 +79,14 @@ static void check_firewall(struct plan *p, const struct host *h)
 			    "deny forwarding to them with \"-m conntrack --ctorigdstport PORT\"",
 			    h->name, (int)reply->content.len, (const char *)reply->content.data,
 			    port->published);
+	else
+		return;
+	if (p->is_stack)
+		return;
+	/* Even if this is the only node now, one that joins later would lack its rules. */
+	p->scope->node_id = h->node->id;
+	for (size_t i = 0; i < p->record->spec->n_services; i++)
+		port_scope_apply(p->scope, p->record->spec->services[i]);
 }
 
 static void check_reach(struct plan *p)
