@@ -16,8 +16,8 @@ enum { GREETING_MS = 200, TIMEOUT_S = 3 };
 
 struct question {
 	const char *endpoint; /* "PORT ADDRESS" */
-	uint32_t status;
 	pthread_t thread;
+	uint32_t status;
 	bool has_thread;
 };
 

@@ -126,7 +126,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	print_init_result(r);
-	if (settings_any_option_given(cli) && (rc = settings_apply_options(cli, err)) != 0)
+	if (settings_any_option_given(cli) && settings_apply_options(cli, err) != 0)
 		return sw_wrap(err, "the cluster was created, but with default settings");
 	if (!cli_flag_is_on(cli, "autolock"))
 		return 0;
