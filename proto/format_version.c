@@ -107,6 +107,8 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "exits"},
 	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "last_exit_ms"},
 	{FORMAT_VERSION(0, 3), &pb__task__descriptor, "last_exit"},
+	{FORMAT_VERSION(0, 4), &pb__sync_checks__descriptor, NULL},
+	{FORMAT_VERSION(0, 4), &pb__sync_audit__descriptor, NULL},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "placement"},
 #endif

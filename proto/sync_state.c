@@ -39,6 +39,18 @@ bool group_has_complete_half(const Pb__VolumeGroup *g)
 	       (g->sync->state == PB__SYNC_STATE__SYNC_BOTH || g->sync->both_until_ms != 0);
 }
 
+static const Pb__SyncChecks no_checks = PB__SYNC_CHECKS__INIT;
+
+const Pb__SyncChecks *group_primary_checks(const Pb__VolumeGroup *g)
+{
+	return group_primary_report(g)->checks ?: &no_checks;
+}
+
+const Pb__SyncChecks *group_standby_checks(const Pb__VolumeGroup *g)
+{
+	return group_standby_report(g)->checks ?: &no_checks;
+}
+
 bool group_is_on_two_disks(const Pb__VolumeGroup *g, const Pb__Node *primary,
 			   const Pb__Node *standby)
 {
@@ -52,8 +64,12 @@ char *group_explain_one_disk(const Pb__VolumeGroup *g, const Pb__Node *primary,
 {
 	const Pb__SyncReport *own = group_primary_report(g), *peer = group_standby_report(g);
 
+	if (primary == NULL)
+		return sw_strdup("its own node has been removed");
 	if (!is_ready(primary))
 		return sw_asprintf("its own node %s is down", name_of(primary));
+	if (group_primary_checks(g)->went_back)
+		return sw_asprintf("%s has gone back in time", name_of(primary));
 	if (own->is_broken)
 		return sw_asprintf("%s can't use its disk", name_of(primary));
 	if (*own->error != 0)
@@ -69,6 +85,13 @@ char *group_explain_one_disk(const Pb__VolumeGroup *g, const Pb__Node *primary,
 		return sw_asprintf("waiting for %s", name_of(standby));
 	if (*peer->error != 0)
 		return sw_asprintf("%s has an error", name_of(standby));
+	if (group_standby_checks(g)->went_back)
+		return sw_asprintf("%s has gone back in time", name_of(standby));
+	if (group_standby_checks(g)->differs)
+		return sw_asprintf("the copy on %s differs", name_of(standby));
+	if (group_standby_checks(g)->is_unproven)
+		return sw_asprintf("%s is being compared, at %u %%", name_of(standby),
+				   peer->percent);
 	if (!peer->is_connected)
 		return sw_asprintf("%s is not connected", name_of(standby));
 	if (!peer->is_in_sync)

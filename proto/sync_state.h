@@ -15,6 +15,9 @@ uint64_t tie_sync_size(const Pb__Stack *stack, const Pb__Service *s, const struc
 bool group_is_synchronous(const Pb__VolumeGroup *g);
 /** Whether the standby's half holds an instant from which a promotion could go on. */
 bool group_has_complete_half(const Pb__VolumeGroup *g);
+/** These return the checks in a node's latest report, or empty ones. */
+const Pb__SyncChecks *group_primary_checks(const Pb__VolumeGroup *g);
+const Pb__SyncChecks *group_standby_checks(const Pb__VolumeGroup *g);
 bool group_is_on_two_disks(const Pb__VolumeGroup *g, const Pb__Node *primary,
 			   const Pb__Node *standby);
 /** Returns "n2, in sync", or "one disk; " and a short reason. The caller frees it. */

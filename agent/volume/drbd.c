@@ -1,5 +1,6 @@
 #include "agent/volume/drbd.h"
 
+#include "agent/volume/half_strays.h"
 #include "agent/volume/loop_device.h"
 #include "base/blocking.h"
 #include "base/fs.h"
@@ -24,6 +25,8 @@
 #define HELPER_PARAMETER "/sys/module/drbd/parameters/usermode_helper"
 /* DRBD takes its exit status as "go on" for a resync, but as "broken" when it wants to fence. */
 #define HELPER "/bin/true"
+/* Two nodes connect only if both have this option, or neither. A CRC would miss blocks that contain theirs. */
+#define COMPARE_OPTION " --verify-alg=sha256"
 
 enum { PROGRAM_TIMEOUT_MS = 120000, OUTPUT_MAX_BYTES = 1024, STATUS_MAX_BYTES = 1 << 20 };
 
@@ -221,10 +224,11 @@ int drbd_create(const struct drbd_half *h, bool is_first, struct sw_error *err)
 {
 	sw_autofree char *meta = file_path(h, "meta");
 	char output[OUTPUT_MAX_BYTES];
-	int rc = load_module(err) ?: sw_remove_tree(h->dir, err);
+	int rc = load_module(err) ?: half_clear_dir(h->dir, err);
 
-	if (rc == 0)
-		rc = sw_mkdir_p_durable(h->dir, 0700, err) ?: allocate_files(h, err);
+	if (rc != 0)
+		return rc;
+	rc = sw_mkdir_p_durable(h->dir, 0700, err) ?: allocate_files(h, err);
 	/* DRBD records the length of its metadata, so that is the largest from the start. */
 	if (rc == 0 && truncate(meta, (off_t)meta_bytes(SYNC_SIZE_MAX)) != 0)
 		rc = sw_fail_sys(err, errno, "can't enlarge %s", meta);
@@ -281,6 +285,57 @@ int drbd_mount(const struct drbd_half *h, const char *target, struct sw_error *e
 	return rc;
 }
 
+/* ---- what a power cut leaves ---- */
+
+static int parse_uuids(const char *output, uint64_t *ret, struct sw_error *err)
+{
+	*ret = drbd_hash_uuids(output);
+	return *ret != 0 ? 0
+			 : sw_fail(err, SW_EIO, "expected DRBD's UUIDs, found \"%.100s\"", output);
+}
+
+/* The UUIDs are read first, so that they never stand for a resync that began after the flush. */
+int drbd_flush(const struct drbd_half *h, uint64_t *ret_uuids, struct sw_error *err)
+{
+	enum { MATCHES_NO_UUIDS = 1 };
+	sw_autofree char *minor = sw_asprintf("%u", h->record->minor), *data = file_path(h, "data");
+	char output[OUTPUT_MAX_BYTES];
+	struct drbd_state state = {0};
+	int rc = run_argv(h, (char *[]){"drbdsetup", "get-gi", minor, NULL}, output, err);
+
+	if (rc == 0)
+		rc = parse_uuids(output, ret_uuids, err) ?: read_state(h, &state, err);
+	if (state.link == LINK_CONNECTED && !state.is_in_sync) /* more blocks are on their way */
+		*ret_uuids = MATCHES_NO_UUIDS;
+	return rc ?: loop_file_flush(data, err);
+}
+
+/*
+ * DRBD does not flush the blocks of a resync before its metadata counts them as copied, or the half as
+ * up to date. After a power cut, nobody knows which of them are missing, so all are copied again.
+ */
+static int forget_unflushed_resync(const struct drbd_half *h, struct sw_error *err)
+{
+	char output[OUTPUT_MAX_BYTES];
+	uint64_t uuids = 0;
+	int rc;
+
+	if (h->record->flushed_uuids == 0)
+		return 0;
+	rc = run_drbdmeta(h, "get-gi", NULL, output, err) ?: parse_uuids(output, &uuids, err);
+	if (rc != 0 || uuids == h->record->flushed_uuids)
+		return rc;
+	return run_drbdmeta(h, "invalidate", NULL, output, err);
+}
+
+int drbd_close(const struct drbd_half *h, struct sw_error *err)
+{
+	sw_autofree char *data = file_path(h, "data");
+	int rc = drbd_down(h, err);
+
+	return rc == 0 && h->record->is_closed ? loop_file_flush(data, err) : rc;
+}
+
 /* ---- the device ---- */
 
 static const char *fencing_option(bool holds_writes)
@@ -298,6 +353,8 @@ int drbd_up(const struct drbd_half *h, bool is_primary, struct sw_error *err)
 	int rc = load_module(err) ?: run_drbdmeta(h, "apply-al", NULL, output, err);
 
 	(void)unlink(marker);
+	if (rc == 0 && !is_primary)
+		rc = forget_unflushed_resync(h, err);
 	if (rc == 0)
 		rc = loop_device_attach(data_loop(h), data, &data_fd, err);
 	if (rc == 0)
@@ -365,8 +422,24 @@ int drbd_connect(const struct drbd_half *h, struct sw_error *err)
 		return rc;
 	return run(h, err,
 		   "drbdsetup connect swarm%u %s --protocol=C --ping-int=1 --ping-timeout=%u "
-		   "--timeout=%u --connect-int=2 --ko-count=5 --max-buffers=8000",
-		   h->record->minor, ends, tenths, 2 * tenths);
+		   "--timeout=%u --connect-int=2 --ko-count=5 --max-buffers=8000%s",
+		   h->record->minor, ends, tenths, 2 * tenths,
+		   h->record->can_compare ? COMPARE_OPTION : "");
+}
+
+int drbd_allow_comparing(const struct drbd_half *h, struct sw_error *err)
+{
+	sw_autofree char *ends = h->record->link != NULL ? name_ends(h->record->link) : NULL;
+
+	return ends != NULL ? run(h, err, "drbdsetup net-options %s" COMPARE_OPTION, ends) : 0;
+}
+
+/* Without --start, DRBD would go on from where an earlier comparison broke off. */
+int drbd_compare(const struct drbd_half *h, struct sw_error *err)
+{
+	int rc = drbd_allow_comparing(h, err);
+
+	return rc ?: run(h, err, "drbdsetup verify %u --start=0", h->record->minor);
 }
 
 /* Without --force, the two would agree that the primary goes on alone, and ask nobody. */

@@ -24,9 +24,15 @@ int drbd_check_support(struct sw_error *err) SW_MUST_CHECK;
 /** Returns false if the kernel can't be asked, as for lack of descriptors. */
 bool drbd_read_state(const struct drbd_half *h, struct drbd_state *ret);
 
-/** Makes the files anew. The first half gets an empty file system; any other needs a resync. */
+/**
+ * Makes the files anew, after setting aside any that have a record. The first half gets an empty file
+ * system; any other needs a resync.
+ */
 int drbd_create(const struct drbd_half *h, bool is_first, struct sw_error *err) SW_MUST_CHECK;
-/** A whole half comes up as CONTENT_CURRENT for a primary, and otherwise as CONTENT_PAST. */
+/**
+ * A whole half comes up as CONTENT_CURRENT for a primary, and otherwise as CONTENT_PAST. A standby's half
+ * is not whole if a resync has begun since the drbd_flush that its record names.
+ */
 int drbd_up(const struct drbd_half *h, bool is_primary, struct sw_error *err) SW_MUST_CHECK;
 /** These take the steps of the same names in sync_plan.h. */
 int drbd_disconnect(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
@@ -39,6 +45,14 @@ int drbd_demote(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
 /** Writes that the local disk already has end with success, so kill the writers first. */
 int drbd_evict(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
 int drbd_down(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
+/** Like drbd_down, and makes the data durable if the record says that the half is closed. */
+int drbd_close(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
+/** Makes an attached half's data durable, and returns the value for SyncRecord.flushed_uuids. */
+int drbd_flush(const struct drbd_half *h, uint64_t *ret_uuids, struct sw_error *err) SW_MUST_CHECK;
+/** Call this when the record gains `can_compare` while the link is on. */
+int drbd_allow_comparing(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
+/** Begins to compare all blocks with the peer's. That changes neither half. */
+int drbd_compare(const struct drbd_half *h, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether a half that is down is known to be in the middle of a resync. */
 bool drbd_is_partial(const struct drbd_half *h);

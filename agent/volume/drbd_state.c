@@ -15,16 +15,14 @@ static Pb__SyncContent parse_content(const char *word)
 					      : PB__SYNC_CONTENT__CONTENT_NONE;
 }
 
-/* The progress is on a later line, before the next device. */
-static unsigned parse_percent(const char *text)
+/* The numbers are on later lines, before the next device. One that is missing counts as 0. */
+static uint64_t parse_number(const char *text, const char *label)
 {
-	const char *progress = strstr(text, "sync'ed:"), *next = strstr(text, " cs:");
-	unsigned long percent;
+	const char *found = strstr(text, label), *next = strstr(text, " cs:");
 
-	if (progress == NULL || (next != NULL && next < progress))
+	if (found == NULL || (next != NULL && next < found))
 		return 0;
-	percent = strtoul(progress + strlen("sync'ed:"), NULL, 10);
-	return percent < 100 ? (unsigned)percent : 99;
+	return strtoull(found + strlen(label), NULL, 10);
 }
 
 /* A line is like "1000: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----". */
@@ -33,6 +31,7 @@ struct drbd_state drbd_state_parse(const char *text, unsigned minor)
 	char start[24], link[24], role[16], peer_role[16], disk[16], peer_disk[16], protocol[3],
 		flag;
 	struct drbd_state s = {0};
+	uint64_t percent;
 
 	snprintf(start, sizeof start, "\n%2u: cs:", minor);
 	if ((text = strstr(text, start)) == NULL)
@@ -48,9 +47,33 @@ struct drbd_state drbd_state_parse(const char *text, unsigned minor)
 	s.content = parse_content(disk);
 	if (!sw_streq(link, "StandAlone"))
 		s.link = sw_streq(peer_role, "Unknown") ? LINK_WAITING : LINK_CONNECTED;
-	s.is_in_sync = sw_streq(link, "Connected") && sw_streq(disk, "UpToDate") &&
-		       sw_streq(peer_disk, "UpToDate");
+	s.is_comparing = sw_skip_prefix(link, "Verify") != NULL;
+	s.is_in_sync = (sw_streq(link, "Connected") || s.is_comparing) &&
+		       sw_streq(disk, "UpToDate") && sw_streq(peer_disk, "UpToDate");
 	s.awaits_bitmap = sw_skip_prefix(link, "WFBitMap") != NULL;
-	s.percent = parse_percent(text);
+	percent = parse_number(text, s.is_comparing ? "verified:" : "sync'ed:");
+	s.percent = percent < 100 ? (unsigned)percent : 99;
+	s.has_unequal_blocks = parse_number(text, " oos:") != 0;
+	s.read_kib = (uint32_t)parse_number(text, " dr:");
+	s.written_kib = (uint32_t)parse_number(text, " dw:");
 	return s;
+}
+
+uint64_t drbd_hash_uuids(const char *text)
+{
+	enum { N_UUIDS = 4, N_DIGITS = 16 };
+	uint64_t hash = 0;
+
+	for (int n = 0; *text != 0;) {
+		if (strspn(text, "0123456789ABCDEF") != N_DIGITS || text[N_DIGITS] != ':') {
+			text++; /* a warning may come first */
+			continue;
+		}
+		/* The lowest bit is the node's role. Records store the hash, so it must not change. */
+		hash = hash * 1000003 + (strtoull(text, NULL, 16) >> 1);
+		text += N_DIGITS;
+		if (++n == N_UUIDS)
+			return hash | UINT64_C(1) << 63;
+	}
+	return 0;
 }

@@ -7,6 +7,7 @@
  */
 #include "agent/volume/halves.h"
 
+#include "agent/volume/half_strays.h"
 #include "agent/volume/holdings.h"
 #include "agent/volume/local_copy.h"
 #include "base/clock.h"
@@ -439,14 +440,19 @@ static int unmount(struct work *k, bool disowns, struct sw_error *err)
 	return 0;
 }
 
+static bool has_stamped_member(const struct work *k)
+{
+	for (size_t i = 0; i < k->job->record->n_names; i++)
+		if (is_stamped(k, k->job->record->names[i]))
+			return true;
+	return false;
+}
+
 static bool has_files_to_keep(const struct work *k, const char *data)
 {
 	if (access(data, F_OK) != 0 && errno == ENOENT)
 		return false;
-	for (size_t i = 0; i < k->job->record->n_names; i++)
-		if (is_stamped(k, k->job->record->names[i]))
-			return true;
-	return is_root_mounted(k) || !drbd_is_partial(&k->job->drbd);
+	return has_stamped_member(k) || is_root_mounted(k) || !drbd_is_partial(&k->job->drbd);
 }
 
 static int unpack(struct work *k, struct sw_error *err)
@@ -454,6 +460,13 @@ static int unpack(struct work *k, struct sw_error *err)
 	sw_autofree char *data = sw_asprintf("%s/data", k->job->drbd.dir);
 	int rc = has_files_to_keep(k, data) ? mount_root(k, err) ?: unload_others(k, err) : 0;
 
+	/* A half that differs may have no sound file system, and the next standby waits for its place. */
+	if (rc != 0 && rc != SW_ECANCELED && k->job->record->differs && !has_stamped_member(k)) {
+		sw_warn("can't copy the files off a synchronous disk, so its image is kept",
+			SW_ERR(err));
+		*err = (struct sw_error){0};
+		return unmount(k, /* disowns */ true, err) ?: half_set_aside(k->job->drbd.dir, err);
+	}
 	return rc ?: unmount(k, /* disowns */ true, err);
 }
 

@@ -1,5 +1,6 @@
 #include "agent/volume/halves.h"
 
+#include "agent/volume/half_strays.h"
 #include "agent/volume/room.h"
 #include "base/assert.h"
 #include "base/blocking.h"
@@ -93,7 +94,7 @@ static void end_job(struct half_job *job, struct half_thread *t, const struct sw
 	struct half *h = job->half;
 
 	t->worker = NULL;
-	if (err->code != SW_ECANCELED) {
+	if (err->code != SW_ECANCELED && job->step != SYNC_TALLY) {
 		if (err->code != 0 && err->code != SW_EUNAVAIL &&
 		    (t == &h->device ? t->n_failures == QUIET_FAILURES_MAX
 				     : !sw_streq(err->msg, t->err.msg)))
@@ -118,7 +119,10 @@ const char *half_error(const struct half *h)
 		return "its half of the disk has had an I/O error: see the kernel's log";
 	if (h->record == NULL && sync_plan_part(&h->node) == PART_PRIMARY &&
 	    h->node.duty->group->sync->is_made)
-		return "its half of the disk is gone: was the node's disk replaced?";
+		return "its half of the disk is gone or can't be read: was the node's disk "
+		       "replaced?";
+	if (sync_plan_part(&h->node) == PART_PRIMARY && sync_plan_went_back(&h->node))
+		return "its half of the disk has gone back in time (swarmctl status)";
 	return h->device.n_failures > QUIET_FAILURES_MAX ? h->device.err.msg : h->files.err.msg;
 }
 
@@ -150,7 +154,7 @@ static const struct {
 } steps[SYNC_N_STEPS] = {
 	[SYNC_CREATE] = {"create", NULL, true},
 	[SYNC_SAVE] = {"save", NULL, true},
-	[SYNC_UP] = {"up"},
+	[SYNC_UP] = {"up", NULL, true},
 	[SYNC_DISCONNECT] = {"disconnect", drbd_disconnect},
 	[SYNC_PROMOTE] = {"promote", drbd_promote},
 	[SYNC_RESUME] = {"resume", drbd_resume},
@@ -159,9 +163,24 @@ static const struct {
 	[SYNC_RESIZE] = {"resize", drbd_resize},
 	[SYNC_DEMOTE] = {"demote", drbd_demote},
 	[SYNC_EVICT] = {"evict", drbd_evict},
-	[SYNC_DOWN] = {"down", drbd_down},
+	[SYNC_DOWN] = {"down", drbd_close, true},
 	[SYNC_DELETE] = {"delete", delete_half},
+	[SYNC_FLUSH] = {"flush", NULL, true},
+	[SYNC_COMPARE] = {"compare", drbd_compare},
+	[SYNC_APPROVE] = {"approve", NULL, true},
+	[SYNC_RETIRE] = {"retire", drbd_disconnect, true},
+	[SYNC_TALLY] = {"tally", NULL, true},
 };
+
+/* The record comes first, so that a half which is in use never counts as closed. */
+static int bring_up(const struct half_job *job, struct sw_error *err)
+{
+	int rc = save_record(job, err) ?: drbd_up(&job->drbd, job->is_primary, err);
+
+	if (rc != 0)
+		(void)!drbd_down(&job->drbd, NULL); /* so that the next step is this one again */
+	return rc;
+}
 
 static int take_step(struct worker *w, void *arg, struct sw_error *err)
 {
@@ -169,10 +188,14 @@ static int take_step(struct worker *w, void *arg, struct sw_error *err)
 	int rc = 0;
 
 	(void)w;
+	if (job->step == SYNC_UP)
+		return bring_up(job, err);
+	if (job->must_allow_comparing) /* held writes may be waiting, so a failure must not stop this */
+		(void)!drbd_allow_comparing(&job->drbd, NULL);
 	if (job->step == SYNC_CREATE)
 		rc = drbd_create(&job->drbd, job->is_primary, err);
-	else if (job->step == SYNC_UP && (rc = drbd_up(&job->drbd, job->is_primary, err)) != 0)
-		(void)!drbd_down(&job->drbd, NULL); /* so that the next step is this one again */
+	else if (job->step == SYNC_FLUSH)
+		rc = drbd_flush(&job->drbd, &job->record->flushed_uuids, err);
 	else if (steps[job->step].run != NULL)
 		rc = steps[job->step].run(&job->drbd, err);
 	return rc == 0 && steps[job->step].saves_record ? save_record(job, err) : rc;
@@ -186,12 +209,26 @@ static void half_on_step_end(void *arg, const struct sw_error *err)
 	if (job->step == SYNC_UP)
 		h->node.cannot_attach =
 			err->code != 0 && h->device.n_failures >= QUIET_FAILURES_MAX;
-	h->node.n_refusals += err->code == 0 && job->step == SYNC_CONNECT;
+	if (job->step == SYNC_TALLY && err->code != 0)
+		sw_trouble_note("can't record the writes to a synchronous disk", err->msg,
+				SW_TROUBLE_INCIDENT_MS);
+	sync_plan_end_step(&h->node, job->step, err->code == 0);
 	if (err->code == 0 && (steps[job->step].saves_record || job->step == SYNC_DELETE)) {
 		set_record(h, job->step == SYNC_DELETE ? NULL : take_ptr(&job->record));
-		duties_survey_soon(h->duties);
+		if (job->step != SYNC_TALLY)
+			duties_survey_soon(h->duties);
 	}
 	end_job(job, &h->device, err, DEVICE_DOUBLINGS_MAX);
+}
+
+/* A tally has its own pace, and comes between the attempts at another step without hiding their error. */
+static bool may_begin(struct half *h, enum sync_step step)
+{
+	if (step == SYNC_ASK || step == SYNC_TALLY)
+		return step == SYNC_TALLY;
+	if (step != h->device.key)
+		h->device = (struct half_thread){.key = step};
+	return step != SYNC_WAIT && sw_mono_ms() >= h->device.again_ms;
 }
 
 static void advance_device(struct half *h)
@@ -203,21 +240,19 @@ static void advance_device(struct half *h)
 	if (h->device.n_failures > 0 && sw_mono_ms() < h->device.again_ms && h->node.ask != 0)
 		return;
 	step = sync_plan_step(&h->node, sw_rand_new_seed() | 1);
-	if (step == SYNC_ASK)
+	if (!may_begin(h, step))
 		return;
-	if (step != h->device.key)
-		h->device = (struct half_thread){.key = step};
-	if (step == SYNC_WAIT || sw_mono_ms() < h->device.again_ms)
-		return;
-	if (h->device.n_failures == 0)
+	if (h->device.n_failures == 0 && step != SYNC_TALLY)
 		sw_info("synchronous disk", SW_ID("disk", h->node.disk_id),
 			SW_STR("step", steps[step].name));
 	if (step == SYNC_EVICT)
 		half_kill_users(h);
-	job = job_new(h, steps[step].saves_record ? sync_plan_record(&h->node)
+	job = job_new(h, steps[step].saves_record ? sync_plan_record_for(&h->node, step)
 						  : msg_clone(&h->record->base));
 	job->step = step;
 	job->record->minor = h->minor;
+	job->must_allow_comparing = h->record != NULL && h->node.drbd.link != LINK_OFF &&
+				    job->record->can_compare && !h->record->can_compare;
 	if (step == SYNC_CREATE || step == SYNC_GROW) {
 		SW_ASSERT(job->group != NULL);
 		job->record->size = job->group->sync->size;
@@ -320,6 +355,17 @@ static void report_if_needed(struct half *h)
 
 /* ---- the halves ---- */
 
+static bool is_any_comparing(const struct duties *d)
+{
+	struct ordered_map_iter it = ordered_map_begin(&d->halves.by_id);
+
+	for (const struct half *h; (h = ordered_map_next(&it)) != NULL;)
+		if (h->node.drbd.is_comparing ||
+		    (h->device.worker != NULL && h->device.key == SYNC_COMPARE))
+			return true;
+	return false;
+}
+
 /* Returns false if the kernel's state is not known. */
 static bool look(struct half *h)
 {
@@ -341,6 +387,8 @@ static bool look(struct half *h)
 	h->is_holding = n->drbd.is_held;
 	h->bitmap_ms = n->drbd.awaits_bitmap ? h->bitmap_ms ?: sw_mono_ms() : 0;
 	n->is_stuck = h->bitmap_ms != 0 && sw_mono_ms() - h->bitmap_ms > BITMAP_WAIT_MS;
+	n->now_ms = sw_wall_ms();
+	n->is_host_comparing = is_any_comparing(h->duties);
 	n->has_users = n->drbd.is_primary && !sync_plan_is_open(n) && half_has_users(h);
 	return true;
 }
@@ -417,12 +465,14 @@ static void halves_on_timer(struct sw_timer *timer)
 
 static bool is_minor_taken(const struct duties *d, unsigned minor)
 {
+	SW_ALLOW_BLOCKING(); /* safe: the file is in memory */
+	sw_autofree char *device = sw_asprintf("/sys/block/drbd%u", minor);
 	struct ordered_map_iter it = ordered_map_begin(&d->halves.by_id);
 
 	for (const struct half *h; (h = ordered_map_next(&it)) != NULL;)
 		if (h->minor == minor)
 			return true;
-	return false;
+	return sw_path_exists(device); /* a half whose record can't be read may still be attached */
 }
 
 static struct half *need_half(struct duties *d, uint64_t disk_id)
@@ -478,14 +528,13 @@ void halves_start(struct duties *d)
 	SW_ALLOW_BLOCKING(); /* safe: the node is not sending heartbeats yet */
 	sw_autostrv char **entries = NULL;
 
+	half_report_strays(d->copies.disks_dir);
 	sw_list_dir(AT_FDCWD, d->copies.disks_dir, SIZE_MAX, &entries);
 	for (char **entry = entries; *entry != NULL; entry++) {
-		sw_autofree char *path = sw_asprintf("%s/%s/record", d->copies.disks_dir, *entry);
-		sw_automsg Pb__SyncRecord *r =
-			copies_read_message(path, &pb__sync_record__descriptor);
+		sw_automsg Pb__SyncRecord *r = half_read_record(d->copies.disks_dir, *entry);
 		struct half *h;
 
-		if (r == NULL || !sw_streq(sw_id_format(r->disk_id).text, *entry))
+		if (r == NULL)
 			continue;
 		h = need_half(d, r->disk_id);
 		h->minor = r->minor;

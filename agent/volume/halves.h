@@ -42,6 +42,7 @@ struct half_job {
 	enum sync_step step;
 	enum sync_goal goal;
 	bool is_primary;
+	bool must_allow_comparing; /* the link is on, and the record gains `can_compare` */
 	uint64_t device_size;
 };
 

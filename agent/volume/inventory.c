@@ -3,6 +3,7 @@
  * after anything that may have changed it, and now and then for what an operator did by hand.
  */
 #include "agent/volume/drbd.h"
+#include "agent/volume/half_strays.h"
 #include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
 #include "base/blocking.h"
@@ -87,6 +88,7 @@ static void survey_in_thread(struct sw_job *job)
 	}
 	v->found = holdings_survey(&d->copies);
 	v->found_support = survey_support(d);
+	half_report_strays(d->copies.disks_dir);
 }
 
 static void inventory_on_surveyed(struct sw_job *job)

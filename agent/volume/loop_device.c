@@ -35,6 +35,13 @@ int loop_file_allocate(const char *path, uint64_t n_bytes, struct sw_error *err)
 	return 0;
 }
 
+int loop_file_flush(const char *path, struct sw_error *err)
+{
+	sw_autoclose int fd = open(path, O_RDWR | O_CLOEXEC);
+
+	return fd < 0 || fsync(fd) != 0 ? sw_fail_sys(err, errno, "can't flush %s", path) : 0;
+}
+
 char *loop_device_path(unsigned number)
 {
 	return sw_asprintf("/dev/loop%u", number);
@@ -61,7 +68,10 @@ int loop_device_attach(unsigned number, const char *path, int *ret_fd, struct sw
 {
 	sw_autofree char *device = loop_device_path(number);
 	sw_autoclose int file_fd = open(path, O_RDWR | O_CLOEXEC);
-	/* With direct I/O, writing back the volume's pages needs no further pages. */
+	/*
+	 * With direct I/O, writing back the volume's pages needs no further pages. The kernel silently
+	 * does without it on a disk with larger sectors, so no promise may depend on it.
+	 */
 	struct loop_config config = {.fd = (uint32_t)file_fd,
 				     .block_size = SECTOR_BYTES,
 				     .info.lo_flags = LO_FLAGS_AUTOCLEAR | LO_FLAGS_DIRECT_IO};

@@ -7,6 +7,8 @@
 
 /** Creates or enlarges the file, durably, so that writing its first `n_bytes` can't run out of room. */
 int loop_file_allocate(const char *path, uint64_t n_bytes, struct sw_error *err) SW_MUST_CHECK;
+/** Makes durable all that a loop device has written to the file. */
+int loop_file_flush(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 /** Returns "/dev/loopNUMBER". The caller frees it. */
 char *loop_device_path(unsigned number);

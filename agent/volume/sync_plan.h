@@ -32,7 +32,7 @@ enum sync_step {
 	SYNC_ASK,    /* wait for the leader to grant sync_node.ask */
 	SYNC_CREATE, /* make the half and its record; the primary's gets a file system */
 	SYNC_SAVE,   /* write the record from sync_plan_record */
-	SYNC_UP,     /* attach it to a device */
+	SYNC_UP,     /* save the record, and attach the half to a device */
 	SYNC_DISCONNECT,
 	SYNC_PROMOTE, /* take writes, alone */
 	SYNC_RESUME,  /* disconnect, and let the held writes go on, alone */
@@ -41,9 +41,23 @@ enum sync_step {
 	SYNC_RESIZE, /* enlarge the device */
 	SYNC_DEMOTE,
 	SYNC_EVICT, /* kill the containers, disconnect, detach, and fail all I/O */
-	SYNC_DOWN,
+	SYNC_DOWN,  /* detach it, flush it, and save the record */
 	SYNC_DELETE,
+	SYNC_FLUSH,   /* make durable what a resync has copied, and save the record */
+	SYNC_COMPARE, /* begin to compare the halves */
+	SYNC_APPROVE, /* record that they were equal */
+	SYNC_RETIRE,  /* disconnect, and record that the half is to be kept and replaced */
+	SYNC_TALLY,   /* record that the primary has written more */
 	SYNC_N_STEPS
+};
+
+/** How things stood when a step began. */
+struct sync_moment {
+	bool is_set;
+	struct drbd_state drbd;
+	uint64_t turn;
+	int64_t time_ms;
+	int64_t peer_crash_ms;
 };
 
 /** All that a node knows. Only the record and the kernel's state outlast its agent. */
@@ -60,6 +74,13 @@ struct sync_node {
 	bool is_stuck;                /* a handshake has taken too long, and blocks the writes */
 	uint64_t ask;                 /* only sync_plan_step changes this */
 	unsigned n_refusals; /* the SYNC_CONNECTs that have succeeded since the last connection */
+	int64_t now_ms;
+	bool is_host_comparing; /* one of the node's halves is being compared */
+	/* Only sync_plan_step and sync_plan_end_step change the rest. */
+	struct sync_moment step;              /* the latest */
+	struct sync_moment flush, comparison; /* unset once the halves are not in sync */
+	struct sync_moment tally;
+	bool has_found_difference;
 };
 
 /** Whether the group gives the node anything to do about the disk. */
@@ -73,6 +94,12 @@ enum sync_goal sync_plan_goal(const struct sync_node *n);
 enum sync_step sync_plan_step(struct sync_node *n, uint64_t nonce);
 /** Returns what the record should be, apart from `minor` and a new `size`. The caller frees it. */
 Pb__SyncRecord *sync_plan_record(const struct sync_node *n);
+/** Likewise, for a step that saves the record. SYNC_FLUSH must add `flushed_uuids`. */
+Pb__SyncRecord *sync_plan_record_for(const struct sync_node *n, enum sync_step step);
+/** Call this when the step that sync_plan_step last returned has ended. */
+void sync_plan_end_step(struct sync_node *n, enum sync_step step, bool has_succeeded);
+/** Whether the half is older than it has been, as after the node was restored from a snapshot. */
+bool sync_plan_went_back(const struct sync_node *n);
 /** Returns the report without its errors, after sync_plan_step. Needs a duty. The caller frees it. */
 Pb__SyncReport *sync_plan_report(const struct sync_node *n);
 /** Whether containers may start with files that are mounted from the disk. */

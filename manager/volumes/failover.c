@@ -4,6 +4,7 @@
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
+#include "proto/sync_state.h"
 
 enum {
 	/* The primary may notice a break this much later than the standby, and serves reads until then. */
@@ -193,7 +194,8 @@ static bool switch_if_needed(struct group_view *v)
 	Pb__VolumeReply unused = PB__VOLUME_REPLY__INIT;
 	bool is_lost;
 
-	if (!sync_standby_has_everything(g))
+	/* Whoever has restored the primary from a snapshot may want the older data. */
+	if (!sync_standby_has_everything(g) || group_primary_checks(g)->went_back)
 		return false;
 	is_lost = primary_is_lost(v, primary);
 	if (!is_lost && !primary_is_leaving(v, primary))

@@ -3,7 +3,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/held_data.h"
+#include "proto/sync_state.h"
 #include "proto/sync_support.h"
 
 enum { TEXT_MAX_BYTES = 400 };
@@ -93,6 +95,8 @@ static void begin_pair(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t standby
 	s->paired_ms = store_tx_now(tx);
 	s->both_until_ms = 0;
 	s->generation++;
+	if (s->audit != NULL)
+		s->audit->standby_tally = 0;
 }
 
 bool sync_standby_has_everything(const Pb__VolumeGroup *g)
@@ -117,6 +121,12 @@ void sync_swap_roles(struct store_tx *tx, Pb__VolumeGroup *g)
 	begin_turn(tx, g, PB__SYNC_STATE__SYNC_BOTH);
 	g->sync->standby_id = g->primary_id;
 	g->sync->generation++;
+	if (g->sync->audit != NULL) {
+		uint64_t tally = g->sync->audit->primary_tally;
+
+		g->sync->audit->primary_tally = g->sync->audit->standby_tally;
+		g->sync->audit->standby_tally = tally;
+	}
 }
 
 void sync_set_standby(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node_id)
@@ -132,6 +142,9 @@ void sync_set_standby(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node_id)
 
 void sync_disown_peer(struct store_tx *tx, Pb__VolumeGroup *g)
 {
+	if (g->sync->audit != NULL && group_target_id(g) == g->sync->standby_id &&
+	    g->state == PB__GROUP_STATE__GROUP_PROMOTING) /* the operator has chosen that half */
+		g->sync->audit->primary_tally = 0;
 	begin_pair(tx, g, 0);
 }
 
@@ -205,7 +218,7 @@ static void forget_deleted_spares(Pb__VolumeGroup *g, uint64_t node_id, const Pb
 				row_remove_at(g->spares, &g->n_spares, i);
 }
 
-static void store_report(Pb__SyncReport **field, const Pb__SyncReport *r)
+static void store_report(const Pb__SyncDisk *s, Pb__SyncReport **field, const Pb__SyncReport *r)
 {
 	sw_autofree char *error = sw_shorten(r->error, TEXT_MAX_BYTES);
 	sw_autofree char *image_error = sw_shorten(r->image_error, TEXT_MAX_BYTES);
@@ -214,8 +227,39 @@ static void store_report(Pb__SyncReport **field, const Pb__SyncReport *r)
 	bounded.error = error;
 	bounded.image_error = image_error;
 	bounded.n_deleted_pairs = 0;
+	if (s->audit == NULL)
+		bounded.checks = NULL;
 	msg_free((ProtobufCMessage *)*field);
 	*field = msg_clone(&bounded.base);
+}
+
+/* Call this before the report is stored. */
+static void record_checks(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node_id,
+			  const Pb__SyncChecks *c)
+{
+	const struct store *store = store_tx_get_store(tx);
+	Pb__SyncDisk *s = g->sync;
+
+	if (s->audit == NULL &&
+	    format_version_of_cluster(store_cluster(store)) >= FORMAT_VERSION(0, 4))
+		s->audit = msg_new(&pb__sync_audit__descriptor);
+	if (s->audit == NULL || c == NULL || (node_id != g->primary_id && node_id != s->standby_id))
+		return;
+	if (node_id == g->primary_id && c->tally > s->audit->primary_tally)
+		s->audit->primary_tally = c->tally;
+	if (c->went_back &&
+	    !(node_id == g->primary_id ? group_primary_checks(g) : group_standby_checks(g))
+		     ->went_back)
+		row_add_event(tx, g, "went_back", "the disk of %s has gone back in time",
+			      row_node_name(store, node_id));
+	/* One event is enough until the data has been on two disks again. */
+	if (node_id == s->standby_id && c->differs &&
+	    (s->audit->differed_id != node_id || s->audit->differed_ms < s->state_ms)) {
+		s->audit->differed_ms = store_tx_now(tx);
+		s->audit->differed_id = node_id;
+		row_add_event(tx, g, "differs", "the copies on %s and %s differ",
+			      row_node_name(store, g->primary_id), row_node_name(store, node_id));
+	}
 }
 
 /* A primary that still asks could use its grant later. A disk that grows may need a resync. */
@@ -242,8 +286,9 @@ static void decide(struct store_tx *tx, Pb__VolumeGroup *g)
 		s->standby_grant = standby->ask;
 		begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
 	} else if (s->state == PB__SYNC_STATE__SYNC_BOTH) {
-		/* DRBD does not hold writes when the standby's disk fails. */
-		if (primary->is_serving && !primary->is_in_sync)
+		/* DRBD does not hold writes when the standby's disk fails, or differs. */
+		if ((primary->is_serving && !primary->is_in_sync) ||
+		    group_standby_checks(g)->differs)
 			begin_turn(tx, g, PB__SYNC_STATE__SYNC_ALONE);
 	} else if (are_in_sync(primary, standby)) {
 		set_state(tx, g, PB__SYNC_STATE__SYNC_BOTH);
@@ -263,10 +308,11 @@ void sync_apply_report(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node_id
 	forget_deleted_spares(g, node_id, r);
 	if (s == NULL || r->disk_id != s->id || r->turn != s->turn)
 		return;
+	record_checks(tx, g, node_id, r->checks);
 	if (node_id == g->primary_id) {
-		store_report(&s->primary, r);
+		store_report(s, &s->primary, r);
 	} else if (node_id == s->standby_id) {
-		store_report(&s->standby, r);
+		store_report(s, &s->standby, r);
 		s->apart_ms = r->is_connected ? 0 : s->apart_ms ?: store_tx_now(tx);
 	}
 	if (s->state != PB__SYNC_STATE__SYNC_IN_DOUBT && g->newer == NULL)

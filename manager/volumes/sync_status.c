@@ -16,6 +16,7 @@ enum {
 	FIRST_COPY_MARGIN_MS = 5 * 60 * 1000,
 	FIRST_COPY_BYTES_PER_MS = 1000,
 	NODES_NAMED_MAX = 3,
+	DIFFERENCE_ALERT_MS = 24 * 3600 * 1000,
 };
 
 struct survey {
@@ -206,6 +207,39 @@ static void alert_about_one_disk(const struct survey *v)
 	      sw_buf_take(&b), subcommand, one_disk_since_ms(v->store, g));
 }
 
+static void alert_about_older_primary(const struct survey *v)
+{
+	sw_autofree char *adopt = tie_command("adopt", v->g->members[0]->name);
+	struct sw_buf b = SW_BUF_INIT(8192);
+	bool can_promote = group_has_complete_half(v->g);
+
+	sw_buf_addf(&b,
+		    "%s has older data than it had before, as after a restore from a snapshot. "
+		    "\"%s %s\" goes on with that",
+		    v->primary_name, adopt, v->primary_name);
+	if (can_promote)
+		sw_buf_addf(&b, ", and a promotion with the data on %s. The other copy is kept",
+			    v->standby_name);
+	alert(v, "waits, because its disk has gone back in time", sw_buf_take(&b),
+	      can_promote ? "promote" : "backups", 0);
+}
+
+/* The standby is soon in sync again, but only a person can tell which copy was right. */
+static void alert_about_difference(const struct survey *v, int64_t now_ms)
+{
+	const Pb__SyncAudit *audit = group_sync(v->g)->audit;
+
+	if (audit == NULL || audit->differed_id == 0 ||
+	    (now_ms >= audit->differed_ms + DIFFERENCE_ALERT_MS &&
+	     !group_standby_checks(v->g)->differs))
+		return;
+	alert(v, "had two copies that differed",
+	      sw_asprintf("either may be damaged: check the data. %s keeps its copy as another "
+			  "volume (swarmctl volume ls)",
+			  row_node_name(v->store, audit->differed_id)),
+	      "inspect", audit->differed_ms);
+}
+
 static int check_takeover(const struct survey *v, struct sw_error *err)
 {
 	if (v->sched != NULL && !sched_has_room_for_takeovers(v->sched, v->standby->id))
@@ -250,8 +284,11 @@ void sync_list_alerts(const struct store *s, const struct sched *sched, const Pb
 	members_gather_group(v.tx, g, &v.gathering);
 	if (due_ms == 0)
 		check_two_disks(&v);
+	else if (group_primary_checks(g)->went_back && row_node_is_ready(s, g->primary_id))
+		alert_about_older_primary(&v);
 	else if (now_ms >= due_ms)
 		alert_about_one_disk(&v);
+	alert_about_difference(&v, now_ms);
 	if (*image_error != 0)
 		alert(&v, "has a standby that lacks an image of its tasks",
 		      sw_asprintf("on %s: %s", v.standby_name, image_error), "inspect", 0);

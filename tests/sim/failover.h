@@ -37,7 +37,12 @@ struct half {
 	uint64_t agreed_size;
 	bool is_refused;      /* DRBD sees a split brain, though no acknowledged write differs */
 	bool has_dropped_out; /* it has failed since it was last in sync */
+	unsigned n_resyncs;   /* stands for the hash of DRBD's UUIDs */
+	bool has_holes;       /* blocks are wrong, and DRBD does not know */
+	bool has_rotted;      /* that is a fault's doing, and no crash hints at it */
 	/* In the kernel. */
+	bool is_unflushed; /* a power cut would leave holes */
+	int compare_ticks;
 	struct drbd_state drbd;
 	uint64_t peer_id;
 	struct half *peer; /* NULL once the connection is broken, which `drbd` shows later */
@@ -110,6 +115,7 @@ extern struct world {
 	unsigned era;
 	unsigned backup[N_VOLUMES];
 	unsigned n_writes, n_takeovers, n_moves;
+	bool may_differ;    /* a fault has changed a half behind DRBD's back */
 	uint64_t writer_id; /* of the last write */
 	int write_tick;
 } w;
@@ -152,6 +158,8 @@ void check_write_off(unsigned version);
 /** Notes that the managers are about to go back to a backup. */
 void check_restore(void);
 void check_backup(void);
+/** Checks that a half with holes does not count as the second copy. */
+void check_second_copy(const struct half *h);
 
 /* failover_drbd.c */
 void drbd_run(struct half *h);

@@ -114,10 +114,21 @@ unsigned check_write(const struct task *t, const struct half *h, int volume, uns
 /* Invariant 2. */
 void check_promotion(const struct half *h)
 {
-	REQUIRE(h->is_whole);
+	REQUIRE(h->is_whole && !h->has_holes);
 	if (h->files[0].exists && h->node->era == w.era &&
 	    group_sync(stored_group())->id == h->plan.disk_id)
 		REQUIRE(includes(h->files[0].version, latest[w.era][0]));
+}
+
+/* Invariant 6. Power cuts alone must never make the halves differ. */
+void check_second_copy(const struct half *h)
+{
+	const Pb__VolumeGroup *g = stored_group();
+
+	if (!h->has_holes || h->drbd.content != PB__SYNC_CONTENT__CONTENT_CURRENT)
+		return;
+	REQUIRE(w.may_differ);
+	REQUIRE(h->has_rotted || group_sync(g)->state != PB__SYNC_STATE__SYNC_BOTH);
 }
 
 /* ---- what is overwritten ---- */
@@ -126,6 +137,7 @@ void check_promotion(const struct half *h)
 void check_resync(const struct half *source, const struct half *target)
 {
 	REQUIRE(includes(source->files[0].version, target->files[0].version));
+	REQUIRE(!target->record->differs);
 }
 
 void check_write_off(unsigned version)

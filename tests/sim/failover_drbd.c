@@ -21,7 +21,7 @@ static void break_connection(struct half *h)
 		return;
 	EACH (end, ends) {
 		(*end)->peer = NULL;
-		(*end)->resync_ticks = 0;
+		(*end)->resync_ticks = (*end)->compare_ticks = 0;
 		(*end)->notice_ticks = 3 * SECOND + below(SECOND);
 	}
 }
@@ -29,7 +29,7 @@ static void break_connection(struct half *h)
 static void notice_break(struct half *h, enum drbd_link link)
 {
 	h->drbd.is_held |= h->drbd.is_primary && h->drbd.is_in_sync;
-	h->drbd.is_in_sync = h->drbd.peer_is_primary = false;
+	h->drbd.is_in_sync = h->drbd.is_comparing = h->drbd.peer_is_primary = false;
 	h->drbd.link = link;
 	h->notice_ticks = 0;
 }
@@ -47,6 +47,8 @@ void drbd_disconnect(struct half *h)
 void drbd_power_off(struct half *h)
 {
 	break_connection(h);
+	h->has_holes |= h->is_unflushed;
+	h->is_unflushed = false;
 	h->is_refused |= h->drbd.is_primary && below(10) == 0;
 	h->notice_ticks = 0;
 	h->drbd = (struct drbd_state){0};
@@ -102,6 +104,8 @@ void drbd_write(struct half *h, int volume, struct file file)
 		h->files[volume] = file;
 	if (h->peer != NULL && is_current(h->peer))
 		h->peer->files[volume] = file;
+	h->drbd.written_kib += 4;
+	h->is_unflushed = false;
 	if (!h->drbd.is_in_sync)
 		drbd_go_alone(is_current(h) || h->peer == NULL ? h : h->peer);
 }
@@ -113,6 +117,7 @@ static void finish_resync(struct half *source, struct half *target)
 	memcpy(target->files, source->files, sizeof target->files);
 	target->branch = source->branch;
 	target->is_whole = true;
+	target->n_resyncs += target->drbd.content == PB__SYNC_CONTENT__CONTENT_PARTIAL;
 	target->has_dropped_out = source->has_dropped_out = false;
 	target->drbd.content = source->drbd.content = PB__SYNC_CONTENT__CONTENT_CURRENT;
 	target->drbd.is_in_sync = source->drbd.is_in_sync = true;
@@ -146,6 +151,8 @@ static void shake_hands(struct half *source, struct half *target)
 	for (int i = 0; i < N_VOLUMES; i++)
 		check_destroy(i, &target->files[i].version);
 	target->is_whole = false;
+	target->is_unflushed = true;
+	target->n_resyncs++;
 	target->drbd.content = PB__SYNC_CONTENT__CONTENT_PARTIAL;
 	target->resync_ticks = 1 + below(2 * SECOND);
 }
@@ -160,6 +167,12 @@ void drbd_run(struct half *h)
 {
 	struct half *other;
 
+	check_second_copy(h);
+	if (h->compare_ticks > 0 && --h->compare_ticks == 0) {
+		h->drbd.is_comparing = false;
+		h->drbd.has_unequal_blocks = h->has_holes;
+		h->drbd.read_kib += (uint32_t)(h->drbd.size / 1024);
+	}
 	if (h->peer != NULL && !can_reach(h, h->peer))
 		break_connection(h);
 	if (h->notice_ticks > 0 && --h->notice_ticks == 0)

@@ -1,4 +1,5 @@
 /* The faults, and the commands of operators, in failover_sim. */
+#include "proto/sync_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/failover.h"
 
@@ -379,6 +380,81 @@ static void lose_primary_while_member_joins(struct node *primary, struct node *s
 	node_power_off(primary, 20 * SECOND);
 }
 
+static struct half *half_on(struct node *n)
+{
+	return halves_find(n, stored_group()->sync->id);
+}
+
+static void cut_standby_after_resync(struct node *primary, struct node *standby)
+{
+	(void)primary;
+	cut_link(standby, 10 * SECOND);
+	wait_about(6);
+	node_kill_agent(standby, below(20 * SECOND));
+	wait_about(8);
+	node_power_off(standby, SECOND);
+}
+
+static void require_kept_soon(const struct node *n)
+{
+	unsigned n_kept = n->copies[0].n_kept;
+
+	wait_about(40);
+	REQUIRE(n->copies[0].n_kept > n_kept);
+}
+
+/* DRBD's UUIDs are the same as at the snapshot, so it sees only the power cut. */
+static void restore_standby(struct node *primary, struct node *standby)
+{
+	(void)primary;
+	node_power_off(standby, 10 * SECOND);
+	w.may_differ = half_on(standby)->has_holes = true;
+	require_kept_soon(standby);
+	REQUIRE(stored_group()->sync->audit->differed_id == standby->id);
+}
+
+/* Release 0.3 did not record any comparison. */
+static void upgrade_damaged_standby(struct node *primary, struct node *standby)
+{
+	struct half *h = half_on(standby);
+
+	(void)primary;
+	node_kill_agent(standby, SECOND);
+	h->record->compared_ms = 0;
+	w.may_differ = h->has_holes = h->has_rotted = true;
+	require_kept_soon(standby);
+}
+
+static void restore_primary(struct node *primary, struct node *standby)
+{
+	struct half *h = half_on(primary), snapshot = *h;
+	bool precedes_takeover = below(3) != 0;
+	unsigned n_writes;
+
+	snapshot.record = msg_clone(&h->record->base);
+	wait_about(12);
+	node_power_off(primary, precedes_takeover ? 1 : 20 * SECOND);
+	msg_free(&h->record->base);
+	h->record = snapshot.record;
+	memcpy(h->files, snapshot.files, sizeof h->files);
+	if (!precedes_takeover) {
+		require_kept_soon(primary);
+		return;
+	}
+	if (below(2) == 0)
+		node_power_off(standby, 10 * SECOND);
+	n_writes = w.n_writes;
+	wait_about(30);
+	REQUIRE(w.n_writes == n_writes && group_primary_checks(stored_group())->went_back);
+	if (below(2) == 0) {
+		operator_request(REQUEST_PROMOTION, "a", "");
+		require_kept_soon(primary);
+	} else {
+		operator_adopt("a", name_of(primary->id), "");
+		require_kept_soon(standby);
+	}
+}
+
 void events_run_story(void)
 {
 	static void (*const stories[])(struct node * primary,
@@ -390,7 +466,11 @@ void events_run_story(void)
 								 lose_lone_primary,
 								 bypass_lone_primary,
 								 lose_primary_while_packing,
-								 lose_primary_while_member_joins};
+								 lose_primary_while_member_joins,
+								 cut_standby_after_resync,
+								 restore_standby,
+								 upgrade_damaged_standby,
+								 restore_primary};
 	const Pb__VolumeGroup *g = stored_group();
 	int story = below(SW_COUNT(stories));
 

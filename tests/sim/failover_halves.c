@@ -23,7 +23,7 @@ void half_wipe(struct half *h)
 		h->files[i].exists = false;
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&h->record));
-	h->is_whole = h->is_refused = false;
+	h->is_whole = h->is_refused = h->has_holes = h->has_rotted = h->is_unflushed = false;
 	h->branch = 0;
 }
 
@@ -151,8 +151,26 @@ static void step_create(struct half *h)
 	h->is_whole = h->step_part == PART_PRIMARY;
 }
 
+static void step_flush(struct half *h)
+{
+	step_save(h);
+	h->is_unflushed = h->resync_ticks > 0;
+	h->record->flushed_uuids = h->is_unflushed ? UINT64_MAX : 1 + h->n_resyncs;
+}
+
+static void step_compare(struct half *h)
+{
+	h->drbd.is_comparing = h->drbd.is_in_sync;
+	h->compare_ticks = h->peer != NULL ? 1 + below(2 * SECOND) : 0;
+}
+
 static void step_up(struct half *h)
 {
+	step_save(h);
+	/* The next resync then copies every block. */
+	if (h->step_part != PART_PRIMARY && h->record->flushed_uuids != 0 &&
+	    h->record->flushed_uuids != 1 + h->n_resyncs)
+		h->is_whole = h->has_holes = false;
 	h->drbd = (struct drbd_state){.exists = true, .size = h->agreed_size};
 	h->drbd.content = !h->is_whole                   ? PB__SYNC_CONTENT__CONTENT_PARTIAL
 			  : h->step_part == PART_PRIMARY ? PB__SYNC_CONTENT__CONTENT_CURRENT
@@ -175,7 +193,6 @@ static void step_connect(struct half *h)
 		if (n->id == (h->record->link->peer_address & 0xff))
 			h->peer_id = n->id;
 	h->drbd.link = LINK_WAITING;
-	h->plan.n_refusals++;
 }
 
 static void step_resize(struct half *h)
@@ -209,8 +226,11 @@ static void step_evict(struct half *h)
 
 static void step_down(struct half *h)
 {
-	if (!is_busy(h))
-		h->drbd = (struct drbd_state){0};
+	if (is_busy(h))
+		return;
+	h->drbd = (struct drbd_state){0};
+	step_save(h);
+	h->is_unflushed &= !h->record->is_closed;
 }
 
 static const struct {
@@ -231,6 +251,11 @@ static const struct {
 	[SYNC_EVICT] = {"evict", step_evict, true},
 	[SYNC_DOWN] = {"down", step_down, true},
 	[SYNC_DELETE] = {"delete", half_wipe},
+	[SYNC_FLUSH] = {"flush", step_flush},
+	[SYNC_COMPARE] = {"compare", step_compare},
+	[SYNC_APPROVE] = {"approve", step_save},
+	[SYNC_RETIRE] = {"retire", step_save, true},
+	[SYNC_TALLY] = {"tally", step_save},
 };
 
 static void continue_step(struct half *h)
@@ -243,6 +268,7 @@ static void continue_step(struct half *h)
 	}
 	trace("n%u: %s", (unsigned)h->node->id, steps[h->step].name);
 	steps[h->step].run(h);
+	sync_plan_end_step(&h->plan, h->step, /* has_succeeded */ true);
 	h->step = SYNC_WAIT;
 }
 
@@ -273,7 +299,7 @@ static void begin_step(struct half *h)
 	h->step_ticks = w.has_faults && below(30) == 0 ? below(8 * SECOND) : 0;
 	h->step_part = sync_plan_part(&h->plan);
 	msg_free((ProtobufCMessage *)h->next_record);
-	h->next_record = sync_plan_record(&h->plan);
+	h->next_record = sync_plan_record_for(&h->plan, step);
 	h->next_size = h->plan.duty != NULL ? group_sync(h->plan.duty->group)->size : 0;
 }
 
@@ -289,6 +315,7 @@ static void look(struct half *h)
 		    sync_plan_is_named(d->current->group, n->id, h->plan.disk_id))
 			h->plan.duty = d->current;
 	h->plan.has_heard = n->has_heard;
+	h->plan.now_ms = sim.now_ms;
 	h->plan.record = h->record;
 	h->plan.drbd = h->drbd;
 	h->plan.is_shutting_down = n->shutdown_tick != 0 && !node_uses(n, 0);

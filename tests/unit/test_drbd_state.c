@@ -33,6 +33,8 @@ static void each_state_is_understood(void **state)
 		 "waiting current primary"},
 		{"cs:Connected ro:Primary/Secondary ds:UpToDate/Diskless C r-----",
 		 "connected current primary"},
+		{"cs:VerifyS ro:Secondary/Primary ds:UpToDate/UpToDate C r-----",
+		 "connected current peer-primary in-sync"},
 		/* These three lines are put together from DRBD's words. */
 		{"cs:StandAlone ro:Secondary/Unknown ds:Consistent/DUnknown   r-----", "off past"},
 		{"cs:WFBitMapT ro:Secondary/Primary ds:Outdated/UpToDate C r-----",
@@ -78,10 +80,35 @@ static void a_line_that_ends_before_its_flags_is_not_in_sync(void **state)
 	}
 }
 
+static void counters_are_read(void **state)
+{
+	struct drbd_state s = drbd_state_parse(HEAD "1000: " IN_SYNC "\n" COUNTERS, 1000);
+
+	(void)state;
+	assert_int_equal(s.read_kib, 17);
+	assert_int_equal(s.written_kib, 4);
+	assert_true(s.has_unequal_blocks);
+}
+
+#define OLDER ":0000000000000000:A1B2000000000004:A1B1000000000004"
+
+static void the_hash_of_uuids_ignores_roles_flags_and_warnings(void **state)
+{
+	uint64_t hash = drbd_hash_uuids("5F00000000000010" OLDER ":1:1:0:1:0:0:0\n");
+
+	(void)state;
+	assert_int_not_equal(hash, 0);
+	assert_int_equal(drbd_hash_uuids("WARN: x\n5F00000000000011" OLDER ":1:0:0:0\n"), hash);
+	assert_int_not_equal(drbd_hash_uuids("5F00000000000012" OLDER ":1:1:0:1\n"), hash);
+	assert_int_equal(drbd_hash_uuids(OLDER ":"), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_state_is_understood),
+		cmocka_unit_test(counters_are_read),
+		cmocka_unit_test(the_hash_of_uuids_ignores_roles_flags_and_warnings),
 		cmocka_unit_test(a_device_gets_nothing_from_its_neighbors),
 		cmocka_unit_test(a_line_that_ends_before_its_flags_is_not_in_sync),
 	};

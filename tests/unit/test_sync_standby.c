@@ -3,6 +3,7 @@
 /* Tests what a synchronous standby means for deploys, placement and alerts. The nodes' reports are made up. */
 #include "base/str.h"
 #include "manager/overview/overview.h"
+#include "manager/volumes/sync.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/format_version.h"
 #include "proto/sync_state.h"
@@ -382,6 +383,44 @@ static void a_promotion_names_a_member_that_has_not_reached_the_standby(void **s
 	assert_contains(reply->question, "b was added after that, and may start empty");
 }
 
+static void report(uint64_t node_id, const char *text)
+{
+	sw_automsg Pb__SyncReport *r = msg_text_read(&pb__sync_report__descriptor, text);
+
+	r->disk_id = group()->sync->id;
+	r->turn = group()->sync->turn;
+	EDIT(Pb__VolumeGroup, PB__KIND__KIND_VOLUME_GROUP, group()->id,
+	     sync_apply_report(tx, it, node_id, r));
+}
+
+static void checks_are_stored_from_format_0_4_and_raise_alerts(void **state)
+{
+	sw_autofree char *reason = NULL;
+
+	(void)state;
+	start_in_sync();
+	report(1, "checks { tally: 8 }");
+	assert_null(group()->sync->audit);
+	assert_null(group()->sync->primary->checks);
+	EDIT(Pb__Cluster, PB__KIND__KIND_CLUSTER, 1, it->format_version = FORMAT_VERSION(0, 4));
+	report(1, "checks { tally: 8 }");
+	report(2, "content: CONTENT_CURRENT checks { tally: 9 }");
+	report(1, "is_broken: true checks { tally: 7 went_back: true }");
+	assert_int_equal(group()->sync->audit->primary_tally, 8);
+	assert_contains(alerts_after(0),
+			"\"swarmctl volume adopt a n1\" goes on with that, and a promotion with "
+			"the data on n2. The other copy is kept (swarmctl volume promote a)");
+
+	set_disk(IN_SYNC(""));
+	report(2, "checks { differs: true }");
+	assert_int_equal(group()->sync->state, PB__SYNC_STATE__SYNC_ALONE);
+	assert_contains(alerts_after(0), "had two copies that differed");
+	assert_null(strstr(alerts_after(86400), "differed"));
+
+	reason = group_explain_one_disk(group(), NULL, NULL);
+	assert_string_equal(reason, "its own node has been removed");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -396,6 +435,7 @@ int main(void)
 		TEST(two_disks_are_shown_only_while_that_is_so),
 		TEST(a_first_copy_alerts_only_if_it_is_stuck),
 		TEST(alerts_give_the_cause),
+		TEST(checks_are_stored_from_format_0_4_and_raise_alerts),
 		TEST(a_promotion_names_a_member_that_has_not_reached_the_standby),
 		TEST(removing_nodes_does_not_give_up_the_standbys_half),
 	};
