@@ -131,6 +131,12 @@ static bool is_flushed(const struct sync_node *n)
 	       n->flush.turn == group_of(n)->sync->turn;
 }
 
+/* A primary that hands over goes on listening, so a resync can begin before it hears of its new role. */
+static bool may_miss_resync(const struct sync_node *n)
+{
+	return n->drbd.link != LINK_OFF && n->record->flushed_uuids == 0;
+}
+
 /* To DRBD, a snapshot of a running standby looks like a power cut, and it copies too little to it. */
 static bool is_unproven(const struct sync_node *n)
 {
@@ -223,7 +229,7 @@ Pb__SyncRecord *sync_plan_record(const struct sync_node *n)
 	r->generation = g->sync->generation;
 	r->can_compare = g->sync->audit != NULL;
 	r->differs = part == PART_STANDBY && (r->differs || n->has_found_difference);
-	if (part == PART_PRIMARY) /* its UUIDs change without any resync */
+	if (part == PART_PRIMARY && !must_release(n)) /* its UUIDs change without any resync */
 		r->flushed_uuids = 0;
 	/* In that state, the primary has taken all former members off the disk. */
 	while (g->sync->state == PB__SYNC_STATE__SYNC_BOTH && r->n_names > 0)
@@ -347,8 +353,10 @@ static enum sync_step step_to_serve(const struct sync_node *n, const Pb__SyncDis
 {
 	if (n->drbd.is_held)
 		return if_granted(n, s->primary_grant, SYNC_RESUME);
+	if (must_release(n) && !n->drbd.is_primary)
+		return may_miss_resync(n) ? SYNC_FLUSH : SYNC_WAIT;
 	if (must_release(n))
-		return n->drbd.is_primary && is_unmounted(n) ? SYNC_DEMOTE : SYNC_WAIT;
+		return is_unmounted(n) ? SYNC_DEMOTE : SYNC_WAIT;
 	/* A former primary that is still connected can acknowledge nothing after the disconnect. */
 	if (!n->drbd.is_primary)
 		return n->drbd.link != LINK_OFF ? SYNC_DISCONNECT
@@ -555,8 +563,8 @@ Pb__SyncReport *sync_plan_report(const struct sync_node *n)
 	r->is_connected = n->drbd.link == LINK_CONNECTED;
 	r->is_in_sync = n->drbd.is_in_sync;
 	r->holds_members = n->reached == GOAL_SERVE;
-	r->is_released =
-		part == PART_PRIMARY && must_release(n) && is_unmounted(n) && !n->drbd.is_primary;
+	r->is_released = part == PART_PRIMARY && must_release(n) && is_unmounted(n) &&
+			 !n->drbd.is_primary && !may_miss_resync(n);
 	r->percent = n->drbd.percent / 10 * 10;
 	r->file_size = n->record->size;
 	r->device_size = n->drbd.size;
