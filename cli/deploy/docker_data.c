@@ -5,6 +5,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/deploy/docker_ports.h"
+#include "proto/adopt_record.h"
 #include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/msg.h"

@@ -4,7 +4,6 @@
 #include "cli/client/cli.h"
 
 /** Followed by a project's name, this is the name of the config that records its move. */
-#define ADOPT_RECORD_PREFIX "swarm-adopt."
 
 /**
  * Fails if the project has no `deployed` service yet while Docker runs one of its name, unless the

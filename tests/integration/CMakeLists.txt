@@ -57,7 +57,7 @@ set_tests_properties(integration.daily PROPERTIES ENVIRONMENT SWARM_BIN=${bin_di
 list(APPEND integration_tests integration.daily)
 set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integration SKIP_RETURN_CODE 77)
 # These tests take minutes each. CI runs them, but `tests/run` skips them by default.
-set(long_tests acme adopt adopt_stack api_changes api_cluster api_host apps autolock chaos clones
+set(long_tests acme adopt adopt_stack api_changes api_cluster api_host apps autolock beside_docker chaos clones
 	clouds combinations compare compare_life alerts http_public bad_release compose_rules containers daily dashboard devices
 	docker faults firewall hostile http http_faults
 	image_kills ingress installer interruptions members monitoring names node_limits old_release

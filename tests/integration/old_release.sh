@@ -36,14 +36,14 @@ check_rows() { # WHEN
 		check "$1, '$name' has its data" output_is "row-of-$name" laptop exec "app_$name" cat /data/row
 	done
 }
-without_guest() { sed /guest/d | tr -s " "; } # that project goes back to Docker
+without_moves() { sed '/guest/d; /swarm-adopt/d' | tr -s " "; } # one project goes back to Docker, and both moves end
 # list_objects NODE: always uses the old swarmctl, so that two lists can be compared.
 list_objects() {
 	local kind
 	for kind in service network secret config; do
-		old_ctl "$1" "$kind" ls --format "$kind {{.ID}} {{.Name}}" | without_guest || return
+		old_ctl "$1" "$kind" ls --format "$kind {{.ID}} {{.Name}}" | without_moves || return
 	done
-	old_ctl "$1" stack ls | without_guest && old_ctl "$1" registry ls -q && old_ctl "$1" volume ls -q --filter name=spare 2>/dev/null &&
+	old_ctl "$1" stack ls | without_moves && old_ctl "$1" registry ls -q && old_ctl "$1" volume ls -q --filter name=spare 2>/dev/null &&
 		old_ctl "$1" join-token -q worker && old_ctl "$1" join-token -q manager
 }
 check_objects() { # NODE
