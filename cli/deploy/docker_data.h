@@ -3,8 +3,6 @@
 
 #include "cli/client/cli.h"
 
-/** Followed by a project's name, this is the name of the config that records its move. */
-
 /**
  * Fails if the project has no `deployed` service yet while Docker runs one of its name, unless the
  * command has --beside-docker. Also fails if its move from Docker is unfinished, or if Docker runs it
