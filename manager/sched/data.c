@@ -34,8 +34,9 @@ enum affinity {
 	AFFINITY_SPARE_COPY,  /* an unused copy, which yields to one that is in use */
 	AFFINITY_SHARED_COPY, /* another service uses the task's data there */
 	AFFINITY_UNUSED_COPY, /* the data was last used there, by a service that is gone */
-	AFFINITY_OWN_COPY,    /* the task's slot last used its data there */
 	AFFINITY_COMPANION_GROUP,
+	AFFINITY_OWN_COPY, /* the task's slot last used its data there */
+	AFFINITY_MOVED_GROUP,
 };
 
 struct candidate {
@@ -220,6 +221,16 @@ static enum affinity companion_affinity(const struct home_search *search,
 		       : AFFINITY_COMPANION_COPY;
 }
 
+/*
+ * A group that moves takes its companions along, since an operator has agreed to what they leave. A
+ * service that was deployed after that does not leave its own data to join the group.
+ */
+static bool is_taken_along(const struct home_search *search, const Pb__VolumeGroup *group)
+{
+	return group->state != PB__GROUP_STATE__GROUP_STEADY ||
+	       search->group->revision->created_ms <= group->state_ms;
+}
+
 static void consider_copies(struct home_search *search, const struct companion *member,
 			    const struct tie *tie)
 {
@@ -238,8 +249,9 @@ static void consider_copies(struct home_search *search, const struct companion *
 		struct node_info *n = node_info_get(
 			search->sched, group != NULL ? group_home_id(group) : c->node_id);
 
-		if (group != NULL && affinity != AFFINITY_NONE) /* it takes its companions along */
-			affinity = AFFINITY_COMPANION_GROUP;
+		if (group != NULL && affinity != AFFINITY_NONE)
+			affinity = is_taken_along(search, group) ? AFFINITY_MOVED_GROUP
+								 : AFFINITY_COMPANION_GROUP;
 		if (c->unchanged &&
 		    affinity != AFFINITY_NONE) /* real data and companions come first */
 			affinity = c->n_users > 0 ? AFFINITY_UNCHANGED_COPY : AFFINITY_NONE;
@@ -388,6 +400,39 @@ static char *describe_newer_data(const struct sched *s, const struct home_node *
 			   h->subject, hostname, command);
 }
 
+/* Returns a message if joining the group would part the task from an anonymous volume, or NULL. */
+static char *describe_stranded_volume(const struct home_search *search, const struct home_node *h)
+{
+	const struct ties *ties = &search->companions->members[0].ties;
+
+	if (is_taken_along(search, h->group))
+		return NULL;
+	for (size_t i = 0; i < ties->n; i++) {
+		const struct tie *tie = &ties->items[i];
+		struct copy_iter it = {0};
+
+		if (tie->kind != TIE_ANONYMOUS || tie->hold != HOLD_HARD)
+			continue;
+		for (const Pb__VolumeCopy *c;
+		     (c = copies_next(search->tx, tie->name, &it)) != NULL;) {
+			const struct node_info *n = node_info_get(search->sched, c->node_id);
+			sw_autofree char *move = NULL, *forget = NULL;
+
+			if (n == NULL || n->id == h->node_id ||
+			    !copy_has_user(c, search->task->service_id, search->task->slot))
+				continue;
+			move = tie_command("move", h->volume);
+			forget = tie_command("forget", tie->name);
+			return sw_asprintf("%s is not on %s, which has its anonymous volume. To "
+					   "bring it there, run: %s %s. To start with an empty "
+					   "anonymous volume, run: %s",
+					   h->subject, node_info_hostname(n), move,
+					   node_info_hostname(n), forget);
+		}
+	}
+	return NULL;
+}
+
 static char *find_obstacle(const struct home_search *search, const struct home_node *h)
 {
 	const struct node_info *n = node_info_get(search->sched, h->node_id);
@@ -412,7 +457,7 @@ static char *find_obstacle(const struct home_search *search, const struct home_n
 				   advice);
 	}
 	if (!is_excluded_by_constraints(search->sched, search->group, n))
-		return NULL;
+		return describe_stranded_volume(search, h);
 	advice = tie_command("move", h->volume);
 	return sw_asprintf("%s is on %s, which its constraints exclude. To bring it along, run: %s",
 			   h->subject, node_info_hostname(n), advice);
