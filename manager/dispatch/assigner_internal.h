@@ -97,6 +97,8 @@ void views_fini(struct assigner *a);
 void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Task *updated);
 void views_on_service_changed(struct assigner *a, const Pb__Service *old,
 			      const Pb__Service *updated);
+/** Returns a name such as "shop-web-1", or "" without Compose's rules. The caller frees it. */
+char *views_name_first_container(const Pb__Service *s);
 void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__Node *updated);
 void views_on_site_changed(struct assigner *a, uint64_t id, const Pb__HttpSite *old,
 			   const Pb__HttpSite *updated);

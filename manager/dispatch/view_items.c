@@ -156,6 +156,23 @@ static void add_inside_ports(Pb__ServiceView *view, const Pb__HttpSite *site)
 	}
 }
 
+/*
+ * Proxies such as nginx look a name up once, and Docker usually gives a new container the address of
+ * the old one. So the name of an only replica leads to the virtual IP, which outlasts it.
+ */
+static void add_name_of_only_replica(Pb__ServiceView *view, const Pb__Service *s)
+{
+	sw_autofree char *name = views_name_first_container(s);
+
+	if (*name == 0 || view->vip == 0 || s->one_off || s->spec->replicas != 1 ||
+	    s->spec->mode != PB__SERVICE_MODE__REPLICATED)
+		return;
+	for (size_t i = 0; i < view->n_aliases; i++)
+		if (sw_streq(view->aliases[i], name))
+			return;
+	msg_add_str(&view->aliases, &view->n_aliases, name);
+}
+
 /* Adds the service to the view, or lists the service as removed. */
 static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 				uint64_t service_id)
@@ -186,6 +203,8 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 			msg_clone(&s->ports[i]->base));
 	if (view->network_id == INGRESS)
 		add_inside_ports(service_view, store_http_site(a->store, service_id));
+	else
+		add_name_of_only_replica(service_view, s);
 	msg_add(&view->services, &view->n_services, service_view);
 }
 

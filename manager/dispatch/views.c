@@ -267,7 +267,7 @@ void views_on_site_changed(struct assigner *a, uint64_t id, const Pb__HttpSite *
 }
 
 /* The name follows from the service's labels, which can change while its tasks keep running. */
-static char *name_of_first_container(const Pb__Service *s)
+char *views_name_first_container(const Pb__Service *s)
 {
 	const Pb__Task first = {.slot = 1};
 	const Pb__TaskAssignment a = assignment_of_task(s->spec, &first);
@@ -275,26 +275,29 @@ static char *name_of_first_container(const Pb__Service *s)
 	return compose_container_name(&a) ?: sw_strdup("");
 }
 
-static void mark_renamed_endpoints_dirty(struct assigner *a, const Pb__Service *old,
+/* Returns true if the service's own view may have to gain or lose that name too. */
+static bool mark_renamed_endpoints_dirty(struct assigner *a, const Pb__Service *old,
 					 const Pb__Service *updated)
 {
-	sw_autofree char *before = name_of_first_container(old),
-			 *after = name_of_first_container(updated);
+	sw_autofree char *before = views_name_first_container(old),
+			 *after = views_name_first_container(updated);
 	struct store_iter it = {0};
 
 	if (sw_streq(before, after))
-		return;
+		return *after != 0 && (old->spec->replicas == 1) != (updated->spec->replicas == 1);
 	for (const Pb__Task *t; (t = store_next_service_task(a->store, old->id, &it)) != NULL;)
 		if (task_uses_networks(t))
 			for_each_network(a, t, mark_endpoint_dirty);
+	return true;
 }
 
 void views_on_service_changed(struct assigner *a, const Pb__Service *old,
 			      const Pb__Service *updated)
 {
-	if (old != NULL && updated != NULL)
-		mark_renamed_endpoints_dirty(a, old, updated);
-	if (same_service_view(old, updated))
+	bool is_renamed =
+		old != NULL && updated != NULL && mark_renamed_endpoints_dirty(a, old, updated);
+
+	if (!is_renamed && same_service_view(old, updated))
 		return;
 	if (old != NULL)
 		index_service_networks(a, old, /* present */ false);
