@@ -23,18 +23,6 @@ bool service_spec_has_ports(const Pb__ServiceSpec *s)
 	return s->n_ports > 0 || sw_streq(s->task->network_mode, "host");
 }
 
-void service_spec_pin(Pb__ServiceSpec *s, uint64_t node_id)
-{
-	Pb__Placement *placement = s->task->placement ?: msg_new(&pb__placement__descriptor);
-	sw_autofree char *pin = sw_asprintf("node.id == %s", sw_id_format(node_id).text);
-
-	s->task->placement = placement;
-	for (size_t i = 0; i < placement->n_constraints; i++)
-		if (sw_streq(placement->constraints[i], pin))
-			return;
-	msg_add_str(&placement->constraints, &placement->n_constraints, pin);
-}
-
 /* A port is still recognized after its service was renamed, or after it got another number. */
 static const Pb__PortConfig *find_bound(const Pb__PortScope *scope, const char *service,
 					const Pb__PortConfig *port)

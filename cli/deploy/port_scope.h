@@ -7,6 +7,7 @@
 
 #include "cli/client/cli.h"
 #include "proto/adopt.pb-c.h"
+#include "proto/pin.h"
 
 /** Followed by a project's name, this is the name of the config that holds its PortScope. */
 #define PORT_SCOPE_PREFIX "swarm-ports."
@@ -16,8 +17,6 @@ bool host_ip_is_wildcard(const char *host_ip);
 bool host_ip_is_loopback(const char *host_ip);
 /** Whether the service publishes a port, or listens on its node's own network. */
 bool service_spec_has_ports(const Pb__ServiceSpec *s);
-/** Adds a constraint that keeps the service on the node, unless it has that one. */
-void service_spec_pin(Pb__ServiceSpec *s, uint64_t node_id);
 
 /** Narrows the service's ports to the scope, and returns whether that changed it. Does no I/O. */
 bool port_scope_apply(const Pb__PortScope *scope, Pb__ServiceSpec *s);

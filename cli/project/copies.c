@@ -230,7 +230,7 @@ static void report_reset(struct visit *v, const char *node, const Pb__ProjectSou
 	if (!member_name_is_valid(reply->kept))
 		return;
 	kept = member_display_name(reply->kept);
-	printf("%s %s: what it holds on %s is kept as %s\n",
+	printf("%s %s: what it holds on %s is kept as %s when a task next mounts it there\n",
 	       v->sending->dry_run ? "Would reset" : "Resetting", v->name, node, kept);
 }
 
@@ -280,7 +280,7 @@ int copies_visit(struct sending *s, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < s->n_sources; i++) {
 		const struct source *source = &s->sources[i];
 
-		if (source->is_reset)
+		if (source->is_reset && source->is_written)
 			rc = visit_for_reset(s, source, err);
 		else if (source->type != SOURCE_DIRECTORY || source->reset_id != 0)
 			continue;

@@ -237,12 +237,30 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 	return settle(source, source->node_id != 0 ? HOST : SENT, host_path);
 }
 
+/* A read-only host path holds no task, but on any other node this one would be empty. */
+static int find_readers_node(struct sending *s, struct source *source, struct sw_error *err)
+{
+	size_t n_nodes = 0;
+	int rc;
+
+	if (source->kind != HOST || !source->is_recorded || source->is_written)
+		return 0;
+	rc = sending_fetch_copies(s, err);
+	for (size_t i = 0; i < s->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
+
+		if (*copy->name == '/' && sw_path_equal(copy->name, source->host_path))
+			source->readers_node_id = n_nodes++ == 0 ? copy->node_id : 0;
+	}
+	return rc;
+}
+
 int sources_decide(struct sending *s, struct sw_error *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < s->n_sources; i++)
-		rc = decide(s, &s->sources[i], err);
+		rc = decide(s, &s->sources[i], err) ?: find_readers_node(s, &s->sources[i], err);
 	for (size_t i = 0; rc == 0 && i < s->n_sources; i++)
 		if (s->sources[i].kind == DATA && !s->sources[i].is_recorded &&
 		    !source_is_shared(s, &s->sources[i]))

@@ -31,6 +31,8 @@ struct source {
 	Pb__ProjectSourceKind kind;
 	char *host_path;
 	uint64_t node_id;
+	uint64_t
+		readers_node_id; /* the only node with the host path, if no writer holds tasks there */
 	bool is_recorded, needs_record;
 
 	char **excluded;

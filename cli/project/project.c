@@ -7,6 +7,7 @@
 #include "cli/output/human.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/pin.h"
 #include "proto/project_mount.h"
 
 #include <stdio.h>
@@ -152,8 +153,13 @@ static void rewrite_policies(const Pb__StackSpec *spec, const char *from, const 
 			msg_set_str(&spec->volume_policies[i]->source, to);
 }
 
-static void rewrite_mounts(const struct sending *s, const Pb__ContainerSpec *c)
+static void rewrite_mounts(const struct sending *s, Pb__ServiceSpec *service)
 {
+	const Pb__ContainerSpec *c = service->task->container;
+	bool may_pin = service->mode != PB__SERVICE_MODE__GLOBAL &&
+		       service->mode != PB__SERVICE_MODE__GLOBAL_JOB &&
+		       service->task->n_anchors == 0;
+
 	for (size_t i = 0; i < c->n_mounts; i++)
 		for (size_t k = 0; k < s->n_sources; k++)
 			if (source_is_mounted_by(&s->sources[k], c->mounts[i])) {
@@ -161,6 +167,8 @@ static void rewrite_mounts(const struct sending *s, const Pb__ContainerSpec *c)
 
 				rewrite_mount(s, &s->sources[k], c->mounts[i]);
 				rewrite_policies(s->stack->spec, before, c->mounts[i]->source);
+				if (may_pin && s->sources[k].readers_node_id != 0)
+					service_spec_pin(service, s->sources[k].readers_node_id);
 				break;
 			}
 }
@@ -226,7 +234,7 @@ static int send_sources(struct sending *s, struct sw_error *err)
 			       human_size(s->n_bytes_sent, size));
 	}
 	for (size_t i = 0; rc == 0 && i < s->stack->spec->n_services; i++)
-		rewrite_mounts(s, s->stack->spec->services[i]->task->container);
+		rewrite_mounts(s, s->stack->spec->services[i]);
 	return rc;
 }
 

@@ -8,6 +8,17 @@
 #include "proto/format_version.h"
 #include "proto/volume_group.h"
 
+/* A path on a node that containers no longer write to can still be replaced by the project's. */
+static bool can_reset(const struct sending *s, const struct source *source)
+{
+	const Pb__ProjectSource *record = source_find_record(s, source->name);
+
+	if (source->is_written)
+		return true;
+	return record != NULL && record->kind != PB__PROJECT_SOURCE_KIND__SOURCE_SENT &&
+	       source->type != SOURCE_MISSING;
+}
+
 static int choose(struct sending *s, const char *name, struct sw_error *err)
 {
 	sw_autofree char *path = sw_path_resolve(s->stack->project_dir, name);
@@ -16,7 +27,7 @@ static int choose(struct sending *s, const char *name, struct sw_error *err)
 	for (size_t i = 0; i < s->n_sources; i++) {
 		struct source *source = &s->sources[i];
 
-		if (source->is_written && sw_path_equal(source->path, path))
+		if (sw_path_equal(source->path, path) && can_reset(s, source))
 			source->is_reset = is_found = true;
 	}
 	if (!is_found)
@@ -50,6 +61,16 @@ static bool is_being_deployed(const struct sending *s, const char *service)
 	return false;
 }
 
+static bool uses_copy(const struct sending *s, const struct source *source, const Pb__Mount *m)
+{
+	const Pb__ProjectSource *record = source_find_record(s, source->name);
+
+	if (m->project != NULL)
+		return m->project->shared && member_contains(source->place, m->source);
+	return record != NULL && record->kind == PB__PROJECT_SOURCE_KIND__SOURCE_HOST &&
+	       member_contains(record->host_path, m->source);
+}
+
 /* A task that is not replaced would go on using what is put aside. */
 static int check_other_services(const struct sending *s, const struct source *source,
 				struct sw_error *err)
@@ -62,8 +83,7 @@ static int check_other_services(const struct sending *s, const struct source *so
 		    is_being_deployed(s, service->spec->name))
 			continue;
 		for (size_t k = 0; k < c->n_mounts; k++)
-			if (c->mounts[k]->project != NULL && c->mounts[k]->project->shared &&
-			    member_contains(source->place, c->mounts[k]->source))
+			if (uses_copy(s, source, c->mounts[k]))
 				return sw_fail(err, SW_EPRECOND,
 					       "service %s uses it too, and is not being deployed",
 					       service->spec->name);
@@ -135,7 +155,7 @@ int sources_choose_resets(struct sending *s, struct sw_error *err)
 		    check_groups(&groups, source, err) != 0)
 			return sw_wrap(err, "can't reset %s", source->shown_name);
 		/* Whichever task comes first performs the reset, so that none mounts the old copy. */
-		for (size_t k = 0; k < s->n_sources; k++)
+		for (size_t k = 0; source->is_written && k < s->n_sources; k++)
 			if (member_contains(source->place, s->sources[k].place))
 				s->sources[k].reset_id = id;
 	}
