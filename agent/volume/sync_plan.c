@@ -186,6 +186,10 @@ static void observe(struct sync_node *n)
 	    n->drbd.content == PB__SYNC_CONTENT__CONTENT_CURRENT)
 		n->has_found_difference |= n->drbd.has_unequal_blocks;
 	n->has_found_difference &= is_standby;
+	if (is_standby && group_of(n)->sync->audit != NULL)
+		n->seen_tally = MAX(n->seen_tally, group_of(n)->sync->audit->primary_tally);
+	else
+		n->seen_tally = 0;
 	if (!is_standby || !n->drbd.is_in_sync)
 		n->flush.is_set = n->comparison.is_set = false;
 	n->tally.is_set &= n->drbd.is_primary;
@@ -363,7 +367,9 @@ static enum sync_step step_to_serve(const struct sync_node *n, const Pb__SyncDis
 						: if_granted(n, s->primary_grant, SYNC_PROMOTE);
 	if (s->audit != NULL && is_tally_due(n))
 		return SYNC_TALLY;
-	if (n->drbd.link == LINK_OFF && n->record->link != NULL)
+	/* The managers may have gone back in time with this node, so the standby has its say first. */
+	if (n->drbd.link == LINK_OFF && n->record->link != NULL &&
+	    (s->audit == NULL || s->standby != NULL))
 		return SYNC_CONNECT;
 	if (n->drbd.is_in_sync && !n->drbd.is_comparing && n->drbd.size < n->record->size &&
 	    n->drbd.size < group_standby_report(n->duty->group)->file_size)
@@ -510,6 +516,8 @@ static Pb__SyncChecks *report_checks(const struct sync_node *n)
 	c->crash_ms = n->record->crash_ms;
 	c->peer_crash_ms = n->record->peer_crash_ms;
 	c->differs = n->record->differs;
+	if (n->seen_tally > group_of(n)->sync->audit->primary_tally)
+		c->forgotten_tally = n->seen_tally;
 	c->went_back = sync_plan_went_back(n);
 	c->is_unproven = sync_plan_part(n) == PART_STANDBY && n->drbd.is_in_sync && is_unproven(n);
 	return c;

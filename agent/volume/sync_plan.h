@@ -81,6 +81,8 @@ struct sync_node {
 	struct sync_moment flush, comparison; /* unset once the halves are not in sync */
 	struct sync_moment tally;
 	bool has_found_difference;
+	uint64_t
+		seen_tally; /* the highest of the primary's, while this node has been its standby */
 };
 
 /** Whether the group gives the node anything to do about the disk. */

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/volumes/members.h"
 #include "proto/format_version.h"
 #include "proto/held_data.h"
 #include "proto/sync_state.h"
@@ -247,6 +248,14 @@ static void record_checks(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node
 		return;
 	if (node_id == g->primary_id && c->tally > s->audit->primary_tally)
 		s->audit->primary_tally = c->tally;
+	/* A tally begins with its generation. That of another generation may be another node's. */
+	if (node_id == s->standby_id && c->forgotten_tally >> 32 == s->generation &&
+	    c->forgotten_tally > s->audit->primary_tally)
+		s->audit->primary_tally = c->forgotten_tally;
+	/* Its tasks have then started before the standby was heard. */
+	if (node_id == g->primary_id && c->went_back && !group_primary_checks(g)->went_back &&
+	    group_primary_report(g)->is_serving)
+		members_stop_tasks_on(tx, g, node_id);
 	if (c->went_back &&
 	    !(node_id == g->primary_id ? group_primary_checks(g) : group_standby_checks(g))
 		     ->went_back)

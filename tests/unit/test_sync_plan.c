@@ -167,11 +167,40 @@ static void a_half_that_differs_as_the_primary_is_lost_waits_for_an_operator(voi
 	assert_int_equal(r->ask, 0);
 }
 
+static void a_standby_is_heard_when_the_managers_have_gone_back_too(void **state)
+{
+	sw_auto(standby) struct standby s = flushed_standby("audit { primary_tally: 9 }", RECENT);
+	sw_automsg Pb__SyncRecord *record =
+		msg_text_read(&pb__sync_record__descriptor,
+			      "disk_id: 7 can_compare: true tally: 3 link { port: 1 }");
+	struct sync_node primary = connected_primary(s.duty, record);
+	Pb__SyncDisk *row = s.duty->group->sync;
+	Pb__SyncReport *report;
+
+	(void)state;
+	row->audit->primary_tally = 3;
+	take(&s, SYNC_WAIT);
+	report = sync_plan_report(&s.n);
+	assert_int_equal(report->checks->forgotten_tally, 9);
+
+	s.duty->link = msg_clone(&record->link->base);
+	primary.drbd.link = LINK_OFF;
+	primary.drbd.content = PB__SYNC_CONTENT__CONTENT_CURRENT;
+	primary.tally.is_set = true;
+	assert_int_equal(sync_plan_step(&primary, 1), SYNC_WAIT);
+	row->standby = report;
+	assert_int_equal(sync_plan_step(&primary, 1), SYNC_CONNECT);
+	row->audit->primary_tally = report->checks->forgotten_tally;
+	assert_int_equal(sync_plan_step(&primary, 1), SYNC_WAIT);
+	assert_true(sync_plan_went_back(&primary));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_half_that_failed_under_a_primary_is_not_trusted_after_a_reboot),
 		cmocka_unit_test(a_stuck_handshake_is_broken_off),
+		cmocka_unit_test(a_standby_is_heard_when_the_managers_have_gone_back_too),
 		cmocka_unit_test(halves_are_compared_when_there_is_a_reason),
 		cmocka_unit_test(a_half_that_differs_as_the_primary_is_lost_waits_for_an_operator),
 	};

@@ -410,6 +410,10 @@ static void checks_are_stored_from_format_0_4_and_raise_alerts(void **state)
 	assert_contains(alerts_after(0),
 			"\"swarmctl volume adopt a n1\" goes on with that, and a promotion with "
 			"the data on n2. The other copy is kept (swarmctl volume promote a)");
+	EDIT(Pb__VolumeGroup, PB__KIND__KIND_VOLUME_GROUP, group()->id, it->sync->generation = 1);
+	report(2, "checks { forgotten_tally: 0x200000005 }");
+	report(2, "checks { forgotten_tally: 0x100000005 }");
+	assert_int_equal(group()->sync->audit->primary_tally, 0x100000005);
 
 	set_disk(IN_SYNC(""));
 	report(2, "checks { differs: true }");
