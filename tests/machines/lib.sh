@@ -5,6 +5,13 @@
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../integration/lib.sh"
 trap 'rm -rf "$work_dir"; [ -n "${KEEP:-}" ] || vms down' EXIT
 timeout_s=600
+previous_commit=ccd72428 # release 0.3
+previous_version=0.3.0~previous
+
+build_both_releases() { # DIRECTORY
+	"$repo_dir/deploy/package" "$1" &&
+		"$repo_dir/deploy/package" --commit $previous_commit --version $previous_version "$1"
+}
 
 # Controls the machines. `vms outside COMMAND...` runs a command on this host, with access to the machines' network.
 vms() { timeout 3600 "$repo_dir/deploy/vms" "$@"; }
