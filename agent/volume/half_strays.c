@@ -15,6 +15,7 @@
 
 enum { RECORD_MAX_BYTES = 1 << 20 };
 
+/* Unlike sw_path_is_absent, this counts a link that leads nowhere as present. */
 static bool is_known_to_lack(const char *dir, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
