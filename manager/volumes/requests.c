@@ -11,6 +11,7 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/sync.h"
 #include "proto/service_state.h"
+#include "proto/sync_state.h"
 
 enum { DISCARDED_MAX = 64, BACKUP_RETRY_MS = 10 * 60 * 1000 };
 
@@ -279,7 +280,7 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	char instant[32];
 
 	sw_time_rfc3339(m->instant_ms, instant);
-	if (g->ahead_id != 0)
+	if (g->ahead_id != 0 || group_primary_checks(g)->went_back)
 		sw_buf_addf(&b, "The disk of %s has gone back in time. ", primary);
 	else if (*g->problem != 0 || group_primary_report(g)->is_broken)
 		sw_buf_addf(&b, "%s has lost the data. ", primary);
