@@ -7,6 +7,8 @@
 
 /** Followed by a project's name, this is the name of the config that records its move. */
 #define ADOPT_RECORD_PREFIX "swarm-adopt."
+/** Followed by a project's name, this is the name of the config that holds its PortScope. */
+#define PORT_SCOPE_PREFIX "swarm-ports."
 
 enum { ADOPT_ASKED_PORTS_MAX = 64 }; /* a node answers no more calls of one ADOPT_ASK_PORTS */
 

@@ -117,7 +117,7 @@ static int move_volume(const struct adopt_call *a, struct sw_error *err)
 	}
 	rc = await_release(volumes, name, err) ?: handover_move(ours, theirs, err);
 	a->reply->found = sw_path_exists(theirs);
-	if (rc == 0 && a->reply->found && vol_exists(volumes, name) && !sw_path_exists(ours))
+	if (rc == 0 && a->reply->found && vol_exists(volumes, name) && sw_path_is_absent(ours))
 		rc = vol_remove(volumes, name, err);
 	return rc;
 }

@@ -115,9 +115,12 @@ static int settle(const struct side *from, const struct side *to, struct sw_erro
 	if (sw_path_exists(from->leaving))
 		return sw_remove_tree(to->arriving, err)
 			       ?: put_in_place(from->leaving, from->path, err);
-	if (!sw_path_exists(from->copied))
+	if (sw_path_is_absent(from->leaving) && sw_path_is_absent(from->copied))
 		return 0;
-	if (sw_path_exists(to->arriving) && put_in_place(to->arriving, to->path, err) != 0)
+	if (!sw_path_exists(from->copied))
+		return sw_fail(err, SW_EIO, "can't tell whether a move has left data in %s",
+			       from->parent);
+	if (!sw_path_is_absent(to->arriving) && put_in_place(to->arriving, to->path, err) != 0)
 		return err->code;
 	if (!sw_path_exists(to->path))
 		return sw_fail(err, SW_EPRECOND, "the copy at %s is gone; the original is in %s",
@@ -139,7 +142,7 @@ static int move_data(const struct side *from, const struct side *to, struct sw_e
 	}
 	rc = sw_mkdir_p_durable(to->parent, 0755, err) ?: sw_rename(from->path, from->leaving, err) ?: check_unmounted(from, err);
 	if (rc == 0 && sw_rename(from->leaving, to->path, err) != 0)
-		rc = sw_path_exists(to->path) ? err->code : copy_data(from, to, err);
+		rc = sw_path_is_absent(to->path) ? copy_data(from, to, err) : err->code;
 	if (rc == 0)
 		return settle(from, to, err);
 	(void)!settle(from, to, &undo_err);
@@ -157,7 +160,7 @@ int handover_move(const char *from_path, const char *to_path, struct sw_error *e
 	SW_WARN_IF_ON_LOOP_THREAD();
 	pthread_mutex_lock(&lock);
 	rc = settle(&from, &to, err) ?: settle(&to, &from, err);
-	if (rc == 0 && sw_path_exists(from_path))
+	if (rc == 0 && !sw_path_is_absent(from_path))
 		rc = move_data(&from, &to, err);
 	pthread_mutex_unlock(&lock);
 	return rc;

@@ -15,7 +15,7 @@ int adopt_move(struct cli *cli, char *const *names, struct sw_error *err) SW_MUS
 int adopt_back(struct cli *cli, char *const *names, struct sw_error *err) SW_MUST_CHECK;
 /** Removes what Docker has left of the projects, but never any data. */
 int adopt_done(struct cli *cli, char *const *names, struct sw_error *err) SW_MUST_CHECK;
-/** Ends what port_scope.h does for the projects. Their ports change only at the next deploy. */
+/** Frees the projects of their node, and with --force of their addresses, at the next deploy. */
 int adopt_open_ports(struct cli *cli, char *const *names, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Warns about each project that could no longer return to Docker if the local node left, and returns

@@ -122,7 +122,8 @@ static int give_back(struct cli *cli, const struct records *records, struct sw_e
 			rc = return_volume(cli, records->items[i]->volumes[k], err);
 	for (size_t i = 0; rc == 0 && i < records->n; i++)
 		if (records->items[i] != NULL)
-			rc = docker_unpark(cli, records->items[i], err);
+			rc = docker_unpark(cli, records->items[i], err)
+				     ?: recreate_advise(cli, records->items[i], err);
 	return rc;
 }
 

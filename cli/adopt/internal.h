@@ -96,6 +96,7 @@ struct planned_image {
 	const struct host *host;
 	char *id; /* Docker's */
 	bool is_built;
+	char *resolv_conf; /* its path for the container, or "" if that has no network of its own */
 };
 
 struct plan {
@@ -220,6 +221,11 @@ int plan_back(struct cli *cli, char *const *names, const struct records *records
 
 /** Like adopt_back, but does not wait for the ports: the projects are about to move here again. */
 int back_without_verdict(struct cli *cli, char *const *names, struct sw_error *err) SW_MUST_CHECK;
+
+/* ---- recreate.c ---- */
+
+/** If Docker has lost containers of the project, prints the commands that start it on its data. */
+int recreate_advise(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- parking.c: Docker's side ---- */
 

@@ -2,9 +2,11 @@
 #include "cli/adopt/internal.h"
 
 #include "base/escape.h"
+#include "base/id.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
 #include "proto/project.pb-c.h"
+#include "proto/volume.pb-c.h"
 
 /* ---- the list ---- */
 
@@ -196,6 +198,55 @@ static int await_stack(struct cli *cli, const char *name, struct sw_error *err)
 	return rc;
 }
 
+static bool is_recorded(const struct object_list *copies, const char *name)
+{
+	for (size_t i = 0; i < copies->n_items; i++)
+		if (sw_streq(((const Pb__VolumeCopy *)copies->items[i])->name, name))
+			return true;
+	return false;
+}
+
+static bool is_mounted(const Pb__StackSpec *spec, const char *name)
+{
+	for (size_t i = 0; i < spec->n_services; i++)
+		for (size_t k = 0; k < spec->services[i]->task->container->n_mounts; k++)
+			if (sw_streq(spec->services[i]->task->container->mounts[k]->source, name))
+				return true;
+	return false;
+}
+
+/*
+ * The managers learn where a volume is when a task uses it, and don't take a worker's word for it.
+ * So they must be told of the others, or the first task to mount one would wait.
+ */
+static int record_idle_volumes(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list copies = {0};
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &copies, err);
+
+	for (size_t i = 0; rc == 0 && i < r->n_volumes; i++) {
+		const Pb__AdoptedVolume *v = r->volumes[i];
+		sw_automsg Pb__VolumeAdoptRequest *request = NULL;
+		sw_automsg Pb__VolumeReply *reply = NULL;
+		struct sw_error reason;
+
+		if (*v->service != 0 || is_mounted(r->spec, v->name) ||
+		    is_recorded(&copies, v->name))
+			continue;
+		request = msg_new(&pb__volume_adopt_request__descriptor);
+		msg_set_str(&request->volume, v->name);
+		msg_set_str(&request->node, sw_id_format(v->node_id).text);
+		request->confirmed_node_id = v->node_id;
+		/* An empty volume is not found, and no task waits for one. */
+		if (cli_call_rpc(cli, METHOD_VolumeAdopt, &request->base, &reply, &reason) != 0 &&
+		    reason.code != SW_ENOTFOUND)
+			cli_warn("tasks may wait for volume %s until you run \"swarmctl volume "
+				 "adopt\": %s",
+				 v->name, reason.msg);
+	}
+	return rc;
+}
+
 static int confirm_arrival(struct cli *cli, Pb__AdoptRecord *r, struct sw_error *err)
 {
 	if (r->n_awaited == 0)
@@ -224,6 +275,8 @@ static int switch_over(struct cli *cli, const struct records *records, struct sw
 			rc = take_and_deploy(cli, records->items[i], &services, err);
 	for (size_t i = 0; rc == 0 && i < records->n; i++)
 		rc = await_stack(cli, records->items[i]->spec->name, err);
+	for (size_t i = 0; rc == 0 && i < records->n; i++)
+		rc = record_idle_volumes(cli, records->items[i], err);
 	/* A proxy answers well only once the projects behind it run. */
 	for (size_t i = 0; rc == 0 && i < records->n; i++)
 		rc = confirm_arrival(cli, records->items[i], err);

@@ -238,9 +238,7 @@ int docker_check_runs(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error
 			return err->code;
 		if (json_is_null(state))
 			return sw_fail(err, SW_EPRECOND,
-				       "there is no container %s: run \"docker compose up -d\" on "
-				       "its node",
-				       c->name);
+				       "there is no container %s: run the commands above", c->name);
 		if (!sw_streq(docker_text(state, "State.Status"), "running"))
 			return sw_fail(err, SW_EPRECOND,
 				       "%s does not run: see \"docker logs %s\", or run \"docker "

@@ -14,8 +14,10 @@ void plan_fini(struct plan *p)
 {
 	msg_free((ProtobufCMessage *)p->record);
 	msg_free((ProtobufCMessage *)p->scope);
-	for (size_t i = 0; i < p->n_images; i++)
+	for (size_t i = 0; i < p->n_images; i++) {
 		free(p->images[i].id);
+		free(p->images[i].resolv_conf);
+	}
 	free(p->images);
 	free(p->file);
 	free(p->objection);
@@ -116,7 +118,9 @@ int plan_add_image(struct plan *p, Pb__ServiceSpec *s, const struct host *h,
 		return rc;
 	sw_grow(p->images, p->images_capacity, p->n_images + 1);
 	p->images[p->n_images++] = (struct planned_image){
-		s->task->container, h, sw_strdup(docker_text(*ret, "Id")), is_built};
+		s->task->container, h, sw_strdup(docker_text(*ret, "Id")), is_built,
+		sw_strdup(*s->task->network_mode == 0 ? docker_text(container, "ResolvConfPath")
+						      : "")};
 	return 0;
 }
 

@@ -160,8 +160,7 @@ static int check_is_plain(struct cli *cli, const Pb__AdoptRecord *r, struct sw_e
 
 /* ---- whether Docker can start the project ---- */
 
-static void check_container(struct plan *plan, const Pb__AdoptRecord *r, const struct host *h,
-			    const Pb__AdoptedContainer *c)
+static void check_container(struct plan *plan, const struct host *h, const Pb__AdoptedContainer *c)
 {
 	const json_t *found = docker_find(h->containers, "Id", c->id), *unused;
 	const char *name;
@@ -169,15 +168,8 @@ static void check_container(struct plan *plan, const Pb__AdoptRecord *r, const s
 	if (found == NULL)
 		plan_object(plan,
 			    "Docker no longer has container %s, so it would stay down until you "
-			    "run \"docker compose up -d\"",
+			    "run the commands that --force prints at the end",
 			    c->name);
-	for (size_t i = 0; found == NULL && i < r->n_volumes; i++)
-		if (*r->volumes[i]->service != 0)
-			plan_note(plan,
-				  "a new container of %s has its data at %s only if it mounts "
-				  "Docker's volume %s",
-				  r->volumes[i]->service, r->volumes[i]->target,
-				  r->volumes[i]->docker_name);
 	json_object_foreach (docker_at(found, "NetworkSettings.Networks"), name, unused)
 		if (docker_find(h->networks, "Name", name) == NULL)
 			plan_object(plan,
@@ -190,7 +182,7 @@ static void check_docker_has_it(struct plan *plan, const Pb__AdoptRecord *r, con
 {
 	for (size_t i = 0; i < r->n_containers; i++)
 		if (r->containers[i]->was_running)
-			check_container(plan, r, h, r->containers[i]);
+			check_container(plan, h, r->containers[i]);
 	for (size_t i = 0; i < r->n_services; i++)
 		if (docker_find(h->services, "ID", r->services[i]->id) == NULL)
 			plan_object(plan,

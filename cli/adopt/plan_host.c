@@ -114,6 +114,42 @@ static void check_reach(struct plan *p)
 		    names);
 }
 
+/* The API does not show these settings. Since release 26, Docker lists them in a comment. */
+static void check_dns(struct plan *p, const struct planned_image *image)
+{
+	const struct {
+		const char *word, *key;
+		size_t n_in_files;
+	} settings[] = {{"nameservers", "dns", image->spec->n_dns},
+			{"search", "dns_search", image->spec->n_dns_search},
+			{"options", "dns_opt", image->spec->n_dns_options}};
+	const Pb__AdoptRequest request = {.action = PB__ADOPT_ACTION__ADOPT_READ_FILE,
+					  .path = image->resolv_conf};
+	sw_automsg Pb__NodeAdoptReply *reply = NULL;
+	sw_autofree char *text = NULL;
+	struct sw_error reason;
+	char *line;
+
+	if (*image->resolv_conf == 0)
+		return;
+	if (node_act(p->survey->cli, image->host->node->id, request, &reply, &reason) != 0) {
+		plan_note(p, "Docker's DNS settings were not checked: %s", reason.msg);
+		return;
+	}
+	if (reply->content.len == 0)
+		return;
+	text = sw_strndup((const char *)reply->content.data, reply->content.len);
+	if ((line = strstr(text, "# Overrides: [")) == NULL)
+		return;
+	line[strcspn(line, "\n")] = 0;
+	for (size_t i = 0; i < SW_COUNT(settings); i++)
+		if (strstr(line, settings[i].word) != NULL && settings[i].n_in_files == 0)
+			plan_object(p,
+				    "Docker on %s has DNS settings that would not hold here (see "
+				    "daemon.json): give each service \"%s\"",
+				    image->host->name, settings[i].key);
+}
+
 int plan_check_hosts(struct plan *p, struct sw_error *err)
 {
 	for (const struct host *h = p->survey->hosts; h < p->survey->hosts + p->survey->n_hosts;
@@ -128,6 +164,8 @@ int plan_check_hosts(struct plan *p, struct sw_error *err)
 				return err->code;
 		check_firewall(p, h);
 	}
+	for (size_t i = 0; i < p->n_images; i++)
+		check_dns(p, &p->images[i]);
 	check_reach(p);
 	return 0;
 }

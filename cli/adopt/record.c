@@ -149,21 +149,96 @@ int scope_save(struct cli *cli, const char *name, const Pb__PortScope *scope, st
 	return cli_call_rpc(cli, METHOD_ConfigCreate, &create.base, &reply, err);
 }
 
-int adopt_open_ports(struct cli *cli, char *const *names, struct sw_error *err)
+/* Says what becomes of each single address, and returns whether the scope has one. */
+static bool print_addresses(const Pb__PortScope *scope, bool are_kept)
 {
-	for (; *names != NULL; names++) {
-		int rc = remove_config(cli, PORT_SCOPE_PREFIX, *names, err);
+	sw_autostrv char **lines = NULL;
 
-		if (rc == SW_ENOTFOUND)
-			return sw_fail(err, rc,
-				       "%s has not moved from Docker, or its ports already go by "
-				       "its files",
-				       *names);
-		if (rc != 0)
-			return rc;
+	for (size_t i = 0; i < scope->n_ports; i++) {
+		const Pb__PortConfig *port = scope->ports[i];
+		sw_autofree char *line = sw_asprintf("port %u of %s at %s", port->published,
+						     port->name, port->host_ip);
+
+		if (!host_ip_is_wildcard(port->host_ip))
+			lines = sw_strv_add(lines, line);
+	}
+	if (*scope->default_address != 0) {
+		sw_autofree char *line = sw_asprintf("new ports at %s", scope->default_address);
+
+		lines = sw_strv_add(lines, line);
+	}
+	for (char **line = lines; line != NULL && *line != NULL; line++) {
+		sw_autofree char *text = sw_escape_controls(*line);
+
+		if (are_kept)
+			printf("Keeping %s\n", text);
+		else
+			cli_warn("no longer keeping %s, unless the files say so", text);
+	}
+	return lines != NULL;
+}
+
+/* This is one update, so that no deploy finds the addresses gone. */
+static int keep_only_addresses(struct cli *cli, char *ref, Pb__PortScope *scope,
+			       struct sw_error *err)
+{
+	Pb__ConfigUpdateRequest update = PB__CONFIG_UPDATE_REQUEST__INIT;
+	sw_automsg Pb__ConfigSpec *spec = msg_new(&pb__config_spec__descriptor);
+	sw_automsg Pb__IdReply *reply = NULL;
+
+	scope->node_id = 0;
+	for (size_t i = 0; i < scope->n_ports; i++)
+		if (host_ip_is_wildcard(scope->ports[i]->host_ip))
+			msg_set_str(&scope->ports[i]->host_ip, "");
+	msg_set_str(&spec->name, ref);
+	spec->data.len = msg_pack(&scope->base, &spec->data.data);
+	update.ref = ref;
+	update.spec = spec;
+	return cli_call_rpc(cli, METHOD_ConfigUpdate, &update.base, &reply, err);
+}
+
+static int open_ports(struct cli *cli, const char *name, struct sw_error *err)
+{
+	sw_autofree char *ref = sw_asprintf(PORT_SCOPE_PREFIX "%s", name);
+	bool is_forced = cli_flag_is_on(cli, "force"), has_addresses;
+	sw_automsg Pb__PortScope *scope = NULL;
+	sw_automsg Pb__Config *config = NULL;
+	struct client *c;
+	int rc = cli_get_client(cli, &c, err)
+			 ?: client_get(c, PB__KIND__KIND_CONFIG, ref, &config, err);
+
+	if (rc == SW_ENOTFOUND)
+		return sw_fail(err, rc,
+			       "%s has not moved from Docker, or its ports already go by its files",
+			       name);
+	if (rc != 0)
+		return rc;
+	scope = msg_unpack(&pb__port_scope__descriptor, config->spec->data.data,
+			   config->spec->data.len);
+	if (scope == NULL && !is_forced)
+		return sw_fail(err, SW_ECORRUPT,
+			       "config %s does not say where Docker had the ports. --force goes by "
+			       "the files",
+			       ref);
+	has_addresses = scope != NULL && print_addresses(scope, !is_forced);
+	if (has_addresses && !is_forced) {
+		if ((rc = keep_only_addresses(cli, ref, scope, err)) == 0)
+			printf("The next deploy of %s publishes its ports on every node. --force "
+			       "gives up the addresses above too\n",
+			       name);
+	} else if ((rc = remove_config(cli, PORT_SCOPE_PREFIX, name, err)) == 0) {
 		printf("The next deploy of %s publishes its ports as its files say, on every "
 		       "node\n",
-		       *names);
+		       name);
 	}
-	return 0;
+	return rc;
+}
+
+int adopt_open_ports(struct cli *cli, char *const *names, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (; rc == 0 && *names != NULL; names++)
+		rc = open_ports(cli, *names, err);
+	return rc;
 }

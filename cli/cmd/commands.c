@@ -581,7 +581,7 @@ const struct command cli_commands[] = {
 		  "Read this Compose file instead of those on the node (can be repeated)"},
 		 {"force", 0, NULL, "Go on despite the refusals that name this option"},
 		 {"open-ports", 0, NULL,
-		  "Let later deploys publish their ports as the files say, on every node"},
+		  "Free their ports of the node, and with --force of their addresses"},
 		 {"timeout", 0, "DURATION",
 		  "Time limit for each wait (default 10m for tasks, 1m for ports)"},
 		 FORMAT),

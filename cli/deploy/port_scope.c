@@ -125,14 +125,22 @@ int port_scope_enforce(struct cli *cli, Pb__StackSpec *spec, const struct object
 	if (scope == NULL)
 		return sw_fail(err, SW_ECORRUPT,
 			       "config %s does not say where Docker had the ports. To go by the "
-			       "files, run \"swarmctl adopt --open-ports %s\"",
+			       "files, run \"swarmctl adopt --open-ports --force %s\"",
 			       ref, spec->name);
 	for (size_t i = 0; i < spec->n_services; i++)
 		has_narrowed |= port_scope_apply(scope, spec->services[i]);
-	if (has_narrowed && !cli_flag_is_on(cli, "quiet"))
+	if (!has_narrowed || cli_flag_is_on(cli, "quiet"))
+		return 0;
+	if (scope->node_id != 0)
 		fprintf(stderr,
-			"The ports of %s keep the addresses%s that they had in Docker. To go by "
-			"the files, first run: swarmctl adopt --open-ports %s\n",
-			spec->name, scope->node_id != 0 ? " and the node" : "", spec->name);
+			"The ports of %s keep the addresses and the node that they had in Docker. "
+			"For a move, a standby or a drain, first run: swarmctl adopt --open-ports "
+			"%s\n",
+			spec->name, spec->name);
+	else
+		fprintf(stderr,
+			"The ports of %s keep the addresses that they had in Docker. To go by the "
+			"files, first run: swarmctl adopt --open-ports --force %s\n",
+			spec->name, spec->name);
 	return 0;
 }

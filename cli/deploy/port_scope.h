@@ -6,11 +6,8 @@
 #pragma once
 
 #include "cli/client/cli.h"
-#include "proto/adopt.pb-c.h"
+#include "proto/adopt_record.h"
 #include "proto/pin.h"
-
-/** Followed by a project's name, this is the name of the config that holds its PortScope. */
-#define PORT_SCOPE_PREFIX "swarm-ports."
 
 /** These take a PortConfig.host_ip. */
 bool host_ip_is_wildcard(const char *host_ip);

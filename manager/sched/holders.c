@@ -406,13 +406,12 @@ static void describe_obstacle(const struct check *c, const Pb__Node *home, struc
 		holders_suggest_adoption(c->sched, c->name, 0, b);
 	} else if ((other = next_claimant(c, home_id, NULL)) != NULL) {
 		sw_buf_addf(b, "%s would start empty, but ", subject);
-		if (!c->group->service->one_off)
-			holders_suggest_adoption(c->sched, c->name, 0, b);
-		else
+		holders_suggest_adoption(c->sched, c->name, 0, b);
+		if (c->group->service->one_off)
 			sw_buf_addf(b,
-				    "%s has data under that name. To look at it, add: --constraint "
+				    "To only look at it, use \"swarmctl run\" with --constraint "
 				    "node.hostname==%s. ",
-				    other->description->hostname, other->description->hostname);
+				    other->description->hostname);
 	} else if ((other = find_absent_claimant(c, home_id)) != NULL) {
 		sw_buf_addf(
 			b,

@@ -7,6 +7,8 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/sync.h"
+#include "proto/adopt_record.h"
+#include "proto/container.h"
 #include "proto/project_mount.h"
 #include "proto/task_state.h"
 
@@ -517,6 +519,30 @@ bool members_drop_unrecorded(const struct store_tx *tx, Pb__VolumeGroup *g)
 
 /* ---- nodes ---- */
 
+/* The constraint that `swarmctl adopt` adds is in none of the user's files, so it is explained. */
+static int fail_for_constraints(const struct store *store, const Pb__ServiceSpec *s,
+				const char *node, struct sw_error *err)
+{
+	const char *stack = msg_kv_get(s->labels, s->n_labels, STACK_LABEL) ?: "";
+	sw_autofree char *scope = sw_asprintf(PORT_SCOPE_PREFIX "%s", stack);
+	sw_autofree char *record = sw_asprintf(ADOPT_RECORD_PREFIX "%s", stack), *remedy = NULL;
+	bool has_scope = store_find_by_name(store, PB__KIND__KIND_CONFIG, scope) != NULL;
+	const Pb__Placement *placement = s->task->placement;
+	bool is_pinned = false;
+
+	for (size_t i = 0; placement != NULL && i < placement->n_constraints; i++)
+		is_pinned |= sw_skip_prefix(placement->constraints[i], "node.id == ") != NULL;
+	if (is_pinned && has_scope && (s->n_ports > 0 || sw_streq(s->task->network_mode, "host")))
+		remedy = sw_asprintf(": it came from Docker, so run \"swarmctl adopt --open-ports "
+				     "%s\", and deploy that service again",
+				     stack);
+	else if (is_pinned &&
+		 (has_scope || store_find_by_name(store, PB__KIND__KIND_CONFIG, record) != NULL))
+		remedy = sw_strdup(": it came from Docker, so deploy that service again");
+	return sw_fail(err, SW_EPRECOND, "the placement constraints of %s exclude %s%s", s->name,
+		       node, remedy ?: "");
+}
+
 int members_check_node(const struct store_tx *tx, const struct sched *sched,
 		       const Pb__VolumeGroup *g, const struct gathering *x, const Pb__Node *n,
 		       struct sw_error *err)
@@ -540,9 +566,7 @@ int members_check_node(const struct store_tx *tx, const struct sched *sched,
 		const Pb__Service *s = x->services[i];
 
 		if (!sched_node_is_eligible_for_spec(s->spec->task, n))
-			return sw_fail(err, SW_EPRECOND,
-				       "the placement constraints of %s exclude %s", s->spec->name,
-				       name);
+			return fail_for_constraints(store_tx_get_store(tx), s->spec, name, err);
 		if (sched != NULL && n->id != g->primary_id && s->spec->task->n_anchors == 0 &&
 		    !sched_can_move_to_node((void *)sched, s->id, s->revision_id, n->id,
 					    store_tx_now(tx)))

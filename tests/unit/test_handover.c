@@ -88,6 +88,11 @@ static void other_data_is_never_replaced(void **state)
 	lay_out("d/v/_data.copied=old o/v/_data.arriving=old o/v/_data=new");
 	assert_int_equal(handover_move(docker, ours, &err), SW_EEXIST);
 	assert_files("d/v/_data.copied/f:old o/v/_data.arriving/f:old o/v/_data/f:new");
+	/* A copy that can't be looked at is not taken to be in place already. */
+	lay_out("d/v/_data.copied=old o/v/_data=new");
+	free(run("ln -s _data.arriving o/v/_data.arriving"));
+	assert_int_equal(handover_move(docker, ours, &err), SW_EEXIST);
+	assert_files("d/v/_data.copied/f:old o/v/_data/f:new");
 }
 
 static void mounts_are_heeded(void **state)
