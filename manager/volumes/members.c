@@ -659,3 +659,20 @@ void members_stop_tasks_on(struct store_tx *tx, const Pb__VolumeGroup *g, uint64
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->desired =
 			PB__TASK_STATE__TASK_SHUTDOWN;
 }
+
+int members_explain_no_node(const struct store_tx *tx, const struct sched *sched,
+			    const Pb__VolumeGroup *g, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	sw_auto(gathering) struct gathering x = {0};
+	struct store_iter it = {0};
+	struct sw_error why;
+
+	members_gather_group(tx, g, &x);
+	for (const struct store_object *n; (n = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (n->id != g->primary_id && row_node_is_ready(s, n->id) &&
+		    members_check_node(tx, sched, g, &x, (const Pb__Node *)n, &why) != 0)
+			return sw_fail(err, SW_EPRECOND, "no other node can take its tasks: %s",
+				       why.msg);
+	return sw_fail(err, SW_EPRECOND, "no other node can take its tasks");
+}

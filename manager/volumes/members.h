@@ -56,3 +56,6 @@ const Pb__Task *members_next_task(const struct store_tx *tx, const Pb__VolumeGro
 bool members_task_has_unrecorded_data(const struct store_tx *tx, const Pb__Task *t);
 /** Stops the group's tasks on the node. Their successors are placed on group_home_id. */
 void members_stop_tasks_on(struct store_tx *tx, const Pb__VolumeGroup *g, uint64_t node_id);
+/** Always fails. For when members_choose_node finds none: gives the reason of one node that is up. */
+int members_explain_no_node(const struct store_tx *tx, const struct sched *sched,
+			    const Pb__VolumeGroup *g, struct sw_error *err);

@@ -77,10 +77,7 @@ static int pick_node(const struct store_tx *tx, const struct sched *sched, const
 	members_gather_group(tx, g, &x);
 	if (*ref == 0) {
 		*ret_id = members_choose_node(tx, sched, g, &x);
-		return *ret_id != 0
-			       ? 0
-			       : sw_fail(err, SW_EPRECOND,
-					 "no other node can take its tasks: name one to see why");
+		return *ret_id != 0 ? 0 : members_explain_no_node(tx, sched, g, err);
 	}
 	if ((rc = row_find_node(store_tx_get_store(tx), ref, &n, err)) != 0)
 		return rc;

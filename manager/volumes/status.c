@@ -45,6 +45,16 @@ static int64_t standby_due_ms(const Pb__VolumeGroup *g)
 	       STANDBY_MARGIN_MS;
 }
 
+static void report_no_standby(const struct alerts *a, const Pb__VolumeGroup *g)
+{
+	struct store_tx *tx = store_tx_new(a->store, a->now_ms);
+	struct sw_error why;
+
+	members_explain_no_node(tx, NULL, g, &why);
+	alert(a, g->members[0]->name, sw_strdup("has no standby"), why.msg, "ls", g->policy_ms);
+	store_tx_free(tx);
+}
+
 static void check_standby(const struct alerts *a, const Pb__VolumeGroup *g)
 {
 	const Pb__GroupMirror *m = group_find_standby(g);
@@ -53,8 +63,7 @@ static void check_standby(const struct alerts *a, const Pb__VolumeGroup *g)
 	if (group_policy(g)->standby_every_ms == 0 || a->now_ms < standby_due_ms(g))
 		return;
 	if (m == NULL)
-		alert(a, name, sw_strdup("has no standby"), "no other node can run its tasks", "ls",
-		      g->policy_ms);
+		report_no_standby(a, g);
 	else if (m->instant_ms == 0)
 		alert(a, name,
 		      sw_asprintf("has no complete standby on %s yet",

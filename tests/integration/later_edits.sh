@@ -27,6 +27,7 @@ write_project ro rw
 on_node n1 sh -c 'mkdir /srv/p && cp -r compose.yaml scripts site /srv/p'
 set_availability n2 pause
 check "the project is deployed on n1, where ./site is the node's own" ctl n1 up -d -f /srv/p/compose.yaml
+check "a move that no node can take gives the reason" within 30 output_matches 'no other node.*: .*n2' not ctl n1 volume move p_db
 set_availability n2 active
 check "the cache gets data in its anonymous volume" ctl n1 exec p_cache sh -c 'echo cached >/data/index.html'
 check "the database moves" within 30 ctl n1 volume move p_db n2
