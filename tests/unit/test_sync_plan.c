@@ -79,11 +79,12 @@ static void standby_fini(struct standby *s)
 
 static void take(struct standby *s, enum sync_step step)
 {
-	sw_automsg Pb__SyncRecord *old = s->record;
+	Pb__SyncRecord *old = s->record;
 
 	assert_int_equal(sync_plan_step(&s->n, 1), step);
 	s->n.record = s->record = sync_plan_record_for(&s->n, step);
 	sync_plan_end_step(&s->n, step, /* has_succeeded */ true);
+	msg_free(&old->base);
 }
 
 static bool says_in_sync(const struct standby *s)
