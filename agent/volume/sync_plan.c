@@ -186,6 +186,7 @@ static void observe(struct sync_node *n)
 	    n->drbd.content == PB__SYNC_CONTENT__CONTENT_CURRENT)
 		n->has_found_difference |= n->drbd.has_unequal_blocks;
 	n->has_found_difference &= is_standby;
+	n->has_met_peer |= n->drbd.link == LINK_CONNECTED;
 	if (is_standby && group_of(n)->sync->audit != NULL)
 		n->seen_tally = MAX(n->seen_tally, group_of(n)->sync->audit->primary_tally);
 	else
@@ -369,7 +370,7 @@ static enum sync_step step_to_serve(const struct sync_node *n, const Pb__SyncDis
 		return SYNC_TALLY;
 	/* The managers may have gone back in time with this node, so the standby has its say first. */
 	if (n->drbd.link == LINK_OFF && n->record->link != NULL &&
-	    (s->audit == NULL || s->standby != NULL))
+	    (s->audit == NULL || s->standby != NULL || n->has_met_peer))
 		return SYNC_CONNECT;
 	if (n->drbd.is_in_sync && !n->drbd.is_comparing && n->drbd.size < n->record->size &&
 	    n->drbd.size < group_standby_report(n->duty->group)->file_size)

@@ -81,6 +81,7 @@ struct sync_node {
 	struct sync_moment flush, comparison; /* unset once the halves are not in sync */
 	struct sync_moment tally;
 	bool has_found_difference;
+	bool has_met_peer; /* since the agent started, and so since any restore of the node */
 	uint64_t
 		seen_tally; /* the highest of the primary's, while this node has been its standby */
 };

@@ -174,7 +174,7 @@ static void a_standby_is_heard_when_the_managers_have_gone_back_too(void **state
 	sw_automsg Pb__SyncRecord *record =
 		msg_text_read(&pb__sync_record__descriptor,
 			      "disk_id: 7 can_compare: true tally: 3 link { port: 1 }");
-	struct sync_node primary = connected_primary(s.duty, record);
+	struct sync_node primary = connected_primary(s.duty, record), running;
 	Pb__SyncDisk *row = s.duty->group->sync;
 	Pb__SyncReport *report;
 
@@ -189,6 +189,11 @@ static void a_standby_is_heard_when_the_managers_have_gone_back_too(void **state
 	primary.drbd.content = PB__SYNC_CONTENT__CONTENT_CURRENT;
 	primary.tally.is_set = true;
 	assert_int_equal(sync_plan_step(&primary, 1), SYNC_WAIT);
+	running = primary; /* one that merely loses its link does not wait */
+	running.drbd.link = LINK_CONNECTED;
+	assert_int_equal(sync_plan_step(&running, 1), SYNC_WAIT);
+	running.drbd.link = LINK_OFF;
+	assert_int_equal(sync_plan_step(&running, 1), SYNC_CONNECT);
 	row->standby = report;
 	assert_int_equal(sync_plan_step(&primary, 1), SYNC_CONNECT);
 	row->audit->primary_tally = report->checks->forgotten_tally;
