@@ -31,6 +31,9 @@ static const char *describe_wait(struct duty *duty, const Pb__GroupMember *m)
 	if (access == ACCESS_GRANTED || (duty->report->is_settled && is_in_place(duty, m)))
 		return NULL;
 	duty_recheck(duty);
+	/* After a reboot, the task may arrive before the managers have heard of this. */
+	if (duty->report->ahead_id != 0)
+		return "has gone back in time on this node (swarmctl status)";
 	return *duty->report->problem != 0 ? "is not usable on this node (swarmctl status)"
 					   : "is being prepared";
 }

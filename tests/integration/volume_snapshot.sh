@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 20 s
 # Restores a volume's node from a snapshot of its disk, as a provider's "restore backup" button does. Its mirrors have
 # later writes, which must survive. tests/sim/volume_sim.c has many more orders of these events.
 set -uo pipefail
@@ -37,7 +38,8 @@ check "it is backed up" ask volume backup shop_data
 restore_snapshot n2
 n_starts=$(grep -c start "$acks/log")
 check "status offers the choice" within 60 output_matches "n1 has later writes.*volume promote.*volume adopt .* n2" not ask status
-check "the task waits for it" within 30 output_matches "gone back in time on n2" ask service ps --no-trunc shop_db
+# The scheduler holds the task back, or the node does if it got the task before its report reached the manager.
+check "the task waits for it" within 30 output_matches "gone back in time on (n2|this node)" ask service ps --no-trunc shop_db
 check "a backup is refused" output_matches "gone back in time" not ask volume backup shop_data
 check "so is a move" output_matches "gone back in time" not ask volume move shop_data n1
 check "the task has not started" output_is "$n_starts" grep -c start "$acks/log"
