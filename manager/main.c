@@ -131,6 +131,17 @@ int main(int argc, char **argv)
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
+	/* For tests on a busy host, where a slow leader would otherwise be replaced. */
+	const char *election_timeout = getenv("SWARM_ELECTION_TIMEOUT_MS");
+	int64_t election_timeout_ms = 0;
+
+	if (!sw_is_empty(election_timeout) &&
+	    !sw_parse_i64(election_timeout, 400, 10000, &election_timeout_ms)) {
+		sw_err("bad options",
+		       SW_STR("error", "SWARM_ELECTION_TIMEOUT_MS: expected 400 to 10000"));
+		return 2;
+	}
+	manager_options.election_timeout_ms = (uint64_t)election_timeout_ms;
 	sw_log_init("manager", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
 	keyfile_init(disk_key_path);

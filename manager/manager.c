@@ -518,6 +518,7 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 		.dir = dir,
 		.raft_id = m->raft_id,
 		.address = m->options.advertise_address,
+		.election_timeout_ms = m->options.election_timeout_ms,
 		.fsm = {.apply = fsm_apply,
 			.snapshot_begin = fsm_snapshot_begin,
 			.snapshot_next = fsm_snapshot_next,

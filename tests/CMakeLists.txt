@@ -1,3 +1,20 @@
+include(${PROJECT_SOURCE_DIR}/cmake/test.cmake)
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=gold HAS_GOLD)
+if(HAS_GOLD) # it links the hundreds of test programs several times faster
+	add_link_options(-fuse-ld=gold)
+endif()
+
+add_executable(measure lib/measure.c)
+target_link_libraries(measure PRIVATE sw_flags)
+
+add_library(sw_test_flags INTERFACE)
+target_link_libraries(sw_test_flags INTERFACE sw_flags PkgConfig::CMOCKA PkgConfig::JANSSON)
+target_compile_options(sw_test_flags INTERFACE -O0 -U_FORTIFY_SOURCE) # optimizing a test costs more time than it saves
+target_compile_definitions(sw_test_flags INTERFACE
+	SW_TEST_DATA="${CMAKE_CURRENT_SOURCE_DIR}/data"
+	SW_CASES_DIR="${PROJECT_SOURCE_DIR}/../shared/cases")
+
 # Each unit/test_NAME.c is built as a separate program. Special comments in that file control the build:
 #   // links: a b     the libraries to link. No others are linked, so a forbidden dependency causes a link error.
 #   // with: lib/x.c  additional sources, relative to tests/
@@ -19,29 +36,27 @@ foreach(source ${unit_tests})
 	file(STRINGS ${source} wrapped_functions REGEX "^// wraps: " LIMIT_COUNT 1)
 	string(REPLACE "// wraps: " "" wrapped_functions "${wrapped_functions}")
 	string(REPLACE " " ";" wrapped_functions "${wrapped_functions}")
-	add_executable(${name} ${source} ${extra_sources})
-	target_compile_options(${name} PRIVATE -O0 -U_FORTIFY_SOURCE) # optimizing a test costs more time than it saves
+	add_executable(${name} ${source})
+	sw_test_sources(${name} ${extra_sources})
 	foreach(function ${wrapped_functions})
 		target_link_options(${name} PRIVATE -Wl,--wrap=${function})
 	endforeach()
 	if(programs)
 		add_dependencies(${name} ${programs})
 	endif()
-	target_link_libraries(${name} PRIVATE sw_flags PkgConfig::CMOCKA PkgConfig::JANSSON)
+	target_link_libraries(${name} PRIVATE sw_test_flags)
 	if(name STREQUAL test_flows OR lib/net_probe.c IN_LIST extra_sources)
 		target_link_libraries(${name} PRIVATE PkgConfig::CONNTRACK) # an independent view of the kernel's table
 	endif()
 	foreach(library ${libraries})
 		target_link_libraries(${name} PRIVATE sw_${library})
 	endforeach()
-	target_compile_definitions(${name} PRIVATE
-		SW_TEST_DATA="${CMAKE_CURRENT_SOURCE_DIR}/data"
-		SW_CASES_DIR="${PROJECT_SOURCE_DIR}/../shared/cases")
-	add_test(NAME unit.${name} COMMAND ${name})
-	set_tests_properties(unit.${name} PROPERTIES TIMEOUT 600 LABELS unit SKIP_RETURN_CODE 77)
+	sw_test(unit.${name} unit ${name})
 endforeach()
 # These two tests use the same port, so they must not run at the same time.
 set_tests_properties(unit.test_commands unit.test_join PROPERTIES RESOURCE_LOCK manager_port)
+# The longest tests start first, so that none of them runs alone at the end.
+set_tests_properties(unit.test_commands unit.test_manager unit.test_forward unit.test_rule_changes PROPERTIES COST 100)
 
 # Links all of each layer of cli/ with nothing but the layers that it declares.
 file(CONFIGURE OUTPUT empty_main.c CONTENT "int main(void) { return 0; }\n")

@@ -21,59 +21,36 @@ foreach(name swarm-shim swarm-nft swarm-tar swarm-mirror swarm-dockerd)
 		COMMAND ${CMAKE_COMMAND} -E create_symlink ../${name} ${CMAKE_BINARY_DIR}/bin/next/${name})
 endforeach()
 
-# These tests run real nodes on this host. Each script creates and removes its own cluster.
-set(bin_dir ${CMAKE_BINARY_DIR}/bin)
-add_test(NAME integration.runtime
-	COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runtime.sh ${bin_dir})
-set(integration_tests integration.runtime)
-file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.sh)
-foreach(script ${scripts})
-	get_filename_component(name ${script} NAME_WE)
-	if(name STREQUAL lib OR name STREQUAL runtime)
-		continue()
+# These tests run real nodes on this host. A line in a script's header makes it a test, and gives its tier and about how
+# long it takes (see tests/README.md). A script may have several lines, each with a name and arguments:
+#   # Test: functional, 40 s
+#   # Test old_release_0_1: slow, 200 s: 2b36ae86
+file(GLOB required CONFIGURE_DEPENDS *.sh journeys/*.sh timing/*.sh)
+list(FILTER required EXCLUDE REGEX "/lib\\.sh$")
+file(GLOB optional CONFIGURE_DEPENDS api/*.sh ../*/run)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${required} ${optional})
+set(tiers "journey|functional|threads|timing|slow")
+foreach(script ${required} ${optional})
+	file(STRINGS ${script} lines REGEX "^# Test( [a-z0-9_]+)?: ")
+	if(NOT lines AND script IN_LIST required)
+		message(FATAL_ERROR "${script}: expected a line such as \"# Test: functional, 40 s\"")
 	endif()
-	add_test(NAME integration.${name} COMMAND ${script})
-	set_tests_properties(integration.${name} PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
-	list(APPEND integration_tests integration.${name})
-endforeach()
-# Of the sample applications, these three guard against lost data. tests/apps/run tests them all.
-add_test(NAME integration.apps COMMAND ${PROJECT_SOURCE_DIR}/tests/apps/run storage board import)
-set_tests_properties(integration.apps PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
-list(APPEND integration_tests integration.apps)
-add_test(NAME integration.compare COMMAND ${PROJECT_SOURCE_DIR}/tests/compare/run)
-add_test(NAME integration.compare_life COMMAND ${PROJECT_SOURCE_DIR}/tests/compare/run --life)
-set_tests_properties(integration.compare integration.compare_life PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
-list(APPEND integration_tests integration.compare integration.compare_life)
-add_test(NAME integration.combinations COMMAND ${PROJECT_SOURCE_DIR}/tests/combinations/run --from 2 --steps 20)
-set_tests_properties(integration.combinations PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
-list(APPEND integration_tests integration.combinations)
-add_test(NAME integration.old_release_0_1 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/old_release.sh 2b36ae86)
-set_tests_properties(integration.old_release_0_1 PROPERTIES ENVIRONMENT "SWARM_BIN=${bin_dir};LAB=oldrel1")
-add_test(NAME integration.old_release_0_2 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/old_release.sh 0bc165bf)
-set_tests_properties(integration.old_release_0_2 PROPERTIES ENVIRONMENT "SWARM_BIN=${bin_dir};LAB=oldrel2")
-list(APPEND integration_tests integration.old_release_0_1 integration.old_release_0_2)
-add_test(NAME integration.daily COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/api/daily.sh)
-set_tests_properties(integration.daily PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
-list(APPEND integration_tests integration.daily)
-set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integration SKIP_RETURN_CODE 77)
-# These tests take minutes each. CI runs them, but `tests/run` skips them by default.
-set(long_tests acme adopt adopt_stack api_changes api_cluster api_host apps autolock beside_docker chaos clones
-	clouds combinations compare compare_life alerts http_public bad_release compose_rules containers daily dashboard devices
-	docker faults firewall hostile http http_faults
-	image_kills ingress installer interruptions members monitoring names node_limits old_release
-	operations_docs ports project_data project_files reboots registries release sidecars ssh task_access
-	history logs troubleshooting up_down upgrade volume_backups volume_limits volume_moves volume_snapshot volume_standby
-	address_change distribution rotate settings tags)
-# These keep a processor busy for minutes, some by building a release before the last. Only `tests/run slow` runs them.
-set(slow_tests atsea dockerfile downgrade multistage old_release_0_1 old_release_0_2 package ports_upgrade vm)
-foreach(label long slow)
-	list(TRANSFORM ${label}_tests PREPEND integration.)
-	set_tests_properties(${${label}_tests} PROPERTIES LABELS "integration;${label}")
-endforeach()
-# The vm test emulates a machine, which is slow. The alerts test causes 28 faults at once. Reserve three processors for
-# each, so that few tests run alongside it.
-set_tests_properties(integration.vm integration.alerts PROPERTIES PROCESSORS 3)
-# The longest tests start first, so that none of them runs alone at the end.
-foreach(name apps old_release disk rotate settings tags)
-	set_tests_properties(integration.${name} PROPERTIES COST 100)
+	foreach(line ${lines})
+		if(NOT line MATCHES "^# Test ?([a-z0-9_]*): (${tiers}), ([0-9]+) s(: (.+))?$")
+			message(FATAL_ERROR "${script}: expected \"# Test[ NAME]: ${tiers}, N s[: ARGUMENTS]\", found \"${line}\"")
+		endif()
+		set(name "${CMAKE_MATCH_1}")
+		set(tier ${CMAKE_MATCH_2})
+		set(seconds ${CMAKE_MATCH_3})
+		separate_arguments(arguments UNIX_COMMAND "${CMAKE_MATCH_5}")
+		if(name STREQUAL "")
+			get_filename_component(name ${script} NAME_WE)
+		endif()
+		sw_test(${tier}.${name} "integration;${tier}" ${script} ${arguments})
+		set_tests_properties(${tier}.${name} PROPERTIES COST ${seconds} # the longest tests start first
+			ENVIRONMENT "SWARM_BIN=${CMAKE_BINARY_DIR}/bin;TEST_TIER=${tier}")
+		if(tier STREQUAL timing)
+			set_tests_properties(${tier}.${name} PROPERTIES RUN_SERIAL ON)
+		endif()
+	endforeach()
 endforeach()

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 80 s
 # Tests that the cluster recovers when hosts "move" (change their addresses), as happens with DHCP. First the managers
 # move one at a time, while writes continue. Then two managers swap addresses, and a host moves without a reboot.
 # In the last two sections, all nodes move at once. They find each other again either through a host name given with

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 40 s
 # Tests subnets and addresses chosen by the user, and the errors for invalid ones. Also tests internal and bridge
 # networks, and the network modes "host" and "none".
 #

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 60 s
 # Tests an agent under stress. The test stops the agent during a deploy, kills shims (the containers' parent processes),
 # makes a file server unreachable, keeps the disk busy, and makes the node leave the cluster during a build. Nothing may
 # hang, and no task may run twice.

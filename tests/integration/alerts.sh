@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 100 s
 # A table of faults that users cause. For each, the cause must be on the screen of `up` or `status`, and a webhook must
 # get the alert within a minute, and its end after the repair. The faults overlap, as they would on a bad day.
 # shellcheck disable=SC2016,SC2317

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Deploys the unmodified docker-stack.yml of AtSea, Docker's sample shop, on 1 manager and 2 workers.
 # The test does not pull the original images. It builds stand-ins with `swarmctl image build` on one node.
 # Their Dockerfiles are in atsea/.

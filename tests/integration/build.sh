@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: threads, 20 s
 # Builds images on real nodes to test Dockerfile features, error messages, and cleanup after kill -9. All base images
 # are made locally. KILLS (default: 8) sets how many times the agent is killed.
 set -uo pipefail

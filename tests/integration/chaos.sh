@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 90 s
 # Usage: chaos.sh [SECONDS [SEED]]
 # Clients keep sending requests to several services, and each service answers with its own name. Meanwhile, the test
 # scales, updates, removes and recreates the services. It also kills agents, managers and nodes, and cuts network

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 100 s
 # Checks that swarmctl's output is complete and correct, and that its exit status is 0 only on success.
 # The variable RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 40 s
 # Tests that a host with a copy of a node's identity is refused, while a node that changes its address is not.
 set -uo pipefail
 LAB=${LAB:-clones}

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 70 s
 # Everyday operations and failures on a cluster of 3 managers and 2 workers. CHAOS_SECONDS (default: 20) sets the
 # length of the phase in which leaders are killed during writes.
 set -uo pipefail

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 10 s
 # Tests Compose's rules at run time: services that complete, migrations, hooks, names and the Docker socket.
 set -uo pipefail
 LAB=${LAB:-comrules}

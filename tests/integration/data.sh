@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 80 s
 # Tests how local volumes affect placement. A task must run on the node that has its data, or else wait and report why.
 set -uo pipefail
 LAB=${LAB:-data}

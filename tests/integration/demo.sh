@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 30 s
 # Follows the steps in docs/demo.md: runs the demo (a small web shop) twice, then tries what a new user would do next.
 set -uo pipefail
 LAB=demo

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 70 s
 # Pulls, loads, builds and pushes images on n2, whose image store has only 96 MiB of disk space. Checks the error
 # messages and the garbage collection.
 set -uo pipefail

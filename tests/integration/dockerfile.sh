@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Tests each Dockerfile feature on a node: mounts, ADD from URLs, ONBUILD, named contexts, heredocs, arguments,
 # .dockerignore, COPY --link, and the resulting container configuration.
 set -uo pipefail

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Tests that a container which this release started keeps its connections when its node returns to release 2b36ae86,
 # and when the node is upgraded again.
 set -uo pipefail

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 30 s
 # Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must restore
 # its rules on the host quickly, because every firewall reload removes them. The agent must repair everything else
 # within half a minute.

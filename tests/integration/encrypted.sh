@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 20 s
 # Checks that traffic on encrypted networks can't be read on the wire. The network "secret" is encrypted, and the
 # network "open" is not. Each network has a web service and a client service. The stack is named "e", so the services on
 # "secret" are e_secretweb and e_secretclient.

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 20 s
 # Checks how secrets, configs and template placeholders appear inside a container. Uses one manager and one worker.
 set -uo pipefail
 LAB=${LAB:-files}

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 20 s
 # Checks that a service is reachable as soon as its deployment has converged. Existing tasks connect to the service by
 # name, and an outside client connects to its published port on every node.
 # Usage: first_request.sh [DEPLOYS]. MAX_LATENCY_MS sets the latency limit; use 100 on an idle machine.

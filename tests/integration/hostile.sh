@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 100 s
 # Simulates five attackers: a stranger on the network, a hostile container, a former manager, a thief with a worker's
 # key, and a man in the middle during a join. No attack may succeed, take another node down, or make the leader lose
 # its role.

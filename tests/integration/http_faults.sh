@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 90 s
 # Tests that x-http loses no request to updates, and none but those in flight to failures.
 # UPDATES and KILLS (both 3 by default) say how often each happens.
 # shellcheck disable=SC2016,SC2317

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 90 s
 # Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
 # anything behind, and the test image must still have the correct digests afterward.
 # KILLS (default: 20) sets the number of kills. Set SEED to reproduce an earlier run.

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 70 s
 # Checks that images from this project's builder work with skopeo, umoci, podman and Docker. Also checks the reverse:
 # for every format that those tools write, our nodes must be able to pull or load the image and run it.
 set -uo pipefail

@@ -13,7 +13,21 @@ repo_dir=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")
 . "$repo_dir/deploy/lib/common.sh"
 cores=$(nproc) # the number of CPU cores, for scaled_time_limit
 export LAB cores
-export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long a service update watches each new task; "" selects the default
+# The tier in a script's header chooses the timers (see tests/README.md). SWARM_MONITOR is how long a deploy watches each
+# new task, and extra_wait_s is added to each limit of `within`.
+export TEST_TIER=${TEST_TIER:-$(sed -nE '/^# Test( \w+)?: (\w+),.*/ { s//\2/p; q }' "$0")}
+export extra_wait_s=0
+case $TEST_TIER in
+journey) extra_wait_s=30 ;;
+timing) ;;
+functional | threads | slow)
+	# On a busy host, the default timers would take a slow node for a dead one. Here, a node is down after 12 s.
+	export SWARM_MONITOR=${SWARM_MONITOR-1s} SWARM_ELECTION_TIMEOUT_MS=1500
+	export SWARM_INIT_OPTIONS="--dispatcher-heartbeat 3s"
+	extra_wait_s=30
+	;;
+*) export SWARM_MONITOR=${SWARM_MONITOR-0s} ;; # benchmarks would measure this wait
+esac
 lab_script=$repo_dir/deploy/lab
 run_dir=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one directory per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
@@ -87,11 +101,15 @@ check() { # TITLE COMMAND...: passes if the command succeeds; its output is left
 readonly -f record_pass record_failure check # a test that accidentally redefined one of these might always pass
 export -f scaled_time_limit
 within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS (longer on a busy machine)
-	local start_s=$SECONDS limit_s=$1 tries=0
+	local start_s=$((SECONDS + extra_wait_s)) limit_s=$1 pause_ms=100
 	shift
 	until "$@" >/dev/null 2>&1; do
-		[ $((SECONDS - start_s)) -le "$(scaled_time_limit "$limit_s")" ] || { "$@"; return; } # one last run, to show its output
-		sleep $((++tries < 10 ? 100 : 300))e-3 # poll less often during a long wait, to save CPU time
+		if ((SECONDS - start_s > limit_s)) && ((SECONDS - start_s > $(scaled_time_limit "$limit_s"))); then
+			"$@" # one last run, to show its output
+			return
+		fi
+		sleep ${pause_ms}e-3
+		((pause_ms > 800)) || pause_ms=$((pause_ms * 5 / 4)) # poll less often during a long wait, to save CPU time
 	done
 }
 # throughout SECONDS COMMAND...: succeeds if the command keeps succeeding for that long. Use it to check that something
@@ -127,7 +145,26 @@ output_is() { # EXPECTED COMMAND...: succeeds if the command prints exactly this
 	out=$("$@" 2>&1)
 	[ "$out" = "$expected" ] || { echo "expected $expected, got: $out"; return 1; }
 }
-ctl() { timeout 300 "$lab_script" ctl "$@"; } # NODE ARGS...: runs swarmctl on the node
+output_differs() { # OLD COMMAND...: succeeds if the command does, and prints something, but not the old text
+	local old=$1 out
+	shift
+	[ -n "$old" ] || { echo "there is no old value to compare with"; return 1; }
+	out=$("$@") || { echo "the command exited with $?: $out"; return 1; }
+	[[ -n $out && $out != "$old" ]] || { echo "expected a value other than $old, got: $out"; return 1; }
+}
+exits_with() { # STATUS[,STATUS...] COMMAND...: succeeds if the command exits with one of these statuses
+	local expected=$1 status=0
+	shift
+	"$@" || status=$?
+	[[ ,$expected, == *,$status,* ]] || { echo "expected the exit status $expected, got $status"; return 1; }
+}
+# ctl NODE ARGS...: runs swarmctl on the node. It does what `lab ctl` does, whose shell would cost more than swarmctl.
+ctl() {
+	local dir=/run/swarm-lab/$LAB/$1 holder bin
+	read -r holder <"$dir/holder" || return
+	read -r bin 2>/dev/null <"$dir/bin" || read -r bin <"$dir/../bin"
+	timeout 300 nsenter --target "$holder" --net --mount --uts --wdns="$PWD" -- "$bin/swarmctl" --run-dir "$dir/run" "${@:2}"
+}
 laptop() { timeout 300 "$lab_script" laptop "$@"; } # ARGS...: runs swarmctl outside the cluster, through a context
 on_node() { "$lab_script" exec "$@"; } # NODE COMMAND...: runs the command in the node's namespaces
 

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 10 s
 # Starts many replicas on one node. The agent must not crash, the first containers must be running before the last ones
 # are created, and the cost per container must stay constant.
 # Usage: many.sh [REPLICAS]. For timings, see tests/bench/thousand.sh.

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Builds and deploys the application in storefront/, which is modeled on Docker's AtSea sample app. One stage builds a
 # front end with npm, another compiles a server, and a third copies both into a small image. The base images are made
 # from Debian packages. The test stops its cluster's registry, to show that no registry is needed.

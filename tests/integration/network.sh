@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: threads, 60 s
 # Checks that containers on different nodes can reach each other by name over an overlay network, and that outsiders
 # can't reach them. Also checks that control-plane traffic can't be read on the wire.
 set -uo pipefail

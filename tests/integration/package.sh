@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Builds the Debian packages, installs them on a minimal Debian 12, and checks that purging them leaves no trace.
 set -uo pipefail
 LAB=${LAB:-package}

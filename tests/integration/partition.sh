@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 70 s
 # Changes a service while a node is cut off from the cluster. Soon after the node reconnects, its DNS records and
 # virtual IPs must match the managers' state. If the node was marked as down meanwhile, it must get new tasks.
 # CUTS lists how long the node is cut off in each round, in seconds (for example, CUTS="5 60").

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 30 s
 # Tests that an image's platforms decide where it runs, and that a task with a multi-platform image can move to another
 # node while the registry is down or refuses every request.
 set -uo pipefail

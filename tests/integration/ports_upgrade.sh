@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Tests that published ports keep their meaning when a cluster of release 2b36ae86 is upgraded.
 set -uo pipefail
 LAB=${LAB:-portsup}

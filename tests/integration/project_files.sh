@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: threads, 60 s
 # Tests that a project's files reach the nodes, and that what containers write stays (docs/operate/project-files.md).
 set -uo pipefail
 LAB=${LAB:-pfiles}

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 70 s
 # Reboots individual nodes, and sometimes all nodes at once. Only the contents of their disks survive. After each
 # reboot, every published port must answer on every node, virtual IPs and DNS names must work everywhere, and volumes
 # must have kept their data.

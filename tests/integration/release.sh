@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 10 s
 # Tests the package repository written by deploy/release: apt must accept it, unless it has been tampered with.
 # See also tests/machines/run.
 set -uo pipefail

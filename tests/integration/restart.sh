@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 40 s
 # A node is marked as down when its host loses power, but not while its agent restarts.
 set -uo pipefail
 LAB=${LAB:-restart}

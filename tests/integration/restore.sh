@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 20 s
 # All managers are gone, and a new machine restores the cluster from a backup.
 set -uo pipefail
 LAB=${LAB:-restore}

@@ -1,9 +1,10 @@
 #!/bin/sh
+# Test: functional, 10 s
 # Tests containers and images with the real OCI runtime, through rt_driver.c. Usage: runtime.sh BIN_DIR (as root).
 set -eu
 # This test may mount the hugetlb cgroup temporarily. A private mount namespace hides that mount from concurrent tests.
 [ -n "${RT_UNSHARED:-}" ] || RT_UNSHARED=1 exec unshare --mount "$0" "$@"
-bin=$(readlink -f "$1")
+bin=$(readlink -f "${1:-$SWARM_BIN}")
 work=$(mktemp -d)
 export RT_CGROUP=/swarm-rt-$$ # unique to this run, since several runs may overlap
 registry_pid= mounted_hugetlb=

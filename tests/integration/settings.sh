@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 100 s
 # Tests the cluster-wide settings that `init` and `update` accept: placement, task history, heartbeats and address
 # pools. Also tests the agent's options that reserve resources for the host.
 set -uo pipefail

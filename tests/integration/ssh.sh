@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 50 s
 # Sets up, uses and upgrades a cluster from a laptop that can reach only port 22 of the nodes.
 # sshd and install.sh are real. The lab has no systemd, so the archives hold only a setup script
 # that switches a node to other programs. tests/machines installs real packages.

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 80 s
 # Tests exec, cp, port-forward, top and logs, from every manager to tasks on every node. Also tests access control.
 set -uo pipefail
 LAB=${LAB:-access}

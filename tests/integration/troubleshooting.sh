@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 20 s
 # A service leaks memory until it is killed, and is then deployed ten more times. The commands of troubleshooting.md,
 # run with a read-only context, must find the rise, the kill and the last line.
 # shellcheck disable=SC2016,SC2317

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: slow, 300 s
 # Tests kernel features that this host may lack. The checks, in vm/checks.sh, run in a QEMU virtual machine that has
 # Debian's cloud kernel and this host's files. The kernel is downloaded once, to build/lab-vm.
 set -uo pipefail

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 10 s
 # What a host without DRBD can test of synchronous standbys: a refused deploy, and a node that takes the files off a
 # disk which the managers don't know. tests/machines/failover has the rest.
 # shellcheck disable=SC2016,SC2119,SC2317

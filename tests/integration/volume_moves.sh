@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: threads, 90 s
 # Moves a volume and a stack's directory between nodes while a task writes to both, also with an
 # agent, the leader or a node killed in each state. No acknowledged write may be lost.
 # shellcheck disable=SC2016,SC2119,SC2317

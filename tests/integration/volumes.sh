@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: functional, 50 s
 # Volumes: driver options, initial contents, lifetime, and errors.
 set -uo pipefail
 LAB=${LAB:-volumes}

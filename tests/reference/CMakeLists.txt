@@ -5,5 +5,4 @@ set(generate ${CMAKE_CURRENT_SOURCE_DIR}/generate $<TARGET_FILE:reference_tables
 add_custom_target(reference COMMAND ${generate} write VERBATIM)
 add_dependencies(reference reference_tables swarm-agentd)
 
-add_test(NAME wire.reference COMMAND ${generate} check)
-set_tests_properties(wire.reference PROPERTIES TIMEOUT 60 LABELS wire)
+sw_test(wire.reference wire ${generate} check)

@@ -23,30 +23,27 @@ target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
 	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
-# Under sanitizers, each run takes several seconds, so the tests use fewer seeds. tests/sim/soak runs many more.
-set(n_seeds 100)
-set(n_cluster_seeds 30)
-if(SW_SANITIZE)
-	set(n_seeds 12)
-	set(n_cluster_seeds 6)
-endif()
+
+# sw_simulation(NAME FIRST COUNT COMMAND...): runs COUNT seeds. All but five have the label "seeds", which CI adds.
+function(sw_simulation NAME FIRST COUNT)
+	math(EXPR sixth "${FIRST} + 5")
+	math(EXPR n_others "${COUNT} - 5")
+	sw_test(sim.${NAME} sim ${ARGN} --seeds 5 --from ${FIRST})
+	sw_test(sim.${NAME}.more seeds ${ARGN} --seeds ${n_others} --from ${sixth})
+endfunction()
 # These modes choose how unreliable the network is, and whether members join and leave (see raft_sim.c).
 foreach(mode hostile inorder members members-inorder)
-	add_test(NAME sim.raft.${mode} COMMAND raft_sim --mode ${mode} --seeds ${n_seeds} --from 1)
-	set_tests_properties(sim.raft.${mode} PROPERTIES TIMEOUT 1800 LABELS sim)
+	sw_simulation(raft.${mode} 1 100 raft_sim --mode ${mode})
 endforeach()
-add_test(NAME sim.cluster COMMAND cluster_sim --seeds ${n_cluster_seeds} --from 1)
-add_test(NAME sim.cluster.fresh COMMAND cluster_sim --seeds 1 --from fresh)
-add_test(NAME sim.agent COMMAND agent_sim --seeds ${n_seeds} --from 1)
-add_test(NAME sim.agent.fresh COMMAND agent_sim --seeds 10 --from fresh)
-add_test(NAME sim.http COMMAND http_sim --seeds ${n_cluster_seeds} --from 10)
-add_test(NAME sim.volume COMMAND volume_sim --seeds ${n_cluster_seeds} --from 1)
-add_test(NAME sim.failover COMMAND failover_sim --seeds ${n_seeds} --from 1)
+sw_simulation(cluster 1 30 cluster_sim)
+sw_simulation(agent 1 100 agent_sim)
+sw_simulation(http 10 30 http_sim)
+sw_simulation(volume 1 30 volume_sim)
+sw_simulation(failover 1 100 failover_sim)
+sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
+sw_test(sim.agent.fresh fresh agent_sim --seeds 10 --from fresh)
 # With this seed, kept data is put back before the target of a move has taken over its mirror.
-add_test(NAME sim.volume.adoption COMMAND volume_sim --seeds 1 --from 152)
+sw_test(sim.volume.adoption sim volume_sim --seeds 1 --from 152)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
-add_test(NAME sim.agent.stopping COMMAND agent_sim --seeds 1 --from 4213)
-set_tests_properties(sim.cluster sim.agent sim.agent.stopping sim.http sim.volume
-	sim.volume.adoption sim.failover PROPERTIES TIMEOUT 1800 LABELS sim)
-set_tests_properties(sim.cluster.fresh sim.agent.fresh PROPERTIES TIMEOUT 1800 LABELS fresh)
-set_tests_properties(sim.cluster PROPERTIES COST 200) # the longest test starts first
+sw_test(sim.agent.stopping sim agent_sim --seeds 1 --from 4213)
+set_tests_properties(sim.cluster sim.cluster.more PROPERTIES COST 200) # the longest tests start first

@@ -13,9 +13,7 @@ target_link_libraries(wire_schema PUBLIC PkgConfig::PROTOBUFC)
 target_include_directories(wire_schema PUBLIC ${generated_dir})
 add_executable(wire_server server.c)
 target_link_libraries(wire_server PRIVATE sw_flags sw_rpc wire_schema)
-add_test(NAME wire.grpc COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/test_wire.py
+sw_test(wire.grpc wire /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/test_wire.py
 	$<TARGET_FILE:wire_server>)
-set_tests_properties(wire.grpc PROPERTIES TIMEOUT 120 LABELS wire SKIP_RETURN_CODE 77)
 
-add_test(NAME wire.released COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/released.py check ${CMAKE_BINARY_DIR}/bin)
-set_tests_properties(wire.released PROPERTIES TIMEOUT 120 LABELS wire)
+sw_test(wire.released wire /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/released.py check ${CMAKE_BINARY_DIR}/bin)

@@ -1,4 +1,5 @@
 #!/bin/bash
+# Test: threads, 20 s
 # Tests a developer's daily loop with Docker Compose and buildx (see plugins.sh), with their default settings.
 # shellcheck disable=SC2016
 set -uo pipefail

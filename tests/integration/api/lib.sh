@@ -24,7 +24,6 @@ join_swarm() { # NODE ROLE
 }
 sorted() { "$@" | sort | xargs; } # COMMAND...: prints the command's output sorted, on one line
 count_lines() { "$@" | wc -l; } # COMMAND...
-exits_with() { "${@:2}"; output_is "$1" echo $?; } # STATUS COMMAND...: succeeds if the command exits with that status
 fails_with() { # PATTERN COMMAND...: succeeds if the command fails with a matching message
 	local out
 	out=$("${@:2}" 2>&1) && { echo "expected a failure, got: $out"; return 1; }
