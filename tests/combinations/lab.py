@@ -37,7 +37,8 @@ class Lab:
         self.work_dir = work_dir
         self.run_dir = Path("/run/swarm-lab", name)
         self.state_dir = Path("/var/lib/swarm-lab", name)
-        self.env = dict(os.environ, LAB=name, SWARM_MONITOR="0s")
+        # The patient timers of tests/integration/lib.sh. With one manager, there are no elections.
+        self.env = dict(os.environ, LAB=name, SWARM_MONITOR="1s", SWARM_INIT_OPTIONS="--dispatcher-heartbeat 3s")
         self.transcript = []
 
     def log(self, text):

@@ -146,7 +146,7 @@ def main():
         directory = args.work_dir / "cases" / name
         for command in case.needs:
             if subprocess.run(command, shell=True, capture_output=True).returncode != 0:
-                print(f"skip {name}: it needs \"{command}\"\n", end="", flush=True)
+                print(f"skipped: {name} needs \"{command}\"\n", end="", flush=True)
                 return None
         try:
             answers = run_case(case, Life if args.life else docker if args.record else Swarm, directory)

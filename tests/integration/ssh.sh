@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 50 s
+# Test: journey, 100 s
 # Sets up, uses and upgrades a cluster from a laptop that can reach only port 22 of the nodes.
 # sshd and install.sh are real. The lab has no systemd, so the archives hold only a setup script
 # that switches a node to other programs. tests/machines installs real packages.
@@ -7,7 +7,7 @@ set -uo pipefail
 LAB=${LAB:-ssh}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-[ -x /usr/sbin/sshd ] || { echo "skipped: no sshd (deploy/install-deps clients)"; exit 77; }
+[ -x /usr/sbin/sshd ] || { echo "skipped: no sshd (deploy/install-deps test)"; exit 77; }
 export SWARM_ADVERTISE=eth0 # the agents then start without an address of their own
 export SWARM_AGENT_OPTIONS="--docker-engine $work_dir/docker.sock ${SWARM_AGENT_OPTIONS:-}"
 start_lab 3 3 --empty
@@ -73,7 +73,7 @@ for n in n1 n2 n3; do
 	check "sshd listens on $n" within 10 grep -q listening $n.log
 done
 
-on_laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir" SWARM_MONITOR=0s
+on_laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir"
 	PATH="$work_dir/bin:$PATH" SSH_ASKPASS=askpass SSH_ASKPASS_REQUIRE=force timeout 300)
 client() { "${on_laptop[@]}" "$bin/swarmctl" "$@"; }
 init() { client init --method archive --skip-check clock --docker-stand-in "$@"; }
@@ -94,9 +94,11 @@ printf '#!/bin/sh\necho "Please log in as debian"\nexit 142\n' >refusing-ssh
 chmod +x refusing-ssh
 check "a cloud image's advice is shown" output_matches "log in as debian" not init --release first --ssh ./refusing-ssh root@cloud
 printf 'Host n3\n\tRemoteCommand tmux\n' >>ssh_config # must not get in the way when n3 is added
-check "a host name that looks like an option" not init --release first -- '-oProxyCommand=touch ran'
-check "a host name with shell characters" not init --release first 'n1;touch ran'
-check "neither name was run" not test -e ran
+check "a host name that looks like an option" \
+	output_matches "hostname contains invalid characters|could not resolve hostname" not init --release first -- '-oProxyCommand=touch ran'
+check "a host name with shell characters" \
+	output_matches "hostname contains invalid characters|could not resolve hostname" not init --release first 'n1;touch ran'
+check "neither name was run" test ! -e ran
 printf '#!/bin/sh\necho s390x\n' | install /dev/stdin n1-bin/dpkg
 check "an unknown architecture" output_matches "unsupported architecture s390x" not init --release first root@n1
 rm n1-bin/dpkg
@@ -106,7 +108,7 @@ flock 7
 init --release slow root@n1 >cut.out 2>&1 &
 check "an installation begins" within 30 test -e begun
 cut_connections n1
-check "a cut connection fails the command" not wait $!
+check "a cut connection fails the command" exits_with 1 wait $!
 check "the error says so" grep -q "was cut" cut.out
 flock -u 7
 
@@ -210,7 +212,7 @@ check "a release that does not take effect stops the upgrade" \
 	output_matches "stopped: n. does not report" not client cluster upgrade --release broken --timeout 1s
 check "the cluster is upgraded from a URL" client cluster upgrade --release "file://$work_dir/next"
 check "every node has the release" output_is "n1=0.5.0 n2=0.5.0 n3=0.5.0" versions
-check "no manager awaits its restart" not ls "$run_dir"/n*/run/manager.outdated
+check "no manager awaits its restart" output_is "" find "$run_dir"/n*/run -maxdepth 1 -name manager.outdated
 check "a second run skips every node" output_is 3 grep -c "already has" <(client cluster upgrade)
 
 echo "== failover"

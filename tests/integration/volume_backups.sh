@@ -39,7 +39,7 @@ check "it writes" within 10 is_writing
 in_db 'echo first >/data/note && chown 70:71 /data && chmod 750 /data'
 check "it is backed up" output_matches "Snapshot [0-9a-f]{8} in offsite holds shop_data, shop:./more" ask volume backup shop_data
 check "the backup's age is shown" output_matches '^[0-9]+ s ago' volume_column LastBackup
-check "no worker has the password" not grep -rqF "open sesame" "$(state_of n2)" "$(state_of n3)" "$run_dir"/n[23]/run/
+check "no worker has the password" exits_with 1 grep -rqF "open sesame" "$(state_of n2)" "$(state_of n3)" "$run_dir"/n[23]/run/
 check "a target in use can't be removed" output_matches "is backed up to offsite" not ask backup-target rm offsite
 check "plain restic restores it" restic -r "$repository" --password-file password --no-cache restore latest --target "$work_dir/plain"
 check "with its files" output_is first cat "$work_dir/plain/$(state_of n1)/volumes/.mirrors/shop_data/_data/note"
@@ -57,7 +57,7 @@ check "the replaced data is kept" output_is second cat "$(state_of "$home")/volu
 echo "== a target that is away"
 mv "$repository" "$repository.away"
 check "the backup fails clearly" output_matches "not backed up to offsite: restic.*no such file" not ask volume backup shop_data
-check "no repository is made in its place" not test -e "$repository/config"
+check "no repository is made in its place" test ! -e "$repository/config"
 write_project 'x-backup: {to: offsite, cron: "*/2 * * * * *", keep: {last: 1}}'
 laptop up -d >/dev/null
 check "status reports the missed backup" within 30 output_matches "shop_data has had no backup for" ask status

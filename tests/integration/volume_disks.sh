@@ -43,7 +43,7 @@ if [ -e /dev/loop-control ] && [ "$(findmnt -no FSTYPE /dev | tail -n 1)" = devt
 	check "it starts once the disk is repaired" within 60 is_writing_on n1
 	check "with all of its writes" no_write_was_lost
 	check "the other files are kept" within 20 output_is precious cat "$state/volumes/spare.kept-3/_data/file"
-	check "the disk is deleted" within 20 not test -e "$disk"
+	check "the disk is deleted" within 20 test ! -e "$disk"
 else
 	echo "skipped: this host can't make loop devices with ext4"
 fi

@@ -43,7 +43,7 @@ printf 'a BAD! photo' | dd of="$work_dir/disk" bs=4096 conv=notrunc status=none 
 read_from_disk() { dd if="$live/z/photo" iflag=nocache count=0 status=none && in_db 'cat /data/z/photo'; }
 check "the task reads the damage" within 10 output_is "a BAD! photo" read_from_disk
 # The weekly comparison becomes due if CopyState.compared_ms is 1. An update that is under way overwrites that.
-compare() { printf '\x40\x01' >>"$mirror/state" && within 2 grep -q BAD "$mirror/_data/z/photo"; }
+compare() { printf '\x40\x01' >>"$mirror/state" && extra_wait_s=0 within 2 grep -q BAD "$mirror/_data/z/photo"; }
 check "the comparison finds it" within 20 compare
 check "status names the file" within 5 output_matches 'content of "z/photo" changed without a write' ask status
 aside=$(ask volume ls -q | grep differed)
@@ -60,7 +60,7 @@ head -c 35000000 /dev/urandom >"$(state_of n2)/new"
 mv "$(state_of n2)/new" "$live/new"
 check "an update that can't be applied is refused" within 20 grep -q "too full for the data: it lacks" "$run_dir/n3/agent.log"
 in_db 'rm /data/new /data/a/big'
-check "the standby catches up" within 30 not test -e "$mirror/_data/a/big"
+check "the standby catches up" within 30 test ! -e "$mirror/_data/a/big"
 
 echo "== a move onto a standby whose pause is too long"
 write_project "x-standby: {every: 1h}, x-max-pause: 1ms"

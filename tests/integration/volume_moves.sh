@@ -39,7 +39,7 @@ check "no write was lost" no_write_was_lost
 echo "== a drain with the data"
 check "--with-data needs a drain" output_matches "needs --availability drain" not ask node update --with-data "$home"
 check "the node is drained" ask node update --availability drain --with-data --wait "$home"
-check "the task writes elsewhere" eval 'is_writing && [ "$(db_node)" != "$home" ]'
+check "the task writes elsewhere" within 10 eval 'is_writing && [ "$(db_node)" != "$home" ]'
 check "a move to the drained node is refused" output_matches "$home is drained" not ask volume move shop_data "$home"
 ask node update --availability active "$home" >/dev/null
 

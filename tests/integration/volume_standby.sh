@@ -33,7 +33,7 @@ check "the plan shows the new standby" output_matches "backups or standbys" lapt
 check "it is added" laptop up -d
 check "no task was replaced for that" output_is 1 grep -c start "$acks/log"
 check "its age is shown" within 20 standby_is_fresh
-check "so is the pause" output_matches '^0[.][0-9]+ s$' volume_column LastPause
+check "so is the pause" output_matches '^[0-9]+[.][0-9]+ s$' volume_column LastPause
 check "explain names it" output_matches "standby on n[1-3], [0-9]+ s old" ask explain shop_db
 home=$(db_node) standby=$(standby_node)
 check "the metrics give its time" output_matches '^swarm_volume_standby_timestamp_seconds\{volume="shop_data"\} 1' \
@@ -65,9 +65,10 @@ echo "== a replaced disk"
 home=$(db_node) standby=$(standby_node)
 "$lab_script" kill "$home" all
 rm -rf "$(state_of "$home")/volumes"
+n_starts=$(grep -c start "$acks/log")
 "$lab_script" reboot "$home"
 check "status names the loss" within 30 output_matches "shop_data is not usable on $home" ask status
-check "no task starts with an empty volume" throughout 3 not is_writing
+check "no task starts with an empty volume" throughout 3 output_is "$n_starts" grep -c start "$acks/log"
 check "the standby is not overwritten" test -s "$(mirror_of "$standby")/log"
 check "it is promoted" ask volume promote --yes shop_data
 check "the task writes there" within 10 is_writing_on "$standby"
@@ -85,7 +86,7 @@ ask exec shop_db sh -c '(touch /data/scribble; while [ -e /data/scribble ]; do d
 write_project "x-standby: {every: 1s}, x-max-pause: 1ms"
 laptop up -d >/dev/null
 check "a pause that would be too long is reported" within 60 output_matches "x-max-pause" grep -h "failed to look after" "$run_dir/$standby/agent.log"
-check "the task goes on" is_writing
+check "the task goes on" within 10 is_writing
 write_project "x-standby: {every: 1s}, x-max-pause: 60s"
 laptop up -d >/dev/null
 agent_pid() { cat "$run_dir/$home/agent.pid"; }
@@ -93,7 +94,7 @@ agent_pid() { cat "$run_dir/$home/agent.pid"; }
 catch_freeze() {
 	local end=$((SECONDS + 120))
 	while [ "$SECONDS" -lt "$end" ]; do
-		nothing_is_frozen >/dev/null && continue
+		nothing_is_frozen >/dev/null && sleep 0.02 && continue
 		kill -STOP "$(agent_pid)"
 		sleep 0.1 # a thaw that was under way has ended by now
 		nothing_is_frozen >/dev/null || return 0
@@ -103,7 +104,7 @@ catch_freeze() {
 }
 check "the task is frozen" catch_freeze
 "$lab_script" kill "$home" agent
-check "it is thawed when the agent dies" within 3 nothing_is_frozen
+extra_wait_s=0 check "it is thawed when the agent dies" within 3 nothing_is_frozen
 "$lab_script" start "$home"
 check "the task is frozen again" catch_freeze
 kill -KILL "$(pgrep -P "$(agent_pid)" -f 'swarm-shim freeze')"

@@ -13,6 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { SKIPPED = 77 };
+
 static double now_s(void)
 {
 	struct timespec t;
@@ -66,6 +68,8 @@ int main(int argc, char **argv)
 	int status = wait_for_test(test);
 	FILE *file = fopen(argv[1], "ae"); /* one write, so parallel tests don't mix their lines */
 
+	if (status == SKIPPED) /* CTest's log would not show it; see list_skips in tests/ctest.sh */
+		puts("[  SKIPPED ] the whole test");
 	if (file == NULL)
 		err(2, "%s", argv[1]);
 	fprintf(file, "%s %d %.1f %.1f\n", argv[2], status, now_s() - start_s,

@@ -99,7 +99,7 @@ do_promote() {
 	vms power-off "$primary" "$standby"
 	must "$standby boots" vms power-on "$standby"
 	must "status names the command" eventually output_matches 'volume promote sync_data' ctl "$via" status
-	check "the standby does not take over by itself" throughout 20 not has_commit_since "$(date +%s.%N)" "$via"
+	check "the standby does not take over by itself" throughout 20 exits_with 1 has_commit_since "$(date +%s.%N)" "$via"
 	must "it is promoted" eventually ctl "$via" volume promote --detach --yes sync_data
 	must "and serves" eventually output_is "$standby" find_primary
 	wait_for_commits "$via"

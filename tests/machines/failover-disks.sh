@@ -173,7 +173,7 @@ run_snapshots() {
 	must "status offers the choice" eventually output_matches \
 		"gone back in time.*volume adopt files_data $primary.*volume promote files_data" status_text
 	must "$standby is active again" ctl n3 node update --availability active "$standby"
-	check "the task waits" throughout 15 not eval 'runs_on n1 || runs_on n2'
+	check "the task waits" throughout 15 eval 'exits_with 1 runs_on n1 && exits_with 1 runs_on n2'
 	must "the standby is promoted" ctl n3 volume promote --detach --yes files_data
 	check "it has the newer data" eventually has_file "$standby" second
 	check "the older data is kept" eventually has_file "$primary" first "$kept_dir"

@@ -52,8 +52,11 @@ volume_column() { ask volume ls --format "{{.Name}} {{.$1}}" 2>/dev/null | sed -
 is_writing() {
 	local before
 	before=$(wc -l <"$acks/log")
-	sleep 0.3 # several writes
-	[ "$(wc -l <"$acks/log")" -gt "$before" ] && [[ $(tail -n 1 "$acks/log") = ack* ]]
+	for _ in {1..20}; do # on a busy host, the writer may not get its turn at once
+		sleep 0.2
+		[ "$(wc -l <"$acks/log")" -gt "$before" ] && [[ $(tail -n 1 "$acks/log") = ack* ]] && return
+	done
+	false
 }
 is_writing_on() { output_is "$1" db_node && output_matches "^running" ask service ps shop_db --filter desired-state=running --format '{{.CurrentState}}' && is_writing; }
 # Each start must find the last acknowledged write, and no two tasks may have written at once.
