@@ -147,7 +147,11 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 	}
 	if (job->must_settle)
 		duty->settle_again_ms = 0;
-	if (job->kind == JOB_STANDBY && every_ms == 0)
+	/* A new policy is tried at once, also if it came while this job ran under the old one. */
+	if (!msg_equal(&group_policy(job->duty->group)->base,
+		       &group_policy(duty->current->group)->base))
+		duty->update_due_ms = 0;
+	else if (job->kind == JOB_STANDBY && every_ms == 0)
 		duty->update_due_ms = now_ms + IMAGES_PERIOD_MS;
 	else if (job->kind == JOB_STANDBY)
 		duty->update_due_ms = now_ms + pace_next_update_ms(every_ms, age_ms, err->code,

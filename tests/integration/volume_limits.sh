@@ -63,9 +63,13 @@ in_db 'rm /data/new /data/a/big'
 check "the standby catches up" within 30 test ! -e "$mirror/_data/a/big"
 
 echo "== a move onto a standby whose pause is too long"
+# The first update may still succeed, if n3 hears of the limit before n2 does.
+write_project "x-standby: {every: 1s}, x-max-pause: 1ms"
+laptop up -d >/dev/null
+check "an update fails" within 20 grep -q "x-max-pause" "$run_dir/n3/agent.log"
 write_project "x-standby: {every: 1h}, x-max-pause: 1ms"
 laptop up -d >/dev/null
-check "the update fails" within 20 grep -q "x-max-pause" "$run_dir/n3/agent.log"
+check "the task goes on through the last attempt" throughout 5 is_writing
 in_db 'head -c 20000000 /dev/urandom >/data/new'
 cp "$live/new" new
 received() { on_node n3 awk '$1 == "eth0:" { print $2 }' /proc/net/dev; }
