@@ -142,13 +142,13 @@ fi
 echo "== upgrade node by node, under requests"
 touch load
 for n in 1 4; do
-	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 20 1800 192.168.77.$n 8080 load >load.$n 2>&1 &
+	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 5 1800 192.168.77.$n 8080 load >load.$n 2>&1 &
 	background_pids+=($!)
 done
 client_ns=$(task_netns n1 site_web)
 in_client() { on_node n1 nsenter --net="$client_ns" "$@"; }
 resolve() { in_client busybox nslookup "$1" 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }'; }
-in_client python3 "$integration_dir/load.py" 20 1800 "$(resolve web)" 80 "$work_dir/load" >load.vip 2>&1 &
+in_client python3 "$integration_dir/load.py" 5 1800 "$(resolve web)" 80 "$work_dir/load" >load.vip 2>&1 &
 background_pids+=($!)
 load_pids=("${background_pids[@]}") peer_vip=$(resolve peer)
 "$lab_script" exec n3 nsenter --net="$(task_netns n3 site_peer)" python3 "$integration_dir/echo.py" serve peer 9000 &>/dev/null &

@@ -6,6 +6,7 @@
  * start them. This program adopts such orphans, so that their time counts once they have ended.
  */
 #include <err.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -14,6 +15,14 @@
 #include <unistd.h>
 
 enum { SKIPPED = 77 };
+
+static volatile sig_atomic_t test;
+
+/* The terminal's signals don't reach the test's session. */
+static void forward_signal(int number)
+{
+	kill(-test, number);
+}
 
 static double now_s(void)
 {
@@ -33,7 +42,7 @@ static double children_processor_s(void)
 }
 
 /* Returns the status as a shell would report it. The deadline is CTest's. */
-static int wait_for_test(pid_t test)
+static int wait_for_test(void)
 {
 	int status = 0;
 
@@ -56,16 +65,24 @@ int main(int argc, char **argv)
 		err(2, "prctl");
 
 	double start_s = now_s();
-	pid_t test = fork();
 
+	test = fork();
 	if (test < 0)
 		err(2, "fork");
 	if (test == 0) {
+		/*
+		 * Most kernels share the processor among sessions, and each daemon of a lab has its own.
+		 * In one session, all tests together would get as much as a single daemon.
+		 */
+		setsid();
 		execvp(argv[3], argv + 3);
 		err(127, "%s", argv[3]);
 	}
+	signal(SIGINT, forward_signal);
+	signal(SIGTERM, forward_signal);
+	signal(SIGHUP, forward_signal);
 
-	int status = wait_for_test(test);
+	int status = wait_for_test();
 	FILE *file = fopen(argv[1], "ae"); /* one write, so parallel tests don't mix their lines */
 
 	if (status == SKIPPED) /* CTest's log would not show it; see list_skips in tests/ctest.sh */
