@@ -345,7 +345,8 @@ static void list_disputed_data(struct control *c, Pb__ExplainReply *reply, const
 		for (const Pb__Node *n = NULL; (n = holders_next(sched, name, n)) != NULL;) {
 			is_held |= holders_has_claim(tx, n, name);
 			is_disputed |= holders_has_claim(tx, n, name) &&
-				       copies_find(tx, name, n->id) == NULL;
+				       copies_find(tx, name, n->id) == NULL &&
+				       !holders_is_former_primary(g, n, name);
 		}
 		if (is_held && is_disputed && holders_are_heeded(c->env.store))
 			msg_add_str(&reply->disputed, &reply->n_disputed, name);

@@ -96,6 +96,17 @@ bool holders_has_claim(const struct store_tx *tx, const Pb__Node *n, const char 
 	       !serves_global_service(store_tx_get_store(tx), n, name);
 }
 
+bool holders_is_former_primary(const Pb__VolumeGroup *g, const Pb__Node *n, const char *name)
+{
+	const Pb__GroupMember *m = g != NULL ? group_find_member(g, name) : NULL;
+	const Pb__GroupMirror *mirror = g != NULL ? group_find_mirror(g, n->id) : NULL;
+	const Pb__HeldData *item = held_data_find(n, name);
+
+	if (m == NULL || mirror == NULL)
+		return false;
+	return mirror->was_primary || (item != NULL && item->lineage == m->lineage);
+}
+
 bool holders_set_forgotten(struct store_tx *tx, uint64_t node_id, const char *name,
 			   bool is_forgotten)
 {
@@ -517,12 +528,10 @@ static const Pb__VolumeCopy *find_rival_of(const struct store_tx *tx, const Pb__
 	     (c = store_next_volume_copy_by_key(s, item->key, &it)) != NULL;) {
 		const Pb__VolumeGroup *g = store_volume_group(s, c->group_id);
 		const Pb__GroupMember *m = g != NULL ? group_find_member(g, c->name) : NULL;
-		const Pb__GroupMirror *mirror = g != NULL ? group_find_mirror(g, n->id) : NULL;
 
-		/* A former primary puts its copy aside by itself, and a group has its own alert. */
+		/* A group has its own alert for newer data. */
 		if (c->node_id == n->id || (m != NULL && g->newer != NULL) ||
-		    (m != NULL && mirror != NULL &&
-		     (mirror->was_primary || item->lineage == m->lineage)))
+		    holders_is_former_primary(g, n, c->name))
 			return NULL;
 		if (find_sole_user(s, c) != NULL)
 			used = c;

@@ -14,6 +14,8 @@ bool holders_are_heeded(const struct store *s);
 const Pb__Node *holders_next(const struct sched *s, const char *name, const Pb__Node *after);
 /** Whether the node is ready, and has files under the name that no operator has given up. */
 bool holders_has_claim(const struct store_tx *tx, const Pb__Node *n, const char *name);
+/** Whether the node puts its copy aside by itself, so that nobody need choose. `g` may be NULL. */
+bool holders_is_former_primary(const Pb__VolumeGroup *g, const Pb__Node *n, const char *name);
 /** Sets whether tasks ignore the node's data under the name. Returns true if that is a change. */
 bool holders_set_forgotten(struct store_tx *tx, uint64_t node_id, const char *name,
 			   bool is_forgotten);
