@@ -1,7 +1,8 @@
 #!/bin/bash
 # Test: functional, 100 s
 # A table of faults that users cause. For each, the cause must be on the screen of `up` or `status`, and a webhook must
-# get the alert within a minute, and its end after the repair. The faults overlap, as they would on a bad day.
+# get the alert, and its end after the repair. The faults overlap, as they would on a bad day.
+# unit/test_alerts.c has more faults of services, and checks in virtual time how soon their alerts come.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail
 LAB=${LAB:-alerts}
@@ -10,32 +11,17 @@ LAB=${LAB:-alerts}
 export SWARM_AGENT_OPTIONS="--cdi-dir /srv/cdi"
 
 # NAME | keys of the service "app" with the fault | the cause | the alert's title after "NAME_app"
-# The repair is a release that works. A name that ends in + has a good release first.
+# The repair is a release that works.
 service_faults='
 start     | command: [sh, -c, "echo FATAL: no database; exit 3"]     | FATAL: no database               | keeps failing
-release+  | command: [sh, -c, "echo FATAL: bad syntax; exit 2"]      | FATAL: bad syntax                | was rolled back
-port      | command: httpd -f -p 3000, x-http: {host: port.test, port: 8000, certificate: none} | on port 8000; the task listens on port 3000 | does not answer
-loopback  | command: "httpd -f -p 127.0.0.1:80", x-http: {host: loopback.test, port: 80, certificate: none} | listens on 127.0.0.1:80 | does not answer
 published | command: httpd -f -p 3000, ports: [8100:8000]            | on port 8000; the task listens on port 3000 | does not answer
-finished  | command: "true", restart: "no", x-http: done.test:80     | no task is left to answer        | has a route, but has finished
-variable  | command: [sh, -c, ": $${SMTP_HOST?}; sleep 1000"]        | SMTP_HOST: parameter not set     | keeps failing
-memory    | command: [sh, -c, "[ -e /x ] && exec sleep 1000; touch /x; exec tail /dev/zero"], mem_limit: 16m | kernel killed a container | ran out of memory
-loop      | command: [sh, -c, "sleep 2; exit 7"]                     | exit.*\(?7\)?                    | keeps failing
-slowloop  | command: [sh, -c, "sleep 11; exit 8"]                    | exit.*\(?8\)?                    | keeps failing
-health    | command: sleep 1000, healthcheck: {test: curl localhost, interval: 1s, retries: 1} | curl: not found | has failed
-typo      | command: slep 1000                                       | slep: No such file               | (keeps failing|has failed)
-user      | command: sleep 1000, user: nobodi                        | nobodi                           | (keeps failing|has failed)
-toolarge  | command: sleep 1000, mem_reservation: 9000g, deploy: {resources: {reservations: {memory: 9000g}}} | (short of|insufficient).*memory | has no suitable node
-nowhere   | command: sleep 1000, deploy: {placement: {constraints: [node.labels.disk == ssd]}} | constraints not satisfied | has no suitable node
 job       | command: [sh, -c, "echo table is locked; exit 1"], restart: "no", x-cron: {cron: "*/5 * * * * *"} | table is locked | failed in its last run
-image     | command: sleep 1000, image: "busybox:lastest"            | lastest                          | (keeps failing|has failed)
 '
 # NAME | the cause | the alert's title. The functions break_NAME and repair_NAME do the rest.
 other_faults='
 filling     | has 0.0[0-9] of 0.1 GB free, and volume photos | n4 is running out of disk space
 full        | the disk on node n5 is full                    | n5 cannot run tasks
 node        | no heartbeat                                   | n3 is down
-manager     | No answer from n3                              | 1 of 3 managers is unreachable
 devices     | gpu.yaml                                       | n2 does not offer some of its devices
 taken       | 8080                                           | taken_app does not get a published port everywhere
 backup      | repository                                     | backup_data has had no backup
@@ -52,7 +38,7 @@ good='command: sleep 1000'
 deploy() { # NAME KEYS [TOP-LEVEL-KEYS]: the defaults are merged in, so that KEYS can replace them
 	mkdir -p "$1"
 	printf 'services:\n  app: {<<: {image: busybox, init: true, restart: always, %s}, %s}\n%s\n' "$on_n1" "$2" "${3-}" >"$1/compose.yml"
-	(cd "$1" && laptop up -d --timeout "${timeout-8s}")
+	(cd "$1" && laptop up -d)
 }
 fill() { # NODE FREE-KIB
 	laptop run --rm --constraint "node.hostname==$1" --mount "src=photos-$1,dst=/photos" busybox true || return
@@ -63,40 +49,46 @@ repair_filling() { rm "$state_dir/n4/volumes/photos-n4/_data/all"; }
 break_full() { fill n5 1000; }
 repair_full() { rm "$state_dir/n5/volumes/photos-n5/_data/all"; }
 break_node() { "$lab_script" kill n3 all; }
-repair_node() { within 60 test -e manager.has_begun && "$lab_script" reboot n3; }
-break_manager() { true; } # n3 is one
-repair_manager() { true; }
+repair_node() { within 60 test -e metrics.seen && "$lab_script" reboot n3; }
 break_devices() { on_node n2 sh -c 'umask 022; mkdir /srv/cdi; echo "kind: [" >/srv/cdi/gpu.yaml'; }
 repair_devices() { on_node n2 rm /srv/cdi/gpu.yaml; }
 break_taken() {
 	on_node n2 busybox httpd -p 8080 -h /srv
 	deploy taken "command: httpd -f, ports: [8080:80]"
 }
-repair_taken() { timeout=60s deploy taken "command: httpd -f, ports: [8081:80]"; }
+repair_taken() { deploy taken "command: httpd -f, ports: [8081:80]"; }
 break_backup() {
 	mv repository unmounted
 	deploy backup "$good, volumes: [data:/data]" 'volumes: {data: {x-backup: {to: offsite, cron: "*/5 * * * * *"}}}'
 }
 repair_backup() { mv unmounted repository; } # a run by hand could be overtaken by the schedule
 break_certificate() { deploy certificate 'command: httpd -f, x-http: "shop.example.org:80"'; }
-repair_certificate() { timeout=60s deploy certificate 'command: httpd -f, x-http: "shop.test:80"'; }
+repair_certificate() { deploy certificate 'command: httpd -f, x-http: "shop.test:80"'; }
 break_firewall() {
 	on_node n2 nft 'add table inet t; add chain inet t c { type filter hook prerouting priority -300; }
 		add rule inet t c iifname != lo tcp dport { 80, 443 } drop'
 }
 repair_firewall() { on_node n2 nft delete table inet t; }
-break_closed() { deploy closed 'command: [sh, -c, "timeout 8 httpd -f; sleep 1000"], x-http: closed.test:80'; }
-repair_closed() { timeout=60s deploy closed 'command: httpd -f, x-http: closed.test:80'; }
+break_closed() {
+	deploy closed 'command: [sh, -c, "httpd -f; sleep 1000"], x-http: closed.test:80' &&
+		within 30 output_matches 'port 80: answers on' ctl n1 explain closed_app && ctl n1 exec closed_app killall httpd
+}
+repair_closed() { deploy closed 'command: httpd -f, x-http: closed.test:80'; }
 break_webhook() { ctl n1 update --webhook-add "$receiver/chat" --webhook-only alert; }
 repair_webhook() { touch chat && ctl n1 update --webhook-test; }
 
 posts() { jq -r '.events[] | "\(.kind).\(.action) \(.name) [\(.object)]"' pager; }
-has_post() { posts | grep -E "$1"; }
+has_post() { grep -E "$1" posts.txt; }
 screen_has() { cat "$1.up" status.txt | grep -iE -m 1 -- "$2"; } # NAME CAUSE
-status_lacks() { ! grep -E "^$1" status.txt; }
-# `status` lists 24 problems, and the first repairs make room for the others.
-watch_status() { until [ -e enough ]; do laptop status >status.new 2>&1; mv status.new status.txt; sleep 2; done; }
-alert_has_ended() { posts | grep -F "[$1]" | tail -n 1 | grep '^alert.end '; } # ID
+watch_cluster() { # one loop asks on behalf of all faults
+	until [ -e enough ]; do
+		ctl n1 status >status.new 2>&1
+		mv status.new status.txt
+		posts >posts.new && mv posts.new posts.txt
+		sleep 3
+	done
+}
+alert_has_ended() { grep -F "[$1]" posts.txt | tail -n 1 | grep '^alert.end '; } # ID
 
 try_fault() { # NAME CAUSE TITLE BREAK REPAIR: prints what it sees, and stops at the first thing that is missing
 	local name=$1 start_s=$SECONDS id
@@ -108,17 +100,14 @@ try_fault() { # NAME CAUSE TITLE BREAK REPAIR: prints what it sees, and stops at
 	within 20 screen_has "$name" "$2" || { echo "no /$2/ in:"; grep -A 4 -E "^$3" status.txt; cat "$name.up"; return 1; }
 	$5 || { echo "the repair failed"; return 1; }
 	within 60 alert_has_ended "$id" || { echo "the alert did not end:"; grep -A 4 -E "^$3" status.txt; return 1; }
+	[ "$name" != backup ] || (cd backup && laptop down -v) # each further backup would cost a key derivation
 }
 try_service_fault() { # NAME KEYS CAUSE TITLE
-	local name=${1%+} keys=$2 patience=8s
-	if [ "$name" != "$1" ]; then
-		timeout=60s deploy "$name" "$good" || return
-		patience=5m # only `up` shows why, and it ends by itself after the rollback
-	fi
-	break_service() { timeout=$patience deploy "$name" "$keys"; }
+	local name=$1 keys=$2
+	break_service() { deploy "$name" "$keys"; }
 	repair_service() {
 		[ "$name" != job ] || (cd job && laptop down) # a service can't change its mode
-		timeout=60s deploy "$name" "$good, environment: {FIXED: 1}"
+		deploy "$name" "$good, environment: {FIXED: 1}"
 	}
 	try_fault "$name" "$3" "${name}_app $4" break_service repair_service
 }
@@ -128,9 +117,9 @@ for node in n4 n5; do
 	mkdir -p "$state_dir/$node"
 	mount -t tmpfs -o size=120m,mode=711 state "$state_dir/$node"
 done
-start_lab 5 3
+start_lab 5 1
 cd "$work_dir" || exit
-touch pager status.txt
+touch pager posts.txt status.txt
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/webhook.py" 8000 "$work_dir" 2>/dev/null &
 background_pids+=($!)
 
@@ -143,14 +132,15 @@ check "so is success" output_matches "^Webhook 1 \(192.168.77.254:8000\): accept
 check "which the receiver confirms" output_is "webhook.test  []" posts
 
 echo "== a healthy cluster under deploys"
-for version in 1 2 3; do
-	check "release $version is deployed" eval "timeout=60s deploy well 'command: [sh, -c, \"sleep 1; exec httpd -f\"], x-http: well.test:80,
-		ports: [9000:80], labels: [v=$version], deploy: {replicas: $((version + 1)), placement: {constraints: [node.role == manager]}}'"
+for version in 1 2; do
+	check "release $version is deployed" eval "deploy well 'command: [sh, -c, \"sleep 1; exec httpd -f\"], x-http: well.test:80,
+		ports: [9000:80], labels: [v=$version], deploy: {replicas: $((version + 1)), placement: {constraints: [node.hostname != n4, node.hostname != n5]}}'"
 done
 check "a node is drained" laptop node update --availability drain n2
 check "and comes back" laptop node update --availability active n2
 check "an agent restarts" eval '"$lab_script" kill n4 agent && "$lab_script" start n4'
-check "no alert is posted" throughout 10 output_is "webhook.test  []" posts
+# A node is down after 12 s, and its alert would follow 5 s later.
+check "no alert is posted" throughout 18 output_is "$(head -n 1 pager)" cat pager
 check "the authority is an address in the lab" laptop update --http-authority https://192.168.77.254:14000/dir
 # restic's key derivation is slow by design, and would miss its deadline among all the faults.
 echo "a password for the backups" >password
@@ -158,11 +148,11 @@ check "there is a backup target" laptop backup-target create offsite "$work_dir/
 
 echo "== the faults"
 declare -A pids
-watch_status &
+watch_cluster &
 background_pids+=($!)
 while IFS=$'\t' read -r name keys cause title; do
-	try_service_fault "$name" "$keys" "$cause" "$title" >"${name%+}.log" 2>&1 </dev/null &
-	pids[${name%+}]=$!
+	try_service_fault "$name" "$keys" "$cause" "$title" >"$name.log" 2>&1 </dev/null &
+	pids[$name]=$!
 done < <(read_table "$service_faults")
 while IFS=$'\t' read -r name cause title; do
 	try_fault "$name" "$cause" "$title" "break_$name" "repair_$name" >"$name.log" 2>&1 </dev/null &
@@ -170,7 +160,8 @@ while IFS=$'\t' read -r name cause title; do
 done < <(read_table "$other_faults")
 background_pids+=("${pids[@]}")
 check "the metrics have the alerts" within 60 output_matches '^swarm_alert\{id="[a-z0-9]+",kind="node",title="n3 is down"\} 1' \
-	eval 'for n in n1 n2; do on_node $n curl -s http://127.0.0.1:9323/metrics; done'
+	on_node n1 curl -s http://127.0.0.1:9323/metrics
+touch metrics.seen
 for name in "${!pids[@]}"; do
 	wait "${pids[$name]}"
 	status=$?

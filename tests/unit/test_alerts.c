@@ -264,6 +264,61 @@ static void one_kill_for_lack_of_memory_is_listed_for_an_hour(void **state)
 			    "end web ran out of memory: no longer listed after 59 minutes\n");
 }
 
+/* Replaces the service with one that may complete, as Compose's rules allow. */
+static void put_service(const char *fields)
+{
+	put(PB__KIND__KIND_SERVICE, 1,
+	    sw_asprintf("revision_id: %s spec { name: web replicas: 1 "
+			"labels { key: \"swarm.rules\" value: compose } "
+			"task { restart { condition: RESTART_ON_FAILURE } } } %s",
+			sw_id_format(1).text, fields));
+}
+
+static void a_fault_of_a_service_begins_and_ends_an_alert_within_a_minute(void **state)
+{
+	static const struct {
+		const char *service, *task, *title, *cause;
+	} faults[] = {
+		{"", "restarting: true restarts: 3 message: \"non-zero exit (7)\"", "keeps failing",
+		 "non-zero exit (7)"},
+		{"", "state: TASK_FAILED message: \"unhealthy: curl: not found\"", "has failed",
+		 "curl: not found"},
+		{"", "state: TASK_REJECTED message: \"no such image: busybox:lastest\"",
+		 "has failed", "busybox:lastest"},
+		{"",
+		 "node_id: 0000000000000 state: TASK_PENDING "
+		 "message: \"no suitable node (insufficient memory)\"",
+		 "has no suitable node", "insufficient memory"},
+		{"",
+		 "message: \"nothing accepts connections on port 80; the task listens on "
+		 "127.0.0.1:80\"",
+		 "does not answer", "listens on 127.0.0.1:80"},
+		{"", "state: TASK_COMPLETE desired: TASK_SHUTDOWN", "has a route, but has finished",
+		 "No task is left to answer"},
+		{"update { state: ROLLBACK_COMPLETED automatic: true completed_ms: 1000000000 "
+		 "message: \"a task failed\" }",
+		 "", "was rolled back", "A task failed"},
+	};
+
+	(void)state;
+	put(PB__KIND__KIND_HTTP_SITE, 1, sw_strdup("rules { host: \"a.test\" }"));
+	for (size_t i = 0; i < SW_COUNT(faults); i++) {
+		sw_autofree char *begin = sw_asprintf("begin web %s", faults[i].title),
+				 *end = sw_asprintf("end web %s", faults[i].title);
+		const char *events;
+
+		put_service(faults[i].service);
+		put_task(faults[i].task);
+		events = pass(60);
+		if (strstr(events, begin) != events || strstr(events, faults[i].cause) == NULL)
+			fail_msg("expected \"%s\" with \"%s\", got: %s", begin, faults[i].cause,
+				 events);
+		put_service("");
+		put_task("");
+		assert_non_null(sw_skip_prefix(pass(60), end));
+	}
+}
+
 static void an_alert_that_is_pushed_off_the_list_has_not_ended(void **state)
 {
 	(void)state;
@@ -317,6 +372,7 @@ int main(void)
 		TEST(followers_list_the_troubles_of_the_leader),
 		TEST(a_slow_crash_loop_is_one_alert),
 		TEST(one_kill_for_lack_of_memory_is_listed_for_an_hour),
+		TEST(a_fault_of_a_service_begins_and_ends_an_alert_within_a_minute),
 		TEST(an_alert_that_is_pushed_off_the_list_has_not_ended),
 		TEST(an_older_format_stores_no_alerts),
 		cmocka_unit_test(troubles_are_set_changed_and_ended),
