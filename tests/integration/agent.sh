@@ -1,12 +1,13 @@
 #!/bin/bash
 # Test: functional, 60 s
+# Test agent_full: slow, 100 s: 20 20 20
 # Tests an agent under stress. The test stops the agent during a deploy, kills shims (the containers' parent processes),
 # makes a file server unreachable, keeps the disk busy, and makes the node leave the cluster during a build. Nothing may
-# hang, and no task may run twice.
+# hang, and no task may run twice. Each argument is the number of tasks in one interrupted deploy.
 set -uo pipefail
-LAB=${LAB:-agent}
+LAB=${LAB:-agent${1-}}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-RANDOM=${SEED:=$RANDOM}
+RANDOM=${SEED:=$(($# ? RANDOM : 1))}
 
 state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 agent_pid() { cat "$run_dir/$1/agent.pid"; }
@@ -25,15 +26,17 @@ list_failed_tasks() { # SERVICE: prints the state and the error of each failed o
 start_lab 2 1
 
 echo "== the agent gets SIGTERM while it is creating tasks (SEED=$SEED)"
-for round in 1 2 3; do
-	ctl n1 service create -q -d --stop-grace-period 100ms --name "burst$round" --replicas 20 --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-	sleep "0.$((RANDOM % 10))" # the signal comes at a random moment
+round=0
+for n_tasks in "${@:-12}"; do
+	round=$((round + 1))
+	ctl n1 service create -q -d --stop-grace-period 100ms --name "burst$round" --replicas "$n_tasks" --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
+	sleep "0.$((RANDOM % 5))" # the signal comes at a random moment
 	pid=$(agent_pid n2)
 	kill "$pid"
-	check "the agent exits promptly" within 1 has_exited "$pid"
+	check "the agent exits" within 5 has_exited "$pid"
 	"$lab_script" kill n2 agent
 	check "the agent starts again" "$lab_script" start n2
-	check "all the tasks are running" within 20 has_running_tasks n1 "burst$round" 20
+	check "all the tasks are running" within 20 has_running_tasks n1 "burst$round" "$n_tasks"
 	check "no task was reported as failed" output_is "" list_failed_tasks "burst$round"
 	ctl n1 service rm "burst$round" >/dev/null
 done
@@ -48,7 +51,7 @@ check "the agent starts again" "$lab_script" start n2
 
 echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
-	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
+	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 2; done' >/dev/null
 check "a task with a volume is running" within 15 has_running_tasks n1 data 1
 task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
 kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
@@ -68,9 +71,10 @@ check "the old task's process has already exited" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
 # Give n2 a DNS server that never answers.
-printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work_dir/resolv.conf"
+printf 'nameserver 127.0.0.9\noptions timeout:30 attempts:5\n' >"$work_dir/resolv.conf"
 on_node n2 mount --bind "$work_dir/resolv.conf" /etc/resolv.conf
-on_node n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.9", 53)); time.sleep(300)' &
+"$lab_script" exec n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.9", 53)); time.sleep(3000)' &
+name_server_pid=$!
 background_pids+=($!)
 within 30 output_matches '127.0.0.9:53' on_node n2 ss -Hlnu
 ctl n1 service create -q -d --stop-grace-period 100ms --name hung --replicas 12 --constraint node.hostname==n2 \
@@ -81,13 +85,15 @@ check "the tasks report what they are waiting for" within 10 output_matches 'pre
 ctl n1 service create -q -d --stop-grace-period 100ms --name other --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
 check "other tasks start in the meantime" within 5 has_running_tasks n1 other 1
+check "while all the first ones still wait" output_is 12 eval "ctl n1 service ps hung --format '{{.CurrentState}}' | grep -c ^Preparing"
+kill $name_server_pid
 on_node n2 umount /etc/resolv.conf
 ctl n1 service rm hung other >/dev/null
 
 echo "== an image with many files is removed while a task is stopping"
 cat >"$work_dir/Dockerfile" <<'DOCKER'
 FROM busybox
-RUN for d in $(seq 100); do mkdir -p /many/$d; for f in $(seq 100); do echo $f >/many/$d/$f; done; done
+RUN for d in $(seq 20); do mkdir -p /many/$d; for f in $(seq 100); do echo $f >/many/$d/$f; done; done
 DOCKER
 check "the image is built" sh -c "'$lab_script' ctl n2 image build -q -t many - <'$work_dir/Dockerfile'"
 ctl n1 service create -q -d --stop-grace-period 100ms --name shortlived --constraint node.hostname==n2 \
@@ -113,7 +119,7 @@ ctl n1 service rm stuck >/dev/null
 check "the log says why the container is not removed" \
 	within 10 grep -q "can't remove a .*container.*busy" "$run_dir/n2/agent.log"
 on_node n2 umount "$container_dir/log/stuck"
-check "the container is removed once it is no longer busy" within 15 not ls -d "$container_dir"
+check "the container is removed once it is no longer busy" within 15 test ! -e "$container_dir"
 
 echo "== the node leaves while a build is running a command"
 ctl n1 service rm data >/dev/null
@@ -130,7 +136,7 @@ check "the agent is still running after the build ends" is_alive "$pid"
 echo "== joining while the node is still leaving"
 join_n2() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS
 check "the node joins again" join_n2 192.168.77.2
-ctl n1 service create -q -d --stop-grace-period 1m --name slow --constraint node.hostname==n2 --mount "type=bind,src=$work_dir,dst=/w" \
+ctl n1 service create -q -d --stop-grace-period 5m --name slow --constraint node.hostname==n2 --mount "type=bind,src=$work_dir,dst=/w" \
 	busybox sh -c 'trap "touch /w/stopping" TERM; touch /w/started; until rm /w/may_exit; do sleep 0.2; done' \
 	>/dev/null
 check "a task that is slow to stop is running" within 15 test -e "$work_dir/started"

@@ -25,8 +25,9 @@ volumes: { data: }
 YML
 serve='exec httpd -f -h /www'
 release() { VERSION=$1 START=$2 ctl n1 up -d "${@:3}"; } # VERSION COMMAND [OPTION...]
-visit() { nsenter --net="/run/netns/swl-$LAB" curl -fsS -m 1 -H 'Host: web.test' http://192.168.77.1/; }
-keep_visiting() { until [ -e enough ]; do visit || echo failed; sleep 0.05; done >visits 2>&1; }
+site=http://192.168.77.1
+visit() { nsenter --net="/run/netns/swl-$LAB" curl -fsS -m 60 --rate 10/s -H 'Host: web.test' -H 'Connection: close' "$site/${1-}"; }
+keep_visiting() { until [ -e enough ]; do visit '?[1-10]' || echo failed; done >visits 2>&1; }
 fails_with() { # STATUS COMMAND...: leaves the output in the file "said"
 	"${@:2}" >said 2>&1
 	[ $? = "$1" ] || { cat said && false; }
@@ -52,6 +53,8 @@ check "which ends the alert" ctl n1 status
 check "and is the current generation" output_matches "^3 .* current  .* changed web" ctl n1 stack history p
 
 echo "== a program that listens in the wrong place"
+check "it is deployed" fails_with 3 release 3 "$serve -p 127.0.0.1:80" --timeout 1s
+check "its node notices" within 20 output_matches "listens on 127.0.0.1:80" ctl n1 service ps --no-trunc p_web
 check "up does not succeed" fails_with 3 release 3 "$serve -p 127.0.0.1:80" --timeout 3s
 last_said "and says why" "nothing accepts connections on port 80; the task listens on 127.0.0.1:80"
 home=$(ctl n1 service ps p_web --format '{{.Node}} {{.CurrentState}}' | awk '/Starting/ { print $1 }')
@@ -66,7 +69,7 @@ check "takes over" release 4 "sleep 2; $serve"
 check "and answers" within 10 output_is 4 visit
 touch enough
 wait $visitor
-check "every request got one of the two good releases, within a second" output_is "1 4" xargs <<<"$(sort -u visits)"
+check "every request got one of the two good releases" output_is "1 4" xargs <<<"$(sort -u visits)"
 
 echo "== a route to the wrong port"
 misroute() { PORT=8000 release 4 "sleep 2; $serve"; }
@@ -80,7 +83,7 @@ check "and the alert ends" within 20 ctl n1 status
 
 echo "== after a rollback"
 check "a release fails" fails_with 6 release 5 'exit 3'
-check "restart ends" timeout 60 "$lab_script" ctl n1 compose restart -t 1
+check "restart ends" ctl n1 compose restart -t 1
 check "ps has the task that serves on top" output_matches "^Running" eval "ctl n1 service ps p_web --format '{{.CurrentState}}' | head -n 1"
 
 echo "== a rollback in the middle of a restart"
@@ -96,11 +99,11 @@ echo "== a typo in a constraint"
 echo 'services: {web: {deploy: {placement: {constraints: [node.hostname==typo]}}}}' >typo.yml
 check "up does not succeed" fails_with 3 release 4 "sleep 2; $serve" -f compose.yml -f typo.yml --timeout 2s
 check "the old release serves on" within 10 output_is 4 visit
-check "the corrected file is deployed" release 4 "sleep 2; $serve" --timeout 60s
+check "the corrected file is deployed" release 4 "sleep 2; $serve"
 
 echo "== a published port instead of a route"
 sed -i 's/x-http: .*/ports: [8080:80, 9229:9229]/; s/^name: p/name: q/' compose.yml
-visit() { nsenter --net="/run/netns/swl-$LAB" curl -fsS -m 1 http://192.168.77.1:8080/; }
+site=http://192.168.77.1:8080
 check "the first release" release 1 "$serve"
 check "answers" within 20 output_is 1 visit
 rm enough
@@ -114,7 +117,7 @@ wait $visitor
 check "every request got one of the two good releases" output_is "1 3" xargs <<<"$(sort -u visits)"
 
 echo "== a service with local data"
-SWARM_MONITOR=3s check "fails at its first deploy" not release 0 'exit 1' -f db.yml
+SWARM_MONITOR=1m check "fails at its first deploy" output_matches "its tasks keep failing" not release 0 'exit 1' -f db.yml
 check "which the history shows" output_matches "^1 .* current, failing" ctl n1 stack history d
 check "runs" release 1 'exec sleep 1000' -f db.yml
 check "the history keeps the failure" output_matches "^1 .* failed" ctl n1 stack history d

@@ -1,9 +1,11 @@
 #!/bin/bash
 # Test: functional, 70 s
-# Everyday operations and failures on a cluster of 3 managers and 2 workers. CHAOS_SECONDS (default: 20) sets the
-# length of the phase in which leaders are killed during writes.
+# Test cluster_full: slow, 200 s: 20
+# Everyday operations and failures on a cluster of 3 managers and 2 workers. The argument (default: 3) says how many
+# leaders are killed during writes. timing/recovery.sh checks how soon the cluster gets over such failures.
 set -uo pipefail
-LAB=${LAB:-cluster}
+LAB=${LAB:-clust${1-}}
+n_kills=${1:-3}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work_dir/stack.yml" <<'YML'
@@ -14,7 +16,7 @@ services:
     command: sh -c 'trap "exit 0" TERM; echo started on $$(hostname); sleep 100000 & wait'
     stop_grace_period: 2s
     networks: [net]
-    deploy: { replicas: 20 }
+    deploy: { replicas: 5 }
 networks:
   net:
 YML
@@ -22,106 +24,82 @@ YML
 start_lab 5 3
 check "there are five nodes" output_is 5 sh -c "'$lab_script' ctl n1 node ls -q | wc -l"
 check "'stack deploy' converges" ctl n2 stack deploy -c "$work_dir/stack.yml" shop
-check "20 replicas are running" within 10 has_running_tasks n1 shop_web 20
+check "5 replicas are running" within 10 has_running_tasks n1 shop_web 5
 check "redeploying the same file changes nothing" \
 	output_matches "no changes" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the logs include every task" \
-	within 10 output_is 20 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
+	within 10 output_is 5 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== agents are killed"
 list_containers >"$work_dir/before"
-check "20 containers are running" output_is 20 count_containers
+check "5 containers are running" output_is 5 count_containers
 for n in n1 n4 n5; do "$lab_script" kill $n agent; done
 for n in n1 n4 n5; do "$lab_script" start $n; done
 check "the last node to restart is ready again" within 15 node_is n5 ready
-check "all tasks are running" within 10 has_running_tasks n1 shop_web 20
+check "all tasks are running" within 10 has_running_tasks n1 shop_web 5
 check "every container has kept its pid" output_is "$(cat "$work_dir/before")" list_containers
 check "the logs still include every task" \
-	within 10 output_is 20 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
+	within 10 output_is 5 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== a worker is cut off"
-cut_off_at_s=$SECONDS
 "$lab_script" cut n4
 check "the worker is marked as down" within 10 node_is n4 down
 check "its tasks are running elsewhere" \
-	within 15 sh -c "! '$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
-echo "     after $((SECONDS - cut_off_at_s)) s"
+	within 15 sh -c "! '$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 5 ]"
 "$lab_script" heal
 check "the worker is ready again" within 15 node_is n4 ready
-check "no duplicate containers remain" within 15 output_is 20 count_containers
-check "all tasks are running" within 10 has_running_tasks n1 shop_web 20
+check "no duplicate containers remain" within 15 output_is 5 count_containers
+check "all tasks are running" within 10 has_running_tasks n1 shop_web 5
 
 echo "== draining and pausing nodes"
 check "a node is drained" ctl n1 node update --availability drain n5
 check "nothing is running on the drained node" within 20 output_is 0 count_containers n5
-check "all tasks are running elsewhere" within 20 has_running_tasks n1 shop_web 20
+check "all tasks are running elsewhere" within 20 has_running_tasks n1 shop_web 5
 check "another node is paused" ctl n1 node update --availability pause n4
 n_on_paused_node=$(count_containers n4)
-check "the service is scaled up" ctl n1 service scale shop_web=24
+check "the service is scaled up" ctl n1 service scale shop_web=9
 check "no new task starts on a paused node" output_is "$n_on_paused_node" count_containers n4
 check "no new task starts on a drained node" output_is 0 count_containers n5
-check "the service is scaled down" ctl n1 service scale shop_web=20
+check "the service is scaled down" ctl n1 service scale shop_web=5
 for n in n4 n5; do ctl n1 node update --availability active $n >/dev/null; done
 
-echo "== for ${CHAOS_SECONDS:-20} s, leaders are killed during writes"
-# The writer keeps creating secrets. For each acknowledged write, it appends "NAME DURATION_MS" to $work_dir/acked.
-cat >"$work_dir/writer" <<WRITER
-#!/bin/bash
-i=0
-while [ -e $work_dir/keep-writing ]; do
-	i=\$((i + 1))
-	start_ns=\$(date +%s%N)
-	for n in n1 n2 n3 n1 n2 n3; do
-		if timeout 5 $lab_script ctl \$n secret create chaos\$i $work_dir/stack.yml >/dev/null 2>&1; then
-			echo "chaos\$i \$(((\$(date +%s%N) - start_ns) / 1000000))" >>$work_dir/acked
-			break
-		fi
+echo "== leaders are killed during writes"
+keep_writing() { # creates secrets through each manager in turn, and prints the names of the acknowledged ones
+	local i=0
+	while [ -e "$work_dir/keep-writing" ]; do
+		i=$((i + 1))
+		ctl n$((i % 3 + 1)) secret create chaos$i "$work_dir/stack.yml" >/dev/null 2>&1 && echo chaos$i
+		sleep 0.05
 	done
-done
-WRITER
-chmod +x "$work_dir/writer"
-touch "$work_dir/keep-writing" "$work_dir/acked"
-"$work_dir/writer" &
-writer_pid=$!
-chaos_ends_at_s=$((SECONDS + ${CHAOS_SECONDS:-20}))
-n_kills=0
-enough_kills_and_writes() {
-	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work_dir/acked")" -ge $n_kills ]
 }
-# A busy machine may need extra time to complete enough kills and writes.
-needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((chaos_ends_at_s + $(scaled_time_limit 10))) ]; }
-while [ $SECONDS -lt $chaos_ends_at_s ] || needs_more_time; do
-	victim=
-	for n in n1 n2 n3; do
-		victim=$(timeout 3 "$lab_script" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |
-			awk '$2 == "Leader" { print $1 }')
-		[ -n "$victim" ] && break
-	done
-	[ -n "$victim" ] && "$lab_script" kill "$victim" manager && n_kills=$((n_kills + 1))
-	sleep 1 # at most one kill a second
+count_writes() { wc -l <"$work_dir/acked"; }
+has_writes() { [ "$(count_writes)" -ge "$1" ]; }
+kill_leader() { "$lab_script" kill "$(current_leader)" manager; }
+touch "$work_dir/keep-writing"
+keep_writing >"$work_dir/acked" &
+writer_pid=$!
+for _ in $(seq "$n_kills"); do
+	check "the leader is killed" within 20 kill_leader
+	check "writes continue" within 20 has_writes $(($(count_writes) + 5))
 done
 rm "$work_dir/keep-writing"
 wait $writer_pid
-slowest_ms=$(sort -k2 -n "$work_dir/acked" | tail -n 1 | cut -d' ' -f2)
-echo "     $n_kills leaders killed, $(wc -l <"$work_dir/acked") writes acknowledged, slowest $slowest_ms ms"
-check "leaders were killed and writes continued" enough_kills_and_writes
-check "no write was delayed for long by a failover" test "$slowest_ms" -le "$(scaled_time_limit 5000)"
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work_dir/stored"
 check "no acknowledged write is lost" \
-	output_is "" sh -c "cut -d' ' -f1 '$work_dir/acked' | sort | comm -23 - '$work_dir/stored'"
-check "all tasks are running" within 15 has_running_tasks n1 shop_web 20
-check "there are as many containers as tasks" within 15 output_is 20 count_containers
+	output_is "" sh -c "sort '$work_dir/acked' | comm -23 - '$work_dir/stored'"
+check "all tasks are running" within 15 has_running_tasks n1 shop_web 5
+check "there are as many containers as tasks" within 15 output_is 5 count_containers
 
 echo "== everything is killed"
 for n in n1 n2 n3 n4 n5; do "$lab_script" kill $n all; done
 check "nothing is running" within 10 output_is 0 count_containers
 for n in n1 n2 n3 n4 n5; do "$lab_script" start $n; done
-check "everything is running again" within 40 has_running_tasks n1 shop_web 20
-check "there are as many containers as tasks" within 15 output_is 20 count_containers
+check "everything is running again" within 40 has_running_tasks n1 shop_web 5
+check "there are as many containers as tasks" within 15 output_is 5 count_containers
 check "acknowledged writes have survived" within 10 output_is "" \
 	sh -c "'$lab_script' ctl n1 secret ls --format '{{.Name}}' | sort >'$work_dir/stored'
-		cut -d' ' -f1 '$work_dir/acked' | sort | comm -23 - '$work_dir/stored'"
+		sort '$work_dir/acked' | comm -23 - '$work_dir/stored'"
 
 echo "== nodes are promoted, demoted and removed, and one rejoins"
 check "a worker becomes a manager" ctl n1 node promote n4
@@ -152,7 +130,7 @@ check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)
 check "the node is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 output_is 0 count_containers n4
-check "all tasks are running elsewhere" within 15 has_running_tasks n1 shop_web 20
+check "all tasks are running elsewhere" within 15 has_running_tasks n1 shop_web 5
 
 echo "== a manager is stopped while it is joining"
 cat >"$work_dir/silent_server.py" <<'E' # accepts a connection, and never answers

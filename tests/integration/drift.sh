@@ -1,8 +1,7 @@
 #!/bin/bash
 # Test: functional, 30 s
-# Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must restore
-# its rules on the host quickly, because every firewall reload removes them. The agent must repair everything else
-# within half a minute.
+# Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must repair
+# them all. timing/recovery.sh checks that it is quick about the host's rules, which every firewall reload removes.
 #
 # These helpers come from lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -37,9 +36,9 @@ YML
 in_sandbox() { on_node n1 nsenter --net="$(task_netns n1 t_client)" "$@"; }
 # succeeds_repeatedly COMMAND...: runs the command several times, so that each backend gets a request.
 succeeds_repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
-fetch_published_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
+fetch_published_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 5 http://192.168.77.1:8080/; }
 vip=
-fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
+fetch_vip() { in_sandbox curl -sf -o /dev/null -m 5 "http://$vip/"; }
 # list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_sandbox`) enters.
 list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
 # Runs a command in n1's gate, the network namespace that routes outbound traffic and traffic to published ports.
@@ -57,7 +56,7 @@ has_agent_rules() { on_node n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
 # The agent repairs its rules in less than a second, too quickly for the test to check that they were ever missing.
 on_node n1 nft "$firewall_reload"
-check "the host's rules are soon restored" within 5 has_agent_rules
+check "the host's rules are restored" within 5 has_agent_rules
 check "the published port answers" within 5 succeeds_repeatedly fetch_published_port
 
 echo "== other rules, links and settings"

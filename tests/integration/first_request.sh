@@ -1,15 +1,17 @@
 #!/bin/bash
 # Test: functional, 20 s
+# Test first_request_latency: timing, 10 s: 3 900
+# Test first_request_full: slow, 60 s: 25
 # Checks that a service is reachable as soon as its deployment has converged. Existing tasks connect to the service by
 # name, and an outside client connects to its published port on every node.
-# Usage: first_request.sh [DEPLOYS]. MAX_LATENCY_MS sets the latency limit; use 100 on an idle machine.
+# Usage: first_request.sh [DEPLOYS [MAX-LATENCY-MS]]. An idle machine meets a limit of 100.
 set -uo pipefail
-LAB=${LAB:-first}
+LAB=${LAB:-first${1-}}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-n_deploys=${1:-25}
-# The latency limit is scaled up on a busy machine. Lost packets fail the test regardless of the limit, because the
-# client (request_client.py) reports them as errors.
-MAX_LATENCY_MS=${MAX_LATENCY_MS:-900}
+n_deploys=${1:-5}
+# Lost packets fail the test even without a limit, because the client (request_client.py) reports them as errors.
+max_latency_ms=${2-}
+export SWARM_MONITOR=0s # a deploy that lingers would hide a network that is late
 
 cat >"$work_dir/caller.yml" <<'YML'
 services:
@@ -23,7 +25,7 @@ services:
   web:
     image: busybox
     command: sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
-    healthcheck: { test: wget -q -O /dev/null http://127.0.0.1/, start_interval: 50ms, start_period: 10s }
+    healthcheck: { test: wget -q -O /dev/null http://127.0.0.1/, start_interval: 50ms, start_period: 5m }
     ports: ["8080:80"]
     networks: [shop]
     stop_grace_period: 0s
@@ -40,17 +42,17 @@ start_clients() {
 	mkfifo "$work_dir"/{in,out}{1,2,3,4}
 	for n in 1 2 3; do
 		ns=$(task_netns n$n caller_client)
-		on_node n$n nsenter --net="$ns" python3 "$integration_dir/request_client.py" \
+		on_node n$n nsenter --net="$ns" /usr/bin/python3 "$integration_dir/request_client.py" \
 			<"$work_dir/in$n" >"$work_dir/out$n" &
 		background_pids+=($!)
 	done
-	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/request_client.py" <"$work_dir/in4" >"$work_dir/out4" &
+	nsenter --net="/run/netns/swl-$LAB" /usr/bin/python3 "$integration_dir/request_client.py" <"$work_dir/in4" >"$work_dir/out4" &
 	background_pids+=($!)
 	exec 11>"$work_dir/in1" 12>"$work_dir/in2" 13>"$work_dir/in3" 14>"$work_dir/in4"
 	exec 21<"$work_dir/out1" 22<"$work_dir/out2" 23<"$work_dir/out3" 24<"$work_dir/out4"
 }
 record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
-	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$MAX_LATENCY_MS")" ]; then
+	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "${max_latency_ms:-$2}" ]; then
 		echo "$2" >>"$work_dir/latencies"
 	else
 		echo "deploy $deploy_number: $1: $2" >>"$work_dir/failures"
@@ -84,6 +86,6 @@ sort -n "$work_dir/latencies" | awk '{ ms[NR] = $1; n_slow += $1 > 100 } END {
 	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
 		NR, ms[int((NR + 1) / 2)], ms[NR], n_slow
 }'
-check "$n_deploys deploys: each first request is answered within $MAX_LATENCY_MS ms" \
+check "$n_deploys deploys: each first request is answered${max_latency_ms:+ within $max_latency_ms ms}" \
 	output_is "" cat "$work_dir/failures"
 finish_test

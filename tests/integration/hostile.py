@@ -1,7 +1,7 @@
 """Attacks a cluster, either anonymously or with a key stolen from a node.
 
 HTTP/2 frames and protobuf messages are encoded by hand, because our own client would refuse to send such traffic.
-hostile.sh checks the effects.
+hostile.sh and timing/floods.sh check the effects.
 
     hostile.py idle ADDRESS COUNT              opens silent connections, and reopens any that the server closes
     hostile.py unfinished ADDRESS COUNT        starts COUNT certificate requests, and never completes them
@@ -245,6 +245,7 @@ def pose_as_node(identity_dir, address, payload, *args):
     for m in PAYLOADS[payload](*args):
         if not c.send(1, grpc_message(m)):
             break
+    print("sent", flush=True)
     if payload == "huge-hostname":
         time.sleep(3600)
     while c.receive(0.5):
