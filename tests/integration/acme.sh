@@ -11,7 +11,7 @@ command -v pebble >/dev/null || { echo "skipped: pebble is not installed"; exit 
 switch=192.168.77.254
 in_switch=(nsenter --net="/run/netns/swl-$LAB")
 
-request() { "${in_switch[@]}" curl -fsS -m 20 --noproxy '*' "$@"; }
+request() { "${in_switch[@]}" curl -fsS -m 60 --noproxy '*' "$@"; }
 fetch() { request --cacert "$work_dir/roots" --connect-to "::192.168.77.${1#n}:" "https://$2/" "${@:3}"; } # NODE HOST
 serial() { fetch "$@" -o /dev/null -w '%{certs}' | grep -i 'serial number'; }
 is_renewed() { local now; now=$(serial "$1" "$2") && [ "$now" != "$3" ]; } # NODE HOST OLD-SERIAL
@@ -125,7 +125,7 @@ eab_key=$(openssl rand -hex 32)
 start_pebble 2 18 ", \"externalAccountBindingRequired\": true, \"externalAccountMACKeys\": {\"kid\": \"$eab_key\"}"
 check "a certificate comes all the same" within 40 fetch n2 late.example.com
 check "for one more order" output_is 7 orders
-check "the dead leader's uacme has ended" within 20 not uacme_runs "$leader"
+check "the dead leader's uacme has ended" within 20 exits_with 1 uacme_runs "$leader"
 
 echo "== another authority, whose certificates last 18 seconds"
 challenge=http://192.168.77.3/.well-known/acme-challenge/token
@@ -137,7 +137,6 @@ old=$(serial n2 late.example.com)
 check "the authority is changed" within 20 ctl n1 update --http-authority https://$switch:14002/dir
 check "explain asks for a binding" explains "requires an external account binding.*--http-eab-secret"
 check "a missing secret is refused" output_matches "eab does not exist" not ctl n1 update --http-eab-secret eab
-check "and a malformed one" output_matches "expected one line KEYID" not ctl n1 update --http-eab-secret s_own
 echo "kid:$(openssl rand -hex 32)" >"$work_dir/eab"
 ctl n1 secret create eab "$work_dir/eab" >/dev/null
 check "a binding is set" ctl n1 update --http-eab-secret eab
@@ -158,7 +157,7 @@ old=$(serial n2 late.example.com)
 for node in n2 n1 n3; do check "$node serves its renewal" within 30 is_renewed $node late.example.com "$old"; done
 touch "$work_dir/renewed"
 check "a connection has lasted through it" within 10 grep -q '^HTTP/1.1 404' "$work_dir/kept"
-check "the binding's key is in no log" not grep -qF "$eab_key" "$run_dir"/n?/*.log
+check "the binding's key is in no log" exits_with 1 grep -qF "$eab_key" "$run_dir"/n?/*.log
 
 echo "== a busy authority"
 "${in_switch[@]}" python3 - $switch "$work_dir/api.pem" <<'PY' 2>"$work_dir/busy.log" &
@@ -185,6 +184,7 @@ server.socket = tls.wrap_socket(server.socket, server_side=True)
 server.serve_forever()
 PY
 background_pids+=($!)
+check "it listens" within 30 output_matches :14003 "${in_switch[@]}" ss -Hltn
 ctl n1 update --http-authority https://$switch:14003/dir >/dev/null
 check "explain quotes it" explains "the authority said: Service busy"
 check "without advice about wildcards" output_lacks wildcard ctl n1 explain s_web

@@ -1,11 +1,12 @@
 #!/bin/bash
 # Test: functional, 80 s
+# Test address_change_full: slow, 200 s: 4
 # Tests that the cluster recovers when hosts "move" (change their addresses), as happens with DHCP. First the managers
 # move one at a time, while writes continue. Then two managers swap addresses, and a host moves without a reboot.
 # In the last two sections, all nodes move at once. They find each other again either through a host name given with
 # --manager, or through `swarmctl rejoin`.
 set -uo pipefail
-LAB=${LAB:-moved}
+LAB=${LAB:-moved${1-}}
 export SWARM_ADVERTISE=eth0 # deploy/lab passes this to init and join as the address to advertise
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
@@ -30,10 +31,10 @@ write_succeeds() { # NODE: creates a config through the node; the write may have
 	echo $n_writes >"$work_dir/config"
 	ctl "$1" config create "c$n_writes" "$work_dir/config"
 }
-all_nodes_are_ready() { output_is 4 sh -c "'$lab_script' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
+all_nodes_are_ready() { output_is 4 eval "ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 
 start_lab 4 3
-check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 busybox \
+check "a service is created" ctl n1 service create -q --name web --init --replicas 2 --publish 8080:80 busybox \
 	sh -c 'hostname >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
 
 echo "== nodes move one by one"
@@ -62,8 +63,8 @@ check "all nodes are ready" within 15 all_nodes_are_ready
 
 echo "== a worker moves, and then the leader changes"
 # A manager may still have a session that uses the worker's old address. The new leader must not restore that address.
-# The worker picks its manager at random, so the test is repeated several times.
-for octet in 34 35 36 37; do
+# The worker picks its manager at random, so the test is repeated as often as the script's argument says.
+for octet in $(seq 34 $((33 + ${1:-1}))); do
 	move_without_reboot n4 $octet
 	has_new_address=(output_matches "\"Addr\": \"192.168.77.$octet\"" ctl n1 node inspect n4)
 	check "the worker has moved" within 20 "${has_new_address[@]}"
@@ -86,5 +87,5 @@ for i in 1 3 4; do check "n$i is told n2's new address" ctl n$i rejoin 192.168.7
 for i in 1 2 3; do check "n$i has moved" within 30 is_listed_at n$i 5$i n$i; done
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 20 all_nodes_are_ready
-check "the service is running" within 30 has_running_tasks n1 web 4
+check "the service is running" within 30 has_running_tasks n1 web 2
 finish_test

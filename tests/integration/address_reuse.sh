@@ -11,11 +11,11 @@ create_service() { # NAME PORT: creates a service on n2 that answers HTTP reques
 		busybox sh -c "echo $1 >/tmp/index.html; exec httpd -f -p 80 -h /tmp"
 }
 fetch() { # PORT [CURL-OPTION...]: sends a request to n2 from outside the cluster
-	nsenter --net="/run/netns/swl-$LAB" curl -s --noproxy '*' --max-time "$(scaled_time_limit 2)" \
+	nsenter --net="/run/netns/swl-$LAB" curl -s --noproxy '*' --max-time 20 \
 		"${@:2}" "http://192.168.77.2:$1/"
 }
 # Every attempt uses the same source port, so conntrack treats the second attempt as a retransmission of the first.
-fetch_from_old_service() { fetch 8101 --local-port 20000; }
+fetch_from_old_service() { fetch 8101 --local-port 20000 "$@"; }
 # Prints the address of each sandbox (a container's network namespace) on n2, as an offset into the subnet. The offset
 # is the last part of the sandbox's name.
 address_offsets() { ls "$run_dir/n2/run/net/netns" | sed -n 's/^s-.*-//p'; }
@@ -29,7 +29,7 @@ echo "== n2 restarts while no manager is running"
 for node in n1 n2; do "$lab_script" kill $node all; done
 "$lab_script" start n2
 check "the dead container's sandbox is removed" within 20 output_is "" address_offsets
-check "a request to the old service gets no answer" not fetch_from_old_service
+check "a request to the old service gets no answer" exits_with 28 fetch_from_old_service --max-time 3
 # Restart the agent again. Although the sandbox is now gone, the agent must remember that its address was in use.
 "$lab_script" kill n2 agent
 "$lab_script" start n2

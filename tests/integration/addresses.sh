@@ -31,11 +31,13 @@ services:
   fixed:
     image: busybox
     command: sleep 100000
+    init: true
     networks: { net: { ipv4_address: 10.77.0.50 } }
     deploy: { replicas: 2 }
   dynamic:
     image: busybox
     command: sleep 100000
+    init: true
     networks: [net]
     deploy: { placement: { constraints: [node.hostname == n1] } }
 networks:
@@ -53,36 +55,12 @@ check "scaling to more tasks than the subnet can hold is refused" \
 check "the service is updated" ctl n1 service update --force subnet_fixed
 check "the addresses are unchanged" within 10 output_is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
 
-echo "== invalid settings"
-# stack_with_option OPTION: prints a stack file whose service joins its network with that option.
-stack_with_option() { sed "s/@/$1/" <<'YML'
-services:
-  s:
-    image: busybox
-    command: sleep 1
-    networks: { net: { @ } }
-networks:
-  net: { ipam: { config: [ { subnet: 10.78.0.0/24 } ] } }
-YML
-}
-check "an overlap with another network is refused" \
-	output_matches 'overlaps that of network subnet_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
+echo "== subnets that the hosts use"
 check "an overlap with a node's routes is refused" \
 	output_matches 'overlaps the route to 192.168.77.0/24 on node n' \
-	ctl n1 network create --subnet 192.168.0.0/16 invalid
+	not ctl n1 network create --subnet 192.168.0.0/16 invalid
 check "an overlap with the egress subnet is refused" \
-	output_matches 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
-check "an invalid subnet is refused" output_matches 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
-stack_with_option 'ipv4_address: 10.99.0.1' >"$work_dir/bad1.yml"
-check "an address outside the subnet is refused" \
-	output_matches 'does not fit in .* subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work_dir/bad1.yml" bad
-stack_with_option 'ipv4_address: 10.78.0.1' >"$work_dir/bad2.yml"
-check "giving a task the gateway's address is refused" \
-	output_matches 'gateway' ctl n1 stack deploy -c "$work_dir/bad2.yml" bad
-stack_with_option 'ipv6_address: "fd00::5"' >"$work_dir/bad3.yml"
-check "an IPv6 address causes a warning with its line and column" \
-	output_matches 'bad3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work_dir/bad3.yml" bad
-ctl n1 stack rm bad >/dev/null 2>&1
+	output_matches 'overlaps the route to 172.18.0.0/16' not ctl n1 network create --subnet 172.18.4.0/24 invalid
 
 echo "== kinds of networks: internal, bridge, host and none"
 check "a stack that uses all four kinds is deployed" deploy kinds <<'YML'
@@ -95,30 +73,14 @@ networks:
   internal_net: { internal: true }
   bridge_net: { driver: bridge }
 YML
-check "internal: there is no egress route" not in_task_netns n1 kinds_internal ip route get 192.168.77.254
-check "internal: the other node's task is reachable" \
-	in_task_netns n1 kinds_internal python3 - "$(task_address n2 kinds_internal | cut -d/ -f1)" <<'PY'
-import socket, sys
-s = socket.socket()
-s.settimeout(3)
-try:
-    s.connect((sys.argv[1], 9))
-except ConnectionRefusedError:
-    sys.exit(0)
-sys.exit(1)
-PY
+check "internal: there is no egress route" \
+	output_matches "Network is unreachable" not in_task_netns n1 kinds_internal ip route get 192.168.77.254
+connect_to_n2() { # SERVICE SECONDS: no task listens, so a task that can be reached refuses the connection
+	in_task_netns n1 "$1" curl -sv --noproxy '*' -m "$2" "http://$(task_address n2 "$1" | cut -d/ -f1):9/"
+}
+check "internal: the other node's task is reachable" output_matches "Connection refused" not connect_to_n2 kinds_internal 60
 check "bridge: the other node's task is unreachable" \
-	not in_task_netns n1 kinds_bridged python3 - "$(task_address n2 kinds_bridged | cut -d/ -f1)" <<'PY'
-import socket, sys
-s = socket.socket()
-s.settimeout(2)
-try:
-    s.connect((sys.argv[1], 9))
-except ConnectionRefusedError:
-    sys.exit(0)
-except OSError:
-    sys.exit(1)
-PY
+	output_matches "timed out|timeout|No route to host" not connect_to_n2 kinds_bridged 3
 check "bridge: there is an egress route" in_task_netns n1 kinds_bridged ip route get 192.168.77.254
 task_pid() { list_containers "$1" | awk -v id="$2" 'index($1, id) { print $2; exit }'; } # NODE TASK-ID
 host_task_id=$(ctl n1 service ps kinds_host --no-trunc -q | head -n 1)

@@ -22,15 +22,18 @@ start_project() { # NODE NAME [SERVICE-KEYS [TOP-LEVEL-KEYS]]: has Compose start
 database_files() { stat -c '%i %u %a' "$1"/shop_db/_data/main{,/PG_VERSION}; } # DIRECTORY-OF-VOLUMES
 docker_lacks_database() { [ ! -e "$(docker_root n1)/volumes/shop_db/_data/main" ]; }
 docker_has_database() { ! docker_lacks_database; }
-shop_is_silent() { [ "$(docker_containers n1 shop | wc -l)" != 2 ]; }
+count_shop_containers() { docker_containers n1 shop | wc -l; }
+# Asking Docker is costly, but a dockerd that is killed before it has noted an exit may never start that container again.
+shop_is_silent() { [[ ! -e /proc/${shop_pids[0]} || ! -e /proc/${shop_pids[1]} ]] && [ "$(count_shop_containers)" != 2 ]; }
+lacks_volume() { output_matches "mount.*/$1/_data" not "${@:2}"; } # VOLUME COMMAND...
 check_docker_cannot_start() { # WHEN
-	check "Docker can't start the database $1" not run_docker n1 start "$docker_db"
-	check "Compose can't start the project $1" not compose n1 shop up -d
+	check "Docker can't start the database $1" lacks_volume shop_db run_docker n1 start "$docker_db"
+	check "Compose can't start the project $1" lacks_volume shop_db compose n1 shop up -d
 	check "nothing of the project runs in Docker" output_is "" docker_containers n1 shop
 	check "there is one database" output_is 1 count_copies pg_control
 }
 check_runs_in_docker() { # WHEN
-	check "Docker runs the project $1" not shop_is_silent
+	check "Docker runs the project $1" output_is 2 count_shop_containers
 	check "the cluster has no service" output_is "" ctl n1 service ls -q
 	check_orders "$1"
 	check "there is one database" output_is 1 count_copies pg_control
@@ -57,7 +60,7 @@ echo GREETING=hello >"$shop_dir/.env"
 cp -r "$shop_dir" "$work_dir/shop" # the laptop's copy
 cd "$work_dir" || exit 1
 require "Compose builds and starts the shop" compose n1 shop up -d
-start_client 192.168.77.1
+ORDER_PAUSE=0.7 start_client 192.168.77.1
 check_orders "in Docker"
 docker_db=$(docker_containers n1 shop --filter label=com.docker.compose.service=db)
 files_before=$(database_files "$(docker_root n1)/volumes")
@@ -67,7 +70,7 @@ before=$(describe_both_sides n1 n2)
 check "the list has its columns" output_matches '^NAME +KIND +NODES +DATA +MOVES$' documented 'swarmctl adopt'
 check "the shop can move" output_matches '^shop .* n1 .*shop_db.* yes$' ctl n1 adopt
 check "--back of a project that has not moved succeeds" laptop adopt --back shop
-check "--done of a project that has not moved fails" not laptop adopt --done shop
+check "--done of a project that has not moved fails" output_matches "shop has not moved" not laptop adopt --done shop
 check "an unknown name is refused" output_matches nothing not laptop adopt nothing
 check "none of these has changed anything" output_is "$before" describe_both_sides n1 n2
 
@@ -118,7 +121,7 @@ cd "$work_dir" || exit 1
 echo "== Docker's data-root is a mount of its own"
 check "the blog moves" output_matches 'blog has moved' ctl n1 adopt blog
 check "it has its data" within 10 output_is $'start\nstart' ctl n1 exec blog_app cat /data/blog.starts
-check "Docker can't start it" not run_docker n2 start "$(docker_containers n2 blog -a)"
+check "Docker can't start it" lacks_volume blog_data run_docker n2 start "$(docker_containers n2 blog -a)"
 check "it moves back" ctl n1 adopt --back blog
 check "it has the newest data" within 10 output_is $'start\nstart\nstart' compose n2 blog exec -T app cat /data/blog.starts
 check "there is one copy" output_is 1 count_copies blog.starts
@@ -199,6 +202,7 @@ check "after swarmctl is killed, the list says how far it is" is_listed shop '(i
 require "--back goes back" laptop adopt --back shop
 check_runs_in_docker "after the interrupted move"
 
+mapfile -t shop_pids < <(for id in $(docker_containers n1 shop); do run_docker n1 inspect -f '{{.State.Pid}}' "$id"; done)
 check "a move gets as far as stopping a container" run_until shop_is_silent shop
 check "dockerd is killed" signal_docker n1 KILL
 require "dockerd starts again" start_docker n1
@@ -220,7 +224,7 @@ check "--done succeeds" documented 'swarmctl adopt --done shop'
 check "Docker has no container of it" output_is "" docker_containers n1 shop -a
 check "Docker has no volume of it" output_is "" run_docker n1 volume ls -q
 check "the list no longer has it" output_lacks '^shop ' laptop adopt
-check "there is no way back" not laptop adopt --back shop
+check "there is no way back" output_matches "no move of shop to undo" not laptop adopt --back shop
 check "Docker removes all that it does not use" run_docker n1 system prune -af --volumes
 check "the services restart" eval '(cd shop && laptop compose restart)'
 check_runs_here "after --done"

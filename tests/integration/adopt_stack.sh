@@ -31,7 +31,7 @@ require "Docker builds an image on a worker" run_docker n3 build -t store:local 
 require "Docker starts the stack" deploy_in_docker "$work_dir/original/stack.yml" shop store n3
 rm -r "$work_dir/original"
 mkdir "$work_dir/laptop" && cd "$work_dir/laptop" || exit 1
-start_client 192.168.77.{1,2,3}
+ORDER_PAUSE=0.3 start_client 192.168.77.{1,2,3}
 check_shop hello "in Docker"
 specs=$(docker_specs) objects=$(docker_objects)
 
@@ -53,7 +53,8 @@ check "the file does not hold the password" output_lacks sesame cat shop.yml
 containers=$(list_containers)
 check "the file is deployed" documented 'swarmctl stack deploy -c shop.yml shop'
 check "that replaces no task" output_is "$containers" list_containers
-check "Docker can't start a container on the volume" not run_docker n3 run --rm -v shop_orders:/data store:local true
+check "Docker can't start a container on the volume" \
+	output_matches "mount.*/shop_orders/_data" not run_docker n3 run --rm -v shop_orders:/data store:local true
 
 echo "== an edit"
 sed -i s/hello/welcome/ shop.yml

@@ -12,7 +12,8 @@ LAB=${LAB:-apichg}
 
 field() { docker_cli inspect -f "{{$2}}" "$1"; } # CONTAINER FIELD
 serve() { docker_cli run -d --init --name "$@" busybox sh -c 'echo hello >/tmp/index.html; exec httpd -f -h /tmp'; }
-fetch() { docker_cli exec "$1" timeout 2 wget -qO- "$2"; } # CONTAINER HOST
+fetch() { docker_cli exec "$1" timeout "${3:-20}" wget -qO- "$2"; } # CONTAINER HOST [SECONDS]
+gets_no_answer() { exits_with 143 fetch "$@" 2; } # CONTAINER HOST
 exported_name() { docker_cli export "$1" | tar t | grep -E "^(\./|/)?$2$"; } # CONTAINER NAME
 
 SWARM_AGENT_OPTIONS="--allow unconfined" start_lab 1 1
@@ -34,7 +35,7 @@ check "also for the second container" docker_cli network connect net b
 for name in web site "${id:0:12}"; do check "$name is found on the network" within 10 output_is hello fetch b "$name"; done
 check "a network that is missing is refused" fails_with "not found|no such" docker_cli network connect nothing web
 check "'network disconnect' succeeds" docker_cli network disconnect net web
-check "the name is gone" within 10 not fetch b site
+check "the name is gone" within 10 output_matches "bad address" gets_no_answer b site
 events_of() { docker_cli events --since 1h --until 0s --format '{{.Action}}' "${@/#/--filter=}" | xargs; } # FILTER...
 check "these are events of the network" \
 	within 10 output_is "connect connect disconnect" events_of network=net event=connect event=disconnect
@@ -60,7 +61,7 @@ check "a network without enable_icc is created" \
 	docker_cli network create -o com.docker.network.bridge.enable_icc=false apart
 serve c --network apart >/dev/null && serve d --network apart >/dev/null
 check "a container on it reaches itself" within 10 output_is hello fetch c c
-check "but not its neighbor" not fetch d "$(field c .NetworkSettings.Networks.apart.IPAddress)"
+check "but not its neighbor" gets_no_answer d "$(field c .NetworkSettings.Networks.apart.IPAddress)"
 long=$(printf 'n%.0s' {1..100})
 check "a network with a long name is created" docker_cli network create "$long"
 check "a container on it publishes a port" serve e --network "$long" -p 8097:80
@@ -88,7 +89,7 @@ check "that is an event" within 10 output_matches "start restart$" events_of con
 echo "== pause and update"
 check "'pause' succeeds" docker_cli pause web
 check "the container is paused" output_is paused field web .State.Status
-check "it does not answer" not fetch b "$(field web .NetworkSettings.IPAddress)"
+check "it does not answer" gets_no_answer b "$(field web .NetworkSettings.IPAddress)"
 check "'unpause' succeeds" docker_cli unpause web
 check "it answers again" output_is hello fetch b "$(field web .NetworkSettings.IPAddress)"
 check "'update' succeeds" docker_cli update --memory 64m --memory-swap 64m --restart unless-stopped web
@@ -126,24 +127,25 @@ echo "== ports and options"
 check "a container publishes a port" serve p1 -p 8099:80
 check "it stops" docker_cli stop p1
 check "another container takes the port" serve p2 -p 8099:80
-check "and answers on it" within 10 output_is hello outside_cluster curl -s -m 2 192.168.77.1:8099
+check "and answers on it" within 10 output_is hello outside_cluster curl -s -m 20 192.168.77.1:8099
 check "the first one can't start meanwhile" fails_with 8099 docker_cli start p1
 check "the second one is removed" docker_cli rm -f p2
 check "the first one starts again" docker_cli start p1
-check "and answers" within 10 output_is hello outside_cluster curl -s -m 2 192.168.77.1:8099
+check "and answers" within 10 output_is hello outside_cluster curl -s -m 20 192.168.77.1:8099
 check "the 'publish' filter finds it" output_is p1 docker_cli ps -f publish=8099 --format '{{.Names}}'
 check "variables are no templates" output_is '{{.Name}}' docker_cli run --rm -e 'F={{.Name}}' busybox sh -c 'echo $F'
 check "an option without effect gets a warning" \
 	output_matches 'WARNING.*MacAddress' docker_cli create --mac-address 02:00:00:00:00:01 busybox
 check "an unhealthy container starts" serve sick --health-cmd 'echo bad; exit 1' --health-interval 1s
 check "the health log says why" within 20 output_matches '"ExitCode":1,"Output":"bad' field sick 'json .State.Health.Log'
+docker_cli rm -f sick >/dev/null
 
 check "a network that binds to loopback is created" docker_cli network create --subnet 172.30.0.0/24 \
 	--ip-range 172.30.0.128/25 -o com.docker.network.bridge.host_binding_ipv4=127.0.0.1 private
 check "a container on it publishes a port" serve p3 --network private -p 8098:80
 check "its address is in the range" output_matches '^172.30.0.1(2[89]|3)' field p3 .NetworkSettings.Networks.private.IPAddress
-check "the port answers on loopback" within 10 output_is hello on_node n1 curl -s -m 2 127.0.0.1:8098
-check "but not outside" not outside_cluster curl -s -m 2 192.168.77.1:8098
+check "the port answers on loopback" within 10 output_is hello on_node n1 curl -s -m 20 127.0.0.1:8098
+check "but not outside" exits_with 7 outside_cluster curl -s -m 20 192.168.77.1:8098
 echo '{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO"}]}' >profile
 check "a seccomp file is applied" \
 	fails_with 'mkdir.*not permitted' docker_cli run --rm --security-opt seccomp=profile busybox mkdir /x
@@ -168,7 +170,7 @@ while s.recv(999):
 check "and leave the container running" output_is running field shell .State.Status
 
 echo "== syslog"
-on_node n1 timeout 60 python3 -uc '
+on_node n1 timeout 600 python3 -uc '
 import socket
 s = socket.socket(type=socket.SOCK_DGRAM)
 s.bind(("127.0.0.1", 5514))
@@ -191,7 +193,7 @@ check "without a journal, a container runs" serve mute --log-driver journald
 check "and 'inspect' says what is missing" output_matches 'not applied: .*no journal' field mute .State.Error
 check "as does the agent's log" grep -q 'not applied: .*no journal' "$run_dir/n1/agent.log"
 if [ -x /lib/systemd/systemd-journald ]; then
-	on_node n1 timeout 120 /lib/systemd/systemd-journald &>journald.log &
+	on_node n1 timeout 600 /lib/systemd/systemd-journald &>journald.log &
 	background_pids+=($!)
 	journal() { on_node n1 journalctl -q -D /run/log/journal -o cat "$@"; }
 	check "the journal listens" within 10 on_node n1 test -S /run/systemd/journal/socket

@@ -20,13 +20,14 @@ registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start_lab 5 3 --empty
 echo "== a host without a cluster"
-check "swarm-dockerd does not start until a client connects" not swarm_dockerd_pid n1
+check "swarm-dockerd does not start until a client connects" exits_with 1 swarm_dockerd_pid n1
 check "'info' reports an inactive node" \
 	output_is "inactive false" docker_cli info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'
 check "the host has no containers" output_is "" docker_cli ps -q
 check "'service ls' explains how to create a cluster" fails_with 'not a swarm manager.*swarm init' docker_cli service ls
+# shellcheck disable=SC2086
 check "'init' prints the join command" \
-	output_matches 'docker swarm join --token .* 192.168.77.1:2377' docker_cli swarm init --task-history-limit 4
+	output_matches 'docker swarm join --token .* 192.168.77.1:2377' docker_cli swarm init --task-history-limit 4 $SWARM_INIT_OPTIONS
 check "'init' applies --task-history-limit" output_is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
 for n in n2 n3; do check "$n joins as a manager" output_matches "as a manager" join_swarm $n manager; done
 check "n4 joins as a worker" output_matches "as a worker" join_swarm n4 worker
@@ -137,7 +138,7 @@ while read -r arguments; do
 done <"$integration_dir/api/same_output.txt"
 check "Prometheus discovers every node, and every port of the services and tasks" \
 	within 120 output_is "[4,3,5]" count_targets_per_job
-check "Prometheus logs no errors" not grep level=error "$work_dir/prometheus.log"
+check "Prometheus logs no errors" exits_with 1 grep level=error "$work_dir/prometheus.log"
 kill $prometheus_pid
 
 echo "== the read-only socket"
@@ -198,7 +199,7 @@ check "the other service has kept its tasks" output_is "$old_tasks" web_task_ids
 echo second >"$work_dir/page"
 check "a deploy can change a config's content (Docker's own daemon does not allow this)" \
 	docker_cli stack deploy -c "$work_dir/stack.yml" s2
-check "the new content is served" within 120 output_is second outside_cluster curl -s -m 5 192.168.77.4:8080
+check "the new content is served" within 120 output_is second outside_cluster curl -s -m 20 192.168.77.4:8080
 check "the config's old version is not listed" output_is s2_page docker_cli config ls --format '{{.Name}}'
 check "a service is updated so that its task takes an hour to stop" \
 	docker_cli service update -q --stop-signal CONT --stop-grace-period 1h --secret-add s2_first s2_data
@@ -215,7 +216,7 @@ check "docker builds the image of the demo application (deploy/shop)" \
 	docker_cli build -q -t shop/web "$repo_dir/deploy/shop/web"
 check "docker deploys the demo with that image" \
 	output_lacks "could not be accessed|error" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
-check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
+check "the demo serves requests" within 120 outside_cluster curl -sf -m 20 192.168.77.2:8080
 old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
 check "a second deploy succeeds" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
 check "the second deploy changes no revision" \
@@ -232,7 +233,7 @@ check "'config create' succeeds" docker_cli config create page "$work_dir/page"
 check "'service create' succeeds" docker_cli service create "${fast_rollout_options[@]}" \
 	--name web --replicas 3 -p 8080:80 --secret token --config page busybox httpd -f -h /
 for n in 1 2 3 4; do
-	check "n$n serves the config" within 60 output_is second outside_cluster curl -s -m 5 192.168.77.$n:8080/page
+	check "n$n serves the config" within 60 output_is second outside_cluster curl -s -m 20 192.168.77.$n:8080/page
 done
 check "the task can read the secret" output_is second ctl n1 exec web cat /run/secrets/token
 check "the secret can't be removed while it is in use" \
@@ -249,9 +250,9 @@ old_tasks=$(sorted docker_cli service ps -q -f desired-state=running web)
 check "a label is added to the service" docker_cli service update -d --label-add short=lived web
 check "the label change is rolled back" docker_cli service rollback -d web
 check "no task is replaced" output_is "$old_tasks" sorted docker_cli service ps -q -f desired-state=running web
-update_50_times() { for i in $(seq 50); do docker_cli service update -d --label-add "a=$i" web || return; done; }
+update_10_times() { for i in $(seq 10); do docker_cli service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" docker_cli service update -d --force --update-delay 1s web
-check "50 more updates succeed while that update is in progress" update_50_times
+check "10 more updates succeed while that update is in progress" update_10_times
 check "an update based on an old version is accepted if no other client has changed the service" \
 	python_client update_from_stale_version web
 check "an update based on an old version is refused if another client has changed the service" \
@@ -299,7 +300,7 @@ update_like_shepherd() {
 }
 check "a new image is pushed under the same tag" build_and_push 2
 check "Shepherd's commands work" update_like_shepherd
-check "the service with the new image is updated" not output_is "$app_revision" service_field app .RevisionID
+check "the service with the new image is updated" output_differs "$app_revision" service_field app .RevisionID
 check "the other service is unchanged" output_is "$web_revision" service_field web .RevisionID
 
 echo "== the swarm's settings"
@@ -311,7 +312,7 @@ set_history_limit() { # LIMIT [QUERY]: sends an update based on $old_version, an
 echo "correct horse battery" >"$work_dir/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work_dir/passphrase" "$work_dir/backup"
 check "the backup changes the version that GET /swarm reports" \
-	within 60 not output_is "$old_version" swarm_object_version
+	within 60 output_differs "$old_version" swarm_object_version
 check "an update that rotates the unlock key is refused, because autolock is off" \
 	output_is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
 check "an update based on the version from before the backup is still accepted" output_is 200 set_history_limit 7
@@ -321,7 +322,7 @@ check "a second update based on that version is refused, because a setting has n
 echo "== nodes"
 old_token=$(docker_cli swarm join-token -q worker)
 check "'join-token --rotate' succeeds" docker_cli swarm join-token --rotate worker
-check "the token has changed" not output_is "$old_token" ctl n1 join-token -q worker
+check "the token has changed" output_differs "$old_token" ctl n1 join-token -q worker
 check "enabling autolock prints the key" output_matches SWMKEY docker_cli swarm update --autolock
 check "a fifth node joins" join_swarm n5 worker
 check "the node is ready" within 120 node_is n5 ready

@@ -9,9 +9,9 @@ LAB=${LAB:-apihost}
 . "$integration_dir/api/lib.sh"
 
 docker_in_terminal() { # SCRIPT ARG...
-	timeout 300 python3 "$integration_dir/drive_terminal.py" "$1" "$docker_path" "${@:2}"
+	timeout 300 /usr/bin/python3 "$integration_dir/drive_terminal.py" "$1" "$docker_path" "${@:2}"
 }
-faulty_client() { timeout 300 python3 "$integration_dir/api/faults.py" "$@"; } # FUNCTION [ARG...]
+faulty_client() { timeout 300 /usr/bin/python3 "$integration_dir/api/faults.py" "$@"; } # FUNCTION [ARG...]
 container_state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
 docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE, and leaves docker's pid in $!
 	rm -f "$work_dir/$1" # so that a check can't match an earlier command's output
@@ -133,7 +133,7 @@ check "these 'docker run' commands leave no service behind" \
 	within 120 output_is web ctl n1 service ls --format '{{.Name}}'
 check "a server with a published port is started" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
 server_answers() {
-	output_matches "Welcome" outside_cluster curl -s -m 5 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"
+	output_matches "Welcome" outside_cluster curl -s -m 20 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"
 }
 check "the server answers" within 60 server_answers
 check "'service ls' does not list the standalone container" output_is web docker_cli service ls --format '{{.Name}}'
@@ -249,12 +249,12 @@ sleep_is_running() { pgrep -fx "sleep $sleep_seconds"; }
 docker_in_background exec.out exec "$remote_id" sleep $sleep_seconds
 check "an exec is running" within 120 sleep_is_running
 kill -9 $!
-check "killing the client ends the command" within 120 not sleep_is_running
+check "killing the client ends the command" within 120 exits_with 1 sleep_is_running
 printf 'FROM busybox\nRUN ["sleep", "%s"]\n' $sleep_seconds >"$work_dir/app/Dockerfile"
 docker_in_background build.out build "$work_dir/app"
 check "a build step is running" within 120 sleep_is_running
 kill -9 $!
-check "killing the client ends the step" within 120 not sleep_is_running
+check "killing the client ends the step" within 120 exits_with 1 sleep_is_running
 check "the build context is removed" within 120 output_is "" ls -A "/var/lib/swarm-lab/$LAB/n1/docker-builds"
 count_open_logs() { find "/proc/$(cat "$run_dir/n4/agent.pid")/fd" -lname '*/log/log' | wc -l; }
 docker_in_background log.out logs -f "$remote_id"
@@ -297,8 +297,8 @@ else
 	check "an interrupted copy reports an error" test -s "$work_dir/copy.out"
 fi
 for pid_name in log_pid exec_pid; do
-	check "the ${pid_name%_pid} stream ends" within 120 not kill -0 "${!pid_name}"
-	check "the stream's client exits with an error" not wait "${!pid_name}"
+	check "the ${pid_name%_pid} stream ends" within 120 process_has_exited "${!pid_name}"
+	check "the stream's client exits with an error" exits_with 1 wait "${!pid_name}"
 done
 check "another config is created" within 120 docker_cli config create after "$work_dir/app/text"
 check "the event stream continues without duplicates" \
@@ -309,7 +309,7 @@ check_swarm_dockerd_never_crashed
 kill -9 "$(swarm_dockerd_pid n4)"
 check "if swarm-dockerd is killed, the next client starts it again" within 60 output_is OK via_node n4 api /_ping
 run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time
-	timeout "$1" python3 "$integration_dir/api/faults.py" run_with_sockets "$work_dir/idle$1" \
+	timeout "$1" /usr/bin/python3 "$integration_dir/api/faults.py" run_with_sockets "$work_dir/idle$1" \
 		"$(cat "$run_dir/bin")/swarm-dockerd" --run-dir "$run_dir/n4/run" --state-dir "$work_dir" --idle 10ms
 }
 check "swarm-dockerd keeps running while docker.sock is mounted in a container" exits_with 124 run_idle_dockerd 2

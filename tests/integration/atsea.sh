@@ -49,7 +49,7 @@ build_image() { ctl n1 image build -q -t "$1" "$work_dir/$2"; } # NAME DIR
 
 # ---- querying the shop ----
 
-fetch_page() { outside_cluster curl -sk -m 8 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
+fetch_page() { outside_cluster curl -sk -m 30 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
 count_answering_tasks() { # NODE: prints how many application tasks answer
 	for _ in $(seq 12); do fetch_page "$1" | sed -n 's/^served by //p'; done | sort -u | wc -l
 }
@@ -97,7 +97,7 @@ for n in n1 n2 n3; do
 	check "HTTP on $n redirects to HTTPS" \
 		output_matches "301 moved" outside_cluster curl -sI "http://192.168.77.${n#n}/"
 	check "the visualizer answers on $n" \
-		output_matches visualizer outside_cluster curl -s -m 5 "http://192.168.77.${n#n}:8001/"
+		output_matches visualizer outside_cluster curl -s -m 30 "http://192.168.77.${n#n}:8001/"
 done
 check "both application tasks answer" output_is 2 count_answering_tasks n1
 check "the visualizer is running only on the manager" output_is n1 nodes_of_service atsea_visualizer
@@ -122,7 +122,7 @@ token_digest=$(sha256sum <"$work_dir/token" | cut -c 1-16)
 check "the application can reach the gateway, and the gateway has its secret" \
 	within 20 output_matches "token $token_digest" fetch_page n1 '?pay'
 fetch_gateway_from_n3() { # the gateway is on n2, so this request goes from one node to another
-	on_node n3 nsenter --net="$(task_netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway_ip:8080/"
+	on_node n3 nsenter --net="$(task_netns n3 atsea_appserver)" curl -s -m 30 "http://$gateway_ip:8080/"
 }
 gateway_ip=$(on_node n2 nsenter --net="$(task_netns n2 atsea_payment_gateway)" ip -o -4 addr show dev eth0 |
 	grep -oE '10(\.[0-9]+){3}' | head -n 1)
@@ -133,8 +133,8 @@ check "the gateway is reachable from the application's task on n3" \
 	within 10 output_matches "token $token_digest" fetch_gateway_from_n3
 check "both application tasks answer through the proxy" output_is 2 count_answering_tasks n1
 check "a packet capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work_dir/pcap"
-check "the capture shows no plaintext from the encrypted payment network" not grep -qa "$token_digest" "$work_dir/pcap"
-check "no node stores the token on disk in plaintext" not grep -rqsF -f "$work_dir/token" "/var/lib/swarm-lab/$LAB"
+check "the capture shows no plaintext from the encrypted payment network" exits_with 1 grep -qa "$token_digest" "$work_dir/pcap"
+check "no node stores the token on disk in plaintext" exits_with 1 grep -rqsF -f "$work_dir/token" "/var/lib/swarm-lab/$LAB"
 
 echo "== a broken application"
 image_before=$(image_of atsea_appserver)

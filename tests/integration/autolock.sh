@@ -47,7 +47,7 @@ echo "== a new unlock key"
 cp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
 new_unlock_key=$(ctl n1 unlock-key --rotate -q)
 check "the disk key is re-encrypted with the new unlock key" \
-	within 120 not cmp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
+	within 120 exits_with 1 cmp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
 "$lab_script" reboot n1
 check "the manager is locked" reaches_state n1 locked
 check "the old key is refused" output_matches "invalid key" not unlock n1 "$unlock_key"
@@ -62,7 +62,7 @@ check "n2 discards its disk key" within 120 test ! -e "$state_root/n2/identity/d
 
 echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false
-check "the disk key is no longer encrypted" within 120 not is_encrypted n1/identity/disk-key
+check "the disk key is no longer encrypted" within 120 exits_with 1 grep -q SWLOCK1 "$state_root/n1/identity/disk-key"
 "$lab_script" reboot n1 n2
 check "the manager starts without an unlock key" can_list_secrets n1
 check "the former manager starts without an unlock key" reaches_state n2 attached

@@ -125,12 +125,12 @@ def first_layer_digest(name):
     return json.loads(MANIFESTS[name])["layers"][0]["digest"]
 
 
-# Each of these repositories answers one request for its layer with status 429.
-# repository -> (layer digest, number of requests that succeed before the 429, Retry-After value in seconds)
+# Each of these repositories answers some requests for its layer with status 429.
+# repository -> (layer digest, the numbers of those requests, Retry-After value in seconds)
 RATE_LIMITS = {
-    "second429": (first_layer_digest("second429"), 1, "50"),
-    "parallel429": (first_layer_digest("parallel429"), 1, "50"),
-    "layer429": (first_layer_digest("layer429"), 0, "7"),
+    "second429": (first_layer_digest("second429"), range(2, 1000), "50"),
+    "parallel429": (first_layer_digest("parallel429"), range(2, 1000), "50"),
+    "layer429": (first_layer_digest("layer429"), [1], "7"),
 }
 LAYER_REQUEST_COUNTS = collections.Counter()  # requests for the rate-limited layer, per repository
 REQUEST_COUNTS = collections.Counter()  # all requests, per repository
@@ -209,7 +209,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             data = data.replace(b"linux", b"linuy")
         if repo in RATE_LIMITS and digest == RATE_LIMITS[repo][0]:
             LAYER_REQUEST_COUNTS[repo] += 1
-            if LAYER_REQUEST_COUNTS[repo] == RATE_LIMITS[repo][1] + 1:
+            if LAYER_REQUEST_COUNTS[repo] in RATE_LIMITS[repo][1]:
                 return self.respond_with_error(429, "TOOMANYREQUESTS", "slow down",
                                                Retry_After=RATE_LIMITS[repo][2])
         if digest == CORRUPT_DIGEST:

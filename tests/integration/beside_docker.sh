@@ -9,7 +9,7 @@ LAB=${LAB:-beside}
 # shellcheck source=tests/integration/adopt/lib.sh
 . "$integration_dir/adopt/lib.sh"
 
-visit() { run_outside curl -sf -m 5 http://192.168.77.1:8080/; }
+visit() { run_outside curl -sf -m 20 http://192.168.77.1:8080/; }
 
 start_lab 1 1 --empty
 require "dockerd starts" start_docker n1
@@ -21,8 +21,9 @@ services:
 YML
 echo orders >"$(project_dir n1 shop)/data/index.html"
 require "Compose starts the shop" compose n1 shop up -d
+# shellcheck disable=SC2086
 check "init names the project" output_matches 'projects on this host: shop' \
-	ctl n1 init --skip-check clock --advertise-addr 192.168.77.1
+	ctl n1 init $SWARM_INIT_OPTIONS --skip-check clock --advertise-addr 192.168.77.1
 require "the node is ready" within 30 node_is n1 ready
 
 check "a plan under another name warns of the port" \

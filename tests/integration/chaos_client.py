@@ -9,6 +9,7 @@ RUN-DIR is the test cluster's run directory. OUTSIDE-NETNS is the path of a netw
 """
 import ctypes
 import glob
+import os
 import random
 import signal
 import socket
@@ -19,7 +20,7 @@ import time
 run_dir, outside_netns, node_count = sys.argv[1], sys.argv[2], int(sys.argv[3])
 service_ports = [s.split("=") for s in sys.argv[4:]]
 libc = ctypes.CDLL(None, use_errno=True)
-TIMEOUT_S = 3
+TIMEOUT_S = int(os.environ.get("TIMEOUT_S", 3))
 CLONE_NEWNET = 0x40000000
 
 
@@ -128,7 +129,7 @@ def main():
         n_requests += 1
         if problem:
             print(f"{time.time():.3f} {problem}", flush=True)
-        time.sleep(0.005)
+        time.sleep(0.05)
     print(f"{n_requests} requests", flush=True)
 
 

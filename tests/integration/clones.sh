@@ -8,7 +8,7 @@ LAB=${LAB:-clones}
 state_dir=/var/lib/swarm-lab/$LAB
 
 count_refusals() { grep -c 'identity is in use' "$run_dir/n5/agent.log"; }
-is_refused_again() { within 20 not output_is "$(count_refusals)" count_refusals; }
+is_refused_again() { within 20 output_differs "$(count_refusals)" count_refusals; }
 manager_of() { jq -rR 'fromjson? | select(.event == "attached").manager' "$run_dir/$1/agent.log" | tail -n 1; }
 list_managers() { ctl n1 node inspect --format '{{.ManagerStatus.Addr}} {{.ManagerStatus.Reachability}}' n1 n2 n3; }
 start_clone() { # NODE DIR...: boots n5 with a copy of these directories
@@ -33,7 +33,7 @@ check "'status' names both addresses" within 10 output_matches '192.168.77.5.*19
 "$lab_script" reboot n5 && "$lab_script" heal && "$lab_script" cut n5 "$manager"
 check "the other managers refuse it too" is_refused_again
 "$lab_script" heal && "$lab_script" kill n4 agent
-check "it does not take over while n4's agent is stopped" throughout 3 output_is 0 count_containers n5
+check "it does not take over while n4's agent is stopped" throughout 7 output_is 0 count_containers n5
 "$lab_script" start n4
 check "n4's container was never touched" output_is "$containers" list_containers
 
@@ -44,6 +44,6 @@ check "its task runs again" within 30 output_is 1 count_containers n4
 managers=$(list_managers)
 check "n5 boots as a copy of the manager n3" start_clone n3 identity manager
 check "'status' names both addresses" within 30 output_matches '192.168.77.5.*192.168.77.3' ctl n1 status
-check "the original remains a manager" throughout 3 output_is "$managers" list_managers
+check "the original remains a manager" throughout 7 output_is "$managers" list_managers
 check "the original still takes changes" ctl n3 network create after
 finish_test

@@ -39,8 +39,8 @@ serve() { # NAME NODE NETWORK OPTION...: the service answers with its name
 	ctl n1 service create -q -d --init --name "$1" --constraint "node.hostname==$2" --network "$3" "${@:4}" \
 		busybox sh -c "echo $1 >/index.html; exec httpd -f" >/dev/null
 }
-reaches() { output_is "$2" ctl n1 exec "$1" timeout 3 wget -qO- "http://$2"; } # FROM-SERVICE TO-SERVICE
-fetch() { nsenter --net="/run/netns/swl-$LAB-reg" curl -s --noproxy '*' -m 3 "http://$1"; }
+reaches() { output_is "$2" ctl n1 exec "$1" timeout 10 wget -qO- "http://$2"; } # FROM-SERVICE TO-SERVICE
+fetch() { nsenter --net="/run/netns/swl-$LAB-reg" curl -s --noproxy '*' -m 10 "http://$1"; }
 
 start_lab 3 1 --empty
 move_behind_nat 1
@@ -63,7 +63,8 @@ check "it leaves nothing behind" has_no_trace n1
 rm "$run_dir/n1/run/net"
 check "the public address can't be listened on" \
 	output_matches 'use 0.0.0.0:2377' not ctl n1 init --listen-addr 203.0.113.1:2377
-check "init works with a public address" ctl n1 init --advertise-addr 203.0.113.1
+# shellcheck disable=SC2086
+check "init works with a public address" ctl n1 init $SWARM_INIT_OPTIONS --advertise-addr 203.0.113.1
 token=$(ctl n1 join-token -q worker) || { record_failure "there is no cluster"; finish_test; }
 
 echo "== join"
@@ -107,7 +108,7 @@ check "net check passes" ctl n1 net check
 echo "== rules that the agent can't write"
 table=$(on_node n2 nft list tables | grep -o 'table ip [a-z0-9]*_net')
 touch "$work_dir/hold" # another program owns the table until this file is removed
-{ echo "delete $table; add $table { flags owner; }" && within 120 not test -e "$work_dir/hold"; } |
+{ echo "delete $table; add $table { flags owner; }" && within 120 test ! -e "$work_dir/hold"; } |
 	on_node n2 nft -i >/dev/null &
 check "status names the cause" within 60 output_matches "NAT rules: .*not permitted" ctl n1 status
 rm "$work_dir/hold"

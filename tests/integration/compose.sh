@@ -13,7 +13,7 @@ cd "$work_dir/app" || exit 1
 mkdir infra data
 cat >infra/compose.yaml <<'Y'
 services:
-  cache: { image: "busybox:${CACHE}", command: sleep 1000000, volumes: ["./state:/state"] }
+  cache: { image: "busybox:${CACHE}", init: true, command: sleep 1000000, volumes: ["./state:/state"] }
   debug: { extends: cache, profiles: [debug] }
 Y
 echo CACHE=latest >infra/.env
@@ -28,6 +28,7 @@ services:
     env_file: app.env
   web:
     image: busybox
+    init: true
     command: sleep 1000000
     links: ["db:sql"]
     depends_on: { migrate: { condition: service_completed_successfully } }

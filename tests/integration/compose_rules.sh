@@ -8,7 +8,7 @@ here=$(dirname "$(readlink -f "$0")")
 . "$here/lib.sh"
 "$repo_dir/deploy/install-deps" clients || { echo "skipped: Docker's CLI can't be installed"; exit 77; }
 
-deploy() { ctl n1 stack deploy --rules compose --timeout 2m -c "$work_dir/compose.yml" p; }
+deploy() { ctl n1 stack deploy --rules compose -c "$work_dir/compose.yml" p; }
 edit() { sed -i "$1" "$work_dir/compose.yml"; }
 run_in() { ctl n1 exec "p_$1" sh -c "$2"; } # SERVICE SCRIPT
 task_of() { ctl n1 service ps -q --filter desired-state=running "p_$1"; }
@@ -37,7 +37,7 @@ services:
     image: busybox
     init: true
     command: httpd -f -h /tmp
-    healthcheck: { test: wget -qO- app.db/id, interval: 300ms, retries: 100 }
+    healthcheck: { test: wget -qO- app.db/id, interval: 2s, retries: 100 }
     post_start: [{ command: "sh -c 'id -u >/tmp/id'", user: "70", x-timeout: 1m }]
 volumes: { journal: }
 networks: { back: }

@@ -59,7 +59,7 @@ services:
   bound: { image: busybox, command: sleep 1000, init: true, privileged: true, volumes: ["../dev:/dev"] }
   directory: { image: busybox, command: sleep 1000, init: true, devices: ["/dev/net:/dev/other"] }
 YML
-check "the stack is deployed" ctl n1 stack deploy --timeout 4m --build -c "$work_dir/dind/compose.yml" dind
+check "the stack is deployed" ctl n1 stack deploy --build -c "$work_dir/dind/compose.yml" dind
 check "the daemon starts" within 60 output_matches "API listen" ctl n1 service logs dind_docker
 check "the task has the host's devices" output_is "$(stat -c %t:%T:%a /dev/net/tun /dev/kmsg)" \
 	ctl n1 exec dind_docker stat -c %t:%T:%a /dev/net/tun /dev/kmsg

@@ -19,6 +19,7 @@ cat >"$work_dir/stack.yml" <<YML
 services:
   web:
     image: $registry/private/web
+    init: true
     command: sleep 100000
     deploy: { mode: global }
 YML
@@ -38,7 +39,7 @@ check "tasks report the registry's error" \
 check "--password-stdin requires a user name" \
 	output_matches "username" bash -c "echo x | $lab_script ctl n1 login --password-stdin $registry"
 check "a wrong password is refused" output_matches "401|unauthorized" login gordon wrong
-check "the wrong password is not saved" not grep -s $registry "$DOCKER_CONFIG/config.json"
+check "the wrong password is not saved" output_is "" grep -s $registry "$DOCKER_CONFIG/config.json"
 jq -n --arg host $registry '{auths: {($host): {auth: ("gordon:outdated" | @base64)}}}' | install -D /dev/stdin "$DOCKER_CONFIG/config.json"
 check "the stack is deployed with outdated credentials" \
 	ctl n1 stack deploy -d --with-registry-auth -c "$work_dir/stack.yml" s
@@ -58,7 +59,7 @@ check "the cluster still has only one entry for the registry" \
 check "'registry ls' does not show the password" \
 	output_lacks "$(encoded_auth $password)" ctl n1 registry ls --format json
 check "the password is not stored in plaintext on any node" \
-	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run_dir"
+	exits_with 1 grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run_dir"
 "$lab_script" kill n2 agent
 "$lab_script" start n2
 ctl n2 image rm -f $registry/private/web >/dev/null 2>&1
@@ -79,14 +80,14 @@ echo '{"credHelpers": {"'$registry'": "lab"}}' >"$DOCKER_CONFIG/config.json"
 check "the credentials are removed from the cluster" ctl n1 registry rm $registry
 check "no registry is listed" output_is "" ctl n1 registry ls --format '{{.Name}}'
 check "the stack is deployed with a credential helper configured" \
-	timeout "$(scaled_time_limit 60)" "$lab_script" ctl n1 stack deploy --with-registry-auth -c "$work_dir/stack.yml" s
+	ctl n1 stack deploy --with-registry-auth -c "$work_dir/stack.yml" s
 check "the helper was asked for the registry's credentials" \
 	output_is "get $registry" head -n 1 "$work_dir/helper-calls"
 check "the cluster has stored the helper's credentials" \
 	output_is "$registry/private/web" ctl n1 registry ls --format '{{.Name}}'
 check "'login --cluster' works when a helper is configured" login gordon $password --cluster
 check "the password is not written to config.json" \
-	not grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"
+	exits_with 1 grep -q "$(encoded_auth $password)" "$DOCKER_CONFIG/config.json"
 check "'logout' succeeds" ctl n1 logout --cluster $registry
 check "the credentials are gone from the cluster" output_is "" ctl n1 registry ls --format '{{.Name}}'
 check "the helper was asked to erase them too" output_is "erase $registry" tail -n 1 "$work_dir/helper-calls"

@@ -21,7 +21,7 @@ start_dashboard() { # NAME CONTEXT [OPTION...]: starts a dashboard, and waits un
 }
 # call_dashboard NAME ARGS...: runs dashboard_client.py against the dashboard with that name
 call_dashboard() {
-	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/dashboard_client.py" "$(cat "$work_dir/$1.link")" \
+	nsenter --net="/run/netns/swl-$LAB" /usr/bin/python3 "$integration_dir/dashboard_client.py" "$(cat "$work_dir/$1.link")" \
 		"${@:2}"
 }
 
@@ -93,7 +93,7 @@ for node in n1 n2; do
 		within 120 output_matches "No answer from n3\." ctl $node status
 done
 check "'status' reports the node that is down" within 120 output_matches "^n3 is down" ctl n1 status
-check "'status' exits with an error" not ctl n1 status
+check "'status' exits with an error" exits_with 1 ctl n1 status
 check "the viewer is removed" within 60 ctl n1 operator rm viewer
 check "the viewer's access is revoked" within 60 output_matches revoked with_context viewer status
 "$lab_script" kill n2 all

@@ -13,12 +13,14 @@ cat >"$work_dir/s.yml" <<'Y'
 services:
   db:
     image: busybox
+    init: true
     command: ["sh", "-c", "date >>/data/rows; sleep 1000000"]
     volumes: [db:/data]
     deploy: {placement: {constraints: ["node.role == worker"]}}
-  reader: {image: busybox, command: sleep 1000000, volumes: ["db:/data:ro"], deploy: {placement: {constraints: ["node.role == worker"]}}}
+  reader: {image: busybox, init: true, command: sleep 1000000, volumes: ["db:/data:ro"], deploy: {placement: {constraints: ["node.role == worker"]}}}
   scratch:
     image: busybox
+    init: true
     command: ["sh", "-c", "date >>/data/rows; sleep 1000000"]
     volumes: [scratch:/data]
     deploy: {placement: {constraints: ["node.role == worker"]}}
@@ -34,8 +36,8 @@ check "the database has a row" within 5 output_is 1 count_rows s_db
 echo "== a volume shared by two services"
 cat >"$work_dir/two.yml" <<'Y'
 services:
-  writer: {image: busybox, command: sleep 1000000, volumes: ["files:/files"], deploy: {replicas: 3}}
-  reader: {image: busybox, command: sleep 1000000, volumes: ["files:/files:ro"], depends_on: [writer]}
+  writer: {image: busybox, init: true, command: sleep 1000000, volumes: ["files:/files"], deploy: {replicas: 3}}
+  reader: {image: busybox, init: true, command: sleep 1000000, volumes: ["files:/files:ro"], depends_on: [writer]}
 volumes: {files: }
 Y
 check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/two.yml" two
@@ -89,7 +91,7 @@ check "the database starts on another node" within 20 has_running_tasks n1 s_db 
 check "its volume starts empty" within 5 output_is 1 count_rows s_db
 
 echo "== one volume per slot"
-check "a service starts with one volume per slot" ctl n1 service create --name q --replicas 3 --mount 'type=volume,source=q-{{.Task.Slot}},target=/data' busybox sh -c 'date >>/data/rows; sleep 1000000'
+check "a service starts with one volume per slot" ctl n1 service create --init --name q --replicas 3 --mount 'type=volume,source=q-{{.Task.Slot}},target=/data' busybox sh -c 'date >>/data/rows; sleep 1000000'
 placement_before=$(ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort)
 ctl n1 service scale q=0 >/dev/null
 check "the service is scaled down and up again" ctl n1 service scale q=3
@@ -98,7 +100,7 @@ check "each slot is on the same node as before" output_is "$placement_before" \
 check "slot 2 has kept its data" within 5 output_is 2 count_rows q.2
 
 echo "== anonymous volumes"
-check "a task with an anonymous volume starts" ctl n1 service create --name anon --mount type=volume,target=/x busybox sleep 1000000
+check "a task with an anonymous volume starts" ctl n1 service create --init --name anon --mount type=volume,target=/x busybox sleep 1000000
 check "the volume is listed" output_matches "^local +anon-" ctl n1 volume ls
 check "the service is removed" ctl n1 service rm anon
 check "the volume is removed" within 10 output_lacks "^local +anon-" ctl n1 volume ls

@@ -47,7 +47,7 @@ for service in memory shared; do
 	check "$service was free to move" output_is n1 nodes_of_service s_$service
 done
 check "the client is replaced" ctl n1 service update --force s_client
-check "it still reaches its server over the bridge" within 10 ctl n1 exec s_client timeout 10 wget -qO- http://created/rows
+check "it still reaches its server over the bridge" within 10 ctl n1 exec s_client timeout 30 wget -qO- http://created/rows
 
 echo "== the node is drained"
 check "the drain says what will be left behind" \

@@ -1,12 +1,8 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: journey, 30 s
 # Follows the steps in docs/demo.md: runs the demo (a small web shop) twice, then tries what a new user would do next.
 set -uo pipefail
 LAB=demo
-# A deploy normally watches new tasks for a few seconds before it returns, but most tests skip that wait. This test
-# needs the wait, so that the shop's servers have time to start listening. An empty SWARM_MONITOR selects the normal
-# behavior.
-SWARM_MONITOR=
 integration_dir=$(dirname "$(readlink -f "$0")")
 ! LAB=$LAB "$integration_dir/../../deploy/lab" status >/dev/null 2>&1 ||
 	{ echo "skipped: a demo is already running"; exit 77; }
@@ -39,5 +35,5 @@ check "the processes are killed" within 10 kill_lab
 echo "$unrelated_pid" >"$run_dir/n1/holder"
 check "the lab reports that it is not up" output_matches 'not up' "$lab_script" status
 check "the demo starts afresh" output_matches 'visit 1, served by' "$repo_dir/deploy/demo"
-check "the unrelated process is still alive" not process_has_exited "$unrelated_pid"
+check "the unrelated process is still alive" grep '^State:.[RS]' "/proc/$unrelated_pid/status"
 finish_test

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Test: functional, 70 s
-# Pulls, loads, builds and pushes images on n2, whose image store has only 96 MiB of disk space. Checks the error
+# Pulls, loads, builds and pushes images on n2, whose image store has only 40 MiB, and later 96. Checks the error
 # messages and the garbage collection.
 set -uo pipefail
 LAB=${LAB:-disk}
@@ -10,13 +10,11 @@ LAB=${LAB:-disk}
 registry=192.168.77.250:5000
 image_dir=/var/lib/swarm-lab/$LAB/n2/images
 mkdir -p "$image_dir"
-mount -t tmpfs -o size=96m,mode=711 images "$image_dir"
+mount -t tmpfs -o size=40m,mode=711 images "$image_dir"
 
 build() { ctl "$1" image build --progress plain "${@:2}"; }
 build_inline() { printf '%b' "$2" | build "$1" "${@:3}" -; } # NODE DOCKERFILE ARGS...: builds without a context
 fails_for_lack_of_space() { output_matches 'no space left|disk.*full|not enough disk' not "$@"; }
-# Overrides `not` from lib.sh, in order to print a message if the command succeeds.
-not() { if "$@"; then echo "unexpected success"; return 1; fi; }
 has_no_partial_files() { [ -z "$(ls "$image_dir/tmp" "$run_dir/n2/run/build/bundles" "$run_dir/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }
 lacks_image() { ! has_image "$1"; }
@@ -34,7 +32,7 @@ printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n
 
 start_lab 2 1
 check "a small image is built" build n1 -q -t small "$work_dir/small"
-build_random_image big 110
+build_random_image big 44
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
 check "the registry gets a copy of the large image, under a name that no node knows" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
@@ -49,7 +47,7 @@ ctl n1 image save big:1 >"$work_dir/big.tar"
 check "loading an archive fails" fails_for_lack_of_space sh -c "'$lab_script' ctl n2 image load <'$work_dir/big.tar'"
 check "a build with a large context fails" fails_for_lack_of_space build n2 "$work_dir/big"
 check "the lack of space is reported before the context is uploaded" \
-	output_matches 'not enough disk space on the builder: .* 111 MiB, .* are free.*dockerignore' \
+	output_matches 'not enough disk space on the builder: .* 45 MiB, .* are free.*dockerignore' \
 	build n2 "$work_dir/big"
 check "a RUN step that writes a large file fails" \
 	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
@@ -90,6 +88,7 @@ check "the build leaves no temporary files" within 10 has_no_partial_files
 check "the cache is kept for the next build" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c grep mine /c/x\n'
 
 echo "== garbage collection starts when disk usage exceeds a threshold (the watermark)"
+mount -o remount,size=96m "$image_dir"
 ctl n2 image prune -a --build-cache >/dev/null
 rm -rf "$image_dir"/pool/* # the files kept from earlier build contexts
 for i in one two three four; do build_random_image $i 19; done

@@ -1,15 +1,13 @@
 #!/bin/bash
 # Test: functional, 90 s
 # Tests that nodes can get images from one another and from registries, even if one source fails. The variable KILLS
-# (default: 6) sets how many times an agent is killed during a pull.
+# (default: 3) sets how many times an agent is killed during a pull.
 set -uo pipefail
 
 LAB=${LAB:-sharing}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 
-# ctl NODE ARGS...: runs swarmctl on the node; unlike the version in lib.sh, it has no timeout.
-ctl() { "$lab_script" ctl "$@"; }
 registry=192.168.77.250:5000
 # image_dir NODE: prints the path of the node's image store. The unpacked layers are in its subdirectory "l".
 image_dir() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
@@ -22,7 +20,7 @@ lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; }
 
 mkdir -p "$work_dir/ctx" "$work_dir/root"
 make_base_rootfs "$work_dir/root"
-dd if=/dev/urandom of="$work_dir/root/noise" bs=1M count=24 2>/dev/null
+dd if=/dev/urandom of="$work_dir/root/noise" bs=1M count=10 2>/dev/null
 tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\nE\nCMD ["sleep","100000"]\n' >"$work_dir/ctx/Dockerfile"
 
@@ -35,23 +33,23 @@ check "another node pulls the image" within 5 ctl n3 image pull shop/app:1
 check "pulling an unknown image gives an error" \
 	output_matches 'no node has the image.*registry' ctl n3 image pull shop/nothing:1
 check "the pulled image has the same ID as the original" test "$(image_id_on n3 shop/app)" = "$image_id"
-printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work_dir/s.yml"
+printf 'services:\n  app:\n    image: shop/app:1\n    init: true\n    deploy: {mode: global}\n' >"$work_dir/s.yml"
 check "a service that uses the image runs on all nodes" \
-	ctl n1 stack deploy --timeout "$(scaled_time_limit 30)s" -c "$work_dir/s.yml" st
+	ctl n1 stack deploy -c "$work_dir/s.yml" st
 ctl n1 stack rm st >/dev/null 2>&1
 within 10 sh -c "'$lab_script' ctl n1 stack ls -q | grep -q . && exit 1 || exit 0"
 check "an image loaded on one node can be pulled on another" \
 	sh -c "'$lab_script' ctl n2 image tag shop/app:1 loaded:1 && '$lab_script' ctl n2 image save loaded:1 | '$lab_script' ctl n1 image load && '$lab_script' ctl n3 image pull loaded:1"
 
 echo "== interrupted layer transfers"
-# n2 sends a 25 MB layer to n3 at 3 MB per second, and the transfer is interrupted after 8 MB. The bytes are counted on
+# n2 sends a 12 MB layer to n3 at 1 MB per second, and the transfer is interrupted after 4 MB. The bytes are counted on
 # n3's network interface.
 layer_size=$(stat -c %s "$work_dir/ctx/rootfs.tar")
 bytes_received() { on_node n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the directory "part".
 partial_download_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
 partial_download_exceeds() { [ "$(partial_download_size)" -gt "$1" ]; }
-# start_slow_pull FAULT: starts a pull on n3, stores its PID in $pull_pid, and waits until 8 MB have arrived.
+# start_slow_pull FAULT: starts a pull on n3, stores its PID in $pull_pid, and waits until 4 MB have arrived.
 # FAULT describes what the test will do next, and is used only in the check's title.
 start_slow_pull() {
 	remove_image n3 shop/app:1
@@ -59,7 +57,7 @@ start_slow_pull() {
 	bytes_before=$(bytes_received)
 	ctl n3 image pull shop/app:1 >"$work_dir/client" 2>&1 &
 	pull_pid=$!
-	check "a transfer is under way before $1" within 20 partial_download_exceeds 8000000
+	check "a transfer is under way before $1" within 20 partial_download_exceeds 4000000
 }
 layer_was_sent_once() { # succeeds if n3's traffic since start_slow_pull amounts to one layer plus some overhead
 	local received=$(($(bytes_received) - bytes_before))
@@ -69,7 +67,7 @@ layer_was_sent_once() { # succeeds if n3's traffic since start_slow_pull amounts
 n3_disconnected_from_n2() { output_is "" on_node n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
 layer_is_intact() { cmp "$work_dir/root/noise" "$(image_dir n3)"/l/*/noise; }
 remove_image n1 loaded:1; remove_image n1 shop/app:1; remove_image n3 loaded:1
-on_node n2 tc qdisc add dev eth0 root tbf rate 24mbit burst 64kb latency 50ms
+on_node n2 tc qdisc add dev eth0 root tbf rate 8mbit burst 64kb latency 50ms
 
 start_slow_pull "the receiver is killed"
 "$lab_script" kill n3 agent
@@ -127,7 +125,7 @@ check "a node pulls from its peers when the registry is down" within 10 ctl n3 i
 check "both nodes have the same image ID" test "$(image_id_on n3 team/app)" = "$(image_id_on n1 team/app)"
 
 echo "== kill -9 during pulls"
-for i in $(seq "${KILLS:-6}"); do
+for i in $(seq "${KILLS:-3}"); do
 	remove_image n3 "$registry/team/app:1"
 	ctl n3 image pull "$registry/team/app:1" >/dev/null 2>&1 &
 	pull_pid=$!

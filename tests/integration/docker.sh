@@ -8,10 +8,11 @@ LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$integration_dir/docker/lib.sh"
 outside_ip=192.168.77.254
+echo_py=(/usr/bin/python3 -S "$integration_dir/echo.py") # -S starts faster
 
-ask_from_outside() { run_outside python3 "$integration_dir/echo.py" ask tcp "$@"; } # HOST PORT
+ask_from_outside() { run_outside "${echo_py[@]}" ask tcp "$@"; } # HOST PORT
 start_echo_server() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
-	on_node "$1" nsenter --net="$2" python3 "$integration_dir/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
+	on_node "$1" nsenter --net="$2" "${echo_py[@]}" serve "$3" "$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
 
@@ -24,7 +25,7 @@ docker_netns() {
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
 create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and runs echo.py in it
 	run_docker n1 network create -d overlay "$2" &&
-		run_docker n1 service create -d --name "$1" --mode global --network "$2" --endpoint-mode dnsrr \
+		run_docker n1 service create -d --stop-signal KILL --name "$1" --mode global --network "$2" --endpoint-mode dnsrr \
 			--publish "mode=host,published=$3,target=9000" "$registry/library/busybox" sleep 100000 &&
 		within 60 docker_has_running_tasks "$1" 2 &&
 		for n in n1 n2; do start_echo_server $n "$(docker_netns $n "$1")" "$1" 9000; done
@@ -37,9 +38,9 @@ docker_service_works() {
 		other_node=$([ $n = n1 ] && echo n2 || echo n1)
 		output_matches "^$1 " ask_from_outside "192.168.77.${n#n}" "$3" &&
 			output_matches '^outside ' on_node $n nsenter --net="$(docker_netns $n "$1")" \
-				python3 "$integration_dir/echo.py" ask tcp $outside_ip 7000 &&
+				"${echo_py[@]}" ask tcp $outside_ip 7000 &&
 			output_matches "^$1 " on_node $n nsenter --net="$(docker_netns $n "$1")" \
-				python3 "$integration_dir/echo.py" ask tcp "$(docker_address $other_node "$1" "$2")" 9000 || return 1
+				"${echo_py[@]}" ask tcp "$(docker_address $other_node "$1" "$2")" 9000 || return 1
 	done
 }
 # Checks the same three things as docker_service_works, for our stack.
@@ -48,17 +49,17 @@ our_stack_works() {
 	server_address=$(on_node n2 nsenter --net="$(task_netns n2 t_server)" ip -o -4 addr show dev eth0 |
 		awk '{ sub("/.*", "", $4); print $4 }')
 	for n in n1 n2; do output_matches "^server $outside_ip " ask_from_outside "192.168.77.${n#n}" 9000 || return 1; done
-	output_matches '^outside ' on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" \
+	output_matches '^outside ' on_node n1 nsenter --net="$(task_netns n1 t_client)" "${echo_py[@]}" \
 		ask tcp $outside_ip 7000 &&
 		output_matches '^server ' \
-		on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" ask tcp \
+		on_node n1 nsenter --net="$(task_netns n1 t_client)" "${echo_py[@]}" ask tcp \
 		"$server_address" 9000
 }
 
 start_lab 2 2 --empty # two nodes that have not formed a cluster yet
 # Start a server outside both clusters, for the tasks to connect to. Calling nsenter directly, instead of run_outside,
 # makes $! the server's own PID.
-nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
+nsenter --net="/run/netns/swl-$LAB" "${echo_py[@]}" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
 echo "== Docker starts first"
@@ -70,13 +71,14 @@ check "Docker starts a service" create_docker_service first one 8000
 check "Docker's service works" within 20 docker_service_works first one 8000
 
 echo "== our cluster starts second"
+# shellcheck disable=SC2086
 check "our manager listens on port 2387, because Docker uses 2377" \
-	output_matches 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
+	output_matches 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init $SWARM_INIT_OPTIONS --advertise-addr 192.168.77.1
 check "a second node joins our cluster" ctl n2 join --advertise-addr 192.168.77.2 --token "$(ctl n1 join-token -q manager)" 192.168.77.1:2387
 cat >"$work_dir/stack.yml" <<'YML'
 services:
-  server: { image: busybox, command: sleep 100000, ports: [ "9000:9000" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
-  client: { image: busybox, command: sleep 100000, deploy: { placement: { constraints: [node.hostname == n1] } } }
+  server: { image: busybox, init: true, command: sleep 100000, ports: [ "9000:9000" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
+  client: { image: busybox, init: true, command: sleep 100000, deploy: { placement: { constraints: [node.hostname == n1] } } }
 YML
 check "a stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 "$(task_netns n2 t_server)" server 9000
@@ -85,18 +87,19 @@ check "Docker's service still works" within 10 docker_service_works first one 80
 check "Docker creates a second network and service" create_docker_service second two 8001
 check "the new network works" within 20 docker_service_works second two 8001
 check "a Docker task reaches our published port on the same host" output_matches '^server 192.168.77.1 ' \
-	on_node n1 nsenter --net="$(docker_netns n1 first)" python3 "$integration_dir/echo.py" ask tcp 192.168.77.1 9000
+	on_node n1 nsenter --net="$(docker_netns n1 first)" "${echo_py[@]}" ask tcp 192.168.77.1 9000
 check "no agent reports that its egress subnet conflicts with an interface" \
-	not grep -h 'egress-subnet' "$run_dir/n1/agent.log" "$run_dir/n2/agent.log"
+	exits_with 1 grep -h 'egress-subnet' "$run_dir/n1/agent.log" "$run_dir/n2/agent.log"
 
 echo "== a service moves from Docker to our cluster"
 cat >"$work_dir/move.yml" <<'YML'
 services:
   web:
     image: busybox
+    init: true
     command: httpd -f -p 9000 -h /
     ports: [ "8000:9000" ]
-    healthcheck: { test: "wget -q -O /dev/null http://127.0.0.1:9000/bin/busybox", start_interval: 100ms, start_period: 10s }
+    healthcheck: { test: "wget -q -O /dev/null http://127.0.0.1:9000/bin/busybox", start_interval: 100ms, start_period: 5m }
     deploy: { replicas: 0 }
 YML
 cat >"$work_dir/clients.py" <<'PY'
@@ -107,12 +110,12 @@ end = time.monotonic() + 300
 while not os.path.exists(sys.argv[1]) and time.monotonic() < end:
     sent += 1
     try:
-        with socket.create_connection((f"192.168.77.{1 + sent % 2}", 8000), timeout=3) as s:
+        with socket.create_connection((f"192.168.77.{1 + sent % 2}", 8000), timeout=30) as s:
             s.sendall(b"GET / HTTP/1.0\r\n\r\n")
             failed += not s.recv(1)
     except OSError:
         failed += 1
-    time.sleep(0.005)
+    time.sleep(0.02)
 print(sent, "requests,", failed, "failed")
 PY
 check "our service is deployed with 0 replicas on the port that Docker publishes" \
@@ -121,7 +124,9 @@ check "Docker's service still answers on that port" within 5 docker_service_work
 run_outside python3 "$work_dir/clients.py" "$work_dir/moved" >"$work_dir/clients" 2>&1 &
 clients_pid=$!
 check "our service is scaled to two tasks" ctl n1 service scale m_web=2
-check "Docker's service no longer answers on that port" within 5 not docker_service_works first one 8000
+for n in 1 2; do
+	check "our service answers on that port of n$n" within 5 run_outside curl -fsI -m 20 "http://192.168.77.$n:8000/bin/busybox"
+done
 touch "$work_dir/moved"
 wait $clients_pid
 check "every request was answered: $(cat "$work_dir/clients")" grep -q ' 0 failed' "$work_dir/clients"

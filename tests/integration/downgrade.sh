@@ -70,7 +70,7 @@ rm "$work_dir/holding"
 kill "$server_pid" "${client_pids[@]}"
 check "the file deploys again" deploy
 cp "$work_dir/out" "$work_dir/deployed"
-check "there is no warning" not grep 'default route' "$work_dir/deployed"
+check "there is no warning" exits_with 1 grep 'default route' "$work_dir/deployed"
 check "the task is replaced" ctl n1 service update -q --force app_web
 check "the new container's default route is on eth0" output_is eth0 default_interface
 finish_test

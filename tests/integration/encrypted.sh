@@ -13,7 +13,7 @@ task_address() { # NODE SERVICE: prints the address of the task's eth0
 		awk '{ sub("/.*", "", $4); print $4 }'
 }
 # fetch_from_task SERVICE ADDRESS [PATH]: runs curl in the network namespace of the service's task on n1
-fetch_from_task() { on_node n1 nsenter --net="$(task_netns n1 "$1")" curl -s -m 5 "http://$2/${3:-}"; }
+fetch_from_task() { on_node n1 nsenter --net="$(task_netns n1 "$1")" curl -s -m 20 "http://$2/${3:-}"; }
 # send_datagram BYTES: sends a datagram from the client to the server. Fails if the datagram needs fragmenting.
 send_datagram() {
 	on_node n1 nsenter --net="$(task_netns n1 e_secretclient)" python3 -c "
@@ -47,7 +47,7 @@ done >"$work_dir/services"
 } >"$work_dir/stack.yml"
 
 echo "== deploying the stack"
-start_lab 3 3
+start_lab 2 1
 check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" e
 
 echo "== traffic on the wire"
@@ -74,15 +74,17 @@ mtu=$(on_node n1 nsenter --net="$(task_netns n1 e_secretclient)" ip -o link show
 check "the MTU leaves room for the VXLAN and WireGuard headers (got $mtu)" test "$mtu" = 1370
 # The largest UDP payload is the MTU minus 28 bytes of IP and UDP headers.
 check "a full-size packet is sent unfragmented" send_datagram 1342
-check "a packet one byte larger causes an error instead of being silently dropped" bash -c "! send_datagram 1343"
+check "a packet one byte larger causes an error instead of being silently dropped" \
+	output_matches "Message too long" not send_datagram 1343
 
 echo "== failures never expose plaintext"
 wg_link=$(on_node n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
 check "there is a WireGuard interface" test -n "$wg_link"
+client_netns=$(task_netns n1 e_secretclient)
 "$lab_script" kill n1 agent
 on_node n1 ip link del "$wg_link"
-fetch_from_task e_secretclient "$secret_web_ip" >"$work_dir/response" 2>&1
-check "a request gets no response once the WireGuard interface is deleted" test ! -s "$work_dir/response"
+check "a request gets no response once the WireGuard interface is deleted" \
+	exits_with 7,28 on_node n1 nsenter --net="$client_netns" curl -s -m 3 "http://$secret_web_ip/"
 check "nothing was sent in plaintext" \
 	bash -c "sleep 0.5; ! grep -q payload-of-secret $work_dir/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work_dir/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab_script" start n1

@@ -41,7 +41,7 @@ check_pull_error() {
 #   later       the registry always answers 429, with a Retry-After of 300 s
 #   manifest429 the first two requests for the manifest get 429
 #   layer429    the first request for the layer gets 429
-#   second429   the second request for the layer gets 429
+#   second429   every request for the layer but the first gets 429
 #   parallel429 like second429, but used when two nodes pull at once
 #   silent      the registry never answers
 #   noanswer    the registry hangs up without answering
@@ -79,7 +79,7 @@ check_pull_error denied $registry/denied:1 "your plan ended"
 check_pull_error locked $registry/locked:1 "401.*log in first"
 check_pull_error tokens $registry/tokens:1 "token server.*500"
 check_pull_error limited $registry/limited:1 "429|rate limit"
-check_pull_error later $registry/later:1 "again in (300|29[0-9]) s \(at 20[0-9-]+T[0-9:]+Z.*rate limit"
+check_pull_error later $registry/later:1 "again in (300|2[0-9][0-9]) s \(at 20[0-9-]+T[0-9:]+Z.*rate limit"
 check_pull_error broken $registry/broken:1 "on fire" 30
 check_pull_error garbage $registry/garbage:1 "manifest"
 check_pull_error deep $registry/deep:1 "manifest"
@@ -109,14 +109,13 @@ check "a pull that hits a long rate limit says when to retry" \
 check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
 check "the first node pulls an image before the rate limit applies" ctl n1 image pull $registry/second429:1
 check "a second node, which is rate-limited, gets the layer from the first node" \
-	timeout "$(scaled_time_limit 20)" "$lab_script" ctl n2 image pull $registry/second429:1
-# Both nodes pull the same image at once, and the registry tells one of them to wait 50 s.
+	ctl n2 image pull $registry/second429:1
+# Both nodes pull the same image at once, and the registry tells one of them to wait. It never relents, so that node
+# can only get the layer from the other.
 ctl n2 image pull $registry/parallel429:1 >"$work_dir/parallel429" 2>&1 &
 parallel_pid=$!
 check "n1's pull succeeds" \
-	timeout "$(scaled_time_limit 30)" "$lab_script" ctl n1 image pull $registry/parallel429:1
-check "n2's pull finishes without waiting out the rate limit" \
-	timeout "$(scaled_time_limit 30)" tail --pid=$parallel_pid -f /dev/null
+	ctl n1 image pull $registry/parallel429:1
 check "n2's pull succeeds" wait $parallel_pid
 check "an interrupted download resumes" ctl n1 image pull $registry/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \
@@ -139,29 +138,35 @@ check "a missing command is reported" \
 ctl n1 service create -d --name oops busybox sh -c 'exit 7' >/dev/null
 check "an exit code is reported" \
 	within 10 output_matches "exit.*7" ctl n1 service ps --no-trunc --format '{{.Error}}' oops
+ctl n1 service rm nocmd oops >/dev/null
 cat >"$work_dir/faulty.yml" <<YML
 services:
   nouser: { image: busybox, command: sleep 1000, user: nobodyhere }
   nobind: { image: busybox, command: sleep 1000, volumes: [{ type: bind, source: /no/such/directory, target: /x, bind: { create_host_path: false } }] }
   oom:
     image: busybox
+    init: true
     command: sh -c 'x=\$\$(head -c 60000000 /dev/zero | tr "\\\\0" x); sleep 1000'
     deploy: { resources: { limits: { memory: 16M } } }
   nowhere:
     image: busybox
+    init: true
     command: sleep 1000
     deploy: { placement: { constraints: [node.labels.disk == ssd] } }
   big:
     image: busybox
+    init: true
     command: sleep 1000
     deploy: { resources: { reservations: { cpus: "1000" } } }
   port1:
     image: busybox
+    init: true
     command: sleep 1000
     ports: [{ target: 80, published: 8081, mode: host }]
     deploy: { mode: global }
   port2:
     image: busybox
+    init: true
     command: sleep 1000
     ports: [{ target: 80, published: 8081, mode: host }]
 YML

@@ -105,7 +105,7 @@ check "a config has the owner and mode set in the stack file" \
 	output_is "33 34 440 tmpfs" file_attributes s_web /etc/app.conf
 check "a secret with an absolute target is mounted at that path" \
 	output_is "0 0 400 tmpfs" file_attributes s_web /run/url
-check "a secret is read-only" not write_task_file s_web /run/secrets/pw
+check "a secret is read-only" output_matches "Read-only file system" not write_task_file s_web /run/secrets/pw
 check "the secret's content is correct" output_is hunter2unique read_task_file s_web /run/secrets/pw
 check "the secret is not on the worker's disk" output_is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
 web_task_ids=$(task_ids s_web) other_task_ids=$(task_ids s_other)

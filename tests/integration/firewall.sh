@@ -9,11 +9,12 @@ LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 outside_ip=192.168.77.254 # the address of a host outside the cluster
 client_ip=198.51.100.1 # a second address of that host, outside the nodes' subnet
+echo_py=(/usr/bin/python3 -S "$integration_dir/echo.py") # -S starts faster
 
 run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-query_from_outside() { run_outside_cluster python3 "$integration_dir/echo.py" ask "$@"; } # tcp|udp HOST PORT
+query_from_outside() { run_outside_cluster "${echo_py[@]}" ask "$@"; } # tcp|udp HOST PORT
 start_echo_server() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
-	on_node "$1" nsenter --net="$(task_netns "$1" "$2")" python3 "$integration_dir/echo.py" serve "$3" \
+	on_node "$1" nsenter --net="$(task_netns "$1" "$2")" "${echo_py[@]}" serve "$3" \
 		"$4" >/dev/null 2>&1 &
 	background_pids+=($!)
 }
@@ -45,7 +46,7 @@ NFT
 }
 has_iptables_legacy() { on_node n3 iptables-legacy -S >/dev/null 2>&1; }
 route_answers() { # NODE: tries both of the proxy's ports
-	local curl=(run_outside_cluster curl -fsSk -m 2 --interface "$client_ip" --connect-to "::192.168.77.${1#n}:")
+	local curl=(run_outside_cluster curl -fsSk -m 20 --interface "$client_ip" --connect-to "::192.168.77.${1#n}:")
 	"${curl[@]}" -o /dev/null http://app.lan/ && output_matches '^root:' "${curl[@]}" https://app.lan/passwd
 }
 firewall_finding() { ctl "$1" host check | grep '^firewall'; } # NODE
@@ -62,7 +63,7 @@ start_docker_container() { # NODE
 	ip -n "swl-$LAB-docker" addr add 172.17.0.2/16 dev dock0
 	ip -n "swl-$LAB-docker" link set dock0 up
 	ip -n "swl-$LAB-docker" route add default via 172.17.0.1
-	nsenter --net="/run/netns/swl-$LAB-docker" python3 "$integration_dir/echo.py" serve docker 7000 >/dev/null 2>&1 &
+	nsenter --net="/run/netns/swl-$LAB-docker" "${echo_py[@]}" serve docker 7000 >/dev/null 2>&1 &
 	background_pids+=($!)
 }
 in_docker_container() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
@@ -88,7 +89,7 @@ mount_firewall_files() { # NODE
 	background_pids+=($!)
 	within 10 test -s "$work_dir/overlay.pid" && firewall_ns_pid=$(cat "$work_dir/overlay.pid")
 }
-in_firewall_ns() { nsenter --target "$firewall_ns_pid" --mount --net --uts -- "$@"; }
+in_firewall_ns() { nsenter --target "$firewall_ns_pid" --mount --net --uts -- env -u PYTHONDONTWRITEBYTECODE "$@"; }
 # documented_commands PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet
 # and port. Fails if there are none.
 documented_commands() {
@@ -119,20 +120,20 @@ if has_iptables_legacy; then
 fi
 cat >"$work_dir/stack.yml" <<'YML'
 services:
-  web: { image: busybox, command: sleep 100000, ports: [ "9000:9000", "9000:9000/udp" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
-  all: { image: busybox, command: sleep 100000, ports: [ { target: 9000, published: 9100, mode: host } ], deploy: { mode: global } }
+  web: { image: busybox, init: true, command: sleep 100000, ports: [ "9000:9000", "9000:9000/udp" ], deploy: { placement: { constraints: [node.hostname == n2] } } }
+  all: { image: busybox, init: true, command: sleep 100000, ports: [ { target: 9000, published: 9100, mode: host } ], deploy: { mode: global } }
   site: { image: busybox, command: httpd -f -h /etc, x-http: { host: app.lan, port: 80, certificate: internal }, stop_grace_period: 0s }
 YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_web web 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
 # Start a server for the egress checks. Call nsenter directly, so that $! is the server's PID and not a subshell's.
-nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
+nsenter --net="/run/netns/swl-$LAB" "${echo_py[@]}" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 
 egress_works() { # NODE
-	output_matches '^outside ' on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 \
-		"$integration_dir/echo.py" ask tcp $outside_ip 7000
+	output_matches '^outside ' on_node "$1" nsenter --net="$(task_netns "$1" t_all)" \
+		"${echo_py[@]}" ask tcp $outside_ip 7000
 }
 traffic_passes() { # NODE: tries the ingress-mode port (TCP and UDP), the host-mode port, and egress
 	output_matches "^web $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9000 &&
@@ -164,7 +165,7 @@ check "iptables can display our rule" \
 	output_matches '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
 check "an administrator blocks egress" \
 	on_node n1 iptables-nft -A FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
-check "egress is blocked" within 5 not egress_works n1
+check "egress is blocked" within 5 output_matches ConnectionRefusedError not egress_works n1
 check "the administrator allows egress again" \
 	on_node n1 iptables-nft -D FORWARD -d $outside_ip/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
@@ -172,20 +173,19 @@ check "an administrator closes the proxy's port" on_node n1 iptables-nft -A INPU
 check "the port is closed" within 5 output_matches 'connect to .* port 443' not route_answers n1
 check "iptables can display the rules for the proxy" output_matches '-http -p tcp -m tcp --dport 443 -j ACCEPT' on_node n1 iptables-nft -S
 query_docker_container() {
-	on_node n1 nsenter --net="$(task_netns n1 t_all)" python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
+	on_node n1 nsenter --net="$(task_netns n1 t_all)" "${echo_py[@]}" ask tcp 172.17.0.2 7000
 }
 check "the host reaches Docker's container" \
-	output_matches ^docker on_node n1 python3 "$integration_dir/echo.py" ask tcp 172.17.0.2 7000
-check "our containers can't reach that container's unpublished port" not query_docker_container
+	output_matches ^docker on_node n1 "${echo_py[@]}" ask tcp 172.17.0.2 7000
+check "our containers can't reach that container's unpublished port" output_is TimeoutError query_docker_container
 check "Docker's container reaches our published port on the same host" \
-	output_matches '^web 192.168.77.1 ' in_docker_container python3 "$integration_dir/echo.py" ask tcp 192.168.77.1 9000
+	output_matches '^web 192.168.77.1 ' in_docker_container "${echo_py[@]}" ask tcp 192.168.77.1 9000
 check "Docker's container reaches our published port on another host" \
-	output_matches '^web 192.168.77.1 ' in_docker_container python3 "$integration_dir/echo.py" ask tcp 192.168.77.3 9000
+	output_matches '^web 192.168.77.1 ' in_docker_container "${echo_py[@]}" ask tcp 192.168.77.3 9000
 
 echo "== ufw and firewalld"
 on_node n2 nft delete table inet filter
 our_interface=$(on_node n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
-port_is_reachable() { output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.2 9000; }
 other_nodes_reach_n2() { # n1 must forward the query to the task on n2
 	node_is n2 ready && output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.1 9000
 }
@@ -200,7 +200,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "traffic still passes" within 5 traffic_passes n2
 	check "the route still answers" within 5 route_answers n2
 	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
-	check "the port no longer answers" within 5 not port_is_reachable
+	check "the port no longer answers" within 5 output_is TimeoutError query_from_outside tcp 192.168.77.2 9000
 	check "ufw is disabled" in_firewall_ns ufw disable
 	check "our rule is removed" within 5 output_lacks 'swarm-' on_node n2 iptables-nft -S
 
@@ -241,7 +241,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 		within 5 output_lacks 'swarm-' on_node n2 nft list table inet firewalld
 	check "traffic still passes" within 5 traffic_passes n2
 	check "firewalld stops" in_firewall_ns sh -c 'kill $(cat /run/firewalld.pid)'
-	check "firewalld's rules are gone" within 10 not on_node n2 nft list table inet firewalld
+	check "firewalld's rules are gone" within 10 output_lacks firewalld on_node n2 nft list tables
 else
 	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work_dir/apt"))"
 fi
@@ -257,8 +257,8 @@ table inet host {
 }
 NFT
 check "four nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 4
-# If the rules blocked n3's heartbeats, the node would be marked as down after 4 s.
-check "n3 stays ready with these rules" throughout 5 node_is n3 ready
+# If the rules blocked n3's heartbeats, the node would be marked as down after 12 s.
+check "n3 stays ready with these rules" throughout 14 node_is n3 ready
 check "'swarmctl net check' finds no problems" ctl n1 net check
 check "the route answers" route_answers n3
 

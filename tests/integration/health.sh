@@ -26,6 +26,7 @@ touch_in_container() {
 	[ ! "$root" -ef / ] && touch "$root$2"
 }
 has_container() { [ -n "$(node_and_pid "$1")" ]; }
+container_of_failed_task() { list_containers | grep -F "$(ctl n1 service ps -q --no-trunc "$1")"; } # SERVICE
 exit_status_of() { "$@" >"$work_dir/output" 2>&1; echo $?; }
 # count_addresses SERVICE CLIENT: looks up the name tasks.SERVICE from a task of CLIENT, and counts the addresses
 count_addresses() {
@@ -65,7 +66,7 @@ services:
     command: sleep 100000
     stop_grace_period: 1s
     networks: [net]
-    healthcheck: { test: 'test -e /ok || { echo no file; exit 1; }', interval: 1s, start_interval: 200ms, start_period: 1h, retries: 2 }
+    healthcheck: { test: 'test -e /ok || { echo no file; exit 1; }', interval: 1s, start_interval: 500ms, start_period: 1h, retries: 2 }
   app:
     image: busybox
     command: sleep 100000
@@ -127,7 +128,7 @@ check "'service create' reports an error if the health check fails and restarts 
 check "the error includes the health check's output" output_matches 'unhealthy: custom error' cat "$work_dir/output"
 check "the failed task shows the same error" \
 	within 15 output_matches '^failed .*unhealthy: custom error' all_task_states bad
-check "its container is gone" within 5 not has_container bad
+check "its container is gone" within 5 output_is "" container_of_failed_task bad
 check "a service is created with a health check that hangs" \
 	ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'sleep 12345 & sleep 12346' --health-interval 200ms --health-timeout 1s --health-retries 1 busybox sleep 100000
@@ -151,8 +152,8 @@ old_pid=$(hanging_check_pid)
 "$lab_script" start n2
 check "a restarted agent kills the leftover health check" within 5 test ! -e "/proc/$old_pid"
 check "the restarted agent starts a new health check" within 10 hanging_check_pid
-ctl n1 service rm bad hangs slow long >/dev/null
-check "the health check ends when its container is removed" within 10 not hanging_check_pid
+ctl n1 service rm bad hangs slow long h_app h_db >/dev/null
+check "the health check ends when its container is removed" within 10 output_is "" hanging_check_pid
 check "db's earlier health check failure is in the event log" \
 	output_matches 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
@@ -178,7 +179,7 @@ services:
     image: busybox
     command: sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
     stop_grace_period: 1s
-    healthcheck: { test: [CMD, test, -e, $1], interval: 500ms, start_interval: 100ms, retries: 2 }
+    healthcheck: { test: [CMD, test, -e, $1], interval: 2s, start_interval: 300ms, retries: 2 }
     deploy:
       replicas: 4
       update_config: { parallelism: 2, failure_action: rollback, order: $2, monitor: 500ms }
@@ -189,7 +190,7 @@ write_web_stack /bin/sh start-first
 check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/web.yml" w
 for order in start-first stop-first; do
 	rm -f "$work_dir/stop"
-	(until [ -e "$work_dir/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work_dir/counts" &
+	(until [ -e "$work_dir/stop" ]; do count_running n1 w_web; sleep 0.25; done) >"$work_dir/counts" &
 	watcher_pid=$!
 	write_web_stack /never $order
 	check "$order: the deploy exits with 6, which means that it was rolled back" \

@@ -19,8 +19,8 @@ history_has() { # NAME JQ-FILTER [SINCE]
 }
 status() { despite_alerts ctl n1 status; }
 metrics() { on_node "$1" curl -sf http://127.0.0.1:9323/metrics; }
-request() { on_node n1 curl -s -o /dev/null -w '%{http_code}\n' -H "Host: $1" "http://192.168.77.1${2-/}"; }
-ask_for_ever() { while request "$1" '/[1-20]' >/dev/null; [ -e "$work_dir/asking" ]; do :; done; }
+request() { on_node n1 curl -s -o /dev/null -w '%{http_code}\n' -H "Host: $1" "http://192.168.77.1${2-/}" "${@:3}"; }
+ask_for_ever() { while request "$1" '/[1-100]' --rate 50/s >/dev/null; [ -e "$work_dir/asking" ]; do :; done; }
 
 mkdir -p "$state_dir/n3"
 mount -t tmpfs -o size=100m,mode=711 state "$state_dir/n3"

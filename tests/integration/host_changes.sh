@@ -12,7 +12,7 @@ ldd "${SWARM_BIN:-$repo_dir/build/release/bin}/swarm-agentd" 2>/dev/null | grep 
 
 clock() { echo "LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=$1 FAKETIME_DONT_FAKE_MONOTONIC=1"; }
 tasks_on() { ctl n1 service ps web --filter desired-state=running --filter "node=$1" -q; }
-runs_new_tasks() { ctl n1 service update -q --force --timeout 40s web && has_running_tasks n1 web "$1"; }
+runs_new_tasks() { ctl n1 service update -q --force web && has_running_tasks n1 web "$1"; }
 
 SWARM_AGENT_ENV=$(clock +5h) start_lab 3 1
 check "a service is created while all clocks are ahead" ctl n1 service create -q --name web --mode global \

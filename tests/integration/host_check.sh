@@ -58,7 +58,7 @@ echo 'ip addr flush dev peer' >"$work_dir/fault" # the runtime starts at the far
 check "a container without a working network is an error" \
 	fails_with "container +error .*packet from a test container did not arrive" ctl n3 host check
 echo "sed -i 's|/proc/[0-9]*/fd/[0-9]*|/proc/'\$\$'/ns/net|' \$5/config.json; kill -9 \$PPID" >"$work_dir/fault"
-check "the agent is killed during a check" not ctl n3 host check
+check "the agent is killed during a check" output_matches "connection" not ctl n3 host check
 check "its files are still there" output_matches /check leftovers n3
 restart_n3 "--runtime $work_dir/none"
 check "the next agent finds nothing, or removes it" within 5 output_is "" leftovers n3
@@ -67,13 +67,14 @@ check "a missing runtime causes a warning" output_matches 'container +warning .*
 # An agent in a user namespace, as in an unprivileged LXC guest.
 bin_dir=$(dirname "$(readlink "/proc/$(<"$run_dir/n3/agent.pid")/exe")")
 unshare --map-root-user --net --mount "$bin_dir/swarm-agentd" --state-dir "$work_dir/guest" --run-dir "$work_dir/guest-run" \
-	--manager-user root >"$work_dir/guest.log" 2>&1 &
+	--docker-engine "$work_dir/no-docker.sock" --manager-user root >"$work_dir/guest.log" 2>&1 &
 background_pids+=($!)
 check "a user namespace is refused by name" within 10 fails_with 'kernel +error .*user namespace, such as an unprivileged LXC guest' \
 	"$bin_dir/swarmctl" --run-dir "$work_dir/guest-run" host check
 
 echo "== a cluster"
-check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.168.77.1
+# shellcheck disable=SC2086
+check "the first manager creates the cluster" ctl n1 init $SWARM_INIT_OPTIONS --advertise-addr 192.168.77.1
 token=$(ctl n1 join-token -q manager)
 
 echo "== ports"

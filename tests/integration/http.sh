@@ -88,15 +88,16 @@ check "without a server, a call is unavailable" output_is "status14=1" \
 echo "== going around the proxy"
 inside=http://243.255.0.1:$(echo 'show map routes' | socat - "unix:$run_dir/n1/run/http/admin.sock" |
 	grep -oP ' http:plain.test/ http:\K[0-9]+')/
+cannot_connect() { exits_with 7,28 "$@"; } # curl's statuses for a refusal and for silence
 as_proxy() { on_node n1 setpriv --reuid 60777 curl -sS --noproxy '*' "$@"; }
 check "the proxy's user reaches an inside port" output_is "api http /" as_proxy -m 30 "$inside"
-check "but not the host" not as_proxy -m 1 http://127.0.0.1/
-check "nor another node" not as_proxy -m 1 http://192.168.77.2/
-check "other users don't reach an inside port" not on_node n1 curl -sS --noproxy '*' -m 1 "$inside"
-check "nor do containers" not on_node n1 nsenter --net="$(task_netns n1 s_web)" curl -sS --noproxy '*' -m 1 "$inside"
+check "but not the host" cannot_connect as_proxy -m 2 http://127.0.0.1/
+check "nor another node" cannot_connect as_proxy -m 2 http://192.168.77.2/
+check "other users don't reach an inside port" cannot_connect on_node n1 curl -sS --noproxy '*' -m 2 "$inside"
+check "nor do containers" cannot_connect on_node n1 nsenter --net="$(task_netns n1 s_web)" curl -sS --noproxy '*' -m 2 "$inside"
 outside ip route add 243.255.0.0/16 via 192.168.77.1
-check "nor do clients" not outside curl -sS --noproxy '*' -m 1 "$inside"
-check "it is not published either" not outside curl -sS --noproxy '*' -m 1 "${inside/243.255.0.1/192.168.77.1}"
+check "nor do clients" cannot_connect outside curl -sS --noproxy '*' -m 2 "$inside"
+check "it is not published either" cannot_connect outside curl -sS --noproxy '*' -m 2 "${inside/243.255.0.1/192.168.77.1}"
 
 echo "== encryption between nodes"
 count_readable() { # sends large requests to all tasks, and counts how often they can be read on the wire
@@ -105,7 +106,7 @@ count_readable() { # sends large requests to all tasks, and counts how often the
 	nsenter --net="/run/netns/swl-$LAB" tcpdump -i any --immediate-mode -U -w - udp >"$work_dir/wire" 2>"$work_dir/listening" &
 	pid=$!
 	within 10 grep -q listening "$work_dir/listening"
-	output_is "web1 web2 web3" distinct_answers n2 -m 5 --fail-early "${urls[@]}" -H "X-Big: $(repeat 500 visible | xargs)"
+	output_is "web1 web2 web3" distinct_answers n2 -m 20 --fail-early "${urls[@]}" -H "X-Big: $(repeat 500 visible | xargs)"
 	kill "$pid" && wait "$pid"
 	grep -ac visible "$work_dir/wire"
 }
@@ -163,12 +164,12 @@ check "explain says why" output_matches "router sso is not served: forwardauth" 
 check "none of this restarted the proxy" output_is "$pid" proxy_pid n1
 
 echo "== turning it off"
-key=$(grep -a -A 2 -m 1 'BEGIN.*PRIVATE KEY' "$run_dir/n3/run/http/view" | tail -n 1)
+key=$(grep -a -A 2 -m 2 'BEGIN.*PRIVATE KEY' "$run_dir/n3/run/http/view" | tail -n 1)
 check "n3 has a key" test "${#key}" = 64
 "$lab_script" kill n3 agent
 SWARM_AGENT_OPTIONS="--http off" "$lab_script" start n3
 check "with http = off, its ports are free" within 10 output_is 0 listeners n3
-check "and the key is gone" within 10 not grep -rqsF -D skip -- "$key" "$run_dir/n3/run/http" "/var/lib/swarm-lab/$LAB/n3/tasks"
+check "and the key is gone" within 10 output_is "" grep -rlsF -D skip -- "$key" "$run_dir/n3/run/http" "/var/lib/swarm-lab/$LAB/n3/tasks"
 check "its tasks still get requests" within 10 output_is "web1 web2 web3" distinct_answers n2 "${urls[@]}"
 check "encryption is turned off" ctl n1 update --encrypt-ingress=false
 check "requests cross in the clear again" within 20 output_matches '^[1-9][0-9]*$' count_readable
@@ -181,5 +182,5 @@ check "it is removed" ctl n1 service rm own
 check "the labels are served again" within 20 output_is "site http /" fetch n1 http://site.test/
 check "the last stack is removed" ctl n1 stack rm t
 check "the ports are free" within 10 output_is 0 listeners n1
-check "and no file is left" within 10 not test -e "$run_dir/n1/run/http"
+check "and no file is left" within 10 test ! -e "$run_dir/n1/run/http"
 finish_test

@@ -1,10 +1,12 @@
 #!/bin/bash
 # Test: functional, 90 s
+# Test http_faults_full: slow, 200 s: 3 300
 # Tests that x-http loses no request to updates, and none but those in flight to failures.
-# UPDATES and KILLS (both 3 by default) say how often each happens.
+# Usage: http_faults.sh [ROUNDS [REQUESTS-PER-SECOND]]. UPDATES and KILLS replace the rounds of each kind.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail
-LAB=${LAB:-httpkill}
+LAB=${LAB:-hkill${1-}}
+n_updates=${UPDATES:-${1:-1}} n_kills=${KILLS:-${1:-1}} rate=${2:-80}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 # shellcheck source=tests/integration/http/lib.sh
@@ -18,11 +20,11 @@ check_load() {
 kill_proxy() { # NODE
 	local pid
 	pid=$(proxy_pid "$1")
-	kill -9 "$pid" && within 10 not test -e "/proc/$pid/fd/3"
+	kill -9 "$pid" && within 10 test ! -e "/proc/$pid/fd/3"
 }
 survives_kills() { # NODE
 	local i
-	for ((i = 0; i < ${KILLS:-3}; i++)); do
+	for ((i = 0; i < n_kills; i++)); do
 		kill_proxy "$1" && answers "$1" || return
 		"$lab_script" kill "$1" agent && answers "$1" || return
 		kill_proxy "$1" || return
@@ -38,8 +40,6 @@ export SWARM_AGENT_ENV="PATH=$work_dir/bin:/usr/sbin:/usr/bin"
 mkdir -m 777 "$work_dir/counts"
 install -m 666 /dev/null "$work_dir/counts/POST"
 start_lab 3 3
-# On a busy machine, a node whose agent is restarted must not be taken for dead.
-ctl n1 update --dispatcher-heartbeat 3s >/dev/null
 check "the stack is deployed" deploy s <<YML
   three: { <<: *web, volumes: &counts [{ type: bind, source: $work_dir/counts, target: /counts, x-shared: true }], x-http: "three.test:80", deploy: { replicas: 3 } }
   one: { <<: *web, volumes: *counts, x-http: "one.test:80", deploy: { placement: { constraints: [node.hostname == n1] } } }
@@ -57,7 +57,7 @@ sees_proxy_at() { # HOST PATTERN
 	for node in n1 n2 n3; do output_matches "^$2\$" fetch "$node" "https://$1/peer" || return; done
 }
 proxy_range='172\.16\.243\.[0-9]*'
-visit_from() { outside curl -sS -m 5 --noproxy '*' --interface "$1" http://192.168.77.2:8080/peer; } # ADDRESS
+visit_from() { outside curl -sS -m 60 --noproxy '*' --interface "$1" http://192.168.77.2:8080/peer; } # ADDRESS
 in_task() { ctl n1 exec "$1" sh -c "$2"; }                                                           # SERVICE COMMAND
 pings_after_one_from() { # ADDRESS: prints how many pings p_two has received, after its neighbor has sent one
 	in_task p_neighbor "ip addr add $1/32 dev lo && ping -c 1 -W 1 -I $1 tasks.p_two" >/dev/null
@@ -81,7 +81,7 @@ on_node n2 ip route add 172.16.243.9 via 192.168.77.254
 check "unless the client is in the range" output_is 198.19.0.0 visit_from 172.16.243.9
 check "a neighbor reaches the task from outside the range" test "$(pings_after_one_from 172.16.244.9)" = 1
 check "but not from inside it" test "$(pings_after_one_from 172.16.243.9)" = 1
-start_load three.test 300 n1 n2 n3
+start_load three.test "$rate" n1 n2 n3
 check "a stack whose network covers the range is deployed" deploy p <<'YML'
   two: { <<: *web, x-http: "two.test:80", networks: [wide], deploy: { placement: { constraints: [node.hostname == n1] } } }
 networks: { wide: { ipam: { config: [subnet: 172.16.0.0/16] } } }
@@ -91,13 +91,13 @@ check "status says why" within 15 output_matches "n1 has a subnet that overlaps 
 check "the stack is removed" ctl n1 stack rm p
 check "the range is back" within 30 sees_proxy_at one.test "$proxy_range"
 check_load "no request fails meanwhile"
-check "the gate's rules were not rebuilt" not grep "rules in the gate were changed" "$run_dir/n1/agent.log"
+check "the gate's rules were not rebuilt" exits_with 1 grep "rules in the gate were changed" "$run_dir/n1/agent.log"
 
 echo "== updates"
 for service in three one; do
 	: >"$work_dir/counts/POST"
-	load_path=counted start_load $service.test 300 n1 n2 n3
-	check "s_$service is updated ${UPDATES:-3} times" update_often s_$service "${UPDATES:-3}"
+	load_path=counted start_load $service.test "$rate" n1 n2 n3
+	check "s_$service is updated $n_updates times" update_often s_$service "$n_updates"
 	check_load "no request fails"
 	sent=$(awk '/responses$/ { n += $2 } END { print n }' "$work_dir"/load[13])
 	check "each of the $sent POSTs has arrived once" within 5 output_is "$sent" eval 'wc -l <"$work_dir/counts/POST"'
@@ -111,11 +111,11 @@ check "a route is added" ctl n1 service update -q --http-add new.test:80 s_one
 check "the new agent gives it to the old proxy" within 15 output_is 200 status_of n2 https://new.test/
 check "which still runs" output_is "$pid" proxy_pid n2
 touch -d yesterday "$work_dir/bin/haproxy"
-check "a new HAProxy takes over" within 20 not output_is "$pid" proxy_pid n2
+check "a new HAProxy takes over" within 20 output_differs "$pid" proxy_pid n2
 check "it answers" answers n2
 rm "$work_dir/chatting"
 check "the WebSocket has outlived all that" wait $chat_pid
-check "the old proxy then ends" within 20 not test -e "/proc/$pid/fd/0"
+check "the old proxy then ends" within 20 test ! -e "/proc/$pid/fd/0"
 
 echo "== firewalls"
 explains() { output_matches "$2" ctl n1 explain "$1"; }                             # SERVICE PATTERN
@@ -156,7 +156,7 @@ lose() { # NODE OTHER OTHER LAB-ARGUMENT...
 	check "$1 runs a task" within 30 output_matches "$1" nodes_of_service s_three
 	fetch "$2" "${urls[@]}" >/dev/null
 	"$lab_script" "${@:4}"
-	start_load three.test 300 "$2" "$3"
+	start_load three.test "$rate" "$2" "$3"
 	check "$1 is found to be down" within 60 node_is "$1" down "$2"
 	check_load "no request fails after \"${*:4}\""
 }

@@ -195,7 +195,7 @@ for node in n2 n1 n2; do fetch $node "https://shop.test/from-$node?token=secret"
 check "merges the nodes by time" within 10 output_is "n2/from-n2 n1/from-n1 n2/from-n2" \
 	eval 'laptop http logs --tail 3 --format "{{.Node}}{{.Path}}" | xargs'
 check "has the client behind nginx" logged "n1 $visitor 200 GET https://shop.test/office " --since 1h
-check "keeps no query" not grep -rq token "/var/lib/swarm-lab/$LAB"/n?/http-log
+check "keeps no query" exits_with 1 grep -rq token "/var/lib/swarm-lab/$LAB"/n?/http-log
 check "marks the proxy's refusals" logged '429 GET https://shop.test/login .*\[proxy: too many requests\]' shop.test
 check "also of large headers" logged '\[proxy: .*too large\]' --tail all
 check "and not the tasks' answers" output_lacks "proxy:" laptop http logs --tail 3
@@ -207,7 +207,7 @@ last_after() { fetch n1 "https://shop.test/$1" >/dev/null && sleep 0.2 && laptop
 ctl n1 update --http-log queries >/dev/null
 check "queries are kept on request" within 10 output_is '/a?b=1' last_after 'a?b=1'
 ctl n1 update --http-log off >/dev/null
-check "it can be turned off" within 10 eval 'path=off$RANDOM; not output_is /$path last_after $path'
+check "it can be turned off" within 10 eval 'path=off$RANDOM; output_differs /$path last_after $path'
 ctl n1 update --http-log on >/dev/null
 head -c 2M /dev/zero >"$disk/filler" 2>/dev/null
 serves_and_warns() { fetch n2 https://shop.test/ -f && output_matches "n2 is not writing its access log" not ctl n1 status; }
@@ -224,10 +224,10 @@ echo "== a library is upgraded"
 pid=$(proxy_pid n1)
 start_load shop.test 100 n1
 cp "$library" lib/new && mv lib/new lib/libcrypt.so.1
-check "the proxy is replaced" within 20 not output_is "$pid" proxy_pid n1
+check "the proxy is replaced" within 20 output_differs "$pid" proxy_pid n1
 check "and answers" throughout 1 fetch n1 -f https://shop.test/
 check "no request fails" stop_load
-check "the old one ends" within 20 not test -e "/proc/$pid/fd/0"
+check "the old one ends" within 20 test ! -e "/proc/$pid/fd/0"
 check "a new port is warned of" output_matches "shop.test moves from port 80 to 82 at once" deploy s <<<'  web: { <<: *web, x-http: "shop.test:82" }'
 cd /
 finish_test

@@ -2,9 +2,12 @@
 
 client.py write JOURNAL HOST...    places numbered orders until SIGTERM, and appends each acknowledged one to JOURNAL
 client.py compare JOURNAL HOST     fails unless each of the shop's stores has every order in JOURNAL
+
+ORDER_PAUSE is the number of seconds between two orders.
 """
 import http.client
 import itertools
+import os
 import pathlib
 import sys
 import time
@@ -29,7 +32,7 @@ def write(journal, hosts):
                     print(order, file=file)
             except (OSError, http.client.HTTPException):
                 pass
-            time.sleep(0.05)
+            time.sleep(float(os.environ.get("ORDER_PAUSE", 0.05)))
 
 
 def compare(journal, host):

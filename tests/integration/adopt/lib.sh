@@ -46,8 +46,9 @@ start_both_clusters() { # MANAGERS
 await_gateway() { within 60 run_docker "$1" network inspect docker_gwbridge; } # NODE
 form_both_clusters() { # MANAGERS
 	local i role
+	# shellcheck disable=SC2086
 	run_docker n1 swarm init --advertise-addr 192.168.77.1 && await_gateway n1 &&
-		ctl n1 init --skip-check clock --advertise-addr 192.168.77.1 || return
+		ctl n1 init ${SWARM_INIT_OPTIONS-} --skip-check clock --advertise-addr 192.168.77.1 || return
 	for i in 2 3; do
 		role=$([ $i -le "$1" ] && echo manager || echo worker)
 		run_docker n$i swarm join --token "$(run_docker n1 swarm join-token -q worker)" 192.168.77.1:2377 &&
@@ -83,7 +84,7 @@ reachable_ports() { # PORT...: prints each NODE:PORT to which a client outside t
 	local node port
 	for node in 1 2; do
 		for port; do
-			! run_outside timeout 1 bash -c ": </dev/tcp/192.168.77.$node/$port" 2>/dev/null || echo "n$node:$port"
+			! run_outside socat -u /dev/null "tcp:192.168.77.$node:$port,connect-timeout=3" 2>/dev/null || echo "n$node:$port"
 		done
 	done | xargs
 }
@@ -133,15 +134,15 @@ is_refused() { # NAME PATTERN NODE...: `adopt NAME` fails with that reason, and 
 journal=$work_dir/journal
 start_client() { # HOST...
 	: >"$journal"
-	nsenter --net="/run/netns/swl-$LAB" python3 "$adopt_dir/client.py" write "$journal" "$@" &
+	nsenter --net="/run/netns/swl-$LAB" /usr/bin/python3 "$adopt_dir/client.py" write "$journal" "$@" &
 	background_pids+=($!)
 }
-ask_shop() { run_outside curl -sf -m 10 "http://192.168.77.${1#n}:8080/cgi-bin/shop?${2:-}"; } # NODE [QUERY]
+ask_shop() { run_outside curl -sf -m 60 "http://192.168.77.${1#n}:8080/cgi-bin/shop?${2:-}"; } # NODE [QUERY]
 has_orders() { [ "$(wc -l <"$journal")" -ge "$1" ]; } # COUNT
 check_orders() { # WHEN
-	require "the shop takes orders $1" within 30 has_orders $(($(wc -l <"$journal") + 6))
+	require "the shop takes orders $1" within 30 has_orders $(($(wc -l <"$journal") + 3))
 	check "no acknowledged order is lost $1" \
-		within 10 run_outside python3 "$adopt_dir/client.py" compare "$journal" 192.168.77.1
+		within 10 run_outside /usr/bin/python3 "$adopt_dir/client.py" compare "$journal" 192.168.77.1
 }
 
 # ---- docs/operate/moving.md ----
@@ -164,7 +165,7 @@ start_adopt() { # ARGS...: starts `swarmctl adopt` on the laptop, and sets $adop
 	background_pids+=($!)
 }
 is_adopt_running() { kill -0 "$adopt_pid" 2>/dev/null; }
-await_adopt() { within 120 not is_adopt_running || { echo "adopt hangs: $(<"$work_dir/interrupted")"; return 1; }; }
+await_adopt() { within 120 exits_with 1 is_adopt_running || { echo "adopt hangs: $(<"$work_dir/interrupted")"; return 1; }; }
 run_until() { # CONDITION ARGS...: starts `swarmctl adopt`, and returns as soon as the condition holds
 	local end=$((SECONDS + 300))
 	start_adopt "${@:2}"

@@ -36,8 +36,8 @@ printf 'FROM busybox\nCOPY ../secret /\n' >Dockerfile.bad
 check "a path can't leave the context" fails_with 'secret' docker_cli build -f Dockerfile.bad .
 # The context fits on the disk, but not beside the reserve of an eighth.
 builds_dir=$(find "/var/lib/swarm-lab/$LAB/n1" -maxdepth 2 -type d -name '*builds')
-mkdir ../big && echo 'FROM busybox' >../big/Dockerfile && head -c 62M /dev/urandom >../big/file
-check "builds get a small disk" on_node n1 mount -t tmpfs -o size=64m builds "$builds_dir"
+mkdir ../big && echo 'FROM busybox' >../big/Dockerfile && head -c 15M /dev/urandom >../big/file
+check "builds get a small disk" on_node n1 mount -t tmpfs -o size=16m builds "$builds_dir"
 check "a context leaves the reserve free" fails_with 'not enough disk space' docker_cli build ../big
 classic_build() { DOCKER_BUILDKIT=0 docker_cli build "$@"; }
 check "so does that of the classic builder" fails_with 'disk is too full' classic_build ../big
@@ -45,8 +45,11 @@ check "neither leaves files behind" within 10 output_is "" on_node n1 ls -A "$bu
 rm ../big/file
 check "the classic builder works afterward" classic_build ../big
 check "the small disk is no longer in use" within 10 on_node n1 umount "$builds_dir"
-printf 'FROM busybox\nRUN sleep 100\n' >Dockerfile.slow
-check "a client hangs up during a build" not timeout -s KILL 3 "$docker_path" build -f Dockerfile.slow .
+printf 'FROM busybox\nRUN ["sleep", "8%s8"]\n' $$ >Dockerfile.slow
+setsid "$docker_path" build -f Dockerfile.slow . &>/dev/null & # buildx is a second process in this group
+check "a slow step runs" within 60 pgrep -fx "sleep 8$$8"
+kill -9 -- -$!
+check "it ends when the client hangs up" within 60 exits_with 1 pgrep -fx "sleep 8$$8"
 printf 'FROM busybox\nVOLUME /data\nCOPY source /source\nCMD ["sleep", "100000"]\n' >Dockerfile
 check "the inline cache is ignored with a warning" \
 	output_matches 'inline cache.*no effect' docker_cli build --progress plain --build-arg BUILDKIT_INLINE_CACHE=1 .

@@ -24,7 +24,7 @@ start_docker() {
 }
 stop_docker() {
 	local pid
-	pid=$(cat "$work_dir/docker.pid") && kill "$pid" && within 60 not kill -0 "$pid"
+	pid=$(cat "$work_dir/docker.pid") && kill "$pid" && within 60 process_has_exited "$pid"
 }
 # The lab has no Internet, so busybox stands in for the tests' images.
 publish_images() {
