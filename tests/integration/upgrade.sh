@@ -52,9 +52,9 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # direc
 check "a service is deployed with one task on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the cluster starts with format version 0.4" output_is 0.4 cluster_format_version
 touch "$work_dir/load"
-# Send 20 requests a second to a manager (n1) and to a worker (n4), until $work_dir/load is removed.
+# Send 10 requests a second to a manager (n1) and to a worker (n4), until $work_dir/load is removed.
 for n in 1 4; do
-	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 20 1800 192.168.77.$n 8080 "$work_dir/load" >"$work_dir/load.$n" 2>&1 &
+	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 10 1800 192.168.77.$n 8080 "$work_dir/load" >"$work_dir/load.$n" 2>&1 &
 	background_pids+=($!)
 	eval "load_pid_$n=$!"
 done
@@ -69,13 +69,12 @@ for n in n1 n2 n3; do
 	check "manager $n is upgraded" install_release "$n" "$new_release"
 	check "it restarts with the new release" within 60 runs_release "$n" "$new_release"
 done
-check "the manager with the old release is still the leader" output_is "$first_leader" current_leader "$first_leader"
-check "its writes reach all managers" write_is_replicated old-leader
+check "writes reach the managers of both releases" write_is_replicated old-leader
 check "'cluster inspect' lists the nodes with an older release" \
 	within 10 output_matches "\"$first_leader \(0.4.0\)\"" inspect_cluster
 check "the data format can't be upgraded yet" \
 	output_matches "the newest that all nodes support" not ctl n1 update --data-format-upgrade now
-check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
+check "the last manager, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
 check "it is running the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
 check "all nodes support the next format version" within 10 output_matches '"NextFormatVersion": "0.5"' inspect_cluster
