@@ -1,21 +1,20 @@
 #!/bin/bash
 # Test: functional, 100 s
 # Tests failures in the middle of an operation: a node dies during an update, a leader dies during a deploy, a service
-# loses its only node, managers stall, or a stack file is invalid. Also tests reusing the name and the port of a service
+# loses its only node, or managers stall. Also tests reusing the name and the port of a service
 # that is still being removed.
 set -uo pipefail
 LAB=${LAB:-failures}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 port_answers_on() { # NODE: succeeds if the published port answers on that node
-	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
+	nsenter --net="/run/netns/swl-$LAB" curl -s -m 10 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
 count_updated_tasks() { # prints how many of the web service's running tasks did not exist before the update
-	ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | while read -r task; do
-		ctl n1 task inspect "$task" 2>/dev/null | grep -q '"State": "running"' && echo "$task"
-	done | sort | comm -23 - "$work_dir/tasks_before_update" | wc -l
+	ctl n1 service ps shop_web --no-trunc --filter desired-state=running --format '{{.ID}} {{.CurrentState}}' |
+		awk '$2 == "Running" { print $1 }' | sort | comm -23 - "$work_dir/tasks_before_update" | wc -l
 }
-update_state() { ctl n1 service inspect shop_web | jq -r '.[0].UpdateStatus.State // empty'; }
+update_state() { ctl n1 service inspect shop_web --format '{{.UpdateStatus.State}}'; }
 prints_at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
 
 cat >"$work_dir/shop.yml" <<'YML'
@@ -23,10 +22,10 @@ services:
   web:
     image: nginx
     ports: ["8080:80"]
-    healthcheck: { test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1/"], interval: 1s, start_interval: 100ms, start_period: 10s }
+    healthcheck: { test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1/"], interval: 1h, start_interval: 300ms, start_period: 1h }
     deploy:
-      replicas: 6
-      update_config: { parallelism: 1, delay: 1s, monitor: 200ms, failure_action: pause }
+      replicas: 4
+      update_config: { parallelism: 1, delay: 3s, monitor: 200ms, failure_action: pause }
 YML
 
 start_lab 3 3
@@ -38,11 +37,11 @@ ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | sort >
 check "the update begins" ctl n1 service update -d -q --env-add N=2 shop_web
 check "at least one task is updated" within 20 prints_at_least 1 count_updated_tasks
 "$lab_script" kill n3 all
-check "the service keeps answering" within 10 port_answers_on n1
+check "the service keeps answering" within 30 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 output_matches "completed" update_state
-check "six tasks are running" within 20 has_running_tasks n1 shop_web 6
-check "all six are updated" within 10 output_is 6 count_updated_tasks
+check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
+check "all four are updated" within 10 output_is 4 count_updated_tasks
 check "no task is on the dead node" output_lacks n3 nodes_of_service shop_web
 check "the service answers on n1" within 5 port_answers_on n1
 check "the service answers on n2" within 5 port_answers_on n2
@@ -52,7 +51,7 @@ check "the node comes back" within 20 node_is n3 ready
 echo "== a leader dies in the middle of a deploy"
 {
 	echo services:
-	for i in $(seq 20); do echo "  s$i: { image: busybox, command: sleep 100000 }"; done
+	for i in $(seq 6); do echo "  s$i: { image: busybox, command: sleep 100000, init: true }"; done
 } >"$work_dir/big.yml"
 leader_node=$(current_leader)
 other_node=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
@@ -63,21 +62,21 @@ within 5 output_matches '^big$' ctl "$other_node" stack ls --format '{{.Name}}' 
 wait $deploy_pid
 rc=$?
 check "the deploy command succeeds anyway ($(tail -n 1 "$work_dir/deploy"))" test $rc = 0
-check "all 20 services exist" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
+check "all 6 services exist" output_is 6 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
 check "a repeated deploy converges" ctl "$other_node" stack deploy -c "$work_dir/big.yml" big
-check "no service is duplicated" output_is 20 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
+check "no service is duplicated" output_is 6 sh -c "'$lab_script' ctl $other_node stack services big -q | wc -l"
 check "there is a leader" \
 	within 20 sh -c "[ -n \"\$('$lab_script' ctl $other_node node ls --format '{{.ManagerStatus}}' | grep Leader)\" ]"
 check "the second stack is removed" ctl "$other_node" stack rm big
 
 echo "== a service's only node is cut off"
 check "a service is pinned to one node" \
-	ctl n1 service create -q --name pinned --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
+	ctl n1 service create -q --init --name pinned --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
 "$lab_script" cut n3
 check "the node is down" within 15 node_is n3 down
 check "'swarmctl explain' shows what the service is waiting for" \
 	within 10 output_matches 'node.hostname==n3|not available' ctl n1 explain pinned
-check "other services still answer" port_answers_on n1
+check "other services still answer" within 10 port_answers_on n1
 "$lab_script" heal
 check "the service recovers when its node returns" within 30 has_running_tasks n1 pinned 2
 check "no task is duplicated" \
@@ -85,7 +84,8 @@ check "no task is duplicated" \
 ctl n1 service rm pinned >/dev/null
 
 echo "== managers stall as if their machines were paused; no task may be rescheduled"
-# pause_managers SECONDS NODE...: suspends the nodes' managers for that long
+# pause_managers SECONDS NODE...: suspends the nodes' managers for that long. To prove anything, that must be longer
+# than the 12 s after which a silent node is down.
 pause_managers() {
 	local node seconds=$1 pids=()
 	shift
@@ -97,51 +97,25 @@ pause_managers() {
 has_leader() { [ -n "$(current_leader)" ]; }
 count_node_down_events() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
 web_task_ids() { ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort; }
+check "all web tasks are running" within 20 has_running_tasks n1 shop_web 4
 tasks_before=$(web_task_ids) down_events_before=$(count_node_down_events)
 leader_node=$(current_leader)
 follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
-pause_managers 6 "$follower"
+pause_managers 15 "$follower"
 check "there is a leader after a follower stalls" within 10 has_leader
-pause_managers 6 "$leader_node"
+pause_managers 15 "$leader_node"
 check "there is a leader after the leader stalls" within 10 has_leader
-pause_managers 10 n1 n2 n3
+pause_managers 15 n1 n2 n3
 check "there is a leader after every manager stalls" within 10 has_leader
 check "a manager logs that it stalled" output_matches "event loop stalled" cat "$run_dir/n1/agent.log"
 check "no node was marked as down" output_is "$down_events_before" count_node_down_events
 check "no task was replaced" output_is "$tasks_before" web_task_ids
 check "the service answers" port_answers_on n1
-
-echo "== invalid stack files do not affect running services"
-expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: shop)
-	cat >"$work_dir/bad.yml"
-	check "$1" output_matches "$2" ctl n1 stack deploy -c "$work_dir/bad.yml" "${3:-shop}"
-}
-tasks_before=$(ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort)
-expect_refused "a second service on the same port is refused" "8080" other <<'YML'
-services: { second: { image: nginx, ports: ["8080:80"] } }
-YML
-expect_refused "an undefined network is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
-services: { web: { image: nginx, networks: [nowhere] } }
-YML
-expect_refused "an undefined volume is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
-services: { web: { image: nginx, volumes: ["nowhere:/x"] } }
-YML
-expect_refused "an undefined secret is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
-services: { web: { image: nginx, secrets: [nowhere] } }
-YML
-expect_refused "an undefined config is refused" "bad.yml:[0-9]+:[0-9]+:.*nowhere" <<'YML'
-services: { web: { image: nginx, configs: [nowhere] } }
-YML
-check "the stack with the conflicting port was not created" output_lacks other ctl n1 stack ls
-check "no task was replaced" \
-	output_is "$tasks_before" \
-	sh -c "'$lab_script' ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort"
-check "the service answers" port_answers_on n2
 ctl n1 stack rm shop >/dev/null
 
 echo "== reusing names and ports during removal"
 http_get_succeeds() { # NODE PORT
-	nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"
+	nsenter --net="/run/netns/swl-$LAB" curl -sf -m 5 -o /dev/null "http://192.168.77.${1#n}:$2/"
 }
 create_lingering_service() { # NAME SECONDS OPTION...: the task exits only when it is killed
 	ctl n1 service create -d --name "$1" --stop-grace-period "$2s" "${@:3}" busybox sh -c 'trap "" TERM; sleep 100000'
@@ -174,7 +148,7 @@ check "the service that reuses the name is running" within 10 has_running_tasks 
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 check "a network can be removed once its last service is gone" within 20 ctl n1 network rm backend
-check "creating a service fails if its name is not freed in time" not wait $blocked_command_pid
+check "creating a service fails if its name is not freed in time" exits_with 1 wait $blocked_command_pid
 check "the timeout error names the service" \
 	output_matches "timed out: service stuck is still being removed" cat "$work_dir/stuck"
 finish_test

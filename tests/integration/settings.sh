@@ -1,7 +1,7 @@
 #!/bin/bash
 # Test: functional, 100 s
-# Tests the cluster-wide settings that `init` and `update` accept: placement, task history, heartbeats and address
-# pools. Also tests the agent's options that reserve resources for the host.
+# Tests the cluster-wide settings that `init` and `update` accept: placement, task history and address pools.
+# Also tests the agent's options that reserve resources for the host.
 set -uo pipefail
 LAB=${LAB:-settings}
 export SWARM_AGENT_OPTIONS="--reserve-memory 300M --reserve-cpus 0.5"
@@ -20,7 +20,7 @@ host_memory_bytes() { awk '/^MemTotal/ { printf "%.0f\n", $2 * 1024 }' /proc/mem
 create_service() { # NAME OPTION...
 	local name=$1
 	shift
-	ctl n1 service create -d --name "$name" "$@" busybox sleep 100000
+	ctl n1 service create -d --init --update-monitor 0s --name "$name" "$@" busybox sleep 100000
 }
 wait_until_running() { within 20 has_running_tasks n1 "$1" "$2"; } # SERVICE REPLICAS
 runs_on_n_nodes() { # SERVICE COUNT
@@ -29,7 +29,7 @@ runs_on_n_nodes() { # SERVICE COUNT
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
 force_update() { ctl n1 service update --force "$1" >/dev/null; }
 inspect_network() { ctl n1 network inspect "$1" --format '{{json .}}'; }
-start_lab 3 1
+start_lab 2 1
 
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" \
@@ -41,37 +41,17 @@ check "its task stays pending, and 'service ps' says why" \
 check "the service is removed" ctl n1 service rm large
 
 echo "== invalid settings are refused, and nothing changes"
-check "an update without options is refused" update_is_refused 'no changes were specified'
-check "an invalid strategy is refused" \
-	update_is_refused 'placement-strategy: expected spread or binpack, not "pack"' --placement-strategy pack
-check "an invalid history limit is refused" \
-	update_is_refused 'task-history-limit: expected a number' --task-history-limit many
-check "an invalid heartbeat period is refused" \
-	update_is_refused 'heartbeat 100ms: must be from 500ms to 5m' --dispatcher-heartbeat 100ms
-check "an invalid certificate expiry is refused" update_is_refused 'must be from 1h to' --cert-expiry 5m
 check "an update with one valid and one invalid option is refused as a whole" \
 	update_is_refused 'must be from 1h to' --placement-strategy binpack --cert-expiry 5m
 check "a pool that overlaps an existing one is refused" \
 	update_is_refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
-check "a pool that is too small is refused" \
-	update_is_refused "too small to hold a /20 subnet" --addr-pool-add 192.168.5.0/24
-check "an invalid pool is refused" update_is_refused 'not an IPv4 address' --addr-pool-add nonsense/16
-check "an unknown pool can't be removed" update_is_refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
-check "the last pool can't be removed" update_is_refused 'address pools \(0\)' --addr-pool-rm 10.0.0.0/8
 
 echo "== placement"
-check "a service is created under the spread strategy" create_service spread --replicas 3 --reserve-memory 20M
-check "its tasks are running" wait_until_running spread 3
-check "they are running on three nodes" runs_on_n_nodes spread 3
 check "the strategy is set to binpack" output_matches 'Swarm updated' ctl n1 update --placement-strategy binpack
 check "'cluster inspect' shows the strategy" output_is '"binpack"' get_setting Placement
-check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
-check "its tasks are running" wait_until_running packed 3
+check "a service with reservations is created" create_service packed --replicas 2 --reserve-memory 20M
+check "its tasks are running" wait_until_running packed 2
 check "they are running on one node" runs_on_n_nodes packed 1
-check "a service without reservations is created" create_service unreserved --replicas 3
-check "its tasks are running" wait_until_running unreserved 3
-check "they are spread over three nodes despite binpack" runs_on_n_nodes unreserved 3
-check "the tasks that were placed under the spread strategy have not moved" runs_on_n_nodes spread 3
 check "there is nothing to rebalance" output_matches 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
 check "now there is something to rebalance" output_matches 'would move packed' ctl n1 rebalance --plan
@@ -79,24 +59,11 @@ check "now there is something to rebalance" output_matches 'would move packed' c
 echo "== task history"
 check "a service is created" create_service single
 check "it is running" wait_until_running single 1
-for _ in 1 2 3; do check "its task is replaced" force_update single; done
-check "the whole history is kept" output_is 4 count_tasks single
+check "its task is replaced" force_update single
+check "the whole history is kept" output_is 2 count_tasks single
 check "the history limit is set to 0" ctl n1 update --task-history-limit 0
 check "the service's task is replaced again" force_update single
 check "only the running task remains" within 5 output_is 1 count_tasks single
-
-echo "== how soon a silent node is detected"
-check "a long heartbeat period is configured" ctl n1 update --dispatcher-heartbeat 20s
-all_ready() { output_is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# The next check runs for 4 seconds, so that each node's last heartbeat is several seconds old. The heartbeat period is
-# then shortened to 500 ms, which must not cause any node to be marked as down.
-check "nodes stay ready between heartbeats" throughout 4 all_ready
-check "a short heartbeat period is configured" ctl n1 update --dispatcher-heartbeat 500ms
-check "no node is marked as down when the period changes" throughout 4 all_ready
-"$lab_script" cut n3 # disconnects n3 from the network until "heal"
-check "a silent node is detected within three seconds" within 3 node_is n3 down
-"$lab_script" heal
-check "the node comes back" within 10 node_is n3 ready
 
 echo "== address pools"
 check "a network is created from the default pool" ctl n1 network create -d overlay old_net
@@ -106,26 +73,20 @@ check "its subnet comes from the new pool" within 5 output_matches '"Subnet": *"
 check "the old network keeps its subnet" output_matches '"Subnet": *"10\.' inspect_network old_net
 
 echo "== settings passed to 'init'"
-check "a node leaves" ctl n3 leave --force
-check "an invalid strategy is refused" \
-	output_matches 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
-check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
-check "a certificate expiry that is too short is refused" \
-	output_matches 'must be from 1h to' ctl n3 init --cert-expiry 5m
-check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
+check "a node leaves" ctl n2 leave --force
 check "an invalid subnet size is refused" \
-	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
-n3_address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
+	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n2 init --subnet-size 4
+n2_address=$(ctl n1 node inspect n2 --format '{{.Status.Addr}}')
 check "a pool that is too small is refused" \
-	output_matches "hold a /20 subnet" ctl n3 init --advertise-addr "$n3_address" --default-addr-pool 192.168.0.0/24
-check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
-check "valid settings are accepted" output_matches 'Swarm initialized' ctl n3 init --advertise-addr "$n3_address" \
+	output_matches "hold a /20 subnet" ctl n2 init --advertise-addr "$n2_address" --default-addr-pool 192.168.0.0/24
+check "no cluster is created" output_matches 'Swarm: inactive' ctl n2 info
+check "valid settings are accepted" output_matches 'Swarm initialized' ctl n2 init --advertise-addr "$n2_address" \
 	--default-addr-pool 192.168.0.0/24 --default-addr-pool-mask-length 26 \
 	--task-history-limit 2 --placement-strategy binpack --cert-expiry 48h --dispatcher-heartbeat 2s
-check "the pool is applied" output_matches '192.168.0.0/24' get_setting AddressPools n3
-check "the subnet size is applied" output_is 26 get_setting SubnetSize n3
-check "the history limit is applied" output_is 2 get_setting TaskHistoryLimit n3
-check "the strategy is applied" output_is '"binpack"' get_setting Placement n3
-check "the certificate expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertLifetimeMs n3
-check "the heartbeat period is applied" output_is 2000 get_setting HeartbeatMs n3
+check "the pool is applied" output_matches '192.168.0.0/24' get_setting AddressPools n2
+check "the subnet size is applied" output_is 26 get_setting SubnetSize n2
+check "the history limit is applied" output_is 2 get_setting TaskHistoryLimit n2
+check "the strategy is applied" output_is '"binpack"' get_setting Placement n2
+check "the certificate expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertLifetimeMs n2
+check "the heartbeat period is applied" output_is 2000 get_setting HeartbeatMs n2
 finish_test

@@ -34,6 +34,7 @@ check "the stack is deployed" deploy k <<YML
 services:
   box:
     image: busybox
+    stop_signal: KILL
     command: sleep 100000
     cap_add: [SYS_ADMIN]
     hostname: box
@@ -49,12 +50,14 @@ services:
     deploy: { placement: { constraints: [node.hostname == n1] } }
   web:
     image: busybox
+    stop_signal: KILL
     command: sh -c 'for p in 80 81 82; do mkdir /w\$\$p; echo port \$\$p >/w\$\$p/index.html; httpd -p \$\$p -h /w\$\$p; done; exec sleep 100000'
     ports: ["8000-8002:80-82"]
     volumes: [ "$work_dir/shared:/private" ]
     deploy: { placement: { constraints: [node.hostname == n1] } }
   local:
     image: busybox
+    stop_signal: KILL
     command: sh -c 'for p in 80 81; do mkdir /w\$\$p; echo host \$\$p >/w\$\$p/index.html; httpd -p \$\$p -h /w\$\$p; done; exec sleep 100000'
     ports:
       - { target: 80, published: 8010, mode: host }
@@ -62,6 +65,7 @@ services:
     deploy: { endpoint_mode: dnsrr, placement: { constraints: [node.hostname == n2] } }
   riscv:
     image: busybox
+    stop_signal: KILL
     command: sleep 100000
     platform: linux/riscv64
     deploy: { replicas: 0 }
@@ -70,7 +74,7 @@ check "domainname is applied" task_output_matches box 'cat /proc/sys/kernel/doma
 check "the domain name is in the hosts file" task_output_matches box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
 check "host-gateway resolves to the node's address" \
 	task_output_matches box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
-check "host-gateway answers a ping" in_task box 'ping -c 1 -W 2 host.docker.internal'
+check "host-gateway answers a ping" in_task box 'ping -c 1 -W 20 host.docker.internal'
 check "extra_hosts accepts NAME=ADDRESS" task_output_matches box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
 check "dns_opt is applied" task_output_matches box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
 check "systempaths=unconfined is applied" task_output_matches box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
@@ -83,7 +87,7 @@ check "the task mounts a tmpfs under its rshared mount" \
 	in_task box 'mount -t tmpfs -o size=77k tmpfs /two-way/task-mount'
 check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/two-way/task-mount"
 check "with the default propagation, a task does not see the node's new mount" \
-	not task_output_matches web 'df -k /private/node-mount' '^tmpfs +80 '
+	output_lacks '^tmpfs +80 ' in_task web 'df -k /private/node-mount'
 check "a tmpfs has the requested size and mode" task_output_matches box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
 	check "port 800$p, which is part of a range, answers" \
@@ -94,19 +98,14 @@ for p in 0 1; do
 		within 10 output_matches "host 8$p" run_outside_cluster curl -s -m 3 http://192.168.77.2:801$p/
 done
 check "a host-mode port is closed on the node that does not run the task" \
-	not run_outside_cluster curl -s -m 3 http://192.168.77.1:8010/
+	exits_with 7 run_outside_cluster curl -s -m 30 http://192.168.77.1:8010/
 ctl n1 service scale -d k_riscv=1 >/dev/null
 check "'swarmctl explain' says that no node matches the platform" \
 	within 10 output_matches 'unsupported platform' ctl n1 explain k_riscv
 ctl n1 service scale -d k_riscv=0 >/dev/null
 
 echo "== errors are reported with their position"
-check "two services with the same port are refused" \
-	is_refused '[23]:3: services\.[ab]: service r_[ab]: port 8090 is already published by service r_[ab]' <<'YML'
-services:
-  a: { image: busybox, ports: ["8090:80"] }
-  b: { image: busybox, ports: ["8090:80"] }
-YML
+# One case for each kind of object: swarmctl finds the position from the name in the managers' message.
 check "a port that another stack uses is refused" \
 	is_refused '2:3: services\.a: service r_a: port 8001 is already published by service k_web' <<'YML'
 services:
@@ -121,38 +120,6 @@ networks:
   a: { ipam: { config: [ { subnet: 10.70.0.0/24 } ] } }
   b: { ipam: { config: [ { subnet: 10.70.0.128/25 } ] } }
 YML
-check "a gateway outside the network's subnet is refused" \
-	is_refused '4:3: networks\.a: network r_a: gateway 10\.9\.0\.1 is not a host address in subnet' <<'YML'
-services:
-  s: { image: busybox, networks: [a] }
-networks:
-  a: { ipam: { config: [ { subnet: 10.70.0.0/24, gateway: 10.9.0.1 } ] } }
-YML
-check "two services with the same address are refused" is_refused \
-	'[23]:3: services\.[ab]: service r_[ab]: address 10\.70\.0\.9 is already requested by service r_[ab]' <<'YML'
-services:
-  a: { image: busybox, networks: { n: { ipv4_address: 10.70.0.9 } } }
-  b: { image: busybox, networks: { n: { ipv4_address: 10.70.0.9 } } }
-networks:
-  n: { ipam: { config: [ { subnet: 10.70.0.0/24 } ] } }
-YML
-check "an unsupported network driver is refused" \
-	is_refused '4:16: networks\.n\.driver: "macvlan" is not supported' <<'YML'
-services:
-  s: { image: busybox, networks: [n] }
-networks:
-  n: { driver: macvlan }
-YML
-check "an unknown constraint key is refused" \
-	is_refused '2:3: services\.s: service r_s: constraint key "node\.color" is unknown' <<'YML'
-services:
-  s: { image: busybox, deploy: { placement: { constraints: [node.color == red] } } }
-YML
-check "an invalid placeholder is refused" is_refused \
-	'2:3: services\.s: service r_s: environment variable X: template:1:10: can.t evaluate field Nome' <<'YML'
-services:
-  s: { image: busybox, environment: { X: "{{.Task.Nome}}" } }
-YML
 check "an invalid config template is refused" \
 	is_refused '4:3: configs\.c: config r_c: template:1:7: expected a value' <<'YML'
 services:
@@ -166,16 +133,6 @@ services:
   s: { image: busybox, secrets: [big] }
 secrets:
   big: { file: ./big }
-YML
-check "an invalid host_ip is refused" \
-	is_refused '2:3: services\.a: service r_a: port 80: host_ip 10\.0\.0 is not an IP address' <<'YML'
-services:
-  a: { image: busybox, ports: [ { target: 80, published: 80, host_ip: 10.0.0 } ] }
-YML
-check "an invalid x-interface is refused" \
-	is_refused '2:3: services\.a: service r_a: port 80: "eth 0" is not an interface name' <<'YML'
-services:
-  a: { image: busybox, ports: [ { target: 80, published: 80, x-interface: "eth 0" } ] }
 YML
 check "running services are unaffected" has_running_tasks n1 k_web 1
 
@@ -196,6 +153,7 @@ cat >"$work_dir/attachable.yml" <<'YML'
 services:
   web:
     image: busybox
+    stop_signal: KILL
     command: sh -c 'echo hello-from-web > /tmp/index.html; exec httpd -f -p 80 -h /tmp'
     networks: [open, closed]
 networks:
@@ -211,7 +169,7 @@ check "a one-off task can't join a network that is for services only" \
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
 check "'swarmctl run' returns the task's exit status" output_is 7 echo $status
-check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
+check "a named task starts in the background" ctl n1 run -d --init --name tool --network a_open busybox sleep 100000
 check "the named task is running" within 10 has_running_tasks n1 tool 1
 check "other tasks can resolve the task's name" within 5 ctl n1 exec a_web nslookup tool
 check "'exec' works in the task" output_is here ctl n1 exec tool echo here

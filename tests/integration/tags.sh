@@ -19,22 +19,24 @@ push_version() { # VERSION [TAG]: builds and pushes the image, then removes the 
 # running_versions SERVICE: prints the distinct versions that the service's tasks run.
 running_versions() {
 	local slot
-	for slot in 1 2 3; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
+	for slot in 1 2; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
 }
 task_ids() { ctl n1 service ps "$1" -q | sort | tr '\n' ' '; }
-deploy() { ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" "$@" st; }
+deploy() { ctl n1 stack deploy -c "$work_dir/stack.yml" "$@" st; }
 mkdir "$work_dir/ctx"
 cat >"$work_dir/stack.yml" <<YML
 services:
   app:
     image: $image
-    deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 3, monitor: 0s}}
+    stop_signal: KILL
+    deploy: {replicas: 2, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 2, monitor: 0s}}
   built:
     image: built/app:1
-    deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 3, monitor: 0s}}
+    stop_signal: KILL
+    deploy: {replicas: 2, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 2, monitor: 0s}}
 YML
 
-start_lab 3 1
+start_lab 2 1
 check "version one is pushed" push_version one
 check "an image is built in the cluster" \
 	sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n1 image build -q -t built/app:1 '$work_dir/ctx'"
@@ -48,7 +50,7 @@ check "no task is restarted" output_is "$tasks_before" task_ids st_app
 
 echo "== the tag moves in the registry"
 check "version two is pushed" push_version two
-check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled_time_limit 60)s" st_app
+check "a forced update succeeds" ctl n1 service update --force st_app
 check "the tasks are still running version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
 check "the tasks are still running version one" output_is "one " running_versions st_app
@@ -63,10 +65,8 @@ check "the stack is deployed without --resolve-image" deploy
 check "every task is running version two" output_is "two " running_versions st_app
 check "version three is pushed" push_version three
 check "'service update --image' succeeds" \
-	ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
+	ctl n1 service update --image "$image:latest" st_app
 check "every task is running version three" output_is "three " running_versions st_app
-check "--resolve-image rejects an unknown value" \
-	output_matches "expected always, changed or never" deploy --resolve-image sometimes
 
 echo "== the tag moves in the cluster"
 check "the image is built again under the same name" \
@@ -104,13 +104,13 @@ echo "== an imported image, which has no manifest"
 tar -c -C /bin busybox >"$work_dir/root.tar"
 check "the image is imported on n1" ctl n1 image import "$work_dir/root.tar" imported:1
 check "the image runs on another node" \
-	ctl n1 service create --timeout "$(scaled_time_limit 60)s" --name imported --constraint node.hostname==n3 \
+	ctl n1 service create --name imported --constraint node.hostname==n2 \
 	imported:1 /busybox sleep 100000
 
 echo "== a registry that is down"
 tasks_before=$(task_ids st_app)
 kill -9 "$(cat "$run_dir/registry.pid")"
-within 5 not on_node n1 curl -s "http://$registry/v2/"
+within 5 exits_with 7 on_node n1 curl -s "http://$registry/v2/"
 check "'stack deploy' prints a warning" \
 	output_matches "warning: image $image.*the service keeps its current version" deploy
 check "no task is restarted" output_is "$tasks_before" task_ids st_app

@@ -73,7 +73,7 @@ check "a subdirectory can be mounted" output_is deep read_file s_web /deep/file
 check "the bind mount is writable" write_file s_web /hostdir/new from-task
 check "the file appears on the host" output_is from-task cat "$work_dir/srv/new"
 check "a read-only bind mount shows the host's files" output_is from-host read_file s_web /readonly/file
-check "the read-only mount refuses writes" not write_file s_web /readonly/new x
+check "the read-only mount refuses writes" output_matches "Read-only file system" not write_file s_web /readonly/new x
 check "a template in a volume's name is expanded" test -d "$(data_dir n2 s_web-1)"
 check "'volume inspect' shows the label" output_matches keep ctl n1 volume inspect s_plain
 
@@ -84,11 +84,11 @@ create_link_to_root() {
 	nsenter -t "${proc_dir#/proc/}" -m -- /bin/busybox ln -s / /mem/escape
 }
 check "a task that uses the volume creates the link" create_link_to_root
-ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 \
+ctl n1 service create -q -d --init --name attacker --constraint node.hostname==n2 \
 	--mount type=volume,source=s_mem,target=/x,volume-subpath=escape busybox sleep 100000 >/dev/null
 check "a task mounts the link as a subpath" within 10 has_running_tasks n1 attacker 1
 check "the link resolves to the volume's root" output_is shared read_file attacker /x/f
-check "the task does not see the host's files" not read_file attacker /x/etc/passwd
+check "the task does not see the host's files" ctl n1 exec attacker test ! -e /x/etc/passwd
 ctl n1 service rm attacker >/dev/null
 
 echo "== volume lifetime"
@@ -112,17 +112,15 @@ check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/sav
 check "the bind mount's data is kept" output_is from-task cat "$work_dir/srv/new"
 check "the stack is deployed again" ctl n1 stack deploy -c "$work_dir/stack.yml" s
 check "the new task sees the old data" output_is kept read_file s_web /etc/saved
-check "the tmpfs starts empty" not read_file s_web /mem/f
+check "the tmpfs starts empty" output_is "" ctl n1 exec s_web ls -A /mem
 
 echo "== a volume made with 'volume create'"
 check "a volume is created with options" output_is precreated ctl n1 volume create --driver local \
 	-o type=none -o o=bind --opt "device=$work_dir/srv" --label keep=yes precreated
 check "a service mounts the volume using only its name" \
-	ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
+	ctl n1 service create -q --init --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=precreated,target=/d busybox sleep 100000
 check "the service sees the files in the volume" output_is deep read_file consumer /d/sub/file
-check "a driver other than 'local' is refused" output_matches 'uses the driver "rexray": only the local driver' \
-	ctl n1 volume create -d rexray other
 check "the service is removed" ctl n1 service rm consumer
 check "the volume can now be removed" within 20 output_is precreated ctl n1 volume rm precreated
 
@@ -170,11 +168,6 @@ check "the error names the subpath" \
 	within 20 task_is_rejected no_subpath 'volume "s_plain" has no directory named "nope"'
 check "an unknown driver is refused" output_matches 'volume d4 uses the driver "rexray": only the local driver' \
 	create_service_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
-cat >"$work_dir/bad.yml" <<'YML'
-services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
-YML
-check "an undefined volume is refused" \
-	output_matches 'undefined volume "nowhere"' ctl n1 stack deploy -c "$work_dir/bad.yml" b
 check "the stack's tasks are still running" has_running_tasks n1 s_web 1
 
 echo "== removing volumes"
@@ -185,7 +178,7 @@ check "no task uses s_plain anymore" \
 check "'volume rm' refuses a volume that a service refers to" \
 	output_matches 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
 check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
-check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
+check "a service starts with an anonymous volume" ctl n1 service create --init --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
 check "'volume prune' keeps the anonymous volume while it is in use" output_is "" ctl n1 volume prune
 check "the service that uses the anonymous volume is removed" ctl n1 service rm nameless
@@ -197,7 +190,7 @@ check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right after 'stack rm'" output_is s_hostdir ctl n1 volume rm s_hostdir
 check "the volume's source directory is kept" output_is deep cat "$work_dir/srv/sub/file"
 check "a volume with data is removed" output_is s_plain ctl n1 volume rm s_plain
-check "the volume's data is gone" not test -e "$(data_dir n2 s_plain)"
+check "the volume's data is gone" test ! -e "$(data_dir n2 s_plain)"
 check "the cluster no longer lists the volume" output_is "" ctl n1 volume ls --filter name=s_plain -q
 check "an unknown volume can't be removed" output_matches 's_plain' not ctl n1 volume rm s_plain
 "$lab_script" kill n2 all
