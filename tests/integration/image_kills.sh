@@ -1,17 +1,18 @@
 #!/bin/bash
 # Test: functional, 90 s
+# Test image_kills_full: slow, 200 s: 20 4
 # Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
 # anything behind, and the test image must still have the correct digests afterward.
-# KILLS (default: 20) sets the number of kills. Set SEED to reproduce an earlier run.
+# Usage: image_kills.sh [KILLS [MB-PER-FILE]]. With arguments, the seed is random; set SEED to reproduce such a run.
 set -uo pipefail
-LAB=${LAB:-kills}
+LAB=${LAB:-kills${1:-}}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
 export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
-n_kills=${KILLS:-20}
-seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
+n_kills=${1:-6} file_mb=${2:-1}
+seed=${SEED:-$(($# ? RANDOM * 32768 + RANDOM : 1))}
 RANDOM=$seed
 echo "SEED=$seed"
 image_store=/var/lib/swarm-lab/$LAB/n2/images
@@ -19,8 +20,8 @@ n2_run_dir=$run_dir/n2/run
 
 mkdir -p "$work_dir/ctx/src" "$work_dir/root"
 make_base_rootfs "$work_dir/root"
-for i in 1 2 3 4 5 6 7 8; do head -c 4000000 /dev/urandom >"$work_dir/ctx/src/$i"; done
-head -c 24000000 /dev/urandom >"$work_dir/root/noise"
+for i in 1 2 3 4 5 6 7 8; do head -c "${file_mb}MB" /dev/urandom >"$work_dir/ctx/src/$i"; done
+head -c $((6 * file_mb))MB /dev/urandom >"$work_dir/root/noise"
 tar -C "$work_dir/root" -cf "$work_dir/ctx/rootfs.tar" .
 echo secret-4711 >"$work_dir/secret"
 cat >"$work_dir/ctx/Dockerfile" <<'DOCKERFILE'
@@ -150,7 +151,7 @@ check "the image has the expected digests" output_is "$expected_index" print_oci
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
 check "the image has the expected digests" output_is "$expected_index" print_oci_index n2
-check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run_dir/n2/agent.log"
+check "no secret is on the disk" exits_with 1 grep -rqa secret-4711 "$image_store" "$run_dir/n2/agent.log"
 check "the image store's directories still match its database" output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 rm -rf "$image_store/pool" # this directory caches files from build contexts for the next build

@@ -87,11 +87,11 @@ echo no-such-option >"$root/etc/swarm/agent.conf"
 check "an invalid agent.conf stops the upgrade" output_matches no-such-option not installer --from /release
 echo "label = a=b" >"$root/etc/swarm/agent.conf"
 fake cp 'case $* in *swarm-agentd*) kill -9 $PPID ;; *) exec /bin/cp "$@" ;; esac'
-check "an upgrade is killed while it copies" not installer --from /release
+check "an upgrade is killed while it copies" output_matches Killed not installer --from /release
 rm "$root/fake/cp"
 check "the old release is still there" has_version 1.9
 fake mv 'case $* in *swarm-agentd*) kill -9 $PPID ;; *) exec /bin/mv "$@" ;; esac'
-check "an upgrade is killed while it renames" not installer --from /release
+check "an upgrade is killed while it renames" output_matches Killed not installer --from /release
 rm "$root/fake/mv"
 check "the agent has not been touched" output_is "" take_calls
 check "the same command finishes the upgrade" installer --from /release

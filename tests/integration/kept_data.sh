@@ -56,7 +56,7 @@ check "inspect names the image's volume" test -e "$dropped/row"
 check "rm succeeds" docker_cli rm kept
 check "it keeps the volume" test -e "$kept/row"
 check "rm -v succeeds" docker_cli rm -v dropped
-check "it removes the volume" not test -e "$dropped"
+check "it removes the volume" test ! -e "$dropped"
 check "a target may end with a slash" docker_cli run --rm -v named:/data/ db touch /data/row
 check "the data is in the named volume" test -e "$volumes/named/_data/row"
 

@@ -28,9 +28,9 @@ check "another node has neither" output_is "" on_node n3 ls /srv
 
 first_boot=$(boot_id n2)
 on_node n2 touch /srv/kept
-check "each node has its own boot ID" not output_is "$first_boot" boot_id n3
+check "each node has its own boot ID" output_differs "$first_boot" boot_id n3
 check "a node reboots" "$lab_script" reboot n2
-check "its boot ID has changed" not output_is "$first_boot" boot_id n2
+check "its boot ID has changed" output_differs "$first_boot" boot_id n2
 check "its /srv is kept" on_node n2 test -e /srv/kept
 check "the node that issued the context dies" "$lab_script" kill n1 all
 check "the laptop still works" within 60 laptop config create after compose.yml

@@ -29,7 +29,7 @@ YML
 # Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so swarmctl finds no local socket.
 laptop_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && exec "$@"' \
-		sh env -i HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
+		sh env -i SWARM_MONITOR="$SWARM_MONITOR" HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
 }
 check "without a context, swarmctl explains what is missing" output_matches "context|operator|agent" laptop_ctl node ls
 check "a context file is issued" ctl n1 operator create ann -o "$work_dir/ann.ctx"
@@ -79,7 +79,7 @@ in_repo config filter.mark.required true
 sed -i 's/replicas: 2/replicas: 3/' "$repo/stack.yml"
 check "an edited file is deployed" deploy_repo
 check "the history marks it" output_is "$(in_repo rev-parse --short=12 HEAD)-dirty" newest_commit
-check "no program from the repository's configuration has run" not test -e "$work_dir/ran"
+check "no program from the repository's configuration has run" test ! -e "$work_dir/ran"
 check "the stack is rolled back" laptop_ctl stack rollback shop
 check "the history names the commit that it returned to" output_is "$first" newest_commit
 
@@ -104,7 +104,7 @@ check "the build caches are pruned" output_matches "^n2: Removed 0 build steps" 
 check "the stack is removed" laptop_ctl stack rm shop
 check "no containers are left" output_is 0 count_containers
 "$lab_script" kill n2 all
-check "a node that can't be asked fails the command" not laptop_ctl image prune -a
+check "a node that can't be asked fails the command" exits_with 1 laptop_ctl image prune -a
 cp "$work_dir/out" "$work_dir/said"
 check "it is named" output_matches "node n2 (is down|did not answer)" cat "$work_dir/said"
 check "the other node is pruned" output_matches "^n1: Removed [1-9]" cat "$work_dir/said"
@@ -151,8 +151,8 @@ check "the new context is imported" laptop_ctl context import --name new "$work_
 check "the new context works" output_matches n2 laptop_ctl --context new node ls
 
 echo "== a new manager"
-knows_n2() { laptop node ls >/dev/null && grep -rqsF 192.168.77.2:2377 "$run_dir/laptop"; }
-check "the context has only the first manager" not knows_n2
+known_managers() { laptop node ls >/dev/null && grep -rhoE '192\.168\.77\.[0-9]+:2377' "$run_dir/laptop" | sort -u; }
+check "the context has only the first manager" output_is 192.168.77.1:2377 known_managers
 check "n2 is promoted" within 30 laptop node promote n2
-check "the context learns of it" within 30 knows_n2
+check "the context learns of it" within 30 output_matches 192.168.77.2:2377 known_managers
 finish_test

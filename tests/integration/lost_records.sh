@@ -36,7 +36,7 @@ check "the volume moves" ask volume move shop_data "$target"
 check "the managers are restored" restore deployed
 starts=$(count_starts)
 check "the task waits, and names the node" within 30 advises "missing on $home.*swarmctl volume adopt shop_data $target"
-check "explain gives the copy's size and age" advises "^  $target: [0-9.]+kB, last written [0-9]+ s ago"
+check "explain gives the copy's size and age" advises "^  $target: [0-9.]+k?B, last written [0-9]+ [a-z]+ ago"
 check "no task has started meanwhile" output_is "$starts" count_starts
 check "an adoption asks first" output_matches "shop:./more as $target has it" not ask volume adopt shop_data </dev/null
 check "the copy is adopted" ask volume adopt --yes shop_data "$target"
@@ -47,7 +47,8 @@ echo "== the managers forget the stack"
 check "the managers are restored" restore empty
 check "the workers are back" within 30 eval 'node_is n2 ready && node_is n3 ready'
 ask node update --availability drain "$(ctl n1 info --format '{{.Swarm.NodeID}}')" >/dev/null
-check "a deploy on a node does not converge" output_matches "volume adopt shop_data $target" not ctl n1 up -d --timeout 3s
+check "a deploy on a node does not converge" \
+	within 30 output_matches "volume adopt shop_data $target" not ctl n1 up -d --timeout 3s
 check "a directory is adopted by its name, with the volume" ask volume adopt --yes shop:./more
 check "the task writes there" within 10 is_writing_on "$target"
 check "no write was lost" no_write_was_lost
@@ -85,6 +86,6 @@ check "a directory is among it" output_matches "^shop:./more.kept-" kept_data
 check "it is removed" ask volume rm $(kept_data)
 check "none is left" output_is "" find "$(state_of n2)" "$(state_of n3)" -name '*.kept-*'
 check "a directory in use is not" output_matches "in use by service shop_db" not ask volume rm shop:./more
-check "the task still writes" is_writing
+check "the task still writes" within 10 is_writing
 
 finish_test

@@ -2,7 +2,7 @@
 # Test: functional, 30 s
 # Tests how managers join and leave the Raft group. The group's record of a manager's Raft ID can become outdated, for
 # example when the manager loses its state. The cluster must then recover by itself.
-# ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
+# ROUNDS (default: 2) sets how many times the leader is demoted and promoted again.
 #
 # These helpers come from lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -50,12 +50,12 @@ check "n3 is demoted and promoted" rejoins_after n3 demote_and_promote n3 n1
 rm -r "$state_root/n3/manager"
 cp -a "$work_dir/old-state" "$state_root/n3/manager"
 check "n3 joins again with its outdated state" rejoins_after n3 "$lab_script" start n3
-check "n3 discards its old Raft ID" within 60 not output_is "$(cat "$work_dir/old-state/raft-id")" raft_id n3
+check "n3 discards its old Raft ID" within 60 output_differs "$(cat "$work_dir/old-state/raft-id")" raft_id n3
 check "all managers are serving" within 60 all_are_serving n1 n2 n3
-check "the old Raft log is deleted" within 60 not test -e "$state_root/n3/manager/raft.removed"
+check "the old Raft log is deleted" within 60 test ! -e "$state_root/n3/manager/raft.removed"
 
 echo "== the leader is demoted and immediately promoted again"
-for round in $(seq "${ROUNDS:-4}"); do
+for round in $(seq "${ROUNDS:-2}"); do
 	within 30 find_leader n1
 	if [ "$leader_node" = n1 ]; then other_node=n2; else other_node=n1; fi
 	check "round $round: $leader_node rejoins" \

@@ -50,7 +50,7 @@ check "Prometheus accepts the metrics" within 120 lint_metrics
 check "all metrics named in the alert rules and the docs exist" \
 	output_is "" unknown_metrics "$rules_file" "$repo_dir/docs/operate/monitoring.md"
 check "/healthz reports a healthy node" within 120 output_is ok http_get n2 /healthz -f
-check "other hosts can't read the metrics" not on_node n1 curl -s -m 30 http://192.168.77.2:9323/metrics
+check "other hosts can't read the metrics" exits_with 7 on_node n1 curl -s -m 30 http://192.168.77.2:9323/metrics
 
 echo "== webhooks"
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/webhook.py" 8000 "$work_dir" 2>/dev/null &

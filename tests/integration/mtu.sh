@@ -5,9 +5,11 @@
 set -uo pipefail
 LAB=${LAB:-mtu}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
+PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 
 declare -A link_mtu=([n1]=9000 [n2]=1500 [n3]=1400)
 smallest_mtu=1400
+declare -A netns # of each node's task
 
 apply_mtu() { # NODE...: applies link_mtu to each node's eth0 and to its switch port
 	local n
@@ -22,16 +24,16 @@ restart_agents() {
 }
 # Each node runs one task of the service t_all, which is the service "all" in the stack "t".
 task_mtu() { # NODE INTERFACE: prints the MTU of that interface in the node's task
-	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o link show dev "$2" |
+	on_node "$1" nsenter --net="${netns[$1]}" ip -o link show dev "$2" |
 		sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
 # task_address NODE INTERFACE: prints the address of that interface in the node's task.
-task_address() { on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
+task_address() { on_node "$1" nsenter --net="${netns[$1]}" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
 send_echo_request() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
-	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 "$integration_dir/echo.py" ask "$2" "$3" 9000 0 "$4"
+	on_node "$1" nsenter --net="${netns[$1]}" python3 "$integration_dir/echo.py" ask "$2" "$3" 9000 0 "$4"
 }
 bulk_transfer() { # NODE HOST: exchanges 64 KiB in each direction between the node's task and HOST
-	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 -c '
+	on_node "$1" nsenter --net="${netns[$1]}" python3 -c '
 import socket, sys
 s = socket.create_connection((sys.argv[1], 9001), 5)
 s.settimeout(5)
@@ -74,14 +76,15 @@ check "the nodes are ready" \
 	within 20 bash -c "[ \"\$($lab_script ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
 check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 for n in n1 n2 n3; do
+	netns[$n]=$(task_netns $n t_all)
 	for server in "$integration_dir/echo.py serve $n 9000" "$work_dir/bulk_echo.py"; do
 		# shellcheck disable=SC2086
-		on_node $n nsenter --net="$(task_netns $n t_all)" python3 $server >/dev/null 2>&1 &
+		on_node $n nsenter --net="${netns[$n]}" python3 $server >/dev/null 2>&1 &
 		background_pids+=($!)
 	done
 done
 egress_mtu() { # NODE: prints the distinct MTUs of the tasks' links to the gate
-	on_node "$1" nsenter --net="$run_dir/$1/run/net/netns/gate" ip -j link show master gw0 | jq '.[].mtu' | sort -u
+	on_node "$1" nsenter --net="$run_dir/$1/run/net/netns/gate" ip link show master gw0 | grep -oP ' mtu \K\d+' | sort -u
 }
 # check_mtu SMALLEST-MTU: checks that the MTU of every task's interfaces is SMALLEST-MTU minus the tunnel overhead.
 # VXLAN adds 50 bytes to each packet, and WireGuard adds another 80.

@@ -11,7 +11,7 @@ here=$(dirname "$(readlink -f "$0")")
 deploy() { # STACK: the file comes from standard input
 	{
 		echo 'x-web: &web { image: busybox, init: true, command: httpd -f -h /etc }'
-		echo 'x-often: &often { interval: 1h, start_interval: 300ms, start_period: 1h, timeout: 5s }'
+		echo 'x-often: &often { interval: 1h, start_interval: 1s, start_period: 1h, timeout: 5s }'
 		cat
 	} >"$work_dir/$1.yml"
 	ctl n1 stack deploy -d -c "$work_dir/$1.yml" "$1"
@@ -93,7 +93,7 @@ for service in shop_a shop_b; do
 done
 check "all-tasks lists starting tasks" within 10 output_is 2 count_addresses shop_app all-tasks.ring
 check "a starting task reaches its peer by host name" within 10 output_is ring-2 fetch shop_ring.1 ring-2
-check "the published port leads to neither" not on_node n1 curl -sf -m 2 http://192.168.77.1:8080/hostname
+check "the published port leads to neither" exits_with 7 on_node n1 curl -sf -m 30 http://192.168.77.1:8080/hostname
 ctl n1 exec shop_ring.1 touch /ok
 check "one becomes healthy" within 20 output_is 1 count_addresses shop_app tasks.ring
 fetch_often() { ctl n1 exec "$1" sh -c 'for i in 1 2 3 4 5 6 7 8; do wget -qO- http://ring/hostname; done 2>&1 | sort -u'; }

@@ -12,6 +12,7 @@ services:
   server:
     image: busybox
     command: sh -c 'mkdir /www; hostname > /www/index.html; httpd -f -p 80 -h /www'
+    stop_signal: KILL
     networks: { net: { aliases: [shop] } }
     deploy: { replicas: 2, placement: { constraints: [node.hostname == n2] } }
   client:
@@ -48,7 +49,7 @@ in_task() {
 	pid=$(list_containers "$node" | awk -v id="$id" '$1 == id { print $2 }')
 	[ -n "$pid" ] || { echo "no container of $2 on $node"; return 1; }
 	shift 2
-	timeout 8 nsenter --target "$pid" --net --mount --uts --ipc -- /bin/busybox "$@"
+	timeout 30 nsenter --target "$pid" --net --mount --uts --ipc -- /bin/busybox "$@"
 }
 
 nsenter --net="/run/netns/swl-$LAB" tcpdump -i any -w "$work_dir/wire.pcap" -U 2>/dev/null &
@@ -79,12 +80,13 @@ check "the service's name does not resolve on another network" \
 # Make sure that in_task works here, so that the next check does not pass for the wrong reason.
 check "the task on the other network can run commands" in_task n3 shop_stranger true
 check "a server task's address is unreachable from another network" \
-	not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
+	output_matches "Network is unreachable" not in_task n3 shop_stranger wget -q -O- "http://$server_ip/"
 check "that address is unreachable even from the host that runs the server" \
-	not "$lab_script" exec n2 curl -sf --max-time 2 "http://$server_ip/"
-check "a task on an internal network can't reach the outside" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
-check "a task on an ordinary network can reach the outside" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
-check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$server_ip"
+	exits_with 7,28 "$lab_script" exec n2 curl -sf --max-time 2 "http://$server_ip/"
+check "a task on an internal network can't reach the outside" \
+	output_matches "Network is unreachable" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
+check "a task on an ordinary network can reach the outside" in_task n3 shop_client ping -c 1 -W 20 192.168.77.254
+check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 20 -s 60000 "$server_ip"
 
 check "a reverse lookup gives the names of the task and its network" \
 	output_matches "shop_server\.[12]\.[0-9a-z]+\.shop_net" ctl n1 exec shop_client nslookup "$server_ip" 127.0.0.11
@@ -127,7 +129,7 @@ check "the capture contains cluster traffic" \
 # Leave out registry traffic and overlay traffic. The latter is plaintext unless the network is encrypted.
 tcpdump -r "$work_dir/wire.pcap" -w "$work_dir/control.pcap" 'not udp port 4789 and not tcp port 5000' 2>/dev/null
 check "no secret, name or token is visible on the wire" \
-	not grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work_dir/control.pcap"
+	exits_with 1 grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work_dir/control.pcap"
 check "the stack is removed" ctl n1 stack rm shop
 echo "== a task with a fixed address moves to its client's node, and away again"
 deploy_with_fixed_address() { # NODE
@@ -136,6 +138,7 @@ services:
   web:
     image: busybox
     command: sh -c 'echo hello >/tmp/index.html; httpd -f -p 80 -h /tmp'
+    stop_signal: KILL
     healthcheck: { test: wget -q -O /dev/null http://127.0.0.1/, start_interval: 100ms, start_period: 1h }
     networks: { net: { ipv4_address: 10.77.0.10 } }
     deploy: { placement: { constraints: [ "node.hostname == $1" ] } }
@@ -149,9 +152,9 @@ networks:
 YML
 	ctl n1 stack deploy -c "$work_dir/fixed.yml" fixed
 }
-fetch_from_fixed_address() { on_node n1 nsenter --net="$(task_netns n1 fixed_client)" curl -s -m 3 http://10.77.0.10/; }
+fetch_from_fixed_address() { on_node n1 nsenter --net="$(task_netns n1 fixed_client)" curl -s -m 10 http://10.77.0.10/; }
 for node in n2 n1 n3; do
 	check "a task with a fixed address starts on $node" deploy_with_fixed_address $node
-	check "the address answers at once" output_is hello fetch_from_fixed_address
+	check "the address answers the first request" output_is hello fetch_from_fixed_address
 done
 finish_test

@@ -7,7 +7,7 @@ LAB=${LAB:-nomgr}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 serve() { # NAME NODE [OPTION...]: creates a web server that answers with its name
-	ctl n1 service create --name "$1" --network app --constraint "node.hostname==$2" "${@:3}" busybox \
+	ctl n1 service create --init --name "$1" --network app --constraint "node.hostname==$2" "${@:3}" busybox \
 		sh -c "mkdir /www; echo $1 >/www/index.html; exec httpd -f -h /www"
 }
 fetch() { timeout 5 nsenter --target "$client_pid" --net --mount --root /bin/wget -qO- "http://$1/"; }

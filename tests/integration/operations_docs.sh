@@ -27,7 +27,7 @@ run_doc_example() {
 	local line=${2/TOKEN/${token:-}}
 	line=${line/MANAGER/192.168.77.1} line=${line/ADDRESS/192.168.77.1} line=${line/NODE NODE/n2 n3}
 	line=${line/WEBHOOK/http://127.0.0.1:1}
-	while [ -n "${3:-}" ] && echo "$3"; do sleep 0.2; done 2>/dev/null |
+	while [ -n "${3:-}" ] && echo "$3"; do sleep 0.5; done 2>/dev/null |
 		PATH=$(cat "$run_dir/bin"):$PATH SWARM_RUN_DIR=$run_dir/$1/run on_node "$1" timeout 300 script -qec "$line" \
 		/dev/null
 	return "${PIPESTATUS[1]}"
@@ -42,10 +42,13 @@ list_examples | grep '^[a-z-]* = ' >agent.conf
 check "the agent accepts the documented agent.conf lines" \
 	"$(cat "$run_dir/bin")/swarm-agentd" --check --config agent.conf
 echo "peer-port = none" >agent.conf
-check "the agent rejects an invalid line" not "$(cat "$run_dir/bin")/swarm-agentd" --check --config agent.conf
+check "the agent rejects an invalid line" \
+	output_matches "peer-port.*expected" not "$(cat "$run_dir/bin")/swarm-agentd" --check --config agent.conf
 
 check_doc_example n1 'swarmctl host check'
 check_doc_example n1 'swarmctl init --advertise-addr eth0'
+# shellcheck disable=SC2086
+check "the cluster gets the tests' timers" ctl n1 update $SWARM_INIT_OPTIONS
 token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_doc_example n1 'swarmctl net check'

@@ -81,9 +81,9 @@ check "a ulimit with a single value sets both limits" \
 check "oom_score_adj is applied" task_output_matches plain 'cat /proc/1/oom_score_adj' '^321$'
 check "group_add accepts numbers and names" task_output_matches plain 'grep Groups /proc/1/status' '1.*4321'
 check "with 'init: true', the command is not PID 1" \
-	not task_output_matches plain 'tr "\0" " " </proc/1/cmdline' '^sleep'
+	output_lacks '^sleep' in_task plain 'tr "\0" " " </proc/1/cmdline'
 check "no-new-privileges is applied" task_output_matches plain 'grep NoNewPrivs /proc/1/status' '1$'
-check "read_only prevents writes" not in_task plain 'touch /x'
+check "read_only prevents writes" output_matches "Read-only file system" not in_task plain 'touch /x'
 check "the read-only container's tmpfs is writable" in_task plain 'touch /scratch/x'
 check "extra_hosts is applied" task_output_matches plain 'cat /etc/hosts' '192\.0\.2\.1.*there'
 check "dns_search is applied" task_output_matches plain 'cat /etc/resolv.conf' 'search.*example\.test'

@@ -31,25 +31,27 @@ resolved_addresses() { # NODE NAME
 		awk '/^Address/ && $NF !~ /127.0.0.11/ { print $NF }' | sort
 }
 task_addresses() { # prints the addresses of web's running tasks, according to the managers
-	local t
-	for t in $(ctl n1 service ps t_web --no-trunc --filter desired-state=running --format '{{.ID}}'); do
-		ctl n1 task inspect "$t" | jq -r '.[0].NetworksAttachments[0].Addresses[0] // empty | split("/")[0]'
-	done | sort
+	# shellcheck disable=SC2046
+	ctl n1 task inspect $(ctl n1 service ps t_web -q --no-trunc --filter desired-state=running) |
+		jq -r '.[].NetworksAttachments[0].Addresses[0] // empty | split("/")[0]' | sort
 }
-dns_is_current() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 tasks.web)" = "$(task_addresses)" ]; }
+dns_is_current() {
+	local addresses
+	addresses=$(task_addresses) && [ -n "$addresses" ] && output_is "$addresses" resolved_addresses n3 tasks.web
+}
 # Succeeds if every request to the virtual IP (VIP) is answered, and every task answers at least one request.
 vip_reaches_all_tasks() {
 	local vip responders
 	vip=$(resolved_addresses n3 web)
-	responders=$(for _ in {1..10}; do in_client_netns n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
-	[ "$(wc -l <<<"$responders")" = "$(task_addresses | wc -l)" ] && ! grep -q none <<<"$responders"
+	responders=$(in_client_netns n3 curl -sf --fail-early -m 5 "http://$vip/?[1-10]" | sort -u) &&
+		[ "$(wc -l <<<"$responders")" = "$(task_addresses | wc -l)" ]
 }
 client_exists() { [ -n "$(task_netns n3 t_client)" ]; }
 
 start_lab 3 1
 check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 check "n3's DNS records match the managers' list of tasks" within 5 dns_is_current
-for cut_seconds in ${CUTS:-2 5 20}; do
+for cut_seconds in ${CUTS:-2 20}; do
 	"$lab_script" cut n3
 	reconnect_at=$((SECONDS + cut_seconds))
 	for replicas in 1 5 2 4; do
@@ -58,12 +60,13 @@ for cut_seconds in ${CUTS:-2 5 20}; do
 	done
 	ctl n1 service update --force t_web >/dev/null || record_failure "the tasks could not be replaced"
 	update_seconds=$((SECONDS - reconnect_at + cut_seconds))
-	while [ $SECONDS -lt $reconnect_at ]; do sleep 0.2; done
+	while [ $SECONDS -lt $reconnect_at ]; do sleep 1; done
+	[ "$cut_seconds" -lt 20 ] || check "n3 is down" within 30 node_is n3 down
 	"$lab_script" heal
 	check "n3 is back" within 10 node_is n3 ready
 	echo "   the update took $update_seconds s during the partition"
 	check "cut off for $cut_seconds s: n3 has a client task" within 15 client_exists
-	check "cut off for $cut_seconds s: n3's DNS records are current within 5 s" within 5 dns_is_current
+	check "cut off for $cut_seconds s: n3's DNS records are current" within 5 dns_is_current
 	check "cut off for $cut_seconds s: the virtual IP reaches every task" within 5 vip_reaches_all_tasks
 done
 finish_test

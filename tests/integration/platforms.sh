@@ -35,7 +35,7 @@ make_index "$layout" mac:1
 tar -C "$layout" -cf "$work_dir/mac.tar" .
 check "an index with only that platform is loaded" ctl n1 image load -i "$work_dir/mac.tar"
 check_waits loaded mac:1
-echo "services: {app: {image: 'mac:1', command: sleep 1000, platform: linux/$native}}" >"$work_dir/stack.yml"
+echo "services: {app: {image: 'mac:1', command: sleep 1000, stop_signal: KILL, platform: linux/$native}}" >"$work_dir/stack.yml"
 check "'platform' overrides the image's label" ctl n1 stack deploy -d -c "$work_dir/stack.yml" forced
 check "that task runs" within 30 has_running_tasks n1 forced_app 1
 ctl n1 service rm pulled loaded forced_app >/dev/null
@@ -62,5 +62,5 @@ background_pids+=($!)
 check "the registry answers 429" within 10 output_is 429 registry_status
 ctl n1 node update --availability active n1 >/dev/null && ctl n1 node update --availability drain n3 >/dev/null
 check "the task moves again" within 30 runs_on n1
-check "no pull was spent" not grep library/busybox "$work_dir/busy.log"
+check "no pull was spent" exits_with 1 grep library/busybox "$work_dir/busy.log"
 finish_test

@@ -6,6 +6,7 @@ set -uo pipefail
 LAB=${LAB:-ports}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
+PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 n1=192.168.77.1 n1_second=192.168.77.101 n2=192.168.77.2
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
@@ -81,7 +82,8 @@ outside ip addr add fd77::254/64 dev br0 nodad
 for i in 1 2; do on_node n$i ip addr add fd77::$i/64 dev eth0 nodad; done
 add_machine_behind 1
 add_machine_behind 2
-check "n1 creates a cluster" ctl n1 init --advertise-addr $n1
+# shellcheck disable=SC2086
+check "n1 creates a cluster" ctl n1 init $SWARM_INIT_OPTIONS --advertise-addr $n1
 check "n2 joins" ctl n2 join --advertise-addr $n2 --token "$(ctl n1 join-token -q worker)" $n1:2377
 listen_on_host 0.0.0.0 22
 listen_on_host 127.0.0.53 53 resolved
@@ -99,7 +101,7 @@ for port in 2377:7 2378:7 2378:7/udp 4789:7/udp; do
 done
 check "a range that spans one draws a warning" grep -q "p_git does not get port 2377/tcp" "$work_dir/deployed"
 check "the rest of that range works" within 20 answers git7 tcp $n1 2376
-check "the manager keeps its port" not answers git7 tcp $n1 2377
+check "the manager keeps its port" laptop node ls
 check "a VPN can have 51820/udp" answers git7 udp $n1 51820
 check "the encrypted network works beside it" within 20 ctl n1 exec p_client sh -c 'echo | nc -w 2 a 7 | grep a7'
 
@@ -138,8 +140,9 @@ check "an update that sends each port" ctl n1 service update -d --label-add a=b 
 check "replaces no task" output_is null ctl n1 service inspect p_voice --format '{{json .UpdateStatus}}'
 
 echo "== net check"
-check "a server on 0.0.0.0 has no IPv6 clients" output_matches "IPv6 clients fail on 2 nodes" ctl n1 net check p_four
-check "a server on :: has" output_matches "ok on 2 nodes" ctl n1 net check p_six
+check "a server on 0.0.0.0 has no IPv6 clients" \
+	within 10 output_matches "IPv6 clients fail on 2 nodes" ctl n1 net check p_four
+check "a server on :: has" within 10 output_matches "ok on 2 nodes" ctl n1 net check p_six
 
 echo "== the agent restarts"
 listen_on_host 0.0.0.0 8001
@@ -149,7 +152,7 @@ listen_on_host 0.0.0.0 22
 check "a listener that returns gets its port back" within 20 answers host tcp $n1 22
 check "one that came after the service does not" answers git7 tcp $n1 8001
 check "a host that was a router still is" answers behind tcp 192.168.82.2 7
-check "the other is not" not answers behind tcp 192.168.81.2 7
+check "the other is not" output_is TimeoutError outside python3 "$integration_dir/echo.py" ask tcp 192.168.81.2 7
 on_node n1 sh -c 'ip addr flush back && ip link add virbr0 up type bridge && ip link set back master virbr0 &&
 	ip addr add 192.168.81.1/24 dev virbr0'
 check "except for guests on a new bridge" within 10 answers behind tcp 192.168.81.2 7

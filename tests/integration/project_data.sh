@@ -87,7 +87,8 @@ for node in n1 n2; do
 	find "$state/$node" -mindepth 1 -delete
 done
 "$lab_script" reboot n1
-check "it is created" within 30 ctl n1 init --advertise-addr 192.168.77.1
+# shellcheck disable=SC2086
+check "it is created" within 30 ctl n1 init $SWARM_INIT_OPTIONS --advertise-addr 192.168.77.1
 check "it has the target" within 30 add_target
 for name in shop:./work shop:./data; do check "$name is restored" ctl n1 volume restore $name; done
 echo 1 >work/settings && echo local >data/seed

@@ -30,7 +30,7 @@ echo private >../outside && ln -s ../../outside html/link && chmod 751 html/inde
 
 echo "== sending"
 check "a plan sends nothing" laptop stack plan --rules compose shop
-check "no node has stored anything" not ls -d "$state"/n?/projects
+check "no node has stored anything" output_is "" find "$state"/n? -maxdepth 1 -name projects
 check "the project deploys" output_matches "Sent ./html" up
 check "files, modes and links arrive" output_is "page-1 conf-1 751 ../../outside" \
 	run_in shop_web '{ cat /www/index /etc/passwd-; stat -c %a /www/index; readlink /www/link; } | xargs'
@@ -99,7 +99,7 @@ services:
     command: sh -c "grep good /www/index && touch /ok && sleep 1000"
     stop_signal: KILL
     volumes: ["./html:/www"]
-    healthcheck: {test: test -e /ok, interval: 200ms, retries: 100}
+    healthcheck: {test: test -e /ok, interval: 1s, retries: 100}
     deploy: {update_config: {order: start-first, failure_action: rollback}}
 YAML
 check "it deploys" up

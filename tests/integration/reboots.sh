@@ -1,14 +1,15 @@
 #!/bin/bash
 # Test: functional, 70 s
+# Test reboots_full: slow, 200 s: 10
 # Reboots individual nodes, and sometimes all nodes at once. Only the contents of their disks survive. After each
 # reboot, every published port must answer on every node, virtual IPs and DNS names must work everywhere, and volumes
 # must have kept their data.
-# Set ROUNDS=100 for a long run, or set SEED to repeat a run.
+# Usage: reboots.sh [ROUNDS]. With an argument, the seed is random; set SEED to repeat such a run.
 set -uo pipefail
-LAB=${LAB:-reboots}
+LAB=${LAB:-boots${1:-}}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-rounds=${ROUNDS:-10}
-RANDOM=${SEED:=$RANDOM}
+rounds=${1:-2}
+RANDOM=${SEED:=$(($# ? RANDOM : 1))}
 
 cat >"$work_dir/stack.yml" <<'YML'
 services:
@@ -49,7 +50,7 @@ node_network_works() { # NODE: succeeds if the node's ports answer, and its glob
 }
 network_works_everywhere() { node_network_works n1 && node_network_works n2 && node_network_works n3; }
 # count_starts NODE: prints how many times the node's global task has started, as recorded in its volume.
-count_starts() { fetch -m "$(scaled_time_limit 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
+count_starts() { fetch -m 30 "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start_lab 3 3
 check "'stack deploy' converges" ctl n1 stack deploy -c "$work_dir/stack.yml" t
@@ -60,7 +61,7 @@ starts_before=$(count_starts n2)
 check "'host stop' succeeds" ctl n2 host stop
 check "'host stop' also succeeds a second time" ctl n2 host stop
 check "no container is left on the host" output_is 0 count_containers n2
-check "the host's manager has stopped" not test -e "$run_dir/n2/run/manager.pid"
+check "the host's manager has stopped" test ! -e "$run_dir/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
 "$lab_script" kill n2 agent
 "$lab_script" start n2
@@ -97,7 +98,7 @@ check "networking works on all nodes" within 30 network_works_everywhere
 echo "== two managers reboot while the manager that created the cluster is down"
 "$lab_script" kill n1 all
 "$lab_script" reboot n2 n3
-check "the two managers elect a leader" within 20 output_matches 'n[23]' current_leader n2
+check "the two managers elect a leader" within 30 output_matches 'n[23]' current_leader n2
 "$lab_script" reboot n1
 check "networking works on all nodes" within 30 network_works_everywhere
 
@@ -105,7 +106,7 @@ echo "== $rounds rounds, SEED=$SEED"
 slowest_seconds=0
 for round in $(seq "$rounds"); do
 	victims=n$((RANDOM % 3 + 1))
-	[ $((round % 5)) = 0 ] && victims="n1 n2 n3"
+	((round % 5 == 0 || round == rounds)) && victims="n1 n2 n3"
 	starts_before=$(count_starts "${victims%% *}")
 	# shellcheck disable=SC2086
 	"$lab_script" reboot $victims || { record_failure "round $round: $victims failed to reboot"; break; }

@@ -25,7 +25,8 @@ publish() {
 	ctl n1 image build -q -t "$1" "$work_dir/context" && ctl n1 image push "$1" && forget "$1"
 }
 forget() {
-	ctl n1 image rm -f "$1" && ctl n1 image prune --build-cache && not ctl n1 image inspect "$1"
+	ctl n1 image rm -f "$1" && ctl n1 image prune --build-cache &&
+		output_matches "no image named" not ctl n1 image inspect "$1"
 }
 deploy() { # STACK IMAGE [OPTION...]
 	echo "services: { app: { image: '$2', command: sleep 100000, network_mode: host, stop_signal: KILL } }" \
@@ -55,8 +56,11 @@ for mode in hub ghcr ecr acr gar gitlab nginx; do
 	else
 		check "$mode: login" output_is "Login Succeeded" login ann "${host[$mode]}"
 	fi
-	check "$mode: push of a 20 MiB layer" publish "$image" $((20 << 20))
-	check "$mode: the layer traveled once" test $(($(mock "$mode" received) / (5 << 20))) = 4
+	# These two limit a request's size, so their layer is larger than the agent's largest chunk.
+	case $mode in ghcr | nginx) mib=10 ;; *) mib=3 ;; esac
+	check "$mode: push of a $mib MiB layer" publish "$image" $((mib << 20))
+	extra_mib=$((($(mock "$mode" received) >> 20) - mib)) # the base image
+	check "$mode: the layer traveled once, with $extra_mib MiB more" test $((extra_mib >= 0 && extra_mib < 3)) = 1
 	check "$mode: pull" ctl n1 image pull "$image"
 	check "$mode: the image is removed again" forget "$image"
 	check "$mode: deploy" runs "$mode" "$image" --with-registry-auth

@@ -12,10 +12,10 @@ import socket
 import sys
 import time
 
-s = socket.create_connection((sys.argv[1], int(sys.argv[2])), 5)
+s = socket.create_connection((sys.argv[1], int(sys.argv[2])), 30)
 print("open", flush=True)
 start_time = time.monotonic()
-s.settimeout(60)
+s.settimeout(300)
 try:
     outcome = "answered" if s.recv(1) else "closed"
 except OSError as e:
@@ -41,6 +41,6 @@ hold_connection "through a published port on another node" 192.168.77.2 7000 nse
 "$lab_script" kill n3 all
 for description in "over the overlay" "through a published port on another node"; do
 	check "the connection $description is reset after the server's node dies" \
-		within 15 output_matches ConnectionResetError cat "$work_dir/$description"
+		within 30 output_matches ConnectionResetError cat "$work_dir/$description"
 done
 finish_test

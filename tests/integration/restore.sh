@@ -50,6 +50,7 @@ check "a restore is refused while the cluster is running" \
 	output_matches "still responds" \
 	not ctl n1 init --from-backup "$work_dir/backup" --passphrase-file "$work_dir/passphrase"
 check "a cluster member refuses to restore a backup, even with --force" \
+	output_matches "already" \
 	not ctl n1 init --from-backup "$work_dir/backup" --passphrase-file "$work_dir/passphrase" --force
 check "no decrypted data is left behind" output_is "" find "$run_dir/n1" -name restore
 

@@ -26,7 +26,7 @@ services:
     <<: *pinned
     environment: { NAME: db }
     ports: [ "8081:80" ]
-    healthcheck: { test: test -e /srv/open, interval: 200ms, retries: 10000 }
+    healthcheck: { test: test -e /srv/open, interval: 1s, retries: 10000 }
   app:
     <<: *pinned
     environment: { NAME: app }
@@ -39,7 +39,7 @@ services:
     deploy: { replicas: 2 }
 YML
 
-fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sSf -m "$(scaled_time_limit 2)" "http://192.168.77.1:$1/"; }
+fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sSf -m 10 "http://192.168.77.1:$1/"; }
 history_is() { output_is "$1" on_node n2 xargs -a /srv/history; }
 clear_history() { on_node n2 truncate -s 0 /srv/history; }
 check_comeback() {
@@ -62,7 +62,7 @@ echo "== n2 shuts down"
 check "web has a replica on n2" output_matches n2 nodes_of_service t_web
 check "db and app have started" within 10 history_is "start-db start-app"
 clear_history
-until [ -e "$work_dir/enough" ]; do fetch 8080; done >"$work_dir/responses" 2>&1 &
+until [ -e "$work_dir/enough" ]; do fetch 8080; sleep 0.05; done >"$work_dir/responses" 2>&1 &
 background_pids+=($!)
 check "requests are answered" within 10 test -s "$work_dir/responses"
 check "'host stop-tasks' succeeds" ctl n2 host stop-tasks

@@ -23,7 +23,7 @@ services:
     cap_add: [NET_ADMIN]
     environment: { V: one }
     command: sh -c 'ip route replace default dev lo; echo nameserver 10.8.0.1 >/etc/resolv.conf; exec sleep 71$$'
-    healthcheck: { test: grep -q 10.8 /etc/resolv.conf, interval: 300ms, retries: 100 }
+    healthcheck: { test: grep -q 10.8 /etc/resolv.conf, interval: 1s, retries: 100 }
   app:
     <<: *base
     network_mode: service:vpn
@@ -50,7 +50,7 @@ check "it leaves the VPN's route alone" throughout 1 output_matches 'default dev
 
 "$lab_script" kill n2 agent
 check "the VPN crashes while there is no agent" kill -9 "$(pids_of 71)"
-check "the sidecar ends with it" within 5 not pids_of 72
+check "the sidecar ends with it" within 5 exits_with 1 pids_of 72
 "$lab_script" start n2
 check "and returns with it" within 30 has_started 2
 

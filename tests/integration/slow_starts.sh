@@ -15,7 +15,7 @@ services:
     init: true
     command: sh -c 'mkdir /www; hostname >/www/index.html; echo importing; exec httpd -f -h /www'
     hostname: web-host
-    healthcheck: { test: "cat /ready", interval: 500ms, retries: 2 }
+    healthcheck: { test: "cat /ready", interval: 1s, retries: 2 }
     ports: ["8080:80"]
     x-http: { host: web.test, port: 80, certificate: none }
     deploy: { placement: { constraints: [node.hostname == n2] } }
@@ -28,9 +28,9 @@ start_lab 2 1
 check "up times out" output_matches 'timed out waiting' not ctl n1 up -d --timeout 1s
 check "the container turns unhealthy" within 30 output_matches ' unhealthy$' task_state
 task=$(ctl n1 service ps -q p_web) containers=$(list_containers n2)
-check "up says what it waits for" output_matches \
+check "up says what it waits for" within 10 output_matches \
 	"p_web.1: starting: left running until it passes its health check: cat: .*/ready" not ctl n1 up -d --timeout 1s
-check "and shows the log" output_matches "^    importing" not ctl n1 up -d --timeout 1s
+check "and shows the log" within 10 output_matches "^    importing" not ctl n1 up -d --timeout 1s
 check "explain says so too" output_matches "its first successful health check" ctl n1 explain p_web
 for name in web tasks.web; do
 	check "it answers as $name" within 10 output_is web-host ctl n1 exec p_client timeout 2 wget -qO- "http://$name/"

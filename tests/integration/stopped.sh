@@ -66,7 +66,7 @@ check "and resumed" docker unpause "$app"
 check "the service's name is the task's own address" output_matches "tcp .* $address:80 " ctl n1 exec p_app netstat -ltn
 export V=2
 check "an edit" ctl n1 up -d app
-check "makes a new container" not output_is "$app" container_of app
+check "makes a new container" output_differs "$app" container_of app
 check "which has the old address" output_is "$address" ctl n1 exec p_app hostname -i
 check "and answers there, with new files" within 10 output_is run ctl n1 exec p_app wget -qO- "http://$address/runs"
 

@@ -2,7 +2,7 @@
 # Runs inside the virtual machine started by vm.sh.
 # Tests two nodes on a Debian kernel with cgroup v2, AppArmor, WireGuard and NFS.
 set -uo pipefail
-LAB=vm
+LAB=vm TEST_TIER=slow
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/lib.sh"
 nfs_address=192.168.77.240 # the address at which the nodes reach this machine
 
@@ -29,7 +29,7 @@ ip addr add $nfs_address/24 dev nfs-host
 ip link set nfs-host up
 
 echo "== cgroup v2"
-check "cgroup v1 is not mounted" not grep -q ' cgroup ' /proc/self/mounts
+check "cgroup v1 is not mounted" exits_with 1 grep -q ' cgroup ' /proc/self/mounts
 cat >"$work_dir/cgroups.yml" <<'YML'
 services:
   web:
@@ -76,7 +76,7 @@ check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/encrypted.yml" e
 check "each node has a WireGuard interface" \
 	sh -c "'$lab_script' exec n1 ip -o link show type wireguard | grep -q . &&
 		'$lab_script' exec n2 ip -o link show type wireguard | grep -q ."
-check "wireguard-go is not running" not pgrep -x wireguard-go
+check "wireguard-go is not running" exits_with 1 pgrep -x wireguard-go
 n2_task_ip=$(on_node n2 nsenter --net="$(task_netns n2 encrypted_web)" ip -o -4 addr show dev eth0 |
 	awk '{ sub("/.*", "", $4); print $4 }')
 check "the task on n1 reaches the task on n2" \
@@ -118,7 +118,7 @@ check "one node writes a file" within 30 write_file n1 files_app /nfs/greeting h
 check "the server has the file" output_is hello cat "$work_dir/nfs/greeting"
 check "the other node reads it" output_is hello read_file n2 files_app /nfs/greeting
 check "the stack is removed" ctl n1 stack rm files
-check "the NFS volume is unmounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run_dir/n1/agent.pid")/mounts"
+check "the NFS volume is unmounted" within 20 exits_with 1 grep -q ' nfs4 ' "/proc/$(cat "$run_dir/n1/agent.pid")/mounts"
 check "the data remains on the server" output_is hello cat "$work_dir/nfs/greeting"
 rpc.nfsd 0
 kill "${background_pids[@]}"
