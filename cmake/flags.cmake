@@ -27,5 +27,16 @@ elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
 	set(CMAKE_C_FLAGS_RELEASE "-O2")
 endif()
 if(SW_FUZZ)
-	add_compile_options(-fsanitize=fuzzer-no-link)
+	# The unit tests run in this build too, so it only counts branches. Tracing each comparison costs a function call.
+	# libFuzzer still sees the arguments of strcmp() and memcmp().
+	add_compile_options(-fsanitize=fuzzer-no-link -fno-sanitize-coverage=trace-cmp,stack-depth,indirect-calls)
+	# With fixed addresses, a program need not relocate the sanitizers' large tables each time it starts.
+	add_link_options(-no-pie)
+	# The shared runtime links faster than the static one, about which gold also prints a hundred warnings each time.
+	execute_process(COMMAND ${CMAKE_C_COMPILER} -print-file-name=libclang_rt.asan-${CMAKE_SYSTEM_PROCESSOR}.so
+		OUTPUT_VARIABLE asan_runtime OUTPUT_STRIP_TRAILING_WHITESPACE)
+	if(IS_ABSOLUTE "${asan_runtime}")
+		get_filename_component(asan_directory ${asan_runtime} DIRECTORY)
+		add_link_options(-shared-libsan -Wl,-rpath,${asan_directory})
+	endif()
 endif()
