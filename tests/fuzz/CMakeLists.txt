@@ -1,5 +1,5 @@
 # Each fuzz_NAME.c is a libFuzzer program. Its first line, "// links: ...", names the libraries to link it with.
-# The fuzzers are built only with the fuzz preset (clang).
+# tests/fuzz/run explains the lines after it. The fuzzers are built only with the fuzz preset (clang).
 if(NOT SW_FUZZ)
 	return()
 endif()
@@ -11,12 +11,12 @@ foreach(source ${fuzzers})
 	string(REPLACE "// links: " "" libraries "${libraries}")
 	string(REPLACE " " ";" libraries "${libraries}")
 	add_executable(${name} ${source})
+	sw_test_sources(${name} sanitizer_options.c)
 	target_link_libraries(${name} PRIVATE sw_flags)
 	foreach(library ${libraries})
 		target_link_libraries(${name} PRIVATE sw_${library})
 	endforeach()
 	target_link_options(${name} PRIVATE -fsanitize=fuzzer)
 	add_dependencies(fuzzers ${name})
-	add_test(NAME fuzz.${name} COMMAND ${name} -runs=20000 -max_len=4096)
-	set_tests_properties(fuzz.${name} PROPERTIES TIMEOUT 300 LABELS fuzz)
+	sw_test(fuzz.${name} fuzz ${CMAKE_CURRENT_SOURCE_DIR}/run $<TARGET_FILE:${name}>)
 endforeach()

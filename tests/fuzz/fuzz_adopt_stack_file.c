@@ -1,4 +1,7 @@
 // links: cli_adopt
+// seeds: samples json_edits
+// seeds: matches tests/data/adopt/recorded.json (".{2,40}?")
+// mutations: 300
 /*
  * Fuzzes the writer of stack files. Each line of the input changes a valid answer of Docker: its
  * first byte selects a value, and the rest replaces that value, or becomes a key in it. A file that

@@ -1,4 +1,7 @@
 // links: buildkit
+// seeds: samples build_options
+// words: cli/buildkit/options.c
+// mutations: 8000
 /*
  * Fuzzes the reading of a build's options. The input is lines of KEY=VALUE, an empty line, and a
  * Dockerfile.

@@ -1,4 +1,7 @@
 // links: device
+// seeds: samples cdi
+// seeds: strings tests/unit/test_cdi.c
+// mutations: 8000
 /* Fuzzes CDI files, as YAML and as JSON, and the application of their edits. */
 #include "runtime/device/cdi.h"
 #include "runtime/device/cdi_file.h"

@@ -1,4 +1,10 @@
 // links: compose
+// seeds: files tests/apps/*/compose.yml deploy/board/compose.yaml deploy/shop/stack.yml
+// seeds: matches tests/data/stack_files/*.txt ^load (.+)
+// seeds: matches tests/compare/*/*.txt (?s)^--- compose.yml\n(.*?)^---
+// seeds: matches tests/data/http_sites/*.txt ^deploy \w+ (.+)
+// words: cli/compose/*.c
+// mutations: 2000
 /*
  * Fuzzes the stack file loader. The input has up to four parts, separated by form feeds: a stack
  * file, two more files for use with `include` or `extends`, and a .env file. Loading must

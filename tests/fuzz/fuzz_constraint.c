@@ -1,4 +1,7 @@
 // links: sched
+// seeds: matches tests/data/*/*.txt \b((?:node|engine)\.[\w.]+ ?[=!]= ?[\w./-]+)
+// words: manager/sched/constraint.c
+// mutations: 8000
 /* Fuzzes placement constraints: any constraint that parses must be safe to evaluate. */
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,4 +1,7 @@
 // links: proto
+// seeds: samples seccomp
+// seeds: strings tests/unit/test_container_options.c
+// mutations: 8000
 /* Fuzzes seccomp profiles, tmpfs options, device rules, device names and lists of CPUs. */
 #include "base/mem.h"
 #include "proto/container_options.h"

@@ -1,4 +1,8 @@
 // links: base
+// seeds: strings tests/unit/test_cron.c
+// seeds: samples time_zone
+// first byte: 0 1
+// mutations: 8000
 /*
  * Fuzzes cron expressions and time zone files. The first byte of the input selects the parser, and
  * the remaining bytes are parsed.

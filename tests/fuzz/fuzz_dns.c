@@ -1,4 +1,6 @@
 // links: overlay
+// seeds: samples dns
+// mutations: 8000
 /*
  * Fuzzes the code that handles DNS messages from containers and upstream servers. Parsing must stay
  * in bounds; answers must fit the available space and echo the query's ID.

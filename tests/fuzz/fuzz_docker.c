@@ -1,4 +1,8 @@
 // links: dockerd
+// seeds: samples json_edits
+// seeds: matches tests/data/dockerd/*.txt (?:GET|POST|DELETE) (/\S+)
+// words: cli/docker/routes.c
+// mutations: 500
 /*
  * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
  * bytes are seldom valid JSON, so the input is not used directly as a request body. Instead, it

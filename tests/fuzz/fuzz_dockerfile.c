@@ -1,4 +1,9 @@
 // links: front
+// seeds: files tests/apps/*/*/Dockerfile
+// seeds: matches tests/data/build*/*.txt ^(?:dockerfile )?((?:FROM|ARG) .+)
+// seeds: strings tests/unit/test_dockerfile.c tests/unit/test_dockerfile_checks.c
+// words: runtime/builder/front/*.c
+// mutations: 8000
 /* Fuzzes the Dockerfile parser, and runs the lint checks on every file that parses. */
 #include "base/mem.h"
 #include "runtime/builder/front/check.h"

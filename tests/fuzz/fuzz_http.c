@@ -1,4 +1,7 @@
 // links: http
+// seeds: samples http
+// words: tests/unit/test_http.c
+// mutations: 8000
 /*
  * Fuzzes the HTTP parser. The first input byte selects how the request begins (see `prefixes`), and
  * the second sets the size of each read.

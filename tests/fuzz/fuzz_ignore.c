@@ -1,4 +1,7 @@
 // links: front
+// seeds: strings tests/unit/test_ignore.c
+// seeds: files tests/integration/storefront/.dockerignore
+// mutations: 8000
 /*
  * Fuzzes .dockerignore patterns. The input is the text of a .dockerignore file, a NUL byte, and a
  * path to match. Matching must always terminate.

@@ -1,4 +1,7 @@
 // links: container
+// seeds: strings tests/unit/test_connections.c
+// words: tests/unit/test_connections.c
+// mutations: 8000
 /* Whatever a socket table holds, a port that nothing can listen on is reported as closed. */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,4 +1,6 @@
 // links: log
+// seeds: strings tests/unit/test_log.c
+// mutations: 8000
 /*
  * Fuzzes the parser of a log's records, and compares the search with a plain one. The input's first
  * line is the text to search for.

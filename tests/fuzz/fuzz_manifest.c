@@ -1,4 +1,8 @@
 // links: image
+// seeds: samples image_documents
+// seeds: matches tests/data/builder/*.txt ^ +(\{".+)
+// words: runtime/image/manifest.c
+// mutations: 8000
 /* Fuzzes the parsers for an image's JSON documents, which may come from a hostile registry. */
 #include "base/mem.h"
 #include "runtime/image/manifest.h"

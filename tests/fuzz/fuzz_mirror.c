@@ -1,4 +1,6 @@
 // links: mirror
+// seeds: samples mirror
+// mutations: 2000
 /*
  * Fuzzes the readers of deltas and indexes, which come from other nodes. The first byte chooses one,
  * and whether the rest is put into valid frames. A delta is only checked, because applying one makes

@@ -1,4 +1,6 @@
 // links: proto
+// seeds: samples choices
+// mutations: 8000
 /*
  * Fuzzes JSON requests to the Control API. Random bytes would rarely form valid field names, so the
  * input bytes select fields and values instead. Any accepted request must survive a round trip.

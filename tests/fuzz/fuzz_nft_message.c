@@ -1,4 +1,6 @@
 // links: nft base
+// seeds: samples netlink
+// mutations: 8000
 /* Fuzzes swarm-nft's readers of the kernel's messages, which carry other programs' notes. */
 #include "base/mem.h"
 #include "overlay/nft/messages.h"

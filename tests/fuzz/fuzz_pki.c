@@ -1,4 +1,7 @@
 // links: pki
+// seeds: files tests/fuzz/*.pem
+// seeds: strings tests/unit/test_pki.c tests/unit/test_keyfile.c
+// mutations: 500
 /*
  * Fuzzes the parsers for key files, certificate signing requests, join tokens and certificates. The
  * last three may come from unauthenticated peers.

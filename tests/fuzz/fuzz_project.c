@@ -1,4 +1,6 @@
 // links: project
+// seeds: samples listings
+// mutations: 8000
 /* No listing that passes as valid may lead out of its directory. Each line of input is an entry. */
 #include "base/assert.h"
 #include "base/mem.h"

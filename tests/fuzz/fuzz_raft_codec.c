@@ -1,4 +1,6 @@
 // links: consensus
+// seeds: samples raft_frames
+// mutations: 8000
 /*
  * Fuzzes the decoder for the Raft frames that managers exchange. Decoding must terminate.
  * Re-encoding a decoded frame must preserve its size, type and term.

@@ -1,4 +1,7 @@
 // links: overlay_dns
+// seeds: matches tests/unit/test_dns_zone.c "(.*(?:nameserver|search|domain) .*)"
+// words: overlay/dns/resolv_conf.c
+// mutations: 8000
 /* The search line that is made from any resolv.conf must be read back unchanged. */
 #include "base/assert.h"
 #include "base/mem.h"

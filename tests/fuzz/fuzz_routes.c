@@ -1,4 +1,8 @@
 // links: sites
+// seeds: samples traefik_labels
+// seeds: strings tests/unit/test_access_log.c
+// seeds: matches tests/data/http_sites/routes.txt ([\w.*]+\.com[\w/:]*)
+// mutations: 2000
 /*
  * Fuzzes the parts of a route, a line of the access log, and Traefik's labels. The input has a line
  * for each label: its first byte picks the key, and the rest is the value.

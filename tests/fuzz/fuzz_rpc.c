@@ -1,4 +1,7 @@
 // links: rpc
+// seeds: samples http2
+// first byte: 128 255
+// mutations: 2000
 /*
  * Fuzzes the server's side of an unencrypted connection. The first input byte controls the run. Its
  * low seven bits give the size of each read. If its top bit is set, the input is preceded by the

@@ -1,4 +1,6 @@
 // links: overlay
+// seeds: samples saved_views
+// mutations: 8000
 /* Fuzzes the reader of the file in which an agent saves a network's view. */
 #include "base/assert.h"
 #include "overlay/saved_view.h"

@@ -1,4 +1,8 @@
 // links: front
+// seeds: strings tests/unit/test_shellword.c
+// seeds: matches tests/data/builder/*.txt (\S*\$\{\S+)
+// first byte: 0 15
+// mutations: 8000
 /*
  * Fuzzes shell-style expansion in Dockerfiles, including every form of ${…}. The first input byte
  * sets the options. Expansion must terminate and stay within its limits.

@@ -1,4 +1,8 @@
 // links: compose image
+// seeds: matches tests/data/stack_files/options.txt ^--\S+ (.+)
+// first byte: 0 1 2 3 4 5 6 7
+// words: tests/unit/test_units.c
+// mutations: 8000
 /*
  * Fuzzes the parsers for ports, mounts and other option values. The first byte of the input selects
  * the parser.

@@ -1,4 +1,6 @@
 // links: cli
+// seeds: strings tests/unit/test_ssh.c
+// mutations: 8000
 /* Fuzzes ssh destinations, which must survive being saved as URLs, and a release's SHA256SUMS. */
 #include "base/mem.h"
 #include "base/str.h"

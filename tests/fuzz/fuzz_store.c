@@ -1,4 +1,6 @@
 // links: store
+// seeds: samples store_commands
+// mutations: 8000
 /*
  * Fuzzes the managers' store. Each input is used twice: first as a Raft log entry, and then as a
  * snapshot. An entry that is refused must leave the store unchanged.

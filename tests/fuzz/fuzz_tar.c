@@ -1,4 +1,6 @@
 // links: image
+// seeds: samples tar_entries
+// mutations: 200
 /*
  * Fuzzes the handling of image layers, using tar archives with arbitrary entries. The input gives
  * each entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's

@@ -1,4 +1,7 @@
 // links: proto base
+// seeds: strings tests/unit/test_template.c
+// words: base/template*.c
+// mutations: 2000
 /*
  * Fuzzes templates. The input is used both as a --format template and as the content of a templated
  * Docker config. Expansion must terminate and stay within its limits.

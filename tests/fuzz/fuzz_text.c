@@ -1,4 +1,6 @@
 // links: base
+// seeds: samples encoded_text
+// mutations: 8000
 /* Fuzzes the decoder of text files. What it makes of UTF-16 must be valid UTF-8. */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,4 +1,6 @@
 // links: cli_output
+// seeds: matches tests/unit/test_cli_text.c "([^"\n]*\d[^"\n]*)"
+// mutations: 8000
 /* Fuzzes the parser of the times that people type. An age never lies in the future. */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,4 +1,7 @@
 // links: dashboard
+// seeds: samples websocket
+// first byte: 0 255
+// mutations: 8000
 /* Fuzzes the WebSocket frame parser. The first input byte sets the size of each read. */
 #include "base/assert.h"
 #include "base/str.h"
