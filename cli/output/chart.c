@@ -14,12 +14,13 @@ static const char *const letters[LEVELS + 1] = {" ", ".", ".", ":", ":", "+", "+
 static const char *cell_text(const struct chart_axis *axis, uint64_t value, uint64_t top,
 			     unsigned row, unsigned n_rows)
 {
+	if (value == 0) /* then `top` may be 0 too */
+		return row == 0 ? "_" : " ";
+
 	/* Anything above 0 is visible. */
 	double height = (double)value / (double)top * n_rows * LEVELS + 0.5;
 	int level = (height < 1 ? 1 : (int)height) - (int)row * LEVELS;
 
-	if (value == 0)
-		return row == 0 ? "_" : " ";
 	if (level < 0)
 		level = 0;
 	return (axis->is_utf8 ? blocks : letters)[level < LEVELS ? level : LEVELS];
