@@ -141,8 +141,9 @@ static Pb__ImageResolveRequest *make_request(const struct sw_strmap *image_names
 /* A service may run the image that another one builds. */
 static bool may_be_built(const struct compose_result *stack, const char *image)
 {
-	for (const struct compose_build *b = stack->builds; b < stack->builds + stack->n_builds;
-	     b++) {
+	for (size_t i = 0; i < stack->n_builds; i++) {
+		const struct compose_build *b = &stack->builds[i];
+
 		if (image_equal_ignoring_digest(b->image, image))
 			return true;
 		for (char **tag = b->tags; tag != NULL && *tag != NULL; tag++)

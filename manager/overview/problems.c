@@ -627,13 +627,15 @@ static void add_quorum_problem(struct reply_builder *b)
 	const char *leader_name = NULL;
 	Pb__Problem *problem;
 
-	for (const Pb__ManagerStatus *m = b->context->managers;
-	     m < b->context->managers + n_managers; m++)
+	for (size_t i = 0; i < n_managers; i++) {
+		const Pb__ManagerStatus *m = &b->context->managers[i];
+
 		if (m->leader)
 			leader_name = manager_name(b, m);
 		else if (!m->reachable)
 			sw_buf_addf(&names, "%s%s", n_unreachable++ > 0 ? ", " : "",
 				    manager_name(b, m));
+	}
 	b->reply->has_leader = leader_name != NULL;
 	b->reply->quorum =
 		sw_asprintf("%zu manager%s, %s%s", n_managers, n_managers == 1 ? "" : "s",

@@ -139,9 +139,11 @@ static void add_node_troubles(struct reply_builder *b)
 	sw_auto(ordered_map) struct ordered_map groups = {0};
 	struct ordered_map_iter it;
 
-	for (const struct axis_item *item = o->nodes.items;
-	     item < o->nodes.items + o->nodes.n_items; item++)
+	for (size_t i = 0; i < o->nodes.n_items; i++) {
+		const struct axis_item *item = &o->nodes.items[i];
+
 		add_to_groups(&groups, o->store, store_node(o->store, item->id), item->name);
+	}
 	it = ordered_map_begin(&groups);
 	for (struct trouble_group *g; (g = ordered_map_next(&it)) != NULL; free(g))
 		if (g->service != NULL)

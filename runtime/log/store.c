@@ -306,8 +306,9 @@ static void apply_age_and_size(struct sweep *w, struct service *s)
 {
 	const struct log_limits *l = w->limits;
 
-	if (s->n_files > 0)
-		qsort(s->files, s->n_files, sizeof *s->files, compare_oldest_first);
+	if (s->n_files == 0)
+		return;
+	qsort(s->files, s->n_files, sizeof *s->files, compare_oldest_first);
 	for (struct file *f = s->files; f != s->files + s->n_files; f++)
 		if (f->modified_ns / 1000000 < l->now_ms - l->max_age_ms ||
 		    (!f->is_live && s->n_bytes + s->n_pinned_bytes > l->max_service_bytes))
