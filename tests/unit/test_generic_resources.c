@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "proto/generic_resources.h"
 #include "proto/msg.h"
+#include "tests/unit/cases.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +29,7 @@ static json_t *load_cases(const char *file_name)
 	json_t *json = json_load_file(path, 0, NULL);
 
 	if (json == NULL)
-		print_message("skipped: the reference cases were not found (%s)\n", file_name);
+		skip_for_missing_path(path);
 	return json;
 }
 
@@ -66,8 +67,6 @@ static void generic_node_resources_are_parsed(void **state)
 	size_t i, k;
 
 	(void)state;
-	if (document == NULL)
-		skip();
 	assert_true(json_array_size(json_object_get(document, "cases")) > 0);
 	json_array_foreach (json_object_get(document, "cases"), i, test_case) {
 		Pb__Resources *r = new_resources();
@@ -177,8 +176,6 @@ static void tasks_claim_generic_resources(void **state)
 	size_t i;
 
 	(void)state;
-	if (document == NULL)
-		skip();
 	json_array_foreach (json_object_get(document, "cases"), i, test_case)
 		run_claim_case(test_case);
 	json_decref(document);

@@ -89,6 +89,15 @@ static unsigned count_proc_task_entries(void)
 	return n;
 }
 
+/* The disk is always half full, which is above the test's watermark. */
+int statvfs(const char *path, struct statvfs *ret)
+{
+	(void)path;
+	*ret = (struct statvfs){
+		.f_frsize = 1 << 30, .f_blocks = 100, .f_bfree = 50, .f_bavail = 50};
+	return 0;
+}
+
 static void images_that_may_be_needed_are_kept(void **state)
 {
 	struct world *w = *state;
@@ -96,12 +105,9 @@ static void images_that_may_be_needed_are_kept(void **state)
 	const struct rpc_method_table tables[] = {{manager_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct img_store *store;
-	struct statvfs disk;
 	struct sw_error err;
 	unsigned n_entries_before;
 
-	if (statvfs("/tmp", &disk) != 0 || (disk.f_blocks - disk.f_bfree) < disk.f_blocks / 50)
-		skip(); /* the test sets the watermark to 1%, and needs at least 2% in use */
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(img_store_open(dir, &store, &err), 0);
 	manager.world = w;
