@@ -1,4 +1,5 @@
 // links: cli
+// with: lib/fast_scrypt.c
 /*
  * Tests how backups are written and read. A file is refused if it is damaged, truncated or not a
  * backup, or if the passphrase is wrong. A backup starts with an unencrypted header. The content

@@ -399,17 +399,19 @@ static void a_base_file_is_loaded_only_once(void **state)
 
 static void runaway_includes_and_extends_are_refused(void **state)
 {
-	sw_autofree char *unclosed_list = repeat_line("x: &x [", "%d,", 1000);
+	/* A long string counts as many values, so few copies of it reach the limit. */
+	sw_autofree char *anchor = sw_asprintf("x-a: &a a%06400d\nx: [", 0);
+	sw_autofree char *unclosed_list = repeat_line(anchor, "*a, %d, ", 100);
 	sw_autofree char *large_file =
 		sw_asprintf("%s]\nservices: {b: {image: x}}\n", unclosed_list);
 	sw_autofree char *includes =
 		repeat_line("include:\n", "  - {path: many.yml, env_file: []} #%d\n", 999);
-	sw_autofree char *labeled_base =
-		repeat_line("services:\n  b:\n    image: x\n    labels:\n", "      l%d: x\n", 1000);
+	sw_autofree char *labeled_base = repeat_line("services:\n  b:\n    image: x\n    labels:\n",
+						     "      l%1$d: x%1$06400d\n", 20);
 	sw_autofree char *extending_services =
 		repeat_line(labeled_base, "  s%d: {extends: b}\n", 1000);
 	sw_autofree char *capabilities = repeat_line(
-		"services:\n  b:\n    image: x\n    cap_add:\n", "      - c%d\n", 50000);
+		"services:\n  b:\n    image: x\n    cap_add:\n", "      - c%d\n", 23000);
 	sw_autofree char *more_capabilities = sw_asprintf("%s      - more\n", capabilities);
 	const char *const many_includes[] = {"a.yml", includes, "many.yml", large_file, NULL};
 	const char *const many_extends[] = {"a.yml", extending_services, NULL};

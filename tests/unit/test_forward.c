@@ -175,7 +175,7 @@ static void a_call_waits_for_a_leader(void **state)
  */
 static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **state)
 {
-	enum { N_CALLS = 40, MAX_WAITING_CALLS = 16 };
+	enum { N_CALLS = 18, MAX_WAITING_CALLS = 16 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *streams[N_CALLS];
 

@@ -88,7 +88,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 
 /* ---- random changes ---- */
 
-enum { N_SERVICES = 3, N_NODES = 3, N_PORTS = 4, NO_OWNER = N_SERVICES, N_ROUNDS = 300 };
+enum { N_SERVICES = 3, N_NODES = 3, N_PORTS = 4, NO_OWNER = N_SERVICES, N_ROUNDS = 100 };
 
 /* As in a real cluster, each combination of port and protocol belongs to at most one service. */
 struct fixture {

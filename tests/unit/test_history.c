@@ -1,5 +1,5 @@
 // links: agent_history
-// with: lib/msg_text.c
+// with: lib/msg_text.c lib/no_fsync.c
 /* Tests a node's side of history: the ledger of services, the trends, and the file. */
 #include "agent/history/alarms.h"
 #include "agent/history/history_db.h"
@@ -254,8 +254,16 @@ static void samples_are_combined_and_gaps_stay(void **state)
 
 static void old_samples_get_coarse_and_then_go(void **state)
 {
+	/* Repeats a sample every half hour for 29 days. Recording each one would take seconds. */
+	static const char repeat[] =
+		"WITH k(i) AS (SELECT 1 UNION SELECT i + 1 FROM k LIMIT 29 * 48 - 1)"
+		" INSERT INTO fine(time_ms, weight, hash, data)"
+		" SELECT time_ms + i * 1800000, weight, hash, data FROM fine, k";
+
 	(void)state;
-	for (int64_t t = T0; t < T0 + 32 * DAY; t += t < T0 + 29 * DAY ? 30 * MINUTE : MINUTE)
+	record(T0, 1);
+	assert_int_equal(sqlite3_exec(db.conn, repeat, NULL, NULL, NULL), SQLITE_OK);
+	for (int64_t t = T0 + 29 * DAY; t < T0 + 32 * DAY; t += MINUTE)
 		record(t, 1);
 	assert_string_equal(query(T0 + 30 * DAY, MINUTE, 1), "0, 0=1/1/1");
 	assert_string_equal(query(T0 + 29 * DAY, MINUTE, 1), "");

@@ -18,9 +18,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
@@ -33,7 +35,7 @@ static char temp_dir[64];
 static int setup(void **state)
 {
 	(void)state;
-	if (geteuid() != 0) {
+	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
 		printf("skipped: layers need root\n");
 		exit(77); /* CTest's code for a skipped test */
 	}
@@ -590,6 +592,7 @@ static long cpu_ms_to_pack_hard_links(int n)
 	struct sw_error err;
 
 	assert_int_equal(mkdir(dir, 0755), 0);
+	assert_int_equal(mount("tmpfs", dir, "tmpfs", 0, NULL), 0); /* much faster than a disk */
 	for (int i = 0; i < n; i++) {
 		sw_autofree char *a = sw_asprintf("%s/a%d", dir, i);
 		sw_autofree char *b = sw_asprintf("%s/b%d", dir, i);
@@ -601,6 +604,7 @@ static long cpu_ms_to_pack_hard_links(int n)
 	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, &err), 0);
 	getrusage(RUSAGE_SELF, &after);
 	assert_int_equal(packed.n_entries, 2 * n);
+	assert_int_equal(umount(dir), 0);
 	return (after.ru_utime.tv_sec - before.ru_utime.tv_sec) * 1000 +
 	       (after.ru_utime.tv_usec - before.ru_utime.tv_usec) / 1000;
 }

@@ -9,6 +9,7 @@
  * that is rejected as too large.
  */
 #include "base/str.h"
+#include "tests/lib/sanitizer.h"
 #include "tests/unit/leader_fixture.h"
 
 enum { SMALL_NETWORK_ID = 77 };
@@ -202,20 +203,25 @@ static void an_update_counts_failures_even_without_task_history(void **state)
  */
 static void a_thousand_crash_loops_produce_few_raft_entries(void **state)
 {
-	enum { N_TASKS = 1000, DURATION_S = 60 };
+	enum { N_TASKS = HAS_ADDRESS_SANITIZER ? 200 : 1000, DURATION_S = 60 };
 	struct world *w = world_new();
 	struct sw_rand rand;
 	int64_t *next_report_ms = sw_new_n(int64_t, N_TASKS);
 	uint32_t *n_reports = sw_new_n(uint32_t, N_TASKS);
-	uint64_t index_before;
+	bool is_report_due[(DURATION_S + 30) * 1000] = {
+		0}; /* for each millisecond since the start */
+	uint64_t index_before, start_ms;
 
 	(void)state;
 	sw_rand_init(&rand, 3);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, N_TASKS, NO_NETWORK);
 	run_for_ms(w, 1000);
 	assert_int_equal(count_running(w, ALL_NODES), N_TASKS);
-	for (int i = 0; i < N_TASKS; i++)
+	start_ms = w->now_ms;
+	for (int i = 0; i < N_TASKS; i++) {
 		next_report_ms[i] = (int64_t)(w->now_ms + sw_rand_below(&rand, 30000));
+		is_report_due[next_report_ms[i] - start_ms] = true;
+	}
 	index_before = w->log_index;
 	for (uint64_t end_ms = w->now_ms + DURATION_S * 1000; w->now_ms < end_ms; w->now_ms++) {
 		struct store_iter it = {0};
@@ -224,7 +230,9 @@ static void a_thousand_crash_loops_produce_few_raft_entries(void **state)
 		for (uint64_t id = 1; id <= N_NODES && w->now_ms % 100 == 0; id++)
 			leader_record_heartbeat(w->leader, id, w->now_ms);
 		for (const Pb__Task *t;
-		     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL; i++) {
+		     is_report_due[w->now_ms - start_ms] &&
+		     (t = store_next_service_task(w->store, web_service_id(w), &it)) != NULL;
+		     i++) {
 			Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 			if ((int64_t)w->now_ms < next_report_ms[i])
@@ -234,6 +242,7 @@ static void a_thousand_crash_loops_produce_few_raft_entries(void **state)
 			s.restarting = n_reports[i] % 2 == 0;
 			s.restarts = ++n_reports[i];
 			next_report_ms[i] = (int64_t)w->now_ms + (s.restarting ? 30000 : 20);
+			is_report_due[next_report_ms[i] - start_ms] = true;
 			leader_record_status(w->leader, t->node_id, &s);
 		}
 		while (leader_has_work(w->leader) ||

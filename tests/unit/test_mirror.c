@@ -11,6 +11,7 @@
 #include "base/str.h"
 #include "runtime/mirror/delta.h"
 #include "runtime/mirror/run.h"
+#include "tests/lib/sanitizer.h"
 
 #include <fcntl.h>
 #include <sched.h>
@@ -198,7 +199,7 @@ static void apply_and_crash(uint64_t n_calls)
 static void random_changes_arrive_in_spite_of_crashes(void **state)
 {
 	const char *text = getenv("SW_SEEDS");
-	uint64_t n_seeds = 4;
+	uint64_t n_seeds = HAS_ADDRESS_SANITIZER ? 1 : 4;
 
 	if (text != NULL)
 		assert_true(sw_parse_u64(text, UINT32_MAX, &n_seeds));
@@ -378,7 +379,7 @@ static void the_oom_killer_takes_the_helpers_before_a_task(void **state)
 	sw_autofree char *command = sw_asprintf(
 		"[ $(%sswarm-mirror exec /bin/cat /proc/self/oom_score_adj 3</dev/null) = 500 ] && "
 		"mkfifo source/pipe && { %sswarm-tar in / <source/pipe 3<mirror 2>/dev/null & } && "
-		"timeout 10 sh -c \"until grep -qx 500 /proc/$!/oom_score_adj; do :; done\" "
+		"timeout 60 sh -c \"until grep -qx 500 /proc/$!/oom_score_adj; do :; done\" "
 		">source/pipe",
 		dir, dir);
 

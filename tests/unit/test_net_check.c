@@ -396,9 +396,11 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 			expected_rc);
 		tx = store_tx_new(w->store, ++w->now_ms);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
+		/* With a sanitizer's realloc(), msg_add would copy the list each time. */
+		s->ports = sw_realloc(s->ports, (MAX_PORTS + excess) * sizeof *s->ports);
 		for (uint32_t i = 2; i <= MAX_PORTS + excess; i++)
-			msg_add(&s->ports, &s->n_ports,
-				make_port(i, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""));
+			s->ports[s->n_ports++] =
+				make_port(i, PB__PUBLISH_MODE__PUBLISH_INGRESS, "");
 		commit(w, tx);
 		store_tx_free(tx);
 		assert_int_equal(

@@ -21,6 +21,7 @@
 #include "proto/msg.h"
 #include "proto/project_mount.h"
 #include "runtime/project/pack.h"
+#include "tests/lib/sanitizer.h"
 
 #include <fcntl.h>
 #include <stdarg.h>
@@ -431,7 +432,7 @@ static void run_seed(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	uint64_t n_seeds = 10, first = 1;
+	uint64_t n_seeds = HAS_ADDRESS_SANITIZER ? 3 : 10, first = 1;
 	char dir[64];
 
 	if ((argc > 1 && !sw_parse_u64(argv[1], UINT32_MAX, &n_seeds)) ||

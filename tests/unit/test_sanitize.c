@@ -121,7 +121,7 @@ static void an_accepted_description_can_be_unpacked(void **state)
 		for (size_t k = 0; k < SW_COUNT(lists); k++) {
 			for (size_t n = 0; n < SW_COUNT(entries); n++)
 				entries[n] = lists[k].entry;
-			for (size_t n = 1000; n < SW_COUNT(entries); n += 1000) {
+			for (size_t n = 1000; n < SW_COUNT(entries); n += n / 8) {
 				*lists[k].count = n;
 				assert_true(check_description_limits(&d, NULL) != 0 ||
 					    can_be_unpacked(&d));

@@ -365,7 +365,7 @@ static void the_work_limit_applies_to_loops_without_output(void **state)
 	struct sw_error err;
 
 	(void)state;
-	for (int i = 0; i < 1100; i++)
+	for (int i = 0; i < 110000; i++)
 		json_array_append_new(list, json_null());
 	assert_int_equal(template_render("{{range $}}{{range $}}{{end}}{{end}}", list, &out, &err),
 			 SW_EINVAL);
@@ -376,7 +376,7 @@ static void the_work_limit_applies_to_loops_without_output(void **state)
 			 0);
 	/* Comments count toward the work limit too. */
 	sw_buf_add_str(&comment_loop, "{{range $}}");
-	for (int i = 0; i < 1000; i++)
+	for (int i = 0; i < 10; i++)
 		sw_buf_add_str(&comment_loop, "{{/**/}}");
 	sw_buf_add_str(&comment_loop, "{{end}}");
 	assert_int_equal(template_render(sw_buf_str(&comment_loop), list, &out, &err), SW_EINVAL);
