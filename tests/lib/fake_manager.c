@@ -23,12 +23,6 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-/*
- * How long to wait before refusing a Watch call. The delay lets a swarmctl command with a short
- * timeout give up before the refusal arrives.
- */
-enum { REFUSAL_DELAY_MS = 250 };
-
 static struct fake_manager *fake;
 static uv_loop_t loop;
 static char *ca_cert, *ca_key;
@@ -225,7 +219,7 @@ static void send_scripted_changes(struct rpc_stream *s)
 /*
  * Sends the existing objects, followed by the changes from the test's "later" lines. Then stays
  * silent until the caller hangs up. A "refuse Watch" line makes the call fail after
- * REFUSAL_DELAY_MS. A "refuse Watch:now" line makes it fail at once.
+ * those events. A "refuse Watch:now" line makes it fail at once.
  */
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -245,7 +239,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	uv_timer_init(&loop, &w->timer);
 	w->timer.data = w;
 	if (canned_take_refusal(&fake->canned, "Watch", &w->refusal))
-		uv_timer_start(&w->timer, watcher_on_timer, REFUSAL_DELAY_MS, 0);
+		uv_timer_start(&w->timer, watcher_on_timer, 0, 0);
 	event.time_ms = sw_wall_ms();
 	for (size_t i = 0; i < request->n_kinds; i++) {
 		event.id = 0;

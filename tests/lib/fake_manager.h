@@ -6,8 +6,8 @@
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
- * If a "refuse" line names Watch, the process sends the existing objects, and then fails the call
- * after a short delay. The test can also supply these lines:
+ * If a "refuse" line names Watch, the process sends the existing objects, and then fails the call.
+ * The test can also supply these lines:
  *
  *     once ClusterGet self_id: 1     a one-time reply, which takes priority over "answer"
  *     later TASK id: 7               a change that Watch reports after the existing objects

@@ -1,5 +1,5 @@
 // links: cli
-// with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
+// with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c lib/no_fsync.c lib/fast_scrypt.c
 /*
  * Runs every swarmctl command against fake managers and a fake agent, which record the requests
  * they get. The test cases are the transcripts in data/commands (see lib/transcript.h). A line such
@@ -22,11 +22,15 @@
  *     env NAME=VALUE     sets a variable for the next command
  *     terminal 1         connects the next command's file descriptor 1 to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
+ *     fast-clock         makes the next command's timeouts expire without waiting
  *     sh COMMAND         runs a shell command and shows its output
  *     no-reruns          turns off reruns (see below) for the rest of the transcript
  *
  * Commands are also rerun with variations. check_options leaves out one option at a time, and
  * check_failures makes each of the command's calls fail in turn.
+ *
+ * If a sanitizer ends this test without a word, its report went to a command's standard error. To
+ * get it, add log_path=FILE to ASAN_OPTIONS and UBSAN_OPTIONS.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -39,7 +43,6 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
-#include <openssl/evp.h>
 #include <pty.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -48,6 +51,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -57,15 +61,50 @@
 #include <cmocka.h>
 
 enum { NOW_S = 1780315200 }; /* 2026-06-01T12:00:00Z */
-enum { MAX_TEXT_BYTES = 4 << 20, TIMEOUT_S = 120 };
+enum { MAX_TEXT_BYTES = 4 << 20, TIMEOUT_S = 120, CLOCK_STEP_MS = 10 };
 
-/* The wall clock is frozen, so that output such as "3 hours ago" is stable. */
+static struct fake_manager *manager; /* NULL in the manager's own process */
+static _Atomic int64_t monotonic_ms = 1000000;
+static _Atomic bool is_clock_fast;
+
+/*
+ * The wall clock is frozen, so that output such as "3 hours ago" is stable. The monotonic clock moves
+ * only while the command sleeps, so that a busy host causes no timeout and no warning.
+ */
 int clock_gettime(clockid_t id, struct timespec *t)
 {
-	if (id != CLOCK_REALTIME)
-		return (int)syscall(SYS_clock_gettime, id, t);
-	*t = (struct timespec){.tv_sec = NOW_S};
+	int64_t ms = id == CLOCK_REALTIME ? NOW_S * INT64_C(1000) : monotonic_ms;
+
+	*t = (struct timespec){ms / 1000, ms % 1000 * 1000000};
 	return 0;
+}
+
+static bool is_manager_busy(void)
+{
+	if (manager == NULL)
+		return false;
+
+	sw_autofree char *path = sw_asprintf("/proc/%d/stat", (int)manager->pid);
+	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char stat[64] = "";
+
+	return read(fd, stat, sizeof stat - 1) > 0 && strstr(stat, ") S ") == NULL;
+}
+
+/* libuv sleeps here. The time does not count if the manager is still working on an answer. */
+int epoll_pwait(int fd, struct epoll_event *events, int n, int timeout_ms, const sigset_t *mask)
+{
+	int step_ms = timeout_ms < CLOCK_STEP_MS ? timeout_ms : CLOCK_STEP_MS;
+	int n_ready = (int)syscall(SYS_epoll_pwait, fd, events, n, step_ms, mask, NSIG / 8);
+
+	if (n_ready == 0 && step_ms > 0 && !is_manager_busy())
+		monotonic_ms += is_clock_fast ? timeout_ms : step_ms;
+	return n_ready;
+}
+
+int epoll_wait(int fd, struct epoll_event *events, int n, int timeout_ms)
+{
+	return epoll_pwait(fd, events, n, timeout_ms, NULL);
 }
 
 /* OpenSSL checks certificates against this clock. */
@@ -74,26 +113,16 @@ time_t time(time_t *ret)
 	return ret != NULL ? (*ret = NOW_S) : NOW_S;
 }
 
-/* A fast stand-in for scrypt, which derives a backup's key. test_backup uses the real function. */
-int EVP_PBE_scrypt(const char *pass, size_t pass_len, const unsigned char *salt, size_t salt_len,
-		   uint64_t n, uint64_t r, uint64_t p, uint64_t max_memory, unsigned char *key,
-		   size_t key_len)
-{
-	(void)n, (void)r, (void)p, (void)max_memory;
-	return PKCS5_PBKDF2_HMAC(pass, (int)pass_len, salt, (int)salt_len, 1, EVP_sha256(),
-				 (int)key_len, key);
-}
-
-/* Shortens the one-second pause between two samples in `swarmctl top`. */
+/* Pauses, such as those between retries, take almost no real time. */
 int usleep(useconds_t us)
 {
 	const struct timespec t = {.tv_nsec = us > 0 ? 1000000 : 0};
 
+	monotonic_ms += us / 1000;
 	return nanosleep(&t, NULL);
 }
 
 static char temp_dir[] = "/tmp/test_commands.XXXXXX";
-static struct fake_manager *manager;
 /*
  * Records what the transcripts have covered. Each key is a command or an option, such as "node rm"
  * or "node rm --force". The value is a dummy pointer, or NULL for an option that had no effect.
@@ -421,6 +450,7 @@ static void run_command_line(struct transcript *t, const char *line, char prompt
 	restore_variable();
 	terminal_fd = -1;
 	disk_full = false;
+	is_clock_fast = false;
 	result_fini(&r);
 	sw_strv_free(words);
 	free(take_ptr(&script.input));
@@ -505,6 +535,8 @@ static void handle_line(struct transcript *t, const char *line)
 		run_shell(t, rest);
 	else if (sw_streq(line, "disk-full"))
 		disk_full = true;
+	else if (sw_streq(line, "fast-clock"))
+		is_clock_fast = true;
 	else if (sw_streq(line, "no-reruns"))
 		script.no_reruns = true;
 	else if (sw_skip_prefix(line, "object ") != NULL)
