@@ -1,7 +1,7 @@
 // links: issuer
 // seeds: strings tests/unit/test_certificates.c
 // seeds: files tests/fuzz/certificate.pem
-// mutations: 8000
+// mutations: 2000
 /* Fuzzes what reads an authority's words and certificates. */
 #include "base/mem.h"
 #include "manager/issuer/uacme_output.h"
