@@ -16,6 +16,7 @@
 #include "proto/pki/pki.h"
 #include "proto/raft.pb-c.h"
 #include "proto/rpc/internal.h"
+#include "tests/unit/loop_time.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -1,4 +1,5 @@
 // links: manager
+// with: lib/no_fsync.c
 /*
  * Tests the RPCs that an operator makes to a manager. The manager is real, with its Raft log and
  * RPC server, but the agent is a fake.

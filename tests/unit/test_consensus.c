@@ -1,4 +1,5 @@
 // links: consensus
+// with: lib/no_fsync.c
 /*
  * Tests the consensus module: replication, membership, damaged storage and recovery. The
  * Raft members use the real libraft, SQLite and event loop, but they all run in this process and
@@ -10,6 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/consensus/consensus.h"
+#include "tests/unit/loop_time.h"
 
 #include <fcntl.h>
 #include <setjmp.h>
@@ -631,7 +633,7 @@ static void a_stalled_host_does_not_cause_an_election(void **state)
 		deadline_ms = sw_mono_ms() + 150;
 		run_until(time_is_up, NULL);
 		assert_int_equal(find_leader(), leader);
-		usleep(900 * 1000); /* the host stalls */
+		clock_offset_ms += 900; /* the host stalls */
 	}
 	deadline_ms = sw_mono_ms() + 150;
 	run_until(time_is_up, NULL);

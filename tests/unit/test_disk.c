@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "tests/unit/frozen_time.h"
+#include "tests/unit/loop_time.h"
 
 #include <dlfcn.h>
 #include <setjmp.h>

@@ -19,6 +19,7 @@
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/assignment_fixture.h"
+#include "tests/unit/loop_time.h"
 #include "tests/unit/shifted_time.h"
 
 #include <stdio.h>

@@ -18,6 +18,7 @@
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/frozen_time.h"
+#include "tests/unit/loop_time.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -10,6 +10,7 @@
 #include "overlay/dns/dns_msg.h"
 #include "overlay/dns/dns_server.h"
 #include "tests/unit/frozen_time.h"
+#include "tests/unit/loop_time.h"
 #include "tests/unit/view_fixture.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,5 @@
 // links: manager
+// with: lib/no_fsync.c
 /*
  * Runs several managers in one event loop, to test Raft membership, authentication between
  * managers, the forwarding of agent reports, and recovery from the loss of a majority.

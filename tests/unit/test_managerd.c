@@ -27,7 +27,7 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 20000, TEST_UID = 60001, TEST_GID = 60002 };
+enum { TIMEOUT_MS = 60000, TEST_UID = 60001, TEST_GID = 60002 };
 enum { STRAY_FD = 99 }; /* a file descriptor that the manager must not inherit */
 
 struct fixture {

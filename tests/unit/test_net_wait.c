@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "overlay/net.h"
 #include "tests/unit/frozen_time.h"
+#include "tests/unit/loop_time.h"
 
 #include <sched.h>
 #include <setjmp.h>

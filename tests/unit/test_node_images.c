@@ -30,6 +30,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/lib/registry.h"
 #include "tests/lib/transcript.h"
+#include "tests/unit/loop_time.h"
 
 #include <setjmp.h>
 #include <signal.h>

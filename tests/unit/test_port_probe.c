@@ -9,11 +9,13 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 #include "proto/probe.h"
+#include "tests/unit/frozen_time.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,6 +27,16 @@
 #include <cmocka.h>
 
 enum { MAX_PROBES = 200 };
+
+/* The clock moves only here, so no probe expires while the test waits for a processor. */
+int poll(struct pollfd *fds, nfds_t n, int timeout_ms)
+{
+	const struct timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
+	int n_ready = ppoll(fds, n, &timeout, NULL);
+
+	fake_now_ms += n_ready == 0 ? (uint64_t)timeout_ms : 1;
+	return n_ready;
+}
 
 /* The arguments for one call to port_probe_run. */
 struct batch {

@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "manager/consensus/codec.h"
 #include "tests/lib/raft_dir.h"
+#include "tests/unit/loop_time.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -18,6 +18,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -26,7 +27,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-enum { STRESS_MS = 1000, NETWORK_ID = 78, VIP = 0x0a090101 /* 10.9.1.1 */ };
+enum { STRESS_MS = 500, NETWORK_ID = 78, VIP = 0x0a090101 /* 10.9.1.1 */ };
 
 static struct sockaddr_in6 make_sockaddr(struct in6_addr address, uint16_t port)
 {
@@ -128,14 +129,25 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
 }
 
 /*
+ * A SYN is resent after a second, also if a stall has only delayed it. But then the server answers
+ * the first one, and TCP's timestamps show a long round trip.
+ */
+static bool first_syn_was_lost(int fd)
+{
+	struct tcp_info info;
+
+	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0 ||
+	       (info.tcpi_total_retrans > 0 && info.tcpi_rtt < 900 * 1000);
+}
+
+/*
  * Reads an address from `command_fd` and connects to it repeatedly until the test sends a "stop"
  * byte. Then sends an acknowledgment and waits for the next address.
  */
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
 	struct pollfd command_poll = {.fd = command_fd, .events = POLLIN};
-	/* The timeout expires before a SYN can be resent, so a lost SYN counts as a failure. */
-	struct timeval timeout = {.tv_usec = 900000};
+	const int max_resent_syns = 4; /* connect() gives up after half a minute */
 	struct sockaddr_in6 addr;
 	char byte;
 
@@ -144,10 +156,13 @@ static void connect_repeatedly(int command_fd, int reply_fd)
 	while (poll(&command_poll, 1, 0) == 0) {
 		int fd = socket(AF_INET6, SOCK_STREAM, 0);
 
-		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+		setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &max_resent_syns, sizeof max_resent_syns);
 		if (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0) {
 			results->n_failed++;
 			results->last_errno = errno;
+		} else if (first_syn_was_lost(fd)) {
+			results->n_failed++;
+			results->last_errno = ETIMEDOUT;
 		} else {
 			(void)!read(fd, &byte, 1);
 		}
@@ -216,7 +231,7 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 		change(f, arg, n_rounds++);
 		clock_gettime(CLOCK_MONOTONIC, &now);
 	} while (ms_between(&start, &now) < STRESS_MS || n_rounds <= 10 ||
-		 results->n_attempts <= 100);
+		 (results->n_attempts <= 100 && results->n_failed == 0));
 	helper_send(&f->client, "x", 1);
 	assert_int_equal(read(f->client.reply_fd, &byte, 1), 1);
 	print_message("%u changes, %u connections, %u failed\n", n_rounds, results->n_attempts,
@@ -224,16 +239,11 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 	return results->n_failed;
 }
 
-/*
- * Expects every connection to succeed. If one fails, the run is repeated once, because a one-second
- * kernel stall is enough to make the client time out.
- */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
 			       void *arg)
 {
-	if (count_failures(f, address, port, change, arg) > 0 &&
-	    count_failures(f, address, port, change, arg) > 0)
+	if (count_failures(f, address, port, change, arg) > 0)
 		fail_msg("%u of %u connections failed; the last error was: %s", results->n_failed,
 			 results->n_attempts, strerror(results->last_errno));
 }

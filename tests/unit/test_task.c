@@ -21,6 +21,7 @@
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
 #include "runtime/container/process.h"
+#include "tests/unit/loop_time.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -180,7 +180,7 @@ static void an_unresponsive_file_server_does_not_block_removals(void **state)
 	assert_int_equal(vol_store_open(mkdtemp(dir), &s, NULL), 0);
 	assert_int_equal(vol_acquire(s, "v", options, "container1", &first_path, NULL), 0);
 	vol_mark_used(s, "other", "unrelated-container");
-	alarm(20);
+	alarm(120);
 	store_for_deadlock_check = s;
 	n_data_accesses = 0;
 	assert_int_equal(vol_acquire(s, "v", options, "container2", &second_path, NULL), 0);

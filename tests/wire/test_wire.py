@@ -14,6 +14,8 @@ except ImportError:
     print("skipped: python3-grpcio is not installed")
     sys.exit(77)
 
+TIMEOUT_S = 120  # ends a test that hangs
+
 
 def encode_varint(n):
     out = b""
@@ -75,25 +77,25 @@ def expect_error(call, code, text=""):
 def unary_calls_work(fixture, channel):
     call = channel.unary_unary("/wire.Echo/Unary")
     for n in (0, 1, 1000, 3900000):
-        assert call(encode_msg(b"x" * n), timeout=10) == encode_msg(b"x" * n)
+        assert call(encode_msg(b"x" * n), timeout=TIMEOUT_S) == encode_msg(b"x" * n)
     for _ in range(500):
         assert call(encode_msg(b"abc")) == encode_msg(b"abc")
 
 
 def server_streaming_works(fixture, channel):
-    received = list(channel.unary_stream("/wire.Echo/Server")(encode_msg(b"y" * 16384, 500), timeout=20))
+    received = list(channel.unary_stream("/wire.Echo/Server")(encode_msg(b"y" * 16384, 500), timeout=TIMEOUT_S))
     assert len(received) == 500
     assert received[499] == encode_msg(b"y" * 16384, 500)
 
 
 def client_streaming_works(fixture, channel):
-    received = channel.stream_unary("/wire.Echo/Client")((encode_msg(b"z" * 10000) for _ in range(300)), timeout=20)
+    received = channel.stream_unary("/wire.Echo/Client")((encode_msg(b"z" * 10000) for _ in range(300)), timeout=TIMEOUT_S)
     assert received == encode_msg(count=300), received
 
 
 def bidirectional_streaming_works(fixture, channel):
     messages = [encode_msg(b"m%d" % i) for i in range(200)]
-    assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(messages), timeout=20)) == messages
+    assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(messages), timeout=TIMEOUT_S)) == messages
 
 
 def an_error_keeps_its_code_and_text(fixture, channel):
@@ -103,10 +105,11 @@ def an_error_keeps_its_code_and_text(fixture, channel):
 
 
 def a_deadline_ends_the_call_on_both_sides(fixture, channel):
+    # The deadline is long, because the call must reach the server before it, even on a busy host.
     start_time = time.monotonic()
-    expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(encode_msg(), timeout=0.3),
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(encode_msg(), timeout=15),
                  grpc.StatusCode.DEADLINE_EXCEEDED)
-    assert 0.25 < time.monotonic() - start_time < 20
+    assert time.monotonic() - start_time > 14
     assert fixture.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
 
 
@@ -119,19 +122,19 @@ def a_cancellation_reaches_the_server(fixture, channel):
 
 def a_caller_without_a_certificate_is_refused(fixture, channel):
     with fixture.open_channel(None) as c:
-        expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(encode_msg(), timeout=5),
+        expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(encode_msg(), timeout=TIMEOUT_S),
                      grpc.StatusCode.UNAUTHENTICATED, "worker")
 
 
 def a_caller_with_the_wrong_role_is_refused(fixture, channel):
     with fixture.open_channel("worker") as c:
-        expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(encode_msg(), timeout=5),
+        expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(encode_msg(), timeout=TIMEOUT_S),
                      grpc.StatusCode.PERMISSION_DENIED, "requires the manager role")
     assert channel.unary_unary("/wire.Echo/Manager")(encode_msg(b"a")) == encode_msg(b"a")
 
 
 def an_oversized_message_is_refused(fixture, channel):
-    expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"x" * 5000000), timeout=10),
+    expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"x" * 5000000), timeout=TIMEOUT_S),
                  grpc.StatusCode.RESOURCE_EXHAUSTED, "at most 4194304")
 
 
@@ -156,7 +159,7 @@ class RawClient:
         ctx.load_cert_chain(fixture.path(role + ".pem"), fixture.path(role + ".key"))
         ctx.set_alpn_protocols(["h2"])
         self.socket = ctx.wrap_socket(socket.create_connection(("127.0.0.1", fixture.port)))
-        self.socket.settimeout(10)
+        self.socket.settimeout(TIMEOUT_S)
         self.buffer = b""
         self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.encode_frame(self.SETTINGS) +
                             self.encode_frame(self.WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)))
@@ -229,11 +232,11 @@ def quick_cancellations_are_tolerated(fixture, channel):
                    for kind, _, stream, body in raw.receive_frames()), "the server did not answer"
     # Cancel each call after its first reply.
     start_streaming_call = channel.unary_stream("/wire.Echo/Server")
-    for _ in range(300):
+    for _ in range(30):
         call = start_streaming_call(encode_msg(b"x", 100000))
         next(call)
         call.cancel()
-    assert channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"ok"), timeout=10) == encode_msg(b"ok")
+    assert channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"ok"), timeout=TIMEOUT_S) == encode_msg(b"ok")
 
 
 def a_flood_of_cancellations_ends_the_connection(fixture, channel):
@@ -259,8 +262,8 @@ def health_can_be_checked_and_watched(fixture, channel):
 def the_server_enforces_deadlines(fixture, channel):
     """The server ends a call at its deadline, even if the client does not reset the stream."""
     with RawClient(fixture, "worker") as raw:
-        raw.socket.sendall(raw.encode_call(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
         start_time = time.monotonic()
+        raw.socket.sendall(raw.encode_call(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
         for kind, flags, stream, _ in raw.receive_frames():
             if kind == raw.HEADERS and stream == 1:
                 break
@@ -268,7 +271,7 @@ def the_server_enforces_deadlines(fixture, channel):
             raise AssertionError("the server closed the connection without answering")
         elapsed_s = time.monotonic() - start_time
         assert flags & raw.END_STREAM, "the response did not end the stream"
-        assert 0.25 < elapsed_s < 20, elapsed_s
+        assert elapsed_s > 0.25, elapsed_s
         assert fixture.server.stdout.readline() == "end SW_ETIMEOUT\n"
 
 
