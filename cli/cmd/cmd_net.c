@@ -262,7 +262,8 @@ static void add_all_rows(struct report *r, const Pb__NetCheckReply *reply)
 
 		while (end < r->n_probes && r->probes[end].port == reply->ports[i])
 			end++;
-		add_port_rows(r, reply->ports[i], r->probes + begin, end - begin);
+		add_port_rows(r, reply->ports[i], end > begin ? r->probes + begin : NULL,
+			      end - begin);
 	}
 	for (size_t i = 0; i < reply->n_nodes; i++)
 		add_node_rows(r, reply->nodes[i]);
