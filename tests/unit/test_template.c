@@ -482,6 +482,13 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 		       "1048576");
 }
 
+/* The sanitizer's strstr() measures the whole text each time, so a long split would take minutes. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+	return "intercept_strstr=0";
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
