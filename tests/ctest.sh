@@ -32,9 +32,8 @@ check_skips() {
 
 # run_tests PRESET JOBS CTEST-OPTION...: runs the tests that the options select, JOBS at a time, and each once.
 run_tests() {
-	local dir=build/$1 status=0
-	local log=$dir/Testing/Temporary/LastTest.log
-	ctest --test-dir "$dir" --no-tests=error --output-on-failure -j "$2" "${@:3}" || status=1
+	local log=build/$1/Testing/Temporary/LastTest.log status=0
+	ctest --preset "$1" --no-tests=error --output-on-failure -j "$2" "${@:3}" || status=1
 	[ $status = 0 ] || list_failed_checks "$log"
 	check_skips "$log" || status=1
 	return $status

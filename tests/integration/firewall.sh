@@ -243,7 +243,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "firewalld stops" in_firewall_ns sh -c 'kill $(cat /run/firewalld.pid)'
 	check "firewalld's rules are gone" within 10 output_lacks firewalld on_node n2 nft list tables
 else
-	echo "     (skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work_dir/apt"))"
+	echo "skipped: the ufw and firewalld packages can't be fetched: $(tail -n 1 "$work_dir/apt")"
 fi
 # Give n3 a plain nftables firewall with the documented rules.
 on_node n3 nft -f - <<NFT

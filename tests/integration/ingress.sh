@@ -5,7 +5,6 @@
 set -uo pipefail
 LAB=${LAB:-ingress}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 client_ip=192.168.77.254 client_ip6=fd77::254 # node n1 has 192.168.77.1 and fd77::1, and so on
 
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }

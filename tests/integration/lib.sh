@@ -37,6 +37,7 @@ has_failed=0 # becomes 1 when a check fails
 n_checks=0
 background_pids=() # these processes are killed when the test ends
 integration_dir=$repo_dir/tests/integration
+PATH=$integration_dir/path:$PATH # Debian's python3: that of a version manager takes several times as long to start
 
 clean_up() {
 	local node pid

@@ -5,7 +5,6 @@
 set -uo pipefail
 LAB=${LAB:-mtu}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 
 declare -A link_mtu=([n1]=9000 [n2]=1500 [n3]=1400)
 smallest_mtu=1400

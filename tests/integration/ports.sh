@@ -6,7 +6,6 @@ set -uo pipefail
 LAB=${LAB:-ports}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 n1=192.168.77.1 n1_second=192.168.77.101 n2=192.168.77.2
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }

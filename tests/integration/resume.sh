@@ -9,7 +9,6 @@ LAB=${LAB:-resume}
 registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 start_lab 1 1
 store=/var/lib/swarm-lab/$LAB/n1/images # holds unpacked layers in l/, and partly downloaded layers (blobs) in part/
 

@@ -4,7 +4,6 @@
 set -uo pipefail
 LAB=${LAB:-access}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 start_lab 4 3 # n4 is a worker
 
 cat >"$work_dir/stack.yml" <<'YML'

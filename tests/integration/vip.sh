@@ -5,7 +5,6 @@
 set -uo pipefail
 LAB=${LAB:-vip}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-PATH=/usr/bin:$PATH # a version manager's python3 takes several times as long to start
 
 in_task_netns() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on NODE
 	local node=$1 ns

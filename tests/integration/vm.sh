@@ -80,10 +80,7 @@ SWARM_BIN=${SWARM_BIN:-$repo_dir/build/release/bin}
 start_lab 1 1 # This test cluster is started only to fill its registry with images, which the machine reuses.
 "$lab_script" down
 run_machine
-if [ -e "$work_dir/frozen" ] && ! grep -q '^FAIL' "$work_dir/console"; then
-	echo "== the machine froze before any check failed; booting it again"
-	run_machine
-fi
+check "the machine did not freeze" test ! -e "$work_dir/frozen"
 check "the checks in the virtual machine passed" grep -qx "exit 0" "$work_dir/console"
 [ $has_failed = 0 ] || tail -n 15 "$work_dir/console"
 finish_test

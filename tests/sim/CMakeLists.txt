@@ -24,12 +24,16 @@ add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c fa
 	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
 
-# sw_simulation(NAME FIRST COUNT COMMAND...): runs COUNT seeds. All but five have the label "seeds", which CI adds.
+set(n_quick 5)
+if(SW_SANITIZE) # there, one seed of the cluster takes half a minute
+	set(n_quick 2)
+endif()
+# sw_simulation(NAME FIRST COUNT COMMAND...): runs COUNT seeds. All but the first few have the label "seeds".
 function(sw_simulation NAME FIRST COUNT)
-	math(EXPR sixth "${FIRST} + 5")
-	math(EXPR n_others "${COUNT} - 5")
-	sw_test(sim.${NAME} sim ${ARGN} --seeds 5 --from ${FIRST})
-	sw_test(sim.${NAME}.more seeds ${ARGN} --seeds ${n_others} --from ${sixth})
+	math(EXPR next "${FIRST} + ${n_quick}")
+	math(EXPR n_others "${COUNT} - ${n_quick}")
+	sw_test(sim.${NAME} sim ${ARGN} --seeds ${n_quick} --from ${FIRST})
+	sw_test(sim.${NAME}.more seeds ${ARGN} --seeds ${n_others} --from ${next})
 endfunction()
 # These modes choose how unreliable the network is, and whether members join and leave (see raft_sim.c).
 foreach(mode hostile inorder members members-inorder)
