@@ -77,7 +77,5 @@ done
 check "the repair keeps the other program's table on the host" on_node n1 nft delete table inet theirs
 check "the repair keeps the other program's table in a sandbox" in_sandbox nft delete table inet theirs
 check "the original rules are restored" output_is "$rules_before" \
-	sh -c \
-	"$(declare -f list_rules on_node in_gate in_sandbox task_netns ctl); lab_script='$lab_script' run_dir='$run_dir'
-		list_rules on_node n1 && list_rules in_gate && list_rules in_sandbox"
+	eval 'list_rules on_node n1 && list_rules in_gate && list_rules in_sandbox'
 finish_test
