@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 50 s
+# Test: functional, 120 s
 # Tests certificates from an ACME authority and from secrets. The authority is pebble, on the lab's switch. It also
 # plays the only name server, and the lab has no way out.
 # shellcheck disable=SC2016,SC2317

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 80 s
+# Test: functional, 160 s
 # Test address_change_full: slow, 200 s: 4
 # Tests that the cluster recovers when hosts "move" (change their addresses), as happens with DHCP. First the managers
 # move one at a time, while writes continue. Then two managers swap addresses, and a host moves without a reboot.

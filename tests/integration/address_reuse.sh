@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # A container dies while its agent is down, and a client then tries to connect to the container's published port.
 # Later, a container of another service gets the same address. The client's retry must not reach that container.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 110 s
+# Test: functional, 350 s
 # Moves Compose projects from a real Docker into the cluster and back, while a client writes to them.
 # adopt_stack.sh does the same with a stack of Docker's swarm, and adopt/kills interrupts both kinds at random.
 # shellcheck disable=SC2016,SC2317

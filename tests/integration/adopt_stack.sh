@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 80 s
+# Test: functional, 210 s
 # Moves a stack from a real Docker swarm of three nodes into the cluster and back, while a client writes to it.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 60 s
+# Test: functional, 90 s
 # Test agent_full: slow, 100 s: 20 20 20
 # Tests an agent under stress. The test stops the agent during a deploy, kills shims (the containers' parent processes),
 # makes a file server unreachable, keeps the disk busy, and makes the node leave the cluster during a build. Nothing may

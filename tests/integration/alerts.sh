@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 140 s
 # A table of faults that users cause. For each, the cause must be on the screen of `up` or `status`, and a webhook must
 # get the alert, and its end after the repair. The faults overlap, as they would on a bad day.
 # unit/test_alerts.c has more faults of services, and checks in virtual time how soon their alerts come.

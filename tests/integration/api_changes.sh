@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 70 s
 # Changes "docker run" containers through the Docker API: names, networks, limits and files. Also tests the options
 # that protect a container, and the log drivers syslog and journald.
 # shellcheck disable=SC2016

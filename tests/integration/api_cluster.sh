@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 90 s
+# Test: functional, 240 s
 # Uses Docker's own clients to create, inspect and change a cluster of three managers and a worker. `python_client NAME`
 # imitates the API calls of a third-party tool. The helpers are defined in api/lib.sh.
 set -uo pipefail

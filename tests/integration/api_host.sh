@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 90 s
+# Test: functional, 210 s
 # Uses Docker's own clients to work with a host's containers and images: ps, exec, cp, build, run and docker-compose.
 # Also tests misbehaving clients, and kills managers and the agent while clients are connected.
 # Most helpers are in api/lib.sh.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Autolock: the keys on a manager's disk are encrypted, and the manager waits for the unlock key after a reboot.
 # The unlock key protects the disk key (identity/disk-key), which in turn protects the manager's other keys.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 120 s
 # Under Compose's rules, a release that crashes or does not listen costs no request, and `up` says why it failed.
 set -uo pipefail
 LAB=${LAB:-badrel}

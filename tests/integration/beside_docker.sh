@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 30 s
 # Tests `init` and plain deploys on a host where a real Docker runs a project. tests/data/commands/beside_docker.txt has
 # the other commands and cases.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 60 s
 # Test cli_results_full: slow, 150 s: 60
 # Checks that swarmctl's output is complete and correct, and that its exit status is 0 only on success.
 # The argument (default: 12) sets how many times `swarmctl run` is repeated.

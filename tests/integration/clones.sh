@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 80 s
 # Tests that a host with a copy of a node's identity is refused, while a node that changes its address is not.
 set -uo pipefail
 LAB=${LAB:-clones}
@@ -26,11 +26,12 @@ check "a service is pinned to n4" ctl n1 service create --name db --constraint n
 containers=$(list_containers)
 manager=$(manager_of n4) && manager=${manager%:*} && manager=n${manager##*.}
 
-check "n5 boots as a copy of n4" start_clone n4 identity
+# Each cut comes before the boot. A claim that a cut held up would arrive later, and look like a restart of the copy's agent.
 for n in n1 n2 n3; do [ $n = "$manager" ] || "$lab_script" cut n5 $n; done
+check "n5 boots as a copy of n4" start_clone n4 identity
 check "n4's manager refuses the copy" is_refused_again
 check "'status' names both addresses" within 10 output_matches '192.168.77.5.*192.168.77.4' ctl n1 status
-"$lab_script" reboot n5 && "$lab_script" heal && "$lab_script" cut n5 "$manager"
+"$lab_script" kill n5 all && "$lab_script" heal && "$lab_script" cut n5 "$manager" && "$lab_script" reboot n5
 check "the other managers refuse it too" is_refused_again
 "$lab_script" heal && "$lab_script" kill n4 agent
 check "it does not take over while n4's agent is stopped" throughout 7 output_is 0 count_containers n5

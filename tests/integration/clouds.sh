@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 60 s
 # Tests hosts as clouds provide them: a route to all of 10.0.0.0/8, public addresses behind 1:1 NAT, and firewalls.
 set -uo pipefail
 LAB=${LAB:-clouds}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 110 s
 # Test cluster_full: slow, 200 s: 20
 # Everyday operations and failures on a cluster of 3 managers and 2 workers. The argument (default: 3) says how many
 # leaders are killed during writes. timing/recovery.sh checks how soon the cluster gets over such failures.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Deploys a typical `docker compose` project. The project uses `include`, `profiles`, `container_name` and a .env file.
 # It also has two YAML documents in one file, bind mounts of directories that don't exist yet, a one-off job, and an
 # image with several tags.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 30 s
 # Tests Compose's rules at run time: services that complete, migrations, hooks, names and the Docker socket.
 set -uo pipefail
 LAB=${LAB:-comrules}

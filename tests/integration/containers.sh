@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 60 s
 # Tests what tests/compare has no answer from Docker for: the host's devices, an image with more layers than Docker
 # builds, and a real dockerd inside a privileged task.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 30 s
 # Tests the use of a registry that requires a password. Covers login, --with-registry-auth, and the credentials that
 # nodes receive and keep.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 60 s
 # Tests `swarmctl status`, read-only contexts, and the dashboard's server.
 # The dashboard's web page is tested by tests/page/run.
 set -uo pipefail

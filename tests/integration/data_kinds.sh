@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 40 s
 # Tests host directories, anonymous volumes and bridge networks on nodes that share no files (docs/operate/data.md).
 # shellcheck disable=SC2317 # `check` calls the functions
 set -uo pipefail

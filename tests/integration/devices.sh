@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Tests counted devices, limits, seccomp files and image mounts in real containers. The stand-in GPUs have numbers
 # that no driver owns, so opening one fails with "No such device" if the cgroup allows it, and else "not permitted".
 set -uo pipefail

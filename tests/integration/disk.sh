@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 90 s
 # Pulls, loads, builds and pushes images on n2, whose image store has only 40 MiB, and later 96. Checks the error
 # messages and the garbage collection.
 set -uo pipefail

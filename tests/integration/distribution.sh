@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 90 s
+# Test: functional, 130 s
 # Tests that nodes can get images from one another and from registries, even if one source fails. The variable KILLS
 # (default: 3) sets how many times an agent is killed during a pull.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 110 s
+# Test: functional, 120 s
 # Checks that Docker Swarm and this project's cluster ("our" cluster) can share hosts without interfering with each
 # other. The Docker services publish their ports in host mode, because Docker's routing mesh needs IPVS, which not every
 # kernel has.

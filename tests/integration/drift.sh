@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 50 s
 # Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must repair
 # them all. timing/recovery.sh checks that it is quick about the host's rules, which every firewall reload removes.
 #

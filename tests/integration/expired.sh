@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 50 s
 # Simulates a cluster that is powered off for 100 days, so that every certificate has expired when it comes back. The
 # test uses libfaketime to advance the daemons' clocks. One worker is removed beforehand and must not be readmitted.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 120 s
+# Test: functional, 170 s
 # Provokes failures in registries, containers and the runtime. Each failure must be visible in everyday commands such as
 # `service ps`, and must not block other work.
 set -uo pipefail

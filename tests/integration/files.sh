@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 40 s
 # Checks how secrets, configs and template placeholders appear inside a container. Uses one manager and one worker.
 set -uo pipefail
 LAB=${LAB:-files}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 110 s
+# Test: functional, 170 s
 # Tests the agent on hosts where ufw, dockerd or an administrator has set the firewall to drop traffic by default.
 # Published ports and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain.
 # The HTTP proxy's ports get a rule in the input chain.

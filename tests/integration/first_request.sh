@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Test first_request_latency: timing, 10 s: 3 900
 # Test first_request_full: slow, 60 s: 25
 # Checks that a service is reachable as soon as its deployment has converged. Existing tasks connect to the service by

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # In this test, containers fill the disks of three managers. When only one disk is full, the other nodes must work as
 # usual. When all disks are full, it must still be possible to remove services. Error messages must say which node is
 # full and which task filled it. Set MANAGERS=1 to test a single node.

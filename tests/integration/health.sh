@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 50 s
 # Tests health checks, which decide when a task gets traffic and when it is replaced. The checks must resume after the
 # agent crashes. Helpers such as `check`, `within` and `ctl` (which runs swarmctl on a node) come from lib.sh.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 50 s
+# Test: functional, 70 s
 # History, with a sample every second: figures, marks, alerts and metrics, and what faults do to them.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 80 s
+# Test: functional, 110 s
 # A cluster with one manager survives what happens to its hosts: a clock that is set back, a new address for the
 # manager, and a new host name. Where a node can't come back by itself, `status` says why.
 set -uo pipefail

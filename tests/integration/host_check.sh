@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 50 s
 # Tests `swarmctl host check`, which looks for problems on a host. `swarmctl init` and `swarmctl join` run it too.
 set -uo pipefail
 LAB=${LAB:-host}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 80 s
 # Simulates four attackers: a hostile container, a former manager, a thief with a worker's key, and a man in the middle
 # during a join. No attack may succeed, or take another node down. timing/floods.sh has the attacks on the leader's role.
 # n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.

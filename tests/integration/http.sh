@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 60 s
 # Tests what the proxy does with requests: x-http in its forms, Traefik's labels, and who can get around them.
 # http_faults.sh tests updates and failures, and acme.sh public certificates.
 # shellcheck disable=SC2016,SC2317

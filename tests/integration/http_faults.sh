@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 90 s
+# Test: functional, 130 s
 # Test http_faults_full: slow, 200 s: 3 300
 # Tests that x-http loses no request to updates, and none but those in flight to failures.
 # Usage: http_faults.sh [ROUNDS [REQUESTS-PER-SECOND]]. UPDATES and KILLS replace the rounds of each kind.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 50 s
 # Tests what a public site needs of the proxy: a real nginx in front, redirects, guards, the access log, large headers,
 # and an upgraded library.
 # shellcheck disable=SC2016,SC2317

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 90 s
+# Test: functional, 70 s
 # Test image_kills_full: slow, 200 s: 20 4
 # Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
 # anything behind, and the test image must still have the correct digests afterward.

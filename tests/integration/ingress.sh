@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 130 s
+# Test: functional, 150 s
 # Tests published ports, checking both what the client sees and what the task sees. The client is outside the
 # three-node cluster. The tasks run echo.py, which replies with a server name and the client's address.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Tests install.sh and the archive's setup script in a small chroot. The releases, systemd and the
 # package managers are fakes; tests/machines/archive and tests/machines/ssh use the real ones.
 # shellcheck disable=SC2016,SC2317

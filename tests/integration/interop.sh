@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 150 s
 # Checks that images from this project's builder work with skopeo, umoci, podman and Docker. Also checks the reverse:
 # for every format that those tools write, our nodes must be able to pull or load the image and run it.
 set -uo pipefail

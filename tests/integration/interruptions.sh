@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 150 s
 # Tests failures in the middle of an operation: a node dies during an update, a leader dies during a deploy, a service
 # loses its only node, or managers stall. Also tests reusing the name and the port of a service
 # that is still being removed.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 30 s
 # On one node: which volumes outlive a container, who may write to them, and when a container's files are reset.
 set -uo pipefail
 LAB=${LAB:-keptdata}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Tests that the lab's nodes and its laptop are as separate as real machines. Otherwise other tests would miss lost data.
 set -uo pipefail
 LAB=${LAB:-isolate}

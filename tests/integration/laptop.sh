@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 80 s
 # Uses a simulated laptop to deploy, inspect and remove a stack. The laptop has only swarmctl and a context, which holds
 # the managers' addresses and an operator's credentials.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 40 s
 # Edits a project after its data has found a home. No edit may part a service from its files, or from its proxy.
 set -uo pipefail
 LAB=${LAB:-edits}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 70 s
 # Tests that logs outlive their tasks, and that they are merged, searched, limited and deleted.
 set -uo pipefail
 LAB=${LAB:-logs}

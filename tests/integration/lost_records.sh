@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 70 s
 # The managers' records are older than the disks: after a restore of the managers, and after a host
 # has left and joined again. No task may start empty, and every replacement can be undone.
 # shellcheck disable=SC2016,SC2119,SC2317

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Test many_full: slow, 60 s: 250
 # Starts many replicas on one node. The agent must not crash, the first containers must be running before the last ones
 # are created, and the cost per container must stay constant.

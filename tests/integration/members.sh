@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 60 s
 # Tests how managers join and leave the Raft group. The group's record of a manager's Raft ID can become outdated, for
 # example when the manager loses its state. The cluster must then recover by itself.
 # ROUNDS (default: 2) sets how many times the leader is demoted and promoted again.

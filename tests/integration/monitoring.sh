@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 60 s
 # Tests metrics, /healthz, alert rules and webhooks, first on a healthy cluster and then as the cluster loses managers.
 set -uo pipefail
 LAB=${LAB:-monitor}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 40 s
 # Checks that full-size packets arrive in both directions, even if the nodes' links have different MTUs. The nodes share
 # one switch, which drops packets that exceed a port's MTU.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 30 s
 # Tests what names mean in a task: other stacks' names, the host's, those of starting tasks, and
 # those of a name server in a container.
 set -uo pipefail

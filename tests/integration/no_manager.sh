@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 40 s
 # Tests that containers still find each other by name after their agent has restarted without any manager.
 set -uo pipefail
 LAB=${LAB:-nomgr}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Fills a node's egress subnet, to check that the scheduler and the agent agree on its size.
 set -uo pipefail
 LAB=${LAB:-nodelim}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 600 s
+# Test: functional, 470 s
 # Test old_release_0_1: slow, 300 s: 2b36ae86
 # Test old_release_0_2: slow, 300 s: 0bc165bf
 # Usage: old_release.sh [COMMIT [hold]]

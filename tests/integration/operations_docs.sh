@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 90 s
 # Tests that the commands in docs/operate work as written. Some are tested elsewhere: those in firewall.md by
 # firewall.sh, and those that need apt, ssh or systemd by tests/machines/run.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Tests the container options of a stack file by looking inside the running containers. Some options are privileged, and
 # work only on a node that allows them. Node n1 allows them all, and n2 allows none.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 50 s
 # Tests how published ports fit a real host: the cluster's own ports, the host's listeners, one port on two addresses,
 # ranges, IPv6 in `net check`, and forwarding. The tasks run on n2, and clients connect through n1.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 60 s
+# Test: functional, 120 s
 # Tests that a project's writable sources keep their data and their state: from two checkouts, beside a project of the
 # same name, and through moves, resets and restores (docs/operate/project-files.md).
 # shellcheck disable=SC2016,SC2317

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 80 s
 # Test reboots_full: slow, 200 s: 10
 # Reboots individual nodes, and sometimes all nodes at once. Only the contents of their disks survive. After each
 # reboot, every published port must answer on every node, virtual IPs and DNS names must work everywhere, and volumes

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Tests that the name of a built image means its newest build, also on a node that has an older one.
 set -uo pipefail
 LAB=${LAB:-rebuilt}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 60 s
 # Two of three managers are lost. A single command on the third manager recovers the cluster.
 # The variable ROUNDS (default: 1) sets the number of repetitions.
 set -uo pipefail

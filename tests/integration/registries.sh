@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 50 s
+# Test: functional, 90 s
 # Pushes to, pulls from and deploys from mocks of the hosted registries (hosted_registry.py). Also tests logins by
 # repository, the node's credential helper, proxies, and the messages for common failures.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Tests pushes and pulls with a registry that uses a private CA and requires client certificates. The agent finds the
 # CA's certificate and the client certificate in a Docker-style certs.d directory.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 30 s
 # When a node dies, the clients of its tasks get a TCP reset instead of hanging, whether they use an overlay network or
 # a published port.
 set -uo pipefail

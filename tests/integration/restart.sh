@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 50 s
 # A node is not marked as down while its agent restarts. For a host that loses power, see timing/lost_nodes.sh.
 set -uo pipefail
 LAB=${LAB:-restart}

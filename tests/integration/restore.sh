@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 60 s
 # All managers are gone, and a new machine restores the cluster from a backup.
 set -uo pipefail
 LAB=${LAB:-restore}

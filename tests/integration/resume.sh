@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 60 s
 # Checks that if the agent is killed during a pull, the next pull resumes where the first one stopped. The registry,
 # bad_registry.py, has the repositories "resumable", "norange" and "twolayers". Each has an 8 MiB layer, whose first
 # download stalls halfway through. The layer holds one file, named "noise". In addition, "norange" ignores Range

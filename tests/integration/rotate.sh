@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 140 s
 # Tests `ca rotate`, which gives the cluster a new root certificate authority (CA). Rotation must work while services
 # are running, even if a node is down. Certificates from the old CA must then be refused.
 set -uo pipefail

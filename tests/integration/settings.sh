@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 100 s
+# Test: functional, 30 s
 # Tests the cluster-wide settings that `init` and `update` accept: placement, task history and address pools.
 # Also tests the agent's options that reserve resources for the host.
 set -uo pipefail

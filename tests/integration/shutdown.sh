@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 50 s
 # Cuts a node off, shuts it down in order, and takes its power away (docs/operate/reboots.md).
 set -uo pipefail
 LAB=${LAB:-shutdown}

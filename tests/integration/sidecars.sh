@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Tests services that use another's network or volumes, while that service crashes, is updated and reboots.
 set -uo pipefail
 LAB=${LAB:-sidecars}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 10 s
+# Test: functional, 20 s
 # Under Compose's rules, containers that fail their health check from the start are left running, and get connections.
 set -uo pipefail
 LAB=${LAB:-slowstar}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 20 s
 # Docker silently ignores some YAML keys in stack files. In this project, each such key must either take effect or cause
 # an error that gives the key's file, line and column. This test also covers one-off tasks, and services that request
 # the same port at the same time.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 30 s
 # Under Compose's rules, a stopped container stays stopped, and a container keeps its files, address and identity.
 set -uo pipefail
 LAB=${LAB:-stopped}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 50 s
 # Tests how `stack deploy` handles image tags. If a tag has moved to a new image, deploying rolls that image out on
 # every node. Otherwise, deploying changes nothing.
 # The service "app" uses an image from the registry. The service "built" uses an image that is built in the cluster.

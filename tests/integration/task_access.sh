@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 80 s
+# Test: functional, 130 s
 # Tests exec, cp, port-forward, top and logs, from every manager to tasks on every node. Also tests access control.
 set -uo pipefail
 LAB=${LAB:-access}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 50 s
 # Unmodified stack files from other projects must either deploy or be refused with the expected error. A single
 # stand-in image replaces all their images, and provides the programs and ports that their health checks need.
 set -uo pipefail

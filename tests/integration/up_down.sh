@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 70 s
 # Tests `up` and `down` from a laptop: builds, addresses, single services, orphans and volumes.
 set -uo pipefail
 LAB=${LAB:-updown}

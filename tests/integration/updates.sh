@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 60 s
+# Test: functional, 70 s
 # Tests service updates, automatic rollbacks, stack generations (the deployed versions of a stack), secrets, node
 # drains, dependencies, jobs, schedules and one-off tasks. The lab has three managers, which also run tasks.
 set -uo pipefail

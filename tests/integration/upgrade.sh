@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 120 s
+# Test: functional, 170 s
 # Tests upgrades and downgrades of a cluster under a steady load. The nodes are upgraded one by one, then downgraded all
 # at once, and then upgraded again. Finally, the test upgrades the cluster's data format. After that, a downgrade is
 # impossible.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 30 s
+# Test: functional, 50 s
 # Tests the virtual IPs (VIPs) of services: name resolution, load balancing and refused connections. No request
 # may be lost while tasks are being replaced. The stack is named v, so its services are v_web, v_client and so on.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 130 s
+# Test: functional, 210 s
 # Backs up a volume with restic and restores it. At the end all nodes are destroyed, and the application
 # is brought back by the commands in docs/operate/backup.md. S3 is tested if rclone can serve it.
 # shellcheck disable=SC2016,SC2317

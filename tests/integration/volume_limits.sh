@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 90 s
+# Test: functional, 230 s
 # Standbys, moves, backups and restores on small, full and faulty disks, and with pauses that are too long.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail

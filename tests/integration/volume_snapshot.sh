@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 20 s
+# Test: functional, 40 s
 # Restores a volume's node from a snapshot of its disk, as a provider's "restore backup" button does. Its mirrors have
 # later writes, which must survive. tests/sim/volume_sim.c has many more orders of these events.
 set -uo pipefail

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 150 s
 # Keeps a standby of a volume that a task writes to, and promotes it after a node or a disk is lost.
 # Also freezes tasks on each kind of file system, and kills the agent while they are frozen.
 # shellcheck disable=SC2016,SC2119,SC2317
