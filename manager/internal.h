@@ -170,6 +170,8 @@ bool links_member_is_elsewhere(const struct manager *m, uint64_t raft_id, const 
 const char *links_member_address(const struct manager *m, const struct consensus_member *member);
 /** Implements consensus_transport.send. */
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
+/** Whether our own connection to the member is up. Hearing from the member does not prove that. */
+bool links_can_send(const struct manager *m, uint64_t raft_id);
 /**
  * Returns the link to the leader. If we are the leader, returns NULL without an error. If there is
  * no leader, returns NULL and sets *err.

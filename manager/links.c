@@ -141,6 +141,13 @@ const char *links_member_address(const struct manager *m, const struct consensus
 	return l != NULL ? l->address : member->address;
 }
 
+bool links_can_send(const struct manager *m, uint64_t raft_id)
+{
+	const struct member_link *l = find_link(m, raft_id);
+
+	return l != NULL && rpc_channel_is_up(l->channel);
+}
+
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n)
 {
 	struct manager *m = arg;

@@ -24,9 +24,12 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 	req.is_leader = req.node_id == m->node_id;
 	for (size_t i = 0; i < n_members; i++) {
 		bool is_other_manager = membership_node_id(m, members[i].raft_id) != req.node_id;
+		/* A manager that has just restarted is heard before we have reconnected to it. */
+		bool is_linked = members[i].self || links_can_send(m, members[i].raft_id);
 
 		req.n_other_managers += is_other_manager;
-		req.n_caught_up += is_other_manager && members[i].reachable && members[i].caught_up;
+		req.n_caught_up += is_other_manager && is_linked && members[i].reachable &&
+				   members[i].caught_up;
 	}
 	reason_to_wait = restart_turns_request(&m->restart_turns, &req, sw_mono_ms());
 	reply.granted = reason_to_wait == NULL;
