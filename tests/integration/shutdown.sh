@@ -36,6 +36,8 @@ services:
     init: true
     command: sh -c 'echo web >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
     ports: [ "8080:80" ]
+    # Under a stack file's rules, a task without a health check gets requests before it listens.
+    healthcheck: { test: wget -qO- http://127.0.0.1/, interval: 1s, retries: 10000 }
     deploy: { replicas: 2 }
 YML
 
