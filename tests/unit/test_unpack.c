@@ -396,13 +396,13 @@ static void size_limits_are_enforced(void **state)
 }
 
 /*
- * This archive is smaller than 1 MiB, but expands to 16 MiB. Unpacking must stop at the limit,
+ * This archive is smaller than 1 MiB, but expands to 512 MiB. Unpacking must stop at the limit,
  * before the disk fills up.
  */
 static void a_decompression_bomb_is_stopped(void **state)
 {
-	enum { CHUNK_SIZE = 1 << 20, N_CHUNKS = 16 };
-	const struct tar_limits limits = {.max_bytes = 2 << 20};
+	enum { CHUNK_SIZE = 1 << 20, N_CHUNKS = 512 };
+	const struct tar_limits limits = {.max_bytes = 64 << 20};
 	struct tarball tarball = {sw_alloc(1 << 20), 0};
 	uint8_t *zeros = sw_alloc(CHUNK_SIZE);
 	struct archive *a = archive_write_new();
