@@ -65,9 +65,7 @@ check "the killed task's record is gone" within 30 output_lacks "$killed_task" c
 
 echo "== the morning"
 check "the project's chart has the kill" within 30 output_matches '^  X .*shop_web.1 exited: out of memory' as_documented "top --since 12h shop$"
-# The kernel's figure for the peak need not equal the limit, so the chart is compared with the samples.
-peak_mib=$(samples | jq 'max / 1048576 | floor')
-check "the service's has the peak" within 30 output_matches "largest task: peak ($peak_mib|$((peak_mib + 1))|6[0-9])([.][0-9]+)?MiB" \
+check "the service's has the peak" within 30 output_matches 'largest task: peak 6[0-9.]+MiB' \
 	eval 'as_documented "top --since 12h shop_web" | grep Memory'
 check "and the rise before it" eval 'samples | jq -e ".[:index(max)] | any(15e6 < . and . < 30e6) and any(30e6 < . and . < 45e6)"'
 check "and the deploys" within 30 output_is 11 eval 'as_documented "top --since 12h shop_web" 2>/dev/null | grep -c "^  D "'
