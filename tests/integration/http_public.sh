@@ -223,9 +223,23 @@ check "its requests of that time are not lost" logged /unattended
 echo "== a library is upgraded"
 pid=$(proxy_pid n1)
 start_load shop.test 100 n1
+# A browser can't tell that an idle connection was closed before it posts, and does not post twice.
+outside python3 -c 'import http.client, os, time
+kept = http.client.HTTPConnection("192.168.77.1", timeout=60)
+for method in "GET", "POST":
+    while method == "POST" and not os.path.exists("replaced"):
+        time.sleep(0.1)
+    kept.request(method, "/", headers={"Host": "plain.test"})
+    answer = kept.getresponse()
+    answer.read()
+    print(method, answer.status, flush=True)' >kept.out 2>&1 &
+background_pids+=($!)
+check "a visitor keeps a connection" within 10 output_is "GET 200" cat kept.out
 cp "$library" lib/new && mv lib/new lib/libcrypt.so.1
 check "the proxy is replaced" within 20 output_differs "$pid" proxy_pid n1
 check "and answers" throughout 1 fetch n1 -f https://shop.test/
+touch replaced
+check "the kept connection gets one more answer" within 10 output_matches "^POST 200" cat kept.out
 check "no request fails" stop_load
 check "the old one ends" within 20 test ! -e "/proc/$pid/fd/0"
 check "a new port is warned of" output_matches "shop.test moves from port 80 to 82 at once" deploy s <<<'  web: { <<: *web, x-http: "shop.test:82" }'
