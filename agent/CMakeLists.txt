@@ -1,6 +1,6 @@
 sw_library(agent_cluster DIR cluster DEPS rpc pki overlay)
 sw_library(agent_host DIR host DEPS agent_cluster container overlay)
-sw_library(agent_task DIR task DEPS container log volume overlay)
+sw_library(agent_task DIR task DEPS condition container log volume overlay)
 sw_library(agent_image DIR image DEPS agent_cluster rpc image build overlay)
 sw_library(agent_call DIR call DEPS agent_task rpc container build log copy overlay)
 sw_library(agent_project DIR project DEPS agent_cluster rpc project PACKAGES PkgConfig::SQLITE)

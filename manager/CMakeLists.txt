@@ -1,4 +1,4 @@
-sw_library(store DIR store DEPS base proto)
+sw_library(store DIR store DEPS base proto condition)
 sw_library(overview DIR overview DEPS store sched groups)
 sw_library(sched DIR sched DEPS store)
 sw_library(orch DIR orch DEPS store)

@@ -8,6 +8,8 @@
 #include "base/clock.h"
 #include "base/str.h"
 #include "manager/leader/liveness.h"
+#include "manager/store/reasons.h"
+#include "proto/condition/legacy.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
@@ -43,7 +45,7 @@ struct recall {
 static bool is_down_and_silent(const Pb__Node *n)
 {
 	return n != NULL && n->state == PB__NODE_STATE__NODE_DOWN &&
-	       sw_skip_prefix(n->message, LIVENESS_SILENT_MESSAGE) != NULL;
+	       node_reason(n) == PB__NODE_REASON__NODE_SILENT;
 }
 
 /* Whether every manager may have changed its address since `n` last had a session. */
@@ -69,21 +71,21 @@ static char *explain_silence(const struct store *s, const Pb__Node *n, const cha
 	if (reply != NULL && *reply->obstacle != 0) {
 		sw_autofree char *obstacle = sw_shorten(reply->obstacle, OBSTACLE_MAX_BYTES);
 
-		return sw_asprintf(LIVENESS_SILENT_MESSAGE ", which is running and reports: %s",
+		return sw_asprintf(NODE_SILENT_MESSAGE ", which is running and reports: %s",
 				   obstacle);
 	}
 	if (reply == NULL && strstr(status->msg, PKI_CLOCK_ADVICE) != NULL)
 		return sw_strdup(
-			LIVENESS_SILENT_MESSAGE
+			NODE_SILENT_MESSAGE
 			", which is running, but disagrees with the leader about whether a "
 			"certificate is valid now: " PKI_CLOCK_ADVICE);
 	if (reply == NULL && have_managers_moved(s, n))
 		return sw_asprintf(
-			LIVENESS_SILENT_MESSAGE
+			NODE_SILENT_MESSAGE
 			", which could not be told that the manager's address is now %s: "
 			"run \"swarmctl rejoin %s\" on the node",
 			own_address, own_address);
-	return sw_strdup(LIVENESS_SILENT_MESSAGE);
+	return sw_strdup(NODE_SILENT_MESSAGE);
 }
 
 /* If the write has failed, the next call repeats it. */
@@ -103,7 +105,8 @@ static void record_outcome(struct manager *m, const Pb__Node *n, const ProtobufC
 	if (sw_streq(message, n->message))
 		return;
 	tx = store_tx_new(m->store, sw_wall_ms());
-	msg_set_str(&((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->message, message);
+	node_set_message(tx, store_tx_edit(tx, PB__KIND__KIND_NODE, n->id),
+			 PB__NODE_REASON__NODE_SILENT, message);
 	manager_propose(m, tx, message_on_written, NULL);
 	store_tx_free(tx);
 }

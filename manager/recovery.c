@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/store/events.h"
+#include "manager/store/reasons.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
 #include "proto/backup_rules.h"
@@ -132,7 +133,8 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 		/* A lost node is marked as down, so that its tasks are replaced at once. */
 		edited->state = PB__NODE_STATE__NODE_DOWN;
 		edited->state_ms = store_tx_now(tx);
-		msg_set_str(&edited->message, "the cluster was recovered without this node");
+		node_set_message(tx, edited, PB__NODE_REASON__NODE_REASON_OTHER,
+				 "the cluster was recovered without this node");
 	}
 	volumes_distrust_records(tx);
 	if (store_node(r->store, r->manager->node_id) == NULL)

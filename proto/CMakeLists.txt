@@ -24,6 +24,7 @@ target_link_libraries(sw_schema PUBLIC PkgConfig::PROTOBUFC)
 target_compile_options(sw_schema PRIVATE -w)
 
 sw_library(proto DEPS base schema)
+sw_library(condition DIR condition DEPS proto)
 sw_library(pki DIR pki DEPS base PACKAGES PkgConfig::OPENSSL)
 sw_library(rpc DIR rpc DEPS base proto pki PACKAGES PkgConfig::NGHTTP2 PkgConfig::OPENSSL PkgConfig::UV)
 

@@ -14,5 +14,8 @@
  */
 #define RULES_MIXED "mixed"
 
+/** On a service that another waits for to complete: its file says that it is not a job. */
+#define NOT_A_JOB_LABEL "swarm.not-a-job"
+
 /** On a secret or config: it is empty on purpose, as Compose allows, and has not lost its data. */
 #define EMPTY_FILE_LABEL "swarm.empty"

@@ -1,4 +1,3 @@
-/* Derives a service's state, and a label for that state, from the stored service. */
 #include "proto/service_state.h"
 
 #include "base/str.h"
@@ -29,6 +28,15 @@ bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d)
 					  (spec->task != NULL && spec->task->n_anchors > 0));
 }
 
+bool spec_awaits_completion_of(const Pb__ServiceSpec *spec, const char *name)
+{
+	for (size_t i = 0; i < spec->n_depends_on; i++)
+		if (spec->depends_on[i]->condition == PB__CONDITION__SERVICE_COMPLETED &&
+		    sw_streq(spec->depends_on[i]->service, name))
+			return true;
+	return false;
+}
+
 bool service_may_complete(const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
@@ -52,6 +60,21 @@ bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state)
 {
 	return service_is_job(s) && service_last_run(s) != NULL &&
 	       service_last_run(s)->state == state;
+}
+
+bool service_run_was_stopped(const Pb__Service *s)
+{
+	if (!service_is_job(s) || s->spec->schedule != NULL || s->must_start)
+		return false;
+	return service_last_run(s) != NULL
+		       ? service_last_run(s)->state == PB__JOB_STATE__JOB_REPLACED
+		       : s->stopped;
+}
+
+bool service_run_has_failed(const Pb__Service *s)
+{
+	return service_run_was_stopped(s) ||
+	       (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) && !s->must_start);
 }
 
 static bool update_state_is_either(const Pb__Service *s, Pb__UpdateState a, Pb__UpdateState b)
@@ -90,14 +113,14 @@ bool service_update_is_paused(const Pb__Service *s)
 				      PB__UPDATE_STATE__ROLLBACK_PAUSED);
 }
 
-static struct ordered_map_key slot_key(const Pb__Task *t)
+struct ordered_map_key task_slot_key(const Pb__Task *t)
 {
 	return ordered_map_id_key(t->slot != 0 ? t->slot : t->node_id);
 }
 
 void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t)
 {
-	struct ordered_map_key key = slot_key(t);
+	struct ordered_map_key key = task_slot_key(t);
 	const Pb__Task *other = ordered_map_get(newest, key);
 
 	if (t->desired != PB__TASK_STATE__TASK_REMOVE &&
@@ -107,7 +130,7 @@ void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t)
 
 bool newest_tasks_has(const struct ordered_map *newest, const Pb__Task *t)
 {
-	return ordered_map_get(newest, slot_key(t)) == t;
+	return ordered_map_get(newest, task_slot_key(t)) == t;
 }
 
 uint64_t newest_tasks_count_stopped(const struct ordered_map *newest, const Pb__Service *s)
@@ -122,42 +145,18 @@ uint64_t newest_tasks_count_stopped(const struct ordered_map *newest, const Pb__
 	return n;
 }
 
-uint64_t newest_tasks_count_completed(const struct ordered_map *newest, uint64_t revision_id)
+uint64_t newest_tasks_count_completed(const struct ordered_map *newest, const Pb__Service *s)
 {
 	struct ordered_map_iter it = ordered_map_begin(newest);
 	uint64_t n = 0;
 
+	if (!service_may_complete(s))
+		return 0;
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		n += t->state == PB__TASK_STATE__TASK_COMPLETE && !task_is_stopped(t) &&
 		     !task_has_start_request(t) &&
-		     (revision_id == 0 || t->revision_id == revision_id);
+		     (!service_is_updating(s) || t->revision_id == s->revision_id);
 	return n;
-}
-
-const char *service_state_label(const Pb__Service *s, const struct service_progress *p)
-{
-	if (s->removing)
-		return "being removed";
-	if (p->stopped)
-		return "stopped";
-	if (p->rolled_back)
-		return "rolled back";
-	if (service_update_is_paused(s))
-		return "paused";
-	if (p->failed)
-		return "failed";
-	if (service_is_job(s) && s->spec->schedule != NULL)
-		return s->spec->schedule->suspend ? "suspended" : "scheduled";
-	if (p->converged)
-		return service_is_job(s) || p->completed ? "completed" : "converged";
-	if (s->blocked_reason[0] != 0) /* a message that says why no tasks are being created */
-		return s->blocked_reason;
-	if (service_is_updating(s))
-		return s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING ? "rolling back"
-									      : "updating";
-	if (p->running > p->desired)
-		return "stopping";
-	return p->running == p->desired && p->desired > 0 ? "running" : "starting";
 }
 
 Pb__ServiceSpec *stack_spec_find_service(const Pb__StackSpec *spec, const char *name)

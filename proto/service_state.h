@@ -1,7 +1,4 @@
-/**
- * Derives a service's state, for swarmctl's progress display and for the managers' overview of the
- * cluster. Does no I/O.
- */
+/** Answers questions about a stored service. proto/condition judges whether it works. */
 #pragma once
 
 #include "base/ordered_map.h"
@@ -9,15 +6,14 @@
 
 #include <stdbool.h>
 
-/** How Service.blocked_reason begins. The name of a dependency follows. */
-#define SERVICE_WAITS_FOR "waiting for service "
-
 bool service_is_global(const Pb__Service *s);
 bool service_is_job(const Pb__Service *s);
 /** Whether the service was deployed by `up`, or with `--rules compose`. */
 bool spec_follows_compose(const Pb__ServiceSpec *spec);
 /** Whether a deploy updates the service only after the dependency. */
 bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d);
+/** Whether the service depends on the named one with `service_completed_successfully`. */
+bool spec_awaits_completion_of(const Pb__ServiceSpec *spec, const char *name);
 /** Whether a replica whose newest task has completed counts as done, rather than as missing. */
 bool service_may_complete(const Pb__Service *s);
 bool service_uses_network(const Pb__Service *s, uint64_t network_id);
@@ -34,29 +30,20 @@ int64_t update_monitor_ms(const Pb__UpdateConfig *c);
 const Pb__JobRun *service_last_run(const Pb__Service *s);
 /** Whether the service is a job whose last run is in the given state. */
 bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
+/** Whether the service is a job without a schedule, which a user has kept from completing. */
+bool service_run_was_stopped(const Pb__Service *s);
+/** Whether the service is a job whose last run has failed or was stopped, with no other to come. */
+bool service_run_has_failed(const Pb__Service *s);
 
+/** The key that a task shares with its successors: its slot or, if it has none, its node. */
+struct ordered_map_key task_slot_key(const Pb__Task *t);
 /** Keeps the task that stands for each slot of one service in `newest`, which borrows them. */
 void newest_tasks_add(struct ordered_map *newest, const Pb__Task *t);
 bool newest_tasks_has(const struct ordered_map *newest, const Pb__Task *t);
 /** Counts the stopped replicas of `s`, including those that have had no task yet. */
 uint64_t newest_tasks_count_stopped(const struct ordered_map *newest, const Pb__Service *s);
-/** Counts only the tasks of `revision_id`, unless that is 0. */
-uint64_t newest_tasks_count_completed(const struct ordered_map *newest, uint64_t revision_id);
-
-/** A summary of the service's tasks, computed by the caller. */
-struct service_progress {
-	uint64_t running, desired; /* numbers of tasks */
-	bool converged; /* the service is in its desired state or, if it is a job, has completed */
-	bool failed, rolled_back;
-	bool completed; /* all of its replicas are done (service_may_complete) */
-	bool stopped;   /* none of its replicas is meant to run, because a user has stopped them */
-};
-
-/**
- * Returns a short label for display, such as "updating" or "converged". The result may point into
- * `s`.
- */
-const char *service_state_label(const Pb__Service *s, const struct service_progress *p);
+/** Counts the replicas of `s` that are done. During an update, only the new version's are. */
+uint64_t newest_tasks_count_completed(const struct ordered_map *newest, const Pb__Service *s);
 
 /** Whether the service gets the defaults of "A bad release" in docs/lifecycle.md. */
 static inline bool spec_updates_safely(const Pb__ServiceSpec *spec)

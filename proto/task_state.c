@@ -48,13 +48,6 @@ bool task_is_stopped(const Pb__Task *t)
 	       (task_has_request(t) && t->request->action == PB__TASK_ACTION__TASK_ACTION_STOP);
 }
 
-const char *task_state_name(const Pb__Task *t)
-{
-	if (task_is_stopped(t))
-		return "stopped";
-	return t->restarting ? "restarting" : task_state_info(t->state)->name;
-}
-
 bool task_has_same_addresses(const Pb__Task *a, const Pb__Task *b)
 {
 	for (size_t i = 0; a->n_networks == b->n_networks && i < a->n_networks; i++)
@@ -64,45 +57,12 @@ bool task_has_same_addresses(const Pb__Task *a, const Pb__Task *b)
 	return a->n_networks == b->n_networks;
 }
 
-bool task_was_ended_by_reboot(const Pb__Task *t)
-{
-	return t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
-	       sw_streq(t->message, TASK_REBOOT_MESSAGE);
-}
-
 char *task_short_name(const Pb__Task *t, const Pb__Service *s)
 {
 	const char *service_name = s != NULL ? s->spec->name : "?";
 
 	return t->slot != 0 ? sw_asprintf("%s.%u", service_name, t->slot)
 			    : sw_asprintf("%s.%s", service_name, sw_id_format(t->node_id).text);
-}
-
-bool task_is_left_unhealthy(const Pb__Task *t)
-{
-	return t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_has_ended(t) &&
-	       !task_is_stopped(t) && sw_skip_prefix(t->message, TASK_LEFT_RUNNING) != NULL;
-}
-
-unsigned task_outcome(const Pb__Task *t)
-{
-	if (task_is_stopped(t) || t->state == PB__TASK_STATE__TASK_COMPLETE)
-		return TASK_WORKS;
-	if (task_state_info(t->state)->failed || (t->restarting && t->exit_code != 0))
-		return TASK_FAILS;
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting ? TASK_WORKS : 0;
-}
-
-const char *task_closed_port(const Pb__Task *t)
-{
-	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting || !task_counts_as_replica(t))
-		return NULL;
-	return strstr(t->message, TASK_PORT_CLOSED);
-}
-
-int64_t task_failed_exit_ms(const Pb__Task *t)
-{
-	return t->restarting || *t->message == 0 ? t->last_exit_ms : 0;
 }
 
 char *task_describe_exits(const Pb__Task *t, const char *when)
@@ -115,13 +75,4 @@ char *task_describe_exits(const Pb__Task *t, const char *when)
 	if (t->restarts > 0)
 		return sw_asprintf("%u exit%s", t->restarts, t->restarts > 1 ? "s" : "");
 	return sw_strdup("");
-}
-
-bool task_awaits_health(const Pb__Task *t)
-{
-	if (t->health != PB__TASK_HEALTH__HEALTH_STARTING || task_has_ended(t))
-		return task_is_left_unhealthy(t);
-	/* The health is STARTING between an exit and the restart, too. */
-	return sw_skip_prefix(t->message, TASK_AWAITS_PROBE) != NULL ||
-	       sw_skip_prefix(t->message, TASK_PROBE_FAILED) != NULL;
 }

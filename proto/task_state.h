@@ -6,31 +6,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/**
- * The message of a pending task that must run on its predecessor's node, and has no room there. The
- * predecessor is then stopped first, whatever the update order.
- */
-#define TASK_NEEDS_ROOM_OF_PREDECESSOR \
-	"waiting for the previous task to make room, because this task must stay on the same node"
-
-/** How the message of a task begins if a hook has failed its start. */
-#define TASK_POST_START_FAILED "post_start hook "
-/** How the message of a task begins if its program could not be run. */
-#define TASK_START_FAILED "starting container failed: "
-/*
- * How a task's message begins while its container runs, and has yet to pass its health check.
- * Managers recognize such tasks by these texts, whichever release the agent has.
- */
-#define TASK_AWAITS_PROBE "waiting for its health check"
-#define TASK_PROBE_FAILED "health check failed"
-#define TASK_LEFT_RUNNING "left running until it passes its health check"
-/** This text, followed by the port of a route, is in the message of a task that does not listen there. */
-#define TASK_PORT_CLOSED "nothing accepts connections on port "
-/** How long a new program may take to listen on its routes' ports before that counts as a fault. */
-enum { TASK_LISTEN_GRACE_MS = 30000 };
-/** The part of a pending task's message about nodes that lack an `allow =` line. */
-#define TASK_LACKS_GRANT "privileges not allowed by agent.conf"
-
 struct task_state {
 	Pb__TaskState state;
 	const char *name;     /* the lowercase name shown to users */
@@ -92,68 +67,11 @@ bool task_has_start_request(const Pb__Task *t);
  * in any state, and nothing replaces it. If its node has stopped it, it is RUNNING and `restarting`.
  */
 bool task_is_stopped(const Pb__Task *t);
-/** Returns "stopped", "restarting", or else the name of the task's state. */
-const char *task_state_name(const Pb__Task *t);
-
-/**
- * The message of a task that is SHUTDOWN because its host went down. It is stored, and managers
- * recognize such tasks by it in every data format, so the text must not change.
- */
-#define TASK_REBOOT_MESSAGE "node rebooted"
-bool task_was_ended_by_reboot(const Pb__Task *t);
-
-/**
- * Whether the container has used up its health check's retries without ever passing it, and runs
- * on because of Compose's rules.
- */
-bool task_is_left_unhealthy(const Pb__Task *t);
-enum { TASK_WORKS = 1, TASK_FAILS = 2 };
-/**
- * Returns one of those bits, or 0 if the task shows neither. A service does not start if the results
- * for all its tasks add up to TASK_FAILS alone.
- */
-unsigned task_outcome(const Pb__Task *t);
-/** For a running replica, returns the part of its message from TASK_PORT_CLOSED on, or NULL. */
-const char *task_closed_port(const Pb__Task *t);
 /**
  * Returns text such as "3 exits, the last WHEN: exit status 1", or "" if there was none. `when` is
  * the caller's wording of `last_exit_ms`, and is not empty. The caller frees the result.
  */
 char *task_describe_exits(const Pb__Task *t, const char *when);
-/**
- * Returns the time of the exit that is the task's latest trouble, or 0. Later lines in its log are
- * from the next run, and don't explain the exit.
- */
-int64_t task_failed_exit_ms(const Pb__Task *t);
-/** Whether the container runs, and has not passed its health check since it last started. */
-bool task_awaits_health(const Pb__Task *t);
-
-/**
- * Returns the time at which a running task last started. The time of a restart is not stored, so
- * after a restart the time of the task's last update serves as an estimate.
- */
-static inline int64_t task_up_since_ms(const Pb__Task *t)
-{
-	return t->restarts > 0 ? t->updated_ms : t->running_ms;
-}
-
-/** For display: like task_up_since_ms, but a start by the task's user counts too. */
-static inline int64_t task_started_ms(const Pb__Task *t)
-{
-	bool has_restarted = t->restarts > 0 || t->request != NULL || t->state_ms > t->running_ms;
-
-	return has_restarted && t->updated_ms > t->running_ms ? t->updated_ms : t->running_ms;
-}
-
-/**
- * Whether the task has been restarted at least three times. This counts both the restarts of its
- * container (`restarts`) and the failed tasks that came before it (`attempt`). One or two restarts
- * are normal while the task's dependencies are still starting.
- */
-static inline bool task_is_crash_looping(const Pb__Task *t)
-{
-	return t->restarts + t->attempt >= 3;
-}
 
 /**
  * Whether the task reserves resources on its node. This is true from the time the task is placed on

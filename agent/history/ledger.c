@@ -23,7 +23,6 @@ struct task_account {
 	uint64_t counted[SERVICE_N_FIGURES];
 	int64_t exit_ms;
 	uint64_t n_oom_kills; /* in the current container */
-	int64_t oom_seen_ms;  /* when that number rose; 0 once this has been told */
 	bool has_exited;      /* since the current reading began */
 	bool is_restarted;    /* since it was last read */
 };
@@ -184,7 +183,6 @@ void ledger_end_container(struct ledger *l, uint64_t task_id, uint64_t cpu_ns, u
 	count(t, SERVICE_CPU, cpu_ns, /* is_baseline */ false);
 	t->counted[SERVICE_CPU] = t->counted[SERVICE_READ] = t->counted[SERVICE_WRITTEN] = 0;
 	t->n_oom_kills = 0;
-	t->oom_seen_ms = 0;
 	t->has_exited = t->is_restarted = t->service->has_run = true;
 	raise_to(&t->service->sampled[SERVICE_MEMORY], peak_bytes);
 	raise_to(&t->service->sampled[SERVICE_TASK_MEMORY], peak_bytes);
@@ -203,18 +201,16 @@ bool ledger_count_exit(struct ledger *l, uint64_t task_id, int64_t exit_ms, bool
 	return true;
 }
 
-int64_t ledger_find_survived_kill(struct ledger *l, const Pb__TaskUsage *u, int64_t now_ms,
-				  bool is_baseline)
+bool ledger_count_kills(struct ledger *l, uint64_t task_id, uint64_t n_kills, uint64_t limit_bytes)
 {
-	struct task_account *t = find_task(l, u->task_id);
-	int64_t seen_ms;
+	struct task_account *t = find_task(l, task_id);
 
-	if (t == NULL || t->has_exited)
-		return 0;
-	seen_ms = t->oom_seen_ms;
-	t->oom_seen_ms = u->oom_kills > t->n_oom_kills && !is_baseline ? now_ms : 0;
-	raise_to(&t->n_oom_kills, u->oom_kills);
-	return u->processes > 0 ? seen_ms : 0;
+	if (t == NULL || t->has_exited || n_kills <= t->n_oom_kills)
+		return false;
+	t->n_oom_kills = n_kills;
+	raise_to(&t->service->sampled[SERVICE_MEMORY], limit_bytes);
+	raise_to(&t->service->sampled[SERVICE_TASK_MEMORY], limit_bytes);
+	return true;
 }
 
 static Pb__HistoryRow *take_row(struct service_account *s, const char *name, uint64_t elapsed_ms)

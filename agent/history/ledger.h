@@ -29,12 +29,10 @@ void ledger_end_container(struct ledger *l, uint64_t task_id, uint64_t cpu_ns, u
 /** Counts a restart and returns true, unless the task's exit at that time has been counted. */
 bool ledger_count_exit(struct ledger *l, uint64_t task_id, int64_t exit_ms, bool is_recent);
 /**
- * Call this for each task of each reading. If the previous reading found that a process had been
- * killed for lack of memory, and the container has survived that, returns that reading's `now_ms`.
- * Otherwise returns 0.
+ * Takes note of how many processes of the task's container the kernel has killed for lack of memory.
+ * Returns true if that number has risen. `limit_bytes` is then the peak, which no reading may have seen.
  */
-int64_t ledger_find_survived_kill(struct ledger *l, const Pb__TaskUsage *u, int64_t now_ms,
-				  bool is_baseline);
+bool ledger_count_kills(struct ledger *l, uint64_t task_id, uint64_t n_kills, uint64_t limit_bytes);
 /** Adds a row for each service that has run since the previous call, `elapsed_ms` ago. */
 void ledger_take_sample(struct ledger *l, uint64_t elapsed_ms, Pb__HistorySample *sample);
 /**

@@ -86,20 +86,24 @@ static void take_sample(struct recorder *r, const Pb__NodeUsage *reading)
 }
 
 /* The kernel often kills one of a server's workers, which leaves no exit to tell of it. */
-static void mark_survived_kill(struct recorder *r, const Pb__TaskUsage *u)
+static void tell_of_survived_kills(struct recorder *r, uint64_t task_id, uint64_t n_kills,
+				   uint64_t limit_bytes)
 {
-	int64_t time_ms =
-		ledger_find_survived_kill(&r->ledger, u, sw_wall_ms(), r->sampled_at_ms == 0);
+	bool is_baseline = r->sampled_at_ms == 0; /* an earlier agent has told of those */
+	int64_t now_ms = sw_wall_ms();
 	Pb__Container task;
 
-	if (time_ms == 0 || tasks_describe(r->env.calls->tasks, u->task_id, &task, NULL) != 0)
+	if (!ledger_count_kills(&r->ledger, task_id, n_kills, is_baseline ? 0 : limit_bytes) ||
+	    is_baseline || tasks_describe(r->env.calls->tasks, task_id, &task, NULL) != 0)
 		return;
-	sw_autofree char *text = sw_asprintf("a process in %s was killed: out of memory", u->name);
+	sw_autofree char *name = task_display_name(task.assignment);
+	sw_autofree char *text = sw_asprintf("a process in %s was killed: out of memory", name);
 
 	keeper_add_mark(r->keeper,
 			history_mark_new(PB__HISTORY_KIND__HISTORY_SERVICE,
 					 task.assignment->service_name, "exit",
-					 (uint64_t)(time_ms / EXIT_FOLD_MS), time_ms, text));
+					 (uint64_t)(now_ms / EXIT_FOLD_MS), now_ms, text));
+	tasks_note_memory_kill(r->env.calls->tasks, task_id, now_ms);
 }
 
 static void start_reading(struct recorder *r);
@@ -112,8 +116,12 @@ static void recorder_on_reading(const Pb__NodeUsage *reading, void *arg)
 	if (!is_recording(r))
 		return;
 	ledger_add_reading(&r->ledger, reading, r->sampled_at_ms == 0);
-	for (size_t i = 0; i < reading->n_tasks; i++)
-		mark_survived_kill(r, reading->tasks[i]);
+	for (size_t i = 0; i < reading->n_tasks; i++) {
+		const Pb__TaskUsage *u = reading->tasks[i];
+
+		if (u->processes > 0)
+			tell_of_survived_kills(r, u->task_id, u->oom_kills, u->memory_limit);
+	}
 	if (r->is_sampling || r->sampled_at_ms == 0)
 		take_sample(r, reading);
 	else if (r->due_slot_ms != 0)
@@ -242,6 +250,10 @@ void recorder_on_container_exit(struct recorder *r, const struct rt_container *c
 		return;
 	rt_read_final_usage(c, e, &usage);
 	add_task(&r->ledger, search.found);
+	/* A deploy may stop the container before the next reading. A fatal kill is told as an exit. */
+	if (!e->oom_killed || search.found->task->desired > PB__TASK_STATE__TASK_RUNNING)
+		tell_of_survived_kills(r, search.found->task->id, usage.n_oom_kills,
+				       usage.memory_limit_bytes);
 	ledger_end_container(&r->ledger, search.found->task->id, usage.cpu_ns, usage.memory_bytes,
 			     usage.memory_limit_bytes);
 }

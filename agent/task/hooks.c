@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "runtime/container/process.h"
@@ -102,7 +103,8 @@ static void post_start_on_done(const struct rt_exec_result *r, void *ctx)
 		hooks_run_post_start(t);
 		return;
 	}
-	report_state(t, t->status.state, t->hooks.post_start_error);
+	report_reason(t, t->status.state, PB__TASK_REASON__REASON_HOOK_FAILED,
+		      t->hooks.post_start_error);
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
@@ -127,7 +129,8 @@ void hooks_take_over(struct task *t, const Pb__TaskRecord *record)
 	t->status.state = PB__TASK_STATE__TASK_STARTING;
 	if (*record->health_error != 0) {
 		t->hooks.post_start_error = sw_strdup(record->health_error);
-		msg_set_str(&t->status.message, t->hooks.post_start_error);
+		task_set_status_message(t, PB__TASK_REASON__REASON_HOOK_FAILED,
+					t->hooks.post_start_error);
 		rt_stop(t->container, 0, -1);
 	} else if (rt_state_of(t->container) != RT_EXITED) {
 		run_next_post_start(t);

@@ -3,7 +3,8 @@
 #include "agent/task/hooks.h"
 #include "base/clock.h"
 #include "base/str.h"
-#include "proto/task_state.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "runtime/container/connections.h"
 
 #include <sys/param.h>
@@ -48,6 +49,7 @@ static void look(struct task *t)
 
 	free(t->listening.problem);
 	t->listening.problem = closed != NULL ? sw_asprintf(TASK_PORT_CLOSED "%s", closed) : NULL;
+	t->listening.port = closed != NULL ? (uint32_t)strtoul(closed, NULL, 10) : 0;
 }
 
 static void look_again_in(struct task *t, uint64_t delay_ms)
@@ -87,7 +89,8 @@ bool listening_begin(struct task *t)
 	if (!is_watched(t))
 		return false;
 	if (t->status.state < PB__TASK_STATE__TASK_RUNNING && listening_holds_back(t)) {
-		report_state(t, PB__TASK_STATE__TASK_STARTING, t->listening.problem);
+		report_reason(t, PB__TASK_STATE__TASK_STARTING, PB__TASK_REASON__REASON_PORT_CLOSED,
+			      t->listening.problem);
 		keep_looking(t);
 		return true;
 	}

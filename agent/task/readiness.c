@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/task_state.h"
 
 /*
@@ -21,8 +22,8 @@ static void begin_health_checks(struct task *t)
 	 * informational: healthy or not, the container counts as running and its name resolves.
 	 */
 	t->status.restarting &= !task_is_standalone(t);
-	report_state(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
-		     TASK_AWAITS_PROBE);
+	report_reason(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
+		      PB__TASK_REASON__REASON_HEALTH_CHECK, TASK_AWAITS_PROBE);
 }
 
 void task_finish_start(struct task *t)
@@ -89,10 +90,12 @@ void task_report_health(struct task *t, const char *probe_output)
 			return;
 		}
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-		message = task_is_standalone(t)
-				  ? sw_strdup("unhealthy")
-				  : sw_asprintf(TASK_LEFT_RUNNING ": %s", probe_output);
-		report_state(t, t->status.state, message);
+		message = sw_asprintf(TASK_LEFT_RUNNING ": %s", probe_output);
+		if (task_is_standalone(t))
+			report_state(t, t->status.state, "unhealthy");
+		else
+			report_reason(t, t->status.state, PB__TASK_REASON__REASON_LEFT_UNHEALTHY,
+				      message);
 		return;
 	case HEALTH_HEALTHY:
 		if (t->probe.health.failing_streak == 0) {
@@ -108,5 +111,5 @@ void task_report_health(struct task *t, const char *probe_output)
 			  : sw_asprintf(TASK_PROBE_FAILED " (%u of %u): %s",
 					t->probe.health.failing_streak, t->probe.config->retries,
 					probe_output);
-	report_state(t, t->status.state, message);
+	report_reason(t, t->status.state, PB__TASK_REASON__REASON_HEALTH_CHECK, message);
 }

@@ -13,6 +13,7 @@
 #include "base/digest.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -45,7 +46,7 @@ static void restart_standalone_after_boot(struct task *t)
 	task_set_step(t, STEP_AWAITING_RESTART);
 	t->restart.at_ms = tasks_is_host_shutting_down(t->tasks) ? UINT64_MAX : sw_mono_ms();
 	t->status.restarting = true;
-	msg_set_str(&t->status.message, TASK_REBOOT_MESSAGE);
+	task_set_status_message(t, PB__TASK_REASON__REASON_REBOOT, TASK_REBOOT_MESSAGE);
 	tasks_save_record(t->tasks, t);
 	t->env->on_status(t->env->arg, &t->status);
 	tasks_rearm_timer(t->tasks);

@@ -50,7 +50,7 @@ void stopped_set(struct task *t, bool stays_down)
 		task_set_step(t, STEP_AWAITING_RESTART);
 		t->restart.at_ms = t->busy ? UINT64_MAX : sw_mono_ms();
 		tasks_rearm_timer(t->tasks);
-		msg_set_str(&t->status.message, "starting");
+		task_set_status_message(t, PB__TASK_REASON__REASON_OTHER, "starting");
 	} else if (t->status.stopped) {
 		t->status.health = PB__TASK_HEALTH__HEALTH_NONE;
 	}
@@ -163,7 +163,11 @@ void task_begin_request(struct task *t)
 	const Pb__TaskRequest *r = t->assignment->task->request;
 
 	if (r == NULL || r->serial <= t->request.serial || r->serial <= t->status.request_done ||
-	    t->step >= STEP_ENDED || task_should_stop(t) || tasks_is_host_shutting_down(t->tasks))
+	    t->step >= STEP_ENDED || tasks_is_host_shutting_down(t->tasks))
+		return;
+	/* A job that is killed is told to stop too, and gets no grace period. */
+	if (task_should_stop(t) &&
+	    (r->action != PB__TASK_ACTION__TASK_ACTION_KILL || !task_has_program(t)))
 		return;
 	t->request.serial = r->serial;
 	if (!carry_out(t, r))

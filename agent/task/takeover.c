@@ -4,6 +4,7 @@
 #include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -17,7 +18,7 @@ static void stay_unhealthy_if_overdue(struct task *t)
 	    !health_expire(&t->probe.health, t->probe.config, sw_mono_ms()))
 		return;
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
-	msg_set_str(&t->status.message, TASK_LEFT_RUNNING);
+	task_set_status_message(t, PB__TASK_REASON__REASON_LEFT_UNHEALTHY, TASK_LEFT_RUNNING);
 }
 
 /* Takes over a container that was running. If it has since exited, task_on_exit will be called. */
@@ -34,7 +35,8 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 	listening_recheck(t);
 	if (listening_holds_back(t)) {
 		t->status.state = PB__TASK_STATE__TASK_STARTING;
-		msg_set_str(&t->status.message, t->listening.problem);
+		task_set_status_message(t, PB__TASK_REASON__REASON_PORT_CLOSED,
+					t->listening.problem);
 	}
 	if (rt_health_config_of(c) == NULL)
 		return;
@@ -43,13 +45,13 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 					   : PB__TASK_HEALTH__HEALTH_STARTING;
 	if (!record->healthy) {
 		t->status.state = PB__TASK_STATE__TASK_STARTING;
-		msg_set_str(&t->status.message, TASK_AWAITS_PROBE);
+		task_set_status_message(t, PB__TASK_REASON__REASON_HEALTH_CHECK, TASK_AWAITS_PROBE);
 	}
 	if (record->health_error[0] != 0) {
 		t->probe.error = sw_strdup(record->health_error);
 		t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 		t->status.restarting = true;
-		msg_set_str(&t->status.message, t->probe.error);
+		task_set_status_message(t, PB__TASK_REASON__REASON_OTHER, t->probe.error);
 		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {
 		probes_start_for_task(tasks_get_probes(t->tasks), t, record->healthy);
@@ -115,7 +117,7 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 		t->status.exit_code = final_status->exit_code;
 		t->status.time_ms = final_status->time_ms;
 		t->status.run_again = final_status->run_again;
-		msg_set_str(&t->status.message, final_status->message);
+		task_set_status_message(t, final_status->reason, final_status->message);
 		if (t->reboot.interrupted) /* the managers may have gone down first */
 			t->env->on_status(t->env->arg, &t->status);
 		return;
@@ -162,7 +164,7 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 	default:
 		task_restore_step(t, STEP_ENDED);
 		t->status.state = PB__TASK_STATE__TASK_FAILED;
-		msg_set_str(&t->status.message,
-			    "the agent was killed while creating the container");
+		task_set_status_message(t, PB__TASK_REASON__REASON_OTHER,
+					"the agent was killed while creating the container");
 	}
 }

@@ -34,10 +34,12 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/condition/legacy.h"
 #include "proto/container.h"
 #include "proto/grant.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
+#include "proto/project_mount.h"
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
 
@@ -71,7 +73,7 @@ void task_free(struct task *t)
 	free(t->probe.log);
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	msg_free(t->revision != NULL ? &t->revision->base : NULL);
-	msg_set_str(&t->status.message, "");
+	task_set_status_message(t, PB__TASK_REASON__REASON_OTHER, "");
 	msg_set_str(&t->status.last_exit, "");
 	msg_free((ProtobufCMessage *)t->status.data);
 	free(t->netns);
@@ -106,25 +108,34 @@ static bool set_accepting(struct task *t, bool accepting)
 	       accepting;
 }
 
-static char *running_notice(const struct task *t)
+void task_set_status_message(struct task *t, Pb__TaskReason reason, const char *message)
 {
-	sw_autofree char *notice = task_data_notice(t);
-
-	if (t->listening.problem == NULL || t->status.restarting)
-		return take_ptr(&notice);
-	return sw_asprintf("%s%s%s", notice, *notice != 0 ? "; " : "", t->listening.problem);
+	t->status.reason = *message != 0 ? reason : PB__TASK_REASON__REASON_UNKNOWN;
+	t->status.closed_port =
+		reason == PB__TASK_REASON__REASON_PORT_CLOSED ? t->listening.port : 0;
+	msg_set_str(&t->status.message, message);
+	msg_set_str(&t->status.notice, "");
 }
 
 /*
  * Updates the status and sends it to the managers. The state never moves backwards, so a task that
  * is being restarted stays RUNNING, with `status.restarting` set.
  */
-void report_state(struct task *t, Pb__TaskState state, const char *message)
+void report_reason(struct task *t, Pb__TaskState state, Pb__TaskReason reason, const char *message)
 {
-	sw_autofree char *notice = NULL;
+	sw_autofree char *notice = NULL, *with_port = NULL;
 
-	if (state == PB__TASK_STATE__TASK_RUNNING && *message == 0)
-		message = notice = running_notice(t);
+	/* A task that has nothing else to say has room for its warnings. */
+	if (state == PB__TASK_STATE__TASK_COMPLETE && *message == 0) {
+		message = notice = sw_strdup(t->project.notice ?: "");
+	} else if (state == PB__TASK_STATE__TASK_RUNNING && *message == 0) {
+		message = notice = task_data_notice(t);
+		if (t->listening.problem != NULL && !t->status.restarting) {
+			reason = PB__TASK_REASON__REASON_PORT_CLOSED;
+			message = with_port = sw_asprintf(
+				"%s%s%s", notice, *notice != 0 ? "; " : "", t->listening.problem);
+		}
+	}
 	task_data_learn(t);
 	if (!task_state_info(state)->live)
 		task_project_on_end(t);
@@ -133,13 +144,31 @@ void report_state(struct task *t, Pb__TaskState state, const char *message)
 		return;
 	t->status.state = state;
 	t->status.time_ms = sw_wall_ms();
-	msg_set_str(&t->status.message, message);
+	task_set_status_message(t, reason, message);
+	if (notice != NULL)
+		msg_set_str(&t->status.notice,
+			    sw_skip_prefix(notice, PROJECT_NOTICE_PREFIX) ?: notice);
 	if (t->container != NULL)
 		t->status.pid = (uint32_t)rt_container_pid(t->container);
 	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop.is_requested ||
 	    !set_accepting(t, !t->status.restarting))
 		send_status(t);
 	tasks_save_if_needed(t->tasks, t);
+}
+
+void report_state(struct task *t, Pb__TaskState state, const char *message)
+{
+	report_reason(t, state, PB__TASK_REASON__REASON_OTHER, message);
+}
+
+void tasks_note_memory_kill(struct tasks *tasks, uint64_t task_id, int64_t time_ms)
+{
+	struct task *t = tasks_next_task(tasks, task_id - 1);
+
+	if (t == NULL || t->id != task_id)
+		return;
+	t->status.out_of_memory_ms = time_ms;
+	send_status(t);
 }
 
 bool task_should_stop(const struct task *t)
@@ -162,6 +191,8 @@ void fail_task(struct task *t, const struct sw_error *err)
 {
 	/* The managers remove a failed `docker run --rm` container, but not a rejected one. */
 	bool had_process = t->step >= STEP_STARTING || t->standalone.should_run;
+	Pb__TaskReason reason = t->step == STEP_STARTING ? PB__TASK_REASON__REASON_START_FAILED
+							 : PB__TASK_REASON__REASON_OTHER;
 
 	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
 	if (standalone_survive_failure(t, err))
@@ -169,8 +200,8 @@ void fail_task(struct task *t, const struct sw_error *err)
 	task_set_step(t, STEP_ENDED);
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	task_leave_networks(t);
-	report_state(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
-		     err->msg);
+	report_reason(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
+		      reason, err->msg);
 	task_emit_event(t, TASK_EVENT_FAIL);
 }
 
@@ -556,6 +587,8 @@ static void count_exit(struct task *t, const struct rt_exit *e, const char *culp
 	t->status.exits++;
 	t->status.last_exit_ms = e->exited_at_ms ?: sw_wall_ms();
 	msg_set_str(&t->status.last_exit, cause);
+	if (e->oom_killed)
+		t->status.out_of_memory_ms = t->status.last_exit_ms;
 }
 
 /*
@@ -585,11 +618,11 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
 	tasks_save_record(t->tasks, t);
 	/* A task with a health check keeps its state: only a successful probe makes it RUNNING. */
-	report_state(t,
-		     t->status.health == PB__TASK_HEALTH__HEALTH_NONE && !hooks_are_pending(t)
-			     ? PB__TASK_STATE__TASK_RUNNING
-			     : t->status.state,
-		     message);
+	report_reason(t,
+		      t->status.health == PB__TASK_HEALTH__HEALTH_NONE && !hooks_are_pending(t)
+			      ? PB__TASK_STATE__TASK_RUNNING
+			      : t->status.state,
+		      PB__TASK_REASON__REASON_AWAITS_RESTART, message);
 	tasks_rearm_timer(t->tasks);
 	return true;
 }
@@ -672,7 +705,8 @@ void task_end_for_reboot(struct task *t)
 	t->status.restarting = false;
 	t->status.health = PB__TASK_HEALTH__HEALTH_NONE;
 	task_leave_networks(t);
-	report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, TASK_REBOOT_MESSAGE);
+	report_reason(t, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_REASON__REASON_REBOOT,
+		      TASK_REBOOT_MESSAGE);
 }
 
 void task_on_exit(struct task *t, const struct rt_exit *e)
@@ -728,10 +762,13 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	task_leave_networks(t);
 	if (stop_requested)
 		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, t->hooks.pre_stop_error ?: "");
+	else if (hook_failed)
+		report_reason(t, PB__TASK_STATE__TASK_FAILED, PB__TASK_REASON__REASON_HOOK_FAILED,
+			      reason);
 	else if (effective_exit.status_lost || effective_exit.code != 0)
 		report_state(t, PB__TASK_STATE__TASK_FAILED, reason);
 	else
-		report_state(t, PB__TASK_STATE__TASK_COMPLETE, t->project.notice ?: "");
+		report_state(t, PB__TASK_STATE__TASK_COMPLETE, "");
 	task_advance(t);
 }
 
@@ -856,9 +893,12 @@ static void advance_shutdown(struct task *t)
 		task_leave_networks(t);
 		if (t->unassigned)
 			begin_cleanup(t);
+		else if (t->reboot.interrupted)
+			report_reason(t, PB__TASK_STATE__TASK_SHUTDOWN,
+				      PB__TASK_REASON__REASON_REBOOT, TASK_REBOOT_MESSAGE);
 		else
 			report_state(t, PB__TASK_STATE__TASK_SHUTDOWN,
-				     t->reboot.interrupted ? TASK_REBOOT_MESSAGE : t->hooks.pre_stop_error ?: "");
+				     t->hooks.pre_stop_error ?: "");
 		break;
 	case STEP_CLEANING_UP:
 	case STEP_REMOVED:

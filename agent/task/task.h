@@ -138,6 +138,7 @@ struct task {
 	struct {                 /* listening.c */
 		uint64_t due_ms; /* monotonic: when to look at the program's ports, or 0 */
 		char *problem;   /* what the last look found, or NULL */
+		uint32_t port;   /* the one that `problem` is about */
 	} listening;
 
 	struct {                      /* standalone.c and containers.c */
@@ -231,6 +232,10 @@ void task_end_for_reboot(struct task *t);
 void fail_task(struct task *t, const struct sw_error *err);
 /** Updates the status and sends it to the managers. An earlier state is ignored. */
 void report_state(struct task *t, Pb__TaskState state, const char *message);
+/** Like report_state, for a message that the managers act on. */
+void report_reason(struct task *t, Pb__TaskState state, Pb__TaskReason reason, const char *message);
+/** Changes the message without reporting it. */
+void task_set_status_message(struct task *t, Pb__TaskReason reason, const char *message);
 /** Reports the started task as running, or begins its health checks. */
 void task_finish_start(struct task *t);
 /** Whether the task's service, which may be a job, was deployed by Compose's rules. */

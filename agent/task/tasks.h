@@ -210,3 +210,5 @@ int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int6
 void tasks_note_attachment(struct tasks *tasks, uint64_t task_id);
 int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal,
 			 struct sw_error *err) SW_MUST_CHECK;
+/** Tells the managers that the kernel has killed one of the running task's processes for memory. */
+void tasks_note_memory_kill(struct tasks *tasks, uint64_t task_id, int64_t time_ms);

@@ -94,7 +94,7 @@ int cmd_compose_wait(struct cli *cli, struct sw_error *err)
 		rc = sw_fail(err, SW_EPRECOND, "no containers for project \"%s\"", v.name);
 	/* `up` returns later than in Compose, so a container that has already exited counts too. */
 	for (size_t i = 0; rc == 0 && i < v.n_containers; i++)
-		if (v.containers[i].state > COMPOSE_RUNNING)
+		if (v.containers[i].state > CONTAINER_IS_RUNNING)
 			note_exit(&e, &v.containers[i]);
 		else
 			ordered_map_set(&e.awaited, ordered_map_id_key(v.containers[i].task->id),

@@ -156,7 +156,7 @@ int cmd_compose_top(struct cli *cli, struct sw_error *err)
 	int rc = compose_view_open(cli, cli->args, VIEW_ONE_OFFS, &v, err);
 
 	for (size_t i = 0; rc == 0 && i < v.n_containers; i++)
-		if (v.containers[i].state == COMPOSE_RUNNING)
+		if (v.containers[i].state == CONTAINER_IS_RUNNING)
 			rc = add_process_rows(cli, &v.containers[i], rows, err);
 	if (rc != 0 || json_array_size(rows) == 0)
 		return rc;
@@ -177,7 +177,7 @@ int cmd_compose_stats(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < v.n_containers; i++) {
 		const char *name = v.containers[i].service->spec->name;
 
-		if (v.containers[i].state == COMPOSE_RUNNING && !sw_strv_has(words, name))
+		if (v.containers[i].state == CONTAINER_IS_RUNNING && !sw_strv_has(words, name))
 			words = sw_strv_add(words, name);
 	}
 	if (rc == 0 && words[n_fixed] == NULL)
@@ -192,8 +192,8 @@ int cmd_compose_stats(struct cli *cli, struct sw_error *err)
 /* Returns NULL for a stack that is not to be listed. */
 static json_t *project_row(const struct cli *cli, const struct compose_view *v)
 {
-	static const enum compose_state order[] = {COMPOSE_CREATED, COMPOSE_EXITED,
-						   COMPOSE_RESTARTING, COMPOSE_RUNNING};
+	static const enum container_phase order[] = {CONTAINER_IS_CREATED, CONTAINER_IS_EXITED,
+						     CONTAINER_IS_RESTARTING, CONTAINER_IS_RUNNING};
 	sw_auto(sw_buf) struct sw_buf status = SW_BUF_INIT(256);
 	size_t counts[SW_COUNT(order)] = {0};
 

@@ -11,11 +11,11 @@
 #include "cli/output/human.h"
 #include "cli/output/table.h"
 #include "proto/compose_container.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
-#include "proto/task_state.h"
 
 enum { SHORT_ID_LEN = 12, SHORT_COMMAND_BYTES = 19, TEXT_BYTES_MAX = 64 << 20 };
 
@@ -25,7 +25,7 @@ static const char *health_of(const struct compose_container *c)
 {
 	static const char *const names[] = {"", "starting", "healthy", "unhealthy"};
 
-	return c->state == COMPOSE_RUNNING ? names[c->task->health % SW_COUNT(names)] : "";
+	return c->state == CONTAINER_IS_RUNNING ? names[c->task->health % SW_COUNT(names)] : "";
 }
 
 static json_t *status_text(const struct compose_container *c, const Pb__Node *node)
@@ -37,11 +37,11 @@ static json_t *status_text(const struct compose_container *c, const Pb__Node *no
 	if (compose_container_is_up(c) && node != NULL && node->state == PB__NODE_STATE__NODE_DOWN)
 		return json_string("Unknown (its node is down)");
 	human_time_ago(task_has_ended(t) ? t->state_ms : t->updated_ms, sw_wall_ms(), age);
-	if (c->state == COMPOSE_EXITED || c->state == COMPOSE_RESTARTING)
+	if (c->state == CONTAINER_IS_EXITED || c->state == CONTAINER_IS_RESTARTING)
 		return json_sprintf("%s (%d) %s",
-				    c->state == COMPOSE_EXITED ? "Exited" : "Restarting",
+				    c->state == CONTAINER_IS_EXITED ? "Exited" : "Restarting",
 				    t->exit_code, age);
-	if (c->state == COMPOSE_CREATED)
+	if (c->state == CONTAINER_IS_CREATED)
 		return *t->message != 0 ? json_sprintf("Created (%s)", t->message)
 					: json_string("Created");
 	human_duration((sw_wall_ms() - task_started_ms(t)) / 1000, age);
@@ -79,7 +79,7 @@ static void add_ports(json_t *row, const struct compose_container *c)
 	sw_autostrv char **exposed = compose_container_exposed_ports(&a);
 	json_t *publishers = json_array();
 
-	for (size_t i = 0; c->state == COMPOSE_RUNNING && i < c->service->n_ports; i++) {
+	for (size_t i = 0; c->state == CONTAINER_IS_RUNNING && i < c->service->n_ports; i++) {
 		const Pb__PortConfig *p = c->service->ports[i];
 		const char *address = *p->host_ip != 0 ? p->host_ip : "0.0.0.0",
 			   *protocol = port_protocol_name(p->protocol);
@@ -99,7 +99,7 @@ static void add_ports(json_t *row, const struct compose_container *c)
 					  (int)(p->target + (p->single_target ? 0 : k)),
 					  "PublishedPort", (int)(first + k), "Protocol", protocol));
 	}
-	for (char **port = exposed; c->state == COMPOSE_RUNNING && port && *port; port++) {
+	for (char **port = exposed; c->state == CONTAINER_IS_RUNNING && port && *port; port++) {
 		sw_autofree char *target = sw_asprintf("->%s", *port);
 
 		if (strstr(sw_buf_str(&text), target) == NULL)
@@ -139,7 +139,7 @@ static json_t *container_row(const struct cli *cli, const struct compose_view *v
 		sw_time_rfc3339(c->task->created_ms, created), "RunningFor",
 		human_time_ago(c->task->created_ms, sw_wall_ms(), ago), "State",
 		compose_state_name(c->state), "Status", status_text(c, node), "Health",
-		health_of(c), "ExitCode", c->state == COMPOSE_RUNNING ? 0 : c->task->exit_code,
+		health_of(c), "ExitCode", c->state == CONTAINER_IS_RUNNING ? 0 : c->task->exit_code,
 		"Node",
 		node != NULL && node->description != NULL ? node->description->hostname : "");
 

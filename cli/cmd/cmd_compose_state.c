@@ -109,7 +109,7 @@ static void report(const struct compose_view *v, const Pb__Service *s, const cha
 
 		if (sw_streq(outcome, "Started") && compose_container_is_up(c))
 			text = "was not stopped";
-		else if (sw_streq(outcome, "Killed") && c->state == COMPOSE_EXITED)
+		else if (sw_streq(outcome, "Killed") && c->state == CONTAINER_IS_EXITED)
 			text = "was not running";
 		else if (s->spec->mode == PB__SERVICE_MODE__GLOBAL && node != NULL &&
 			 node->state != PB__NODE_STATE__NODE_READY)
@@ -140,27 +140,34 @@ static int read_request(const struct cli *cli, Pb__TaskAction action, Pb__Servic
 static bool is_active(const struct compose_view *v, const Pb__Service *s)
 {
 	for (size_t i = 0; i < v->n_containers; i++)
-		if (v->containers[i].service == s && v->containers[i].state != COMPOSE_EXITED)
+		if (v->containers[i].service == s && v->containers[i].state != CONTAINER_IS_EXITED)
 			return true;
 	return false;
 }
 
-/* A job runs when it is deployed or due. Only one that the user named is worth an error. */
+/* A job runs when it is deployed or due, so a command for the whole project leaves it alone. */
 static bool is_left_out(const struct cli *cli, const struct compose_view *v, const Pb__Service *s,
 			bool is_stop)
 {
-	const char *key = sw_skip_prefix(s->spec->name, v->name);
+	const char *rest = sw_skip_prefix(s->spec->name, v->name);
+	const char *key = rest != NULL && *rest == '_' ? rest + 1 : s->spec->name;
 
 	if (!service_is_job(s))
 		return false;
-	if (is_stop && !is_active(v, s) && s->spec->schedule == NULL)
+	if (is_stop && !is_active(v, s) && s->spec->schedule == NULL && *s->blocked_reason == 0 &&
+	    !service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE))
 		return true;
-	if (key != NULL && *key == '_' && sw_strv_has(cli->args, key + 1))
+	if (sw_strv_has(cli->args, key)) {
+		if (cli_option_value(cli, "timeout") != NULL)
+			cli_warn("%s is a job, so it gets its stop_grace_period instead of "
+				 "--timeout",
+				 s->spec->name);
 		return false;
-	if (is_stop)
-		cli_warn("%s is a job, so it is not stopped; \"swarmctl down\" removes it",
-			 s->spec->name);
-	return true;
+	}
+	if (is_stop && !s->stopped)
+		cli_warn("%s is a job, so it is stopped only by name: swarmctl compose stop %s",
+			 s->spec->name, key);
+	return is_stop || !s->stopped;
 }
 
 static int act_on_level(struct cli *cli, const struct compose_view *v, const struct batch *level,
@@ -371,7 +378,7 @@ int cmd_compose_rm(struct cli *cli, struct sw_error *err)
 
 		if (cli_flag_is_on(cli, "stop") || (!is_active(&v, s) && s->spec->schedule == NULL))
 			batch_add(&b, s);
-		else if (v.containers[i].state == COMPOSE_EXITED)
+		else if (v.containers[i].state == CONTAINER_IS_EXITED)
 			cli_warn("%s stays, because its service is still active",
 				 v.containers[i].name);
 	}

@@ -9,6 +9,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/watch.h"
 #include "cli/cmd/session.h"
 #include "cli/deploy/docker_ports.h"
 #include "cli/image/registry_share.h"
@@ -26,6 +27,7 @@
 struct one_off_run {
 	struct cli *cli;
 	struct client *client;
+	struct watch watch;
 	uint64_t job_id;       /* the job's service ID */
 	Pb__Task *task;        /* the most recently received version of the task */
 	uint64_t raft_index;   /* the Raft index of that version */
@@ -55,23 +57,20 @@ static void say_why_unplaced(struct one_off_run *r)
 	cli_warn("the task waits: %s", t->message);
 }
 
-static void watch_on_event(const ProtobufCMessage *m, void *arg)
+static void watch_on_change(struct watch *w, Pb__Kind kind, const void *old, const void *new)
 {
-	struct one_off_run *r = arg;
-	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
+	struct one_off_run *r = container_of(w, struct one_off_run, watch);
 
-	if (e->kind == PB__KIND__KIND_TASK && e->action == PB__WATCH_EVENT__ACTION__PUT) {
-		msg_free(r->task != NULL ? &r->task->base : NULL);
-		r->task = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
-		r->raft_index = e->index;
+	(void)old;
+	if (kind == PB__KIND__KIND_TASK && new != NULL) {
+		msg_cleanup(&r->task);
+		r->task = msg_clone(new); /* its exit code is needed even after its removal */
+		r->raft_index = w->raft_index;
 		say_why_unplaced(r);
-	} else if (e->kind == PB__KIND__KIND_SERVICE &&
-		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
-		r->job_removed = true;
 	}
+	r->job_removed |= kind == PB__KIND__KIND_SERVICE && new == NULL;
 	r->wait_is_over = task_reached_awaited_state(r);
-	if (r->wait_is_over || r->job_removed)
-		client_cancel_call(r->client);
+	w->is_over = r->wait_is_over || r->job_removed;
 }
 
 static void stream_on_interrupt(void *arg)
@@ -84,26 +83,19 @@ static void stream_on_interrupt(void *arg)
 
 static int wait_for_task(struct one_off_run *r, Pb__TaskState awaited, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = watch_on_event,
-					      .on_interrupt = stream_on_interrupt};
-	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
-	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
+	Pb__WatchRequest request = watch_make_request(0 /* any stack */, r->job_id);
 	int rc;
 
 	r->awaited = awaited;
 	r->wait_is_over = task_reached_awaited_state(r);
-	request.kinds = kinds;
-	request.n_kinds = SW_COUNT(kinds);
-	request.service_id = r->job_id;
-	request.snapshot = true;
-	while (!r->wait_is_over && !r->job_removed && !r->interrupted) {
-		rc = client_call_streaming(r->client, METHOD_Watch, &request.base, &ops, r, err);
-		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
-			return rc;
-		if (rc != 0)
-			usleep(200 * 1000); /* another manager is taking over */
-	}
-	return 0;
+	if (r->wait_is_over || r->job_removed || r->interrupted)
+		return 0;
+	request.port_ranges = false;
+	r->watch = (struct watch){.on_change = watch_on_change};
+	rc = watch_run(&r->watch, r->client, &request, err);
+	r->interrupted = r->watch.was_interrupted;
+	watch_fini(&r->watch);
+	return rc;
 }
 
 /* ---- the task's output ---- */

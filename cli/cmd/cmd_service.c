@@ -20,6 +20,7 @@
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -43,43 +44,24 @@ static int by_service_name(const void *a, const void *b)
 				   (*(Pb__Service *const *)b)->spec->name);
 }
 
-static struct ordered_map find_newest_tasks(const Pb__Service *s, const struct object_list *tasks)
-{
-	struct ordered_map newest = {0};
-
-	for (size_t i = 0; i < tasks->n_items; i++)
-		if (((const Pb__Task *)tasks->items[i])->service_id == s->id)
-			newest_tasks_add(&newest, (const Pb__Task *)tasks->items[i]);
-	return newest;
-}
-
 /* Returns text such as "2/3 (max 1 per node)", or "1/2 (3/10 completed)" for a job. */
 static char *format_replicas(const Pb__Service *s, const struct object_list *tasks)
 {
 	const Pb__Placement *p = s->spec->task->placement;
-	uint64_t n_running, n_desired, n_completed, n_required;
+	const struct condition c = cli_judge_service(s, tasks);
+	sw_autofree char *counts = sw_asprintf("%" PRIu64 "/%" PRIu64, c.n_running, c.n_replicas);
 
-	cli_count_tasks(s, tasks, &n_running, &n_desired);
-	if (cli_count_completed_tasks(s, tasks, &n_completed, &n_required))
-		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)n_running,
-				   (unsigned long long)n_desired, (unsigned long long)n_completed,
-				   (unsigned long long)n_required);
-	sw_auto(ordered_map) struct ordered_map newest = find_newest_tasks(s, tasks);
-	uint64_t n_stopped = newest_tasks_count_stopped(&newest, s);
-
-	if (n_stopped > 0)
-		return sw_asprintf("%llu/%llu (%llu stopped)", (unsigned long long)n_running,
-				   (unsigned long long)n_desired, (unsigned long long)n_stopped);
-	n_completed = service_may_complete(s) ? newest_tasks_count_completed(&newest, 0) : 0;
-	if (n_completed > 0)
-		return sw_asprintf("%llu/%llu (%llu completed)", (unsigned long long)n_running,
-				   (unsigned long long)n_desired, (unsigned long long)n_completed);
+	if (service_is_job(s))
+		return sw_asprintf("%s (%" PRIu64 "/%" PRIu64 " completed%s)", counts,
+				   c.n_completed, c.n_required, s->stopped ? ", stopped" : "");
+	if (c.n_stopped > 0)
+		return sw_asprintf("%s (%" PRIu64 " stopped)", counts, c.n_stopped);
+	if (c.n_completed > 0)
+		return sw_asprintf("%s (%" PRIu64 " completed)", counts, c.n_completed);
 	if (p != NULL && p->max_replicas_per_node > 0)
-		return sw_asprintf("%llu/%llu (max %llu per node)", (unsigned long long)n_running,
-				   (unsigned long long)n_desired,
-				   (unsigned long long)p->max_replicas_per_node);
-	return sw_asprintf("%llu/%llu", (unsigned long long)n_running,
-			   (unsigned long long)n_desired);
+		return sw_asprintf("%s (max %" PRIu64 " per node)", counts,
+				   (uint64_t)p->max_replicas_per_node);
+	return take_ptr(&counts);
 }
 
 static json_t *service_row(const struct cli *cli, const Pb__Service *s,

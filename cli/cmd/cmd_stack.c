@@ -13,10 +13,10 @@
 #include "cli/deploy/wait.h"
 #include "cli/output/human.h"
 #include "cli/project/project.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -64,11 +64,10 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		cli_warn("can't tell which of the project's files stay on the nodes: %s", err->msg);
 	msg_free(&r->base);
-	/* A stack rollback redeploys an old spec, so each service gets an ordinary update. */
 	return plan_only || cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli, stack_id, 0 /* all services */,
-					      false /* not a service rollback */, err);
+					      /* rollback_requested */ true, err);
 }
 
 static int deploy_or_plan(struct cli *cli, bool dry_run, struct sw_error *err)
@@ -94,7 +93,7 @@ static int deploy_or_plan(struct cli *cli, bool dry_run, struct sw_error *err)
 	if (rc != 0 || dry_run || cli_flag_is_on(cli, "detach"))
 		return rc;
 	return wait_until_converged(cli, stack_id, 0 /* all services */,
-				    false /* not a service rollback */, err);
+				    /* rollback_requested */ false, err);
 }
 
 int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
@@ -283,29 +282,31 @@ static const char *format_commit(const char *commit, char buf[32])
 	return buf;
 }
 
-/* `before` is the next older generation that is still kept, or NULL. */
-static bool has_failing_service(const struct object_list *tasks)
+static int find_failing_service(struct cli *cli, uint64_t stack_id, bool *ret, struct sw_error *err)
 {
-	sw_auto(ordered_map) struct ordered_map working = {0};
+	sw_auto(object_list) struct object_list services = {0}, tasks = {0};
+	bool has_failing_task = false;
+	int rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, stack_id, 0 /* any service */,
+				    0 /* any node */, &tasks, err);
 
-	for (size_t i = 0; i < tasks->n_items; i++) {
-		Pb__Task *t = (Pb__Task *)tasks->items[i];
+	*ret = false;
+	for (size_t i = 0; i < tasks.n_items; i++)
+		has_failing_task |= task_is_failing((const Pb__Task *)tasks.items[i]);
+	if (rc == 0 && has_failing_task)
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack_id, 0 /* any service */,
+					0 /* any node */, &services, err);
+	for (size_t i = 0; rc == 0 && i < services.n_items && !*ret; i++) {
+		struct condition c =
+			cli_judge_service((const Pb__Service *)services.items[i], &tasks);
 
-		if (task_outcome(t) == TASK_WORKS)
-			ordered_map_set(&working, ordered_map_id_key(t->service_id), t);
+		*ret = condition_is_down(&c);
 	}
-	for (size_t i = 0; i < tasks->n_items; i++) {
-		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
-
-		if (task_outcome(t) == TASK_FAILS &&
-		    !ordered_map_has(&working, ordered_map_id_key(t->service_id)))
-			return true;
-	}
-	return false;
+	return rc;
 }
 
+/* `before` is the next older generation that is still kept, or NULL. */
 static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGeneration *before,
-			      const Pb__Stack *s, const struct object_list *tasks)
+			      const Pb__Stack *s, bool is_failing)
 {
 	sw_auto(sw_buf) struct sw_buf changes = SW_BUF_INIT(1 << 20);
 	const char *note = g->failed ? "failed" : "";
@@ -314,7 +315,7 @@ static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGener
 	if (g->generation == s->generation && g->failed)
 		note = "current, failed";
 	else if (g->generation == s->generation)
-		note = has_failing_service(tasks) ? "current, failing" : "current";
+		note = is_failing ? "current, failing" : "current";
 	if (before != NULL && before->generation + 1 == g->generation)
 		describe_changes(g, before, s->name, &changes);
 	snprintf(generation_text, sizeof generation_text, "%llu",
@@ -330,7 +331,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 {
 	/* The ID field is shown under the header GENERATION. */
 	static const char *const headers[] = {"ID", "GENERATION", NULL};
-	sw_auto(object_list) struct object_list generations = {0}, tasks = {0};
+	sw_auto(object_list) struct object_list generations = {0};
+	bool is_failing = false;
 	sw_autojson json_t *rows = json_array();
 	sw_automsg Pb__Stack *s = NULL;
 	int rc = get_stack(cli, cli->args[0], &s, err);
@@ -339,8 +341,7 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 		rc = cli_fetch_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id,
 					0 /* any service */, 0 /* any node */, &generations, err);
 	if (rc == 0)
-		rc = cli_fetch_filtered(cli, PB__KIND__KIND_TASK, s->id, 0 /* any service */,
-					0 /* any node */, &tasks, err);
+		rc = find_failing_service(cli, s->id, &is_failing, err);
 	if (generations.n_items > 0)
 		qsort(generations.items, generations.n_items, sizeof *generations.items,
 		      by_generation_descending);
@@ -349,8 +350,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 			(const Pb__StackGeneration *const *)generations.items + i;
 
 		json_array_append_new(
-			rows,
-			generation_row(g[0], i + 1 < generations.n_items ? g[1] : NULL, s, &tasks));
+			rows, generation_row(g[0], i + 1 < generations.n_items ? g[1] : NULL, s,
+					     is_failing));
 	}
 	if (rc == 0)
 		rc = cli_print_rows(

@@ -10,10 +10,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/output/human.h"
+#include "proto/condition/task.h"
 #include "proto/container_options.h"
 #include "proto/device_request.h"
 #include "proto/image_name.h"
-#include "proto/task_state.h"
 
 #include <ctype.h>
 
@@ -66,8 +66,8 @@ static bool should_show_message(const Pb__Task *t)
 
 	if (task_is_stopped(t))
 		return false;
-	if (t->restarting || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
-	    task_was_ended_by_reboot(t) || strstr(t->message, NOT_APPLIED_PREFIX) != NULL)
+	if (task_is_out_of_service(t) || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
+	    task_was_ended_by_reboot(t) || task_notice(t) != NULL || task_closed_port(t) != NULL)
 		return true;
 	return !is_running_as_intended && t->state != PB__TASK_STATE__TASK_SHUTDOWN;
 }

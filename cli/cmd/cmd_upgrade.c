@@ -11,8 +11,8 @@
 #include "cli/ssh/remote.h"
 #include "cli/ssh/upgrade_plan.h"
 #include "cli/tunnel/saved.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 #include <inttypes.h>
 
@@ -48,12 +48,9 @@ static int count_idle_tasks(struct upgrade *u, uint64_t node_id, size_t *ret, st
 
 	*ret = 0;
 	for (size_t i = 0; i < tasks.n_items; i++) {
-		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
+		enum task_phase phase = task_phase((const Pb__Task *)tasks.items[i]);
 
-		*ret += t->desired <= PB__TASK_STATE__TASK_RUNNING &&
-			t->state != PB__TASK_STATE__TASK_COMPLETE && !task_is_stopped(t) &&
-			(t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting ||
-			 t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY);
+		*ret += phase != PHASE_SERVING && phase < PHASE_STOPPING;
 	}
 	return rc;
 }

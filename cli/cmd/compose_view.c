@@ -7,9 +7,9 @@
 #include "cli/output/human.h"
 #include "cli/project/project.h"
 #include "proto/compose_container.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 #include <assert.h>
 
@@ -55,22 +55,12 @@ int compose_find_stack(struct cli *cli, const char *name, uint64_t *ret_id, stru
 
 /* ---- one container ---- */
 
-const char *compose_state_name(enum compose_state state)
+const char *compose_state_name(enum container_phase state)
 {
 	static const char *const names[] = {"created", "running", "restarting", "exited"};
 
 	assert((size_t)state < SW_COUNT(names));
 	return names[state];
-}
-
-static enum compose_state state_of(const Pb__Task *t)
-{
-	if (task_has_ended(t) || (task_is_stopped(t) && !task_has_request(t)))
-		return COMPOSE_EXITED;
-	/* A task is also `restarting` while it is being stopped, and until it is healthy again. */
-	if (t->restarting && !task_awaits_health(t) && !task_is_stopped(t))
-		return COMPOSE_RESTARTING;
-	return t->state >= PB__TASK_STATE__TASK_STARTING ? COMPOSE_RUNNING : COMPOSE_CREATED;
 }
 
 /* A stack that does not follow Compose's rules has no label for this. */
@@ -101,7 +91,7 @@ struct compose_container compose_container_of(const Pb__Service *s, const Pb__Ta
 
 	return (struct compose_container){s, t, key_of(&a),
 					  compose_container_name(&a) ?: container_task_name(&a),
-					  state_of(t)};
+					  task_container_phase(t)};
 }
 
 const Pb__ContainerSpec *compose_container_settings(const struct compose_container *c,
@@ -123,7 +113,8 @@ void compose_container_fini(struct compose_container *c)
 /* While an update prepares its successor, the old task still stands for the replica. */
 static bool stands_before(const Pb__Task *a, const Pb__Task *b)
 {
-	bool a_runs = state_of(a) == COMPOSE_RUNNING, b_runs = state_of(b) == COMPOSE_RUNNING;
+	bool a_runs = task_container_phase(a) == CONTAINER_IS_RUNNING,
+	     b_runs = task_container_phase(b) == CONTAINER_IS_RUNNING;
 
 	return a_runs != b_runs ? a_runs : task_stands_before(a, b);
 }
@@ -266,11 +257,11 @@ int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struc
 		/* The tasks of a global service have no numbers, so they are counted. */
 		if (index != 0 && (c->task->slot ?: i + 1) != index)
 			continue;
-		if (c->state == COMPOSE_RUNNING) {
+		if (c->state == CONTAINER_IS_RUNNING) {
 			*ret = c;
 			return 0;
 		}
-		if (*ret == NULL && !must_run && c->state != COMPOSE_CREATED)
+		if (*ret == NULL && !must_run && c->state != CONTAINER_IS_CREATED)
 			*ret = c;
 	}
 	if (rc != 0 || *ret != NULL)

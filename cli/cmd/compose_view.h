@@ -7,15 +7,14 @@
 
 #include "cli/client/cli.h"
 #include "cli/compose/compose.h"
-
-enum compose_state { COMPOSE_CREATED, COMPOSE_RUNNING, COMPOSE_RESTARTING, COMPOSE_EXITED };
+#include "proto/condition/task.h"
 
 struct compose_container {
 	const Pb__Service *service;
 	const Pb__Task *task;
 	char *key;  /* the service's key in the file, such as "web" */
 	char *name; /* such as "shop-web-1" */
-	enum compose_state state;
+	enum container_phase state;
 };
 
 struct compose_view {
@@ -73,9 +72,9 @@ void compose_container_fini(struct compose_container *c);
 const Pb__ContainerSpec *compose_container_settings(const struct compose_container *c,
 						    const struct object_list *revisions);
 /** Returns Docker's word for the state, such as "exited". */
-const char *compose_state_name(enum compose_state state);
+const char *compose_state_name(enum container_phase state);
 
 static inline bool compose_container_is_up(const struct compose_container *c)
 {
-	return c->state == COMPOSE_RUNNING || c->state == COMPOSE_RESTARTING;
+	return c->state == CONTAINER_IS_RUNNING || c->state == CONTAINER_IS_RESTARTING;
 }

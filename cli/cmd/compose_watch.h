@@ -1,7 +1,7 @@
 /** Turns the changes of a project's tasks into the events that Docker has for containers. */
 #pragma once
 
-#include "base/ordered_map.h"
+#include "cli/client/watch.h"
 #include "cli/cmd/compose_view.h"
 
 struct compose_watch {
@@ -15,8 +15,7 @@ struct compose_watch {
 	/* The rest is private. */
 	struct cli *cli;
 	const char *project;
-	struct ordered_map services, tasks; /* the last known versions, by ID */
-	bool is_over;
+	struct watch watch;
 };
 
 /** Notes the state from which changes count. The watch keeps no pointer into the view but its name. */

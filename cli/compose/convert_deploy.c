@@ -5,6 +5,7 @@
 #include "base/units.h"
 #include "cli/compose/convert.h"
 #include "cli/compose/convert_options.h"
+#include "proto/compose_rules.h"
 #include "proto/msg.h"
 
 enum { TASKS_MAX = 1000000, KEPT_RUNS_MAX = 1000 };
@@ -408,6 +409,10 @@ void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,
 	convert_mode(c, out, service, deploy, &deploy_path);
 	convert_rebalance(c, out, service, deploy, &deploy_path);
 	convert_key_values(deploy, "labels", &out->labels, &out->n_labels);
+	/* The managers would make a job of it, because a spec can't show that its mode was chosen. */
+	if (sw_streq(yaml_get_text(deploy, "mode") ?: "", "replicated") &&
+	    sw_strmap_has(&c->awaited_services, path->key))
+		msg_kv_set(&out->labels, &out->n_labels, NOT_A_JOB_LABEL, "true");
 	out->update = convert_update_config(c, deploy, "update_config", &deploy_path);
 	out->rollback = convert_update_config(c, deploy, "rollback_config", &deploy_path);
 	out->endpoint_mode = (Pb__EndpointMode)convert_enum(c, deploy, "endpoint_mode",

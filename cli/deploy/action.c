@@ -4,8 +4,8 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 enum { TIMEOUT_MS = 10 * 60 * 1000, EXPLAIN_INTERVAL_MS = 1000 };
 
@@ -33,6 +33,8 @@ static bool is_done(const Pb__Task *asked, const Pb__Task *t)
 {
 	if (t == NULL || t->desired == PB__TASK_STATE__TASK_REMOVE)
 		return true;
+	if (asked->job_run != 0 && !task_counts_as_replica(asked)) /* its run was ended */
+		return task_has_ended(t);
 	if (t->id != asked->id)
 		return t->state >= PB__TASK_STATE__TASK_STARTING || task_is_stopped(t);
 	if (!task_has_request(t) || t->request->serial != asked->request->serial)
@@ -45,7 +47,7 @@ static bool is_done(const Pb__Task *asked, const Pb__Task *t)
 static bool has_failed_to_start(const Pb__Task *t)
 {
 	return t != NULL && (t->state == PB__TASK_STATE__TASK_REJECTED ||
-			     sw_skip_prefix(t->message, TASK_START_FAILED) != NULL);
+			     task_reason(t) == PB__TASK_REASON__REASON_START_FAILED);
 }
 
 int action_check(const char *service, const Pb__Task *asked, const struct object_list *tasks,

@@ -238,7 +238,7 @@ static int apply_and_start_watch(struct client *c, const Pb__StackApplyRequest *
 				 const struct deployed *before, bool will_wait,
 				 Pb__StackApplyReply **ret, struct sw_error *err)
 {
-	const Pb__WatchRequest watch = wait_make_request(before->stack_id, 0 /* all services */);
+	const Pb__WatchRequest watch = watch_make_request(before->stack_id, 0 /* all services */);
 	int rc;
 
 	client_drop_calls_ahead(c);

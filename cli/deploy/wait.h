@@ -1,15 +1,20 @@
 /** Shows progress while waiting for services to converge, nodes to drain or objects to go away. */
 #pragma once
 
+#include "cli/client/watch.h"
 #include "cli/output/output.h"
 
 /** Reads --timeout or --wait-timeout. Leaves *ret_ms unchanged if neither was given. */
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
+/** Calls watch_run with that timeout, or else with `timeout_ms`. Ctrl-C sets the exit status. */
+int wait_run_watch(struct cli *cli, struct watch *w, const Pb__WatchRequest *request,
+		   uint64_t timeout_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Waits until each service is running according to its spec, and each job has completed. Exactly
  * one of `stack_id` and `service_id` must be nonzero. Set `rollback_requested` if the user asked
- * for a rollback, so that a completed rollback counts as success.
+ * for a rollback, so that a service's completed rollback counts as success, and a stack's failed
+ * job is only warned about.
  *
  * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. Returns SW_EPRECOND if a
  * service, an update or a job fails, or if another command overtakes the change (wait_scope.h). A paused or rolled-back update also sets the command's exit
@@ -22,8 +27,6 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 			 bool rollback_requested, struct sw_error *err) SW_MUST_CHECK;
 /** Like wait_until_converged for a stack. Then prints its ports' addresses, unless --quiet. */
 int wait_until_up(struct cli *cli, uint64_t stack_id, struct sw_error *err) SW_MUST_CHECK;
-/** Returns the request with which those two begin, for client_call_ahead. It owns no memory. */
-Pb__WatchRequest wait_make_request(uint64_t stack_id, uint64_t service_id);
 /** Waits until the node has no running tasks. Used by `node update --availability drain --wait`. */
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the stack or service no longer exists. `name` is used only in error messages. */

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -44,9 +45,7 @@ static void warn_about_dead_ends(const Pb__HttpListReply *list)
 		const Pb__HttpAddress *a = list->addresses[i];
 
 		for (size_t k = 0; k < a->n_dead_ends; k++)
-			if (!sw_streq(a->dead_ends[k], HTTP_NO_TASK_TEXT) &&
-			    sw_skip_prefix(a->dead_ends[k], TASK_PORT_CLOSED) == NULL &&
-			    n++ < WARNINGS_MAX)
+			if (!dead_end_is_of_tasks(a->dead_ends[k]) && n++ < WARNINGS_MAX)
 				cli_warn("%s: %s", a->url, a->dead_ends[k]);
 	}
 	if (n > WARNINGS_MAX)
@@ -59,7 +58,7 @@ void warn_about_http_nodes(const Pb__HttpListReply *list)
 	size_t n_failing = 0, n_off = 0;
 
 	for (size_t i = 0; i < list->n_nodes; i++)
-		if (sw_streq(list->nodes[i]->problem, HTTP_OFF_TEXT))
+		if (http_problem_is_intended(list->nodes[i]->problem))
 			n_off++;
 		else if (*list->nodes[i]->problem != 0 && n_failing++ < WARNINGS_MAX)
 			cli_warn("%s does not answer HTTP: %s", list->nodes[i]->name,

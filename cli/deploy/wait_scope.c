@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 
 struct known_service {
 	char *name;
@@ -11,19 +12,26 @@ struct known_service {
 
 bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s)
 {
-	if (s->removing)
-		return false;
-	return scope->names == NULL || scope->service_id != 0 ||
-	       sw_strv_has(scope->names, s->spec->name);
+	if (s->removing || scope->service_id != 0) /* the watch has only that service */
+		return !s->removing;
+	return !s->one_off &&
+	       (scope->names == NULL || sw_strmap_has(&scope->name_set, s->spec->name));
 }
 
-static void learn_services(struct wait_scope *scope, const struct observed_state *observed)
+bool wait_scope_depends_on(const struct wait_scope *scope, const Pb__Service *s)
 {
-	struct ordered_map_iter it = ordered_map_begin(&observed->services);
+	return wait_scope_includes(scope, s) && !(scope->excuses_jobs && service_is_job(s));
+}
 
+void wait_scope_begin(struct wait_scope *scope)
+{
+	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
+
+	for (char *const *name = scope->names; name != NULL && *name != NULL; name++)
+		sw_strmap_set(&scope->name_set, *name, scope);
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		if (!wait_scope_includes(scope, s) ||
-		    (scope->service_id != 0 ? s->id != scope->service_id : s->one_off))
+		    (scope->service_id != 0 && s->id != scope->service_id))
 			continue;
 		struct known_service *known = sw_new(struct known_service);
 
@@ -31,7 +39,6 @@ static void learn_services(struct wait_scope *scope, const struct observed_state
 		known->revision_id = s->revision_id;
 		ordered_map_set(&scope->known, it.key, known);
 	}
-	scope->has_begun = true;
 }
 
 /* A rollback has an outcome of its own, whoever began it. */
@@ -52,26 +59,58 @@ static const char *find_interference(struct known_service *known, const Pb__Serv
 	return s->revision_id != known->revision_id ? "changed" : NULL;
 }
 
-void wait_scope_update(struct wait_scope *scope, const struct observed_state *observed)
+static struct progress judge_alone(const struct wait_scope *scope, const Pb__Service *s)
 {
-	if (!scope->has_begun)
-		learn_services(scope, observed);
-	struct ordered_map_iter it = ordered_map_begin(&scope->known);
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
 
-	for (struct known_service *known; (known = ordered_map_next(&it)) != NULL;) {
-		const Pb__Service *s = ordered_map_get(&observed->services, it.key);
-		const char *verb;
+	return progress_of(s, &tasks, &scope->terms, scope->now_ms);
+}
 
-		if (known->has_converged || scope->overtaken != NULL)
-			continue;
-		verb = find_interference(known, s);
-		if (verb != NULL)
-			scope->overtaken = sw_asprintf(
-				"another command has %s service %s before this change converged",
-				verb, known->name);
-		else
-			known->has_converged = outcome_has_converged(observed, s);
+struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s)
+{
+	enum { CHAIN_MAX = 100 };
+	struct progress p = judge_alone(scope, s);
+
+	for (int i = 0; i < CHAIN_MAX && !p.condition.failure.is_present; i++) {
+		sw_autofree char *name = service_blocker_name(s);
+
+		s = name != NULL ? watch_service_named(scope->watch, name) : NULL;
+		if (s == NULL)
+			break;
+		struct progress blocker = judge_alone(scope, s);
+
+		if (blocker.condition.failure.is_present) {
+			progress_inherit_failure(&p, &blocker);
+			break;
+		}
 	}
+	return p;
+}
+
+bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
+{
+	struct known_service *known =
+		ordered_map_get(&scope->known, ordered_map_id_key(service_id));
+	const Pb__Service *s = watch_service(scope->watch, service_id);
+	const char *verb =
+		known == NULL || known->has_converged ? NULL : find_interference(known, s);
+
+	if (verb != NULL && scope->overtaken == NULL)
+		scope->overtaken = sw_asprintf(
+			"another command has %s service %s before this change converged", verb,
+			known->name);
+	if (s == NULL || !wait_scope_includes(scope, s))
+		return false;
+	struct progress p = wait_scope_judge(scope, s);
+
+	if (known != NULL)
+		known->has_converged |= p.condition.has_converged;
+	/* A job that is excused anyway is not worth all its retries, or the wait for another run. */
+	if (!wait_scope_depends_on(scope, s) &&
+	    (p.condition.findings[FINDING_CRASH_LOOP].is_present ||
+	     s->block != PB__BLOCK__BLOCK_NONE))
+		return false;
+	return !p.condition.has_converged && !p.condition.failure.is_present;
 }
 
 void wait_scope_fini(struct wait_scope *scope)
@@ -83,5 +122,6 @@ void wait_scope_fini(struct wait_scope *scope)
 		free(known);
 	}
 	ordered_map_fini(&scope->known);
+	sw_strmap_fini(&scope->name_set, NULL);
 	free(scope->overtaken);
 }

@@ -4,22 +4,37 @@
  */
 #pragma once
 
-#include "cli/client/outcome.h"
+#include "base/strmap.h"
+#include "cli/client/watch.h"
+#include "proto/condition/progress.h"
 
-/** Starts zeroed, but for the first two members. With neither, the command changed every service. */
+/** With neither `service_id` nor `names`, the command has changed every service. */
 struct wait_scope {
-	uint64_t service_id;      /* the one service that it changed, or 0 */
-	char *const *names;       /* the services that it deployed, or NULL */
-	struct ordered_map known; /* the command's own services in the first snapshot, by ID */
-	bool has_begun;
-	char *overtaken; /* why the change will never converge, or NULL */
+	const struct watch *watch;
+	struct deploy_terms terms;
+	int64_t now_ms;      /* by the managers' clock */
+	uint64_t service_id; /* the one service that it changed, or 0 */
+	char *const *names;  /* the services that it deployed, or NULL */
+	/* It has rolled a stack back. An old migration may well reject the newer data. */
+	bool excuses_jobs;
+
+	struct sw_strmap name_set; /* the same as `names` */
+	struct ordered_map known;  /* the command's own services in the first snapshot, by ID */
+	char *overtaken;           /* why the change will never converge, or NULL */
 };
 
-/** Whether the command's outcome depends on the service. */
-bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s);
-/**
- * Sets `overtaken` if a later command has undone the change. Call this whenever `observed` is complete
- * and has changed.
- */
-void wait_scope_update(struct wait_scope *scope, const struct observed_state *observed);
+/** Call this once, when the watch has its first snapshot. */
+void wait_scope_begin(struct wait_scope *scope);
 void wait_scope_fini(struct wait_scope *scope);
+
+/** Whether the service is one of the command's own. */
+bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s);
+/** Whether the command fails if the service does. */
+bool wait_scope_depends_on(const struct wait_scope *scope, const Pb__Service *s);
+/** Judges any service of the watch. The result lasts until the watch's next change. */
+struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s);
+/**
+ * Whether the command has yet to wait for the service, which may be gone. Sets `overtaken` if a
+ * later command has undone the change.
+ */
+bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id);

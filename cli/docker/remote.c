@@ -3,22 +3,25 @@
 #include "base/id.h"
 #include "cli/docker/find.h"
 #include "proto/compose_container.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
-#include "proto/task_state.h"
 
 enum { IMAGE_TIMEOUT_MS = 2000, KEPT_IMAGES_MAX = 1024, KEPT_IMAGE_MAX_BYTES = 16 << 10 };
 
 static Pb__ContainerState state_from_task(const Pb__Task *t)
 {
-	if (task_has_ended(t) || t->stopped)
-		return PB__CONTAINER_STATE__CONTAINER_EXITED;
+	static const Pb__ContainerState states[] = {
+		[CONTAINER_IS_CREATED] = PB__CONTAINER_STATE__CONTAINER_CREATED,
+		[CONTAINER_IS_RUNNING] = PB__CONTAINER_STATE__CONTAINER_RUNNING,
+		[CONTAINER_IS_RESTARTING] = PB__CONTAINER_STATE__CONTAINER_RESTARTING,
+		[CONTAINER_IS_EXITED] = PB__CONTAINER_STATE__CONTAINER_EXITED,
+	};
+	enum container_phase phase = task_container_phase(t);
+
 	/* Its node may be lost, and never report the end. */
-	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
+	if (phase != CONTAINER_IS_EXITED && t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return PB__CONTAINER_STATE__CONTAINER_REMOVING;
-	if (t->restarting && !task_awaits_health(t)) /* waiting to be restarted */
-		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
-	return t->state >= PB__TASK_STATE__TASK_STARTING ? PB__CONTAINER_STATE__CONTAINER_RUNNING
-							 : PB__CONTAINER_STATE__CONTAINER_CREATED;
+	return states[phase];
 }
 
 /* The container borrows from the three objects. */

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/ordered_map.h"
+#include "cli/client/watch.h"
 #include "cli/docker/remote.h"
 #include "proto/container.h"
 #include "proto/task_state.h"
@@ -23,10 +24,9 @@ struct remote_events {
 	struct rpc_stream *stream; /* NULL while `retry_timer` is set */
 	struct sw_timer retry_timer;
 	struct sw_refcount refcount;
-	struct ordered_map services, revisions, tasks; /* the managers' objects, by ID */
-	struct ordered_map announced;                  /* by task ID */
-	bool has_snapshot;                             /* the present stream has sent all of it */
-	bool has_begun;                                /* an earlier or the present stream has */
+	struct watch watch;
+	struct ordered_map announced; /* by task ID */
+	bool has_begun;               /* a stream has sent its whole snapshot */
 };
 
 /* ---- making events ---- */
@@ -92,15 +92,17 @@ static void announce_state(struct remote_events *w, const Pb__Container *c)
 
 static void announce_task(struct remote_events *w, uint64_t task_id)
 {
-	const Pb__Task *t = ordered_map_get(&w->tasks, ordered_map_id_key(task_id));
+	const Pb__Task *t = ordered_map_get(&w->watch.tasks, ordered_map_id_key(task_id));
 	struct remote_container c;
 	struct announced *a;
 
 	if (t != NULL) {
 		if (remote_container_init_listed(
-			    &c, ordered_map_get(&w->services, ordered_map_id_key(t->service_id)),
-			    ordered_map_get(&w->revisions, ordered_map_id_key(t->revision_id)), t,
-			    w->own_node_id))
+			    &c,
+			    ordered_map_get(&w->watch.services, ordered_map_id_key(t->service_id)),
+			    ordered_map_get(&w->watch.revisions,
+					    ordered_map_id_key(t->revision_id)),
+			    t, w->own_node_id))
 			announce_state(w, &c.info);
 		return;
 	}
@@ -119,7 +121,7 @@ static void catch_up(struct remote_events *w, struct remote_listener *l)
 	struct ordered_map_iter it = ordered_map_begin(&w->announced);
 
 	for (struct announced *a; l->since_ms != 0 && (a = ordered_map_next(&it)) != NULL;) {
-		const Pb__Task *t = ordered_map_get(&w->tasks, it.key);
+		const Pb__Task *t = ordered_map_get(&w->watch.tasks, it.key);
 
 		if (!a->is_running || t == NULL || t->updated_ms < l->since_ms)
 			continue;
@@ -130,16 +132,13 @@ static void catch_up(struct remote_events *w, struct remote_listener *l)
 	l->on_caught_up(l);
 }
 
-static void announce_snapshot(struct remote_events *w)
+static void announce_snapshot(struct watch *watch)
 {
-	struct ordered_map_iter it = ordered_map_begin(&w->announced);
+	struct remote_events *w = container_of(watch, struct remote_events, watch);
 
-	for (; ordered_map_next(&it) != NULL; ordered_map_resume(&it))
-		if (!ordered_map_has(&w->tasks, it.key))
-			announce_task(w, it.key.first);
-	for (it = ordered_map_begin(&w->tasks); ordered_map_next(&it) != NULL;)
+	for (struct ordered_map_iter it = ordered_map_begin(&watch->tasks);
+	     ordered_map_next(&it) != NULL;)
 		announce_task(w, it.key.first);
-	w->has_snapshot = true;
 	if (w->has_begun)
 		return;
 	w->has_begun = true;
@@ -149,45 +148,18 @@ static void announce_snapshot(struct remote_events *w)
 
 /* ---- the watch ---- */
 
-static void free_objects(struct ordered_map *objects)
+/* A snapshot's tasks may come before their revisions, so they are announced at its end. */
+static void watch_on_change(struct watch *watch, Pb__Kind kind, const void *old, const void *new)
 {
-	struct ordered_map_iter it = ordered_map_begin(objects);
-
-	for (ProtobufCMessage *m; (m = ordered_map_next(&it)) != NULL;)
-		msg_free(m);
-	ordered_map_fini(objects);
-	*objects = (struct ordered_map){0};
-}
-
-static void forget_snapshot(struct remote_events *w)
-{
-	free_objects(&w->services);
-	free_objects(&w->revisions);
-	free_objects(&w->tasks);
-	w->has_snapshot = false;
+	if (kind == PB__KIND__KIND_TASK && (watch->is_complete || new == NULL))
+		announce_task(container_of(watch, struct remote_events, watch),
+			      ((const Pb__Task *)(new != NULL ? new : old))->id);
 }
 
 static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__WatchEvent *change = (const Pb__WatchEvent *)m;
-	struct remote_events *w = arg;
-	struct ordered_map *objects = &w->tasks;
-	ProtobufCMessage *object;
-
 	(void)s;
-	if (change->action == PB__WATCH_EVENT__ACTION__SYNC) {
-		announce_snapshot(w);
-		return;
-	}
-	if (change->kind != PB__KIND__KIND_TASK)
-		objects = change->kind == PB__KIND__KIND_SERVICE ? &w->services : &w->revisions;
-	msg_free(ordered_map_remove(objects, ordered_map_id_key(change->id)));
-	if (change->action == PB__WATCH_EVENT__ACTION__PUT &&
-	    (object = msg_unpack(client_descriptor_for_kind(change->kind), change->object.data,
-				 change->object.len)) != NULL)
-		ordered_map_set(objects, ordered_map_id_key(change->id), object);
-	if (change->kind == PB__KIND__KIND_TASK && w->has_snapshot)
-		announce_task(w, change->id);
+	watch_apply(&((struct remote_events *)arg)->watch, (const Pb__WatchEvent *)m);
 }
 
 static void watch_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -197,7 +169,7 @@ static void watch_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 	(void)s;
 	(void)status;
 	w->stream = NULL;
-	forget_snapshot(w);
+	watch_begin_stream(&w->watch);
 	sw_timer_set(&w->retry_timer, RETRY_MS);
 }
 
@@ -224,6 +196,8 @@ void remote_events_listen(struct dockerd *d, uint64_t own_node_id, struct remote
 	if (w == NULL) {
 		d->remote_events = w = sw_new(struct remote_events);
 		w->dockerd = d;
+		w->watch =
+			(struct watch){.on_change = watch_on_change, .on_tick = announce_snapshot};
 		w->own_node_id = own_node_id;
 		sw_list_init(&w->listeners);
 		sw_timer_init(&w->retry_timer, d->loop, &w->refcount, open_watch);
@@ -252,7 +226,7 @@ void remote_events_unlisten(struct dockerd *d, struct remote_listener *l)
 		rpc_stream_set_ops(w->stream, NULL, NULL);
 		rpc_stream_cancel(w->stream);
 	}
-	forget_snapshot(w);
+	watch_fini(&w->watch);
 	for (struct announced *a; (a = ordered_map_next(&it)) != NULL;) {
 		msg_free(&a->event->base);
 		free(a);

@@ -69,7 +69,6 @@ static int compare_by_service(const void *a, const void *b)
 /* Counts the service's tasks. `tasks` must be sorted by service ID. */
 static json_t *service_status_json(const Pb__Service *s, const struct object_list *tasks)
 {
-	uint64_t n_running, n_desired, n_completed = 0, n_to_complete;
 	struct object_list service_tasks = {0};
 	size_t first = 0, n_tasks = 0;
 
@@ -87,10 +86,11 @@ static json_t *service_status_json(const Pb__Service *s, const struct object_lis
 	if (n_tasks > 0)
 		service_tasks =
 			(struct object_list){.items = tasks->items + first, .n_items = n_tasks};
-	cli_count_tasks(s, &service_tasks, &n_running, &n_desired);
-	cli_count_completed_tasks(s, &service_tasks, &n_completed, &n_to_complete);
-	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)n_running, "DesiredTasks",
-			 (json_int_t)n_desired, "CompletedTasks", (json_int_t)n_completed);
+	const struct condition c = cli_judge_service(s, &service_tasks);
+
+	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)c.n_running, "DesiredTasks",
+			 (json_int_t)c.n_replicas, "CompletedTasks",
+			 (json_int_t)(service_is_job(s) ? c.n_completed : 0));
 }
 
 static json_t *make_service_item(struct request *r, size_t i, const void *arg)

@@ -295,6 +295,44 @@ static bool find_in_request(const Pb__ImageResolveRequest *request, const char *
 	return false;
 }
 
+/*
+ * The lookup has used the user's login, which the nodes don't get unless asked. So a new image is
+ * looked up once more, as a node would, and the user hears of it before the pull fails.
+ */
+static void warn_about_missing_logins(struct cli *cli, const struct sw_strmap *new_images)
+{
+	sw_automsg Pb__ImageResolveRequest *request =
+		msg_new(&pb__image_resolve_request__descriptor);
+	sw_automsg Pb__ImageResolveReply *reply = NULL;
+	struct sw_error ignored; /* the deploy itself will say so */
+
+	for (size_t i = 0; i < new_images->n_entries; i++) {
+		sw_autofree char *auth = registry_auth_for_image(new_images->entries[i].key);
+
+		if (auth == NULL)
+			continue;
+		Pb__ImageToResolve *image = msg_new(&pb__image_to_resolve__descriptor);
+
+		msg_set_str(&image->name, new_images->entries[i].key);
+		msg_add(&request->images, &request->n_images, image);
+	}
+	if (request->n_images == 0 || send_request(cli, request, &reply, &ignored) != 0)
+		return;
+	for (size_t i = 0; i < reply->n_images; i++)
+		if (*reply->images[i]->pinned_name == 0 || reply->images[i]->unverified)
+			cli_warn("image %s needs your login, which the nodes lack: add "
+				 "--with-registry-auth",
+				 request->images[i]->name);
+}
+
+static bool is_new_from_registry(const char *image, const Pb__ResolvedImage *resolved,
+				 const char *deployed_image)
+{
+	return resolved != NULL && *resolved->pinned_name != 0 && !resolved->unverified &&
+	       !image_is_pinned(image) &&
+	       (deployed_image == NULL || !digest_matches(resolved, deployed_image));
+}
+
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct object_list *deployed_services, enum resolve_policy policy,
 		   struct sw_error *err)
@@ -307,7 +345,7 @@ int resolve_remaining_images(struct cli *cli, Pb__ServiceSpec *const *specs, siz
 			     enum resolve_policy policy, const Pb__ImageResolveRequest *early,
 			     struct sw_error *err)
 {
-	struct sw_strmap image_names = {0};
+	struct sw_strmap image_names = {0}, new_images = {0};
 	sw_automsg Pb__ImageResolveReply *reply = NULL;
 	sw_automsg Pb__ImageResolveReply *early_reply = NULL;
 	size_t index;
@@ -337,6 +375,9 @@ int resolve_remaining_images(struct cli *cli, Pb__ServiceSpec *const *specs, siz
 				resolved = reply->images[k];
 		if (find_in_request(early, *image, &index))
 			resolved = early_reply->images[index];
+		if (is_new_from_registry(*image, resolved,
+					 find_deployed_image(deployed_services, specs[i])))
+			sw_strmap_set(&new_images, *image, NULL);
 		if (resolved != NULL)
 			pin_image(image, resolved,
 				  find_deployed_image(deployed_services, specs[i]));
@@ -344,6 +385,9 @@ int resolve_remaining_images(struct cli *cli, Pb__ServiceSpec *const *specs, siz
 				    resolved);
 		rc = pin_mounted_images(cli, specs[i], deployed_services, policy, err);
 	}
+	if (rc == 0 && !cli_flag_is_on(cli, "with-registry-auth"))
+		warn_about_missing_logins(cli, &new_images);
+	sw_strmap_fini(&new_images, NULL);
 	sw_strmap_fini(&image_names, NULL);
 	return rc;
 }

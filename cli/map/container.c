@@ -14,6 +14,7 @@
 #include "cli/output/human.h"
 #include "cli/output/output.h"
 #include "proto/compose_container.h"
+#include "proto/condition/legacy.h"
 #include "proto/container_options.h"
 #include "proto/enum_names.h"
 #include "proto/log_driver.h"
@@ -328,8 +329,7 @@ static const char *state_error(const Pb__Container *c)
 {
 	if (task_state_info(c->status->state)->failed)
 		return c->status->message;
-	return *c->start_error != 0 ? c->start_error
-				    : strstr(c->status->message, NOT_APPLIED_PREFIX) ?: "";
+	return *c->start_error != 0 ? c->start_error : status_unapplied_options(c->status) ?: "";
 }
 
 static json_t *state_json(const Pb__Container *c, const struct docker_json_context *json_context)

@@ -11,10 +11,10 @@
 #include "cli/map/map.h"
 #include "cli/map/written.h"
 #include "cli/output/output.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/enum_names.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 /* ---- the spec ---- */
 
@@ -340,7 +340,8 @@ static void write_status(json_t *j, const Pb__Task *t,
 	 * Reverse proxies send requests to any task that is "running", so a task whose container is
 	 * down and awaiting a restart is reported as "starting".
 	 */
-	const char *state = t->restarting ? "starting" : task_state_info(t->state)->name;
+	const char *state =
+		task_is_out_of_service(t) ? "starting" : task_state_info(t->state)->name;
 
 	if (task_is_stopped(t)) /* Docker has no such state */
 		state = "shutdown";
@@ -349,7 +350,7 @@ static void write_status(json_t *j, const Pb__Task *t,
 	 * progress bar.
 	 */
 	bool has_error = task_state_info(t->state)->failed ||
-			 (t->restarting && !task_is_stopped(t)) ||
+			 (task_is_out_of_service(t) && !task_is_stopped(t)) ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
 	set_json_at_path(j, "Status.Timestamp",

@@ -35,14 +35,15 @@ static void add_address(struct address_list *list, const Pb__PortConfig *p, uint
 static void print_port(const Pb__Service *s, const Pb__PortConfig *p, size_t port_index,
 		       const struct ordered_map *tasks, const struct object_list *nodes)
 {
-	struct ordered_map_iter it = ordered_map_begin(tasks);
+	struct ordered_map_iter it = ordered_map_seek(tasks, ordered_map_id_key(s->id));
 	struct address_list list = {.text = SW_BUF_INIT(4096)};
 	bool is_host_mode = p->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
 	bool is_loopback = is_at_one_address(p) &&
 			   (sw_skip_prefix(p->host_ip, "127.") || sw_streq(p->host_ip, "::1"));
 
-	for (const Pb__Task *t; is_host_mode && (t = ordered_map_next(&it)) != NULL;) {
-		if (t->service_id == s->id && task_counts_as_replica(t))
+	for (const Pb__Task *t;
+	     is_host_mode && (t = ordered_map_next_with_prefix(&it, s->id)) != NULL;) {
+		if (task_counts_as_replica(t))
 			add_address(&list, p, task_host_port(t, p, port_index),
 				    cli_find_by_id(nodes, t->node_id));
 	}
@@ -68,7 +69,7 @@ static int by_service_name(const void *a, const void *b)
 				   (*(Pb__Service *const *)b)->spec->name);
 }
 
-void addresses_print(const struct observed_state *observed, const struct object_list *nodes)
+void addresses_print(const struct watch *observed, const struct object_list *nodes)
 {
 	struct ordered_map_iter it = ordered_map_begin(&observed->services);
 	size_t n = ordered_map_count(&observed->services);
@@ -84,7 +85,7 @@ void addresses_print(const struct observed_state *observed, const struct object_
 			Pb__PortConfig range;
 
 			n_covered = ports_next_range(s->ports + k, s->n_ports - k, &range);
-			print_port(s, &range, k, &observed->tasks, nodes);
+			print_port(s, &range, k, &observed->tasks_by_service, nodes);
 		}
 	}
 	fflush(stdout);

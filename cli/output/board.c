@@ -2,6 +2,8 @@
 #include "cli/output/board.h"
 
 #include "base/mem.h"
+#include "base/ordered_map.h"
+#include "base/str.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -102,18 +104,19 @@ void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n
 		format_row(b, &rows[i], PLAIN_OUTPUT_NAME_WIDTH, 0 /* no width limit */);
 }
 
-static bool has_line(const char *text, const char *line, size_t n)
+static struct ordered_map_key key_of_line(const char *line, const char *end)
 {
-	for (const char *end; (end = strchr(text, '\n')) != NULL; text = end + 1)
-		if ((size_t)(end - text) == n && memcmp(text, line, n) == 0)
-			return true;
-	return false;
+	return ordered_map_pair_key(sw_hash(line, (size_t)(end - line)), (uint64_t)(end - line));
 }
 
 void board_append_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text)
 {
+	sw_auto(ordered_map) struct ordered_map old_lines = {0};
+
+	for (const char *end; (end = strchr(old_text, '\n')) != NULL; old_text = end + 1)
+		ordered_map_set(&old_lines, key_of_line(old_text, end), b);
 	for (const char *end; (end = strchr(new_text, '\n')) != NULL; new_text = end + 1)
-		if (!has_line(old_text, new_text, (size_t)(end - new_text)))
+		if (!ordered_map_has(&old_lines, key_of_line(new_text, end)))
 			sw_buf_add(b, new_text, (size_t)(end + 1 - new_text));
 }
 

@@ -49,8 +49,9 @@ static json_t *describe_message(const ProtobufCMessage *m, int depth, bool inclu
 
 static json_t *describe_enum(const ProtobufCEnumDescriptor *d, int value)
 {
-	static const char *const prefixes[] = {"TASK_",      "NODE_", "HEALTH_",     "PLACEMENT_",
-					       "REBALANCE_", "HTTP_", "CERTIFICATE_"};
+	static const char *const prefixes[] = {
+		"TASK_",   "NODE_REASON_", "NODE_",      "REASON_", "SUCCESSOR_",  "BLOCK_",
+		"HEALTH_", "PLACEMENT_",   "REBALANCE_", "HTTP_",   "CERTIFICATE_"};
 	const ProtobufCEnumValue *e = protobuf_c_enum_descriptor_get_value(d, value);
 	struct sw_buf b = {.max = 64};
 	const char *s = e != NULL ? e->name : "UNKNOWN";

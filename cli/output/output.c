@@ -1,5 +1,6 @@
 #include "cli/output/output.h"
 
+#include "base/clock.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/rand.h"
@@ -170,69 +171,16 @@ char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 	return sw_buf_take(&b);
 }
 
-/* Counts the service's tasks that are meant to run and have not ended. */
-static uint64_t count_live_tasks(const Pb__Service *s, const struct object_list *tasks)
+struct condition cli_judge_service(const Pb__Service *s, const struct object_list *tasks)
 {
-	uint64_t n = 0;
+	struct condition c = {.service = s, .now_ms = sw_wall_ms()};
+	sw_auto(task_list) struct task_list own = {0};
 
-	for (size_t i = 0; i < tasks->n_items; i++) {
-		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
-
-		n += t->service_id == s->id && task_counts_as_replica(t);
-	}
-	return n;
-}
-
-void cli_count_tasks(const Pb__Service *s, const struct object_list *tasks, uint64_t *ret_running,
-		     uint64_t *ret_desired)
-{
-	uint64_t running = 0, desired = 0;
-
-	for (size_t i = 0; i < tasks->n_items; i++) {
-		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
-
-		if (t->service_id != s->id || t->desired > PB__TASK_STATE__TASK_RUNNING)
-			continue; /* not this service's task, or not meant to keep running */
-		desired++;
-		running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
-	}
-	*ret_running = running;
-	switch (s->spec->mode) {
-	case PB__SERVICE_MODE__REPLICATED:
-		*ret_desired = s->spec->replicas;
-		return;
-	case PB__SERVICE_MODE__GLOBAL:
-		*ret_desired = desired;
-		return;
-	default:
-		*ret_desired = count_live_tasks(s, tasks);
-	}
-}
-
-bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *tasks,
-			       uint64_t *ret_completed, uint64_t *ret_total)
-{
-	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
-					? s->job->history[s->job->n_history - 1]
-					: NULL;
-	uint64_t completed = run != NULL ? run->deleted_completed_tasks : 0, n_tasks_in_run = 0;
-
-	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
-	    s->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)
-		return false;
-	for (size_t i = 0; i < tasks->n_items; i++) {
-		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
-
-		if (run == NULL || t->service_id != s->id || t->job_run != run->number)
-			continue;
-		completed += t->state == PB__TASK_STATE__TASK_COMPLETE;
-		n_tasks_in_run +=
-			t->state == PB__TASK_STATE__TASK_COMPLETE || task_counts_as_replica(t);
-	}
-	*ret_completed = completed;
-	*ret_total =
-		s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB ? n_tasks_in_run : s->spec->replicas;
-	return true;
+	for (size_t i = 0; i < tasks->n_items; i++)
+		if (((const Pb__Task *)tasks->items[i])->service_id == s->id)
+			task_list_add(&own, (const Pb__Task *)tasks->items[i]);
+	condition_judge(&c, &own);
+	return c;
 }
 
 char *cli_generate_name(const char *image)

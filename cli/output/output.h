@@ -5,6 +5,7 @@
 #pragma once
 
 #include "cli/client/cli.h"
+#include "proto/condition/service.h"
 
 #include <jansson.h>
 
@@ -52,15 +53,8 @@ json_t *cli_labels_to_json(Pb__KeyValue *const *kv, size_t n);
  * every node. Otherwise lists those that the task `t` publishes on its own node (host mode).
  */
 char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
-/** Counts a service's running and desired tasks. */
-void cli_count_tasks(const Pb__Service *s, const struct object_list *tasks, uint64_t *ret_running,
-		     uint64_t *ret_desired);
-/**
- * Reports how many tasks of a job's last run have completed, and how many must complete in total.
- * Returns false if the service is not a job.
- */
-bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *tasks,
-			       uint64_t *ret_completed, uint64_t *ret_total);
+/** Judges the service by those of the tasks that are its own. The result borrows them. */
+struct condition cli_judge_service(const Pb__Service *s, const struct object_list *tasks);
 /** Prints tasks for `service ps`, `stack ps` and `node ps`. */
 int cli_print_tasks(struct cli *cli, const struct object_list *tasks,
 		    struct sw_error *err) SW_MUST_CHECK;

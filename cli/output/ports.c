@@ -35,7 +35,7 @@ static bool any_publishes_port(const struct ordered_map *services)
 	return false;
 }
 
-int ports_report(struct cli *cli, const struct observed_state *observed, bool prints_addresses,
+int ports_report(struct cli *cli, const struct watch *observed, bool prints_addresses,
 		 struct sw_error *err)
 {
 	const struct ordered_map *services = &observed->services;

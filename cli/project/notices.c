@@ -3,11 +3,9 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/container_options.h"
-#include "proto/project_mount.h"
-#include "proto/task_state.h"
+#include "proto/condition/task.h"
 
-void project_print_notices(const struct observed_state *state)
+void project_print_notices(const struct watch *state)
 {
 	struct ordered_map_iter it = ordered_map_begin(&state->tasks);
 	sw_autostrv char **printed = NULL;
@@ -15,12 +13,9 @@ void project_print_notices(const struct observed_state *state)
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		const Pb__Service *s =
 			ordered_map_get(&state->services, ordered_map_id_key(t->service_id));
-		const char *notice = sw_skip_prefix(t->message, PROJECT_NOTICE_PREFIX)
-					     ?: strstr(t->message, NOT_APPLIED_PREFIX);
+		const char *notice = task_closed_port(t) ?: task_notice(t);
 		sw_autofree char *name = NULL;
 
-		if (notice == NULL)
-			notice = task_closed_port(t);
 		if (notice == NULL || s == NULL || sw_strv_has(printed, notice) ||
 		    (task_has_ended(t) && t->revision_id != s->revision_id))
 			continue;

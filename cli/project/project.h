@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/client/cli.h"
-#include "cli/client/outcome.h"
+#include "cli/client/watch.h"
 #include "cli/compose/compose.h"
 
 /** What one deploy knows of its project. */
@@ -37,6 +37,6 @@ int project_check_claim(struct cli *cli, const struct compose_result *stack,
 int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply, bool dry_run,
 			      struct sw_error *err) SW_MUST_CHECK;
 /** Warns about the current tasks that did not get the files as they were sent. */
-void project_print_notices(const struct observed_state *state);
+void project_print_notices(const struct watch *state);
 /** Starts the first reads of project_send (see client_call_ahead). */
 void project_read_ahead(struct client *c, const struct compose_result *stack);

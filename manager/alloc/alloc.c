@@ -7,6 +7,7 @@
 #include "base/cidr.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/reasons.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -447,12 +448,12 @@ static void allocate_task(struct allocator *a, struct store_tx *tx, uint64_t id)
 	if (allocate_addresses(a, tx, revision->task, t, &err) != 0) {
 		release_addresses(a, t);
 		if (!sw_streq(t->message, err.msg))
-			msg_set_str(&t->message, err.msg);
+			task_set_message(tx, t, PB__TASK_REASON__REASON_OTHER, err.msg);
 		return;
 	}
 	t->state = PB__TASK_STATE__TASK_PENDING;
 	t->state_ms = store_tx_now(tx);
-	msg_set_str(&t->message, "");
+	task_set_message(tx, t, PB__TASK_REASON__REASON_OTHER, "");
 }
 
 /*

@@ -13,11 +13,12 @@
 #include "manager/sched/holders.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
+#include "proto/condition/task.h"
 #include "proto/device_request.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -139,17 +140,19 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 	if (n != NULL && n->state == PB__NODE_STATE__NODE_DOWN)
 		return "its node, which is down";
 	if (t->desired == PB__TASK_STATE__TASK_READY && t->state <= PB__TASK_STATE__TASK_READY)
-		return sw_skip_prefix(t->message, "waiting for service ") != NULL
+		return task_reason(t) == PB__TASK_REASON__REASON_AWAITS_DEPENDENCY
 			       ? "the services that it depends on"
 			       : "its restart delay to elapse, or for the previous task to stop";
 	if (t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_is_left_unhealthy(t))
 		return "a replacement, because it is unhealthy";
+	if (task_container_phase(t) == CONTAINER_IS_RESTARTING)
+		return "its container to restart";
+	if (task_reason(t) == PB__TASK_REASON__REASON_PORT_CLOSED)
+		return "its program to listen";
 	if (t->health == PB__TASK_HEALTH__HEALTH_STARTING || task_is_left_unhealthy(t))
 		return "its first successful health check";
 	if (t->state < PB__TASK_STATE__TASK_RUNNING)
 		return "its node's agent";
-	if (t->restarting) /* its container has exited and will be restarted in place */
-		return "its container to restart";
 	return "";
 }
 
@@ -158,12 +161,6 @@ static const char *service_name(const struct store *store, const Pb__Task *t)
 	const Pb__Service *s = store_service(store, t->service_id);
 
 	return s != NULL ? s->spec->name : "?";
-}
-
-static bool is_running(const Pb__Task *t)
-{
-	return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
-	       !t->restarting;
 }
 
 static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task *t)
@@ -180,9 +177,7 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 	explanation->state = t->state;
 	explanation->message = sw_strdup(t->message);
 	explanation->waiting_for = sw_strdup(wait_reason(store, t));
-	explanation->failing = !task_is_stopped(t) &&
-			       (t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
-				task_state_info(t->state)->failed);
+	explanation->failing = task_is_failing(t);
 	explanation->exit_ms = explanation->failing ? task_failed_exit_ms(t) : 0;
 	return explanation;
 }
@@ -306,12 +301,6 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 		add_line(reply, "  next run at %s", sw_time_rfc3339(s->job->next_ms, time_text));
 }
 
-/* The key that a task shares with its successors: its slot or, if it has none, its node. */
-static struct ordered_map_key slot_key(const Pb__Task *t)
-{
-	return t->slot != 0 ? ordered_map_id_key(t->slot) : ordered_map_pair_key(0, t->node_id);
-}
-
 /*
  * Whether the reply should list task `t`. `running_task` is the task that is running in the same
  * slot, or NULL if there is none.
@@ -319,7 +308,7 @@ static struct ordered_map_key slot_key(const Pb__Task *t)
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {
 	if (task_counts_as_replica(t))
-		return !is_running(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+		return task_phase(t) != PHASE_SERVING || task_closed_port(t) != NULL;
 	/*
 	 * List a failed task if nothing is running in its slot, or if it was an attempt to replace
 	 * `running_task`.
@@ -381,37 +370,62 @@ static void list_service_troubles(const struct store *store, Pb__ExplainReply *r
 	}
 }
 
+static void add_count_lines(Pb__ExplainReply *reply, const struct condition *c)
+{
+	const Pb__Service *s = c->service;
+
+	add_line(reply, "service %s: %" PRIu64 " of %" PRIu64 " task%s running%s", s->spec->name,
+		 c->n_running, c->n_replicas, c->n_replicas == 1 ? "" : "s",
+		 s->removing ? " (being removed)" : "");
+	if (c->n_completed > 0)
+		add_line(reply, "  %" PRIu64 " completed successfully", c->n_completed);
+	if (c->n_stopped > 0)
+		add_line(reply, "  %" PRIu64 " stopped on request", c->n_stopped);
+	if (service_is_job(s) && (s->stopped || service_run_was_stopped(s)))
+		add_line(reply, "  stopped on request");
+}
+
+/* Repeats what `status` says, which often recommends this command. */
+static void add_finding_lines(const struct store *store, Pb__ExplainReply *reply,
+			      const struct condition *c)
+{
+	sw_automsg Pb__Problem *p = overview_describe_condition(store, c, /* closest_fit */ NULL);
+	sw_autofree char *this_command = sw_asprintf("swarmctl explain %s", c->service->spec->name);
+
+	if (p == NULL)
+		return;
+	msg_add_str(&reply->troubles, &reply->n_troubles, p->title);
+	/* The lines about the tasks have the details of all but the past events. */
+	if (p->kind == PB__PROBLEM_KIND__PROBLEM_NOTICE && p->n_details > 0)
+		add_line(reply, "  %s. %s", p->title, p->details[0]);
+	else
+		add_line(reply, "  %s", p->title);
+	if (!sw_streq(p->command, this_command))
+		add_line(reply, "  next step: %s", p->command);
+}
+
 static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
 {
 	struct store_iter it = {0};
-	struct ordered_map running_by_slot = {0}; /* slot_key -> its running task */
+	struct ordered_map running_by_slot = {0}; /* task_slot_key -> its running task */
 	struct latest_exits latest = {0};
-	size_t n_running = 0, n_replicas = 0;
-	size_t n_completed = store_count_completed_slots(c->env.store, s);
-	size_t n_stopped = store_count_stopped_slots(c->env.store, s);
+	const struct condition condition = store_judge(c->env.store, s, sw_wall_ms());
 
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
-		n_replicas += task_counts_as_replica(t);
 		note_exits(&latest, t);
-		if (is_running(t)) {
-			if (n_running++ < LISTED_TASKS_MAX)
+		if (task_is_serving(t)) {
+			if (reply->n_running < LISTED_TASKS_MAX)
 				msg_add(&reply->running, &reply->n_running,
 					describe_task(c->env.store, t));
-			ordered_map_set(&running_by_slot, slot_key(t), (void *)t);
+			ordered_map_set(&running_by_slot, task_slot_key(t), (void *)t);
 		}
 	}
-	if (!service_is_global(s))
-		n_replicas = s->spec->replicas;
-	add_line(reply, "service %s: %zu of %zu task%s running%s", s->spec->name, n_running,
-		 n_replicas, n_replicas == 1 ? "" : "s", s->removing ? " (being removed)" : "");
-	if (n_completed > 0)
-		add_line(reply, "  %zu completed successfully", n_completed);
-	if (n_stopped > 0)
-		add_line(reply, "  %zu stopped on request", n_stopped);
+	add_count_lines(reply, &condition);
 	if (s->blocked_reason[0] != 0)
 		add_line(reply, "  %s", s->blocked_reason);
 	if (s->update != NULL && s->update->message[0] != 0)
 		add_line(reply, "  %s", s->update->message);
+	add_finding_lines(c->env.store, reply, &condition);
 	list_service_troubles(c->env.store, reply, s);
 	add_exit_lines(c->env.store, reply, &latest);
 	explain_job(reply, s);
@@ -421,7 +435,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	ctl_explain_http(c, s->id, reply);
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
-		if (needs_explaining(s, t, ordered_map_get(&running_by_slot, slot_key(t))))
+		if (needs_explaining(s, t, ordered_map_get(&running_by_slot, task_slot_key(t))))
 			add_task(c, reply, t);
 	ordered_map_fini(&running_by_slot);
 }
@@ -456,7 +470,7 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 			Pb__ExplainTask *replaced = ordered_map_get(
 				&replaced_tasks, ordered_map_pair_key(service_id, t->slot));
 
-			if (replaced != NULL && is_running(t))
+			if (replaced != NULL && task_is_serving(t))
 				msg_set_str(&replaced->moved_to,
 					    node_name(store_node(store, t->node_id)));
 		}

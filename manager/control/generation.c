@@ -6,6 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
+#include "manager/store/completion.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -39,15 +40,11 @@ static void prune_generations(const struct store *s, struct store_tx *tx, uint64
 
 static bool has_never_started(const struct store *s, const Pb__Service *service, int64_t now_ms)
 {
-	struct store_iter it = {0};
-	unsigned outcome = 0;
-
 	if (service->update != NULL || now_ms - service->created_ms > FIRST_START_MAX_MS)
 		return false;
-	for (const Pb__Task *t;
-	     !(outcome & TASK_WORKS) && (t = store_next_service_task(s, service->id, &it)) != NULL;)
-		outcome |= task_outcome(t);
-	return outcome == TASK_FAILS;
+	const struct condition c = store_judge(s, service, now_ms);
+
+	return condition_is_down(&c);
 }
 
 /* A new service has no update that could fail, so it is judged when the next deploy comes. */

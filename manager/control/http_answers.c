@@ -2,10 +2,10 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 enum { CAUSES_MAX = 4 };
 
@@ -76,18 +76,15 @@ static char *find_problem(const struct control *c, const struct entry *e, uint64
 struct route_tasks http_answers_scan_tasks(const struct store *store, uint64_t service_id,
 					   uint32_t port)
 {
-	sw_autofree char *prefix = sw_asprintf(TASK_PORT_CLOSED "%u;", port);
 	struct route_tasks tasks = {0};
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;) {
 		const Pb__Node *n = store_node(store, t->node_id);
 
-		if (sw_skip_prefix(task_closed_port(t) ?: "", prefix) != NULL)
+		if (task_closed_port(t) != NULL && task_closed_port_number(t) == port)
 			tasks.closed = task_closed_port(t);
-		else if (t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
-			 task_counts_as_replica(t) && n != NULL &&
-			 n->state != PB__NODE_STATE__NODE_DOWN)
+		else if (task_is_serving(t) && n != NULL && n->state != PB__NODE_STATE__NODE_DOWN)
 			tasks.some_listen = true;
 	}
 	return tasks;

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/http_answers.h"
+#include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -320,8 +321,7 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		any_task_should_run = true;
-		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->restarting ||
-		    t->state != PB__TASK_STATE__TASK_RUNNING)
+		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || !task_is_up(t))
 			continue;
 		p->has_task[index] = true;
 		c->has_running_task = true;

@@ -3,6 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/completion.h"
+#include "manager/store/reasons.h"
+#include "proto/compose_rules.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
@@ -34,6 +36,39 @@ void redeploy_set_force_update(const struct store *store, const Pb__Service *old
 		new_spec->task->force_update =
 			old->spec->task->force_update +
 			(spec_follows_compose(new_spec) && has_given_up(store, old));
+}
+
+/* Whether the spec's tasks end for good when they succeed, as those of a job do. */
+static bool could_be_job(const Pb__ServiceSpec *spec)
+{
+	return spec->mode == PB__SERVICE_MODE__REPLICATED && spec->task->restart != NULL &&
+	       spec->task->restart->condition != PB__RESTART_CONDITION__RESTART_ANY &&
+	       spec->n_http == 0 && spec->rebalance == PB__REBALANCE__REBALANCE_NEVER &&
+	       msg_kv_get(spec->labels, spec->n_labels, NOT_A_JOB_LABEL) == NULL;
+}
+
+int redeploy_choose_mode(const struct store *store, const Pb__StackSpec *stack,
+			 const Pb__Service *old, Pb__ServiceSpec *spec, struct sw_error *err)
+{
+	/* One that has become a job stays one, even if nothing waits for it any longer. */
+	bool is_job = old != NULL && old->spec->mode == PB__SERVICE_MODE__REPLICATED_JOB &&
+		      old->spec->schedule == NULL && old->spec->task->restart != NULL;
+
+	if (could_be_job(spec) && store_keeps_reasons(store)) {
+		for (size_t i = 0; i < stack->n_services; i++)
+			is_job |= spec_awaits_completion_of(stack->services[i], spec->name);
+		/* What an earlier release deployed as a service must not run again for nothing. */
+		if (old != NULL && !service_is_job(old)) {
+			ctl_undo_cosmetic_changes(old->spec, spec);
+			is_job &= !msg_equal(&old->spec->task->base, &spec->task->base);
+		}
+		if (is_job && (old == NULL || !service_is_global(old))) {
+			spec->mode = PB__SERVICE_MODE__REPLICATED_JOB;
+			spec->max_concurrent = spec->replicas;
+			return 0;
+		}
+	}
+	return old != NULL ? ctl_check_mode_unchanged(old, spec, err) : 0;
 }
 
 static uint64_t family_of(const struct store_tx *tx, const Pb__Service *s)
@@ -105,6 +140,11 @@ void redeploy_order_updates(struct control *c, struct store_tx *tx, const Pb__St
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__Service *s = find_existing(tx, spec->services[i]->name);
 
+		if (s != NULL && s->update != NULL && s->update->started_ms == store_tx_now(tx) &&
+		    store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, s->id) &&
+		    store_keeps_reasons(c->env.store))
+			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
+				->update->is_of_stack = true;
 		if (gets_new_tasks(tx, s) && is_ordered(s->spec) &&
 		    store_next_service_task(c->env.store, s->id, &(struct store_iter){0}) != NULL)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))

@@ -16,3 +16,10 @@ void redeploy_set_force_update(const struct store *store, const Pb__Service *old
  */
 void redeploy_order_updates(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
 			    bool is_rollback, Pb__StackApplyReply *reply);
+/**
+ * Makes a migration a job, whatever its number of retries, and refuses any other change of mode. The
+ * managers do this, because only they know whether the service exists. `old` may be NULL.
+ */
+int redeploy_choose_mode(const struct store *store, const Pb__StackSpec *stack,
+			 const Pb__Service *old, Pb__ServiceSpec *spec,
+			 struct sw_error *err) SW_MUST_CHECK;

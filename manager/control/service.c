@@ -9,10 +9,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/certs/requests.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 #include <arpa/inet.h>
 
@@ -325,6 +325,11 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 	s->spec_version = s->version + 1;
 	save_rollback_target(s, owned_spec);
 	s->spec = owned_spec;
+	if (s->prev_spec->mode != owned_spec->mode) { /* a migration has become a job, for good */
+		msg_free(&take_ptr(&s->prev_spec)->base);
+		msg_free((ProtobufCMessage *)take_ptr(&s->update));
+		s->prev_revision_id = 0;
+	}
 	if (rollout == ROLLOUT_NONE) {
 		resume_or_clear_update(s, store_tx_now(tx));
 		return;
@@ -344,6 +349,7 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 	s->update->started_ms = store_tx_now(tx);
 	s->update->completed_ms = 0;
 	s->update->automatic = false; /* that was said of an earlier rollback */
+	s->update->is_of_stack = false;
 	msg_set_str(&s->update->message, "update in progress");
 }
 
@@ -383,8 +389,7 @@ static bool has_recovered(const struct store_tx *tx, const Pb__Service *s)
 	for (const Pb__Task *t; (t = ordered_map_next(&slots)) != NULL;) {
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_state_info(t->state)->failed)
 			continue;
-		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting ||
-		    task_up_since_ms(t) > started_by_ms)
+		if (!task_is_up(t) || task_up_since_ms(t) > started_by_ms)
 			return false;
 		has_new_tasks = true;
 	}

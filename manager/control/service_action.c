@@ -5,11 +5,13 @@
 #include "base/process.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/control/job_action.h"
 #include "manager/store/completion.h"
+#include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 enum { GRACE_MAX_MS = 24 * 3600 * 1000 };
 
@@ -51,11 +53,11 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 	struct store_iter it = {0};
 	Pb__TaskRequest request;
 	const Pb__Service *s;
-	int rc = parse_request(r, &request, err)
-			 ?: ctl_find_service(c, r->ref, &s, err)
-			 ?: task_requests_check_service(c->env.store, s, err);
+	int rc = parse_request(r, &request, err) ?: ctl_find_service(c, r->ref, &s, err);
 
-	if (rc != 0)
+	if (rc == 0 && service_is_job(s) && !s->one_off && r->task_id == 0)
+		return job_action_apply(tx, s, &request, reply, err);
+	if (rc != 0 || (rc = task_requests_check_service(c->env.store, s, err)) != 0)
 		return rc;
 	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(c->env.store, s);
 
@@ -93,6 +95,34 @@ static bool is_selected(const Pb__StackApplyRequest *r, const char *name)
 	return true;
 }
 
+/*
+ * The deploy may have removed the cause of a failure without changing the service, as a registry's
+ * login does. So replicas that have given up, or that sit out a long delay, try again now. Returns
+ * true if there were any.
+ */
+static bool retry_failing_tasks(struct store_tx *tx, const Pb__Service *s)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__Service *deployed = store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id);
+	bool has_asked = false;
+
+	if (deployed->revision_id != s->revision_id || service_is_updating(s) ||
+	    service_update_is_paused(s) || !store_keeps_reasons(store) ||
+	    task_requests_check_service(store, s, NULL) != 0)
+		return false;
+	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(store, s);
+	struct ordered_map_iter it = ordered_map_begin(&newest);
+
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		if (!task_is_failing(t) || task_container_phase(t) == CONTAINER_IS_RUNNING ||
+		    t->successor == PB__SUCCESSOR__SUCCESSOR_UNWANTED)
+			continue;
+		task_requests_put_action(tx, s, t, PB__TASK_ACTION__TASK_ACTION_RESTART);
+		has_asked = true;
+	}
+	return has_asked;
+}
+
 void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequest *r,
 				   Pb__StackApplyReply *reply)
 {
@@ -103,13 +133,16 @@ void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequ
 		const Pb__Service *s = (const Pb__Service *)store_find_by_name(
 			store, PB__KIND__KIND_SERVICE, spec->services[i]->name);
 
-		if (s == NULL || !is_selected(r, s->spec->name) ||
-		    (!s->stopped && !has_stopped_container(store, s)))
+		if (s == NULL || !is_selected(r, s->spec->name))
 			continue;
-		Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+		if (s->stopped || service_run_was_stopped(s) || has_stopped_container(store, s)) {
+			Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
 
-		edited->stopped = edited->dependencies_met = false;
-		edited->must_start = true;
+			edited->stopped = edited->dependencies_met = false;
+			edited->must_start = true;
+		} else if (!retry_failing_tasks(tx, s)) {
+			continue;
+		}
 		msg_add(&reply->started, &reply->n_started,
 			sw_asprintf("service %s", s->spec->name));
 	}

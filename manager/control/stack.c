@@ -177,8 +177,6 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	rc = ctl_check_service(d->control, spec, err);
 	if (rc != 0)
 		return rc;
-	if (old != NULL && (rc = ctl_check_mode_unchanged(old, spec, err)) != 0)
-		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	ctl_normalize_ports(d->control->env.store, copy);
 	ctl_warn_about_own_ports(d->control->env.store, copy, &d->reply->warnings,
@@ -197,6 +195,10 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	}
 	if (old != NULL && d->renew_anonymous_volumes)
 		ctl_renew_anonymous_volumes(d->control->env.store, old, copy);
+	if (redeploy_choose_mode(d->control->env.store, d->spec, old, copy, err) != 0) {
+		msg_free(&copy->base);
+		return err->code;
+	}
 	ctl_put_service(d->control, d->tx, copy, d->stack_id, &put_result);
 	if (put_result == CTL_SERVICE_CREATED)
 		report_created(d, PB__KIND__KIND_SERVICE, spec->name);

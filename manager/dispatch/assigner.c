@@ -9,11 +9,14 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/reasons.h"
+#include "proto/condition/task.h"
 #include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
 #include "proto/registry_login.h"
+#include "proto/replacement.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -314,16 +317,37 @@ static void resend_service_tasks(struct assigner *a, uint64_t service_id)
 	}
 }
 
-static void add_awaited_ports(const Pb__ServiceSpec *spec, Pb__TaskAssignment *a)
+/* Stands in for Task.awaits_ports, which a format before 0.4 can't store. */
+static bool replaces_serving_task(const struct store *store, const Pb__Service *s,
+				  const Pb__Task *t)
 {
-	enum { AWAITED_PORTS_MAX = 8 };
+	struct store_iter it = {0};
 
-	if (spec->n_ports == 0)
-		return;
-	a->awaited_ports = sw_new_n(uint32_t, AWAITED_PORTS_MAX);
-	for (size_t i = 0; i < spec->n_ports && a->n_awaited_ports < AWAITED_PORTS_MAX; i++)
-		if (spec->ports[i]->protocol == PB__PROTOCOL__TCP)
-			a->awaited_ports[a->n_awaited_ports++] = spec->ports[i]->target;
+	if (!spec_updates_safely(s->spec) || !service_is_updating(s) ||
+	    t->state >= PB__TASK_STATE__TASK_RUNNING || t->desired != PB__TASK_STATE__TASK_RUNNING)
+		return false;
+	for (const Pb__Task *old; (old = store_next_service_task(store, s->id, &it)) != NULL;)
+		if (t->slot != 0 && old->slot == t->slot && task_is_serving(old))
+			return true;
+	return false;
+}
+
+/* Call this after add_route_ports. Under Compose's rules, a published port is always looked at. */
+static void add_awaited_ports(const struct store *store, const Pb__Service *s, const Pb__Task *t,
+			      Pb__TaskAssignment *a)
+{
+	bool awaits =
+		store_keeps_reasons(store) ? t->awaits_ports : replaces_serving_task(store, s, t);
+	struct known_ports ports = {0};
+
+	awaits &= t->state < PB__TASK_STATE__TASK_RUNNING;
+	if (a->n_route_ports == 0 && (awaits || spec_follows_compose(s->spec)))
+		ports = spec_known_ports(s->spec);
+	if (ports.n > 0 && (awaits || ports.are_published)) {
+		a->awaited_ports = sw_memdup(ports.numbers, sizeof ports.numbers);
+		a->n_awaited_ports = ports.n;
+	}
+	a->awaits_route_ports = awaits && a->n_route_ports + a->n_awaited_ports > 0;
 }
 
 /* Lists each port once. `site` may be NULL. */
@@ -545,22 +569,6 @@ static void unref_revision(struct agent_session *s, uint64_t id)
 		ordered_map_remove(&s->revision_refs, ordered_map_id_key(id));
 }
 
-/* Only such a task waits for its ports, because holding back any other would keep nothing up. */
-static bool replaces_serving_task(const struct store *store, const Pb__Service *s,
-				  const Pb__Task *t)
-{
-	struct store_iter it = {0};
-
-	if (!spec_updates_safely(s->spec) || !service_is_updating(s) ||
-	    t->state >= PB__TASK_STATE__TASK_RUNNING || t->desired != PB__TASK_STATE__TASK_RUNNING)
-		return false;
-	for (const Pb__Task *old; (old = store_next_service_task(store, s->id, &it)) != NULL;)
-		if (t->slot != 0 && old->slot == t->slot && task_counts_as_replica(old) &&
-		    old->state == PB__TASK_STATE__TASK_RUNNING)
-			return true;
-	return false;
-}
-
 /*
  * Adds a task to the message. A task is sent even if it has already ended, so that the agent does
  * not delete the data that the task left on the node.
@@ -580,11 +588,7 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (service != NULL) {
 		msg_set_str(&assignment->service_name, service->spec->name);
 		add_route_ports(store_http_site(store, service->id), assignment);
-		if (assignment->n_route_ports == 0 && spec_follows_compose(service->spec))
-			add_awaited_ports(service->spec, assignment);
-		assignment->awaits_route_ports =
-			assignment->n_route_ports + assignment->n_awaited_ports > 0 &&
-			replaces_serving_task(store, service, t);
+		add_awaited_ports(store, service, t, assignment);
 		for (size_t i = 0; i < service->spec->n_depends_on; i++)
 			msg_add_str(&assignment->depends_on, &assignment->n_depends_on,
 				    service->spec->depends_on[i]->service);

@@ -21,6 +21,8 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	sw_autofree char *text = sw_strndup(escaped, AGENT_STATUS_TEXT_MAX);
 	sw_autofree char *escaped_exit = sw_escape_controls(reported->last_exit);
 	sw_autofree char *last_exit = sw_shorten(escaped_exit, LAST_EXIT_TEXT_MAX);
+	sw_autofree char *escaped_notice = sw_escape_controls(reported->notice);
+	sw_autofree char *notice = sw_shorten(escaped_notice, AGENT_STATUS_TEXT_MAX);
 	Pb__TaskStatus copy = *reported;
 	Pb__TaskData data;
 
@@ -28,6 +30,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 		return NULL;
 	copy.message = text;
 	copy.last_exit = last_exit;
+	copy.notice = notice;
 	if (copy.data != NULL) {
 		data = *copy.data;
 		if (data.n_unbound_mounts > UNBOUND_MOUNTS_MAX)

@@ -12,11 +12,11 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/compose_container.h"
+#include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
-#include "proto/task_state.h"
 
 enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS };
 
@@ -86,14 +86,12 @@ static void mark_endpoint_dirty(struct assigner *a, uint64_t network_id, const P
 bool task_is_starting(const Pb__Task *t)
 {
 	return (t->health == PB__TASK_HEALTH__HEALTH_STARTING || task_is_left_unhealthy(t)) &&
-	       t->desired <= PB__TASK_STATE__TASK_RUNNING && !task_is_stopped(t) &&
-	       (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting);
+	       t->desired <= PB__TASK_STATE__TASK_RUNNING && !task_is_stopped(t) && !task_is_up(t);
 }
 
 static bool is_serving(const Pb__Task *t)
 {
-	return t != NULL && t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
-	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
+	return t != NULL && task_is_serving(t);
 }
 
 bool task_gets_connections(const struct store *store, const Pb__Task *t)
@@ -139,7 +137,7 @@ static bool same_endpoint(const Pb__Task *a, const Pb__Task *b)
 	       task_has_same_addresses(a, b) &&
 	       (a->state == PB__TASK_STATE__TASK_RUNNING) ==
 		       (b->state == PB__TASK_STATE__TASK_RUNNING) &&
-	       a->restarting == b->restarting &&
+	       task_is_up(a) == task_is_up(b) &&
 	       task_is_left_unhealthy(a) == task_is_left_unhealthy(b);
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/history_figures.h"
 #include "proto/msg.h"
 
@@ -15,7 +16,7 @@ static void add_deploy(Pb__KeptMarks *marks, const Pb__Event *e)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 	const char *image = attribute(e, "image.new");
-	bool is_scaled = sw_skip_prefix(e->message, "replicas ") != NULL;
+	bool is_scaled = event_is_of_scaling(e);
 
 	if (*e->message != 0 && !is_scaled)
 		return;

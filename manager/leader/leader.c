@@ -17,8 +17,10 @@
 #include "manager/orch/orch.h"
 #include "manager/sched/copies.h"
 #include "manager/store/events.h"
+#include "manager/store/reasons.h"
 #include "manager/volumes/groups.h"
 #include "proto/cluster.h"
+#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
@@ -357,13 +359,13 @@ void leader_record_network_applied_index(struct leader *l, uint64_t node_id, uin
 /* ---- the pass ---- */
 
 static void set_node_state(struct store_tx *tx, uint64_t id, Pb__NodeState state,
-			   const char *reason)
+			   Pb__NodeReason reason, const char *message)
 {
 	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
 
 	n->state = state;
 	n->state_ms = store_tx_now(tx);
-	msg_set_str(&n->message, reason);
+	node_set_message(tx, n, reason, message);
 }
 
 static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64_t address_owner_id)
@@ -375,35 +377,38 @@ static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64
 		"its address %.64s belongs to node %s, which is up: give this node another address",
 		n->description->address, sw_id_format(address_owner_id).text);
 	if (!sw_streq(n->message, reason))
-		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
+		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN,
+			       PB__NODE_REASON__NODE_REASON_OTHER, reason);
 }
 
 static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n,
 				      bool host_refuses_connections, bool is_unreachable,
 				      const char *clone_address)
 {
+	Pb__NodeReason reason = PB__NODE_REASON__NODE_REASON_OTHER;
 	sw_autofree char *text = NULL;
-	const char *reason =
-		host_refuses_connections
-			? "its agent is not running, but its containers may still be up"
-			: "";
 
-	if (clone_address != NULL)
-		reason = text = sw_asprintf(CLUSTER_CLONE_TEXT
-					    " is refused: the copy is at %s, the original at %.64s",
-					    clone_address, n->description->address);
-	else if (is_unreachable && !host_refuses_connections)
-		reason = text = sw_asprintf(CLUSTER_UNREACHABLE_TEXT
-					    "%.64s:%u: " CLUSTER_UNREACHABLE_ADVICE,
-					    n->description->address, n->description->peer_port);
-	if (!sw_streq(n->message, reason))
-		msg_set_str(&((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->message,
-			    reason);
+	if (clone_address != NULL) {
+		reason = PB__NODE_REASON__NODE_CLONED;
+		text = sw_asprintf(CLUSTER_CLONE_TEXT
+				   " is refused: the copy is at %s, the original at %.64s",
+				   clone_address, n->description->address);
+	} else if (host_refuses_connections) {
+		text = sw_strdup("its agent is not running, but its containers may still be up");
+	} else if (is_unreachable) {
+		reason = PB__NODE_REASON__NODE_UNREACHABLE;
+		text = sw_asprintf(CLUSTER_UNREACHABLE_TEXT "%.64s:%u: " CLUSTER_UNREACHABLE_ADVICE,
+				   n->description->address, n->description->peer_port);
+	}
+	if (!sw_streq(n->message, text ?: ""))
+		node_set_message(tx, store_tx_edit(tx, PB__KIND__KIND_NODE, n->id), reason,
+				 text ?: "");
 }
 
 static void mark_ready(struct leader *l, struct store_tx *tx, uint64_t node_id)
 {
-	set_node_state(tx, node_id, PB__NODE_STATE__NODE_READY, "");
+	set_node_state(tx, node_id, PB__NODE_STATE__NODE_READY, PB__NODE_REASON__NODE_REASON_OTHER,
+		       "");
 	orch_handle_node_return(l->orch, tx, node_id);
 }
 
@@ -418,7 +423,8 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 	else if (alive && n->state != PB__NODE_STATE__NODE_READY)
 		mark_ready(l, tx, n->id);
 	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
-		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, LIVENESS_SILENT_MESSAGE);
+		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, PB__NODE_REASON__NODE_SILENT,
+			       NODE_SILENT_MESSAGE);
 	else if (alive)
 		update_ready_node_message(tx, n,
 					  liveness_host_refuses_connections(l->liveness, n->id),

@@ -30,9 +30,6 @@ enum {
 	LIVENESS_RECONNECT_MS = 30000,
 };
 
-/** Node.message of a node that is down because it has fallen silent. */
-#define LIVENESS_SILENT_MESSAGE "no heartbeat from its agent"
-
 struct liveness *liveness_new(const struct store *s);
 void liveness_free(struct liveness *l);
 

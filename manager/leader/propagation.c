@@ -4,8 +4,9 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "manager/leader/liveness.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/http_route.h"
-#include "proto/task_state.h"
 
 /*
  * For each of its networks, a node receives a "view" that lists the network's endpoints. A task
@@ -87,15 +88,13 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 		return WAIT_NONE;
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return t->may_stop ? WAIT_NONE : WAIT_UNTIL_MAY_STOP;
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting && !t->reachable
-		       ? WAIT_UNTIL_REACHABLE
-		       : WAIT_NONE;
+	return task_is_up(t) && !t->reachable ? WAIT_UNTIL_REACHABLE : WAIT_NONE;
 }
 
 static bool is_silent(const Pb__Node *n)
 {
 	return n != NULL && n->state == PB__NODE_STATE__NODE_DOWN &&
-	       sw_skip_prefix(n->message, LIVENESS_SILENT_MESSAGE) != NULL;
+	       node_reason(n) == PB__NODE_REASON__NODE_SILENT;
 }
 
 /* Whether the task's fate is decided only when its node `n` returns. */

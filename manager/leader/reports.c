@@ -5,10 +5,12 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/store/events.h"
+#include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 struct report { /* either `status` or `description` is set */
 	uint64_t node_id;
@@ -141,7 +143,8 @@ static void apply_stop(struct store_tx *tx, const Pb__Task *old, const Pb__TaskS
 	uint64_t done = s->request_done < serial ? s->request_done : serial;
 	/* A power failure may have cost the node its latest record. */
 	bool stopped = s->stopped || (old->stopped && done <= old->request_done &&
-				      sw_streq(s->message, TASK_REBOOT_MESSAGE));
+				      (s->reason ?: legacy_task_reason(s->message)) ==
+					      PB__TASK_REASON__REASON_REBOOT);
 
 	if (done < old->request_done || (done == old->request_done && stopped == old->stopped) ||
 	    (stopped && !old->stopped && stoppable_service(tx, old) == NULL))
@@ -164,22 +167,46 @@ static void apply_run_again(struct store_tx *tx, const struct report *report)
 					 PB__TASK_ACTION__TASK_ACTION_START);
 }
 
-/* Like apply_stop, this does not depend on the reported state. */
-static void apply_exits(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+/* The node's clock may be wrong, but only the node can date what is reported late. */
+static int64_t plausible_time_ms(const struct store_tx *tx, const Pb__Task *t, int64_t reported_ms)
 {
 	int64_t now_ms = store_tx_now(tx);
 
+	return reported_ms >= t->created_ms && reported_ms < now_ms ? reported_ms : now_ms;
+}
+
+/* Like apply_stop, this does not depend on the reported state. */
+static void apply_exits(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
 	if (s->exits <= old->exits ||
 	    format_version_of_cluster(store_cluster(store_tx_get_store(tx))) < FORMAT_VERSION(0, 3))
 		return;
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
 
 	t->exits = s->exits;
-	/* The node's clock may be wrong, but only the node can date an exit that is reported late. */
-	t->last_exit_ms = s->last_exit_ms >= t->created_ms && s->last_exit_ms < now_ms
-				  ? s->last_exit_ms
-				  : now_ms;
+	t->last_exit_ms = plausible_time_ms(tx, t, s->last_exit_ms);
 	msg_set_str(&t->last_exit, s->last_exit);
+}
+
+static void apply_memory_kill(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	if (s->out_of_memory_ms <= old->out_of_memory_ms ||
+	    !store_keeps_reasons(store_tx_get_store(tx)))
+		return;
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
+
+	t->out_of_memory_ms = s->out_of_memory_ms == s->last_exit_ms
+				      ? t->last_exit_ms
+				      : plausible_time_ms(tx, t, s->out_of_memory_ms);
+}
+
+static void apply_message(const struct store_tx *tx, Pb__Task *t, const Pb__TaskStatus *s)
+{
+	task_set_message(tx, t, s->reason, s->message);
+	if (t->reason == PB__TASK_REASON__REASON_UNKNOWN)
+		return;
+	t->closed_port = s->closed_port;
+	msg_set_str(&t->notice, s->notice);
 }
 
 /* Copies a reported status to its task, unless the status is outdated or contains nothing new. */
@@ -195,8 +222,14 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	if (old == NULL || old->node_id != report->node_id ||
 	    old->state < PB__TASK_STATE__TASK_ASSIGNED || task_has_ended(old))
 		return;
+	/* The edits below may be made to `old` itself. */
+	bool has_recovered = task_has_recovered(old, store_tx_now(tx));
+	bool is_another_run =
+		s->restarts > old->restarts || (old->running_ms != 0 && !task_is_up(old));
+
 	apply_stop(tx, old, s);
 	apply_exits(tx, old, s);
+	apply_memory_kill(tx, old, s);
 	if (s->state < old->state)
 		return;
 	copies_record_status(tx, old, s);
@@ -205,6 +238,8 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	    s->health == old->health)
 		return;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, s->task_id);
+	if (has_recovered)
+		task_forgive_restarts(tx, t);
 	if (s->state > t->state)
 		t->state_ms = store_tx_now(tx);
 	t->state = s->state;
@@ -218,7 +253,10 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	t->health = s->health;
 	t->exit_code = s->exit_code;
 	t->pid = s->pid;
-	msg_set_str(&t->message, s->message);
+	if (task_is_up(t) && (is_another_run || (t->restarts > 0 && t->up_again_ms == 0)) &&
+	    store_keeps_reasons(store_tx_get_store(tx)))
+		t->up_again_ms = store_tx_now(tx);
+	apply_message(tx, t, s);
 }
 
 static void apply_description(struct store_tx *tx, const struct report *report)

@@ -118,31 +118,16 @@ static void write_replicas(const struct store *s, struct sw_buf *out)
 	struct store_iter it = {0};
 
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;) {
-		bool is_global = svc->spec->mode == PB__SERVICE_MODE__GLOBAL;
-		unsigned n_desired = 0, n_running = 0;
-		struct store_iter task_it = {0};
-
-		if (!is_global && svc->spec->mode != PB__SERVICE_MODE__REPLICATED)
+		if (service_is_job(svc))
 			continue;
-		for (const Pb__Task *t;
-		     (t = store_next_service_task(s, svc->id, &task_it)) != NULL;) {
-			if (t->desired > PB__TASK_STATE__TASK_RUNNING || task_is_stopped(t))
-				continue;
-			n_desired++;
-			n_running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
-		}
-		sw_metric_add(
-			m,
-			(double)(is_global ? n_desired : store_count_unfinished_replicas(s, svc)),
-			"service", svc->spec->name, "kind", "desired", NULL);
-		sw_metric_add(m, n_running, "service", svc->spec->name, "kind", "running", NULL);
-	}
-}
+		const struct condition c =
+			store_judge(s, svc, /* now_ms: counts don't need it */ 0);
 
-static bool is_paused(const Pb__UpdateStatus *u)
-{
-	return u != NULL && (u->state == PB__UPDATE_STATE__UPDATE_PAUSED ||
-			     u->state == PB__UPDATE_STATE__ROLLBACK_PAUSED);
+		sw_metric_add(m, (double)c.n_desired, "service", svc->spec->name, "kind", "desired",
+			      NULL);
+		sw_metric_add(m, (double)c.n_running, "service", svc->spec->name, "kind", "running",
+			      NULL);
+	}
 }
 
 static void write_paused_updates(const struct store *s, struct sw_buf *out)
@@ -153,7 +138,7 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
 	struct store_iter it = {0};
 
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;)
-		sw_metric_add(m, is_paused(svc->update), "service", svc->spec->name, NULL);
+		sw_metric_add(m, service_update_is_paused(svc), "service", svc->spec->name, NULL);
 }
 
 /*

@@ -10,8 +10,10 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/reasons.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 enum {
 	MAX_WAIT_MINUTES = 5,
@@ -57,7 +59,7 @@ static bool is_up(const struct service_view *v, const Pb__Task *t, Pb__Condition
 	Pb__TaskState needed = c == PB__CONDITION__SERVICE_HEALTHY ? PB__TASK_STATE__TASK_RUNNING
 								   : PB__TASK_STATE__TASK_STARTING;
 
-	return task_counts_as_replica(t) && t->state >= needed && !t->restarting &&
+	return task_counts_as_replica(t) && t->state >= needed && !task_is_out_of_service(t) &&
 	       !is_node_away(v, t->node_id) &&
 	       (o->is_in_contact == NULL || o->is_in_contact(o->contact_arg, t->node_id));
 }
@@ -90,13 +92,14 @@ static bool is_coming_back(const struct service_view *v, const Pb__Dependency *d
 
 static void show_wait(struct service_view *v, const Pb__Task *t, const Pb__Dependency *d)
 {
-	char *message = sw_asprintf(
-		"waiting for service %s to be %s again (at most %d minutes)", d->service,
-		d->condition == PB__CONDITION__SERVICE_HEALTHY ? "healthy" : "started",
-		MAX_WAIT_MINUTES);
+	char *message =
+		sw_asprintf(SERVICE_WAITS_FOR "%s to be %s again (at most %d minutes)", d->service,
+			    d->condition == PB__CONDITION__SERVICE_HEALTHY ? "healthy" : "started",
+			    MAX_WAIT_MINUTES);
 
 	if (!sw_streq(t->message, message) && !service_view_tx_is_full(v))
-		msg_set_str(&service_view_edit_task(v, t)->message, message);
+		task_set_message(v->tx, service_view_edit_task(v, t),
+				 PB__TASK_REASON__REASON_AWAITS_DEPENDENCY, message);
 	free(message);
 }
 

@@ -12,8 +12,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/completion.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 static struct ordered_map_key dependents_key(const char *dependency_name, uint64_t service_id)
 {
@@ -29,8 +30,7 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 		return t->state == PB__TASK_STATE__TASK_COMPLETE;
 	case PB__CONDITION__SERVICE_HEALTHY:
 		/* A task does not count as running until its health check has succeeded. */
-		return task_counts_as_replica(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
-		       !t->restarting;
+		return task_is_serving(t);
 	default:
 		return t->state >= PB__TASK_STATE__TASK_STARTING &&
 		       t->state <= PB__TASK_STATE__TASK_COMPLETE;
@@ -126,7 +126,8 @@ static bool is_left_stopped(const struct service_view *v, const Pb__Service *s)
 {
 	uint64_t n_stopped = s->must_start ? 0 : store_count_stopped_slots(v->orch->store, s);
 
-	return n_stopped > 0 && n_stopped >= s->spec->replicas;
+	/* To go on without a migration would put new code on old data. */
+	return !service_is_job(s) && n_stopped > 0 && n_stopped >= s->spec->replicas;
 }
 
 /* Returns NULL if the condition is met, or else a description of what is still missing. */
@@ -142,12 +143,6 @@ static char *describe_unmet_condition(const struct service_view *v, const Pb__De
 		return sw_asprintf(SERVICE_WAITS_FOR "%s, which does not exist", d->service);
 	return sw_asprintf(SERVICE_WAITS_FOR "%s %s", d->service,
 			   phrases[(unsigned)d->condition % SW_COUNT(phrases)]);
-}
-
-static void set_blocked_reason(struct service_view *v, const char *reason)
-{
-	if (!sw_streq(v->service->blocked_reason, reason))
-		msg_set_str(&service_view_edit_service(v)->blocked_reason, reason);
 }
 
 static void set_watch(struct service_view *v, const char *name, bool watching)
@@ -193,8 +188,7 @@ static const Pb__Service *find_root_blocker(const struct service_view *v, const 
 	enum { CHAIN_MAX = 100 };
 
 	for (int i = 0; s != NULL && i < CHAIN_MAX; i++) {
-		const char *rest = sw_skip_prefix(s->blocked_reason, SERVICE_WAITS_FOR);
-		sw_autofree char *name = rest != NULL ? sw_strndup(rest, strcspn(rest, " ")) : NULL;
+		sw_autofree char *name = service_blocker_name(s);
 
 		if (name == NULL)
 			break;
@@ -231,9 +225,9 @@ static char *find_reason_to_give_up(struct service_view *v, const Pb__Dependency
 	struct store_iter it = {0};
 
 	if (s != NULL &&
-	    (has_update_failed_since(s, since_ms) ||
-	     (unmet != NULL && service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED))))
-		return sw_asprintf("it depends on service %s, which failed", s->spec->name);
+	    (has_update_failed_since(s, since_ms) || (unmet != NULL && service_run_has_failed(s))))
+		return sw_asprintf("it depends on service %s, which %s", s->spec->name,
+				   service_run_was_stopped(s) ? "was stopped" : "failed");
 	if (unmet == NULL)
 		return NULL;
 	service_view_wake_at(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
@@ -256,7 +250,6 @@ bool dependencies_check_if_met(struct service_view *v)
 	if (v->service->dependencies_met || s->n_depends_on == 0 ||
 	    (v->n_tasks > 0 && !is_update_held(v) && !v->service->must_start)) {
 		dependencies_set_watch(v, false); /* comeback.c renews it while a task waits */
-		set_blocked_reason(v, "");
 		return true;
 	}
 	for (size_t i = 0; i < s->n_depends_on; i++) {
@@ -269,7 +262,6 @@ bool dependencies_check_if_met(struct service_view *v)
 				: NULL;
 
 		if (failure != NULL) {
-			set_blocked_reason(v, "");
 			service_view_edit_service(v)->dependencies_met = true;
 			update_roll_back(v, failure);
 			return false; /* the view is out of date until the next pass */
@@ -277,11 +269,11 @@ bool dependencies_check_if_met(struct service_view *v)
 		if (reason == NULL)
 			continue;
 		dependencies_set_watch(v, true);
-		set_blocked_reason(v, reason);
+		v->blocked.text = take_ptr(&reason);
+		v->blocked.dependency = sw_strdup(s->depends_on[i]->service);
 		return false;
 	}
 	dependencies_set_watch(v, false);
-	set_blocked_reason(v, "");
 	service_view_edit_service(v)->dependencies_met = true;
 	return true;
 }

@@ -7,21 +7,6 @@
 
 #include "base/mem.h"
 
-static const struct slot *slot_of_node(const struct service_view *v, uint64_t node_id)
-{
-	size_t lo = 0, hi = v->n_slots;
-
-	while (lo < hi) {
-		size_t mid = (lo + hi) / 2;
-
-		if (v->slots[mid].key < node_id)
-			lo = mid + 1;
-		else
-			hi = mid;
-	}
-	return lo < v->n_slots && v->slots[lo].key == node_id ? &v->slots[lo] : NULL;
-}
-
 static bool is_being_removed(const struct slot *s)
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
@@ -51,9 +36,12 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 			  slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
 			slot_reconcile(v, s);
 		else
-			for (size_t i = 0; i < s->n_tasks; i++)
+			for (size_t i = 0; i < s->n_tasks; i++) {
 				service_view_stop_task(v, s->tasks[i],
 						       PB__TASK_STATE__TASK_SHUTDOWN);
+				task_note_successor(v, s->tasks[i],
+						    PB__SUCCESSOR__SUCCESSOR_UNWANTED);
+			}
 	}
 	if (accepts_new_task && !v->service->stopped && (s == NULL || is_being_removed(s)))
 		service_view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
@@ -69,7 +57,7 @@ void global_reconcile(struct service_view *v)
 	for (const struct store_object *object;
 	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
 	     !service_view_tx_is_full(v);)
-		reconcile_node(v, (const Pb__Node *)object, slot_of_node(v, object->id));
+		reconcile_node(v, (const Pb__Node *)object, service_view_find_slot(v, object->id));
 	/* Remove the tasks on nodes that no longer exist. */
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)

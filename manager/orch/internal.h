@@ -8,6 +8,7 @@
 
 #include "base/ordered_map.h"
 #include "manager/orch/orch.h"
+#include "proto/condition/task.h"
 #include "proto/service_state.h"
 
 #include <stdbool.h>
@@ -59,6 +60,13 @@ struct service_view {
 	/* Nodes that have been looked up, by their IDs' low bits. No node is edited through a view. */
 	const Pb__Node **node_cache;
 	size_t node_cache_mask;
+	bool has_sought_listener, has_listener; /* see replace.c */
+	/* Why the service gets no tasks. This is stored at the end, so that it changes only once. */
+	struct {
+		char *text;       /* NULL if nothing is in its way */
+		char *dependency; /* the one that it waits for, or NULL */
+		Pb__Block block;
+	} blocked;
 };
 
 static inline void service_view_wake_at(struct service_view *v, int64_t time_ms)
@@ -83,6 +91,8 @@ static inline bool service_view_tx_is_full(struct service_view *v)
 void service_view_init(struct service_view *v, struct orch *o, struct store_tx *tx,
 		       struct sw_rand *rng, const Pb__Service *s);
 void service_view_fini(struct service_view *v);
+/** Returns the slot with this number or node ID, or NULL. */
+const struct slot *service_view_find_slot(const struct service_view *v, uint64_t key);
 /** Returns an editable copy of the task. The view uses that copy from then on. */
 Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t);
 /** Returns an editable copy of the service. The view uses that copy from then on. */
@@ -151,7 +161,7 @@ void global_reconcile(struct service_view *v);
 /* dependencies.c: the start order of services (depends_on) */
 /**
  * Returns true once the service's dependencies have been met. Until then, the service gets no
- * tasks, and its `blocked_reason` field says what it is waiting for.
+ * tasks, and the view's `blocked` says what it is waiting for.
  */
 bool dependencies_check_if_met(struct service_view *v);
 /** Calls `visit` for each service that is waiting for this one. */
@@ -172,6 +182,12 @@ bool comeback_must_wait(struct service_view *v, const struct slot *s, const Pb__
 void job_reconcile(struct service_view *v);
 /** Returns an editable record of one run of the job. The run must be in the job's history. */
 Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number);
+
+/* turns.c */
+/** Whether the run must create no task yet. A migration's `blocked` then says why. */
+bool job_must_wait_for_turn(struct service_view *v, const Pb__JobRun *run);
+/** Like service_view_stop_task for a task of an earlier run, but lets a migration finish. */
+void job_retire_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired);
 
 /* run.c */
 /** Creates and stops the tasks of an active run, and ends the run when it is finished. */
@@ -209,12 +225,6 @@ bool slot_has_stopped_permanently(const struct service_view *v, const struct slo
  * policy to replace the task, and an update must not do so.
  */
 bool slot_is_restarting(const struct service_view *v, const struct slot *s);
-/**
- * Whether the slot's old task keeps running until the new one is running. This is the case if the
- * spec's update order is start-first, or if the old task is merely being moved to rebalance the
- * service.
- */
-bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
 enum { WANT_OUTDATED_TASK = false, WANT_CURRENT_TASK = true }; /* values of `want_current` below */
 /**
  * Returns the slot's live task that is furthest along in its lifecycle, or NULL. `want_current`
@@ -222,6 +232,26 @@ enum { WANT_OUTDATED_TASK = false, WANT_CURRENT_TASK = true }; /* values of `wan
  */
 const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
 			       bool want_current);
+
+/**
+ * Whether the task was told to stop but has not ended yet. To limit the wait of its successor, this
+ * turns false once its node is lost, or a minute after its grace period.
+ */
+bool task_is_stopping(struct service_view *v, const Pb__Task *t);
+/** Records for the judge (proto/condition) whether the task is replaced, if it has failed. */
+void task_note_successor(struct service_view *v, const Pb__Task *t, Pb__Successor successor);
+
+/* replace.c */
+/**
+ * Whether the slot's old task keeps running until the new one is running. This is the case if the
+ * spec's update order is start-first, or if the old task is merely being moved to rebalance the
+ * service.
+ */
+bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
+/** Whether a new task gets no connections until it listens. `s` is NULL for a new slot. */
+bool replacement_awaits_ports(struct service_view *v, const struct slot *s);
+/** Unless the spec says how to update, a failed hook must not cost the running version. */
+bool replacement_guards_against_hooks(const Pb__Service *s);
 
 /* restart.c */
 /**
@@ -238,7 +268,6 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
  * NULL.
  */
 const Pb__UpdateConfig *effective_update_config(const Pb__Service *s);
-bool update_uses_start_first(const struct service_view *v);
 int64_t update_progress_timeout_ms(const Pb__Service *s);
 /**
  * Whether `t`, a task of `s` or NULL, has local data and awaits its health check under Compose's

@@ -91,7 +91,10 @@ static void ensure_run_for_revision(struct service_view *v)
 		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
 	uint64_t total_tasks = service_is_global(v->service) ? 0 : v->service->spec->replicas;
 
-	if (last_run != NULL && last_run->revision_id == v->service->revision_id) {
+	if (v->service->stopped)
+		return;
+	if (last_run != NULL && last_run->revision_id == v->service->revision_id &&
+	    (last_run->state == PB__JOB_STATE__JOB_ACTIVE || !v->service->must_start)) {
 		if (last_run->state == PB__JOB_STATE__JOB_ACTIVE && last_run->total != total_tasks)
 			job_edit_run(v, last_run->number)->total = total_tasks;
 		return;
@@ -221,7 +224,7 @@ static void follow_schedule(struct service_view *v)
 		set_job_message(v, reason);
 		return;
 	}
-	if (s->suspend) {
+	if (s->suspend || v->service->stopped) {
 		if (job != NULL && job->next_ms != 0)
 			edit_job(v)->next_ms = 0;
 		return;
@@ -309,25 +312,42 @@ static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)
 	return false;
 }
 
-void job_reconcile(struct service_view *v)
+/* A run is reconciled once in a pass, because the view lacks the tasks that the pass has created. */
+static void reconcile_runs_from(struct service_view *v, uint64_t first_number)
 {
-	if (v->revision == NULL)
-		return;
-	if (v->service->spec->schedule != NULL)
-		follow_schedule(v);
-	else
-		ensure_run_for_revision(v);
 	for (size_t i = 0; v->service->job != NULL && i < v->service->job->n_history; i++) {
 		const Pb__JobRun *r = v->service->job->history[i];
 
-		if (r->state == PB__JOB_STATE__JOB_ACTIVE)
-			job_reconcile_run(v, r);
-		else
+		if (r->state != PB__JOB_STATE__JOB_ACTIVE)
 			job_stop_tasks_of_run(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
+		else if (r->number >= first_number)
+			job_reconcile_run(v, r);
 	}
+}
+
+void job_reconcile(struct service_view *v)
+{
+	const Pb__Schedule *schedule = v->service->spec->schedule;
+	uint64_t first_number = 0;
+
+	if (v->revision == NULL)
+		return;
+	/* A run whose retries end at this tick must not make the job miss it. */
+	if (schedule != NULL && schedule->overlap == PB__OVERLAP__OVERLAP_FORBID &&
+	    v->service->job != NULL) {
+		reconcile_runs_from(v, 0);
+		first_number = v->service->job->runs + 1;
+	}
+	if (schedule != NULL)
+		follow_schedule(v);
+	else
+		ensure_run_for_revision(v);
+	if (v->service->must_start)
+		service_view_edit_service(v)->must_start = false;
+	reconcile_runs_from(v, first_number);
 	trim_history(v);
 	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++)
 		if (!is_in_history(v->service->job, v->tasks[i]->job_run))
-			service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
+			job_retire_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 	expire_one_off(v);
 }

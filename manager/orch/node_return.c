@@ -71,8 +71,10 @@ static bool can_keep(const struct service_view *v, const struct slot *s, const P
 			return false;
 		has_waiting_successor |= task_counts_as_replica(other);
 	}
-	/* Without a successor, a job's run has ended or has given up on this slot. */
-	return has_waiting_successor || t->job_run == 0;
+	/* Without a successor, a job's run has ended or has given up on this slot, unless it waits. */
+	return has_waiting_successor || t->job_run == 0 ||
+	       (v->service->block == PB__BLOCK__BLOCK_LOST_RUN &&
+		t->job_run == v->service->job->runs);
 }
 
 static void keep(struct service_view *v, const struct slot *s, const Pb__Task *t)

@@ -2,8 +2,11 @@
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
+#include "base/str.h"
+#include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
 #include "proto/cluster.h"
+#include "proto/msg.h"
 #include "proto/task_state.h"
 
 /*
@@ -244,6 +247,21 @@ static void keep_service_stopped(struct service_view *v)
 						 PB__TASK_ACTION__TASK_ACTION_STOP);
 }
 
+static void store_why_blocked(struct service_view *v)
+{
+	const char *text = v->blocked.text ?: "";
+
+	if (sw_streq(v->service->blocked_reason, text))
+		return;
+	Pb__Service *s = service_view_edit_service(v);
+
+	msg_set_str(&s->blocked_reason, text);
+	if (store_keeps_reasons(v->orch->store)) {
+		msg_set_str(&s->blocked_by, v->blocked.dependency ?: "");
+		s->block = v->blocked.block;
+	}
+}
+
 static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t id)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
@@ -253,7 +271,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		return;
 	service_view_init(&v, o, tx, rng, s);
 	future_times_correct(&v);
-	if (s->stopped && !s->removing)
+	if (s->stopped && !s->removing && !service_is_job(s))
 		keep_service_stopped(&v);
 	if (s->removing) {
 		dependencies_set_watch(&v, false);
@@ -278,6 +296,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		rebalancer_reconcile(&v);
 		reaper_reconcile(&v);
 	}
+	if (!s->removing)
+		store_why_blocked(&v);
 	if (v.wake_at_ms != INT64_MAX)
 		ordered_map_set(&o->timers, ordered_map_pair_key((uint64_t)v.wake_at_ms, id), o);
 	service_view_fini(&v);

@@ -9,8 +9,8 @@
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
+#include "proto/condition/task.h"
 #include "proto/local_data.h"
-#include "proto/task_state.h"
 
 enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_LIFETIME_MS = 60 * 1000 };
 

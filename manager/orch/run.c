@@ -21,6 +21,8 @@ enum { MAX_COMPLETED_KEPT = 10 };
 struct slot_counts { /* numbers of slots in a run */
 	uint64_t completed, live, abandoned;
 	uint64_t examined; /* existing slots that were checked, whatever their state */
+	bool must_wait;    /* no task may be created yet; a slot that needs one counts as live */
+	bool may_retry;
 };
 
 /* The tasks of one run, grouped by slot. The slots point into `tasks`. */
@@ -104,10 +106,16 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 	}
 	slot_retire_dead_tasks(v, s);
 	live = find_live(v, s);
-	if (live != NULL) {
+	if (live != NULL && !tally->may_retry && live->attempt > 0 &&
+	    (live->desired == PB__TASK_STATE__TASK_READY ||
+	     live->state < PB__TASK_STATE__TASK_ASSIGNED)) {
+		service_view_stop_task(v, live, PB__TASK_STATE__TASK_REMOVE);
+		tally->abandoned++;
+	} else if (live != NULL) {
 		tally->live++;
 		slot_start_task_when_due(v, s, live);
-	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
+	} else if (tally->may_retry &&
+		   restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
 		/*
 		 * If the last task was rejected, a new one would fail at once too. The new task is
@@ -116,7 +124,7 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
 			service_view_wake_at(v, not_before_ms);
-		else if (!service_view_tx_is_full(v))
+		else if (!tally->must_wait && !service_view_tx_is_full(v))
 			service_view_create_task(v, s->key, not_before_ms, attempt,
 						 comeback_is_ordered(v, s));
 	} else {
@@ -141,7 +149,7 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct sl
  */
 static bool may_create_task(struct service_view *v, const struct slot_counts *tally)
 {
-	return tally->live == 0 || !service_view_tx_is_full(v);
+	return !tally->must_wait && (tally->live == 0 || !service_view_tx_is_full(v));
 }
 
 /* Adds slots to a run of a replicated job. New slots get higher numbers than all earlier ones. */
@@ -248,10 +256,32 @@ static bool is_node_lost(const struct service_view *v, uint64_t node_id)
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }
 
+/*
+ * Without a restart policy of its own, a scheduled run is retried only until the next one is due, so
+ * that an outage does not pile up runs which then all do their work.
+ */
+static bool may_retry(const struct service_view *v, const Pb__JobRun *run)
+{
+	const Pb__Service *s = v->service;
+
+	if (s->spec->schedule == NULL || v->revision->task->restart != NULL)
+		return true;
+	return !s->spec->schedule->suspend && run->revision_id == s->revision_id &&
+	       run->number == s->job->runs && s->job->missed_ms <= run->started_ms &&
+	       v->now_ms < s->job->next_ms;
+}
+
+static struct slot_counts begin_counts(struct service_view *v, const Pb__JobRun *run)
+{
+	return (struct slot_counts){.completed = run->deleted_completed_tasks,
+				    .must_wait = job_must_wait_for_turn(v, run),
+				    .may_retry = may_retry(v, run)};
+}
+
 static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 			     const struct run_view *rv)
 {
-	struct slot_counts tally = {0};
+	struct slot_counts tally = begin_counts(v, run);
 
 	for (size_t i = 0; i < rv->n_slots; i++) {
 		const struct slot *s = &rv->slots[i];
@@ -276,7 +306,7 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
 				 const struct run_view *rv)
 {
-	struct slot_counts tally = {.completed = run->deleted_completed_tasks};
+	struct slot_counts tally = begin_counts(v, run);
 
 	for (size_t i = 0; i < rv->n_slots; i++)
 		reconcile_run_slot(v, &tally, &rv->slots[i]);
@@ -285,7 +315,7 @@ static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
 	trim_completed(v, rv, run->number);
 	if (tally.completed >= run->total && tally.live == 0)
 		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_SUCCEEDED);
-	else if (tally.live == 0)
+	else if (tally.live == 0 && (!tally.must_wait || tally.abandoned > 0))
 		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_FAILED);
 }
 
@@ -315,6 +345,6 @@ void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__Task
 		if (t->job_run != run_number || (t->state == PB__TASK_STATE__TASK_COMPLETE &&
 						 desired < PB__TASK_STATE__TASK_REMOVE))
 			continue;
-		service_view_stop_task(v, t, desired);
+		job_retire_task(v, t, desired);
 	}
 }

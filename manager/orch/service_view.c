@@ -8,6 +8,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "manager/store/anchors.h"
+#include "manager/store/reasons.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -110,16 +111,12 @@ void service_view_fini(struct service_view *v)
 	free(v->tasks);
 	free(v->slots);
 	free(v->node_cache);
+	free(v->blocked.text);
+	free(v->blocked.dependency);
 }
 
-/*
- * Returns an editable copy of the task. The copy replaces the task in the view, so that later
- * decisions see the edit.
- */
-Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
+const struct slot *service_view_find_slot(const struct service_view *v, uint64_t key)
 {
-	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
-	uint64_t key = slot_key(v->service, t);
 	size_t lo = 0, hi = v->n_slots;
 
 	while (lo < hi) {
@@ -130,9 +127,21 @@ Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
 		else
 			hi = mid;
 	}
-	for (size_t i = 0; lo < v->n_slots && i < v->slots[lo].n_tasks; i++)
-		if (v->slots[lo].tasks[i] == t)
-			v->slots[lo].tasks[i] = edited;
+	return lo < v->n_slots && v->slots[lo].key == key ? &v->slots[lo] : NULL;
+}
+
+/*
+ * Returns an editable copy of the task. The copy replaces the task in the view, so that later
+ * decisions see the edit.
+ */
+Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
+{
+	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
+	const struct slot *s = service_view_find_slot(v, slot_key(v->service, t));
+
+	for (size_t i = 0; s != NULL && i < s->n_tasks; i++)
+		if (s->tasks[i]->id == t->id)
+			s->tasks[i] = edited;
 	return edited;
 }
 
@@ -264,6 +273,10 @@ Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t
 	else
 		t->slot = (uint32_t)key;
 	t->attempt = attempt;
+	if (not_before_ms ==
+	    0) /* its predecessor was lost, and the failures before that are over */
+		task_forgive_restarts(v->tx, t);
+	t->awaits_ports = replacement_awaits_ports(v, service_view_find_slot(v, key));
 	t->not_before_ms = not_before_ms;
 	t->state_ms = v->now_ms;
 	t->desired = not_before_ms > v->now_ms || wait_for_predecessor

@@ -13,9 +13,10 @@
  */
 #include "manager/orch/internal.h"
 
+#include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
+#include "proto/condition/task.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 enum { STOP_MARGIN_MS = 60 * 1000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
 
@@ -78,12 +79,7 @@ static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 	return DEFAULT_STOP_GRACE_MS;
 }
 
-/*
- * Whether the task was told to stop but has not ended yet. The task's successor has to wait while
- * this is true. To limit the wait, we return false once the task's node is lost, or once the task
- * has overrun its grace period by STOP_MARGIN_MS.
- */
-static bool is_stopping(struct service_view *v, const Pb__Task *t)
+bool task_is_stopping(struct service_view *v, const Pb__Task *t)
 {
 	int64_t timeout_ms = stop_grace_ms(v, t) + STOP_MARGIN_MS;
 
@@ -101,7 +97,7 @@ static bool has_stopping_task(struct service_view *v, const struct slot *s)
 	bool any = false;
 
 	for (size_t i = 0; i < s->n_tasks; i++)
-		any |= is_stopping(v, s->tasks[i]);
+		any |= task_is_stopping(v, s->tasks[i]);
 	return any;
 }
 
@@ -161,17 +157,6 @@ void slot_start_task_when_due(struct service_view *v, const struct slot *s, cons
 		service_view_edit_task(v, t)->desired = PB__TASK_STATE__TASK_RUNNING;
 }
 
-bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
-{
-	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
-
-	/* When rebalancing moves a task, that task keeps running until its successor is running. */
-	return update_uses_start_first(v) ||
-	       (outdated != NULL && outdated->moving &&
-		service_view_task_in_current_family(v, outdated) &&
-		!service_view_is_node_drained_or_excluded(v, outdated));
-}
-
 /* If the update order is stop-first, the new task waits for the outdated one to end. */
 static void start_in_update_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
 {
@@ -228,6 +213,13 @@ bool slot_is_restarting(const struct service_view *v, const struct slot *s)
 	       (outdated == NULL || last_dead->created_ms > outdated->created_ms);
 }
 
+void task_note_successor(struct service_view *v, const Pb__Task *t, Pb__Successor successor)
+{
+	if (t->successor != successor && task_state_info(t->state)->failed &&
+	    store_keeps_reasons(v->orch->store))
+		service_view_edit_task(v, t)->successor = successor;
+}
+
 void slot_reconcile(struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *current, *outdated, *last_dead;
@@ -254,8 +246,12 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	}
 	outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 	last_dead = last_dead_task(v, s);
-	if (last_dead != NULL && !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt))
+	if (last_dead != NULL && !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt)) {
+		task_note_successor(v, last_dead, PB__SUCCESSOR__SUCCESSOR_REFUSED);
 		return;
+	}
+	if (last_dead != NULL)
+		task_note_successor(v, last_dead, PB__SUCCESSOR__SUCCESSOR_AS_NEEDED);
 	if (outdated != NULL && !slot_is_restarting(v, s))
 		return; /* update.c decides when the outdated task is stopped */
 	/*

@@ -25,10 +25,12 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 #include <inttypes.h>
 
@@ -57,55 +59,6 @@ const Pb__UpdateConfig *effective_update_config(const Pb__Service *s)
 	const Pb__UpdateConfig *c = is_rolling_back(s) ? s->spec->rollback : s->spec->update;
 
 	return c != NULL ? c : &one_at_a_time;
-}
-
-/* Unless the spec says how to update, a failed hook must not cost the running version. */
-static bool guards_against_hooks(const Pb__Service *s)
-{
-	const Pb__TaskSpec *t = s->spec->task;
-
-	return s->spec->update == NULL && t != NULL && t->container != NULL &&
-	       t->container->n_post_start > 0;
-}
-
-/* Whether two tasks of one slot would compete for nothing that the managers know of. */
-static bool can_overlap(const struct service_view *v)
-{
-	const Pb__ServiceSpec *s = v->service->spec;
-	const Pb__TaskSpec *t = s->task;
-	sw_autofree char *anonymous = tie_name_for_anonymous_volumes(v->service->id);
-	bool competes =
-		service_is_global(v->service) || s->has_sidecars || t->n_anchors > 0 ||
-		sw_streq(t->network_mode, "host") || t->reservations != NULL ||
-		t->container->n_devices > 0 || t->container->privileged ||
-		(t->placement != NULL && t->placement->max_replicas_per_node > 0) ||
-		store_next_volume_copy(v->orch->store, anonymous, &(struct store_iter){0}) != NULL;
-
-	for (size_t i = 0; i < t->container->n_mounts; i++)
-		competes |= !t->container->mounts[i]->read_only &&
-			    t->container->mounts[i]->type != PB__MOUNT_TYPE__MOUNT_TMPFS;
-	for (size_t i = 0; i < t->n_networks; i++)
-		competes |= *t->networks[i]->ipv4_address != 0;
-	for (size_t i = 0; i < s->n_ports; i++)
-		competes |= s->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
-	return !competes;
-}
-
-/* Any other service may be a queue's only worker, which must not run twice. */
-static bool has_visitors(const struct service_view *v)
-{
-	return v->service->spec->n_ports > 0 ||
-	       store_http_site(v->orch->store, v->service->id) != NULL;
-}
-
-bool update_uses_start_first(const struct service_view *v)
-{
-	const Pb__Service *s = v->service;
-
-	if (effective_update_config(s)->order == PB__UPDATE_ORDER__START_FIRST)
-		return true;
-	return (guards_against_hooks(s) || (spec_updates_safely(s->spec) && has_visitors(v))) &&
-	       can_overlap(v);
 }
 
 static size_t parallelism_of(const Pb__UpdateConfig *c, size_t n_slots)
@@ -159,7 +112,8 @@ static bool has_local_data(const struct store *store, const Pb__Service *s, cons
 bool task_may_be_loading(const struct store *store, const Pb__Service *s, const Pb__Task *t)
 {
 	return t != NULL && task_counts_as_replica(t) && task_awaits_health(t) &&
-	       spec_follows_compose(s->spec) && has_local_data(store, s, t);
+	       spec_follows_compose(s->spec) && !spec_shares_its_data(s->spec) &&
+	       has_local_data(store, s, t);
 }
 
 /* Whether an automatic rollback must leave the outdated task alone for now. `old` may be NULL. */
@@ -236,11 +190,6 @@ static bool is_node_ineligible(const struct service_view *v, const struct slot *
 	return n == NULL || !v->orch->placement.is_node_eligible(v->revision->task, n);
 }
 
-static bool is_task_running(const Pb__Task *t)
-{
-	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
-}
-
 static int64_t running_since_ms(const Pb__Task *t)
 {
 	return t->running_ms != 0 ? t->running_ms : t->state_ms;
@@ -264,7 +213,7 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 {
 	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT_TASK),
 		       *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
-	bool is_running = current != NULL && is_task_running(current);
+	bool is_running = current != NULL && task_is_up(current);
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed_task = updating ? find_failed_task(v, s) : NULL;
 
@@ -344,9 +293,9 @@ static bool outlives_mistake(const struct service_view *v, const Pb__Task *old, 
 	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, old->revision_id);
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, old->node_id);
 
-	return spec_updates_safely(v->service->spec) && r != NULL && n != NULL &&
-	       v->revision != NULL && v->orch->placement.task_may_stay(r->task, n) &&
-	       (start_first || !fits_some_node(v));
+	return (spec_updates_safely(v->service->spec) || spec_shares_its_data(v->service->spec)) &&
+	       r != NULL && n != NULL && v->revision != NULL &&
+	       v->orch->placement.task_may_stay(r->task, n) && (start_first || !fits_some_node(v));
 }
 
 /*
@@ -364,11 +313,12 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 
 	if (holds_up_rollback(v, old))
 		return false;
-	if (is_task_running(current))
+	if (task_is_up(current))
 		return true;
 	if (current->home_node_id == old->node_id) /* it needs the old task's local data */
 		return !outlives_mistake(v, old, /* start_first */ false);
-	if (is_unschedulable(current) && sw_streq(current->message, TASK_NEEDS_ROOM_OF_PREDECESSOR))
+	if (is_unschedulable(current) &&
+	    task_reason(current) == PB__TASK_REASON__REASON_AWAITS_ROOM)
 		return true;
 	if (is_unschedulable(current))
 		return !is_on_draining_node(v, old) && !outlives_mistake(v, old, start_first) &&
@@ -507,7 +457,7 @@ static char *format_failure_count(const struct slot_tally *tally)
 /* Whether the task was at work until the update began, as opposed to done, broken or stopped. */
 static bool was_serving(const struct service_view *v, const Pb__Task *t)
 {
-	if (t->running_ms == 0 || t->restarting || task_is_stopped(t) ||
+	if (t->running_ms == 0 || task_is_out_of_service(t) || task_is_stopped(t) ||
 	    service_view_task_in_current_family(v, t))
 		return false;
 	return !task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
@@ -522,7 +472,7 @@ static bool rolls_back_by_default(const struct service_view *v)
 {
 	bool has_served = false;
 
-	if (guards_against_hooks(v->service))
+	if (replacement_guards_against_hooks(v->service))
 		return true;
 	if (!spec_updates_safely(v->service->spec))
 		return false;
@@ -573,7 +523,7 @@ static void complete_update(struct service_view *v, const struct slot_tally *tal
 	bool is_rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_update_status(v);
 	const char *operation = is_rollback ? "rollback" : "update";
-	const char *reason = is_rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
+	const char *reason = is_rollback ? update_failure_text(u) : NULL;
 	sw_autofree char *failure_count = format_failure_count(tally);
 	sw_autofree char *status_message =
 		reason != NULL && tally->n_failed == 0

@@ -140,7 +140,7 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 		verdict_add_counts_to_cell(v, revision->id, counts, row->cells[index]);
 		/* `state_ms` is the time at which the node went down. */
 		if (down && b->context->now_ms - n->state_ms < SHOW_LOST_MS)
-			row->cells[index]->lost += counts->n_tasks[TALLY_STOPPING];
+			row->cells[index]->lost += counts->n_tasks[PHASE_STOPPING];
 	}
 }
 
@@ -155,21 +155,10 @@ static void set_image(char **field, const Pb__ServiceSpec *spec)
 
 static void row_describe_service(Pb__OverviewRow *row, const struct service_verdict *v)
 {
-	const Pb__Service *s = v->service;
+	const Pb__Service *s = v->condition.service;
 	const Pb__TaskSpec *task = s->spec->task;
-	const struct service_progress progress = {
-		.running = v->running,
-		.desired = v->desired,
-		.stopped = v->stopped > 0 && v->desired == 0,
-		.converged = service_is_job(s)
-				     ? service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED)
-				     : v->running == v->desired && !service_is_updating(s),
-		.failed = v->persistently_failing_task != NULL ||
-			  (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) &&
-			   s->spec->schedule == NULL),
-	};
 
-	row->state = sw_shorten(service_state_label(s, &progress), TEXT_BYTES_MAX);
+	row->state = sw_shorten(condition_label(&v->condition), TEXT_BYTES_MAX);
 	row->version = s->version;
 	row->job = service_is_job(s);
 	row->updating = service_is_updating(s) || service_update_is_paused(s);
@@ -185,11 +174,12 @@ static void row_describe_service(Pb__OverviewRow *row, const struct service_verd
 static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
 			    const struct service_verdict *v)
 {
-	const Pb__Stack *stack = store_stack(b->overview->store, v->service->stack_id);
+	const Pb__Stack *stack = store_stack(b->overview->store, v->condition.service->stack_id);
 
-	for (size_t i = 0; i < v->n_failing_tasks; i++) {
-		int index = cell_index(b->reply, tally_column_of(&b->overview->tally,
-								 v->failing_tasks[i]->node_id));
+	for (size_t i = 0; i < v->failing_tasks.n; i++) {
+		int index =
+			cell_index(b->reply, tally_column_of(&b->overview->tally,
+							     v->failing_tasks.items[i]->node_id));
 
 		if (index != AXIS_HIDDEN)
 			row->cells[index]->failing++;
@@ -199,8 +189,8 @@ static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
 	row->total->starting += v->total.starting;
 	row->total->failing += v->total.failing;
 	row->total->waiting += v->total.waiting;
-	row->desired += v->desired;
-	row->has_problem |= verdict_has_problem(v);
+	row->desired += v->condition.n_desired;
+	row->has_problem |= condition_has_problem(&v->condition);
 	if (stack != NULL && row->heading->group[0] != 0)
 		row->generation = stack->generation;
 	if (row->heading->folded_range == NULL)

@@ -9,8 +9,10 @@
 #include "manager/overview/overview.h"
 #include "manager/overview/tally.h"
 #include "proto/cluster.h"
+#include "proto/condition/findings.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/sentences.h"
 
-enum { TEXT_BYTES_MAX = 400 };       /* maximum length of a message or an image name */
 enum { PROBLEM_NAMES_MAX = 5 };      /* how many names a problem may list */
 #define PROBLEM_LEADER_NAME "leader" /* Problem.name of the leader's own troubles */
 
@@ -40,20 +42,11 @@ struct overview {
 	struct closest_fit closest_fits[3];
 };
 
-/** A service's state: its task counts, and the tasks that show what is wrong with it. */
+/** A service's condition, and what the grid needs besides. */
 struct service_verdict {
-	const Pb__Service *service;
-	Pb__OverviewCell total;    /* the task counts, summed over all columns */
-	uint64_t running, desired; /* numbers of tasks */
-	uint64_t stopped; /* replicas that a user has stopped, and that are not `desired` */
-	const Pb__Task **failing_tasks; /* one for each failing slot (replica) */
-	size_t n_failing_tasks, cap_failing_tasks;
-	/* a task whose slot has failed often or has been failing for a while, or NULL */
-	const Pb__Task *persistently_failing_task;
-	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
-	const Pb__Task *stalled_task; /* a task that its node is slow to start, or NULL */
-	const Pb__Task *closed_task;  /* a task that does not listen on a route's port, or NULL */
-	const Pb__Task *killed_task;  /* the latest task to have run out of memory, or NULL */
+	struct condition condition;
+	Pb__OverviewCell total;         /* the task counts, summed over all columns */
+	struct task_list failing_tasks; /* one for each failing slot (replica) */
 };
 
 /** Holds an OverviewReply while it is being built. */
@@ -72,12 +65,12 @@ static inline bool node_is_down(const Pb__Node *n)
 
 static inline bool node_has_clone(const Pb__Node *n)
 {
-	return sw_skip_prefix(n->message, CLUSTER_CLONE_TEXT) != NULL;
+	return node_reason(n) == PB__NODE_REASON__NODE_CLONED;
 }
 
 static inline bool node_is_unreachable(const Pb__Node *n)
 {
-	return sw_skip_prefix(n->message, CLUSTER_UNREACHABLE_TEXT) != NULL;
+	return node_reason(n) == PB__NODE_REASON__NODE_UNREACHABLE;
 }
 
 static inline bool node_has_http_error(const Pb__Node *n)
@@ -119,7 +112,6 @@ static inline bool node_has_troubles(const Pb__Node *n)
 void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Service *s,
 		  int64_t now_ms);
 void verdict_fini(struct service_verdict *v);
-bool verdict_has_problem(const struct service_verdict *v);
 /**
  * Adds the counts of running, starting and waiting tasks in `from` to the cell `to`. Those tasks
  * all belong to the given revision (a version of the service's task spec).
@@ -139,8 +131,6 @@ Pb__Problem *problem_insert(struct reply_builder *b, Pb__ProblemKind kind, int64
 			    char *title);
 /** Returns a value for Problem.key, which is never 0. */
 uint64_t problem_key(const char *topic, const char *subject);
-/** Adds a status message as a detail, with a capital letter and a final period. */
-void problem_add_sentence(Pb__Problem *problem, const char *message);
 
 /** Returns the command that explains the node. The caller frees it. */
 char *problem_explain_node_command(const struct reply_builder *b, const Pb__Node *n);

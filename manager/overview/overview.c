@@ -163,11 +163,11 @@ static void arrange_services(struct reply_builder *b, struct ordered_map *nodes_
 		struct service_verdict *v = &b->verdicts[i];
 
 		verdict_init(v, &o->tally, store_service(o->store, item->id), b->context->now_ms);
-		item->priority = priority_of(o, item, verdict_has_problem(v),
-					     service_is_updating(v->service));
-		for (size_t k = 0; k < v->n_failing_tasks; k++)
+		item->priority = priority_of(o, item, condition_has_problem(&v->condition),
+					     service_is_updating(v->condition.service));
+		for (size_t k = 0; k < v->failing_tasks.n; k++)
 			ordered_map_set(nodes_with_failing_tasks,
-					ordered_map_id_key(v->failing_tasks[k]->node_id),
+					ordered_map_id_key(v->failing_tasks.items[k]->node_id),
 					nodes_with_failing_tasks);
 	}
 	axis_arrange(&o->services, o->request->services, o->request->max_rows);

@@ -11,6 +11,7 @@
 
 #include "base/trouble.h"
 #include "manager/sched/sched.h"
+#include "proto/condition/findings.h"
 
 struct overview;
 
@@ -46,6 +47,9 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
  */
 const Pb__Service *overview_service_of_trouble(const struct store *s, const Pb__Node *n,
 					       const Pb__NodeTrouble *t);
+/** Returns the problem that `status` lists for the condition, or NULL. The caller frees it. */
+Pb__Problem *overview_describe_condition(const struct store *s, const struct condition *c,
+					 const char *closest_fit);
 /**
  * Removes the rows and columns that are the same as in `previous`, which must be a complete reply.
  */

@@ -11,54 +11,23 @@
 #include "manager/sched/holders.h"
 #include "manager/volumes/status.h"
 #include "manager/volumes/sync_status.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/service_state.h"
 #include "proto/sync_state.h"
-#include "proto/task_state.h"
 #include "proto/volume_group.h"
 
 #include <ctype.h>
-#include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 
 enum {
 	PROBLEMS_MAX = 24,
-	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
 	CLOSEST_FIT_TTL_MS = 10000, /* how long describe_closest_fit caches a result */
-	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
 };
-
-struct number_text {
-	char text[32];
-};
-
-/* Formats a number with thousands separators, as in "12,345". */
-static struct number_text format_number(uint64_t n)
-{
-	struct number_text result = {0};
-	char digits[24];
-	int length = snprintf(digits, sizeof digits, "%" PRIu64, n);
-
-	for (int i = 0, position = 0; i < length; i++) {
-		if (i > 0 && (length - i) % 3 == 0)
-			result.text[position++] = ',';
-		result.text[position++] = digits[i];
-	}
-	return result;
-}
-
-/* Returns a phrase such as "1 of 3 tasks is" or "2 of 3 tasks are". The caller frees it. */
-static char *format_count_with_verb(uint64_t count, uint64_t total, const char *noun)
-{
-	if (total == 1 && count <= 1)
-		return sw_asprintf("The only %s %s", noun, count == 1 ? "is" : "is not");
-	return sw_asprintf("%s of %s %s%s %s", format_number(count).text, format_number(total).text,
-			   noun, total == 1 ? "" : "s", count == 1 ? "is" : "are");
-}
 
 static size_t max_problems(const struct reply_builder *b)
 {
@@ -74,49 +43,31 @@ uint64_t problem_key(const char *topic, const char *subject)
  * The list has room for one more entry than a reply may have, so the caller always gets a problem
  * to fill in. The extra problem, which is the least urgent one, is dropped later.
  */
+static void insert_by_urgency(struct reply_builder *b, Pb__Problem *problem)
+{
+	Pb__OverviewReply *r = b->reply;
+	size_t position;
+
+	if (r->n_problems > max_problems(b))
+		msg_free(&r->problems[--r->n_problems]->base);
+	for (position = r->n_problems++;
+	     position > 0 && r->problems[position - 1]->kind > problem->kind; position--)
+		r->problems[position] = r->problems[position - 1];
+	r->problems[position] = problem;
+	r->total_problems++;
+}
+
 Pb__Problem *problem_insert(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
 			    char *title)
 {
-	Pb__OverviewReply *r = b->reply;
 	Pb__Problem *problem = msg_new(&pb__problem__descriptor);
-	size_t position;
 
 	problem->kind = kind;
 	problem->since_ms = since_ms;
 	problem->title = title;
 	problem->key = problem_key("title", title);
-	if (r->n_problems > max_problems(b))
-		msg_free(&r->problems[--r->n_problems]->base);
-	for (position = r->n_problems++; position > 0 && r->problems[position - 1]->kind > kind;
-	     position--)
-		r->problems[position] = r->problems[position - 1];
-	r->problems[position] = problem;
-	r->total_problems++;
+	insert_by_urgency(b, problem);
 	return problem;
-}
-
-__attribute__((format(printf, 2, 3))) static void problem_add_detail(Pb__Problem *problem,
-								     const char *format, ...)
-{
-	char text[2 * TEXT_BYTES_MAX];
-	va_list ap;
-
-	va_start(ap, format);
-	vsnprintf(text, sizeof text, format, ap);
-	va_end(ap);
-	if (text[0] != 0)
-		msg_add(&problem->details, &problem->n_details, sw_shorten(text, TEXT_BYTES_MAX));
-}
-
-void problem_add_sentence(Pb__Problem *problem, const char *message)
-{
-	/* A first word such as "n1" or "shop_web" is a name, whose case matters. */
-	bool is_name = strcspn(message, "0123456789_-.") < strcspn(message, " ");
-
-	if (message[0] != 0)
-		problem_add_detail(problem, "%c%s%s",
-				   is_name ? message[0] : toupper((unsigned char)message[0]),
-				   message + 1, sw_ends_with(message, ".") ? "" : ".");
 }
 
 /* ---- services ---- */
@@ -136,78 +87,6 @@ static Pb__Problem *insert_service_problem(struct reply_builder *b, const Pb__Se
 	problem->name = sw_strdup(s->spec->name);
 	problem->command = sw_asprintf("swarmctl %s %s", subcommand, s->spec->name);
 	return problem;
-}
-
-/* Adds the one problem that says how the service's tasks are doing. It has many titles. */
-static Pb__Problem *insert_state_problem(struct reply_builder *b, const Pb__Service *s,
-					 Pb__ProblemKind kind, int64_t since_ms, const char *phrase,
-					 const char *subcommand)
-{
-	Pb__Problem *problem = insert_service_problem(b, s, kind, since_ms, phrase, subcommand);
-
-	problem->key = problem_key("service", s->spec->name);
-	return problem;
-}
-
-static void problem_add_running_count(Pb__Problem *problem, const struct service_verdict *v)
-{
-	sw_autofree char *phrase = format_count_with_verb(v->running, v->desired, "task");
-
-	problem_add_detail(problem, "%s running.", phrase);
-}
-
-/* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
-static uint64_t task_id_for_logs(const Pb__Task *t)
-{
-	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
-}
-
-static void problem_point_to_logs(Pb__Problem *problem, const Pb__Task *t)
-{
-	problem->task_id = task_id_for_logs(t);
-	problem->exit_ms = t != NULL ? task_failed_exit_ms(t) : 0;
-}
-
-static void add_problem_for_paused_update(struct reply_builder *b, const struct service_verdict *v)
-{
-	const Pb__Service *s = v->service;
-	bool is_update = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
-	     can_roll_back = is_update && s->prev_spec != NULL;
-	Pb__Problem *problem = insert_state_problem(
-		b, s,
-		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-				: PB__PROBLEM_KIND__PROBLEM_UPDATE,
-		s->updated_ms, is_update ? "cannot update" : "cannot roll back",
-		can_roll_back ? "service rollback" : "explain");
-
-	problem->can_roll_back = can_roll_back;
-	problem_point_to_logs(problem, v->n_failing_tasks > 0 ? v->failing_tasks[0]
-							      : v->persistently_failing_task);
-	problem_add_sentence(problem, sw_skip_prefix(s->update->message, "update paused: ")
-					      ?: s->update->message);
-	problem_add_running_count(problem, v);
-}
-
-static void add_problem_for_failing_tasks(struct reply_builder *b, const struct service_verdict *v)
-{
-	const Pb__Task *t = v->persistently_failing_task;
-	uint32_t n_restarts = t->restarts + t->attempt;
-	const char *cause = t->message[0] != 0 ? t->message : t->last_exit;
-	Pb__Problem *problem = insert_state_problem(
-		b, v->service,
-		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-				: PB__PROBLEM_KIND__PROBLEM_FAILING,
-		n_restarts > 0 ? 0 : t->updated_ms, n_restarts > 0 ? "keeps failing" : "has failed",
-		task_id_for_logs(t) != 0 ? "service logs" : "explain");
-
-	problem_point_to_logs(problem, t);
-	if (n_restarts > 0)
-		problem_add_detail(problem, "%u restart%s so far%s%s%s", n_restarts,
-				   n_restarts == 1 ? "" : "s", cause[0] != 0 ? ": " : "", cause,
-				   sw_ends_with(cause, ".") ? "" : ".");
-	else
-		problem_add_sentence(problem, t->message);
-	problem_add_running_count(problem, v);
 }
 
 /*
@@ -241,77 +120,15 @@ static const char *describe_closest_fit(struct reply_builder *b, const Pb__Task 
 			free_entry = &cache[i];
 		else if (cache[i].task_id == t->id)
 			return cache[i].text;
-	/*
-	 * Look for the closest fit only if the task's status message is "no suitable node". Other
-	 * messages, such as one about the node that holds the task's volumes, already explain the
-	 * wait.
-	 */
+	/* Other reasons, such as the node that holds the task's volumes, already explain the wait. */
 	if (free_entry == NULL || b->context->sched == NULL || t->node_id != 0 ||
-	    sw_skip_prefix(t->message, "no suitable node") == NULL)
+	    task_reason(t) != PB__TASK_REASON__REASON_NO_NODE)
 		return "";
 	*free_entry = (struct closest_fit){.task_id = t->id,
 					   .expires_ms = b->context->now_ms + CLOSEST_FIT_TTL_MS,
 					   .fit_score = -1};
 	sched_explain(b->context->sched, t, update_closest_fit, free_entry);
 	return free_entry->text;
-}
-
-static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct service_verdict *v)
-{
-	const char *closest_fit = describe_closest_fit(b, v->waiting_task);
-	sw_autofree char *phrase =
-		sw_asprintf("has no suitable node for %s task%s",
-			    format_number(v->total.waiting).text, v->total.waiting == 1 ? "" : "s");
-	Pb__Problem *problem =
-		insert_state_problem(b, v->service,
-				     v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-						     : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
-				     v->waiting_task->created_ms, phrase, "explain");
-
-	if (closest_fit[0] != 0)
-		problem_add_detail(problem, "%s", closest_fit);
-	else
-		problem_add_sentence(problem, v->waiting_task->message);
-	problem_add_running_count(problem, v);
-}
-
-static void add_problem_for_stalled_task(struct reply_builder *b, const struct service_verdict *v)
-{
-	const Pb__Task *t = v->stalled_task;
-	const struct store_object *node =
-		store_get(b->overview->store, PB__KIND__KIND_NODE, t->node_id);
-	Pb__Problem *problem =
-		insert_state_problem(b, v->service,
-				     v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
-						     : PB__PROBLEM_KIND__PROBLEM_FAILING,
-				     t->updated_ms, "is slow to start", "explain");
-
-	problem_add_detail(
-		problem, "A task on %s has been at the same step for %" PRId64 " minutes.",
-		node != NULL ? store_object_name(PB__KIND__KIND_NODE, node) : "a removed node",
-		(b->context->now_ms - t->updated_ms) / 60000);
-	problem_add_sentence(problem, t->message);
-	problem_add_running_count(problem, v);
-}
-
-static void add_problem_for_closed_port(struct reply_builder *b, const struct service_verdict *v)
-{
-	const Pb__Task *t = v->closed_task;
-	Pb__Problem *problem =
-		insert_state_problem(b, v->service, PB__PROBLEM_KIND__PROBLEM_FAILING,
-				     task_up_since_ms(t), "does not answer", "explain");
-
-	problem->task_id = t->id;
-	problem_add_sentence(problem, task_closed_port(t));
-}
-
-static void add_notice(struct reply_builder *b, const Pb__Service *s, int64_t occurred_ms,
-		       const char *phrase, const char *detail)
-{
-	if (occurred_ms != 0 && b->context->now_ms - occurred_ms < NOTICE_TTL_MS)
-		problem_add_sentence(insert_state_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE,
-							  occurred_ms, phrase, "service ps"),
-				     detail);
 }
 
 static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
@@ -339,7 +156,7 @@ static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
 	size_t n_harmless = 0;
 
 	for (size_t i = 0; i < site->n_problems; i++)
-		n_harmless += sw_ends_with(site->problems[i], HTTP_UNCOMPRESSED_TEXT);
+		n_harmless += site_problem_is_harmless(site->problems[i]);
 	/* A service that is served in part is listed only for a while. */
 	if (site->n_problems == n_harmless ||
 	    (http_site_forwards(site) && b->context->now_ms - site->updated_ms >= NOTICE_TTL_MS))
@@ -350,83 +167,36 @@ static void add_site_problems(struct reply_builder *b, const Pb__Service *s,
 		problem_add_sentence(problem, site->problems[i]);
 }
 
-/* Returns the last run that has ended, if it failed. A run that is under way repairs nothing yet. */
-static const Pb__JobRun *last_failed_run(const Pb__Service *s)
+Pb__Problem *overview_describe_condition(const struct store *s, const struct condition *c,
+					 const char *closest_fit)
 {
-	for (size_t i = s->job != NULL ? s->job->n_history : 0; i-- > 0;) {
-		const Pb__JobRun *run = s->job->history[i];
+	const struct finding *f = condition_main_finding(c);
+	struct finding_hints hints = {.closest_fit = closest_fit};
+	const struct store_object *node;
 
-		if (run->state != PB__JOB_STATE__JOB_ACTIVE)
-			return run->state == PB__JOB_STATE__JOB_FAILED ? run : NULL;
-	}
-	return NULL;
-}
-
-static void add_notice_for_failed_run(struct reply_builder *b, const Pb__Service *s,
-				      const Pb__JobRun *run)
-{
-	struct store_iter it = {0};
-	Pb__Problem *problem;
-	const Pb__Task *t;
-
-	if (run->ended_ms == 0 || b->context->now_ms - run->ended_ms >= NOTICE_TTL_MS)
-		return;
-	problem = insert_state_problem(b, s, PB__PROBLEM_KIND__PROBLEM_NOTICE, run->ended_ms,
-				       "failed in its last run", "service ps");
-	while ((t = store_next_service_task(b->overview->store, s->id, &it)) != NULL)
-		if (t->job_run == run->number && task_state_info(t->state)->failed) {
-			problem->task_id = task_id_for_logs(t);
-			problem_add_sentence(problem, t->message);
-			break;
-		}
-}
-
-static bool has_route_but_is_done(const struct reply_builder *b, const struct service_verdict *v)
-{
-	const Pb__Service *s = v->service;
-
-	return v->running + v->desired + v->stopped == 0 && !s->stopped && s->spec->replicas > 0 &&
-	       !service_is_global(s) &&
-	       http_site_forwards(store_http_site(b->overview->store, s->id));
+	if (f == NULL)
+		return NULL;
+	node = f->task != NULL ? store_get(s, PB__KIND__KIND_NODE, f->task->node_id) : NULL;
+	if (node != NULL)
+		hints.node = store_object_name(PB__KIND__KIND_NODE, node);
+	return finding_describe(c, f, &hints);
 }
 
 static void add_service_problems(struct reply_builder *b, const struct service_verdict *v)
 {
-	const Pb__Service *s = v->service;
+	const Pb__Service *s = v->condition.service;
+	const struct finding *f = condition_main_finding(&v->condition);
+	Pb__Problem *problem;
 
-	if (s->removing || s->one_off)
-		return;
-	if (store_http_site(b->overview->store, s->id) != NULL)
+	if (!s->removing && !s->one_off && store_http_site(b->overview->store, s->id) != NULL)
 		add_site_problems(b, s, store_http_site(b->overview->store, s->id));
-	if (service_update_is_paused(s))
-		add_problem_for_paused_update(b, v);
-	else if (v->persistently_failing_task != NULL)
-		add_problem_for_failing_tasks(b, v);
-	else if (v->waiting_task != NULL &&
-		 b->context->now_ms - v->waiting_task->created_ms >= PLACEMENT_GRACE_MS)
-		add_problem_for_waiting_tasks(b, v);
-	else if (v->stalled_task != NULL)
-		add_problem_for_stalled_task(b, v);
-	else if (v->closed_task != NULL)
-		add_problem_for_closed_port(b, v);
-	else if (has_route_but_is_done(b, v))
-		problem_add_sentence(insert_state_problem(b, s, PB__PROBLEM_KIND__PROBLEM_OUTAGE, 0,
-							  "has a route, but has finished",
-							  "explain"),
-				     "no task is left to answer: give the route to a service that "
-				     "keeps running");
-	else if (v->killed_task != NULL &&
-		 b->context->now_ms - v->killed_task->last_exit_ms < NOTICE_TTL_MS)
-		add_notice(b, s, v->killed_task->last_exit_ms, "ran out of memory",
-			   "the kernel killed a container: raise its memory limit, or look for a "
-			   "leak");
-	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
-		 s->update->automatic)
-		add_notice(b, s, s->update->completed_ms, "was rolled back", s->update->message);
-	else if (last_failed_run(s) != NULL)
-		add_notice_for_failed_run(b, s, last_failed_run(s));
-	else if (s->job != NULL)
-		add_notice(b, s, s->job->missed_ms, "missed a run", s->job->message);
+	if (f == NULL)
+		return;
+	problem = overview_describe_condition(
+		b->overview->store, &v->condition,
+		f->kind == FINDING_NO_NODE ? describe_closest_fit(b, f->task) : NULL);
+	problem->key = problem_key("service", s->spec->name); /* its title may change */
+	insert_by_urgency(b, problem);
 }
 
 static void add_notices_for_data_left_behind(struct reply_builder *b)
@@ -553,7 +323,7 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 	uint64_t n_lost = 0, n_replaced = 0;
 
 	for (const Pb__Task *t; (t = store_next_node_task(tally->store, node_id, &it)) != NULL;)
-		if (t->slot != 0 && tally_class_of(t) < TALLY_STOPPED &&
+		if (t->slot != 0 && task_phase(t) < PHASE_STOPPED &&
 		    t->desired != PB__TASK_STATE__TASK_REMOVE) {
 			n_lost++;
 			n_replaced += tally_task_is_superseded(tally, t);
@@ -679,11 +449,11 @@ static char *summarize_running_tasks(const struct reply_builder *b)
 	uint64_t running = 0, desired = 0;
 
 	for (size_t i = 0; i < b->overview->services.n_items; i++) {
-		const struct service_verdict *v = &b->verdicts[i];
+		const struct condition *c = &b->verdicts[i].condition;
 
 		/* Surplus tasks in one service do not make up for missing tasks in another. */
-		running += v->running < v->desired ? v->running : v->desired;
-		desired += v->desired;
+		running += c->n_running < c->n_desired ? c->n_running : c->n_desired;
+		desired += c->n_desired;
 	}
 	if (desired == 0)
 		return sw_strdup("Nothing is running.");
@@ -701,7 +471,7 @@ static char *summarize_tasks(const struct reply_builder *b)
 	uint64_t n_stopped = 0;
 
 	for (size_t i = 0; i < b->overview->services.n_items; i++)
-		n_stopped += b->verdicts[i].stopped;
+		n_stopped += b->verdicts[i].condition.n_stopped;
 	if (n_stopped == 0)
 		return take_ptr(&running);
 	return sw_asprintf("%s %s %s stopped.", running, format_number(n_stopped).text,

@@ -3,30 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/task_state.h"
-
-enum tally_class tally_class_of(const Pb__Task *task)
-{
-	if (task_is_stopped(task))
-		return TALLY_STOPPED;
-	if (task_has_ended(task))
-		return TALLY_ENDED;
-	if (!task_counts_as_replica(task))
-		return TALLY_STOPPING;
-	if (task->restarting || task->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
-		return TALLY_DEGRADED;
-	if (task->state == PB__TASK_STATE__TASK_RUNNING &&
-	    task->health != PB__TASK_HEALTH__HEALTH_STARTING)
-		return TALLY_RUNNING;
-	if (task->state <= PB__TASK_STATE__TASK_PENDING && task->message[0] != 0)
-		return TALLY_WAITING;
-	return task->desired < PB__TASK_STATE__TASK_RUNNING ? TALLY_STANDBY : TALLY_STARTING;
-}
-
-bool tally_task_ran_out_of_memory(const Pb__Task *task)
-{
-	return sw_skip_prefix(task->last_exit, "out of memory") != NULL;
-}
+#include "proto/condition/task.h"
 
 /*
  * Returns a hash that identifies the task's slot (replica). Tasks of global services all have slot
@@ -70,27 +47,22 @@ static void add_or_subtract_task(struct tally *t, const Pb__Task *task, int sign
 
 	if (column == NULL)
 		return;
-	enum tally_class class = tally_class_of(task);
+	enum task_phase phase = task_phase(task);
 	struct ordered_map_key key = ordered_map_pair_key(task->revision_id, *column);
 	struct tally_cell *cell = ordered_map_get(&t->cells, key);
 
 	if (cell == NULL)
 		ordered_map_set(&t->cells, key, cell = sw_new(struct tally_cell));
-	cell->n_tasks[class] += sign;
+	cell->n_tasks[phase] += sign;
 	cell->n_with_reservation += sign * task_holds_resources(task);
 	if (memcmp(cell, &empty, sizeof empty) == 0)
 		free(ordered_map_remove(&t->cells, key));
 	update_task_set(&t->tasks_by_slot, slot_hash(task), task->id, sign);
-	if (class == TALLY_WAITING)
+	if (phase == PHASE_UNPLACED)
 		update_task_set(&t->waiting_tasks, task->revision_id, task->id, sign);
-	if (class == TALLY_STARTING && task->node_id != 0 &&
-	    task->health == PB__TASK_HEALTH__HEALTH_NONE)
+	if (task_awaits_its_node(task))
 		update_unstarted_tasks(t, task, sign);
-	if (class == TALLY_DEGRADED ||
-	    (class == TALLY_ENDED && task_state_info(task->state)->failed) ||
-	    (class == TALLY_RUNNING &&
-	     (task_is_crash_looping(task) || task_closed_port(task) != NULL ||
-	      tally_task_ran_out_of_memory(task))))
+	if (task_is_troubled(task))
 		update_task_set(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
 
@@ -156,8 +128,7 @@ bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 		const Pb__Task *same_slot_task = store_task(t->store, it.key.second);
 
 		if (same_slot_task->created_ms > task->created_ms &&
-		    (same_slot_task->state >= PB__TASK_STATE__TASK_RUNNING ||
-		     task_is_stopped(same_slot_task)))
+		    task_supersedes_older_ones(same_slot_task))
 			return true;
 	}
 	return false;

@@ -3,7 +3,7 @@
  * revision (a version of a service's task spec) and each column of the grid. This module does no
  * I/O.
  *
- * Tasks are counted by class (enum tally_class). A task's class depends only on the task itself, so
+ * Tasks are counted by phase (enum task_phase). A task's phase depends only on the task itself, so
  * a change to a service or a node never reclassifies tasks. The caller assigns each node to a
  * column. Tasks are not counted until their node has a column. This lets the caller do the initial
  * count a few nodes at a time.
@@ -11,23 +11,12 @@
 #pragma once
 
 #include "manager/store/store.h"
-
-enum tally_class {
-	TALLY_RUNNING,
-	TALLY_STARTING,
-	TALLY_WAITING,  /* the scheduler has found no node */
-	TALLY_DEGRADED, /* unhealthy, or its container is restarting */
-	TALLY_STANDBY,  /* waiting out a restart delay, or waiting for its predecessor to stop */
-	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
-	TALLY_STOPPED,  /* by a user */
-	TALLY_ENDED,
-	TALLY_N_CLASSES,
-};
+#include "proto/condition/task.h"
 
 /** The task counts for one revision in one column. */
 struct tally_cell {
-	uint32_t n_tasks[TALLY_N_CLASSES]; /* the number of tasks in each class */
-	uint32_t n_with_reservation;       /* tasks that have resources reserved on their nodes */
+	uint32_t n_tasks[N_TASK_PHASES]; /* the number of tasks in each phase */
+	uint32_t n_with_reservation;     /* tasks that have resources reserved on their nodes */
 };
 
 /**
@@ -39,7 +28,7 @@ struct tally {
 	struct ordered_map cells; /* (revision, column) -> struct tally_cell */
 	/* (revision, task): tasks that are unhealthy, have failed or crashed, or keep a port closed */
 	struct ordered_map troubled_tasks;
-	struct ordered_map waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
+	struct ordered_map waiting_tasks; /* (revision, task): tasks in PHASE_UNPLACED */
 	/* (revision, time of the last change) -> Pb__Task whose node has yet to start it */
 	struct ordered_map unstarted_tasks;
 	struct ordered_map tasks_by_slot; /* (hash of service and slot, task): all counted tasks */
@@ -59,7 +48,3 @@ void tally_drop_removed_nodes(struct tally *t);
 uint64_t tally_column_of(const struct tally *t, uint64_t node_id);
 /** Whether a newer task in the same slot (replica) has run, failed or been stopped. */
 bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task);
-
-enum tally_class tally_class_of(const Pb__Task *task);
-/** Whether that was the cause of its last exit. */
-bool tally_task_ran_out_of_memory(const Pb__Task *task);

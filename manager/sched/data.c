@@ -18,6 +18,7 @@
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
+#include "proto/condition/legacy.h"
 #include "proto/sync_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
@@ -103,8 +104,7 @@ static bool has_lost_path(const struct home_search *search, const struct tie *ti
 	for (const Pb__Task *t;
 	     (t = store_next_node_task(search->sched->store, node_id, &it)) != NULL;)
 		if (t->service_id == search->task->service_id &&
-		    t->state == PB__TASK_STATE__TASK_REJECTED &&
-		    strstr(t->message, tie->name) != NULL)
+		    task_was_rejected_for_path(t, tie->name))
 			return true;
 	return false;
 }

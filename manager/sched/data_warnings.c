@@ -6,6 +6,8 @@
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
+#include "proto/service_state.h"
 
 /* Only this many slots of a service are examined, so that a huge service deploys quickly. */
 enum { SLOTS_MAX = 100 };
@@ -107,13 +109,45 @@ static bool is_sent(const Pb__ServiceSpec *spec, const struct tie *tie)
 	return m != NULL && *m->tree != 0;
 }
 
+static bool is_web(const struct review *r, const Pb__Service *service)
+{
+	return spec_looks_like_web(service->spec) ||
+	       store_http_site(r->sched->store, service->id) != NULL;
+}
+
+/* Returns the mount that alone keeps a web service from the safe defaults, or NULL. */
+static const Pb__Mount *find_obstacle(const Pb__Service *s)
+{
+	if (s == NULL || !spec_updates_safely(s->spec) || !spec_looks_like_web(s->spec) ||
+	    spec_tasks_compete(s->spec))
+		return NULL;
+	return spec_writable_mount(s->spec);
+}
+
+/* Only the user knows whether two versions can share the files, so this is said once. */
+static void check_stop_first(struct review *r, const Pb__Service *service)
+{
+	const Pb__Mount *m = find_obstacle(service);
+
+	if (m != NULL && find_obstacle(store_service(r->sched->store, service->id)) == NULL)
+		warn(r, service,
+		     sw_asprintf(
+			     "it can write to %s, so an update stops it first, and a bad release "
+			     "is not rolled back. If two versions can share its files (uploads, "
+			     "but "
+			     "not a database), add: " SAFE_UPDATE_LINES,
+			     m->target));
+}
+
 static void check_start_first(struct review *r, const Pb__Service *service)
 {
 	const Pb__ServiceSpec *spec = service->spec;
 	bool is_new = store_service(r->sched->store, service->id) == NULL;
 	sw_auto(ties) struct ties ties = {0};
 
-	if ((spec->update != NULL && spec->update->order == PB__UPDATE_ORDER__START_FIRST) ||
+	if (spec_shares_its_data(spec) && is_web(r, service))
+		return;
+	if (spec_asks_to_start_first(spec) ||
 	    (spec->rollback != NULL && spec->rollback->order == PB__UPDATE_ORDER__START_FIRST))
 		ties = ties_of_slot(service, 1);
 	for (size_t i = 0; i < ties.n; i++) {
@@ -255,6 +289,7 @@ void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
 			if (check_slot_reaches_data(&r, &g, slot))
 				break;
 		task_group_fini(&g);
+		check_stop_first(&r, service);
 		check_start_first(&r, service);
 		check_changed_paths(&r, service);
 		if (!ordered_map_has(&r.grouped, ordered_map_id_key(service->id)))

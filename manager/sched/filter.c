@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/grant.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -217,20 +218,18 @@ enum { REASON_VOLUME = SW_COUNT(sched_filters), REASON_OTHER };
 _Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
 	       "SCHED_N_REASONS does not match the filter table");
 
-/*
- * Returns the main reason why the task is waiting: a filter's index, REASON_VOLUME or REASON_OTHER.
- * The task's message lists the reasons from most to least common (see describe_filter_refusals), so
- * only the first one is examined.
- */
+/* Returns the main reason why the task is waiting: a filter's index, REASON_VOLUME or REASON_OTHER. */
 size_t sched_wait_reason(const Pb__Task *t)
 {
 	/* home_node_id is set while the node that holds the task's volumes is unavailable. */
 	if (t->home_node_id != 0)
 		return REASON_VOLUME;
 	for (size_t i = 0; i < sched_n_filters; i++) {
-		const char *text = sched_filters[i].reason;
+		const struct sched_filter *f = &sched_filters[i];
 
-		if (memmem(t->message, strcspn(t->message, ";"), text, strcspn(text, "%")) != NULL)
+		if (t->reason != PB__TASK_REASON__REASON_UNKNOWN
+			    ? sw_streq(t->refused_by, f->name)
+			    : legacy_refusal_is(t->message, f->reason))
 			return i;
 	}
 	return REASON_OTHER;
@@ -270,13 +269,36 @@ static void add_reason(struct sw_buf *b, const struct sched_filter *f, unsigned 
 			    noun);
 }
 
+struct wait_cause cause_of_refusals(const unsigned *refusal_counts)
+{
+	struct wait_cause cause = {PB__TASK_REASON__REASON_NO_NODE};
+	bool lacks_grant = false, lacks_more = false;
+	unsigned most = 0;
+
+	for (size_t i = 0; i < sched_n_filters; i++) {
+		const struct sched_filter *f = &sched_filters[i];
+
+		if (refusal_counts[i] == 0)
+			continue;
+		lacks_grant |= f->accepts == privileges_ok;
+		lacks_more |= f->accepts != privileges_ok && f->accepts != constraints_ok;
+		if (refusal_counts[i] > most) {
+			most = refusal_counts[i];
+			cause.filter = f->name;
+		}
+	}
+	if (lacks_grant && !lacks_more)
+		cause.reason = PB__TASK_REASON__REASON_NO_GRANT;
+	return cause;
+}
+
 char *describe_filter_refusals(const struct task_group *g, const unsigned *refusal_counts)
 {
 	struct sw_buf b = SW_BUF_INIT(1024);
 	bool listed[SCHED_FILTERS_MAX] = {false};
 	bool platform_listed = false;
 
-	sw_buf_add_str(&b, "no suitable node");
+	sw_buf_add_str(&b, TASK_HAS_NO_NODE);
 	for (int n_listed = 0;; n_listed++) {
 		int most_common = -1;
 

@@ -172,6 +172,12 @@ bool is_excluded_by_constraints(const struct sched *s, const struct task_group *
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
 char *describe_filter_refusals(const struct task_group *g, const unsigned *refusal_counts);
+/** Why a task waits, for programs. */
+struct wait_cause {
+	Pb__TaskReason reason;
+	const char *filter; /* the name of the one that refuses the most nodes, or NULL */
+};
+struct wait_cause cause_of_refusals(const unsigned *refusal_counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
 /** Iterates over the nodes by their number of tasks, then their dominant share, then their ID. */

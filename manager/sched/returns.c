@@ -4,8 +4,8 @@
  */
 #include "manager/sched/returns.h"
 
+#include "proto/condition/task.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 static uint64_t family_of(const struct store *store, uint64_t revision_id)
 {

@@ -4,8 +4,7 @@
 #include "base/ordered_map.h"
 #include "manager/store/tx.h"
 
-/** The message of a task that could run elsewhere, but gives that node time to come back. */
-#define RETURNS_WAIT_MESSAGE "waiting up to 90 s for the node that has its container's files"
+/** For how long a task that could run elsewhere gives that node time to come back. */
 enum { RETURNS_WAIT_MS = 90 * 1000 };
 
 /** Returns what returns_node_of needs for the service, which may be NULL. The caller frees it. */

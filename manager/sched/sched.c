@@ -18,9 +18,11 @@
 #include "base/str.h"
 #include "manager/sched/companions.h"
 #include "manager/sched/returns.h"
+#include "manager/store/reasons.h"
 #include "proto/compose_container.h"
+#include "proto/condition/legacy.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 
 #include <stdlib.h>
 
@@ -304,19 +306,25 @@ static void assign_task(struct pass *p, const struct task_group *g, struct node_
 	sched_choose_ports(n, g->revision, t);
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->state_ms = store_tx_now(p->tx);
-	msg_set_str(&t->message, "");
+	task_set_message(p->tx, t, PB__TASK_REASON__REASON_OTHER, "");
 	sw_grow(p->placed, p->cap_placed, p->n_placed + 1);
 	p->placed[p->n_placed++] = t;
 }
 
-static void set_wait_reason(struct pass *p, uint64_t task_id, const char *reason)
+static const struct wait_cause other_cause = {PB__TASK_REASON__REASON_OTHER};
+
+static void set_wait_reason(struct pass *p, uint64_t task_id, struct wait_cause cause,
+			    const char *message)
 {
 	const Pb__Task *t = store_tx_get(p->tx, PB__KIND__KIND_TASK, task_id);
 
-	if (sw_streq(t->message, reason))
+	if (sw_streq(t->message, message))
 		return;
-	msg_set_str(&((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id))->message,
-		    reason);
+	Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id);
+
+	task_set_message(p->tx, edited, cause.reason, message);
+	if (cause.filter != NULL && store_keeps_reasons(p->sched->store))
+		msg_set_str(&edited->refused_by, cause.filter);
 	p->n_new_wait_reasons++;
 }
 
@@ -339,7 +347,7 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
  * home node). If that node is unavailable, its ID is recorded in the task.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t node_id,
-			       int refusing_filter, const char *reason)
+			       int refusing_filter, struct wait_cause cause, const char *reason)
 {
 	bool is_unavailable = sched_filters[refusing_filter].accepts == passes_availability_filter;
 	uint64_t unavailable_node_id = is_unavailable ? node_id : 0;
@@ -347,7 +355,7 @@ static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t node_
 	if (t->home_node_id != unavailable_node_id)
 		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_node_id =
 			unavailable_node_id;
-	set_wait_reason(p, t->id, reason);
+	set_wait_reason(p, t->id, cause, reason);
 }
 
 /* A global service's task has a node from the start. That node only has to pass the filters. */
@@ -361,7 +369,7 @@ static void place_preassigned(struct pass *p, const struct task_group *g, const 
 	if (refusing_filter >= 0) {
 		refusal_counts[refusing_filter]++;
 		sw_autofree char *reason = describe_filter_refusals(g, refusal_counts);
-		set_wait_reason(p, t->id, reason);
+		set_wait_reason(p, t->id, cause_of_refusals(refusal_counts), reason);
 		return;
 	}
 	place_on_node(p, g, t->id, t->node_id);
@@ -381,7 +389,7 @@ static bool place_on_home_node(struct pass *p, const struct task_group *g, const
 	int refusing_filter;
 
 	if (home.obstacle != NULL) {
-		wait_for_home_node(p, t, home.node_id, /* the availability filter */ 0,
+		wait_for_home_node(p, t, home.node_id, /* the availability filter */ 0, other_cause,
 				   home.obstacle);
 		return true;
 	}
@@ -390,16 +398,25 @@ static bool place_on_home_node(struct pass *p, const struct task_group *g, const
 	refusing_filter = first_failing_filter(p->sched, g, n);
 	if (home.is_undecided) {
 		reason = sw_asprintf("waiting for %s to start", home.subject);
-		set_wait_reason(p, t->id, reason);
+		set_wait_reason(p, t->id, other_cause, reason);
 		p->sched->has_undecided_tasks = true;
 	} else if (refusing_filter < 0) {
 		place_on_node(p, g, t->id, home.node_id);
+	} else if (sched_fits_after_predecessor(p->sched, g, t, n)) {
+		wait_for_home_node(p, t, home.node_id, refusing_filter,
+				   (struct wait_cause){PB__TASK_REASON__REASON_AWAITS_ROOM},
+				   TASK_NEEDS_ROOM_OF_PREDECESSOR);
 	} else {
-		reason = sched_fits_after_predecessor(p->sched, g, t, n)
-				 ? sw_strdup(TASK_NEEDS_ROOM_OF_PREDECESSOR)
-				 : sched_explain_wait_for_home_node(p->sched, &home,
-								    refusing_filter);
-		wait_for_home_node(p, t, home.node_id, refusing_filter, reason);
+		unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
+
+		refusal_counts[refusing_filter]++;
+		struct wait_cause cause = cause_of_refusals(refusal_counts);
+
+		if (cause.reason ==
+		    PB__TASK_REASON__REASON_NO_NODE) /* other nodes were not asked */
+			cause.reason = PB__TASK_REASON__REASON_OTHER;
+		reason = sched_explain_wait_for_home_node(p->sched, &home, refusing_filter);
+		wait_for_home_node(p, t, home.node_id, refusing_filter, cause, reason);
 	}
 	return true;
 }
@@ -413,7 +430,7 @@ static void place_sidecar(struct pass *p, const struct task_group *g, const Pb__
 		place_on_node(p, g, t->id, node_id);
 		return;
 	}
-	set_wait_reason(p, t->id, reason);
+	set_wait_reason(p, t->id, other_cause, reason);
 	p->sched->has_waiting_sidecars = true;
 }
 
@@ -438,14 +455,15 @@ static bool wait_for_last_node(struct pass *p, const Pb__Task *t)
 	const Pb__Node *n =
 		store_tx_get(p->tx, PB__KIND__KIND_NODE, returns_node_of(p->tx, &p->returns, t));
 	int64_t now_ms = store_tx_now(p->tx);
-	int64_t until_ms = (sw_streq(t->message, RETURNS_WAIT_MESSAGE) ? t->updated_ms : now_ms) +
-			   RETURNS_WAIT_MS;
+	const struct wait_cause cause = {PB__TASK_REASON__REASON_AWAITS_LAST_NODE};
+	int64_t until_ms =
+		(task_reason(t) == cause.reason ? t->updated_ms : now_ms) + RETURNS_WAIT_MS;
 
 	if (n == NULL || *t->message == 0 || now_ms >= until_ms ||
 	    (n->state == PB__NODE_STATE__NODE_READY &&
 	     (n->description == NULL || !n->description->shutting_down)))
 		return false;
-	set_wait_reason(p, t->id, RETURNS_WAIT_MESSAGE);
+	set_wait_reason(p, t->id, cause, TASK_AWAITS_LAST_NODE);
 	if (p->sched->retry_at_ms == 0 || until_ms < p->sched->retry_at_ms)
 		p->sched->retry_at_ms = until_ms;
 	return true;
@@ -541,7 +559,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 
 		branch_free(empty_tree);
 		for (; i < n; i++)
-			set_wait_reason(p, ids[i], reason);
+			set_wait_reason(p, ids[i], cause_of_refusals(final_refusal_counts), reason);
 	}
 	if (root != NULL)
 		branch_free(root);

@@ -1,10 +1,11 @@
 #include "manager/store/task_requests.h"
 
 #include "manager/store/anchors.h"
+#include "manager/store/reasons.h"
+#include "proto/condition/task.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/task_state.h"
 
 int task_requests_check_service(const struct store *store, const Pb__Service *s,
 				struct sw_error *err)
@@ -15,7 +16,8 @@ int task_requests_check_service(const struct store *store, const Pb__Service *s,
 		return sw_fail(err, SW_EPRECOND, "service %s is being removed", s->spec->name);
 	if (service_is_job(s))
 		return sw_fail(err, SW_EPRECOND,
-			       "service %s is a job, which can't be stopped or started",
+			       "service %s is a job, whose containers can't be stopped or started "
+			       "one by one",
 			       s->spec->name);
 	if (!spec_follows_compose(s->spec))
 		return sw_fail(err, SW_EPRECOND,
@@ -92,8 +94,10 @@ bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task
 	edited->request = msg_clone_of(Pb__TaskRequest, request);
 	edited->request->serial = serial;
 	/* This takes it out of load balancing, even if its node never answers. */
-	if (task_is_stopped(edited) && edited->state == PB__TASK_STATE__TASK_RUNNING)
-		edited->restarting = true;
+	if (task_is_stopped(edited))
+		task_take_out_of_service(edited);
+	if (request->action != PB__TASK_ACTION__TASK_ACTION_KILL)
+		task_forgive_restarts(tx, edited);
 	if (was_stopped && !task_is_stopped(edited) && !can_start_in_place(tx, s, edited)) {
 		edited->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 		edited->may_stop = true; /* or else its agent would see only the request */

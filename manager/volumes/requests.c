@@ -10,6 +10,7 @@
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/sync.h"
+#include "proto/condition/legacy.h"
 #include "proto/service_state.h"
 #include "proto/sync_state.h"
 
@@ -445,7 +446,7 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 		return;
 	}
 	/* Each such attempt freezes the tasks for nothing, so the delay doubles. */
-	if (strstr(error, "x-max-pause") != NULL && b->due_ms != 0 &&
+	if (backup_error_is_of_pause(error) && b->due_ms != 0 &&
 	    store_tx_now(tx) - b->due_ms > BACKUP_RETRY_MS)
 		retry_ms = 2 * store_tx_now(tx) - b->due_ms;
 	if (b->is_scheduled && retry_ms < b->next_ms)

@@ -8,9 +8,9 @@
 #include "manager/sched/holders.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/sync_status.h"
+#include "proto/condition/task.h"
 #include "proto/held_data.h"
 #include "proto/sync_state.h"
-#include "proto/task_state.h"
 
 enum { BACKUP_MARGIN_MS = 3600 * 1000, STANDBY_MARGIN_MS = 30 * 1000, STANDBY_PERIODS = 3 };
 
@@ -314,7 +314,7 @@ static void describe_tasks_on(const struct store_tx *tx, const Pb__VolumeGroup *
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 		sw_autofree char *name = task_short_name(t, s);
 
-		if (t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting) {
+		if (task_is_up(t)) {
 			msg_add_str(&reply->running, &reply->n_running, name);
 			if (t->running_ms > reply->last_started_ms)
 				reply->last_started_ms = t->running_ms;

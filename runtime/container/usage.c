@@ -163,7 +163,11 @@ void rt_read_final_usage(const struct rt_container *c, const struct rt_exit *e,
 	if ((v1_name = sw_skip_prefix(dir, "/sys/fs/cgroup/memory/")) != NULL)
 		v1_cpu_dir = sw_asprintf("/sys/fs/cgroup/cpuacct/%s", v1_name);
 	read_cpu(is_v2 ? dir : v1_cpu_dir, is_v2, ret);
-	if (!e->oom_killed)
+	sw_autofree char *events =
+		read_text_or_empty(dir, is_v2 ? "memory.events" : "memory.oom_control");
+
+	ret->n_oom_kills = rt_usage_parse_field(events, "oom_kill");
+	if (!e->oom_killed && ret->n_oom_kills == 0)
 		return;
 	ret->memory_limit_bytes = read_memory_limit(dir, is_v2);
 	/* Linux has had memory.peak since 5.19. */

@@ -13,6 +13,7 @@ struct rt_usage {
 	uint64_t memory_bytes;               /* excluding the inactive page cache */
 	uint64_t memory_limit_bytes;         /* 0 if there is no limit */
 	uint64_t received_bytes, sent_bytes; /* network traffic; 0 unless has_own_netns */
+	uint64_t n_oom_kills;                /* set only by rt_read_final_usage */
 	uint32_t n_processes;
 	bool has_own_netns; /* false if the container uses the host's network namespace */
 };
@@ -26,7 +27,7 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret);
 struct rt_container;
 struct rt_exit;
 /**
- * Reads what is left in the cgroup of a container that has just exited: its CPU time and, if it ran
+ * Reads what is left in the cgroup of a container that has just exited: its CPU time, its kills and, if it ran
  * out of memory, its limit and the peak of its memory. The rest is set to 0. It reads three of the
  * kernel's files at most, so the loop may call it.
  */

@@ -52,9 +52,9 @@ export async function planStack(method, request, signal) {
 }
 
 export const rollBackStack = (name, generation) => proposeChange({
-	title: `Roll ${name} back to generation ${generation}`,
+	title: generation ? `Roll ${name} back to generation ${generation}` : `Roll ${name} back`,
 	verb: 'Roll back',
-	command: () => `swarmctl stack rollback ${shellQuote(name)} ${generation}`,
+	command: () => `swarmctl stack rollback ${shellQuote(name)} ${generation ?? ''}`.trim(),
 	plan: signal => planStack('StackRollback', { ref: name, generation }, signal),
 });
 

@@ -1,7 +1,7 @@
 // Draws everything above the grid of services and nodes: the headline, the alerts, the browser tab's title, and the
 // outage banner. The data comes from `cluster.overview`, the latest summary from a manager. Each item in its `problems`
 // list is shown in an alert box.
-import { rollBackService } from './actions.js';
+import { rollBackService, rollBackStack } from './actions.js';
 import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
 import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
@@ -39,7 +39,8 @@ const alertActions = box => [
 	box.problem.service_id && button('Why', () => selectSubject(box.problem)),
 	box.problem.task_id && button('Logs', () => selectSubject(box.problem, 'logs')),
 	box.problem.can_roll_back &&
-		button('Roll back…', () => rollBackService(box.problem.service_id, box.problem.name)),
+		button('Roll back…', () => box.problem.rollback_stack ? rollBackStack(box.problem.rollback_stack)
+			: rollBackService(box.problem.service_id, box.problem.name)),
 	box.problem.node_id && button(`Tasks on ${box.problem.name}`, () => selectSubject(box.problem)),
 	!subjectIdOf(box.problem) && box.problem.command && copyableCommand(box.problem.command),
 ];

@@ -1,0 +1,247 @@
+#include "cli/deploy/wait_report.h"
+
+#include "base/clock.h"
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/condition/findings.h"
+#include "proto/condition/task.h"
+
+#include <stdio.h>
+#include <sys/param.h>
+
+enum {
+	LOG_TAIL_LINES = 10,
+	LOG_TIMEOUT_MS = 30000, /* for all tasks; the node of a failing task is often overloaded */
+	LOG_TIMEOUT_MIN_MS = 1000,
+};
+
+static void print_task_status(const Pb__Task *t, const Pb__Service *s)
+{
+	sw_autofree char *name = task_short_name(t, s);
+
+	fprintf(stderr, "%s: %s: %s\n", name, task_state_name(t),
+		t->message[0] != 0 ? t->message : "no reason given yet");
+}
+
+/* Lists each task that should be running but is not, and says why. */
+static void print_why_not_converged(const struct wait_scope *scope, const struct progress *p)
+{
+	const Pb__Service *s = p->condition.service;
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
+
+	if (*s->blocked_reason != 0)
+		fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked_reason);
+	if (s->update != NULL && p->condition.failure.is_present)
+		fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
+	for (size_t i = 0; i < tasks.n; i++) {
+		const Pb__Task *t = tasks.items[i];
+
+		if (task_phase(t) < PHASE_STOPPING && !task_is_up(t) && t != p->problem_task)
+			print_task_status(t, s);
+	}
+	if (p->problem_task != NULL && !p->condition.has_converged)
+		print_task_status(p->problem_task, s);
+}
+
+struct log_tail {
+	const char *task_name;
+	bool heading_printed;
+};
+
+/*
+ * Prints one line of a task's log. The heading is printed with the first line, so a task that has
+ * no output gets no heading.
+ */
+static void print_log_line(const ProtobufCMessage *m, void *arg)
+{
+	const Pb__LogLine *line = (const Pb__LogLine *)m;
+	struct log_tail *tail = arg;
+
+	if (!tail->heading_printed)
+		fprintf(stderr, "Last output of %s:\n", tail->task_name);
+	tail->heading_printed = true;
+	if (line->notice[0] != 0)
+		fprintf(stderr, "    (%s)\n", line->notice);
+	else
+		fprintf(stderr, "    %.*s\n", (int)line->line.len, (const char *)line->line.data);
+}
+
+static void print_last_output(const struct wait_scope *scope, const struct progress *p,
+			      uint64_t deadline_ms)
+{
+	if (p->culprit == NULL)
+		return;
+	struct client_stream_ops ops = {.on_message = print_log_line};
+	sw_autofree char *task_name = task_short_name(p->culprit, p->condition.service);
+	struct sw_id_text id = sw_id_format(p->culprit->id);
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
+	uint64_t now_ms = sw_mono_ms();
+	struct sw_error err;
+	int rc;
+
+	request.ref = id.text;
+	request.tail = LOG_TAIL_LINES;
+	request.until_ms = task_failed_exit_ms(p->culprit);
+	ops.timeout_ms = MAX(deadline_ms, now_ms + LOG_TIMEOUT_MIN_MS) - now_ms;
+	rc = client_call_streaming(scope->watch->client, METHOD_ServiceLogs, &request.base, &ops,
+				   &(struct log_tail){.task_name = task_name}, &err);
+	if (rc != 0 && sw_code_is_retryable(rc))
+		fprintf(stderr, "Can't read the output of %s (%s); try: swarmctl service logs %s\n",
+			task_name, err.msg, p->condition.service->spec->name);
+}
+
+/* Says what runs after an update that has failed. */
+static void print_what_runs(const struct wait_scope *scope, const Pb__Service *s)
+{
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
+	bool is_paused = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED;
+	size_t n_old = 0, n_new = 0;
+
+	for (size_t i = 0; i < tasks.n; i++) {
+		const Pb__Task *t = tasks.items[i];
+
+		if (!task_is_serving(t))
+			continue;
+		/* A rollback has made the previous revision the current one. */
+		if (t->created_ms >= scope->terms.command_start_ms &&
+		    (t->revision_id == s->revision_id) == is_paused)
+			n_new++;
+		else
+			n_old++;
+	}
+	if (n_old + n_new == 0)
+		fprintf(stderr, "%s is down: none of its tasks is running\n", s->spec->name);
+	else
+		fprintf(stderr,
+			"%s now runs %zu task%s of the previous version, and %zu of the new\n",
+			s->spec->name, n_old, n_old == 1 ? "" : "s", n_new);
+}
+
+static bool has_failed_by(const struct progress *p, enum finding_kind kind)
+{
+	return p->condition.failure.is_present && p->condition.failure.kind == kind;
+}
+
+/* Returns the command that `status` gives for the same service. The caller frees it. */
+static char *next_step_of(const struct condition *c)
+{
+	const struct finding *f = c->failure.is_present ? &c->failure : condition_main_finding(c);
+
+	return f != NULL ? finding_next_step(c, f)
+			 : sw_asprintf("swarmctl explain %s", c->service->spec->name);
+}
+
+static void print_consequences(const struct wait_scope *scope, const struct progress *p)
+{
+	const Pb__Service *s = p->condition.service;
+	sw_autofree char *step = NULL;
+
+	if (p->n_wanted > 0 &&
+	    (service_update_is_paused(s) || has_failed_by(p, FINDING_ROLLED_BACK)))
+		print_what_runs(scope, s);
+	if (has_failed_by(p, FINDING_UPDATE_PAUSED)) {
+		step = next_step_of(&p->condition);
+		fprintf(stderr, "To %s, run: %s\n", s->prev_spec != NULL ? "go back" : "see why",
+			step);
+	} else if (s->block != PB__BLOCK__BLOCK_NONE) {
+		step = job_kill_command(s);
+		fprintf(stderr, "To give up that run, run: %s\n", step);
+	}
+}
+
+static int fail(struct cli *cli, const struct progress *unfinished, size_t n, struct sw_error *err)
+{
+	const Pb__Service *by_kind[N_FINDING_KINDS] = {0}, *s;
+	bool has_failure = false;
+
+	for (size_t i = n; i-- > 0;) {
+		const struct condition *c = &unfinished[i].condition;
+
+		if (c->failure.is_present)
+			by_kind[c->failure.kind] = c->service;
+		has_failure |= c->failure.is_present;
+	}
+	if (by_kind[FINDING_UPDATE_PAUSED] != NULL || by_kind[FINDING_ROLLBACK_PAUSED] != NULL) {
+		cli->exit_status = EXIT_PAUSED;
+		return sw_fail(err, SW_EPRECOND, "update paused");
+	}
+	if (by_kind[FINDING_ROLLED_BACK] != NULL) {
+		cli->exit_status = EXIT_ROLLED_BACK;
+		return sw_fail(err, SW_EPRECOND, "the update was rolled back");
+	}
+	if ((s = by_kind[FINDING_NO_GRANT]) != NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "service %s will start once a node allows its privileges; "
+			       "for the missing line, run: swarmctl explain %s",
+			       s->spec->name, s->spec->name);
+	if ((s = by_kind[FINDING_RUN_STOPPED]) != NULL)
+		return sw_fail(err, SW_EPRECOND, "job %s was stopped before it had completed",
+			       s->spec->name);
+	if (has_failure)
+		return sw_fail(err, SW_EPRECOND,
+			       "the service did not converge: its tasks keep failing");
+	return sw_fail(err, SW_ETIMEOUT,
+		       "timed out waiting for the change to complete; "
+		       "it continues in the background");
+}
+
+/* The command does not depend on this service, so it is judged as `status` would. */
+static void warn_about_bystander(const struct wait_scope *scope, const Pb__Service *s)
+{
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
+	struct condition c = {.service = s, .now_ms = scope->now_ms};
+
+	condition_judge(&c, &tasks);
+	if (service_update_is_paused(s))
+		c.failure.is_present = false; /* the pause is the main finding */
+	sw_autofree char *step = next_step_of(&c);
+	struct progress p = wait_scope_judge(scope, s);
+
+	if (!wait_scope_includes(scope, s)) {
+		if (c.failure.is_present || p.condition.failure.is_present)
+			fprintf(stderr, "%s has failed, but is not part of this deploy; run: %s\n",
+				s->spec->name, step);
+	} else if (!p.condition.has_converged) {
+		print_why_not_converged(scope, &p);
+		print_last_output(scope, &p, sw_mono_ms() + LOG_TIMEOUT_MS);
+		fprintf(stderr,
+			"warning: the services are rolled back, but the old version of job %s has "
+			"%s; "
+			"run: %s\n",
+			s->spec->name, c.failure.is_present ? "failed" : "not completed", step);
+	}
+}
+
+int wait_report(struct cli *cli, const struct wait_scope *scope, struct sw_error *err)
+{
+	const struct ordered_map *services = &scope->watch->services;
+	sw_autofree struct progress *unfinished =
+		sw_new_n(struct progress, ordered_map_count(services) + 1);
+	uint64_t deadline_ms = sw_mono_ms() + LOG_TIMEOUT_MS;
+	struct ordered_map_iter it = ordered_map_begin(services);
+	size_t n = 0;
+
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		if (!wait_scope_depends_on(scope, s))
+			continue;
+		unfinished[n] = wait_scope_judge(scope, s);
+		n += !unfinished[n].condition.has_converged ||
+		     unfinished[n].condition.failure.is_present;
+	}
+	for (size_t i = 0; i < n; i++)
+		print_why_not_converged(scope, &unfinished[i]);
+	for (size_t i = 0; i < n; i++)
+		print_last_output(scope, &unfinished[i], deadline_ms);
+	for (size_t i = 0; i < n; i++)
+		print_consequences(scope, &unfinished[i]);
+	it = ordered_map_begin(services);
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
+		if (!wait_scope_includes(scope, s) || (n == 0 && !wait_scope_depends_on(scope, s)))
+			warn_about_bystander(scope, s);
+	/* Without a manager's answer, nothing is known to have converged. */
+	bool is_in_the_dark = scope->watch->has_timed_out &&
+			      (!scope->watch->is_complete || ordered_map_count(services) == 0);
+
+	return n > 0 || is_in_the_dark ? fail(cli, unfinished, n, err) : 0;
+}

@@ -1,0 +1,85 @@
+/*
+ * Decides how a serving task is replaced: which of the two goes first, and when the new one is ready.
+ * Nothing here asks why. A task becomes outdated, and update.c then replaces it, for these causes:
+ *
+ *	a new version       a deploy, `service update`, a rollback, a changed secret or config, or a
+ *	                    dependency with `restart: true`
+ *	a forbidden node    a drain, a changed constraint, or a changed label of the node
+ *	a better node       `swarmctl rebalance`, or a node that joins
+ */
+#include "manager/orch/internal.h"
+
+#include "base/mem.h"
+#include "manager/store/reasons.h"
+#include "proto/condition/task.h"
+#include "proto/local_data.h"
+#include "proto/replacement.h"
+
+bool replacement_guards_against_hooks(const Pb__Service *s)
+{
+	const Pb__TaskSpec *t = s->spec->task;
+
+	return s->spec->update == NULL && t != NULL && t->container != NULL &&
+	       t->container->n_post_start > 0;
+}
+
+/* Whether two tasks of one slot would compete for nothing that the managers know of. */
+static bool can_overlap(const struct service_view *v)
+{
+	sw_autofree char *anonymous = tie_name_for_anonymous_volumes(v->service->id);
+
+	return !spec_tasks_compete(v->service->spec) &&
+	       spec_writable_mount(v->service->spec) == NULL &&
+	       store_next_volume_copy(v->orch->store, anonymous, &(struct store_iter){0}) == NULL;
+}
+
+static bool has_route(const struct service_view *v)
+{
+	return store_http_site(v->orch->store, v->service->id) != NULL;
+}
+
+static bool service_starts_first(const struct service_view *v)
+{
+	const Pb__ServiceSpec *spec = v->service->spec;
+	/* Any other service may be a queue's only worker, which must not run twice. */
+	bool has_visitors = spec->n_ports > 0 || has_route(v);
+
+	if (effective_update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST)
+		return true;
+	/* In Docker's stacks, a rollback without settings of its own stops first. */
+	if (spec_asks_to_start_first(spec) && spec->rollback == NULL)
+		return spec_follows_compose(spec);
+	return (replacement_guards_against_hooks(v->service) ||
+		(spec_updates_safely(spec) && has_visitors)) &&
+	       can_overlap(v);
+}
+
+bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
+{
+	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
+
+	/* When rebalancing moves a task, that task keeps running until its successor is running. */
+	return service_starts_first(v) || (outdated != NULL && outdated->moving &&
+					   service_view_task_in_current_family(v, outdated) &&
+					   !service_view_is_node_drained_or_excluded(v, outdated));
+}
+
+/* The answer is kept, because a pass may create thousands of tasks. */
+static bool has_listening_task(struct service_view *v)
+{
+	for (size_t i = 0; !v->has_sought_listener && !v->has_listener && i < v->n_tasks; i++)
+		v->has_listener =
+			task_is_serving(v->tasks[i]) && task_closed_port(v->tasks[i]) == NULL;
+	v->has_sought_listener = true;
+	return v->has_listener;
+}
+
+bool replacement_awaits_ports(struct service_view *v, const struct slot *s)
+{
+	/* If no other task answers meanwhile, to hold this one back would keep nothing up. */
+	if (service_is_job(v->service) || !store_keeps_reasons(v->orch->store) ||
+	    !has_listening_task(v))
+		return false;
+	return (s != NULL ? slot_uses_start_first(v, s) : service_starts_first(v)) &&
+	       (has_route(v) || spec_known_ports(v->service->spec).n > 0);
+}

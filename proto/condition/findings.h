@@ -1,0 +1,29 @@
+/** Says what each finding means: when it needs attention, what it is called, and what to do next. */
+#pragma once
+
+#include "proto/condition/service.h"
+#include "proto/overview.pb-c.h"
+
+/** How long a past event, such as a rollback, needs attention. */
+enum { NOTICE_TTL_MS = 60 * 60 * 1000 };
+
+/** Whether the finding makes the service count as failed, for `c->deploy` or for an onlooker. */
+bool finding_is_failure(const struct condition *c, const struct finding *f);
+/** Returns the most urgent finding that needs attention now, or NULL. */
+const struct finding *condition_main_finding(const struct condition *c);
+/** Whether something is wrong with the service now, even if it may still pass by itself. */
+bool condition_has_problem(const struct condition *c);
+
+/** Returns the command that the operator should run next. The caller frees it. */
+char *finding_next_step(const struct condition *c, const struct finding *f);
+/** Returns the command that ends the runs of a stack's job. The caller frees it. */
+char *job_kill_command(const Pb__Service *s);
+
+/** What only a manager can add to the description of a finding. Both members may be NULL. */
+struct finding_hints {
+	const char *node;        /* the name of the node of the finding's task */
+	const char *closest_fit; /* a sentence about the node that comes closest to taking it */
+};
+/** Describes the finding for operators. The caller frees the result, whose key is not set. */
+Pb__Problem *finding_describe(const struct condition *c, const struct finding *f,
+			      const struct finding_hints *hints);

@@ -1,0 +1,67 @@
+/**
+ * The only place that looks for words in a status. Releases before 0.4 report no reasons, and a
+ * cluster stores none until its format is 0.4, so the reason is then read from the text.
+ *
+ * Nodes of those releases read the texts too. So the ones below must not change for as long as an
+ * upgrade from them is supported.
+ */
+#pragma once
+
+#include "proto/dispatch.pb-c.h"
+
+#include <stdbool.h>
+
+/* How the messages of tasks begin. proto/types.proto explains each TaskReason. */
+#define TASK_NEEDS_ROOM_OF_PREDECESSOR \
+	"waiting for the previous task to make room, because this task must stay on the same node"
+#define TASK_AWAITS_LAST_NODE  "waiting up to 90 s for the node that has its container's files"
+#define TASK_HAS_NO_NODE       "no suitable node"
+#define TASK_POST_START_FAILED "post_start hook "
+#define TASK_START_FAILED      "starting container failed: "
+#define TASK_AWAITS_PROBE      "waiting for its health check"
+#define TASK_PROBE_FAILED      "health check failed"
+#define TASK_LEFT_RUNNING      "left running until it passes its health check"
+#define TASK_REBOOT_MESSAGE    "node rebooted"
+/* Parts of such messages. */
+#define TASK_PORT_CLOSED "nothing accepts connections on port "
+#define TASK_LACKS_GRANT "privileges not allowed by agent.conf"
+/** How Service.blocked_reason begins if the name of a dependency follows. */
+#define SERVICE_WAITS_FOR "waiting for service "
+/** How Node.message begins if the node is down for lack of heartbeats. */
+#define NODE_SILENT_MESSAGE "no heartbeat from its agent"
+
+Pb__TaskReason legacy_task_reason(const char *message);
+/** Returns the part of the message that is about a closed port, or NULL. */
+const char *legacy_closed_port(const char *message);
+uint32_t legacy_closed_port_number(const char *message);
+/** Returns the part of the message that is Task.notice, or NULL. */
+const char *legacy_notice(const char *message);
+bool legacy_exit_was_out_of_memory(const char *last_exit);
+/** Whether most nodes refuse the task in these words of a filter, which end at a "%". */
+bool legacy_refusal_is(const char *message, const char *words);
+/** Whether the restart policy surely gives the failed task no successor. */
+bool legacy_has_given_up(const Pb__Service *s, const Pb__Task *failed);
+
+/** Returns what the node's message is about. Never NODE_REASON_UNKNOWN. */
+Pb__NodeReason node_reason(const Pb__Node *n);
+/** Returns the name of the service that `s` waits for, or NULL. The caller frees it. */
+char *service_blocker_name(const Pb__Service *s);
+
+/* ---- statuses that are only text in every release ---- */
+
+/** Returns why the update is paused or being rolled back, without those words, or NULL. */
+const char *update_failure_text(const Pb__UpdateStatus *u);
+/** Whether the task's node has rejected it because of this path. */
+bool task_was_rejected_for_path(const Pb__Task *t, const char *path);
+/** Returns the part of a container's status that names options that were not applied, or NULL. */
+const char *status_unapplied_options(const Pb__TaskStatus *s);
+/** Whether a backup failed because its tasks could not stay frozen for long enough. */
+bool backup_error_is_of_pause(const char *error);
+/** Whether a route leads nowhere because its tasks don't run or don't listen. */
+bool dead_end_is_of_tasks(const char *dead_end);
+/** Whether a node's problem with HTTP is only that its operator has turned that off. */
+bool http_problem_is_intended(const char *problem);
+/** Whether a site is served well despite this problem. */
+bool site_problem_is_harmless(const char *problem);
+/** Whether the event of a service's update is about its number of replicas. */
+bool event_is_of_scaling(const Pb__Event *e);
