@@ -66,6 +66,16 @@ ctl n2 image rm -f $registry/private/web >/dev/null 2>&1
 check "the tasks are replaced after n2's agent has restarted" ctl n1 service update --force -q s_web
 check "the restarted agent has the credentials to pull the image again" within 30 has_running_tasks n1 s_web 2
 
+echo "== up with a login that the nodes lack"
+check "another image is pushed" on_registry_host skopeo copy -q --dest-tls-verify=false --dest-creds "gordon:$password" \
+	"oci:$repo_dir/build/lab-images:nginx" "docker://$registry/private/shop:latest"
+echo "services: {web: {image: '$registry/private/shop'}}" >"$work_dir/shop.yml"
+up() { ctl n1 compose -p shop -f "$work_dir/shop.yml" up -d "$@"; }
+check "it says so, and fails" output_matches "^warning: .*needs your login.*add --with-registry-auth" not up
+check "the advised command succeeds" up --with-registry-auth
+check "the project is removed" ctl n1 stack rm shop
+check "and its login" ctl n1 registry rm "$registry/private/shop"
+
 echo "== credential helpers"
 mkdir "$work_dir/bin"
 cat >"$work_dir/bin/docker-credential-lab" <<SH

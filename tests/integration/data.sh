@@ -55,9 +55,9 @@ check "'service ps' shows what the task is waiting for" \
 check "'swarmctl explain' gives the same reason" output_matches "$waiting_message" ctl n1 explain s_db
 check "a service whose volume is only a cache (x-cache) moves to another node" within 15 has_running_tasks n1 s_scratch 1
 "$lab_script" start "$data_node"
-check "the database runs again when its node returns" within 30 has_running_tasks n1 s_db 1
-check "the database is running on its original node" output_is "$data_node" task_node s_db
-check "the database has its old row and a new one" within 5 output_is 2 count_rows s_db
+# The old task counts as running for a moment, until the new agent has reported its exit. Only the row shows a new start.
+check "the database runs again when its node returns, with its old row and a new one" within 30 output_is 2 count_rows s_db
+check "the database is running on its original node" within 5 output_is "$data_node" task_node s_db
 
 echo "== removing a stack keeps its data"
 check "the stack is removed" ctl n1 stack rm s

@@ -28,7 +28,7 @@ def send_request():
         phase.name = "connect"
         s.connect((host, port))
         phase.name = "read"
-        s.sendall(b"GET / HTTP/1.0\r\nHost: x\r\n\r\n")
+        s.sendall(b"GET / HTTP/1.0\r\nHost: %s\r\n\r\n" % os.environb.get(b"HOST_HEADER", b"x"))
         data = b""
         while chunk := s.recv(65536):
             data += chunk

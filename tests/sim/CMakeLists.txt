@@ -6,7 +6,7 @@ target_link_libraries(raft_sim PRIVATE sw_flags sw_consensus)
 set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_secrets.c
 	cluster_stacks.c cluster_volumes.c cluster_services.c cluster_nodes.c cluster_releases.c cluster_sidecars.c
 	cluster_reboots.c cluster_recovery.c cluster_check.c cluster_devices.c cluster_indexes.c cluster_overview.c
-	cluster_health.c cluster_stops.c)
+	cluster_health.c cluster_stops.c cluster_scenario.c cluster_replacements.c cluster_job_rules.c ../lib/msg_text.c)
 add_executable(cluster_sim ${cluster_sources} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_jobs.c
 	sim_host.c sim_loop.c ${PROJECT_SOURCE_DIR}/agent/cluster/held_views.c)
 target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dispatch sw_control sw_agent_task)
@@ -40,11 +40,14 @@ foreach(mode hostile inorder members members-inorder)
 	sw_simulation(raft.${mode} 1 100 raft_sim --mode ${mode})
 endforeach()
 sw_simulation(cluster 1 30 cluster_sim)
+sw_simulation(replacements 0 132 cluster_sim --scenario replacements) # each seed is one cell of its table
+sw_simulation(jobs 1 40 cluster_sim --scenario jobs)
 sw_simulation(agent 1 100 agent_sim)
 sw_simulation(http 10 30 http_sim)
 sw_simulation(volume 1 30 volume_sim)
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
+sw_test(sim.jobs.fresh fresh cluster_sim --scenario jobs --seeds 50 --from fresh)
 sw_test(sim.agent.fresh fresh agent_sim --seeds 10 --from fresh)
 # With this seed, kept data is put back before the target of a move has taken over its mirror.
 sw_test(sim.volume.adoption sim volume_sim --seeds 1 --from 152)

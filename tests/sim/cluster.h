@@ -16,6 +16,9 @@
  *	cluster_reboots.c   hosts that shut down, reboot, or return after a silence
  *	cluster_releases.c  upgrades of the software and of the data format
  *	cluster_recovery.c  recovery from the faults, then a calm phase without random faults
+ *	cluster_scenario.c  the operator of a scenario, which takes the place of the random requests:
+ *	cluster_replacements.c  every cause of a planned replacement, with visitors
+ *	cluster_job_rules.c     migrations and scheduled jobs
  *	cluster_check.c     invariants, and checks of the final state
  *	cluster_overview.c  the dashboard's counts, compared with a recount
  *	cluster_indexes.c   the managers' in-memory lookup tables, compared with their store
@@ -31,6 +34,7 @@
 #include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
 #include "manager/overview/overview.h"
+#include "proto/condition/progress.h"
 #include "tests/sim/sim_host.h"
 #include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_member.h"
@@ -130,6 +134,7 @@ struct expected_file { /* what operators expect of a secret or config */
 
 /** The whole simulated cluster, and what the checks remember about it. */
 struct world {
+	const struct scenario *scenario; /* NULL for random requests */
 	struct sim sim;
 	struct sim_net net;
 	struct manager managers[N_MANAGERS];
@@ -223,6 +228,37 @@ void drop_network_changes(struct agent *a, bool including_applied);
  */
 bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
 				     const Pb__Task *t, bool ready);
+
+bool agent_sends_connections_to(const struct agent *a, uint64_t task_id, uint64_t network_id);
+
+/* cluster_scenario.c */
+/** A story of its own, in a cluster that has the newest format, no services and flawless hosts. */
+struct scenario {
+	const char *name;
+	void (*run)(struct world *w, uint64_t seed);
+	void (*on_tick)(struct world *w); /* whenever the agents have had a turn */
+	/* Checks a transaction that the leader is about to propose. May be NULL. */
+	void (*on_pass)(struct manager *m, const struct store_tx *tx);
+};
+extern const struct scenario replacements_scenario, job_rules_scenario;
+/** A method of the operators' API. */
+struct operation {
+	int (*build)(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
+		     ProtobufCMessage *reply, struct sw_error *err);
+	const ProtobufCMessageDescriptor *request, *reply;
+};
+extern const struct operation op_stack_apply, op_stack_rollback, op_service_update,
+	op_service_action, op_node_update, op_rebalance;
+/** Sends the request once, and returns whether it was acknowledged. A refusal fails the run. */
+bool scenario_try(struct world *w, const struct operation *op, const char *request_text);
+/** Sends the request until it is acknowledged. */
+__attribute__((format(printf, 3, 4))) void scenario_do(struct world *w, const struct operation *op,
+						       const char *format, ...);
+const Pb__Service *scenario_service(const struct store *store, const char *name);
+/** Judges the service as a deploy would that had begun with the simulation. */
+struct progress scenario_judge(const struct store *store, const Pb__Service *s);
+/** Runs the simulation until the service has converged. */
+void scenario_await(struct world *w, const char *name);
 
 /* cluster_client.c */
 void client_tick(struct world *w);

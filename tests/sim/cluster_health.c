@@ -10,8 +10,8 @@
 #include "base/str.h"
 #include "manager/leader/propagation.h"
 #include "proto/compose_rules.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 #include "tests/sim/cluster.h"
 
 #define DATABASE "importer"

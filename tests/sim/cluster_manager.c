@@ -188,6 +188,8 @@ static void run_pass(struct manager *m)
 	if (tx == NULL)
 		return;
 	reboots_check_pass(m, tx);
+	if (m->world->scenario != NULL && m->world->scenario->on_pass != NULL)
+		m->world->scenario->on_pass(m, tx);
 	if (!manager_propose(m, tx, pass_on_done, m))
 		leader_finish_pass(m->leader_logic, SW_ENOTLEADER);
 	store_tx_free(tx);

@@ -8,8 +8,8 @@
  *
  * cluster_check.c checks that no agent stops a task that was kept, and that it gets connections.
  */
+#include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/task_state.h"
 #include "tests/sim/cluster.h"
 
 enum { MAX_DEPENDENCY_WAIT_MS = 5 * 60 * 1000 };

@@ -11,14 +11,16 @@
 
 enum {
 	OLD_FORMAT = FORMAT_VERSION(0, 1),
-	NEW_FORMAT = FORMAT_VERSION(0, 3),
+	NEW_FORMAT = FORMAT_VERSION(0, 4),
 	RECORD_FORMATS_INTERVAL_MS = 100
 };
 
 void upgrades_init(struct world *w)
 {
-	w->may_downgrade = sim_chance(&w->sim, 50);
+	w->may_downgrade = w->scenario == NULL && sim_chance(&w->sim, 50);
 	w->first_format = !w->may_downgrade && sim_chance(&w->sim, 50) ? NEW_FORMAT : OLD_FORMAT;
+	if (w->scenario != NULL)
+		w->first_format = NEW_FORMAT;
 	for (int i = 0; i < N_MANAGERS; i++)
 		w->managers[i].max_format_version = w->first_format;
 	/*

@@ -4,12 +4,13 @@
  * unreliable, and their disks lose unsynced data. Agents run the real task code on hosts where any
  * operation can fail. cluster.h lists the simulator's source files.
  *
- *	cluster_sim [--seeds N --from S]
+ *	cluster_sim [--scenario replacements|jobs] [--seeds N --from S]
  *
  * As log entries are applied, the simulator checks that all managers have the same state at the
  * same index, and that the invariants of cluster_check.c hold.
  */
 #include "base/mem.h"
+#include "base/str.h"
 #include "proto/cluster.h"
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -90,7 +91,9 @@ void world_run(struct world *w, uint64_t duration_ms, bool inject_faults)
 		for (int i = 0; i < N_AGENTS && w->sim.now_ms % 5 == 0; i++)
 			agent_tick(&w->agents[i]);
 		client_tick(w);
-		upgrades_tick(w, inject_faults);
+		upgrades_tick(w, inject_faults && w->scenario == NULL);
+		if (w->scenario != NULL && w->sim.now_ms % 5 == 0)
+			w->scenario->on_tick(w);
 		if (inject_faults && sw_rand_below(&w->sim.rand, 300) == 0)
 			cause_or_repair_random_fault(w);
 	}
@@ -113,9 +116,19 @@ static void add_network(struct store_tx *tx, uint64_t id, const char *name)
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
 }
 
+static void create_first_services(struct world *w, struct manager *leader, struct store_tx *tx)
+{
+	struct control control = control_context_of(leader);
+
+	w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
+	w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
+	create_stateful_services(tx, &control);
+	/* These cover global mode, devices, and dependencies between services. */
+	create_special_case_services(w, tx, &control);
+}
+
 static void bootstrap_cluster(struct world *w)
 {
-	struct control control;
 	bool created = false;
 
 	for (int i = 0; i < 20 && !created && w->failure[0] == 0; i++) {
@@ -142,12 +155,10 @@ static void bootstrap_cluster(struct world *w)
 			add_simulated_node(tx, id);
 		w->last_node_id = N_AGENTS;
 		create_secrets_and_configs(leader, tx);
-		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
-		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
-		control = control_context_of(leader);
-		create_stateful_services(tx, &control);
-		/* These cover global mode, devices, and dependencies between services. */
-		create_special_case_services(w, tx, &control);
+		if (w->scenario == NULL)
+			create_first_services(w, leader, tx);
+		else
+			c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, /* inject_faults */ false);
 		store_tx_free(tx);
@@ -156,12 +167,24 @@ static void bootstrap_cluster(struct world *w)
 		world_fail(w, "the cluster was not created", 0, 0);
 }
 
+static void run_random_requests(struct world *w)
+{
+	/* Each kind of disk fault has a probability of 1%. */
+	for (int i = 0; i < N_MANAGERS; i++)
+		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1);
+	if (w->failure[0] == 0)
+		world_run(w, FAULT_PHASE_MS, /* inject_faults */ true);
+	if (w->failure[0] == 0)
+		world_heal(w);
+}
+
 static bool run_seed(void *arg, uint64_t seed)
 {
 	struct world *w = sw_new(struct world);
 	bool passed;
 
-	(void)arg;
+	w->scenario = arg;
+	w->faults_ended = w->scenario != NULL; /* that is, there are no random requests */
 	sim_init(&w->sim, seed);
 	w->net = (struct sim_net){
 		.sim = &w->sim, .loss_percent = 5, .duplicate_percent = 5, .max_delay_ms = 20};
@@ -176,13 +199,12 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < N_MANAGERS; i++)
 		manager_boot(&w->managers[i]);
 	bootstrap_cluster(w);
-	/* Each kind of disk fault has a probability of 1%. */
-	for (int i = 0; i < N_MANAGERS; i++)
-		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1);
-	if (w->failure[0] == 0)
-		world_run(w, FAULT_PHASE_MS, /* inject_faults */ true);
-	if (w->failure[0] == 0)
-		world_heal(w);
+	for (int i = 0; i < N_AGENTS; i++)
+		w->agents[i].host.faults_disabled = w->scenario != NULL;
+	if (w->scenario != NULL)
+		w->scenario->run(w, seed);
+	else
+		run_random_requests(w);
 	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu entries, %zu services; checked %llu task stops, "
 	       "%llu reachable tasks, %llu deploys\n",
@@ -208,5 +230,14 @@ static bool run_seed(void *arg, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	return sim_run_seeds(argc, argv, run_seed, NULL);
+	static const struct scenario *const scenarios[] = {&replacements_scenario,
+							   &job_rules_scenario};
+
+	if (argc < 3 || !sw_streq(argv[1], "--scenario"))
+		return sim_run_seeds(argc, argv, run_seed, NULL);
+	for (size_t i = 0; i < SW_COUNT(scenarios); i++)
+		if (sw_streq(argv[2], scenarios[i]->name))
+			return sim_run_seeds(argc, argv, run_seed, (void *)scenarios[i]);
+	fprintf(stderr, "no such scenario: %s\n", argv[2]);
+	return 2;
 }

@@ -161,3 +161,11 @@ bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *
 	       ((e != NULL && e->ready == ready) ||
 		(has_endpoint_with_readiness(a, t->id, ready) && runs_potential_client(a, s, t)));
 }
+
+bool agent_sends_connections_to(const struct agent *a, uint64_t task_id, uint64_t network_id)
+{
+	const struct endpoint_state *e =
+		ordered_map_get(&a->endpoints, ordered_map_pair_key(task_id, network_id));
+
+	return e != NULL && e->ready;
+}

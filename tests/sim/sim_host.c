@@ -43,6 +43,8 @@ struct agent_run {
 };
 
 static struct agent_run *all_runs;
+enum { SLOW_START_MS = 4000 };
+static struct ordered_map slow_programs; /* of all hosts: (pid, 0) -> struct rt_container */
 
 struct rt_container {
 	struct rt_container *next;
@@ -292,6 +294,16 @@ bool host_task_is_running(const struct host *h, uint64_t task_id)
 	return c != NULL && c->state == RT_RUNNING;
 }
 
+unsigned host_count_programs(const struct host *h, const char *image)
+{
+	struct ordered_map_iter it = ordered_map_begin(&h->containers);
+	unsigned n = 0;
+
+	for (const struct rt_container *c; (c = ordered_map_next(&it)) != NULL;)
+		n += c->state == RT_RUNNING && sw_streq(c->image, image);
+	return n;
+}
+
 bool host_task_is_healthy(const struct host *h, uint64_t task_id)
 {
 	const struct rt_container *c = ordered_map_get(&h->containers, ordered_map_id_key(task_id));
@@ -376,6 +388,11 @@ static void start_program(struct rt_container *c)
 				   : 0;
 	if (sw_streq(c->image, IMAGE_IMPORTING))
 		c->healthy_at_ms = h->sim->now_ms + random_delay(h, MAX_IMPORT_MS);
+	if (sw_streq(c->image, IMAGE_SLOW) || sw_streq(c->image, IMAGE_SLOW_CHECKED)) {
+		c->healthy_at_ms = h->sim->now_ms + SLOW_START_MS;
+		ordered_map_set(&slow_programs, ordered_map_id_key((uint64_t)rt_container_pid(c)),
+				c);
+	}
 	c->has_passed_health_check = false;
 	if (has_lost_anchor(c)) {
 		end_program(c, EXIT_SIGKILL);
@@ -387,6 +404,8 @@ static void start_program(struct rt_container *c)
 		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 4), 1);
 	else if (sw_streq(c->image, IMAGE_ONE_SHOT))
 		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 4), 0);
+	else if (sw_streq(c->image, IMAGE_FLAKY))
+		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 2), c->task_id % 3 == 0);
 	else if (should_fail(h, 20))
 		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS), 1);
 }
@@ -662,8 +681,12 @@ uint64_t rt_total_connection_count(pid_t pid)
 
 char *rt_describe_closed_port(pid_t pid, const uint32_t *ports, size_t n_ports)
 {
-	(void)pid, (void)ports, (void)n_ports;
-	return NULL;
+	const struct rt_container *c =
+		ordered_map_get(&slow_programs, ordered_map_id_key((uint64_t)pid));
+
+	if (c == NULL || n_ports == 0 || host_task_is_healthy(c->host, c->task_id))
+		return NULL;
+	return sw_asprintf("%u; it listens on no port", ports[0]);
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
@@ -696,7 +719,9 @@ const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 
 	if (sw_streq(c->image, IMAGE_UNHEALTHY) || sw_streq(c->image, IMAGE_IMPORTING))
 		return &quick_check;
-	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &slow_check : NULL;
+	if (sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) || sw_streq(c->image, IMAGE_SLOW_CHECKED))
+		return &slow_check;
+	return NULL;
 }
 
 struct rt_exec {

@@ -20,6 +20,9 @@
 #define IMAGE_UNSTARTABLE       "bad"     /* can't be started */
 #define IMAGE_UNHEALTHY         "sick"    /* the health check never succeeds */
 #define IMAGE_IMPORTING         "import"  /* the health check may use up its retries first */
+#define IMAGE_FLAKY             "flaky"   /* exits after a while, one time in three with an error */
+#define IMAGE_SLOW              "slow"    /* listens after four seconds */
+#define IMAGE_SLOW_CHECKED      "slowchecked" /* the same, with a health check */
 
 /** The longest time that an IMAGE_WITH_HEALTH_CHECK container takes to become healthy. */
 enum { MAX_WARM_UP_MS = 3000 };
@@ -77,6 +80,8 @@ void host_reboot(struct host *h);
 /** Erases everything on the host, as a reinstallation does. The agent must not be running. */
 void host_wipe(struct host *h);
 
+/** Counts the running containers of the image. */
+unsigned host_count_programs(const struct host *h, const char *image);
 /** Whether the task's container is running. */
 bool host_task_is_running(const struct host *h, uint64_t task_id);
 /**

@@ -116,8 +116,9 @@ const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new)
 	if (new == NULL || new->job == NULL)
 		return NULL;
 	if (old != NULL && old->job != NULL && new->spec->schedule != NULL)
-		violation = check_ticks(old->job, new->job, new->spec->schedule->suspend,
-					new->updated_ms);
+		violation =
+			check_ticks(old->job, new->job,
+				    new->spec->schedule->suspend || new->stopped, new->updated_ms);
 	if (violation == NULL && old != NULL && old->job != NULL && new->spec->schedule != NULL)
 		violation = check_runs(old, new);
 	return violation != NULL ? violation : check_history(new->job);

@@ -213,7 +213,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	Pb__Task own_task = PB__TASK__INIT, other_task;
 	ProtobufCMessage *items[] = {&own_task.base, &other_task.base};
 	const struct object_list tasks = {items, 2};
-	uint64_t n_completed, n_required;
+	struct condition c;
 
 	(void)state;
 	own_task.service_id = job->id = 5;
@@ -221,13 +221,13 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	own_task.state = PB__TASK_STATE__TASK_COMPLETE;
 	other_task = own_task;
 	other_task.service_id = 6;
-	assert_true(cli_count_completed_tasks(job, &tasks, &n_completed, &n_required));
-	assert_int_equal(n_completed, 1);
-	assert_int_equal(n_required, 3);
+	c = cli_judge_service(job, &tasks);
+	assert_int_equal(c.n_completed, 1);
+	assert_int_equal(c.n_required, 3);
 	job->job->n_history = 0;
-	assert_true(cli_count_completed_tasks(job, &tasks, &n_completed, &n_required));
+	c = cli_judge_service(job, &tasks);
 	job->job->n_history = 1; /* so that the history entry is freed */
-	assert_int_equal(n_completed, 0);
+	assert_int_equal(c.n_completed, 0);
 }
 
 static void a_generated_name_uses_at_most_40_characters_of_the_image_name(void **state)

@@ -315,6 +315,8 @@ static void at_most_a_hundred_runs_overlap(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 10);
 	assert_int_equal(web_service(w)->job->runs, 101);
+	assert_int_equal(count_live_tasks(w), 0); /* its task waits for theirs to end */
+	run_for_ms(w, 200);
 	assert_int_equal(count_live_tasks(w), 1);
 	world_free(w);
 }

@@ -15,6 +15,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -559,7 +560,13 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	(void)arg;
-	msg_text_edit(status_details, "-task_id -state -time_ms -pid -last_exit_ms");
+	msg_text_edit(status_details,
+		      "-task_id -state -time_ms -pid -last_exit_ms -out_of_memory_ms");
+	/* An older manager reads the reason from the message, so only a difference is shown. */
+	if (s->reason == legacy_task_reason(s->message))
+		msg_text_edit(status_details, "-reason");
+	else if (*s->message != 0 && s->reason == PB__TASK_REASON__REASON_UNKNOWN)
+		sw_buf_add_str(&b, "no reason ");
 	msg_text_append(status_details, &b);
 	print_result(&host.containers[s->task_id], state_text);
 	if (b.len > 0)

@@ -38,39 +38,6 @@ static void expect_message(const void *m, const char *text)
 		fail_msg("expected %s, found %s", text, sw_buf_str(&actual));
 }
 
-static void a_service_is_described_by_its_most_important_state(void **state)
-{
-	static const struct {
-		const char *label, *service_edit;
-		struct service_progress progress;
-	} cases[] = {
-		{"being removed", "removing: true", {.rolled_back = true}},
-		{"rolled back", "", {.rolled_back = true, .failed = true}},
-		{"paused", "update { state: UPDATE_PAUSED }", {.failed = true}},
-		{"paused", "update { state: ROLLBACK_PAUSED }", {0}},
-		{"failed", "", {.failed = true, .converged = true}},
-		{"scheduled", "spec { mode: GLOBAL_JOB schedule { } }", {.converged = true}},
-		{"suspended", "spec { mode: GLOBAL_JOB schedule { suspend: true } }", {0}},
-		{"completed", "spec { mode: REPLICATED_JOB }", {.converged = true}},
-		{"converged", "blocked_reason: \"waiting\"", {.converged = true}},
-		{"waiting", "blocked_reason: \"waiting\" update { state: UPDATE_RUNNING }", {0}},
-		{"updating", "update { state: UPDATE_RUNNING }", {.running = 1}},
-		{"rolling back", "update { state: ROLLBACK_RUNNING }", {0}},
-		{"stopping", "", {.running = 2, .desired = 1}},
-		{"running", "", {.running = 1, .desired = 1}},
-		{"starting", "", {.running = 1, .desired = 2}},
-		{"starting", "", {0}},
-	};
-
-	(void)state;
-	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_automsg Pb__Service *s = READ_MSG(service, "spec { }");
-
-		msg_text_edit(s, cases[i].service_edit);
-		assert_string_equal(service_state_label(s, &cases[i].progress), cases[i].label);
-	}
-}
-
 static void only_a_scheduled_job_keeps_its_last_run_after_an_update(void **state)
 {
 	sw_automsg Pb__Service *s = READ_MSG(
@@ -88,7 +55,6 @@ static void only_a_scheduled_job_keeps_its_last_run_after_an_update(void **state
 	/* A service that is not a job has no last run. */
 	s->spec->mode = PB__SERVICE_MODE__GLOBAL;
 	assert_false(service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED));
-	assert_string_equal(service_state_label(s, &(struct service_progress){0}), "starting");
 }
 
 static void task_states_are_classified_by_their_place_in_the_lifecycle(void **state)
@@ -391,7 +357,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_short_container_id_is_never_a_number),
-		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
 		cmocka_unit_test(only_a_scheduled_job_keeps_its_last_run_after_an_update),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),

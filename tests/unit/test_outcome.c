@@ -1,14 +1,15 @@
-// links: cli
+// links: condition
 // with: lib/msg_text.c
 /*
- * Tests how the CLI decides whether a service has converged, has failed, or is still in progress.
+ * Tests how the judge decides whether a service has converged, has failed, or is still in progress.
  * The "monitor period" is how long new tasks must stay up before the service counts as converged.
  * The default is 5 seconds.
  */
 #include "base/mem.h"
-#include "cli/client/outcome.h"
+#include "proto/condition/progress.h"
 #include "tests/lib/msg_text.h"
 
+#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -24,8 +25,10 @@ enum { START_MS = 1000000 };
 
 /* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
-	/* If `observed.monitor_ms` is -1, the service's own monitor period applies. */
-	struct observed_state observed;
+	struct deploy_terms terms;
+	int64_t now_ms;
+	struct task_list list;
+	struct progress progress;
 	Pb__Service service;
 	Pb__ServiceSpec spec;
 	Pb__TaskSpec task_spec;
@@ -35,8 +38,8 @@ struct fixture {
 
 static void fixture_init(struct fixture *f)
 {
-	*f = (struct fixture){
-		.observed = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
+	*f = (struct fixture){.now_ms = START_MS,
+			      .terms = {.watch_start_ms = START_MS, .monitor_ms = -1}};
 	pb__service__init(&f->service);
 	pb__service_spec__init(&f->spec);
 	pb__task_spec__init(&f->task_spec);
@@ -46,7 +49,6 @@ static void fixture_init(struct fixture *f)
 	f->service.spec = &f->spec;
 	f->spec.task = &f->task_spec;
 	f->spec.replicas = 2;
-	ordered_map_set(&f->observed.services, ordered_map_id_key(1), &f->service);
 	for (uint32_t i = 0; i < 3; i++) {
 		pb__task__init(&f->tasks[i]);
 		f->tasks[i].id = i + 1;
@@ -62,13 +64,18 @@ static void add_running_task(struct fixture *f, size_t i, int64_t since_ms)
 	f->tasks[i].state = PB__TASK_STATE__TASK_RUNNING;
 	f->tasks[i].running_ms = since_ms;
 	f->tasks[i].reachable = true;
-	ordered_map_set(&f->observed.tasks, ordered_map_id_key(i + 1), &f->tasks[i]);
+	task_list_add(&f->list, &f->tasks[i]);
 }
 
 static void fixture_fini(struct fixture *f)
 {
-	ordered_map_fini(&f->observed.services);
-	ordered_map_fini(&f->observed.tasks);
+	task_list_fini(&f->list);
+}
+
+static const struct condition *judge(struct fixture *f)
+{
+	f->progress = progress_of(&f->service, &f->list, &f->terms, f->now_ms);
+	return &f->progress.condition;
 }
 
 static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
@@ -79,11 +86,11 @@ static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS + 100);
 	add_running_task(&f, 1, START_MS + 500);
-	f.observed.now_ms = START_MS + 5499;
-	assert_false(outcome_has_converged(&f.observed, &f.service));
-	assert_string_equal(outcome_state_text(&f.observed, &f.service), "running");
-	f.observed.now_ms++;
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	f.now_ms = START_MS + 5499;
+	assert_false(judge(&f)->has_converged);
+	assert_string_equal(condition_label(judge(&f)), "running");
+	f.now_ms++;
+	assert_true(judge(&f)->has_converged);
 	fixture_fini(&f);
 }
 
@@ -98,12 +105,12 @@ static void the_monitor_period_comes_from_the_spec_unless_it_is_overridden(void 
 	f.spec.update = &f.update;
 	f.update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	f.update.monitor_ms = 0;
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	assert_true(judge(&f)->has_converged);
 	f.update.monitor_ms = 20000;
-	f.observed.now_ms = START_MS + 19999;
-	assert_false(outcome_has_converged(&f.observed, &f.service));
-	f.observed.monitor_ms = 10;
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	f.now_ms = START_MS + 19999;
+	assert_false(judge(&f)->has_converged);
+	f.terms.monitor_ms = 10;
+	assert_true(judge(&f)->has_converged);
 	fixture_fini(&f);
 }
 
@@ -128,11 +135,9 @@ static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state
 	for (size_t i = 0; i < 2; i++) {
 		run.state = final_states[i];
 		run.revision_id = 6;
-		assert_false(outcome_has_converged(&f.observed, &f.service) ||
-			     outcome_has_failed(&f.observed, &f.service));
+		assert_false(judge(&f)->has_converged || judge(&f)->failure.is_present);
 		run.revision_id = 7;
-		assert_true(outcome_has_converged(&f.observed, &f.service) ||
-			    outcome_has_failed(&f.observed, &f.service));
+		assert_true(judge(&f)->has_converged || judge(&f)->failure.is_present);
 	}
 	fixture_fini(&f);
 }
@@ -146,9 +151,9 @@ static void healthy_tasks_need_no_monitor_period(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[0].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_false(outcome_has_converged(&f.observed, &f.service));
+	assert_false(judge(&f)->has_converged);
 	f.tasks[1].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	assert_true(judge(&f)->has_converged);
 	fixture_fini(&f);
 }
 
@@ -160,9 +165,9 @@ static void scaling_up_a_stable_service_needs_no_monitor_period(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS - 5000);
 	add_running_task(&f, 1, START_MS);
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	assert_true(judge(&f)->has_converged);
 	f.tasks[0].revision_id = 6; /* now the stable task belongs to an older revision */
-	assert_false(outcome_has_converged(&f.observed, &f.service));
+	assert_false(judge(&f)->has_converged);
 	fixture_fini(&f);
 }
 
@@ -175,10 +180,10 @@ static void scaling_down_waits_until_the_extra_tasks_are_told_to_stop(void **sta
 	add_running_task(&f, 0, START_MS - 9000);
 	add_running_task(&f, 1, START_MS - 9000);
 	f.spec.replicas = 0;
-	assert_false(outcome_has_converged(&f.observed, &f.service));
-	assert_string_equal(outcome_state_text(&f.observed, &f.service), "stopping");
+	assert_false(judge(&f)->has_converged);
+	assert_string_equal(condition_label(judge(&f)), "stopping");
 	f.tasks[0].desired = f.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	assert_true(judge(&f)->has_converged);
 	fixture_fini(&f);
 }
 
@@ -191,20 +196,20 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[1].restarts = 2;
-	f.tasks[1].updated_ms = f.observed.now_ms = START_MS + 6000;
+	f.tasks[1].updated_ms = f.now_ms = START_MS + 6000;
 	/* There have been too few restarts to count as a failure. */
-	assert_false(outcome_has_failed(&f.observed, &f.service));
+	assert_false(judge(&f)->failure.is_present);
 	f.tasks[1].restarts = 3;
-	assert_true(outcome_has_failed(&f.observed, &f.service));
-	assert_ptr_equal(outcome_find_crashing_task(&f.observed, &f.service), &f.tasks[1]);
-	f.observed.monitor_ms = 0; /* monitoring is turned off */
+	assert_true(judge(&f)->failure.is_present);
+	assert_ptr_equal(judge(&f)->failure.task, &f.tasks[1]);
+	f.terms.monitor_ms = 0; /* monitoring is turned off */
 	f.tasks[1].restarting = true;
-	assert_null(outcome_find_crashing_task(&f.observed, &f.service));
-	f.observed.monitor_ms = -1;
+	assert_null(judge(&f)->failure.task);
+	f.terms.monitor_ms = -1;
 	f.tasks[1].restarting = false;
-	f.observed.now_ms += 5000; /* the task finally stays up */
-	assert_false(outcome_has_failed(&f.observed, &f.service));
-	assert_true(outcome_has_converged(&f.observed, &f.service));
+	f.now_ms += 5000; /* the task finally stays up */
+	assert_false(judge(&f)->failure.is_present);
+	assert_true(judge(&f)->has_converged);
 	fixture_fini(&f);
 }
 
@@ -260,7 +265,35 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 0,
 		 NEVER_RESTART "spec { replicas: 1 }",
 		 {FAILED_TASK, "state: TASK_READY"}},
-		{FAILED, 1, "", {"restarts: 9 restarting: true"}},
+		{FAILED, 1, "", {"restarts: 9 restarting: true last_exit_ms: 1000000"}},
+		/* Failures from before the command, or from before a good run, decide nothing. */
+		{WAITING, 1, "", {"restarts: 9 restarting: true last_exit_ms: 999999"}},
+		{WAITING, 1, "", {"attempt: 9 state: TASK_PREPARING created_ms: 1000000"}},
+		{WAITING,
+		 1,
+		 "",
+		 {"restarts: 9 past_restarts: 8 restarting: true last_exit_ms: 1000000"}},
+		{FAILED, 1, "", {"attempt: 2 state: TASK_REJECTED state_ms: 1000000"}},
+		{FAILED, 1, "", {FAILED_TASK "successor: SUCCESSOR_REFUSED"}},
+		{FAILED,
+		 1,
+		 "spec { task { restart { max_attempts: 2 } } }",
+		 {FAILED_TASK "restarts: 2"}},
+		{FAILED,
+		 1,
+		 "spec { mode: GLOBAL -replicas }",
+		 {FAILED_TASK "successor: SUCCESSOR_REFUSED"}},
+		{CONVERGED,
+		 1,
+		 "spec { mode: GLOBAL -replicas }",
+		 {FAILED_TASK "successor: SUCCESSOR_UNWANTED"}},
+		/* A reason counts, whatever the words are. */
+		{FAILED, 1, "", {"state: TASK_PENDING message: x reason: REASON_NO_GRANT"}},
+		{WAITING,
+		 1,
+		 "",
+		 {"state: TASK_PENDING reason: REASON_OTHER message: \"" TASK_LACKS_GRANT "\""}},
+		{FAILED, 0, JOB("JOB_REPLACED")},
 		{WAITING, 1, "", {"restarts: 9 restarting: true revision_id: old"}},
 		{WAITING, 1, "", {"restarts: 9 " FAILED_TASK}},
 		{WAITING,
@@ -311,10 +344,9 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct observed_state observed = {.now_ms = START_MS,
-						  .watch_start_ms = START_MS,
-						  .command_start_ms = START_MS,
-						  .monitor_ms = -1};
+		sw_auto(task_list) struct task_list own = {0};
+		const struct deploy_terms terms = {
+			.watch_start_ms = START_MS, .command_start_ms = START_MS, .monitor_ms = -1};
 		sw_automsg Pb__Service *s = msg_text_read(
 			&pb__service__descriptor, "id: s revision_id: r spec { replicas: 2 }");
 		Pb__Task *tasks[2];
@@ -327,18 +359,54 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 				"service_id: s revision_id: r state: TASK_RUNNING "
 				"desired: TASK_RUNNING running_ms: 1 reachable: true");
 			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
-			ordered_map_set(&observed.tasks, ordered_map_id_key(k), tasks[k]);
+			if (tasks[k]->service_id == s->id)
+				task_list_add(&own, tasks[k]);
 		}
-		outcome = outcome_has_failed(&observed, s)      ? FAILED
-			  : outcome_has_converged(&observed, s) ? CONVERGED
-								: WAITING;
-		if (outcome != rows[i].outcome ||
-		    outcome_count_tasks(&observed, s).n_running != rows[i].n_running)
+		struct progress p = progress_of(s, &own, &terms, START_MS);
+
+		outcome = p.condition.has_converged ? CONVERGED : WAITING;
+		if (p.condition.failure.is_present)
+			outcome = FAILED;
+		if (outcome != rows[i].outcome || p.n_reached != rows[i].n_running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
-				 (int)outcome_count_tasks(&observed, s).n_running);
+				 (int)p.n_reached);
 		msg_free(&tasks[0]->base);
 		msg_free(&tasks[1]->base);
-		ordered_map_fini(&observed.tasks);
+	}
+}
+
+static void a_service_is_described_by_its_most_important_state(void **state)
+{
+	static const struct {
+		const char *label, *service_edit;
+		struct condition condition;
+	} cases[] = {
+		{"being removed", "removing: true", {.failure = {true, FINDING_ROLLED_BACK}}},
+		{"rolled back", "", {.failure = {true, FINDING_ROLLED_BACK}}},
+		{"paused", "update { state: UPDATE_PAUSED }", {.failure = {true, FINDING_GAVE_UP}}},
+		{"paused", "update { state: ROLLBACK_PAUSED }", {0}},
+		{"failed", "", {.failure = {true, FINDING_GAVE_UP}, .has_converged = true}},
+		{"scheduled", "spec { mode: GLOBAL_JOB schedule { } }", {.has_converged = true}},
+		{"suspended", "spec { mode: GLOBAL_JOB schedule { suspend: true } }", {0}},
+		{"completed", "spec { mode: REPLICATED_JOB }", {.has_converged = true}},
+		{"converged", "blocked_reason: \"waiting\"", {.has_converged = true}},
+		{"waiting", "blocked_reason: \"waiting\" update { state: UPDATE_RUNNING }", {0}},
+		{"updating", "update { state: UPDATE_RUNNING }", {.n_running = 1}},
+		{"rolling back", "update { state: ROLLBACK_RUNNING }", {0}},
+		{"stopping", "", {.n_running = 2, .n_desired = 1}},
+		{"running", "", {.n_running = 1, .n_desired = 1}},
+		{"starting", "", {.n_running = 1, .n_desired = 2}},
+		{"starting", "", {0}},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		sw_automsg Pb__Service *s = msg_text_read(&pb__service__descriptor, "spec { }");
+		struct condition c = cases[i].condition;
+
+		msg_text_edit(s, cases[i].service_edit);
+		c.service = s;
+		assert_string_equal(condition_label(&c), cases[i].label);
 	}
 }
 
@@ -353,6 +421,7 @@ int main(void)
 		cmocka_unit_test(scaling_down_waits_until_the_extra_tasks_are_told_to_stop),
 		cmocka_unit_test(a_service_whose_tasks_keep_exiting_has_failed),
 		cmocka_unit_test(the_outcome_depends_on_the_service_and_its_tasks),
+		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

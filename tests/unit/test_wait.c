@@ -16,8 +16,8 @@
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
 #include "proto/compose_rules.h"
+#include "proto/condition/legacy.h"
 #include "proto/control.pb-c.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/unit/frozen_time.h"
@@ -70,7 +70,6 @@ static struct {
 	bool shows_progress;
 	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
-	uint32_t cluster_format;
 	char **deployed_services; /* if set, the command has deployed these in a stack */
 } fake;
 
@@ -119,7 +118,7 @@ int ioctl(int fd, unsigned long request, ...)
 	return 0;
 }
 
-void project_print_notices(const struct observed_state *state)
+void project_print_notices(const struct watch *state)
 {
 	(void)state;
 }
@@ -131,7 +130,7 @@ int wait_for_routes(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 	return 0;
 }
 
-int ports_report(struct cli *cli, const struct observed_state *observed, bool prints_addresses,
+int ports_report(struct cli *cli, const struct watch *observed, bool prints_addresses,
 		 struct sw_error *err)
 {
 	(void)cli, (void)observed, (void)prints_addresses, (void)err;
@@ -336,8 +335,7 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
 	sw_autoclose int saved_out = dup(1), saved_err = dup(2),
 			 output_fd = memfd_create("output", 0);
-	struct cli cli = {.cluster_format = fake.cluster_format,
-			  .deployed_services = fake.deployed_services};
+	struct cli cli = {.deployed_services = fake.deployed_services};
 	bool is_for_stack = fake.deployed_services != NULL;
 	int rc;
 
@@ -697,7 +695,6 @@ static void update_init(struct test_update *u)
 {
 	reset_fake("1s");
 	fake.shows_progress = true;
-	fake.cluster_format = FORMAT_VERSION(0, 3);
 	*u = (struct test_update){.status = PB__UPDATE_STATUS__INIT,
 				  .config = PB__UPDATE_CONFIG__INIT,
 				  .task_spec = PB__TASK_SPEC__INIT,
@@ -718,6 +715,7 @@ static void update_init(struct test_update *u)
 	u->web.service.update = &u->status;
 	u->web.service.revision_id = u->web.task.revision_id = 2;
 	u->web.task.created_ms = u->web.task.running_ms - 100;
+	u->web.task.awaits_ports = true;
 	u->old = u->web.task;
 	u->old.id = 4;
 	u->old.revision_id = 1;
@@ -752,16 +750,10 @@ static void serving_is_said_only_of_what_was_observed(void **state)
 	(void)state;
 	update_init(&u);
 	expect_state(&u, "serving; watching it for 5s\n");
-	u.old.state = PB__TASK_STATE__TASK_SHUTDOWN;
-	u.old.state_ms = u.web.task.running_ms + 1;
-	expect_state(&u, "serving; watching it for 5s\n");
 
 	/* Nobody has looked at the port in these cases. */
-	u.old.state = PB__TASK_STATE__TASK_SHUTDOWN;
-	u.old.state_ms = u.web.task.running_ms;
+	u.web.task.awaits_ports = false;
 	expect_state(&u, "running; watching it for 5s\n");
-	fake.cluster_format = FORMAT_VERSION(0, 2);
-	expect_state(&u, "running; watching");
 	u.web.spec.n_ports = 0;
 	expect_state(&u, "running; watching");
 	u.port.protocol = PB__PROTOCOL__UDP;
@@ -770,8 +762,7 @@ static void serving_is_said_only_of_what_was_observed(void **state)
 	expect_state(&u, "running; watching");
 	u.web.task.created_ms -= MINUTE_MS;
 	expect_state(&u, "running; watching");
-	u.web.service.update = NULL;
-	expect_state(&u, "running; watching");
+	u.web.task.awaits_ports = false;
 	u.web.spec.update = &u.config;
 	u.config._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	u.config.monitor_ms = 90000;

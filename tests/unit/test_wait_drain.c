@@ -57,7 +57,7 @@ int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	return 0;
 }
 
-void project_print_notices(const struct observed_state *state)
+void project_print_notices(const struct watch *state)
 {
 	(void)state;
 }
@@ -69,7 +69,7 @@ int wait_for_routes(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 	return 0;
 }
 
-int ports_report(struct cli *cli, const struct observed_state *observed, bool prints_addresses,
+int ports_report(struct cli *cli, const struct watch *observed, bool prints_addresses,
 		 struct sw_error *err)
 {
 	(void)cli, (void)observed, (void)prints_addresses, (void)err;
@@ -85,12 +85,7 @@ void client_cancel_call(struct client *c)
 void client_backoff_sleep(struct sw_backoff *b)
 {
 	(void)b;
-}
-
-int usleep(useconds_t us)
-{
-	fake_now_ms += us / 1000;
-	return 0;
+	fake_now_ms += 200;
 }
 
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)
@@ -122,6 +117,7 @@ static void send_running_task(const struct client_stream_ops *ops, void *arg, ui
 	Pb__Task t = PB__TASK__INIT;
 
 	event.action = PB__WATCH_EVENT__ACTION__PUT;
+	event.kind = PB__KIND__KIND_TASK;
 	event.id = t.id = task_id;
 	t.state = PB__TASK_STATE__TASK_RUNNING;
 	event.object.len = msg_pack(&t.base, &event.object.data);
@@ -137,6 +133,7 @@ static void send_ended_task(const struct client_stream_ops *ops, void *arg,
 	Pb__Task t = PB__TASK__INIT;
 
 	event.action = action;
+	event.kind = PB__KIND__KIND_TASK;
 	event.id = t.id = 1;
 	t.state = state;
 	event.object.len = msg_pack(&t.base, &event.object.data);
@@ -210,7 +207,8 @@ static void the_wait_continues_while_tasks_remain(void **state)
 	assert_int_equal(wait_until_drained(&cli, "n1", &err), SW_ETIMEOUT);
 	assert_non_null(strstr(err.msg, "node n1 is still running 1 task; "));
 	assert_int_equal(fake.n_streams, 2);
-	assert_int_equal(fake.n_ticks, 50); /* 10 seconds, in ticks of 200 ms */
+	assert_int_equal(fake.n_ticks,
+			 99); /* 10 seconds, less the reconnection, in ticks of 100 ms */
 }
 
 int main(void)
