@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/wait.h"
+#include "proto/condition/legacy.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/sync_state.h"
@@ -169,7 +170,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 			msg_cleanup(&done);
 			done = group_is_established(g) ? msg_clone(&s->base) : NULL;
 			/* A task that advises a command waits for the operator, not for time. */
-			if (strstr(s->waiting, "swarmctl volume") == NULL)
+			if (!wait_needs_data_command(s->waiting))
 				advised_since_ms = sw_mono_ms();
 			advised_since_ms = advised_since_ms ?: sw_mono_ms();
 			if ((timeout_ms != 0 && sw_mono_ms() - steady_since_ms > timeout_ms) ||

@@ -182,6 +182,8 @@ bool comeback_must_wait(struct service_view *v, const struct slot *s, const Pb__
 void job_reconcile(struct service_view *v);
 /** Returns an editable record of one run of the job. The run must be in the job's history. */
 Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number);
+/** When a scheduled job is first due after `time_ms`, even if suspended; 0 if it never is. */
+int64_t job_tick_after(struct service_view *v, int64_t time_ms);
 
 /* turns.c */
 /** Whether the run must create no task yet. A migration's `blocked` then says why. */

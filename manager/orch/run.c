@@ -260,15 +260,14 @@ static bool is_node_lost(const struct service_view *v, uint64_t node_id)
  * Without a restart policy of its own, a scheduled run is retried only until the next one is due, so
  * that an outage does not pile up runs which then all do their work.
  */
-static bool may_retry(const struct service_view *v, const Pb__JobRun *run)
+static bool may_retry(struct service_view *v, const Pb__JobRun *run)
 {
 	const Pb__Service *s = v->service;
 
 	if (s->spec->schedule == NULL || v->revision->task->restart != NULL)
 		return true;
 	return !s->spec->schedule->suspend && run->revision_id == s->revision_id &&
-	       run->number == s->job->runs && s->job->missed_ms <= run->started_ms &&
-	       v->now_ms < s->job->next_ms;
+	       run->number == s->job->runs && v->now_ms < job_tick_after(v, run->started_ms);
 }
 
 static struct slot_counts begin_counts(struct service_view *v, const Pb__JobRun *run)

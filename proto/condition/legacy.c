@@ -147,6 +147,11 @@ bool backup_error_is_of_pause(const char *error)
 	return strstr(error, "x-max-pause") != NULL;
 }
 
+bool wait_needs_data_command(const char *message)
+{
+	return strstr(message, "swarmctl volume") != NULL;
+}
+
 bool dead_end_is_of_tasks(const char *dead_end)
 {
 	return sw_streq(dead_end, HTTP_NO_TASK_TEXT) || legacy_closed_port(dead_end) != NULL;

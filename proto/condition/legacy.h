@@ -57,6 +57,8 @@ bool task_was_rejected_for_path(const Pb__Task *t, const char *path);
 const char *status_unapplied_options(const Pb__TaskStatus *s);
 /** Whether a backup failed because its tasks could not stay frozen for long enough. */
 bool backup_error_is_of_pause(const char *error);
+/** Whether a task waits until the operator has decided something about its data. */
+bool wait_needs_data_command(const char *message);
 /** Whether a route leads nowhere because its tasks don't run or don't listen. */
 bool dead_end_is_of_tasks(const char *dead_end);
 /** Whether a node's problem with HTTP is only that its operator has turned that off. */
