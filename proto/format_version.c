@@ -125,6 +125,14 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__update_status__descriptor, "is_of_stack"},
 	{FORMAT_VERSION(0, 4), &pb__problem__descriptor, "rollback_stack"},
 	{FORMAT_VERSION(0, 4), &pb__node__descriptor, "reason"},
+	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "anonymous_targets"},
+	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "former_anonymous_targets"},
+	{FORMAT_VERSION(0, 4), &pb__volume_copy__descriptor, "joins_on_request"},
+	{FORMAT_VERSION(0, 4), &pb__group_member__descriptor, "copy_from"},
+	{FORMAT_VERSION(0, 4), &pb__group_member__descriptor, "copy_ms"},
+	{FORMAT_VERSION(0, 4), &pb__group_member__descriptor, "joined_ms"},
+	{FORMAT_VERSION(0, 4), &pb__volume_policy__descriptor, "is_default"},
+	{FORMAT_VERSION(0, 4), &pb__project_source__descriptor, "taken_from"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "placement"},
 #endif

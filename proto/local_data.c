@@ -9,6 +9,7 @@
 #include "proto/expand.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
+#include "proto/volume_name.h"
 
 #include <fnmatch.h>
 #include <string.h>
@@ -139,7 +140,8 @@ static char *expand_volume_name(const char *source, const Pb__Service *service,
 static void add_mount(struct ties *ties, const Pb__Service *service, const Pb__TaskSpec *spec,
 		      const Pb__Task *task, size_t mount_index)
 {
-	struct tie tie = {.mount_index = mount_index};
+	struct tie tie = {.mount_index = mount_index,
+			  .target = spec->container->mounts[mount_index]->target};
 	const char *source = classify_mount(spec->container->mounts[mount_index], &tie);
 	sw_autofree char *name = NULL;
 
@@ -164,19 +166,60 @@ static void add_mount(struct ties *ties, const Pb__Service *service, const Pb__T
 		ties_add(ties, tie);
 }
 
+/* An image's VOLUME gives way to a mount, which may also say that the volume is a mere cache. */
+static bool is_covered(const Pb__ContainerSpec *c, const char *target)
+{
+	for (size_t i = 0; i < c->n_mounts; i++) {
+		const Pb__Mount *m = c->mounts[i];
+
+		if (sw_path_equal(m->target, target) &&
+		    (m->type != PB__MOUNT_TYPE__MOUNT_VOLUME || *m->source != 0 || m->cache))
+			return true;
+	}
+	return false;
+}
+
+static void add_slot_volumes(struct ties *ties, const Pb__ContainerSpec *c,
+			     const struct volume_slot *slot, char *const *targets, size_t n_targets,
+			     enum hold hold)
+{
+	for (size_t i = 0; i < n_targets; i++)
+		if (!is_covered(c, targets[i]))
+			ties_add(ties, (struct tie){slot_volume_name(slot, targets[i]),
+						    TIE_ANONYMOUS, hold, SIZE_MAX, targets[i]});
+}
+
+bool service_keeps_anonymous_volume(const Pb__Service *service)
+{
+	for (size_t i = 0; i < service->n_anonymous_targets; i++)
+		if (!is_covered(service->spec->task->container, service->anonymous_targets[i]))
+			return true;
+	return false;
+}
+
 /*
  * In a stack, anonymous volumes are tracked even while the policy is to discard them. The deploy
  * that changes the policy may also replace the tasks, and must know where their volumes are.
  */
-static void add_anonymous_volumes(struct ties *ties, const Pb__Service *service)
+static void add_anonymous_volumes(struct ties *ties, const Pb__Service *service,
+				  const Pb__TaskSpec *spec, uint32_t slot_number)
 {
 	static const enum hold holds[] = {[ANONYMOUS_DISCARD] = HOLD_NONE,
 					  [ANONYMOUS_KEEP] = HOLD_SOFT,
 					  [ANONYMOUS_WAIT] = HOLD_HARD};
 	enum hold hold = holds[anonymous_policy_of(service->spec->labels, service->spec->n_labels)];
+	const struct volume_slot slot = {service->id, slot_number,
+					 spec->anonymous_volume_generation};
 
-	if (service->spec->mode == PB__SERVICE_MODE__REPLICATED &&
-	    (hold != HOLD_NONE || service->stack_id != 0))
+	if (service->spec->mode != PB__SERVICE_MODE__REPLICATED)
+		return;
+	if (hold != HOLD_NONE) {
+		add_slot_volumes(ties, spec->container, &slot, service->anonymous_targets,
+				 service->n_anonymous_targets, hold);
+		add_slot_volumes(ties, spec->container, &slot, service->former_anonymous_targets,
+				 service->n_former_anonymous_targets, HOLD_SOFT);
+	}
+	if (hold != HOLD_NONE ? service->n_anonymous_targets == 0 : service->stack_id != 0)
 		ties_add(ties, (struct tie){tie_name_for_anonymous_volumes(service->id),
 					    TIE_ANONYMOUS, hold, SIZE_MAX});
 }
@@ -191,7 +234,7 @@ struct ties ties_of_task(const Pb__Service *service, const Pb__TaskSpec *spec, c
 		return ties;
 	for (size_t i = 0; i < spec->container->n_mounts; i++)
 		add_mount(&ties, service, spec, task, i);
-	add_anonymous_volumes(&ties, service);
+	add_anonymous_volumes(&ties, service, spec, task->slot);
 	return ties;
 }
 
@@ -256,12 +299,22 @@ char *tie_name_for_anonymous_volumes(uint64_t service_id)
 	return sw_asprintf(ANONYMOUS_PREFIX "%s", sw_id_format(service_id).text);
 }
 
-const char *tie_noun(const char *name)
+bool tie_is_host_path(const char *name)
+{
+	return *name == '/' && !member_name_is_valid(name);
+}
+
+bool tie_is_unnamed(const char *name)
 {
 	const char *owner = sw_skip_prefix(name, ANONYMOUS_PREFIX);
 	uint64_t service_id;
 
-	if (owner != NULL && sw_id_parse(owner, &service_id))
+	return owner != NULL && sw_id_parse(owner, &service_id);
+}
+
+const char *tie_noun(const char *name)
+{
+	if (tie_is_unnamed(name) || volume_name_is_anonymous(name))
 		return "anonymous volume";
 	return *name == '/' ? "directory" : "volume";
 }

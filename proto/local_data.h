@@ -15,7 +15,7 @@ enum tie_kind {
 	TIE_VOLUME,        /* a named local volume */
 	TIE_DIRECTORY,     /* a host path that is created if it is missing */
 	TIE_EXISTING_PATH, /* a host path or a disk that must already exist */
-	TIE_ANONYMOUS,     /* all of a service's anonymous volumes */
+	TIE_ANONYMOUS, /* an anonymous volume; without a target, any that the service may have */
 	/* The remaining kinds hold no data. Only the scheduler adds them. */
 	TIE_BRIDGE,       /* a bridge network */
 	TIE_HOST_NETWORK, /* `network_mode: host` */
@@ -34,6 +34,8 @@ struct tie {
 	enum tie_kind kind;
 	enum hold hold;
 	size_t mount_index; /* SIZE_MAX if the tie is not a mount */
+	const char
+		*target; /* where the container has it, or NULL; points into the service or spec */
 };
 
 struct ties {
@@ -63,6 +65,12 @@ enum hold tie_hold_on_slot(const Pb__Service *service, uint32_t slot, const char
 enum hold tie_hold_at_risk(const Pb__Service *service, uint32_t slot, const char *name);
 /** Returns the name of the tie for a service's anonymous volumes. The caller frees it. */
 char *tie_name_for_anonymous_volumes(uint64_t service_id);
+/** Whether `name` is such a name, which is not that of any one volume. */
+bool tie_is_unnamed(const char *name);
+/** Whether the service's tasks are known to keep an anonymous volume. */
+bool service_keeps_anonymous_volume(const Pb__Service *service);
+/** Whether the name is that of a path which Swarm did not create, and so never deletes. */
+bool tie_is_host_path(const char *name);
 /** Returns "volume", "anonymous volume" or "directory", for messages. */
 const char *tie_noun(const char *name);
 /** Returns the name as commands take it, quoted for a shell. The caller frees it. */

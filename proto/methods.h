@@ -56,6 +56,7 @@
 	X(VolumeMove, volume_move, RPC_TO_LEADER_WITH_RETRY)        \
 	X(VolumePromote, volume_promote, RPC_TO_LEADER)             \
 	X(VolumeAdopt, volume_adopt, RPC_TO_LEADER)                 \
+	X(VolumeTakeOver, volume_take_over, RPC_TO_LEADER)          \
 	X(VolumeBackup, volume_backup, RPC_TO_LEADER)               \
 	X(VolumeRestore, volume_restore, RPC_TO_LEADER)             \
 	X(BackupTargetSet, backup_target_set, RPC_TO_LEADER)        \
@@ -76,6 +77,7 @@
 	X(Recover, recover, RPC_NOT_ROUTED)                               \
 	X(Backup, backup, RPC_TO_LEADER_WITH_RETRY)                       \
 	X(VolumeStatus, volume_status, RPC_TO_LEADER_WITH_RETRY)          \
+	X(DataList, data_list, RPC_TO_LEADER_WITH_RETRY)                  \
 	X(VolumeBackups, volume_backups, RPC_TO_LEADER_WITH_RETRY)        \
 	X(BackupTargetTest, backup_target_test, RPC_TO_LEADER_WITH_RETRY) \
 	X(Quorum, quorum, RPC_NOT_ROUTED)                                 \

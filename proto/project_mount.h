@@ -14,7 +14,10 @@
 /** Begins the message of a running task whose mounts differ from what was sent. */
 #define PROJECT_NOTICE_PREFIX "project files: "
 
-/** `name` is relative to the project's directory, and clean. The caller frees the result. */
+/**
+ * `name` is clean, and relative to the project's directory. An absolute one gives the place to which
+ * that host path is taken over. The caller frees the result.
+ */
 char *project_source_path(const char *stack, const char *name);
 /** Whether a mount that has `project` is well formed. The functions below require that. */
 bool project_mount_is_valid(const Pb__Mount *m);

@@ -92,6 +92,11 @@ bool group_is_established(const Pb__VolumeGroup *g)
 	return g->n_members > 0;
 }
 
+bool member_awaits_copy(const Pb__GroupMember *m)
+{
+	return m->origin == PB__ORIGIN__ORIGIN_COPY && !m->is_established;
+}
+
 bool group_has_discarded(const Pb__VolumeGroup *g, const char *name)
 {
 	for (size_t i = 0; i < g->n_discarded; i++)
@@ -204,6 +209,8 @@ char *member_display_name(const char *name)
 	const char *stack = sw_skip_prefix(name, PROJECTS_DIR "/");
 	const char *place = stack != NULL ? strchr(stack, '/') : NULL;
 
+	if (place != NULL && member_contains("/host", place))
+		return sw_asprintf("%.*s:%s", (int)(place - stack), stack, place + strlen("/host"));
 	if (place == NULL || !member_contains("/files", place))
 		return sw_strdup(name);
 	return sw_asprintf("%.*s:.%s", (int)(place - stack), stack, place + strlen("/files"));
@@ -216,7 +223,7 @@ char *member_parse_name(const char *text)
 
 	if (*text == '/')
 		return sw_path_clean(text);
-	if (colon == NULL || colon == text || colon[1] == '/')
+	if (colon == NULL || colon == text)
 		return sw_strdup(text);
 	stack = sw_strndup(text, (size_t)(colon - text));
 	path = sw_path_clean(colon + 1);

@@ -64,3 +64,9 @@ char *adopted_volume_name(const struct volume_slot *slot, const char *target)
 	return sw_asprintf("adopted-%016" PRIx64 "-%u-%016" PRIx64, slot->name_hash, slot->number,
 			   sw_hash_str(clean));
 }
+
+bool anonymous_volumes_correspond(const char *a, const char *b)
+{
+	return volume_name_is_anonymous(a) && volume_name_is_anonymous(b) &&
+	       sw_streq(strrchr(a, '-'), strrchr(b, '-'));
+}

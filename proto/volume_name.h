@@ -36,3 +36,8 @@ char *anonymous_volume_owner(const char *name);
  * "anon-uploads-1" therefore does not count.
  */
 bool volume_name_is_anonymous(const char *name);
+/**
+ * Whether both are anonymous volumes of the same slot and target. A service that is created anew, as
+ * on another cluster, has another ID, and finds its volumes in a backup this way.
+ */
+bool anonymous_volumes_correspond(const char *a, const char *b);

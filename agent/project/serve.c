@@ -1,10 +1,12 @@
 /* Takes blobs from operators, gives them to any node that knows their IDs, and passes on operators' other requests. */
 #include "agent/project/internal.h"
 
+#include "base/dir.h"
 #include "base/mem.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
+#include "runtime/project/facts.h"
 #include "runtime/project/scan.h"
 
 enum { CALLS_MAX = 8, BLOBS_REQUEST_MAX_BYTES = 256 << 10 };
@@ -86,6 +88,8 @@ static void put_in_thread(void *arg)
 	if (*request->probe_path != 0) {
 		reply->path_id = scan_identify(request->probe_path);
 		reply->path_has_files = path_has_files(request->probe_path);
+		if (request->examine && (reply->path = path_facts_of(request->probe_path)) != NULL)
+			reply->path->free_bytes = sw_disk_room_in(c->projects->env.state_dir);
 		return;
 	}
 	if (request->source != NULL) {

@@ -1,7 +1,9 @@
 #include "agent/task/data.h"
 
 #include "agent/task/project.h"
+#include "base/blocking.h"
 #include "base/clock.h"
+#include "base/fs.h"
 #include "base/id.h"
 #include "base/log.h"
 #include "base/path.h"
@@ -43,12 +45,30 @@ static bool is_own_anonymous_volume(const struct task *t, const char *name)
 					   sw_id_format(t->assignment->task->service_id).text);
 }
 
+/* The managers derive a volume's name from its target, so one with another name is left out. */
+static void add_anonymous_targets(const struct task *t, const struct rt_data *found,
+				  Pb__TaskData *data)
+{
+	const struct volume_slot slot = task_data_slot(t);
+
+	for (size_t i = 0; slot.service_id != 0 && i < found->n_volumes; i++) {
+		const Pb__Mount *m = found->volumes[i];
+		sw_autofree char *name = slot_volume_name(&slot, m->target);
+
+		if (!m->read_only && sw_streq(name, m->source))
+			msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets,
+				    m->target);
+	}
+}
+
 bool task_data_learn(struct task *t)
 {
 	const struct rt_data *found = t->status.data == NULL ? data_of(t) : NULL;
 	Pb__TaskData data = PB__TASK_DATA__INIT;
 
-	if (found == NULL || found->n_volumes + t->revision->task->container->n_mounts == 0)
+	if (found == NULL || found->n_volumes + t->revision->task->container->n_mounts +
+					     t->assignment->n_anonymous_volumes ==
+				     0)
 		return false;
 	if (task_project_is_unknown(t))
 		return false;
@@ -66,6 +86,7 @@ bool task_data_learn(struct task *t)
 		data.has_anonymous_volumes |= !found->volumes[i]->read_only &&
 					      is_own_anonymous_volume(t, found->volumes[i]->source);
 	t->status.data = msg_clone_of(Pb__TaskData, &data);
+	add_anonymous_targets(t, found, t->status.data);
 	task_project_describe(t, t->status.data);
 	return true;
 }
@@ -217,13 +238,38 @@ char *task_data_wait_reason(struct task *t)
 	return NULL;
 }
 
+/* The path would be created anew, and a database would look healthy in it. */
+static char *describe_missing_path(const Pb__TaskAssignment *a)
+{
+	SW_ALLOW_BLOCKING(); /* safe: only paths on a local disk are on record */
+
+	for (size_t i = 0; i < a->n_host_data; i++)
+		if (sw_path_is_absent(a->host_data[i]))
+			return sw_asprintf(
+				"waiting for %s, which held its data and is missing on %s: mount "
+				"its disk, or create the directory to start empty",
+				a->host_data[i], a->node_hostname);
+	return NULL;
+}
+
 char *task_volume_wait_reason(struct task *t)
 {
 	const Pb__ContainerSpec *spec = t->revision->task->container;
+	const Pb__TaskAssignment *a = t->assignment;
+	char *reason = describe_missing_path(a);
 
-	if (t->env->volume_wait_reason == NULL || spec->n_mounts == 0)
-		return NULL;
-	sw_automsg Pb__ContainerSpec *expanded = expanded_spec_if_needed(t);
+	if (reason != NULL || t->env->volume_wait_reason == NULL ||
+	    spec->n_mounts + a->n_anonymous_volumes == 0)
+		return reason;
+	sw_automsg Pb__ContainerSpec *named =
+		a->n_anonymous_volumes > 0 ? task_expanded_spec(t) : expanded_spec_if_needed(t);
 
-	return t->env->volume_wait_reason(t->env->arg, expanded ?: spec);
+	for (size_t i = 0; i < a->n_anonymous_volumes; i++) {
+		Pb__Mount *m = msg_new(&pb__mount__descriptor);
+
+		m->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
+		msg_set_str(&m->source, a->anonymous_volumes[i]);
+		msg_add(&named->mounts, &named->n_mounts, m);
+	}
+	return t->env->volume_wait_reason(t->env->arg, named ?: spec);
 }

@@ -13,6 +13,7 @@
 #include "base/json.h"
 #include "base/str.h"
 #include "proto/backup_rules.h"
+#include "proto/volume_name.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -192,10 +193,30 @@ char *backup_unpacked_path(const struct copies *c, const Pb__VolumeGroup *g, int
 			   vol_store_dir(c->volumes), sw_id_format(g->id).text, member);
 }
 
+/* Returns the name under which the snapshot has the member, if that is beyond doubt. */
+static const char *name_in(const json_t *snapshot, const char *member)
+{
+	const json_t *tags = json_object_get(snapshot, "tags");
+	const char *found = member;
+	size_t n_found = 0;
+
+	for (size_t i = 0; i < json_array_size(tags); i++) {
+		const char *name =
+			sw_skip_prefix(json_string_value(json_array_get(tags, i)) ?: "", "volume=");
+
+		if (name != NULL && anonymous_volumes_correspond(name, member)) {
+			found = name;
+			n_found++;
+		}
+	}
+	return n_found == 1 ? found : member;
+}
+
 /* Returns where the snapshot has the member, or NULL. The state directory may have been another. */
 static const char *find_path(const json_t *snapshot, const Pb__GroupMember *m)
 {
-	sw_autofree char *key = copies_key(*m->restored_from != 0 ? m->restored_from : m->name);
+	sw_autofree char *key =
+		copies_key(*m->restored_from != 0 ? m->restored_from : name_in(snapshot, m->name));
 	sw_autofree char *suffix = sw_asprintf("/" AREA_MIRRORS "/%s/_data", key);
 	const json_t *paths = json_object_get(snapshot, "paths");
 

@@ -1,12 +1,14 @@
 #include "agent/volume/copies.h"
 
 #include "base/assert.h"
+#include "base/blocking.h"
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
 
@@ -94,10 +96,26 @@ char *copies_disk_dir(const struct copies *c, uint64_t disk_id)
 	return sw_asprintf("%s/%s", c->disks_dir, sw_id_format(disk_id).text);
 }
 
+/* Whether the volume is the host path, by `o: bind`. */
+static bool is_bound_to(const struct copies *c, const char *volume, const char *host_path)
+{
+	SW_ALLOW_BLOCKING(); /* safe: the kernel answers from its cache, even for a file server */
+	sw_autofree char *path = copies_live_path(c, volume);
+	struct statx a, b;
+
+	return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &a) == 0 &&
+	       statx(AT_FDCWD, host_path, AT_STATX_DONT_SYNC, STATX_INO, &b) == 0 &&
+	       a.stx_ino == b.stx_ino && a.stx_dev_major == b.stx_dev_major &&
+	       a.stx_dev_minor == b.stx_dev_minor;
+}
+
 bool copies_is_reached_by(const struct copies *c, const char *member, const Pb__Mount *m)
 {
-	sw_autofree char *path = copies_live_path(c, member);
+	sw_autofree char *path =
+		tie_is_host_path(member) ? sw_strdup(member) : copies_live_path(c, member);
 
+	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && tie_is_host_path(member))
+		return is_bound_to(c, m->source, member);
 	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME)
 		return sw_streq(m->source, member);
 	return sw_path_is_within(m->source, path) ||

@@ -46,6 +46,15 @@ bool gate_mount_overlaps(const Pb__Mount *mount, const char *member)
 	       (member_contains(member, mount->source) || member_contains(mount->source, member));
 }
 
+/* Nothing may begin to write to data while a member is copied from it. */
+static bool is_concerned(const struct duty *duty, const Pb__Mount *mount, const Pb__GroupMember *m)
+{
+	return gate_mount_overlaps(mount, m->name) ||
+	       (member_awaits_copy(m) && !mount->read_only &&
+		gate_mount_overlaps(mount, m->copy_from) &&
+		duty->current->group->primary_id == duty->duties->env.identity->node_id);
+}
+
 char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec)
 {
 	struct ordered_map_iter it = ordered_map_begin(&d->by_id);
@@ -62,7 +71,7 @@ char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec)
 		for (size_t i = 0; !duty->is_removed && i < g->n_members; i++)
 			for (size_t k = 0; k < spec->n_mounts; k++) {
 				const Pb__Mount *mount = spec->mounts[k];
-				const char *phrase = gate_mount_overlaps(mount, g->members[i]->name)
+				const char *phrase = is_concerned(duty, mount, g->members[i])
 							     ? describe_wait(duty, g->members[i])
 							     : NULL;
 				sw_autofree char *name =

@@ -158,7 +158,8 @@ Pb__DataInventory *holdings_survey(const struct copies *c)
 	SW_WARN_IF_ON_LOOP_THREAD();
 	inventory->is_complete = vol_list(c->volumes, &volumes, NULL) == 0;
 	for (char **name = volumes; name != NULL && *name != NULL; name++)
-		if (!volume_name_is_anonymous(*name))
+		/* A node may have thousands of anonymous volumes, so only those of groups count. */
+		if (!volume_name_is_anonymous(*name) || look(c, *name).lineage != 0)
 			sw_strmap_set(&names, *name, &names);
 	add_directories(c, &names);
 	add_mirrored_volumes(c, &names);

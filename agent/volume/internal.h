@@ -142,6 +142,11 @@ void backup_on_restic_call(struct rpc_stream *s, const ProtobufCMessage *m, void
 void senders_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void senders_cancel(struct duties *d, uint64_t group_id);
 
+/* carry.c */
+/** Takes the step PLAN_COPY, once no container can write to the original or to the member. */
+int carry_copy(struct job *job, struct worker *w, const Pb__GroupMember *m,
+	       struct sw_error *err) SW_MUST_CHECK;
+
 /* pause.c */
 struct pause {
 	struct duties *duties;
@@ -153,6 +158,7 @@ struct pause {
 	pid_t freezer;
 	int lock_fd, control_fd, status_fd;
 	uint64_t began_ms, limit_ms;
+	uint64_t stop_deadline_ms; /* for pause_wait_for_stop, if not 0 */
 };
 
 #define PAUSE_INIT(d, w, g)                                                     \

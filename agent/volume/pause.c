@@ -131,8 +131,12 @@ int pause_wait_for_stop(struct pause *p, struct sw_error *err)
 
 	/* The managers end a move that takes too long, which cancels this. */
 	for (worker_run_on_loop(p->worker, find_writers, p); rc == 0 && p->n_writers > 0;
-	     worker_run_on_loop(p->worker, find_writers, p))
+	     worker_run_on_loop(p->worker, find_writers, p)) {
+		if (p->stop_deadline_ms != 0 && sw_mono_ms() > p->stop_deadline_ms)
+			return sw_fail(err, SW_ETIMEOUT, "container %s can still write to it",
+				       p->writers[0].id);
 		rc = worker_sleep(p->worker, POLL_MS, err);
+	}
 	return rc;
 }
 

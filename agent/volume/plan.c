@@ -28,6 +28,10 @@ static enum plan_step step_to_fill(const Pb__GroupMember *m, const struct copy_f
 {
 	if (m->origin == PB__ORIGIN__ORIGIN_RESTORE)
 		return is_complete(m, &f->restored) ? PLAN_ADOPT_RESTORED : PLAN_MISSING;
+	if (m->origin == PB__ORIGIN__ORIGIN_COPY)
+		return is_complete(m, &f->restored) && f->restored.epoch == m->epoch
+			       ? PLAN_ADOPT_RESTORED
+			       : PLAN_COPY;
 	if (m->origin == PB__ORIGIN__ORIGIN_KEPT)
 		return f->has_kept ? PLAN_ADOPT_KEPT : PLAN_MISSING;
 	if (is_complete(m, &f->mirror))
@@ -81,6 +85,8 @@ static enum plan_step plan_for_primary(const Pb__VolumeGroup *g, const Pb__Group
 	if (fill == PLAN_MISSING ||
 	    (fill == PLAN_ADOPT_MIRROR && has_lost_last_update(g, m, &f->mirror)))
 		return PLAN_MISSING;
+	if (fill == PLAN_COPY) /* it may fail, so nothing is put aside before */
+		return fill;
 	if (f->has_data)
 		return put_aside(f);
 	return is_current ? fill : PLAN_STAMP;

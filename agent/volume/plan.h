@@ -37,6 +37,7 @@ enum plan_step {
 	PLAN_ADOPT_MIRROR,
 	PLAN_ADOPT_RESTORED,
 	PLAN_ADOPT_KEPT,
+	PLAN_COPY,        /* fill the restored side copy from the member's copy_from */
 	PLAN_CREATE,      /* make the place that tasks mount, empty */
 	PLAN_KEEP_MIRROR, /* make an ordinary volume of it */
 	PLAN_DELETE_MIRROR,

@@ -85,7 +85,8 @@ static int check_is_newest(struct job *job, const Pb__GroupMember *m, struct sw_
 		       "its disk has gone back in time, and a mirror has later writes");
 }
 
-static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_error *err)
+static int take_quick_steps(struct job *job, const Pb__GroupMember *m, bool *ret_must_copy,
+			    struct sw_error *err)
 {
 	HOLD_MEMBER(m->name);
 	struct copy_facts f;
@@ -104,6 +105,10 @@ static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_er
 			return 0;
 		if (step == PLAN_MISSING)
 			return fail_for_missing_data(job, m, err);
+		if (step == PLAN_COPY) {
+			*ret_must_copy = true;
+			return 0;
+		}
 		if (step == PLAN_NEWER && plan_newest_epoch(m, &f) > job->report->newer_epoch)
 			job->report->newer_epoch = plan_newest_epoch(m, &f);
 		rc = step == PLAN_NEWER ? sw_fail(err, SW_EPRECOND,
@@ -111,6 +116,19 @@ static int settle_member(struct job *job, const Pb__GroupMember *m, struct sw_er
 					: take_step(job, m, step, &f, err);
 	}
 	return rc ?: sw_fail(err, SW_EINTERNAL, "the copies of %s keep changing", m->name);
+}
+
+/* A copy takes long, so it is made without the member's lock, which other members may share. */
+static int settle_member(struct job *job, struct worker *w, const Pb__GroupMember *m,
+			 struct sw_error *err)
+{
+	bool must_copy = false, must_copy_again = false;
+	int rc = take_quick_steps(job, m, &must_copy, err);
+
+	if (rc != 0 || !must_copy || err == NULL)
+		return rc;
+	rc = carry_copy(job, w, m, err) ?: take_quick_steps(job, m, &must_copy_again, err);
+	return must_copy_again ? fail_for_missing_data(job, m, err) : rc;
 }
 
 /* The mirror of a removed volume is deleted. That of a forgotten one may be its last copy. */
@@ -216,7 +234,7 @@ int settle_run(struct job *job, struct worker *w, struct sw_error *err)
 			     ? sw_fail(err, not_saved.code, "%s", not_saved.msg)
 			     : copies_remove_file(path, err);
 	for (size_t i = 0; i < g->n_members && (rc == 0 || job->report->newer_epoch != 0); i++)
-		rc = settle_member(job, g->members[i], rc == 0 ? err : NULL) ?: rc;
+		rc = settle_member(job, w, g->members[i], rc == 0 ? err : NULL) ?: rc;
 	remove_leftovers(job);
 	settle_describe_mirror(job);
 	return rc;

@@ -10,6 +10,7 @@
 #include "proto/backup_rules.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
+#include "proto/volume_name.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -288,10 +289,14 @@ static int pick_snapshot(const struct cli *cli, const Pb__VolumeBackupsReply *r,
 
 static bool is_among(const char *name, char *const *names, size_t n)
 {
-	for (size_t i = 0; i < n; i++)
+	size_t n_corresponding = 0;
+
+	for (size_t i = 0; i < n; i++) {
 		if (sw_streq(names[i], name))
 			return true;
-	return false;
+		n_corresponding += anonymous_volumes_correspond(names[i], name);
+	}
+	return n_corresponding == 1;
 }
 
 /* Says what the restore does beyond what was asked for. Returns true if that needs consent. */

@@ -1,18 +1,17 @@
-/* `volume move`, `volume promote`, `volume adopt`, and the moves of `node update --with-data`. */
+/* `volume move`, `volume promote` and `volume adopt`. */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/wait.h"
 #include "proto/condition/legacy.h"
-#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/sync_state.h"
 #include "proto/volume_group.h"
 
 #include <stdio.h>
 
-enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, PROGRESS_LINE_MS = 10000, MOVES_MAX = 10000 };
+enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, PROGRESS_LINE_MS = 10000 };
 enum { ADVICE_PATIENCE_MS = 5000 }; /* longer than a node takes to report its data */
 
 static int poll_operation(struct cli *cli, uint64_t group_id, uint64_t operation_id,
@@ -186,7 +185,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 
 /* ---- move ---- */
 
-static int move(struct cli *cli, const char *volume, const char *node, struct sw_error *err)
+int volume_move(struct cli *cli, const char *volume, const char *node, struct sw_error *err)
 {
 	Pb__VolumeMoveRequest request = PB__VOLUME_MOVE_REQUEST__INIT;
 	sw_automsg Pb__VolumeReply *reply = NULL;
@@ -210,53 +209,7 @@ static int move(struct cli *cli, const char *volume, const char *node, struct sw
 int cmd_volume_move(struct cli *cli, struct sw_error *err)
 {
 	return volume_check_timeout(cli, err)
-		       ?: move(cli, cli->args[0], cli->n_args > 1 ? cli->args[1] : "", err);
-}
-
-static bool is_needed_by_tasks(const Pb__VolumeCopy *c, const struct object_list *services)
-{
-	for (size_t i = 0; i < c->n_users && !c->unchanged; i++)
-		if (tie_hold_at_risk(cli_find_by_id(services, c->users[i]->service_id),
-				     c->users[i]->slot, c->name) != HOLD_NONE)
-			return true;
-	return false;
-}
-
-/* Sets *ret to the name of data that must leave the node, or to NULL. */
-static int find_data_to_move(struct cli *cli, uint64_t node_id, char **ret, struct sw_error *err)
-{
-	sw_auto(object_list) struct object_list copies = {0}, services = {0};
-	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &copies, err)
-			 ?: cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
-
-	for (size_t i = 0; rc == 0 && *ret == NULL && i < copies.n_items; i++) {
-		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
-
-		if (c->node_id == node_id && member_name_is_valid(c->name) &&
-		    !sw_streq(tie_noun(c->name), "anonymous volume") &&
-		    (c->group_id != 0 || is_needed_by_tasks(c, &services)))
-			*ret = member_display_name(c->name);
-	}
-	return rc;
-}
-
-/* The node stays active meanwhile, so that the tasks of a move that fails can start on it again. */
-int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err)
-{
-	sw_automsg Pb__Node *n = NULL;
-	struct client *c;
-	int rc = cli_get_client(cli, &c, err) ?: client_get(c, PB__KIND__KIND_NODE, node, &n, err);
-
-	for (unsigned i = 0; rc == 0 && i < MOVES_MAX; i++) {
-		sw_autofree char *volume = NULL;
-
-		if ((rc = find_data_to_move(cli, n->id, &volume, err)) == 0 && volume == NULL)
-			return 0;
-		rc = rc ?: move(cli, volume, "", err);
-	}
-	if (rc == 0)
-		sw_fail(err, SW_ETOOBIG, "volumes keep arriving on it");
-	return sw_wrap(err, "%s has not been drained", node);
+		       ?: volume_move(cli, cli->args[0], cli->n_args > 1 ? cli->args[1] : "", err);
 }
 
 /* ---- promote and adopt ---- */

@@ -35,8 +35,11 @@
 	}
 /* Options for the relative paths that containers write to. */
 #define WRITABLE_SOURCE_OPTIONS                                                                    \
-	{"prune-files", 0, NULL,                                                                   \
-	 "Remove files that the project no longer has, even where containers have written"},       \
+	{"carry-data", 0, NULL,                                                                    \
+	 "Where a mount gets another source, copy the old one's files to it"},                     \
+		{"prune-files", 0, NULL,                                                           \
+		 "Remove files that the project no longer has, even where containers have "        \
+		 "written"},                                                                       \
 	{                                                                                          \
 		"reset", 0, "PATH",                                                                \
 			"Start a relative path over from the project, and keep what it held (can " \

@@ -14,7 +14,10 @@ const Pb__VolumeUsage *volume_find_usage(const Pb__NodeUsage *node, const char *
 /** Prints the size and age of each node's data under the names, and how to choose a copy. */
 int volume_compare_copies(struct cli *cli, char **names, size_t n,
 			  struct sw_error *err) SW_MUST_CHECK;
-/** Moves all of the node's volumes and directories that tasks use. */
+/** Moves a volume's group and follows that. If `node` is empty, the managers choose. */
+int volume_move(struct cli *cli, const char *volume, const char *node,
+		struct sw_error *err) SW_MUST_CHECK;
+/** Moves all of the node's data that tasks use. Moves nothing if some of it would be stranded. */
 int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err) SW_MUST_CHECK;
 /** Formats a time as "2026-12-28 02:30:00 UTC". */
 char *volume_format_time(int64_t time_ms, char out[32]);

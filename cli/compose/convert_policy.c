@@ -129,3 +129,17 @@ void convert_volume_policy(struct converter *c, const struct yaml_node *owner, c
 		}
 	msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, take_ptr(&p));
 }
+
+void convert_default_backup(struct converter *c)
+{
+	const struct compose_path path = {NULL, "x-swarm-backup", 0};
+	const struct yaml_node *backup = yaml_get(c->root, path.key);
+	Pb__VolumePolicy *p;
+
+	if (backup == NULL)
+		return;
+	p = msg_new(&pb__volume_policy__descriptor);
+	p->is_default = true;
+	p->backup = convert_backup(c, backup, &path);
+	msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, p);
+}

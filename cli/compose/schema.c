@@ -341,6 +341,8 @@ static const struct schema_key top_keys[] = {
 	{"configs", TYPE_NAMED_OBJECTS, SUBSECTION(config)},
 	{"include", TYPE_OBJECT_LIST, SUBSECTION(include), NORMALIZE(normalize_include), NULLABLE},
 	{"models", TYPE_ANY, REFUSE(NO_MODELS)},
+	{"x-swarm-backup", TYPE_OBJECT, SUBSECTION(backup),
+	 NOTE("extension: backs up all of the project's data")},
 };
 
 const struct schema_section schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),

@@ -326,6 +326,7 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	request.n_unselected = sw_strv_len(ret->omitted_services);
 	request.prune = options->prune;
 	request.dry_run = options->dry_run;
+	request.carry_data = cli_flag_is_on(cli, "carry-data");
 	/* This is about the whole stack. Named services have got new volumes in their specs. */
 	request.renew_anonymous_volumes =
 		cli_flag_is_on(cli, "renew-anon-volumes") && load.services == NULL;

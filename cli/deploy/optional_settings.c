@@ -168,20 +168,34 @@ static int warn_about_default_route(struct cli *cli, const Pb__StackSpec *spec,
 	return 0;
 }
 
-/* A manager of an earlier release would take the key for no standby at all. */
-static int check_sync_standbys(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *err)
+static int require_format(struct cli *cli, const char *feature, uint32_t version,
+			  struct sw_error *err)
 {
-	bool has_sync = false, unused;
+	bool unused;
 
-	for (size_t i = 0; i < spec->n_volume_policies; i++)
-		has_sync |= spec->volume_policies[i]->sync_size != 0;
-	if (has_sync && fetch_has_new_format(cli, &unused, err) != 0)
+	if (fetch_has_new_format(cli, &unused, err) != 0)
 		return err->code;
-	if (has_sync && cli->cluster_format < FORMAT_VERSION(0, 3))
+	if (cli->cluster_format < version)
 		return sw_fail(err, SW_EPRECOND,
-			       "a synchronous standby needs format version 0.3: see \"swarmctl "
-			       "cluster inspect\"");
+			       "%s needs format version %s: see \"swarmctl cluster inspect\"",
+			       feature, format_version_text(version).text);
 	return 0;
+}
+
+/* A manager of an earlier release would ignore these, and leave the data without protection. */
+static int check_data_settings(struct cli *cli, const Pb__StackSpec *spec, struct sw_error *err)
+{
+	int rc = 0;
+
+	if (cli_flag_is_on(cli, "carry-data"))
+		rc = require_format(cli, "--carry-data", FORMAT_VERSION(0, 4), err);
+	for (size_t i = 0; rc == 0 && i < spec->n_volume_policies; i++)
+		if (spec->volume_policies[i]->sync_size != 0)
+			rc = require_format(cli, "a synchronous standby", FORMAT_VERSION(0, 3),
+					    err);
+		else if (spec->volume_policies[i]->is_default)
+			rc = require_format(cli, "x-swarm-backup", FORMAT_VERSION(0, 4), err);
+	return rc;
 }
 
 int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struct sw_error *err)
@@ -224,5 +238,5 @@ int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struc
 		for (char **text = warnings; text != NULL && *text != NULL; text++)
 			cli_warn("service %s: %s", s->name, *text);
 	}
-	return check_sync_standbys(cli, spec, err) ?: warn_about_default_route(cli, spec, err);
+	return check_data_settings(cli, spec, err) ?: warn_about_default_route(cli, spec, err);
 }

@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
+#include "runtime/project/facts.h"
 
 #include <stdio.h>
 
@@ -184,6 +185,58 @@ static int decide_reset(const struct sending *s, struct source *source, struct s
 	return settle(source, source->type == SOURCE_MISSING ? DATA : SENT, "");
 }
 
+/* Data gets a warning only after an edit here, which its author expects to arrive. */
+static bool may_be_edited(const struct sending *s, const struct source *source)
+{
+	sw_automsg Pb__PathFacts *here =
+		source->type == SOURCE_DIRECTORY ? path_facts_of(source->path) : NULL;
+
+	return here == NULL || here->written_ms / 1000 >= s->deployed_ms / 1000;
+}
+
+/*
+ * Whether a file that stayed on its node, as after `adopt`, is really the project's: containers only
+ * read it, or it is the same text as here and none has written to it. Fetch the copies first.
+ */
+static bool is_configuration(const struct sending *s, const struct source *source,
+			     const Pb__ProjectSource *record)
+{
+	sw_automsg Pb__PathFacts *here = path_facts_of(source->path);
+	size_t n_same = 0;
+
+	if (here == NULL || here->text_digest.len == 0 || find_outer(s, source) != NULL ||
+	    (s->local_node_id != 0 && sw_path_equal(record->host_path, source->path)))
+		return false;
+	if (!source->is_written)
+		return true;
+	for (size_t i = 0; i < s->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->copies.items[i];
+		sw_automsg Pb__PathFacts *there = NULL;
+
+		if (!sw_path_equal(copy->name, record->host_path))
+			continue;
+		there = project_examine_path(s->cli, copy->node_id, copy->name);
+		if (there == NULL || there->written_ms >= s->cluster->project->created_ms ||
+		    there->text_digest.len != here->text_digest.len ||
+		    memcmp(there->text_digest.data, here->text_digest.data,
+			   here->text_digest.len) != 0)
+			return false;
+		n_same++;
+	}
+	return n_same > 0;
+}
+
+static int decide_host_file(struct sending *s, struct source *source,
+			    const Pb__ProjectSource *record, struct sw_error *err)
+{
+	if (sending_fetch_copies(s, err) != 0)
+		return err->code;
+	if (!is_configuration(s, source, record))
+		return follow_record(source, record);
+	source->needs_record = true;
+	return settle(source, SENT, "");
+}
+
 static int decide(struct sending *s, struct source *source, struct sw_error *err)
 {
 	const Pb__ProjectSource *record = source_find_record(s, source->name);
@@ -201,10 +254,15 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 	if (restored != NULL && source->type != SOURCE_FILE)
 		return decide_restored(s, source, record, restored->node_id, err);
 	source->is_recorded = record != NULL;
+	if (record != NULL && record->kind == HOST && source->type == SOURCE_FILE)
+		return decide_host_file(s, source, record, err);
 	/* A file that was forgotten at the first deploy is no data directory. */
-	if (record != NULL && record->kind != SENT &&
-	    (record->kind == HOST || source->type != SOURCE_FILE))
-		return follow_record(source, record);
+	if (record != NULL && record->kind != SENT && source->type != SOURCE_FILE)
+		return may_be_edited(s, source) ? follow_record(source, record)
+						: settle(source, record->kind, record->host_path);
+	/* The path that an adopted service has read until now must not hide the project's file. */
+	if (record == NULL && outer == NULL && !source->is_written && source->type == SOURCE_FILE)
+		host_path = source->path;
 	source->needs_record = source->is_written && (record == NULL || record->kind != SENT);
 	if (record == NULL && outer != NULL && outer->kind != SENT && source->type != SOURCE_FILE) {
 		source->kind = outer->kind;

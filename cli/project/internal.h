@@ -53,6 +53,7 @@ struct sending {
 	bool dry_run;
 	Pb__ProjectGetReply *cluster;
 	uint64_t stack_id;           /* 0 if the stack does not exist */
+	int64_t deployed_ms;         /* when it last changed */
 	struct object_list services; /* the stack's, as deployed */
 	struct object_list copies;   /* the records of where data is */
 	bool has_services, has_copies;

@@ -94,6 +94,7 @@ int sending_fetch_services(struct sending *s, struct sw_error *err)
 	if (rc != 0 || !sw_streq(stack->name, s->stack->name)) /* a prefix of an ID matches too */
 		return rc == SW_ENOTFOUND ? 0 : rc;
 	s->stack_id = stack->id;
+	s->deployed_ms = stack->updated_ms;
 	return cli_fetch_filtered(s->cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &s->services,
 				  err);
 }

@@ -4,6 +4,7 @@
 #include "cli/client/cli.h"
 #include "cli/client/watch.h"
 #include "cli/compose/compose.h"
+#include "proto/project.pb-c.h"
 
 /** What one deploy knows of its project. */
 struct sending;
@@ -40,3 +41,5 @@ int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply,
 void project_print_notices(const struct watch *state);
 /** Starts the first reads of project_send (see client_call_ahead). */
 void project_read_ahead(struct client *c, const struct compose_result *stack);
+/** Returns NULL if the node does not answer, or lacks the path. The caller frees the result. */
+Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path);

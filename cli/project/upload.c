@@ -29,6 +29,20 @@ Pb__ProjectPutReply *probe_node_path(const struct sending *s, uint64_t node_id, 
 		       : NULL;
 }
 
+Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path)
+{
+	Pb__ProjectPutRequest request = PB__PROJECT_PUT_REQUEST__INIT;
+	sw_automsg Pb__ProjectPutReply *reply = NULL;
+	struct sw_error ignored;
+
+	request.node_id = node_id;
+	request.probe_path = (char *)path;
+	request.examine = true;
+	if (cli_call_rpc(cli, METHOD_ProjectPut, &request.base, &reply, &ignored) != 0)
+		return NULL;
+	return take_ptr(&reply->path);
+}
+
 static int compare_ids(const void *a, const void *b)
 {
 	return memcmp(a, b, BLOB_ID_SIZE);

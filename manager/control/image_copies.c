@@ -1,6 +1,7 @@
 /*
  * Has a second node fetch each image that a Compose project uses, if it was built in the cluster.
- * No registry has such an image, so without that copy its tasks could not leave a lost node.
+ * No registry has such an image, so without that copy its tasks could not leave a lost node. The same
+ * goes for any service's image whose only node is drained, since that node may be about to go.
  */
 #include "manager/control/internal.h"
 
@@ -21,7 +22,12 @@ static bool is_up(const Pb__Node *n)
 	       n->description->platform != NULL;
 }
 
-static const Pb__Node *find_only_holder(const struct store *s, const Pb__Image *image)
+static bool is_drained(const Pb__Node *n)
+{
+	return n != NULL && n->spec->availability == PB__AVAILABILITY__DRAIN;
+}
+
+const Pb__Node *ctl_only_holder_of(const struct store *s, const Pb__Image *image)
 {
 	const Pb__Node *holder = NULL;
 
@@ -64,17 +70,17 @@ static void pull_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	sw_refcount_release(&c->refcount);
 }
 
-static void copy_if_needed(struct control *c, const char *name)
+static void copy_if_needed(struct control *c, const char *name, bool only_if_drained)
 {
 	static const struct rpc_stream_ops ops = {.on_end = pull_on_end};
 	const Pb__Image *image = ctl_find_image(c->env.store, name);
 	const Pb__Node *holder =
-		image != NULL && image->local ? find_only_holder(c->env.store, image) : NULL;
+		image != NULL && image->local ? ctl_only_holder_of(c->env.store, image) : NULL;
 	const Pb__Node *node = holder != NULL ? choose_node(c, holder) : NULL;
 	Pb__ImagePullRequest request = PB__IMAGE_PULL_REQUEST__INIT;
 	struct rpc_stream *s;
 
-	if (node == NULL)
+	if (node == NULL || (only_if_drained && !is_drained(holder)))
 		return;
 	request.reference = (char *)name;
 	c->n_image_pulls++;
@@ -88,7 +94,8 @@ static void image_copies_on_timer(struct sw_timer *timer)
 {
 	struct control *c = container_of(timer, struct control, image_copies_timer);
 	struct sw_error no_leader = {0};
-	struct sw_strmap seen = {0};
+	struct sw_strmap seen[2] = {0}; /* by whether the service follows Compose's rules */
+	bool has_drained = false;
 	const char *name;
 	struct store_iter it = {0};
 
@@ -96,16 +103,21 @@ static void image_copies_on_timer(struct sw_timer *timer)
 	if (c->env.leader_channel != NULL &&
 	    (c->env.leader_channel(c->env.arg, &no_leader) != NULL || no_leader.code != 0))
 		return;
+	for (const struct store_object *o;
+	     (o = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		has_drained |= is_drained((const Pb__Node *)o);
+	it = (struct store_iter){0};
 	for (const Pb__Service *s; c->n_image_pulls < PULLS_MAX &&
 				   (s = (const Pb__Service *)store_next(
 					    c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
 		for (size_t i = 0;
-		     !s->removing && spec_follows_compose(s->spec) &&
+		     !s->removing && (has_drained || spec_follows_compose(s->spec)) &&
 		     (name = container_nth_image(s->spec->task->container, i)) != NULL;
 		     i++)
-			if (sw_strmap_set(&seen, name, c) == NULL)
-				copy_if_needed(c, name);
-	sw_strmap_fini(&seen, NULL);
+			if (sw_strmap_set(&seen[spec_follows_compose(s->spec)], name, c) == NULL)
+				copy_if_needed(c, name, !spec_follows_compose(s->spec));
+	sw_strmap_fini(&seen[false], NULL);
+	sw_strmap_fini(&seen[true], NULL);
 }
 
 void ctl_image_copies_init(struct control *c)
@@ -115,11 +127,14 @@ void ctl_image_copies_init(struct control *c)
 
 void ctl_image_copies_on_change(struct control *c, const struct store_change *change)
 {
-	bool is_relevant = change->kind == PB__KIND__KIND_NODE
-				   ? is_up((const Pb__Node *)change->old) !=
-					     is_up((const Pb__Node *)change->new)
-				   : change->kind == PB__KIND__KIND_STACK && change->new != NULL;
+	bool is_relevant = change->kind == PB__KIND__KIND_STACK && change->new != NULL;
 
+	if (change->kind == PB__KIND__KIND_NODE) {
+		const Pb__Node *old = (const Pb__Node *)change->old,
+			       *new = (const Pb__Node *)change->new;
+
+		is_relevant = is_up(old) != is_up(new) || is_drained(old) != is_drained(new);
+	}
 	if (is_relevant && !c->image_copies_are_due && c->n_image_pulls == 0)
 		sw_timer_set(&c->image_copies_timer, DELAY_MS);
 	c->image_copies_are_due |= is_relevant;

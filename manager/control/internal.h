@@ -477,6 +477,16 @@ ctl_build_tx_fn ctl_tx_for_volume_forget;
 ctl_build_tx_fn ctl_tx_for_volume_move;
 ctl_build_tx_fn ctl_tx_for_volume_promote;
 ctl_build_tx_fn ctl_tx_for_volume_adopt;
+/** Returns a warning if the mount's data is not on one node's disk, or NULL. The caller frees it. */
+char *ctl_describe_scattered_data(const Pb__StackSpec *spec, const Pb__ServiceSpec *s,
+				  const Pb__Mount *m);
+ctl_build_tx_fn ctl_tx_for_volume_take_over;
+/** Iterates over the backup targets that are directories on the node. */
+const Pb__BackupTarget *ctl_next_repository_on(const struct store *s, uint64_t node_id,
+					       struct store_iter *it);
+/** Returns the one node that is up and has the image, or NULL if there are none or several. */
+const Pb__Node *ctl_only_holder_of(const struct store *s, const Pb__Image *image);
+void ctl_on_data_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 ctl_build_tx_fn ctl_tx_for_volume_backup;
 ctl_build_tx_fn ctl_tx_for_volume_restore;
 ctl_build_tx_fn ctl_tx_for_backup_target_set;

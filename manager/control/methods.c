@@ -41,7 +41,7 @@ enum {
 	VIEWER_READS = READ_BIT(cluster_get) | READ_BIT(list) | READ_BIT(watch) |
 		       READ_BIT(overview) | READ_BIT(explain) | READ_BIT(quorum) |
 		       READ_BIT(service_logs) | READ_BIT(http_list) | READ_BIT(volume_status) |
-		       READ_BIT(image_resolve),
+		       READ_BIT(image_resolve) | READ_BIT(data_list),
 	MANAGER_READS = READ_BIT(quorum),
 };
 #define READ_ROLES(snake_name)                                                          \

@@ -162,6 +162,19 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 	return rc;
 }
 
+static int check_has_no_backups(const struct store *s, const Pb__Node *n, struct sw_error *err)
+{
+	const Pb__BackupTarget *t = ctl_next_repository_on(s, n->id, &(struct store_iter){0});
+
+	if (t != NULL)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"node %s has the backups of the target %s, in %.200s: give the target "
+			"another place (swarmctl backup-target create --replace), or use --force",
+			row_node_name(s, n->id), t->spec->name, t->spec->repository);
+	return 0;
+}
+
 int ctl_tx_for_node_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			   ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -182,15 +195,18 @@ int ctl_tx_for_node_remove(struct control *c, struct store_tx *tx, const Protobu
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is a manager: demote it first (swarmctl node demote %s)",
 			       store_object_name(PB__KIND__KIND_NODE, object), r->ref);
-	if (node->state == PB__NODE_STATE__NODE_READY && !r->force)
+	/* These come first, or the advice to use --force would hide what that gives up. */
+	rc = remove_volume_copies(c, tx, node, r->force, err);
+	if (rc != 0 || (!r->force && (rc = check_has_no_backups(c->env.store, node, err)) != 0))
+		return rc;
+	bool is_retired = r->is_retired && node->spec->availability == PB__AVAILABILITY__DRAIN;
+
+	if (node->state == PB__NODE_STATE__NODE_READY && !r->force && !is_retired)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"node %s is still up: make it leave the cluster, stop its agent, or use "
 			"--force",
 			store_object_name(PB__KIND__KIND_NODE, object));
-	rc = remove_volume_copies(c, tx, node, r->force, err);
-	if (rc != 0)
-		return rc;
 	revoke_certificate(c, tx, node->id);
 	store_tx_remove(tx, PB__KIND__KIND_NODE, node->id);
 	return 0;

@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/certs/requests.h"
+#include "manager/control/take_over.h"
+#include "manager/volumes/remounts.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -144,6 +146,7 @@ int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec, struct s
 	if (rc != 0)
 		return rc;
 	resolve_volumes(tx, c);
+	take_over_redirect(tx, msg_kv_get(spec->labels, spec->n_labels, STACK_LABEL), spec);
 	for (size_t i = 0; i < t->n_networks; i++)
 		if (resolve_network(tx, t->networks[i]) != 0)
 			return sw_fail(err, SW_ENOTFOUND, "service %s: no such network: %s",
@@ -554,6 +557,7 @@ static void warn_about_service(const struct control *c, const struct store_tx *t
 
 	if (grants != NULL)
 		msg_add_str(&reply->warnings, &reply->n_warnings, grants);
+	remounts_warn(tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);
 	sched_add_data_warnings(leader_get_scheduler(c->env.leader), tx, &reply->id, 1,
 				&reply->warnings, &reply->n_warnings);
 	http_add_warnings(tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);

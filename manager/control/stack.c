@@ -13,7 +13,9 @@
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/service_action.h"
+#include "manager/control/take_over.h"
 #include "manager/control/unselected.h"
+#include "manager/volumes/remounts.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -388,14 +390,37 @@ static void report_removed_routes(struct deployment *d)
 		add_reply_line(&d->reply->removed, &d->reply->n_removed, "route", routes[i]);
 }
 
+/* The caller frees the result. */
+static uint64_t *list_service_ids(const struct deployment *d, size_t *ret_n)
+{
+	uint64_t *ids = sw_new_n(uint64_t, d->spec->n_services + 1);
+
+	*ret_n = 0;
+	for (size_t i = 0; i < d->spec->n_services; i++)
+		*ret_n += ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE,
+					   d->spec->services[i]->name, &ids[*ret_n]) == 0;
+	return ids;
+}
+
+static int carry_data(struct deployment *d, struct sw_error *err)
+{
+	size_t n, n_notes = d->reply->n_notes;
+	sw_autofree uint64_t *ids = list_service_ids(d, &n);
+	int rc = remounts_carry(d->tx, ids, n, &d->reply->notes, &d->reply->n_notes, err);
+
+	if (d->reply->n_notes == n_notes)
+		msg_add_str(
+			&d->reply->warnings, &d->reply->n_warnings,
+			"--carry-data: nothing is copied, because no mount has left data behind");
+	return rc;
+}
+
 static void warn_about_services(struct deployment *d)
 {
-	sw_autofree uint64_t *ids = sw_new_n(uint64_t, d->spec->n_services + 1);
-	size_t n = 0;
+	size_t n;
+	sw_autofree uint64_t *ids = list_service_ids(d, &n);
 
-	for (size_t i = 0; i < d->spec->n_services; i++)
-		n += ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, d->spec->services[i]->name,
-				      &ids[n]) == 0;
+	remounts_warn(d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
 	sched_add_data_warnings(leader_get_scheduler(d->control->env.leader), d->tx, ids, n,
 				&d->reply->warnings, &d->reply->n_warnings);
 	http_add_warnings(d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
@@ -530,7 +555,10 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	d.stack_id = old != NULL ? old->id : ctl_new_id(c);
 	d.prune = r->prune && old != NULL;
 	d.renew_anonymous_volumes = r->renew_anonymous_volumes;
+	take_over_redirect_stack(tx, spec);
 	rc = apply_objects(&d, err);
+	if (rc == 0 && r->carry_data)
+		rc = carry_data(&d, err);
 	free(d.replacements);
 	/* A deploy from another checkout is recorded, but is no change to the stack. */
 	reply->changed = old == NULL || !store_tx_is_empty(tx);

@@ -4,6 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/sched/anonymous.h"
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/requests.h"
@@ -63,7 +64,7 @@ void ctl_renew_anonymous_volumes(const struct store *s, const Pb__Service *old,
 	 * A global service's volumes are not on record, so it may have some. The Raft index is a
 	 * number that no earlier generation has had, not even one that was rolled back.
 	 */
-	if (old->spec->mode == PB__SERVICE_MODE__GLOBAL ||
+	if (old->spec->mode == PB__SERVICE_MODE__GLOBAL || old->n_anonymous_targets > 0 ||
 	    store_next_volume_copy(s, name, &it) != NULL)
 		new_spec->task->anonymous_volume_generation = old->version;
 }
@@ -255,6 +256,24 @@ static int find_declared_volume(const struct store *s, const char *ref,
 	return rc;
 }
 
+/* Whether a slot that still exists mounts the anonymous volume. */
+static bool is_held(const struct store_tx *tx, const char *name)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *copy; (copy = copies_next(tx, name, &it)) != NULL;)
+		for (size_t i = 0; i < copy->n_users; i++) {
+			const Pb__VolumeUser *u = copy->users[i];
+			const Pb__Service *s =
+				store_tx_get(tx, PB__KIND__KIND_SERVICE, u->service_id);
+
+			if (tie_hold_on_slot(s, u->slot, name) != HOLD_NONE &&
+			    u->slot <= s->spec->replicas && service_keeps_anonymous_volume(s))
+				return true;
+		}
+	return false;
+}
+
 int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -272,6 +291,13 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 			       "%.200s is a path on a host, which Swarm never deletes: to drop its "
 			       "record, use \"swarmctl volume forget\"",
 			       ref);
+	/* A prune also names a volume that a task has left on one node, and uses on another. */
+	if (keeper != NULL && is_held(tx, name)) {
+		if (remove_copy_records(c, tx, name, is_left_behind_on_live_node) == 0)
+			return sw_fail(err, SW_EPRECOND, "volume %s is kept for service %s", name,
+				       keeper->spec->name);
+		return check_no_task_awaits(c, name, err);
+	}
 	if (rc == 0 || rc == SW_ENOTFOUND) {
 		int in_use_rc =
 			ctl_check_volume_unused(c, name, err) ?: volumes_discard(tx, name, err);
@@ -294,6 +320,20 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 	return 0;
 }
 
+static size_t forget_anonymous_volumes(struct control *c, struct store_tx *tx,
+				       const char *common_name)
+{
+	sw_autostrv char **names = NULL;
+	uint64_t service_id;
+	size_t n = 0;
+
+	if (sw_id_parse(strchr(common_name, '-') + 1, &service_id))
+		names = anonymous_list_recorded(c->env.store, service_id);
+	for (char **name = names; name != NULL && *name != NULL; name++)
+		n += remove_copy_records(c, tx, *name, is_obstacle);
+	return n;
+}
+
 int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -302,6 +342,8 @@ int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const Proto
 	size_t n_records = remove_copy_records(c, tx, name, is_obstacle);
 
 	(void)reply;
+	if (tie_is_unnamed(name)) /* it stands for all of the service's anonymous volumes */
+		n_records += forget_anonymous_volumes(c, tx, name);
 	if (n_records + forget_claims(c, tx, name) == 0)
 		return sw_fail(err, SW_ENOTFOUND,
 			       "%s \"%s\" has no data on any node that is down, drained or paused",

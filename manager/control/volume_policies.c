@@ -40,7 +40,8 @@ static int check_mount(const Pb__ServiceSpec *s, const Pb__Mount *m, struct sw_e
 		return sw_fail(err, SW_EINVAL,
 			       "it is not a directory that Swarm creates for the stack, so other "
 			       "programs may "
-			       "use it: keep the data in a named volume");
+			       "use it: run \"swarmctl volume take-over\" first, or keep the data "
+			       "in a named volume");
 	if (m->n_driver_opts > 0 || (*m->driver != 0 && !sw_streq(m->driver, "local")))
 		return sw_fail(err, SW_EINVAL, "it has a driver or driver options");
 	if (strstr(m->source, ".Node") != NULL && strstr(m->source, "{{") != NULL)
@@ -98,6 +99,27 @@ static int check_policy(const struct control *c, const Pb__StackSpec *spec,
 		       : 0;
 }
 
+static int check_default_policy(const struct control *c, const Pb__VolumePolicy *p,
+				struct sw_error *err)
+{
+	if (p->backup == NULL || *p->source != 0 ||
+	    (p->standby_every_ms | p->sync_size | p->max_pause_ms) != 0)
+		return sw_fail(err, SW_EINVAL, "expected a backup, and nothing else");
+	return check_backup_policy(c, p->backup, err);
+}
+
+char *ctl_describe_scattered_data(const Pb__StackSpec *spec, const Pb__ServiceSpec *s,
+				  const Pb__Mount *m)
+{
+	struct sw_error why;
+
+	if (m->read_only || m->cache || *m->source == 0 ||
+	    (m->project != NULL ? m->project->is_file : m->type != PB__MOUNT_TYPE__MOUNT_VOLUME) ||
+	    check_users(spec, &(Pb__VolumePolicy){.source = m->source}, &why) == 0)
+		return NULL;
+	return sw_asprintf("x-swarm-backup can't cover %s of %s: %s", m->target, s->name, why.msg);
+}
+
 int ctl_check_volume_policies(const struct control *c, const Pb__StackSpec *spec,
 			      struct sw_error *err)
 {
@@ -105,6 +127,11 @@ int ctl_check_volume_policies(const struct control *c, const Pb__StackSpec *spec
 		const char *source = spec->volume_policies[i]->source;
 		sw_autofree char *name = member_display_name(source);
 
+		if (spec->volume_policies[i]->is_default) {
+			if (check_default_policy(c, spec->volume_policies[i], err) != 0)
+				return sw_wrap(err, "x-swarm-backup");
+			continue;
+		}
 		if (check_policy(c, spec, spec->volume_policies[i], err) != 0)
 			return sw_wrap(err, "%s %.200s", *source == '/' ? "directory" : "volume",
 				       name);
@@ -152,14 +179,16 @@ void ctl_put_volume_policies(const struct store_tx *tx, const Pb__StackSpec *spe
 	for (size_t i = stack->n_volume_policies; i-- > 0;) {
 		Pb__VolumePolicy *p = stack->volume_policies[i];
 
-		if (spec_mounts(spec, p->source) || !stack_mounts(tx, stack->id, p->source)) {
+		if (p->is_default || spec_mounts(spec, p->source) ||
+		    !stack_mounts(tx, stack->id, p->source)) {
 			stack->volume_policies[i] =
 				stack->volume_policies[--stack->n_volume_policies];
 			msg_free(&p->base);
 		}
 	}
 	for (size_t i = 0; i < spec->n_volume_policies; i++)
-		if (spec_mounts(spec, spec->volume_policies[i]->source))
+		if (spec->volume_policies[i]->is_default ||
+		    spec_mounts(spec, spec->volume_policies[i]->source))
 			msg_add(&stack->volume_policies, &stack->n_volume_policies,
 				msg_clone(&spec->volume_policies[i]->base));
 	if (stack->n_volume_policies > 0)

@@ -46,7 +46,8 @@ static void add_policies_of(struct cover *c, const struct view *v, const Pb__Ser
 	if (s->stack_id != stack->id)
 		stack = store_tx_get(v->tx, PB__KIND__KIND_STACK, s->stack_id);
 	for (size_t i = 0; stack != NULL && i < stack->n_volume_policies; i++)
-		if (ctl_service_mounts(s->spec, stack->volume_policies[i]->source))
+		if (!stack->volume_policies[i]->is_default &&
+		    ctl_service_mounts(s->spec, stack->volume_policies[i]->source))
 			add_policy(c, stack->volume_policies[i]);
 }
 
@@ -57,6 +58,7 @@ static struct cover find_cover(const struct view *v, const Pb__Service *s)
 	for (size_t i = 0; i < c.services.n; i++)
 		if (!c.services.members[i].service->one_off)
 			add_policies_of(&c, v, c.services.members[i].service);
+	c.backup = c.backup ?: members_default_policy(v->stack);
 	return c;
 }
 
@@ -88,10 +90,12 @@ static void warn_about_left_out(const struct view *v, const Pb__Service *s, cons
 {
 	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(LEFT_OUT_MAX_BYTES);
 	const Pb__VolumePolicy *p = c->backup ?: c->standby;
-	sw_autofree char *name = p != NULL ? member_display_name(p->source) : NULL;
+	sw_autofree char *name = NULL;
 
-	if (p != NULL)
-		left_out_add_service(v->tx, s, /* is_forecast */ true, &list);
+	if (p == NULL)
+		return;
+	name = member_display_name(p->is_default ? "the project" : p->source);
+	left_out_add_service(v->tx, s, /* is_forecast */ true, &list);
 	if (list.len > 0)
 		add_warning(reply, sw_asprintf("the %s of %s will leave out %s: " LEFT_OUT_ADVICE,
 					       describe_keys(c->backup != NULL, c->standby != NULL),
@@ -176,6 +180,17 @@ static int review_service(const struct view *before, const struct view *after, c
 	return 0;
 }
 
+static void warn_about_scattered_data(const Pb__StackSpec *spec, const Pb__ServiceSpec *s,
+				      Pb__StackApplyReply *reply)
+{
+	for (size_t i = 0; i < s->task->container->n_mounts; i++) {
+		char *text = ctl_describe_scattered_data(spec, s, s->task->container->mounts[i]);
+
+		if (text != NULL)
+			add_warning(reply, text);
+	}
+}
+
 int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
 			       Pb__StackApplyReply *reply, struct sw_error *err)
 {
@@ -194,6 +209,8 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 	for (size_t i = 0; rc == 0 && i < spec->n_services; i++) {
 		uint64_t id;
 
+		if (members_default_policy(stack) != NULL)
+			warn_about_scattered_data(spec, spec->services[i], reply);
 		if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, spec->services[i]->name, &id) == 0)
 			rc = review_service(
 				&(struct view){unchanged, old}, &(struct view){tx, stack},

@@ -13,6 +13,7 @@
 #include "proto/condition/task.h"
 #include "proto/format_version.h"
 #include "proto/http_route.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
 #include "proto/registry_login.h"
@@ -569,6 +570,33 @@ static void unref_revision(struct agent_session *s, uint64_t id)
 		ordered_map_remove(&s->revision_refs, ordered_map_id_key(id));
 }
 
+static bool has_kept_data_in(const struct store *store, const Pb__Task *t, const char *path)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(store, path, &it)) != NULL;)
+		for (size_t i = 0; c->node_id == t->node_id && i < c->n_users; i++)
+			if (c->users[i]->service_id == t->service_id &&
+			    c->users[i]->slot == t->slot)
+				return true;
+	return false;
+}
+
+/* Names the data that the node must guard, and can't tell from the task's spec. */
+static void add_known_data(const struct store *store, const Pb__Service *service, const Pb__Task *t,
+			   Pb__TaskAssignment *a)
+{
+	const Pb__Revision *r = store_revision(store, t->revision_id);
+	sw_auto(ties) struct ties ties = ties_of_task(service, r != NULL ? r->task : NULL, t);
+
+	for (const struct tie *tie = ties.items; tie < ties.items + ties.n; tie++)
+		if (tie->kind == TIE_ANONYMOUS && tie->target != NULL)
+			msg_add_str(&a->anonymous_volumes, &a->n_anonymous_volumes, tie->name);
+		else if (tie->hold == HOLD_HARD && tie_is_host_path(tie->name) &&
+			 has_kept_data_in(store, t, tie->name))
+			msg_add_str(&a->host_data, &a->n_host_data, tie->name);
+}
+
 /*
  * Adds a task to the message. A task is sent even if it has already ended, so that the agent does
  * not delete the data that the task left on the node.
@@ -589,6 +617,7 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 		msg_set_str(&assignment->service_name, service->spec->name);
 		add_route_ports(store_http_site(store, service->id), assignment);
 		add_awaited_ports(store, service, t, assignment);
+		add_known_data(store, service, t, assignment);
 		for (size_t i = 0; i < service->spec->n_depends_on; i++)
 			msg_add_str(&assignment->depends_on, &assignment->n_depends_on,
 				    service->spec->depends_on[i]->service);

@@ -29,6 +29,7 @@ static bool can_overlap(const struct service_view *v)
 	sw_autofree char *anonymous = tie_name_for_anonymous_volumes(v->service->id);
 
 	return !spec_tasks_compete(v->service->spec) &&
+	       !service_keeps_anonymous_volume(v->service) &&
 	       spec_writable_mount(v->service->spec) == NULL &&
 	       store_next_volume_copy(v->orch->store, anonymous, &(struct store_iter){0}) == NULL;
 }

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/sched/anonymous.h"
 #include "manager/sched/holders.h"
 #include "manager/store/events.h"
 #include "proto/format_version.h"
@@ -218,6 +219,15 @@ static bool agent_reports_data(const struct sighting *s)
 	       n->description->format_version >= FORMAT_VERSION(0, 2);
 }
 
+/* A node of release 0.3 does not say where. */
+static bool has_volume_at(const Pb__TaskData *data, const char *target)
+{
+	for (size_t i = 0; i < data->n_anonymous_targets; i++)
+		if (sw_streq(data->anonymous_targets[i], target))
+			return true;
+	return data->has_anonymous_volumes && data->n_anonymous_targets == 0;
+}
+
 static enum locality locality_of(const struct sighting *s, const struct tie *tie)
 {
 	if (tie->kind == TIE_VOLUME)
@@ -225,6 +235,10 @@ static enum locality locality_of(const struct sighting *s, const struct tie *tie
 	if (tie->kind == TIE_ANONYMOUS) {
 		if (s->data == NULL)
 			return LOCALITY_UNKNOWN;
+		/* The record of a volume that this task lacks stays, for a rollback. */
+		if (tie->target != NULL)
+			return has_volume_at(s->data, tie->target) ? LOCALITY_ON_NODE
+								   : LOCALITY_UNKNOWN;
 		return s->data->has_anonymous_volumes ? LOCALITY_ON_NODE : LOCALITY_NOT_ON_NODE;
 	}
 	if (tie->hold == HOLD_NONE || (s->data == NULL && !s->is_first && agent_reports_data(s)))
@@ -274,7 +288,7 @@ static void record_tie(const struct sighting *s, const Pb__TaskSpec *spec, const
 void copies_record_status(struct store_tx *tx, const Pb__Task *t, const Pb__TaskStatus *status)
 {
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
-	const struct sighting s = {
+	struct sighting s = {
 		.tx = tx,
 		.service = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id),
 		.task = t,
@@ -287,6 +301,8 @@ void copies_record_status(struct store_tx *tx, const Pb__Task *t, const Pb__Task
 	if (r == NULL || s.service == NULL ||
 	    (s.is_first ? !task_state_info(status->state)->started : !task_counts_as_replica(t)))
 		return;
+	anonymous_learn_targets(tx, t, s.data);
+	s.service = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	ties = ties_of_task(s.service, r->task, t);
 	for (size_t i = 0; i < ties.n; i++)
 		record_tie(&s, r->task, &ties.items[i]);
@@ -321,13 +337,26 @@ void copies_record_found(struct store_tx *tx, const Pb__Service *service, const 
 		add_user(&s, path, volume_copy_id(path, node_id), /* is_unchanged */ false);
 }
 
-void copies_record_placed(struct store_tx *tx, const Pb__Service *service, const Pb__Task *t,
-			  const char *name)
+Pb__VolumeCopy *copies_record_placed(struct store_tx *tx, const Pb__Service *service,
+				     const Pb__Task *t, const char *name)
 {
 	uint64_t id = volume_copy_id(name, t->node_id);
+	Pb__VolumeCopy *c;
 
 	add_user(&(struct sighting){tx, service, t}, name, id, /* is_unchanged */ false);
-	((Pb__VolumeCopy *)store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, id))->unchanged = false;
+	c = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, id);
+	c->unchanged = false;
+	return c;
+}
+
+/* A group's member stays until it is pruned, which deletes its mirrors too. */
+static void forget_unless_in_group(struct store_tx *tx, const char *name)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
+		if (c->group_id == 0)
+			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
 }
 
 void copies_forget_deleted_services(struct store_tx *tx)
@@ -336,13 +365,14 @@ void copies_forget_deleted_services(struct store_tx *tx)
 	struct store_change change;
 
 	while (store_tx_next_change(tx, PB__KIND__KIND_SERVICE, &it, &change)) {
-		sw_autofree char *name =
-			change.new == NULL ? tie_name_for_anonymous_volumes(change.id) : NULL;
-		struct copy_iter copy_it = {0};
+		if (change.new != NULL)
+			continue;
+		sw_autofree char *common = tie_name_for_anonymous_volumes(change.id);
+		sw_autostrv char **names = sw_strv_add(
+			anonymous_list_recorded(store_tx_get_store(tx), change.id), common);
 
-		for (const Pb__VolumeCopy *c;
-		     name != NULL && (c = copies_next(tx, name, &copy_it)) != NULL;)
-			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
+		for (char **name = names; *name != NULL; name++)
+			forget_unless_in_group(tx, *name);
 	}
 }
 

@@ -38,8 +38,8 @@ void copies_record_changes(struct store_tx *tx, const Pb__Task *t, const Pb__Tas
 void copies_record_found(struct store_tx *tx, const Pb__Service *service, const char *path,
 			 uint64_t node_id);
 /** Records that a task which has yet to start is going to write to `name` on its node. */
-void copies_record_placed(struct store_tx *tx, const Pb__Service *service, const Pb__Task *t,
-			  const char *name);
+Pb__VolumeCopy *copies_record_placed(struct store_tx *tx, const Pb__Service *service,
+				     const Pb__Task *t, const char *name);
 /** Removes the records of anonymous volumes for the services that the transaction deletes. */
 void copies_forget_deleted_services(struct store_tx *tx);
 

@@ -590,8 +590,7 @@ char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_
 				 *forget = tie_command("forget", h->volume);
 		struct sw_buf b = SW_BUF_INIT(16384);
 
-		if (member_name_is_valid(h->volume) &&
-		    !sw_streq(tie_noun(h->volume), "anonymous volume"))
+		if (member_name_is_valid(h->volume) && !tie_is_unnamed(h->volume))
 			sw_buf_addf(&b, "To take the data to another node, run: %s", move);
 		if (n->node->spec->availability != PB__AVAILABILITY__ACTIVE)
 			sw_buf_addf(&b, "%sTo start with an empty %s elsewhere, run: %s",

@@ -170,36 +170,6 @@ static void check_start_first(struct review *r, const Pb__Service *service)
 	}
 }
 
-/* A relative path such as ./data changes when the stack is deployed from another directory. */
-static void check_changed_paths(struct review *r, const Pb__Service *service)
-{
-	const Pb__Service *old = store_service(r->sched->store, service->id);
-	sw_auto(ties) struct ties before = {0}, after = ties_of_slot(service, 1);
-
-	if (old == NULL)
-		return;
-	before = ties_of_slot(old, 1);
-	for (size_t i = 0; i < before.n; i++) {
-		const struct tie *tie = &before.items[i];
-		const struct node_info *n =
-			tie->kind == TIE_DIRECTORY && ties_find(&after, tie->name) == NULL
-				? find_data(r, old, 1, tie)
-				: NULL;
-
-		for (size_t k = 0; n != NULL && k < after.n; k++)
-			if (after.items[k].kind == TIE_DIRECTORY &&
-			    sw_streq(old->spec->task->container->mounts[tie->mount_index]->target,
-				     service->spec->task->container
-					     ->mounts[after.items[k].mount_index]
-					     ->target))
-				warn(r, service,
-				     sw_asprintf("it now mounts \"%s\", but its files are in "
-						 "\"%s\" on %s",
-						 after.items[k].name, tie->name,
-						 node_info_hostname(n)));
-	}
-}
-
 /*
  * Removes from `nodes` those that the member's data or constraints rule out, and returns how many
  * are left. If none would be left, the array is not changed.
@@ -291,7 +261,6 @@ void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
 		task_group_fini(&g);
 		check_stop_first(&r, service);
 		check_start_first(&r, service);
-		check_changed_paths(&r, service);
 		if (!ordered_map_has(&r.grouped, ordered_map_id_key(service->id)))
 			check_companions(&r, service);
 	}

@@ -49,8 +49,9 @@ static void add_ties(struct adoption *a, const struct companion *c)
 		m = tie->mount_index != SIZE_MAX
 			    ? c->service->spec->task->container->mounts[tie->mount_index]
 			    : NULL;
-		if (m != NULL && tie->hold == HOLD_HARD && member_name_is_valid(tie->name) &&
-		    (m->project == NULL || !m->project->is_file))
+		if (copies_find_group(a->tx, tie->name) != NULL ||
+		    (m != NULL && tie->hold == HOLD_HARD && member_name_is_valid(tie->name) &&
+		     (m->project == NULL || !m->project->is_file)))
 			add_name(&a->names, tie->name);
 		else
 			add_name(&a->other_names, tie->name);

@@ -15,7 +15,7 @@ static bool has_yet_to_mount_data(const struct store *s, const Pb__Task *t)
 		return false;
 	ties = ties_of_task(store_service(s, t->service_id), r->task, t);
 	for (size_t i = 0; i < ties.n; i++)
-		if (ties.items[i].hold == HOLD_HARD && ties.items[i].kind != TIE_ANONYMOUS)
+		if (ties.items[i].hold == HOLD_HARD && !tie_is_unnamed(ties.items[i].name))
 			return true;
 	return false;
 }

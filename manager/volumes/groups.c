@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
+#include "manager/volumes/carry.h"
 #include "manager/volumes/first_use.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
@@ -234,6 +235,7 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 		return;
 	v.g = g;
 	sync_discard_if_empty(g);
+	carry_reconcile(tx, g);
 	if (members_drop_unrecorded(tx, g)) {
 		sync_recheck(tx, g);
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
+#include "proto/format_version.h"
 #include "proto/task_state.h"
 
 enum use { USE_UNKNOWN, USE_NONE, USE_WRITTEN };
@@ -35,10 +36,16 @@ static enum use find_use(const struct store_tx *tx, const Pb__Service *s, const 
 	return has_started || is_unchanged ? USE_NONE : USE_UNKNOWN;
 }
 
-static bool can_be_member(const struct store_tx *tx, const struct tie *tie, const Pb__Mount *m)
+static bool can_be_member(const struct store_tx *tx, const Pb__Service *s, const struct tie *tie)
 {
+	const Pb__VolumeCopy *c = copies_next(tx, tie->name, &(struct copy_iter){0});
+	const Pb__Mount *m;
+
 	if (tie->kind == TIE_VOLUME || copies_find_group(tx, tie->name) != NULL)
 		return true;
+	if (tie->kind == TIE_ANONYMOUS)
+		return c == NULL || members_why_not(tx, c) == NULL;
+	m = s->spec->task->container->mounts[tie->mount_index];
 	return m->project != NULL && !m->project->is_file && member_name_is_valid(tie->name);
 }
 
@@ -70,6 +77,8 @@ void left_out_add_service(const struct store_tx *tx, const Pb__Service *s, bool 
 			  struct sw_buf *list)
 {
 	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	bool gives_names = format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
+			   FORMAT_VERSION(0, 4);
 
 	for (const struct tie *tie = ties.items; !s->one_off && tie < ties.items + ties.n; tie++) {
 		enum use use = find_use(tx, s, tie);
@@ -77,12 +86,12 @@ void left_out_add_service(const struct store_tx *tx, const Pb__Service *s, bool 
 
 		if (use == USE_NONE || (use == USE_UNKNOWN && !is_forecast))
 			continue;
-		if (tie->kind == TIE_ANONYMOUS)
+		if (!tie_is_unnamed(tie->name)) {
+			if (tie->hold != HOLD_NONE && !can_be_member(tx, s, tie))
+				add(list, s, "", name);
+		} else if (use == USE_WRITTEN || tie->hold == HOLD_NONE || !gives_names) {
 			add_anonymous(s, use, list);
-		else if (tie->hold != HOLD_NONE &&
-			 !can_be_member(tx, tie,
-					s->spec->task->container->mounts[tie->mount_index]))
-			add(list, s, "", name);
+		}
 	}
 }
 

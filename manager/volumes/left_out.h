@@ -6,8 +6,10 @@
 
 /** What to do about it; a sentence without its capital and period. */
 #define LEFT_OUT_ADVICE                                                                           \
-	"keep such data in a named volume or a directory, or mount it read-only; x-cache on its " \
-	"mount says that a volume or a host path needs no copy"
+	"\"swarmctl volume take-over\" adds a host's directory; keep other data in a named "      \
+	"volume, "                                                                                \
+	"or mount it read-only; x-cache on its mount says that a volume or a host path needs no " \
+	"copy"
 
 enum { LEFT_OUT_MAX_BYTES = 600 };
 

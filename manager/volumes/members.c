@@ -9,8 +9,10 @@
 #include "manager/volumes/sync.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
+#include "proto/format_version.h"
 #include "proto/project_mount.h"
 #include "proto/task_state.h"
+#include "proto/volume_name.h"
 
 enum { MEMBERS_MAX = 64 };
 
@@ -22,6 +24,7 @@ static const Pb__Mount *mount_of_user(const struct store_tx *tx, const Pb__Volum
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, c->users[i]->service_id);
 	sw_auto(ties) struct ties ties = {0};
+	static const Pb__Mount anonymous = PB__MOUNT__INIT;
 	const struct tie *tie;
 
 	/* What a one-off container happens to mount does not belong together for that. */
@@ -30,9 +33,10 @@ static const Pb__Mount *mount_of_user(const struct store_tx *tx, const Pb__Volum
 	ties = ties_of_slot(s, c->users[i]->slot);
 	tie = ties_find(&ties, c->name);
 	*ret_service = s;
-	return tie != NULL && tie->mount_index != SIZE_MAX
-		       ? s->spec->task->container->mounts[tie->mount_index]
-		       : NULL;
+	if (tie == NULL || tie->target == NULL)
+		return NULL;
+	return tie->kind == TIE_ANONYMOUS ? &anonymous
+					  : s->spec->task->container->mounts[tie->mount_index];
 }
 
 static const Pb__Mount *first_mount(const struct store_tx *tx, const Pb__VolumeCopy *c)
@@ -51,9 +55,30 @@ static const Pb__VolumePolicy *policy_of_mount(const struct store_tx *tx, const 
 	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id);
 
 	for (size_t i = 0; stack != NULL && i < stack->n_volume_policies; i++)
-		if (sw_streq(stack->volume_policies[i]->source, m->source))
+		if (*m->source != 0 && sw_streq(stack->volume_policies[i]->source, m->source))
 			return stack->volume_policies[i];
 	return NULL;
+}
+
+const Pb__VolumePolicy *members_default_policy(const Pb__Stack *stack)
+{
+	for (size_t i = 0; stack != NULL && i < stack->n_volume_policies; i++)
+		if (stack->volume_policies[i]->is_default)
+			return stack->volume_policies[i];
+	return NULL;
+}
+
+/* Returns the x-swarm-backup of a stack that mounts the copy, or NULL. */
+static const Pb__VolumePolicy *default_policy_of(const struct store_tx *tx, const Pb__VolumeCopy *c)
+{
+	const Pb__VolumePolicy *p = NULL;
+	const Pb__Service *s;
+
+	for (size_t i = 0; p == NULL && i < c->n_users; i++)
+		if (mount_of_user(tx, c, i, &s) != NULL)
+			p = members_default_policy(
+				store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id));
+	return p;
 }
 
 bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c)
@@ -67,24 +92,28 @@ bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c)
 					     ? mount_of_user(tx, c, i, &s)
 					     : NULL;
 
-		if (m != NULL && policy_of_mount(tx, s, m) != NULL)
+		if (m != NULL &&
+		    (policy_of_mount(tx, s, m) ?: members_default_policy(stack)) != NULL)
 			return true;
 	}
 	return false;
 }
 
-/* Returns why no group can hold the copy, or NULL. */
-static const char *why_not_a_member(const struct store_tx *tx, const Pb__VolumeCopy *c)
+const char *members_why_not(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__Mount *m = first_mount(tx, c);
 
 	if (c->group_id != 0)
 		return NULL;
-	if (sw_streq(tie_noun(c->name), "anonymous volume"))
-		return "it has no name: mount a named volume there";
+	if (tie_is_unnamed(c->name))
+		return "it gets a name at its service's next restart, once the cluster has format "
+		       "version 0.4";
+	if (c->joins_on_request && default_policy_of(tx, c) == NULL)
+		return "its group is older than names for anonymous volumes: add it with "
+		       "\"swarmctl volume take-over\"";
 	if (!member_name_is_valid(c->name))
-		return "it is a path on the host, which other programs may use: keep the data in a "
-		       "named volume, or in a directory that the stack creates";
+		return "it is a path on the host, which other programs may use: make it the "
+		       "stack's own with \"swarmctl volume take-over\"";
 	if (m != NULL && m->project != NULL && m->project->is_file)
 		return "it is a single file: mount its directory";
 	if (m != NULL && m->project == NULL && m->n_driver_opts > 0)
@@ -127,7 +156,7 @@ static void gather_ties(const struct store_tx *tx, const struct ties *ties, stru
 
 		if (c == NULL || c->unchanged)
 			continue;
-		if (why_not_a_member(tx, c) == NULL)
+		if (members_why_not(tx, c) == NULL)
 			append(&x->copies, &x->n_copies, c);
 		else
 			x->other_data = c;
@@ -178,6 +207,12 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 		}
 		x->policy->sync_size += sync_size; /* the members share one disk */
 	}
+	for (size_t i = 0; i < x->n_copies && x->policy->backup == NULL; i++) {
+		const Pb__VolumePolicy *fallback = default_policy_of(tx, x->copies[i]);
+
+		if (fallback != NULL)
+			add_policy(x->policy, fallback);
+	}
 	if (x->policy->sync_size != 0)
 		x->policy->standby_every_ms = 0;
 }
@@ -222,9 +257,9 @@ static int find_only_copy(const struct store_tx *tx, const char *name, const Pb_
 			"its own, as in NAME-{{.Task.Slot}}",
 			shown, row_node_name(store, best->node_id),
 			row_node_name(store, rival->node_id));
-	if (why_not_a_member(tx, best) != NULL)
+	if (members_why_not(tx, best) != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s can't be moved, mirrored or backed up: %s",
-			       shown, why_not_a_member(tx, best));
+			       shown, members_why_not(tx, best));
 	return 0;
 }
 
@@ -293,6 +328,9 @@ static void add_member(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember 
 			g->discarded[i] = g->discarded[--g->n_discarded];
 		}
 	msg_add(&g->members, &g->n_members, owned_member);
+	if (format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
+	    FORMAT_VERSION(0, 4))
+		owned_member->joined_ms = group_backup(g)->instant_ms != 0 ? store_tx_now(tx) : 0;
 	sync_recheck(tx, g);
 	if (g->sync != NULL && g->sync->n_lacks < MEMBERS_MAX)
 		msg_add_str(&g->sync->lacks, &g->sync->n_lacks, owned_member->name);
@@ -337,6 +375,9 @@ static void take_over_stamp(const struct store_tx *tx, const Pb__VolumeGroup *g,
 
 static bool can_merge(const Pb__VolumeGroup *g)
 {
+	for (size_t i = 0; i < g->n_members; i++)
+		if (member_awaits_copy(g->members[i]))
+			return false;
 	for (size_t i = 0; i < g->n_mirrors; i++)
 		if (g->mirrors[i]->was_primary)
 			return false;
@@ -558,6 +599,10 @@ int members_check_node(const struct store_tx *tx, const struct sched *sched,
 		return sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", name, d->problem);
 	if (group_policy(g)->sync_size != 0 && sync_check_node(g, n, err) != 0)
 		return SW_EPRECOND;
+	for (size_t i = 0; d->format_version < FORMAT_VERSION(0, 4) && i < g->n_members; i++)
+		if (volume_name_is_anonymous(g->members[i]->name) || *g->members[i]->copy_from != 0)
+			return sw_fail(err, SW_EPRECOND, "%s needs release 0.4 for this data",
+				       name);
 	if (*g->arch != 0 && d->platform != NULL && !sw_streq(g->arch, d->platform->arch))
 		return sw_fail(err, SW_EPRECOND,
 			       "%s is an %s host, and programs may misread data from an %s host",

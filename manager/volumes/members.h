@@ -36,6 +36,10 @@ void members_split(struct store_tx *tx, Pb__VolumeGroup *g, const bool *stays);
 void members_split_if_apart(struct store_tx *tx, Pb__VolumeGroup *g);
 /** Creates a group for a volume that a restore is going to bring to the node. */
 uint64_t members_create_empty(struct store_tx *tx, const char *name, uint64_t node_id);
+/** Returns why no group can hold the copy, or NULL. */
+const char *members_why_not(const struct store_tx *tx, const Pb__VolumeCopy *c);
+/** Returns the stack's x-swarm-backup, or NULL. `stack` may be NULL. */
+const Pb__VolumePolicy *members_default_policy(const Pb__Stack *stack);
 /** Whether a stack has a policy for the copy. */
 bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c);
 /** Drops the members that an operator has forgotten or removed. Returns true if there were any. */

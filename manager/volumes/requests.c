@@ -115,16 +115,12 @@ static int check_all_data_moves(const struct store_tx *tx, const Pb__VolumeGroup
 				x.copies[i]->name);
 	if (x.other_data == NULL || leave_other_data)
 		return 0;
-	if (sw_streq(tie_noun(x.other_data->name), "anonymous volume"))
-		return sw_fail(
-			err, SW_EPRECOND,
-			"%s also has an anonymous volume, which can't be moved: mount a named "
-			"volume there, or pass --leave-other-data",
-			x.other_data->last_user);
+	sw_autofree char *other = member_display_name(x.other_data->name);
+
 	return sw_fail(err, SW_EPRECOND,
-		       "%s also writes to %.200s, which Swarm did not create as a volume or a "
-		       "directory: to move without it, pass --leave-other-data",
-		       x.other_data->last_user, x.other_data->name);
+		       "%s also writes to %.150s, which can't go along: %s. To move without it, "
+		       "pass --leave-other-data",
+		       x.other_data->last_user, other, members_why_not(tx, x.other_data));
 }
 
 static int begin_move(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t target_id,

@@ -1,0 +1,220 @@
+#include "manager/volumes/carry.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/sched/copies.h"
+#include "manager/sched/holders.h"
+#include "manager/volumes/members.h"
+#include "manager/volumes/requests.h"
+#include "proto/format_version.h"
+#include "proto/task_state.h"
+
+static const Pb__Service *service_of(const struct store_tx *tx, const Pb__VolumeUser *u)
+{
+	return store_tx_get(tx, PB__KIND__KIND_SERVICE, u->service_id);
+}
+
+static bool has_data_in(const struct ties *ties, const char *name)
+{
+	for (size_t i = 0; i < ties->n; i++)
+		if (ties->items[i].hold != HOLD_NONE && member_contains(name, ties->items[i].name))
+			return true;
+	return false;
+}
+
+static bool task_has_data_in(const struct store_tx *tx, const Pb__Task *t, const char *name)
+{
+	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
+	sw_auto(ties) struct ties ties =
+		ties_of_task(store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id),
+			     r != NULL ? r->task : NULL, t);
+
+	return has_data_in(&ties, name);
+}
+
+/* ---- the request ---- */
+
+static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, struct sw_error *err)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__VolumeGroup *g = copies_find_group(tx, from->name);
+	const Pb__Node *n = store_node(store, from->node_id);
+	struct store_iter it = {0};
+
+	if (format_version_of_cluster(store_cluster(store)) < FORMAT_VERSION(0, 4))
+		return sw_fail(err, SW_EPRECOND,
+			       "that needs format version 0.4 (swarmctl update "
+			       "--data-format-upgrade now)");
+	if (!row_node_is_ready(store, from->node_id) || n->description == NULL)
+		return sw_fail(err, SW_EPRECOND, "its node, %s, is down",
+			       row_node_name(store, from->node_id));
+	if (n->description->format_version < FORMAT_VERSION(0, 4))
+		return sw_fail(err, SW_EPRECOND, "its node, %s, needs release 0.4",
+			       n->description->hostname);
+	if (g != NULL && (!row_primary_can_serve(store, g) || !group_is_established(g)))
+		return sw_fail(err, SW_EPRECOND, "its node can't provide it now (swarmctl status)");
+	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
+		sw_auto(ties) struct ties ties = {0};
+
+		if (s == NULL || s->removing || !task_counts_as_replica(t))
+			continue;
+		ties = ties_of_slot(s, t->slot);
+		if (has_data_in(&ties, from->name))
+			return sw_fail(err, SW_EPRECOND,
+				       "%s would go on using it: change or remove that service too",
+				       s->spec->name);
+	}
+	return g != NULL ? volumes_check_is_steady(store, g, err) : 0;
+}
+
+/* A group has only the outermost of such directories as a member. */
+static bool is_inside_other_data(const struct store_tx *tx, const char *name, uint64_t node_id)
+{
+	sw_autofree char *outer = sw_strdup(name);
+
+	for (char *slash; (slash = strrchr(outer, '/')) != NULL;) {
+		*slash = 0;
+		if (member_name_is_valid(outer) && copies_find(tx, outer, node_id) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static int check_destination(const struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
+			     struct sw_error *err)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__VolumeGroup *g = copies_find_group(tx, to);
+	const Pb__GroupMember *m = g != NULL ? group_find_member(g, to) : NULL;
+	sw_autofree char *move = tie_command("move", to);
+	struct copy_iter it = {0};
+
+	if (!member_name_is_valid(to))
+		return sw_fail(err, SW_EINVAL, "Swarm never writes over a path on a host");
+	if (member_contains(to, from->name) || member_contains(from->name, to))
+		return sw_fail(err, SW_EINVAL, "one directory is inside another");
+	if (is_inside_other_data(tx, to, from->node_id))
+		return sw_fail(err, SW_EINVAL,
+			       "that is inside another directory that containers write to");
+	if (m != NULL && member_awaits_copy(m))
+		return sw_fail(
+			err, SW_EPRECOND,
+			"other data is being copied there: each replica needs a volume of its own");
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, to, &it)) != NULL;)
+		for (size_t i = 0; i < c->n_users; i++) {
+			const Pb__VolumeUser *u = c->users[i];
+			const Pb__Service *s = service_of(tx, u);
+
+			if (tie_hold_on_slot(s, u->slot, to) != HOLD_NONE && !s->one_off &&
+			    !copy_has_user(from, s->id, u->slot))
+				return sw_fail(err, SW_EPRECOND, "%s has data of its own there",
+					       s->spec->name);
+		}
+	if (g == NULL)
+		return 0;
+	if (g->sync != NULL)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"that is on a synchronous standby's disk: deploy without \"sync\" first");
+	if (g->primary_id != from->node_id)
+		return sw_fail(err, SW_EPRECOND, "they are on different nodes. First run: %s %s",
+			       move, row_node_name(store, from->node_id));
+	return volumes_check_is_steady(store, g, err);
+}
+
+/* Files that other nodes have under the name stay there, but no task waits for them any more. */
+static void record_destination(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, to, &it)) != NULL;)
+		if (c->node_id != from->node_id) {
+			holders_set_forgotten(tx, c->node_id, to, true);
+			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
+		}
+	for (size_t i = 0; i < from->n_users; i++) {
+		const Pb__Service *s = service_of(tx, from->users[i]);
+		const Pb__Task place = {.slot = from->users[i]->slot, .node_id = from->node_id};
+
+		if (tie_hold_on_slot(s, place.slot, to) != HOLD_NONE)
+			copies_record_placed(tx, s, &place, to);
+	}
+}
+
+int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
+		uint64_t *ret_group_id, struct sw_error *err)
+{
+	sw_autofree char *old_name = member_display_name(from->name),
+			 *new_name = member_display_name(to);
+	sw_automsg Pb__VolumeGroup *g = NULL;
+	const Pb__VolumeCopy *copy;
+	Pb__GroupMember *m;
+
+	if (check_source(tx, from, err) != 0 || check_destination(tx, from, to, err) != 0)
+		return sw_wrap(err, "can't copy %.150s to %.150s", old_name, new_name);
+	record_destination(tx, from, to);
+	if ((copy = copies_find(tx, to, from->node_id)) == NULL)
+		return sw_fail(err, SW_EPRECOND, "no service would mount %.150s", new_name);
+	g = row_load(tx, members_unite(tx, &(struct gathering){from->node_id, &copy, 1}));
+	m = (Pb__GroupMember *)group_find_member(g, to);
+	SW_ASSERT(m != NULL);
+	m->origin = PB__ORIGIN__ORIGIN_COPY;
+	m->epoch++;
+	m->is_established = false;
+	m->copy_ms = store_tx_now(tx);
+	msg_set_str(&m->copy_from, from->name);
+	row_add_event(tx, g, "carry", "%s gets the files of %s", new_name, old_name);
+	row_save(tx, g);
+	if (ret_group_id != NULL)
+		*ret_group_id = g->id;
+	return 0;
+}
+
+/* ---- the leader's pass ---- */
+
+static void stop_if_in_the_way(struct store_tx *tx, const Pb__GroupMember *m, uint64_t task_id,
+			       const char *name)
+{
+	const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
+
+	if (t != NULL && t->created_ms < m->copy_ms && task_counts_as_replica(t) &&
+	    task_has_data_in(tx, t, name))
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, task_id))->desired =
+			PB__TASK_STATE__TASK_SHUTDOWN;
+}
+
+/* All stop at once. An update would keep a service running until those that it depends on are back. */
+static void stop_tasks(struct store_tx *tx, const Pb__GroupMember *m, const Pb__VolumeCopy *c)
+{
+	const struct store *store = store_tx_get_store(tx);
+	struct store_iter it = {0};
+	const Pb__Task *t;
+
+	while ((t = store_next_node_task(store, c->node_id, &it)) != NULL)
+		stop_if_in_the_way(tx, m, t->id, m->copy_from);
+	for (size_t i = 0; i < c->n_users; i++) {
+		it = (struct store_iter){0};
+		while ((t = store_next_service_task(store, c->users[i]->service_id, &it)) != NULL)
+			stop_if_in_the_way(tx, m, t->id, m->name);
+	}
+}
+
+void carry_reconcile(struct store_tx *tx, const Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+		const Pb__VolumeCopy *c, *from;
+
+		if (!member_awaits_copy(m) || (c = copies_find(tx, m->name, g->primary_id)) == NULL)
+			continue;
+		from = copies_find(tx, m->copy_from, g->primary_id);
+		/* After a rollback, the tasks go on with the original. */
+		if (from != NULL && copy_firmest_hold(tx, from) != HOLD_NONE &&
+		    copy_firmest_hold(tx, c) == HOLD_NONE)
+			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
+		else
+			stop_tasks(tx, m, c);
+	}
+}

@@ -1,0 +1,16 @@
+/**
+ * Gives data another name: a volume or a stack's directory begins an epoch as a copy of other data on
+ * the same node. The original stays as it is, and whatever the copy replaces is kept.
+ */
+#pragma once
+
+#include "manager/store/tx.h"
+
+/**
+ * Has the data of `from` copied to `to`, which the services in `tx` mount by now. Sets *ret_group_id,
+ * unless that is NULL.
+ */
+int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
+		uint64_t *ret_group_id, struct sw_error *err) SW_MUST_CHECK;
+/** For the leader's pass: stops the tasks that are in a copy's way, or drops a copy that nobody wants. */
+void carry_reconcile(struct store_tx *tx, const Pb__VolumeGroup *g);

@@ -1,0 +1,243 @@
+#include "manager/volumes/listing.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/sched/copies.h"
+#include "manager/volumes/members.h"
+#include "manager/volumes/requests.h"
+#include "proto/container.h"
+#include "proto/held_data.h"
+#include "proto/project_mount.h"
+#include "proto/sync_state.h"
+
+static void strand(Pb__DataItem *item, char *owned_obstacle)
+{
+	item->fate = PB__FATE__FATE_STRANDED;
+	msg_set_str(&item->obstacle, owned_obstacle);
+	free(owned_obstacle);
+}
+
+Pb__DataItem *listing_add(Pb__DataListReply *reply, const char *kind, const char *name,
+			  char *owned_obstacle)
+{
+	Pb__DataItem *item = msg_new(&pb__data_item__descriptor);
+
+	msg_set_str(&item->kind, kind);
+	msg_set_str(&item->name, name);
+	if (owned_obstacle != NULL)
+		strand(item, owned_obstacle);
+	msg_add(&reply->items, &reply->n_items, item);
+	return item;
+}
+
+static void add_user(const Pb__Service *s, uint32_t slot, Pb__DataItem *item)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, slot);
+	const struct tie *tie = ties_find(&ties, item->name);
+
+	if (tie != NULL && tie->hold != HOLD_NONE)
+		msg_add(&item->users, &item->n_users,
+			sw_asprintf("%s.%u%s%s", s->spec->name, slot,
+				    tie->target != NULL ? ":" : "", tie->target ?: ""));
+}
+
+/* A copy that was made before the data joined its group, or got its present files, does not count. */
+static void add_protection(const struct store *s, const Pb__VolumeGroup *g, Pb__DataItem *item)
+{
+	const Pb__GroupMember *m = group_find_member(g, item->name);
+	const Pb__GroupMirror *standby = group_find_standby(g);
+	const Pb__Node *half = store_node(s, group_sync(g)->standby_id);
+
+	if (m == NULL)
+		return;
+	if (group_backup(g)->instant_ms > m->joined_ms && group_backup(g)->instant_ms > m->copy_ms)
+		item->backup_ms = group_backup(g)->instant_ms;
+	if (half != NULL && group_is_on_two_disks(g, store_node(s, g->primary_id), half))
+		msg_set_str(&item->standby, row_node_name(s, half->id));
+	else if (standby != NULL && standby->instant_ms > m->copy_ms &&
+		 !group_mirror_lacks(standby, m->name))
+		msg_set_str(&item->standby, row_node_name(s, standby->node_id));
+}
+
+static bool has_backup_elsewhere(const struct store *s, const Pb__VolumeGroup *g)
+{
+	const Pb__BackupTarget *t = (const Pb__BackupTarget *)store_find_by_name(
+		s, PB__KIND__KIND_BACKUP_TARGET, group_backup(g)->target);
+	uint64_t runner_id = group_backup(g)->node_id;
+
+	return t != NULL && (*t->spec->repository != '/' ||
+			     (runner_id != g->primary_id && store_node(s, runner_id) != NULL));
+}
+
+static Pb__DataItem *add_copy(const struct store *s, const Pb__VolumeCopy *c,
+			      Pb__DataListReply *reply)
+{
+	bool is_host_path = tie_is_host_path(c->name);
+	Pb__DataItem *item =
+		listing_add(reply, is_host_path ? "host path" : tie_noun(c->name), c->name, NULL);
+	const Pb__VolumeGroup *g = store_volume_group(s, c->group_id);
+
+	item->node_id = c->node_id;
+	msg_set_str(&item->node, row_node_name(s, c->node_id));
+	for (size_t i = 0; i < c->n_users; i++) {
+		const Pb__Service *user = store_service(s, c->users[i]->service_id);
+
+		if (user != NULL && !user->removing)
+			add_user(user, c->users[i]->slot, item);
+	}
+	item->needs_take_over =
+		g == NULL && item->n_users > 0 && (is_host_path || c->joins_on_request);
+	if (g != NULL)
+		add_protection(s, g, item);
+	item->is_on_one_disk = g == NULL || (*item->standby == 0 &&
+					     (item->backup_ms == 0 || !has_backup_elsewhere(s, g)));
+	return item;
+}
+
+/* ---- a stack's data ---- */
+
+static bool belongs_to(const struct store *s, const Pb__VolumeCopy *c, const char *stack_name)
+{
+	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, stack_name);
+	sw_autofree char *original =
+		sw_strndup(c->name, strlen(c->name) - strlen(member_kept_suffix(c->name) ?: ""));
+	const Pb__Volume *v =
+		(const Pb__Volume *)store_find_by_name(s, PB__KIND__KIND_VOLUME, original);
+	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", stack_name);
+
+	for (size_t i = 0; stack != NULL && i < c->n_users; i++) {
+		const Pb__Service *user = store_service(s, c->users[i]->service_id);
+
+		/* Anonymous volumes that go with their tasks are on record, but are no data. */
+		if (user != NULL && user->stack_id == stack->id)
+			return !tie_is_unnamed(c->name) ||
+			       tie_hold_on_slot(user, c->users[i]->slot, c->name) != HOLD_NONE;
+	}
+	return member_contains(dir, c->name) ||
+	       (v != NULL &&
+		sw_streq(msg_kv_get(v->spec->labels, v->spec->n_labels, STACK_LABEL) ?: "",
+			 stack_name));
+}
+
+void listing_add_stack(const struct store *s, const char *stack, Pb__DataListReply *reply)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeCopy *c;
+	     (c = (const Pb__VolumeCopy *)store_next(s, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;)
+		if (!c->unchanged && belongs_to(s, c, stack))
+			add_copy(s, c, reply);
+}
+
+/* ---- a node's data ---- */
+
+/* Whether its service is gone, and may be deployed again. One that exists has moved on from it. */
+static bool awaits_deploy(const struct store *s, const Pb__VolumeCopy *c)
+{
+	for (size_t i = 0; i < c->n_users; i++)
+		if (store_service(s, c->users[i]->service_id) != NULL)
+			return false;
+	return c->n_users > 0;
+}
+
+static void judge_immovable(const struct store_tx *tx, const Pb__VolumeCopy *c, Pb__DataItem *item)
+{
+	sw_autofree char *take_over = tie_command("take-over", c->name);
+
+	if (item->needs_take_over)
+		strand(item, sw_asprintf("it can move once you have run: %s", take_over));
+	else if (item->n_users > 0)
+		strand(item, sw_strdup(members_why_not(tx, c)));
+	else if (awaits_deploy(store_tx_get_store(tx), c))
+		strand(item, sw_asprintf("%s has used it, and is not deployed now. To go without "
+					 "it, pass --leave-other-data",
+					 c->last_user));
+}
+
+static void judge_movable(struct store_tx *draft, const struct sched *sched,
+			  const Pb__VolumeCopy *c, Pb__DataItem *item)
+{
+	sw_autofree char *name = member_display_name(c->name), *remove = tie_command("rm", c->name);
+	sw_automsg Pb__VolumeReply *started = msg_new(&pb__volume_reply__descriptor);
+	Pb__VolumeMoveRequest request = PB__VOLUME_MOVE_REQUEST__INIT;
+	sw_auto(gathering) struct gathering x = {0};
+	struct sw_error why;
+	int rc = members_gather(draft, c->name, &x, &why);
+
+	request.volume = name;
+	request.leave_other_data = true; /* that is an item of its own */
+	if (item->n_users == 0 && (rc != 0 || x.node_id != c->node_id))
+		strand(item, sw_asprintf("another node has other data under that name. To delete "
+					 "this copy, run: %s --node %s",
+					 remove, item->node));
+	else if (rc != 0 || volumes_move(draft, sched, &request, started, &why) != 0)
+		strand(item, sw_strdup(why.msg));
+	else
+		item->fate = PB__FATE__FATE_MOVES;
+}
+
+static bool holds_tasks(const struct store *s, const Pb__VolumeCopy *c)
+{
+	for (size_t i = 0; i < c->n_users; i++)
+		if (tie_hold_at_risk(store_service(s, c->users[i]->service_id), c->users[i]->slot,
+				     c->name) != HOLD_NONE)
+			return true;
+	return c->group_id != 0;
+}
+
+/* What the node has of groups whose tasks run elsewhere. */
+static void add_part_in_group(const struct store *s, const Pb__VolumeGroup *g, uint64_t node_id,
+			      Pb__DataListReply *reply)
+{
+	const Pb__GroupMirror *mirror = group_find_mirror(g, node_id);
+	bool has_copy =
+		(mirror != NULL && mirror->instant_ms != 0) || group_sync(g)->standby_id == node_id;
+	const char *name = g->members[0]->name;
+	struct sw_error why;
+
+	if ((group_target_id(g) == node_id || group_operation(g)->unpacker_id == node_id) &&
+	    volumes_check_is_steady(s, g, &why) != 0)
+		listing_add(reply, "unfinished move", name, sw_strdup(why.msg));
+	else if (!row_primary_can_serve(s, g) &&
+		 (has_copy || (mirror != NULL && mirror->was_primary)))
+		listing_add(reply, "mirror", name,
+			    sw_asprintf("it may be the only copy, because %s can't provide the "
+					"data (swarmctl status)",
+					row_node_name(s, g->primary_id)));
+	else if (mirror != NULL && !group_is_established(g))
+		listing_add(reply, "unfinished move", name, NULL)->fate = PB__FATE__FATE_FOLLOWS;
+}
+
+void listing_add_node(const struct store *s, const struct sched *sched, uint64_t node_id,
+		      bool leave_other_data, int64_t now_ms, Pb__DataListReply *reply)
+{
+	struct store_iter copies = {0}, groups = {0};
+	const struct store_object *o;
+
+	while ((o = store_next(s, PB__KIND__KIND_VOLUME_COPY, &copies)) != NULL) {
+		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)o;
+		struct store_tx *draft;
+		Pb__DataItem *item;
+
+		if (c->node_id != node_id || c->unchanged ||
+		    (!holds_tasks(s, c) && (tie_is_unnamed(c->name) ||
+					    held_data_is_missing(store_node(s, node_id), c->name))))
+			continue;
+		item = add_copy(s, c, reply);
+		item->holds_tasks = holds_tasks(s, c);
+		draft = store_tx_new(s, now_ms);
+		if (members_why_not(draft, c) == NULL)
+			judge_movable(draft, sched, c, item);
+		else if (!leave_other_data)
+			judge_immovable(draft, c, item);
+		if (leave_other_data && !item->holds_tasks && item->fate == PB__FATE__FATE_STRANDED)
+			item->fate = PB__FATE__FATE_STAYS;
+		store_tx_free(draft);
+	}
+	while ((o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &groups)) != NULL) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		if (g->n_members > 0 && g->primary_id != node_id)
+			add_part_in_group(s, g, node_id, reply);
+	}
+}

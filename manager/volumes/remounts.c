@@ -1,0 +1,187 @@
+#include "manager/volumes/remounts.h"
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "base/str.h"
+#include "manager/sched/copies.h"
+#include "manager/volumes/carry.h"
+#include "manager/volumes/row.h"
+#include "proto/msg.h"
+
+enum { SLOTS_MAX = 100 }; /* of a service, that are examined */
+
+struct remount {
+	const Pb__Service *service;
+	const Pb__VolumeCopy *from;
+	char *to;
+	bool can_carry; /* both are directories, and the new one is Swarm's own */
+};
+
+struct remounts {
+	struct remount *items;
+	size_t n, cap;
+};
+
+static void remounts_fini(struct remounts *list)
+{
+	for (size_t i = 0; i < list->n; i++)
+		free(list->items[i].to);
+	free(list->items);
+}
+
+static const Pb__VolumeCopy *find_used_copy(const struct store_tx *tx, const char *name,
+					    uint64_t service_id, uint32_t slot)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
+		if (!c->unchanged && copy_has_user(c, service_id, slot))
+			return c;
+	return NULL;
+}
+
+/* New anonymous volumes come only with --renew-anon-volumes, which asks for empty ones. */
+static const struct tie *find_successor(const struct ties *after, const struct tie *old)
+{
+	if (old->target == NULL || old->hold == HOLD_NONE || ties_find(after, old->name) != NULL)
+		return NULL;
+	for (const struct tie *tie = after->items; tie < after->items + after->n; tie++)
+		if (tie->target != NULL && sw_path_equal(tie->target, old->target) &&
+		    (tie->kind != TIE_ANONYMOUS || old->kind != TIE_ANONYMOUS))
+			return tie;
+	return NULL;
+}
+
+static const Pb__Mount *mount_of(const Pb__TaskSpec *spec, const struct tie *tie)
+{
+	static const Pb__Mount anonymous = PB__MOUNT__INIT;
+
+	return tie->kind == TIE_ANONYMOUS ? &anonymous : spec->container->mounts[tie->mount_index];
+}
+
+static bool is_sent_file(const Pb__Mount *m)
+{
+	return m->project != NULL && m->project->is_file;
+}
+
+static bool is_whole_directory(const Pb__TaskSpec *spec, const struct tie *tie)
+{
+	const Pb__Mount *m = mount_of(spec, tie);
+
+	/* A volume on a device has its files only while it is mounted. */
+	return *m->subpath == 0 && !is_sent_file(m) &&
+	       (tie->kind != TIE_EXISTING_PATH || *tie->name == '/');
+}
+
+static bool is_listed(const struct remounts *list, const Pb__VolumeCopy *from, const char *to)
+{
+	for (size_t i = 0; i < list->n; i++)
+		if (list->items[i].from->id == from->id && sw_streq(list->items[i].to, to))
+			return true;
+	return false;
+}
+
+static void add_slot(struct remounts *list, const struct store_tx *tx, const Pb__Service *s,
+		     const Pb__TaskSpec *old_spec, uint32_t slot)
+{
+	sw_auto(ties) struct ties before = ties_of_task(s, old_spec, &(Pb__Task){.slot = slot});
+	sw_auto(ties) struct ties after = ties_of_slot(s, slot);
+
+	for (const struct tie *old = before.items; old < before.items + before.n; old++) {
+		const struct tie *new = find_successor(&after, old);
+		const Pb__VolumeCopy *from =
+			new != NULL ? find_used_copy(tx, old->name, s->id, slot) : NULL;
+
+		if (from == NULL || is_sent_file(mount_of(s->spec->task, new)) ||
+		    is_listed(list, from, new->name))
+			continue;
+		sw_grow(list->items, list->cap, list->n + 1);
+		list->items[list->n++] = (struct remount){
+			s, from, sw_strdup(new->name),
+			member_name_is_valid(new->name) && is_whole_directory(old_spec, old) &&
+				is_whole_directory(s->spec->task, new)};
+	}
+}
+
+static void add_services(struct remounts *list, const struct store_tx *tx, const uint64_t *ids,
+			 size_t n, bool looks_back)
+{
+	for (size_t i = 0; i < n; i++) {
+		const Pb__Service *old = store_service(store_tx_get_store(tx), ids[i]);
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, ids[i]);
+		const Pb__ServiceSpec *spec;
+
+		if (old == NULL || (spec = looks_back ? old->prev_spec : old->spec) == NULL ||
+		    spec == s->spec)
+			continue;
+		for (uint32_t slot = 1;
+		     slot <= SLOTS_MAX && (slot == 1 || slot <= s->spec->replicas); slot++)
+			add_slot(list, tx, s, spec->task, slot);
+	}
+}
+
+/* Returns the member into which `from` was last copied under the name `to`, or NULL. */
+static const Pb__GroupMember *find_carried(const struct store_tx *tx, const char *from,
+					   const char *to)
+{
+	const Pb__VolumeGroup *g = copies_find_group(tx, to);
+	const Pb__GroupMember *m = g != NULL ? group_find_member(g, to) : NULL;
+
+	return m != NULL && sw_streq(m->copy_from, from) ? m : NULL;
+}
+
+void remounts_warn(const struct store_tx *tx, const uint64_t *service_ids, size_t n_services,
+		   char ***warnings, size_t *n_warnings)
+{
+	sw_auto(remounts) struct remounts list = {0};
+
+	add_services(&list, tx, service_ids, n_services, /* looks_back */ false);
+	for (const struct remount *r = list.items; r < list.items + list.n; r++) {
+		const Pb__GroupMember *m = find_carried(tx, r->from->name, r->to);
+		sw_autofree char *from = member_display_name(r->from->name),
+				 *to = member_display_name(r->to);
+		bool is_new = copies_next(tx, r->to, &(struct copy_iter){0}) == NULL;
+		bool advises = r->can_carry && r->service->stack_id != 0 && (is_new || m != NULL);
+
+		if (m == NULL || !member_awaits_copy(m))
+			msg_add(warnings, n_warnings,
+				sw_asprintf(
+					"service %s: it now mounts \"%s\", but its %sfiles are in "
+					"\"%s\" on %s%s",
+					r->service->spec->name, to, is_new ? "" : "latest ", from,
+					row_node_name(store_tx_get_store(tx), r->from->node_id),
+					advises ? ". To copy them, deploy with --carry-data" : ""));
+	}
+}
+
+int remounts_carry(struct store_tx *tx, const uint64_t *service_ids, size_t n_services,
+		   char ***lines, size_t *n_lines, struct sw_error *err)
+{
+	sw_auto(remounts) struct remounts list = {0};
+	bool looks_back;
+
+	add_services(&list, tx, service_ids, n_services, /* looks_back */ false);
+	looks_back = list.n == 0;
+	if (looks_back)
+		add_services(&list, tx, service_ids, n_services, looks_back);
+	for (const struct remount *r = list.items; r < list.items + list.n; r++) {
+		const Pb__GroupMember *m = find_carried(tx, r->from->name, r->to);
+		sw_autofree char *from = member_display_name(r->from->name),
+				 *to = member_display_name(r->to);
+
+		/* Repeating the command must not put the old files over newer ones. */
+		if (looks_back &&
+		    (!r->can_carry || (m != NULL && m->copy_ms >= r->from->last_used_ms)))
+			continue;
+		if (!r->can_carry)
+			return sw_fail(err, SW_EINVAL,
+				       "can't copy %.150s to %.150s: only a whole directory is "
+				       "copied, and only to a local volume or a stack's directory",
+				       from, to);
+		if (carry_begin(tx, r->from, r->to, NULL, err) != 0)
+			return err->code;
+		msg_add(lines, n_lines,
+			sw_asprintf("%s gets a copy of %s; its tasks stop meanwhile", to, from));
+	}
+	return 0;
+}
