@@ -78,7 +78,7 @@ bool listening_holds_back(struct task *t)
 	look(t);
 	/* A published port may be one that is seldom open, such as a debugger's. */
 	return t->listening.problem != NULL &&
-	       (t->assignment->n_route_ports > 0 ||
+	       (t->assignment->n_route_ports > 0 || t->assignment->insists_on_port ||
 		sw_wall_ms() - t->started_wall_ms < TASK_LISTEN_GRACE_MS);
 }
 

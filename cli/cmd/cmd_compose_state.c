@@ -102,6 +102,15 @@ static struct batch take_next_level(struct batch *rest, bool dependents_first)
 /* The view is from before the action. */
 static void report(const struct compose_view *v, const Pb__Service *s, const char *outcome)
 {
+	if (sw_streq(outcome, "Killed") && s->block == PB__BLOCK__BLOCK_LOST_RUN) {
+		fprintf(stderr, " The lost run of %s was given up\n", s->spec->name);
+		return;
+	}
+	if (sw_streq(outcome, "Started") && s->spec->schedule != NULL &&
+	    s->spec->schedule->suspend) {
+		cli_warn("%s does not run while its schedule has \"suspend: true\"", s->spec->name);
+		return;
+	}
 	for (size_t i = 0; i < v->n_containers; i++) {
 		const struct compose_container *c = &v->containers[i];
 		const Pb__Node *node = cli_find_by_id(&v->nodes, c->task->node_id);
@@ -194,6 +203,10 @@ static int act_on_level(struct cli *cli, const struct compose_view *v, const str
 		list[asked.n] = &requests[i];
 		batch_add(&asked, level->services[i]);
 	}
+	for (size_t i = 0; cli_option_value(cli, "timeout") != NULL && i < asked.n; i++)
+		if (service_is_job(asked.services[i]))
+			cli_warn("%s is a job, so --timeout does not change its stop_grace_period",
+				 asked.services[i]->spec->name);
 	rc = action_run(cli, list, asked.n, err);
 	for (size_t i = 0; rc == 0 && i < asked.n; i++)
 		report(v, asked.services[i], outcomes[model->action]);

@@ -135,6 +135,9 @@ static bool is_selected(const struct compose_view *v, const struct compose_conta
 {
 	if (c->service->one_off && (flags & VIEW_ONE_OFFS) == 0)
 		return false;
+	/* An earlier run would pass for the result of the one that is lost. */
+	if (c->service->block == PB__BLOCK__BLOCK_LOST_RUN)
+		return false;
 	if (keys != NULL)
 		return sw_strv_has(keys, c->key);
 	return (flags & VIEW_ACTIVE_ONLY) == 0 || v->files.name == NULL || c->service->one_off ||

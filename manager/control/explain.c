@@ -291,6 +291,8 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 {
 	char time_text[32];
 
+	if (s->spec->schedule != NULL && s->spec->schedule->suspend)
+		add_line(reply, "  its schedule is suspended");
 	if (s->job == NULL)
 		return;
 	add_line(reply, "  runs: %llu started, %llu missed", (unsigned long long)s->job->runs,

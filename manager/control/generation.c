@@ -47,6 +47,16 @@ static bool has_never_started(const struct store *s, const Pb__Service *service,
 	return condition_is_down(&c);
 }
 
+/* An update that still waits for its migration has never served, so a rollback must not go there. */
+static bool has_never_worked(const struct store *s, const Pb__Service *service,
+			     const Pb__StackGeneration *g, int64_t now_ms)
+{
+	if (service->update != NULL && service->update->state == PB__UPDATE_STATE__UPDATE_RUNNING &&
+	    spec_awaits_completion_of(service->spec, service->blocked_by))
+		return true;
+	return service->created_ms >= g->created_ms && has_never_started(s, service, now_ms);
+}
+
 /* A new service has no update that could fail, so it is judged when the next deploy comes. */
 static void judge_previous_generation(const struct store *s, struct store_tx *tx, uint64_t stack_id,
 				      uint64_t previous)
@@ -59,8 +69,7 @@ static void judge_previous_generation(const struct store *s, struct store_tx *tx
 	it = (struct store_iter){0};
 	for (const Pb__Service *service;
 	     g != NULL && (service = store_next_stack_service(s, stack_id, &it)) != NULL;)
-		if (service->created_ms >= g->created_ms &&
-		    has_never_started(s, service, store_tx_now(tx)))
+		if (has_never_worked(s, service, g, store_tx_now(tx)))
 			((Pb__StackGeneration *)store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION,
 							      g->id))
 				->failed = true;

@@ -18,6 +18,7 @@
 #include "manager/volumes/remounts.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 #include "proto/service_state.h"
 
 /* The state of one deployment while its transaction is being built. */
@@ -195,6 +196,10 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 		ctl_keep_anonymous_volumes(old->spec, copy);
 		redeploy_set_force_update(d->control->env.store, old, copy);
 	}
+	/* That two versions can share the files is as true of the way back. */
+	if (old != NULL && d->is_rollback && copy->update == NULL &&
+	    spec_shares_its_data(old->spec))
+		copy->update = msg_clone_of(Pb__UpdateConfig, old->spec->update);
 	if (old != NULL && d->renew_anonymous_volumes)
 		ctl_renew_anonymous_volumes(d->control->env.store, old, copy);
 	if (redeploy_choose_mode(d->control->env.store, d->spec, old, copy, err) != 0) {

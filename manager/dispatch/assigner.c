@@ -333,6 +333,23 @@ static bool replaces_serving_task(const struct store *store, const Pb__Service *
 	return false;
 }
 
+/* A node reports a closed published port within seconds, so an older task without one listens. */
+static bool has_listened_before(const struct store *store, const Pb__Task *t)
+{
+	enum { REPORTED_WITHIN_MS = 5000 };
+	struct store_iter it = {0};
+
+	for (const Pb__Task *old;
+	     (old = store_next_service_task(store, t->service_id, &it)) != NULL;)
+		if (task_is_serving(old) && task_closed_port(old) == NULL &&
+		    old->running_ms + REPORTED_WITHIN_MS < t->created_ms) {
+			const Pb__Revision *r = store_revision(store, old->revision_id);
+
+			return r != NULL && r->n_ports > 0;
+		}
+	return false;
+}
+
 /* Call this after add_route_ports. Under Compose's rules, a published port is always looked at. */
 static void add_awaited_ports(const struct store *store, const Pb__Service *s, const Pb__Task *t,
 			      Pb__TaskAssignment *a)
@@ -347,6 +364,8 @@ static void add_awaited_ports(const struct store *store, const Pb__Service *s, c
 	if (ports.n > 0 && (awaits || ports.are_published)) {
 		a->awaited_ports = sw_memdup(ports.numbers, sizeof ports.numbers);
 		a->n_awaited_ports = ports.n;
+		a->insists_on_port = awaits && ports.are_published &&
+				     spec_follows_compose(s->spec) && has_listened_before(store, t);
 	}
 	a->awaits_route_ports = awaits && a->n_route_ports + a->n_awaited_ports > 0;
 }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 130 s
+# Test: functional, 200 s
 # A release of an ordinary web application: it has a migration, a scheduled job and an uploads folder.
 # tests/sim/cluster_job_rules.c tries the rules for jobs under faults.
 # shellcheck disable=SC2016,SC2317
@@ -35,7 +35,7 @@ services:
     init: true
     environment: [V]
     restart: always
-    command: sh -c 'sleep 2; [ \$\$V != bad ] || { echo FATAL; exit 3; }; echo \$\$V >/tmp/index.html; exec httpd -f -h /tmp'
+    command: sh -c 'sleep 2; [ \$\$V != bad ] || { echo FATAL; exit 3; }; echo \$\$V >/tmp/index.html; exec httpd -f -p ${PORT:-80} -h /tmp'
     ports: ["8080:80"]
     volumes: [./media:/media]
     depends_on: {migrate: {condition: service_completed_successfully}}
@@ -82,7 +82,12 @@ nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 8 1000 19
 	>"$work_dir/visit.out" 2>&1 &
 background_pids+=($!)
 check "with them, there is no warning" output_lacks "warning: service shop_web" up 2
+check "a rollback to a release without them starts first too" laptop stack rollback shop
+check "the next release is deployed" up 2
 check "and a bad release is rolled back" output_matches '^    FATAL' exits_with 6 up bad
+
+PORT=81 check "a release on a wrong port replaces nothing" output_matches "listens on port 81" exits_with 3 up deaf --timeout 40s
+check "the site keeps its release" serves 2
 
 echo "== retries"
 reset 2
@@ -99,6 +104,9 @@ rm "$shared/hold.4"
 check "it goes on afterward" up 5
 check "each migration ran whole, one after the other" log_is "begin 4 end 4 begin 5 end 5"
 
+check "a rollback passes over the release that never served" laptop stack rollback
+check "the site has the one before" serves 3
+
 echo "== a migration is stopped"
 check "a migration runs" hold_on_n2 6
 check "compose stop stops it" laptop compose stop migrate
@@ -114,11 +122,12 @@ check "a migration runs on n2" hold_on_n2 7
 check "n2 is down" within 30 node_is n2 down
 check "the next deploy waits" exits_with 3 up 8 --timeout 5s
 keep_output
+check "compose ps shows no earlier run in its place" output_lacks "Exited" laptop compose ps -a migrate
 advice="swarmctl compose -p shop kill migrate"
 check "and names the command that ends the wait" printed "run: $advice$"
 check "as does status" output_matches "$advice$" laptop status
 # shellcheck disable=SC2086
-check "the command is followed" laptop ${advice#swarmctl }
+check "the command is followed" output_matches "was given up" laptop ${advice#swarmctl }
 check "the release arrives" up 8
 check "with its own migration" log_is "begin 7 begin 8 end 8"
 
