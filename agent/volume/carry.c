@@ -1,4 +1,5 @@
 /* Copies other data of this node to where a restore would put it. plan.h does the rest. */
+#include "agent/project/places.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/local_copy.h"
 #include "base/clock.h"
@@ -12,10 +13,23 @@
 
 enum { STOP_WAIT_MS = 120000, MEASURE_MS = 10000 };
 
+/* Tasks mount the node's own path instead of a stack's directory, if only that one has files. */
+static char *name_original(const struct copies *c, const Pb__GroupMember *m)
+{
+	sw_autofree char *place =
+		member_name_is_valid(m->copy_from) ? copies_live_path(c, m->copy_from) : NULL;
+
+	if (place != NULL && *m->host_path != 0 && !path_has_files(place) &&
+	    path_has_files(m->host_path))
+		return m->host_path;
+	return m->copy_from;
+}
+
 static int wait_for_writers(struct job *job, struct worker *w, const Pb__GroupMember *m,
 			    struct sw_error *err)
 {
-	Pb__GroupMember original = {.name = m->copy_from}, copy = {.name = m->name};
+	Pb__GroupMember original = {.name = name_original(&job->duties->copies, m)},
+			copy = {.name = m->name};
 	const Pb__VolumeGroup both = {.members = (Pb__GroupMember *[]){&original, &copy},
 				      .n_members = 2};
 	sw_auto(pause) struct pause pause = PAUSE_INIT(job->duties, w, &both);
@@ -59,7 +73,7 @@ int carry_copy(struct job *job, struct worker *w, const Pb__GroupMember *m, stru
 	int rc = copies_write_state(dir, NULL, err) ?: sw_remove_tree(dir, err);
 
 	if (rc == 0)
-		rc = open_original(c, m->copy_from, &copy.from_fd, err)
+		rc = open_original(c, name_original(c, m), &copy.from_fd, err)
 			     ?: copies_open_side(dir, &copy.to_fd, err);
 	if (rc == 0)
 		rc = check_room(copy.from_fd, dir, err) ?: local_copy_begin(&copy, w, err);

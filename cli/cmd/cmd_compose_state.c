@@ -203,10 +203,6 @@ static int act_on_level(struct cli *cli, const struct compose_view *v, const str
 		list[asked.n] = &requests[i];
 		batch_add(&asked, level->services[i]);
 	}
-	for (size_t i = 0; cli_option_value(cli, "timeout") != NULL && i < asked.n; i++)
-		if (service_is_job(asked.services[i]))
-			cli_warn("%s is a job, so --timeout does not change its stop_grace_period",
-				 asked.services[i]->spec->name);
 	rc = action_run(cli, list, asked.n, err);
 	for (size_t i = 0; rc == 0 && i < asked.n; i++)
 		report(v, asked.services[i], outcomes[model->action]);

@@ -261,7 +261,7 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 		return may_be_edited(s, source) ? follow_record(source, record)
 						: settle(source, record->kind, record->host_path);
 	/* The path that an adopted service has read until now must not hide the project's file. */
-	if (record == NULL && outer == NULL && !source->is_written && source->type == SOURCE_FILE)
+	if (record == NULL && source->type != SOURCE_MISSING && !source_is_shared(s, source))
 		host_path = source->path;
 	source->needs_record = source->is_written && (record == NULL || record->kind != SENT);
 	if (record == NULL && outer != NULL && outer->kind != SENT && source->type != SOURCE_FILE) {

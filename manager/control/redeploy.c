@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/store/completion.h"
 #include "manager/store/reasons.h"
+#include "manager/volumes/carry.h"
 #include "proto/compose_rules.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -95,6 +96,9 @@ static bool gets_new_tasks(const struct store_tx *tx, const Pb__Service *s)
 
 static bool must_restart(const struct store_tx *tx, const Pb__Service *s)
 {
+	/* The copy stops its tasks in any case. As an update, that is something a client can wait for. */
+	if (s != NULL && carry_begins_for(tx, s))
+		return !gets_new_tasks(tx, s);
 	for (size_t i = 0; s != NULL && i < s->spec->n_depends_on; i++)
 		if (s->spec->depends_on[i]->restart &&
 		    gets_new_tasks(tx, find_existing(tx, s->spec->depends_on[i]->service)))

@@ -218,7 +218,7 @@ int ctl_tx_for_volume_take_over(struct control *c, struct store_tx *tx, const Pr
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(c->env.store, stack->id, &it)) != NULL;)
 		update_service(c, tx, stack->name, s);
-	rc = carry_begin(tx, copy, place, &started->group_id, err);
+	rc = carry_begin(tx, copy, /* own_path */ "", place, &started->group_id, err);
 	started->name = member_display_name(place);
 	started->stack_id = stack->id;
 	store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);

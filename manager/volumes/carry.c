@@ -143,8 +143,8 @@ static void record_destination(struct store_tx *tx, const Pb__VolumeCopy *from, 
 	}
 }
 
-int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
-		uint64_t *ret_group_id, struct sw_error *err)
+int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *own_path,
+		const char *to, uint64_t *ret_group_id, struct sw_error *err)
 {
 	sw_autofree char *old_name = member_display_name(from->name),
 			 *new_name = member_display_name(to);
@@ -164,12 +164,29 @@ int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
 	m->epoch++;
 	m->is_established = false;
 	m->copy_ms = store_tx_now(tx);
+	msg_set_str(&m->host_path, own_path);
 	msg_set_str(&m->copy_from, from->name);
 	row_add_event(tx, g, "carry", "%s gets the files of %s", new_name, old_name);
 	row_save(tx, g);
 	if (ret_group_id != NULL)
 		*ret_group_id = g->id;
 	return 0;
+}
+
+bool carry_begins_for(const struct store_tx *tx, const Pb__Service *s)
+{
+	struct store_iter it = {0};
+	struct store_change change;
+
+	while (store_tx_next_change(tx, PB__KIND__KIND_VOLUME_GROUP, &it, &change)) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)change.new;
+
+		for (size_t i = 0; g != NULL && i < g->n_members; i++)
+			if (member_awaits_copy(g->members[i]) &&
+			    tie_hold_on_slot(s, 1, g->members[i]->name) != HOLD_NONE)
+				return true;
+	}
+	return false;
 }
 
 /* ---- the leader's pass ---- */

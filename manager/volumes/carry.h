@@ -8,9 +8,11 @@
 
 /**
  * Has the data of `from` copied to `to`, which the services in `tx` mount by now. Sets *ret_group_id,
- * unless that is NULL.
+ * unless that is NULL. `own_path` is the old mount's ProjectMount.host_path, or "".
  */
-int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
-		uint64_t *ret_group_id, struct sw_error *err) SW_MUST_CHECK;
+int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *own_path,
+		const char *to, uint64_t *ret_group_id, struct sw_error *err) SW_MUST_CHECK;
+/** Whether `tx` begins a copy into data of the service. */
+bool carry_begins_for(const struct store_tx *tx, const Pb__Service *s);
 /** For the leader's pass: stops the tasks that are in a copy's way, or drops a copy that nobody wants. */
 void carry_reconcile(struct store_tx *tx, const Pb__VolumeGroup *g);

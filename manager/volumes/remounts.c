@@ -13,6 +13,7 @@ enum { SLOTS_MAX = 100 }; /* of a service, that are examined */
 struct remount {
 	const Pb__Service *service;
 	const Pb__VolumeCopy *from;
+	const Pb__ProjectMount *project; /* of the old mount, or NULL */
 	char *to;
 	bool can_carry; /* both are directories, and the new one is Swarm's own */
 };
@@ -97,7 +98,7 @@ static void add_slot(struct remounts *list, const struct store_tx *tx, const Pb_
 			continue;
 		sw_grow(list->items, list->cap, list->n + 1);
 		list->items[list->n++] = (struct remount){
-			s, from, sw_strdup(new->name),
+			s, from, mount_of(old_spec, old)->project, sw_strdup(new->name),
 			member_name_is_valid(new->name) && is_whole_directory(old_spec, old) &&
 				is_whole_directory(s->spec->task, new)};
 	}
@@ -178,7 +179,8 @@ int remounts_carry(struct store_tx *tx, const uint64_t *service_ids, size_t n_se
 				       "can't copy %.150s to %.150s: only a whole directory is "
 				       "copied, and only to a local volume or a stack's directory",
 				       from, to);
-		if (carry_begin(tx, r->from, r->to, NULL, err) != 0)
+		if (carry_begin(tx, r->from, r->project != NULL ? r->project->host_path : "", r->to,
+				NULL, err) != 0)
 			return err->code;
 		msg_add(lines, n_lines,
 			sw_asprintf("%s gets a copy of %s; its tasks stop meanwhile", to, from));

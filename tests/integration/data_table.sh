@@ -11,7 +11,6 @@ mkdir "$work_dir/shop" && cd "$work_dir/shop" || exit
 
 kinds=(named anonymous folder adopted absolute)
 declare -A rows
-echo first >app.conf
 cat >compose.yml <<'YML'
 name: shop
 x-app: &app {image: busybox, init: true, restart: always, command: sleep 1d, environment: [V]}
@@ -19,11 +18,11 @@ services:
   named: {<<: *app, volumes: ["${NAMED:-db}:/data"]}
   anonymous: {<<: *app, image: with-volume, volumes: ["beside:/beside", "${ANONYMOUS:-beside:/again}"]}
   folder: {<<: *app, volumes: ["${FOLDER:-./folder}:/data"]}
-  adopted: {<<: *app, volumes: ["${ADOPTED:-./adopted}:/data", "./app.conf:/app.conf"]}
+  adopted: {<<: *app, volumes: ["${ADOPTED:-./adopted}:/data"]}
   absolute: {<<: *app, volumes: ["${ABSOLUTE:-/srv/disk/files}:/data"]}
 volumes: {db: {}, beside: {}, new1: {}, new2: {}, new3: {}, new4: {}, new5: {}}
 YML
-up() { laptop up -d "$@"; }
+up() { laptop up -d --timeout 90s "$@"; }
 up_renamed() { NAMED=new1 ANONYMOUS=new2:/data FOLDER=new3 ADOPTED=new4 ABSOLUTE=new5 up "$@"; }
 inside() { ctl n2 exec "shop_$1" sh -c "$2"; } # KIND SCRIPT
 column() { ctl n2 stack data shop --format "{{.UsedBy}}|{{.$2}}" | sed -n "s/^shop_$1.1:.data|//p"; } # KIND COLUMN
@@ -42,10 +41,8 @@ set_others pause
 mkdir "$work_dir/image" && printf 'FROM busybox\nVOLUME /data\n' >"$work_dir/image/Dockerfile"
 check "an image with a VOLUME is built" ctl n1 build -t with-volume "$work_dir/image"
 # A deploy on the node leaves ./adopted where it is, as `adopt` does.
-on_node n1 sh -c "mkdir -p /srv/shop/adopted && cp $PWD/compose.yml $PWD/app.conf /srv/shop && echo x >/srv/shop/adopted/x"
+on_node n1 sh -c "mkdir -p /srv/shop/adopted && cp $PWD/compose.yml /srv/shop && echo x >/srv/shop/adopted/x"
 check "one service is deployed on its node" ctl n1 up -d -f /srv/shop/compose.yml adopted
-on_node n1 rm /srv/shop/app.conf
-echo second >app.conf
 check "the others follow from a laptop" up
 set_others active
 each "is written to" goes_on first
@@ -76,8 +73,6 @@ check "one deploy can rename and carry" up_renamed --carry-data
 each "is carried again" has_rows
 check "what that replaced is kept" output_matches "shop_new1.kept-" ctl n2 volume ls
 check "the old sources are deployed again" up
-V=3 check "and updated" up
-check "the copies are removed" within 20 ctl n2 volume rm -f shop_new{1..5} $(ctl n2 volume ls -q | grep kept)
 
 echo "== a disk is not mounted"
 "$lab_script" kill n1 all

@@ -9,6 +9,7 @@
 #include "manager/volumes/status.h"
 #include "proto/container.h"
 #include "proto/format_version.h"
+#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 
@@ -109,6 +110,8 @@ static void start_tasks(bool has_anonymous_volumes)
 
 	run_until_idle(w);
 	data.has_anonymous_volumes = has_anonymous_volumes;
+	data.anonymous_targets = (char *[]){"/lib/pg/data"};
+	data.n_anonymous_targets = has_anonymous_volumes;
 	tx = store_tx_new(w->store, w->now_ms);
 	for (const struct store_object *o;
 	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
@@ -419,6 +422,82 @@ static void a_new_origin_lasts_even_if_it_began_in_an_old_format(void **state)
 	expect_origin("0000000000001-abcde");
 }
 
+/* ---- format 0.4 ---- */
+
+#define KEEPER(mounts)                                                                            \
+	"services { name: shop_db replicas: 1 labels { key: swarm.anonymous-volumes value: wait " \
+	"} "                                                                                      \
+	"task { container { image: db " mounts "} } } "
+#define AT_DATA(name) "mounts { type: MOUNT_VOLUME source: " name " target: \"/data\" } "
+
+static void upgrade_format(void)
+{
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
+		FORMAT_VERSION(0, 4);
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version =
+		FORMAT_VERSION(0, 4);
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+static const Pb__VolumeGroup *only_group(void)
+{
+	run_until_idle(w);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_GROUP), 1);
+	return (const Pb__VolumeGroup *)store_next_after(w->store, PB__KIND__KIND_VOLUME_GROUP, 0);
+}
+
+static void an_older_group_takes_an_anonymous_volume_only_on_request(void **state)
+{
+	(void)state;
+	deploy(KEEPER(VOLUME("a")) BACKUP("a", "@daily"));
+	start_tasks(true);
+	upgrade_format();
+	start_tasks(true);
+	assert_int_equal(only_group()->n_members, 1);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_COPY), 2);
+	assert_contains(alerts(), "left out: anon-");
+	deploy(KEEPER(VOLUME("a")) "volume_policies { is_default: true backup { target: far cron: "
+				   "\"@hourly\" } } ");
+	assert_int_equal(only_group()->n_members, 2);
+	assert_string_equal(only_group()->policy->backup->cron, "@hourly");
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 1);
+}
+
+static int apply_and_carry(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
+{
+	Pb__StackApplyRequest r = *(const Pb__StackApplyRequest *)m;
+
+	r.carry_data = true;
+	return ctl_tx_for_stack_apply(c, tx, &r.base, reply, err);
+}
+
+static void a_copy_needs_all_writers_and_ends_with_a_rollback(void **state)
+{
+	const char *before = SERVICE("shop_a", AT_DATA("old")) SERVICE("shop_b", AT_DATA("old"));
+	const char *half = SERVICE("shop_a", AT_DATA("new")) SERVICE("shop_b", AT_DATA("old"));
+	const char *after = SERVICE("shop_a", AT_DATA("new")) SERVICE("shop_b", AT_DATA("new"));
+
+	(void)state;
+	deploy(before);
+	start_tasks(false);
+	assert_int_equal(deploy_by(apply_and_carry, "shop", after), SW_EPRECOND);
+	assert_contains(w->err.msg, "needs format version 0.4");
+	upgrade_format();
+	assert_int_equal(deploy_by(apply_and_carry, "shop", half), SW_EPRECOND);
+	assert_contains(w->err.msg, "shop_b would go on using it");
+	assert_int_equal(deploy_by(apply_and_carry, "shop", after), 0);
+	assert_true(member_awaits_copy(only_group()->members[0]));
+	assert_string_equal(only_group()->members[0]->copy_from, "old");
+	deploy(before);
+	run_until_idle(w);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_GROUP), 0);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_COPY), 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -436,6 +515,8 @@ int main(void)
 		TEST(a_volume_stays_its_stacks_own_after_down),
 		TEST(a_restore_on_another_node_does_not_strand_other_data),
 		TEST(a_new_origin_lasts_even_if_it_began_in_an_old_format),
+		TEST(an_older_group_takes_an_anonymous_volume_only_on_request),
+		TEST(a_copy_needs_all_writers_and_ends_with_a_rollback),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -314,6 +314,8 @@ static char *make_file_with_key(const char *path, json_t *value)
 		set_path(doc, "secrets.*.content", json_null());
 	if (sw_streq(path, "configs.*.file") || sw_streq(path, "configs.*.environment"))
 		set_path(doc, "configs.*.content", json_null());
+	if (sw_skip_prefix(path, "x-swarm-backup.") != NULL)
+		set_path(doc, "x-swarm-backup.to", json_string("one"));
 	if (strstr(path, ".x-backup.") != NULL) {
 		sw_autofree char *target = sw_asprintf(
 			"%.*s.x-backup.to", (int)(strstr(path, ".x-backup.") - path), path);
