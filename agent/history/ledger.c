@@ -22,9 +22,10 @@ struct task_account {
 	struct service_account *service;
 	uint64_t counted[SERVICE_N_FIGURES];
 	int64_t exit_ms;
-	uint64_t n_oom_kills; /* in the current container */
-	bool has_exited;      /* since the current reading began */
-	bool is_restarted;    /* since it was last read */
+	uint64_t n_read_kills; /* at the last reading */
+	uint64_t n_oom_kills;  /* in the current container */
+	bool has_exited;       /* since the current reading began */
+	bool is_restarted;     /* since it was last read */
 };
 
 static const struct {
@@ -182,7 +183,7 @@ void ledger_end_container(struct ledger *l, uint64_t task_id, uint64_t cpu_ns, u
 		return;
 	count(t, SERVICE_CPU, cpu_ns, /* is_baseline */ false);
 	t->counted[SERVICE_CPU] = t->counted[SERVICE_READ] = t->counted[SERVICE_WRITTEN] = 0;
-	t->n_oom_kills = 0;
+	t->n_oom_kills = t->n_read_kills = 0;
 	t->has_exited = t->is_restarted = t->service->has_run = true;
 	raise_to(&t->service->sampled[SERVICE_MEMORY], peak_bytes);
 	raise_to(&t->service->sampled[SERVICE_TASK_MEMORY], peak_bytes);
@@ -199,6 +200,18 @@ bool ledger_count_exit(struct ledger *l, uint64_t task_id, int64_t exit_ms, bool
 	t->service->now[SERVICE_RESTARTS] += is_recent;
 	t->service->has_run |= is_recent;
 	return true;
+}
+
+uint64_t ledger_survived_kills(struct ledger *l, uint64_t task_id, uint64_t n_read)
+{
+	struct task_account *t = find_task(l, task_id);
+	uint64_t n_before;
+
+	if (t == NULL || t->has_exited)
+		return 0;
+	n_before = t->n_read_kills;
+	t->n_read_kills = n_read;
+	return n_before < n_read ? n_before : n_read;
 }
 
 bool ledger_count_kills(struct ledger *l, uint64_t task_id, uint64_t n_kills, uint64_t limit_bytes)

@@ -29,6 +29,11 @@ void ledger_end_container(struct ledger *l, uint64_t task_id, uint64_t cpu_ns, u
 /** Counts a restart and returns true, unless the task's exit at that time has been counted. */
 bool ledger_count_exit(struct ledger *l, uint64_t task_id, int64_t exit_ms, bool is_recent);
 /**
+ * Returns how many of the `n_read` kills the previous reading had seen too. A container may be about
+ * to exit from a newer one.
+ */
+uint64_t ledger_survived_kills(struct ledger *l, uint64_t task_id, uint64_t n_read);
+/**
  * Takes note of how many processes of the task's container the kernel has killed for lack of memory.
  * Returns true if that number has risen. `limit_bytes` is then the peak, which no reading may have seen.
  */

@@ -118,9 +118,12 @@ static void recorder_on_reading(const Pb__NodeUsage *reading, void *arg)
 	ledger_add_reading(&r->ledger, reading, r->sampled_at_ms == 0);
 	for (size_t i = 0; i < reading->n_tasks; i++) {
 		const Pb__TaskUsage *u = reading->tasks[i];
+		uint64_t n_survived = ledger_survived_kills(&r->ledger, u->task_id, u->oom_kills);
 
 		if (u->processes > 0)
-			tell_of_survived_kills(r, u->task_id, u->oom_kills, u->memory_limit);
+			tell_of_survived_kills(r, u->task_id,
+					       r->sampled_at_ms == 0 ? u->oom_kills : n_survived,
+					       u->memory_limit);
 	}
 	if (r->is_sampling || r->sampled_at_ms == 0)
 		take_sample(r, reading);

@@ -73,6 +73,15 @@ static void watch_on_change(struct watch *w, Pb__Kind kind, const void *old, con
 	w->is_over = r->wait_is_over || r->job_removed;
 }
 
+/* The job may have been removed while no watch was open, as when its output was being shown. */
+static void watch_on_tick(struct watch *w)
+{
+	struct one_off_run *r = container_of(w, struct one_off_run, watch);
+
+	if (r->task != NULL && ordered_map_count(&w->services) + ordered_map_count(&w->tasks) == 0)
+		w->is_over = r->job_removed = true;
+}
+
 static void stream_on_interrupt(void *arg)
 {
 	struct one_off_run *r = arg;
@@ -91,7 +100,7 @@ static int wait_for_task(struct one_off_run *r, Pb__TaskState awaited, struct sw
 	if (r->wait_is_over || r->job_removed || r->interrupted)
 		return 0;
 	request.port_ranges = false;
-	r->watch = (struct watch){.on_change = watch_on_change};
+	r->watch = (struct watch){.on_change = watch_on_change, .on_tick = watch_on_tick};
 	rc = watch_run(&r->watch, r->client, &request, err);
 	r->interrupted = r->watch.was_interrupted;
 	watch_fini(&r->watch);

@@ -18,7 +18,6 @@ cp -r "$adopt_dir/shop" "$shop_dir"
 echo GREETING=hello >"$shop_dir/.env"
 echo first >"$shop_dir/shop.conf"
 sed -i 's|/cache]|/cache, "./shop.conf:/shop.conf"]|' "$shop_dir"/compose.y*ml
-mkdir "$shop_dir/uploads"
 cp -r "$shop_dir" "$work_dir/shop" && cd "$work_dir/shop" || exit
 require "Compose starts the shop" compose n1 shop up -d
 ORDER_PAUSE=0.7 start_client 192.168.77.1 192.168.77.2

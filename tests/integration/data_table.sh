@@ -91,10 +91,12 @@ check "the project's backup says what it leaves out" output_matches "leave out /
 check "a host path is refused" output_matches "volume take-over" not volume absolute backup
 check "a drain with data refuses beforehand" output_matches "2 things would be stranded" \
 	not ctl n2 node update --availability drain --with-data n1
-check "so does retire" output_matches "3 things would be stranded" not laptop node retire --yes n1
+check "so does retire" exits_with 1 laptop node retire --yes n1
 keep_output
+check "for those and the repository" output_matches "3 things would be stranded" cat "$work_dir/last"
 each "has not moved" shows Node '^n1$'
-for path in $(sed -n 's/.*swarmctl volume take-over //p' "$work_dir/last"); do
+mapfile -t paths < <(sed -n 's/.*swarmctl volume take-over //p' "$work_dir/last")
+for path in "${paths[@]}"; do
 	check "$path is taken over, as advised" laptop volume take-over "$path"
 done
 check "the repository goes to another manager, as advised" target --replace --node n2

@@ -178,7 +178,7 @@ static void data_that_is_left_out_is_named_everywhere(void **state)
 	assert_contains(deploy(SERVICE("shop_db", VOLUME("a") HOST("create_host_path: true")
 							  ANONYMOUS) BACKUP("a", "@daily")),
 			"the backups of a will leave out /srv/db of shop_db, the anonymous volume "
-			"at /lib/pg/data of shop_db: keep");
+			"at /lib/pg/data of shop_db: \"swarmctl volume take-over");
 	start_tasks(/* has_anonymous_volumes */ true);
 	assert_contains(alerts(),
 			"a has a backup that lacks some of its tasks' data: left out: /srv/db of "
