@@ -35,7 +35,7 @@ services:
     init: true
     environment: [V]
     restart: always
-    command: sh -c 'sleep 2; [ \$\$V != bad ] || { echo FATAL; exit 3; }; echo \$\$V >/tmp/index.html; exec httpd -f -p ${PORT:-80} -h /tmp'
+    command: sh -c 'sleep 2; [ \$\$V != bad ] || { echo FATAL; exit 3; }; echo \$\$V >/tmp/index.html; exec httpd -f -p \${PORT:-80} -h /tmp'
     ports: ["8080:80"]
     volumes: [./media:/media]
     depends_on: {migrate: {condition: service_completed_successfully}}
