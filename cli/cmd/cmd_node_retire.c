@@ -223,7 +223,10 @@ static int remove_node(struct departure *d, struct sw_error *err)
 		if (rc == 0 ||
 		    rc == SW_ENOTFOUND) /* an earlier attempt's reply may have been lost */
 			return 0;
-		if (sw_mono_ms() > deadline_ms)
+		bool may_pass = sw_code_is_retryable(rc) || rc == SW_EPRECOND ||
+				rc == SW_EUNKNOWN || rc == SW_ECANCELED;
+
+		if (!may_pass || sw_mono_ms() > deadline_ms)
 			return sw_wrap(err, "it is drained and demoted; to remove it, run this "
 					    "command again through another manager");
 		if (d->cli->client != NULL)

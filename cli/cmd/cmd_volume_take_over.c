@@ -17,14 +17,11 @@ enum { COPY_TIMEOUT_MS = 48 * 3600 * 1000 };
 /* The tasks stop as soon as the managers agree, so what would make the copy fail is found out first. */
 static int check_path(struct cli *cli, const Pb__VolumeCopy *c, struct sw_error *err)
 {
-	sw_automsg Pb__PathFacts *path = project_examine_path(cli, c->node_id, c->name);
+	sw_automsg Pb__PathFacts *path = project_examine_path(cli, c->node_id, c->name, err);
 	char size[32], room[32];
 
 	if (path == NULL)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"can't look at %s: it is missing, or its node is down or needs release 0.4",
-			c->name);
+		return sw_wrap(err, "can't look at %s", c->name);
 	if (!path->is_directory)
 		return sw_fail(err, SW_EPRECOND,
 			       "%s is a single file. If it is the project's, deploy with \"--reset "

@@ -215,7 +215,8 @@ static bool is_configuration(const struct sending *s, const struct source *sourc
 
 		if (!sw_path_equal(copy->name, record->host_path))
 			continue;
-		there = project_examine_path(s->cli, copy->node_id, copy->name);
+		there = project_examine_path(s->cli, copy->node_id, copy->name,
+					     &(struct sw_error){0});
 		if (there == NULL || there->written_ms >= s->cluster->project->created_ms ||
 		    there->text_digest.len != here->text_digest.len ||
 		    memcmp(there->text_digest.data, here->text_digest.data,

@@ -42,4 +42,5 @@ void project_print_notices(const struct watch *state);
 /** Starts the first reads of project_send (see client_call_ahead). */
 void project_read_ahead(struct client *c, const struct compose_result *stack);
 /** Returns NULL if the node does not answer, or lacks the path. The caller frees the result. */
-Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path);
+Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path,
+				    struct sw_error *err);

@@ -29,17 +29,19 @@ Pb__ProjectPutReply *probe_node_path(const struct sending *s, uint64_t node_id, 
 		       : NULL;
 }
 
-Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path)
+Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path,
+				    struct sw_error *err)
 {
 	Pb__ProjectPutRequest request = PB__PROJECT_PUT_REQUEST__INIT;
 	sw_automsg Pb__ProjectPutReply *reply = NULL;
-	struct sw_error ignored;
 
 	request.node_id = node_id;
 	request.probe_path = (char *)path;
 	request.examine = true;
-	if (cli_call_rpc(cli, METHOD_ProjectPut, &request.base, &reply, &ignored) != 0)
+	if (cli_call_rpc(cli, METHOD_ProjectPut, &request.base, &reply, err) != 0)
 		return NULL;
+	if (reply->path == NULL)
+		sw_fail(err, SW_EPRECOND, "it is missing, or its node needs release 0.4");
 	return take_ptr(&reply->path);
 }
 
