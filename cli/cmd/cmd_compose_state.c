@@ -49,6 +49,18 @@ static struct batch batch_of_selection(const struct compose_view *v)
 	return b;
 }
 
+/* A job may have no container: it has not been due yet, or its run is on a lost node. */
+static void batch_add_named_jobs(struct batch *b, const struct compose_view *v, char *const *keys)
+{
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
+		sw_autofree char *key = compose_key_of_service(s);
+
+		if (service_is_job(s) && !s->one_off && !s->removing && sw_strv_has(keys, key))
+			batch_add(b, s);
+	}
+}
+
 static const Pb__Dependency *find_dependency(const Pb__Service *s, const Pb__Service *other)
 {
 	for (size_t i = 0; i < s->spec->n_depends_on; i++)
@@ -284,15 +296,16 @@ static int act(struct cli *cli, Pb__TaskAction action, const char *verb, struct 
 
 	if (rc != 0)
 		return rc;
-	if (v.n_containers == 0 && is_start)
+	b = batch_of_selection(&v);
+	batch_add_named_jobs(&b, &v, cli->args);
+	if (b.n == 0 && is_start)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"there is no container to start: \"swarmctl compose up\" creates them");
 	cli_name_context(cli, verb, v.name);
-	if (v.n_containers == 0)
+	if (b.n == 0)
 		cli_warn("project %s has no such container here", v.name);
 	cli_add_option(cli, "quiet", "true"); /* waiting for a dependency shows no progress */
-	b = batch_of_selection(&v);
 	if (is_start || (is_restart && !cli_flag_is_on(cli, "no-deps")))
 		batch_add_related(&b, &v, is_restart);
 	compose_view_select(&v, NULL, 0); /* the batch may have grown */
