@@ -92,6 +92,14 @@ bool group_is_established(const Pb__VolumeGroup *g)
 	return g->n_members > 0;
 }
 
+bool group_backup_holds(const Pb__VolumeGroup *g, const char *name)
+{
+	const Pb__GroupMember *m = group_find_member(g, name);
+	int64_t instant_ms = group_backup(g)->instant_ms;
+
+	return m != NULL && instant_ms > m->joined_ms && instant_ms > m->copy_ms;
+}
+
 bool member_awaits_copy(const Pb__GroupMember *m)
 {
 	return m->origin == PB__ORIGIN__ORIGIN_COPY && !m->is_established;

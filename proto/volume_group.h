@@ -29,6 +29,8 @@ const Pb__GroupMember *group_find_member(const Pb__VolumeGroup *g, const char *n
 /** Whether some node has a copy that a promotion could use. */
 bool group_has_complete_mirror(const Pb__VolumeGroup *g);
 bool group_is_established(const Pb__VolumeGroup *g);
+/** Whether the last backup is from after the data joined the group, and got its present files. */
+bool group_backup_holds(const Pb__VolumeGroup *g, const char *name);
 /** Whether the primary has yet to fill the member from `copy_from`. */
 bool member_awaits_copy(const Pb__GroupMember *m);
 /** Whether an operator has removed the volume. */

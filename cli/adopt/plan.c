@@ -7,6 +7,9 @@
 #include "cli/output/human.h"
 #include "cli/output/ports.h"
 #include "proto/grant.h"
+#include "proto/local_data.h"
+#include "proto/project_mount.h"
+#include "proto/volume_group.h"
 
 #include <stdarg.h>
 
@@ -376,6 +379,30 @@ static void add_missing_volumes(struct plan *p)
 		}
 }
 
+/* The managers would mount that copy, without what has been written under Docker since. */
+static int check_nothing_is_taken_over(struct cli *cli, const char *stack, struct sw_error *err)
+{
+	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", stack);
+	sw_auto(object_list) struct object_list groups = {0};
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
+
+	for (size_t i = 0; rc == 0 && i < groups.n_items; i++) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)groups.items[i];
+
+		for (size_t k = 0; rc == 0 && k < g->n_members; k++) {
+			const Pb__GroupMember *m = g->members[k];
+			sw_autofree char *remove = tie_command("rm", m->name);
+
+			if (member_contains(dir, m->name) && tie_is_host_path(m->copy_from))
+				rc = sw_fail(err, SW_EPRECOND,
+					     "the cluster still has a copy of %s from an earlier "
+					     "move. Save what you need of it, and run: %s",
+					     m->copy_from, remove);
+		}
+	}
+	return rc;
+}
+
 static int ask_managers(struct plan *p, struct sw_error *err)
 {
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
@@ -386,6 +413,7 @@ static int ask_managers(struct plan *p, struct sw_error *err)
 
 	request.spec = p->record->spec;
 	request.dry_run = true;
+	rc = rc ?: check_nothing_is_taken_over(cli, request.spec->name, err);
 	return rc ?: cli_call_rpc(cli, METHOD_StackApply, &request.base, &reply, err);
 }
 

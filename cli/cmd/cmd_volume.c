@@ -172,13 +172,15 @@ static void add_group_columns(json_t *row, const Pb__VolumeGroup *g, const Pb__U
 {
 	static const Pb__VolumeGroup none = PB__VOLUME_GROUP__INIT;
 	const Pb__GroupBackup *b = group_backup(g = g ?: &none);
+	sw_autofree char *name =
+		member_parse_name(json_string_value(json_object_get(row, "Name")) ?: "");
 
 	json_object_set_new(row, "Standby",
 			    group_is_synchronous(g) ? describe_disks(g, nodes)
 						    : describe_standby(g, r));
 	json_object_set_new(
 		row, "LastBackup",
-		b->instant_ms != 0
+		group_backup_holds(g, name)
 			? json_sprintf("%s ago", age_text(sw_wall_ms() - b->instant_ms).text)
 			: json_string(g->backup != NULL ? "never" : ""));
 	json_object_set_new(row, "LastPause",

@@ -63,6 +63,10 @@ static int follow(struct cli *cli, const Pb__VolumeCopy *original, const Pb__Vol
 		return rc ?: sw_fail(err, SW_ETIMEOUT, "the copy goes on (swarmctl status)");
 	printf("%s is now %s. The original stays as it is, and is no longer mounted.\n",
 	       original->name, started->name);
+	if (strstr(started->name, ":.") != NULL)
+		printf("Deploys send nothing to it. If it is the project's code or settings, "
+		       "deploy with \"--reset %s\".\n",
+		       strchr(started->name, ':') + 1);
 	fflush(stdout);
 	return wait_until_converged(cli, started->stack_id, 0, /* rollback_requested */ false, err);
 }

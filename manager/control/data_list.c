@@ -3,8 +3,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/store/completion.h"
 #include "manager/volumes/listing.h"
 #include "manager/volumes/row.h"
+#include "proto/adopt_record.h"
 #include "proto/container.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
@@ -45,11 +47,11 @@ static void add_vote(const struct control *c, const Pb__Node *n, Pb__DataListRep
 		n_reachable += managers[i].node_id != n->id && managers[i].reachable;
 	}
 	if (n->raft_id != 0 && n_others == 0)
-		listing_add(reply, "vote", "manager",
+		listing_add(reply, "role", "manager",
 			    sw_strdup("it is the only one. First run: swarmctl node promote NODE"));
 	else if (n->raft_id != 0 && n_reachable <= n_others / 2)
 		listing_add(
-			reply, "vote", "manager",
+			reply, "role", "manager",
 			sw_asprintf("only %zu of the %zu others can be reached, which is no "
 				    "majority: bring them back, or demote them (swarmctl node ls)",
 				    n_reachable, n_others));
@@ -68,6 +70,49 @@ static bool can_run_elsewhere(const struct store *s, const Pb__Service *service,
 	return false;
 }
 
+/* The scheduler does not look at images, so any active node may get the task. */
+static bool may_lack_image(const struct store *s, const Pb__TaskSpec *spec)
+{
+	const Pb__Image *image;
+	struct store_iter it = {0};
+
+	if (!sw_streq(spec->container->pull_policy, "never"))
+		return false;
+	image = ctl_find_image(s, spec->container->image);
+	for (const Pb__Node *n;
+	     (n = (const Pb__Node *)store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		bool has_it = false;
+
+		for (size_t i = 0; image != NULL && i < image->n_nodes; i++)
+			has_it |= image->nodes[i] == n->id;
+		if (!has_it && n->state == PB__NODE_STATE__NODE_READY &&
+		    sched_node_is_eligible_for_spec(spec, n))
+			return true;
+	}
+	return false;
+}
+
+/* Returns why the service can't do without the node on which it has, or had, the task; or NULL. */
+static const char *find_bond(const struct store *s, const Pb__Service *service, const Pb__Task *t)
+{
+	if (t->desired > PB__TASK_STATE__TASK_RUNNING) {
+		const struct condition c = store_judge(s, service, sw_wall_ms());
+
+		if (t->state != PB__TASK_STATE__TASK_SHUTDOWN ||
+		    t->revision_id != service->revision_id || c.n_running > 0 || c.n_failing == 0)
+			return NULL;
+		return "it ran on this node, and now fails: repair it first (swarmctl status)";
+	}
+	if (service->spec->task->standalone != NULL)
+		return "a plain container can't move: remove it (docker rm)";
+	if (!can_run_elsewhere(s, service, t->node_id))
+		return "no other active node meets its constraints: change them, or add a node";
+	if (may_lack_image(s, service->spec->task))
+		return "some nodes lack its image, and its pull_policy is \"never\": deploy it "
+		       "with \"missing\"";
+	return NULL;
+}
+
 static void add_bound_services(const struct store *s, uint64_t node_id, Pb__DataListReply *reply)
 {
 	sw_auto(ordered_map) struct ordered_map seen = {0};
@@ -75,19 +120,18 @@ static void add_bound_services(const struct store *s, uint64_t node_id, Pb__Data
 
 	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;) {
 		const Pb__Service *service = store_service(s, t->service_id);
+		const struct ordered_map_key key = ordered_map_id_key(t->service_id);
+		const char *bond;
 
 		if (service == NULL || service->removing || service_is_global(service) ||
-		    t->desired > PB__TASK_STATE__TASK_RUNNING ||
-		    ordered_map_set(&seen, ordered_map_id_key(service->id), &seen) != NULL)
+		    ordered_map_has(&seen, key) || (bond = find_bond(s, service, t)) == NULL)
 			continue;
+		ordered_map_set(&seen, key, &seen);
 		if (service->spec->task->standalone != NULL)
-			listing_add(
-				reply, "container", service->spec->task->standalone->name,
-				sw_strdup("a plain container can't move: remove it (docker rm)"));
-		else if (!can_run_elsewhere(s, service, node_id))
-			listing_add(reply, "service", service->spec->name,
-				    sw_strdup("no other active node meets its constraints: change "
-					      "them, or add a node"));
+			listing_add(reply, "container", service->spec->task->standalone->name,
+				    sw_strdup(bond));
+		else
+			listing_add(reply, "service", service->spec->name, sw_strdup(bond));
 	}
 }
 
@@ -118,6 +162,32 @@ static void add_built_images(const struct store *s, uint64_t node_id, Pb__DataLi
 	}
 }
 
+static void add_ways_back(const struct store *s, uint64_t node_id, Pb__DataListReply *reply)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_CONFIG, &it)) != NULL;) {
+		sw_automsg Pb__AdoptRecord *r = adopt_record_from_config((const Pb__Config *)o);
+
+		if (r != NULL && r->node_id == node_id)
+			listing_add(reply, "move from Docker", r->spec->name,
+				    sw_asprintf("its way back leads to this node. To give that up, "
+						"run: swarmctl adopt --done %s",
+						r->spec->name));
+	}
+}
+
+static bool is_on_record(const struct store *s, uint64_t node_id, uint64_t key)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy_by_key(s, key, &it)) != NULL;)
+		if (c->node_id == node_id)
+			return true;
+	return false;
+}
+
 /* A global service's volumes are not on record, and a node's inventory has no names. */
 static void add_unrecorded(const struct store *s, const Pb__Node *n, Pb__DataListReply *reply)
 {
@@ -127,8 +197,7 @@ static void add_unrecorded(const struct store *s, const Pb__Node *n, Pb__DataLis
 
 	for (size_t i = 0; i < inventory->n_items; i++)
 		count += held_data_has_files(inventory->items[i]) &&
-			 store_next_volume_copy_by_key(s, inventory->items[i]->key,
-						       &(struct store_iter){0}) == NULL;
+			 !is_on_record(s, n->id, inventory->items[i]->key);
 	text = sw_asprintf("%zu (swarmctl volume ls)", count);
 	if (count > 0)
 		listing_add(reply, "other volumes", text, NULL);
@@ -156,6 +225,7 @@ static int list_node(const struct control *c, const Pb__DataListRequest *r,
 	add_repositories(s, n->id, reply);
 	add_built_images(s, n->id, reply);
 	add_bound_services(s, n->id, reply);
+	add_ways_back(s, n->id, reply);
 	add_vote(c, n, reply);
 	return 0;
 }

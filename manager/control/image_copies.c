@@ -24,7 +24,7 @@ static bool is_up(const Pb__Node *n)
 
 static bool is_drained(const Pb__Node *n)
 {
-	return n != NULL && n->spec->availability == PB__AVAILABILITY__DRAIN;
+	return n != NULL && n->spec != NULL && n->spec->availability == PB__AVAILABILITY__DRAIN;
 }
 
 const Pb__Node *ctl_only_holder_of(const struct store *s, const Pb__Image *image)

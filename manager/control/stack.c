@@ -161,6 +161,21 @@ static int apply_volume(struct deployment *d, const Pb__VolumeSpec *spec, struct
 	return 0;
 }
 
+/* As the generation that `adopt` made is, once the first server has been retired. */
+static bool is_pinned_to_removed_node(const struct store *store, const Pb__ServiceSpec *spec)
+{
+	const Pb__Placement *p = spec->task->placement;
+
+	for (size_t i = 0; p != NULL && i < p->n_constraints; i++) {
+		const char *text = sw_skip_prefix(p->constraints[i], "node.id == ");
+		uint64_t id;
+
+		if (text != NULL && sw_id_parse(text, &id) && store_node(store, id) == NULL)
+			return true;
+	}
+	return false;
+}
+
 static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	const Pb__Service *old = NULL;
@@ -180,6 +195,11 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	rc = ctl_check_service(d->control, spec, err);
 	if (rc != 0)
 		return rc;
+	if (d->is_rollback && is_pinned_to_removed_node(d->control->env.store, spec))
+		return sw_fail(err, SW_EPRECOND,
+			       "that generation keeps %s on a node that has been removed: deploy "
+			       "its files again instead",
+			       spec->name);
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	ctl_normalize_ports(d->control->env.store, copy);
 	ctl_warn_about_own_ports(d->control->env.store, copy, &d->reply->warnings,

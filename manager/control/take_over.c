@@ -37,7 +37,9 @@ static char *find_copy_of(const struct store_tx *tx, const char *stack, const ch
 		if (*source->taken_from != 0 && member_contains(source->taken_from, path)) {
 			sw_autofree char *place = project_source_path(stack, source->name);
 
-			return sw_asprintf("%s%s", place, path + strlen(source->taken_from));
+			if (copies_next(tx, place, &(struct copy_iter){0}) != NULL)
+				return sw_asprintf("%s%s", place,
+						   path + strlen(source->taken_from));
 		}
 	}
 	for (; *outer != 0; *strrchr(outer, '/') = 0) {
@@ -103,7 +105,9 @@ static int find_used_copy(const struct store_tx *tx, const char *name, const Pb_
 	}
 	if (*ret == NULL)
 		return sw_fail(err, SW_ENOTFOUND,
-			       "no service keeps data in %.200s (swarmctl stack data STACK)", name);
+			       "no service keeps data in %.200s (\"swarmctl stack data STACK\" "
+			       "lists the names)",
+			       name);
 	return 0;
 }
 

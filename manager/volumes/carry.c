@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "proto/format_version.h"
@@ -124,16 +123,20 @@ static int check_destination(const struct store_tx *tx, const Pb__VolumeCopy *fr
 	return volumes_check_is_steady(store, g, err);
 }
 
-/* Files that other nodes have under the name stay there, but no task waits for them any more. */
-static void record_destination(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to)
+/* A task may have started empty on another node. That node keeps what was written there. */
+static void displace_other_copies(struct store_tx *tx, Pb__VolumeGroup *g, const char *name)
 {
 	struct copy_iter it = {0};
 
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, to, &it)) != NULL;)
-		if (c->node_id != from->node_id) {
-			holders_set_forgotten(tx, c->node_id, to, true);
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
+		if (c->node_id != g->primary_id) {
+			row_need_mirror(g, c->node_id)->was_primary = true;
 			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
 		}
+}
+
+static void record_destination(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to)
+{
 	for (size_t i = 0; i < from->n_users; i++) {
 		const Pb__Service *s = service_of(tx, from->users[i]);
 		const Pb__Task place = {.slot = from->users[i]->slot, .node_id = from->node_id};
@@ -161,6 +164,7 @@ int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *own
 	m = (Pb__GroupMember *)group_find_member(g, to);
 	SW_ASSERT(m != NULL);
 	m->origin = PB__ORIGIN__ORIGIN_COPY;
+	displace_other_copies(tx, g, to);
 	m->epoch++;
 	m->is_established = false;
 	m->copy_ms = store_tx_now(tx);

@@ -46,7 +46,9 @@ static bool can_be_member(const struct store_tx *tx, const Pb__Service *s, const
 	if (tie->kind == TIE_ANONYMOUS)
 		return c == NULL || members_why_not(tx, c) == NULL;
 	m = s->spec->task->container->mounts[tie->mount_index];
-	return m->project != NULL && !m->project->is_file && member_name_is_valid(tie->name);
+	/* A file that the project has sent is no data until a container writes to it. */
+	return m->project != NULL && (!m->project->is_file || c == NULL) &&
+	       member_name_is_valid(tie->name);
 }
 
 static void add(struct sw_buf *list, const Pb__Service *s, const char *noun, const char *name)

@@ -1,5 +1,6 @@
 #include "manager/volumes/listing.h"
 
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/copies.h"
@@ -9,6 +10,7 @@
 #include "proto/held_data.h"
 #include "proto/project_mount.h"
 #include "proto/sync_state.h"
+#include "proto/volume_name.h"
 
 static void strand(Pb__DataItem *item, char *owned_obstacle)
 {
@@ -50,7 +52,7 @@ static void add_protection(const struct store *s, const Pb__VolumeGroup *g, Pb__
 
 	if (m == NULL)
 		return;
-	if (group_backup(g)->instant_ms > m->joined_ms && group_backup(g)->instant_ms > m->copy_ms)
+	if (group_backup_holds(g, m->name))
 		item->backup_ms = group_backup(g)->instant_ms;
 	if (half != NULL && group_is_on_two_disks(g, store_node(s, g->primary_id), half))
 		msg_set_str(&item->standby, row_node_name(s, half->id));
@@ -96,6 +98,23 @@ static Pb__DataItem *add_copy(const struct store *s, const Pb__VolumeCopy *c,
 
 /* ---- a stack's data ---- */
 
+/* For an anonymous volume that has been replaced, or whose service has been created anew. */
+static bool was_kept_for(const struct store *s, const Pb__VolumeCopy *c, const char *volume,
+			 uint64_t stack_id)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Service *service;
+	     (service = store_next_stack_service(s, stack_id, &it)) != NULL;) {
+		const char *slot = sw_skip_prefix(c->last_user, service->spec->name);
+
+		if (anonymous_volume_belongs_to(volume, sw_id_format(service->id).text) ||
+		    (slot != NULL && *slot == '.'))
+			return true;
+	}
+	return false;
+}
+
 static bool belongs_to(const struct store *s, const Pb__VolumeCopy *c, const char *stack_name)
 {
 	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, stack_name);
@@ -113,6 +132,8 @@ static bool belongs_to(const struct store *s, const Pb__VolumeCopy *c, const cha
 			return !tie_is_unnamed(c->name) ||
 			       tie_hold_on_slot(user, c->users[i]->slot, c->name) != HOLD_NONE;
 	}
+	if (volume_name_is_anonymous(original))
+		return stack != NULL && was_kept_for(s, c, original, stack->id);
 	return member_contains(dir, c->name) ||
 	       (v != NULL &&
 		sw_streq(msg_kv_get(v->spec->labels, v->spec->n_labels, STACK_LABEL) ?: "",
@@ -145,7 +166,9 @@ static void judge_immovable(const struct store_tx *tx, const Pb__VolumeCopy *c, 
 	sw_autofree char *take_over = tie_command("take-over", c->name);
 
 	if (item->needs_take_over)
-		strand(item, sw_asprintf("it can move once you have run: %s", take_over));
+		strand(item, sw_asprintf("if it is one of the project's files, deploy from your "
+					 "own machine; otherwise run: %s",
+					 take_over));
 	else if (item->n_users > 0)
 		strand(item, sw_strdup(members_why_not(tx, c)));
 	else if (awaits_deploy(store_tx_get_store(tx), c))

@@ -28,6 +28,7 @@ check "its ports may open on every node" laptop adopt --open-ports shop
 check "the first deploy does not warn of its data" output_lacks "not sent" laptop up -d
 check "the folder is taken over" output_matches "is now shop:./uploads" laptop volume take-over /srv/shop/uploads
 check "Docker can't go back to the original unasked" output_matches '[-]-force' not laptop adopt --back shop
+check "the server can't go before the move is final" output_matches "adopt --done shop" not laptop node retire --yes n1
 check "the move is final" laptop adopt --done shop
 echo secret >password
 check "there is a backup target" laptop backup-target create far "$work_dir/repository" --password-file password --node n2
@@ -37,6 +38,7 @@ check "the key and an edit are deployed" laptop up -d
 check "the edit has arrived" output_is second ctl n2 exec shop_web cat /shop.conf
 check "a backup holds the anonymous volume too" output_matches "holds .*anon-" laptop volume backup shop:./uploads
 require "the server is retired" laptop node retire --yes n1
+check "no rollback leads to it" output_matches "node that has been removed" not laptop stack rollback shop 1
 stop_docker
 "$lab_script" kill n1 all
 check "the shop takes orders" within 30 has_orders $(($(wc -l <"$journal") + 3))

@@ -59,8 +59,15 @@ check "it is rolled back" laptop stack rollback shop
 each "survives a rollback" goes_on rollback
 
 echo "== rename"
-check "the mounts get other sources" up_renamed
-keep_output
+ctl n2 node update --availability pause n1 >/dev/null
+NAMED=new1 check "a service with a renamed volume starts on another node" up
+cp "$work_dir/out" "$work_dir/last"
+check "and writes there" inside named 'touch /data/early'
+ctl n2 node update --availability active n1 >/dev/null
+NAMED=new1 check "its files are carried afterward" up --carry-data
+check "what it wrote meanwhile is kept" within 30 compgen -G "/var/lib/swarm-lab/$LAB/n[23]/volumes/shop_new1.kept-*/_data/early"
+check "the other mounts get other sources" up_renamed
+cat "$work_dir/out" >>"$work_dir/last"
 each "up says what is hidden" was_told ": it now mounts .* its files are in .* on n1. .*--carry-data"
 check "the advice is followed" up_renamed --carry-data
 each "is carried over" has_rows
@@ -71,7 +78,7 @@ check "a rollback returns to the old sources" laptop stack rollback shop 2
 each "is as it was" goes_on rename
 check "one deploy can rename and carry" up_renamed --carry-data
 each "is carried again" has_rows
-check "what that replaced is kept" output_matches "shop_new1.kept-" ctl n2 volume ls
+check "what that replaced is kept" compgen -G "/var/lib/swarm-lab/$LAB/n1/volumes/shop_new1.kept-*/_data/later"
 check "the old sources are deployed again" up
 
 echo "== a disk is not mounted"
@@ -119,6 +126,8 @@ echo "== down and up"
 check "the project is taken down" laptop down
 check "and comes back" up
 check "anonymous: starts empty, as under Compose" inside anonymous '! test -e /data/rows'
+check "the old volume is listed as unused" within 20 output_matches '^anon-[^.]*:$' \
+	ctl n2 stack data shop --format '{{.Name}}:{{.UsedBy}}'
 check "the old volume is pruned" within 20 output_matches '^anon-' ctl n2 volume prune
 check "a restore finds it in the backup under its old name" ctl n2 volume restore shop_beside
 rows[anonymous]=${rows[anonymous]%restore,}
