@@ -1,5 +1,6 @@
 #include "proto/condition/findings.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
@@ -83,6 +84,7 @@ static bool is_final(const struct condition *c, const struct finding *f)
 		return false;
 	if (f->kind != FINDING_CRASH_LOOP) /* the managers decide the fate of an update */
 		return !service_is_updating(c->service);
+	SW_ASSERT(f->task != NULL);
 	return monitor_ms > 0 &&
 	       (!task_is_up(f->task) || c->now_ms - task_up_since_ms(f->task) < monitor_ms);
 }
