@@ -72,7 +72,7 @@ services:
     image: busybox
     command: sleep 9999
     init: true
-    volumes: [db:/db, /srv/shop/data:/data]
+    volumes: [db:/db, /srv/shop/data:/data, /srv/shop/media:/media]
     deploy: {update_config: {monitor: 0s}, placement: {constraints: [node.hostname == n3]}}
 volumes: {db: {}}
 YAML
@@ -83,6 +83,8 @@ check "a promotion needs a standby" output_matches "no complete standby" \
 	not run_doc_example n1 'swarmctl volume promote shop_db'
 check "the volume has a file" ctl n1 exec shop_db touch /db/row
 check_doc_example n1 'swarmctl volume adopt shop_db n3' y
+check_doc_example n1 'swarmctl volume take-over /srv/shop/media'
+check "the copy is listed" output_matches "shop:/srv/shop/media +directory +n3" run_doc_example n1 'swarmctl stack data shop'
 check "the service stops" ctl n1 service scale shop_db=0
 check "its node is paused" ctl n1 node update --availability pause n3
 check_doc_example n1 'swarmctl volume forget shop_db'
@@ -96,6 +98,10 @@ mkdir -p seeded/data && echo seed >seeded/data/file && cd seeded || exit 1
 printf 'services:\n  app: {image: busybox, command: sleep 9999, init: true, volumes: [./data:/data]}\n' >compose.yaml
 check "a project is deployed from the laptop" laptop up -d
 check "the project's data is changed" ctl n1 exec seeded_app touch /data/written
+cp compose.yaml before && sed -i 's|\./data:|./moved:|' compose.yaml
+check "it is carried to another folder" laptop up -d --carry-data # 'swarmctl up --carry-data'
+check "with its files" ctl n1 exec seeded_app test -e /data/written
+mv before compose.yaml
 check "the project is reset" output_matches "is kept as seeded:./data.kept-" laptop up -d --reset ./data # 'swarmctl up --reset ./data'
 check "the project is removed" laptop down
 cd "$work_dir" || exit 1
