@@ -36,7 +36,7 @@ static const Pb__VolumeCopy *find_used_copy(const struct store_tx *tx, const cha
 	struct copy_iter it = {0};
 
 	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
-		if (!c->unchanged && copy_has_user(c, service_id, slot))
+		if (copy_has_user(c, service_id, slot))
 			return c;
 	return NULL;
 }
@@ -74,6 +74,13 @@ static bool is_whole_directory(const Pb__TaskSpec *spec, const struct tie *tie)
 	       (tie->kind != TIE_EXISTING_PATH || *tie->name == '/');
 }
 
+static bool starts_empty(const Pb__TaskSpec *spec, const struct tie *tie)
+{
+	const Pb__ProjectMount *project = mount_of(spec, tie)->project;
+
+	return member_name_is_valid(tie->name) && (project == NULL || *project->tree == 0);
+}
+
 static bool is_listed(const struct remounts *list, const Pb__VolumeCopy *from, const char *to)
 {
 	for (size_t i = 0; i < list->n; i++)
@@ -95,6 +102,10 @@ static void add_slot(struct remounts *list, const struct store_tx *tx, const Pb_
 
 		if (from == NULL || is_sent_file(mount_of(s->spec->task, new)) ||
 		    is_listed(list, from, new->name))
+			continue;
+		/* A write may not have been reported yet, so an empty successor gets even such files. */
+		if (from->unchanged &&
+		    (!is_whole_directory(old_spec, old) || !starts_empty(s->spec->task, new)))
 			continue;
 		sw_grow(list->items, list->cap, list->n + 1);
 		list->items[list->n++] = (struct remount){
