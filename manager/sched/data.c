@@ -405,8 +405,6 @@ static char *describe_stranded_volume(const struct home_search *search, const st
 {
 	const struct ties *ties = &search->companions->members[0].ties;
 
-	if (is_taken_along(search, h->group))
-		return NULL;
 	for (size_t i = 0; i < ties->n; i++) {
 		const struct tie *tie = &ties->items[i];
 		struct copy_iter it = {0};
@@ -420,6 +418,11 @@ static char *describe_stranded_volume(const struct home_search *search, const st
 
 			if (n == NULL || n->id == h->node_id ||
 			    !copy_has_user(c, search->task->service_id, search->task->slot))
+				continue;
+			/* A move leaves behind only what could not be a member, and only with consent. */
+			if (c->group_id != 0 || ((tie_is_unnamed(c->name) || c->joins_on_request) &&
+						 is_taken_along(search, h->group) &&
+						 group_target_id(h->group) != n->id))
 				continue;
 			move = tie_command("move", h->volume);
 			forget = tie_command("forget", tie->name);
