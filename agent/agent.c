@@ -812,6 +812,13 @@ static void agent_on_disk_changed(void *arg, bool full)
 		image_gc_run_now(a->image_gc);
 }
 
+static bool host_lacks_path(const char *path)
+{
+	SW_ALLOW_BLOCKING(); /* safe: the managers name only paths on a local disk */
+
+	return sw_path_is_absent(path);
+}
+
 static char *find_volume_wait_reason(void *arg, const Pb__ContainerSpec *spec)
 {
 	return duties_wait_reason(((struct agent *)arg)->duties, spec);
@@ -839,6 +846,7 @@ static void create_task_modules(struct agent *a)
 		.on_networks_changed = agent_on_task_networks_changed,
 		.on_docker_path_mount =
 			a->options.serve_docker_api ? agent_on_docker_path_mount : NULL,
+		.host_lacks_path = host_lacks_path,
 		.volume_wait_reason = find_volume_wait_reason,
 		.arg = a,
 	};

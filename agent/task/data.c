@@ -1,9 +1,7 @@
 #include "agent/task/data.h"
 
 #include "agent/task/project.h"
-#include "base/blocking.h"
 #include "base/clock.h"
-#include "base/fs.h"
 #include "base/id.h"
 #include "base/log.h"
 #include "base/path.h"
@@ -239,12 +237,12 @@ char *task_data_wait_reason(struct task *t)
 }
 
 /* The path would be created anew, and a database would look healthy in it. */
-static char *describe_missing_path(const Pb__TaskAssignment *a)
+static char *describe_missing_path(const struct task *t)
 {
-	SW_ALLOW_BLOCKING(); /* safe: only paths on a local disk are on record */
+	const Pb__TaskAssignment *a = t->assignment;
 
-	for (size_t i = 0; i < a->n_host_data; i++)
-		if (sw_path_is_absent(a->host_data[i]))
+	for (size_t i = 0; t->env->host_lacks_path != NULL && i < a->n_host_data; i++)
+		if (t->env->host_lacks_path(a->host_data[i]))
 			return sw_asprintf(
 				"waiting for %s, which held its data and is missing on %s: mount "
 				"its disk, or create the directory to start empty",
@@ -256,7 +254,7 @@ char *task_volume_wait_reason(struct task *t)
 {
 	const Pb__ContainerSpec *spec = t->revision->task->container;
 	const Pb__TaskAssignment *a = t->assignment;
-	char *reason = describe_missing_path(a);
+	char *reason = describe_missing_path(t);
 
 	if (reason != NULL || t->env->volume_wait_reason == NULL ||
 	    spec->n_mounts + a->n_anonymous_volumes == 0)

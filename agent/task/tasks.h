@@ -85,6 +85,7 @@ struct tasks_env {
 	 * caller frees the result. May be NULL.
 	 */
 	char *(*volume_wait_reason)(void *arg, const Pb__ContainerSpec *spec);
+	bool (*host_lacks_path)(const char *path); /* may be NULL */
 	void *arg;
 };
 
