@@ -215,7 +215,14 @@ check "the way back gets as far as the database's volume" run_until docker_has_d
 "$lab_script" start n1
 check "after the agent is killed, the command ends" await_adopt
 check "the node answers again" within 60 output_lacks 'warning' laptop adopt
-require "the same command goes on" laptop adopt --back shop
+# If the kill cuts off Docker's start of a container, Docker may never start that one again. The command says so.
+go_back_as_advised() {
+	laptop adopt --back shop >"$work_dir/advice" 2>&1 && return
+	cat "$work_dir/advice"
+	grep -q 'docker compose up -d --force-recreate' "$work_dir/advice" &&
+		compose n1 shop up -d --force-recreate && laptop adopt --back shop
+}
+require "the same command goes on" go_back_as_advised
 check_runs_in_docker "after the agent was killed"
 
 echo "== Docker forgets the shop"
