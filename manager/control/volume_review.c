@@ -112,7 +112,7 @@ static void warn_about_endings(const struct view *before, const Pb__Service *s,
 {
 	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
 
-	for (const struct tie *tie = ties.items; tie < ties.items + ties.n; tie++) {
+	for (const struct tie *tie = ties.items; tie != NULL && tie < ties.items + ties.n; tie++) {
 		const char *source;
 		struct store_iter it = {0};
 		const Pb__Service *user;

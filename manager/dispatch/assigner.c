@@ -608,7 +608,7 @@ static void add_known_data(const struct store *store, const Pb__Service *service
 	const Pb__Revision *r = store_revision(store, t->revision_id);
 	sw_auto(ties) struct ties ties = ties_of_task(service, r != NULL ? r->task : NULL, t);
 
-	for (const struct tie *tie = ties.items; tie < ties.items + ties.n; tie++)
+	for (const struct tie *tie = ties.items; tie != NULL && tie < ties.items + ties.n; tie++)
 		if (tie->kind == TIE_ANONYMOUS && tie->target != NULL)
 			msg_add_str(&a->anonymous_volumes, &a->n_anonymous_volumes, tie->name);
 		else if (tie->hold == HOLD_HARD && tie_is_host_path(tie->name) &&

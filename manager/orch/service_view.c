@@ -138,9 +138,11 @@ Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
 {
 	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
 	const struct slot *s = service_view_find_slot(v, slot_key(v->service, t));
+	const void *stored = store_get(v->orch->store, PB__KIND__KIND_TASK, t->id);
 
+	/* Only addresses are compared, because a task that this pass has removed may be freed. */
 	for (size_t i = 0; s != NULL && i < s->n_tasks; i++)
-		if (s->tasks[i]->id == t->id)
+		if (s->tasks[i] == t || s->tasks[i] == stored)
 			s->tasks[i] = edited;
 	return edited;
 }

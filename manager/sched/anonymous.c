@@ -53,7 +53,7 @@ static void record_slot(struct store_tx *tx, const Pb__Service *s, const Pb__Tas
 	sw_auto(ties) struct ties ties = ties_of_slot(s, place->slot);
 	bool was_left_out = uses_group(tx, s, place->slot);
 
-	for (const struct tie *tie = ties.items; tie < ties.items + ties.n; tie++)
+	for (const struct tie *tie = ties.items; tie != NULL && tie < ties.items + ties.n; tie++)
 		if (tie->kind == TIE_ANONYMOUS && copies_find_group(tx, tie->name) == NULL)
 			copies_record_placed(tx, s, place, tie->name)->joins_on_request =
 				was_left_out;

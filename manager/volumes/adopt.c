@@ -41,7 +41,8 @@ static void add_name(char ***names, const char *name)
 
 static void add_ties(struct adoption *a, const struct companion *c)
 {
-	for (const struct tie *tie = c->ties.items; tie < c->ties.items + c->ties.n; tie++) {
+	for (const struct tie *tie = c->ties.items; tie != NULL && tie < c->ties.items + c->ties.n;
+	     tie++) {
 		const Pb__Mount *m;
 
 		if (tie->hold == HOLD_NONE)

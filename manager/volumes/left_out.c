@@ -82,7 +82,8 @@ void left_out_add_service(const struct store_tx *tx, const Pb__Service *s, bool 
 	bool gives_names = format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
 			   FORMAT_VERSION(0, 4);
 
-	for (const struct tie *tie = ties.items; !s->one_off && tie < ties.items + ties.n; tie++) {
+	for (const struct tie *tie = ties.items;
+	     !s->one_off && tie != NULL && tie < ties.items + ties.n; tie++) {
 		enum use use = find_use(tx, s, tie);
 		sw_autofree char *name = member_display_name(tie->name);
 

@@ -46,7 +46,8 @@ static const struct tie *find_successor(const struct ties *after, const struct t
 {
 	if (old->target == NULL || old->hold == HOLD_NONE || ties_find(after, old->name) != NULL)
 		return NULL;
-	for (const struct tie *tie = after->items; tie < after->items + after->n; tie++)
+	for (const struct tie *tie = after->items; tie != NULL && tie < after->items + after->n;
+	     tie++)
 		if (tie->target != NULL && sw_path_equal(tie->target, old->target) &&
 		    (tie->kind != TIE_ANONYMOUS || old->kind != TIE_ANONYMOUS))
 			return tie;
@@ -95,7 +96,8 @@ static void add_slot(struct remounts *list, const struct store_tx *tx, const Pb_
 	sw_auto(ties) struct ties before = ties_of_task(s, old_spec, &(Pb__Task){.slot = slot});
 	sw_auto(ties) struct ties after = ties_of_slot(s, slot);
 
-	for (const struct tie *old = before.items; old < before.items + before.n; old++) {
+	for (const struct tie *old = before.items; old != NULL && old < before.items + before.n;
+	     old++) {
 		const struct tie *new = find_successor(&after, old);
 		const Pb__VolumeCopy *from =
 			new != NULL ? find_used_copy(tx, old->name, s->id, slot) : NULL;
@@ -148,7 +150,7 @@ void remounts_warn(const struct store_tx *tx, const uint64_t *service_ids, size_
 	sw_auto(remounts) struct remounts list = {0};
 
 	add_services(&list, tx, service_ids, n_services, /* looks_back */ false);
-	for (const struct remount *r = list.items; r < list.items + list.n; r++) {
+	for (const struct remount *r = list.items; r != NULL && r < list.items + list.n; r++) {
 		const Pb__GroupMember *m = find_carried(tx, r->from->name, r->to);
 		sw_autofree char *from = member_display_name(r->from->name),
 				 *to = member_display_name(r->to);
@@ -176,7 +178,7 @@ int remounts_carry(struct store_tx *tx, const uint64_t *service_ids, size_t n_se
 	looks_back = list.n == 0;
 	if (looks_back)
 		add_services(&list, tx, service_ids, n_services, looks_back);
-	for (const struct remount *r = list.items; r < list.items + list.n; r++) {
+	for (const struct remount *r = list.items; r != NULL && r < list.items + list.n; r++) {
 		const Pb__GroupMember *m = find_carried(tx, r->from->name, r->to);
 		sw_autofree char *from = member_display_name(r->from->name),
 				 *to = member_display_name(r->to);
