@@ -261,16 +261,6 @@ static void read_exit_result(const struct rt_process *p, int status,
 	result->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
 }
 
-static void exec_command_on_end(struct sw_child *exec_command, int status)
-{
-	struct rt_process *p = container_of(exec_command, struct rt_process, exec_command);
-	struct rt_process_result result = {0};
-
-	read_exit_result(p, status, &result);
-	process_close(p);
-	p->ops->on_end(&result, p->ctx);
-}
-
 /* ---- the terminal ---- */
 
 static int receive_fd(int socket_fd)
@@ -328,6 +318,26 @@ static void process_on_connection(uv_poll_t *h, int status, int events)
 	uv_poll_stop(h);
 	p->is_connection_poll_open = true;
 	watch_fd(p, &p->connection_poll, p->connection_fd, process_on_connection_readable);
+}
+
+/* A short command can end before the loop has fetched its terminal, which holds all its output. */
+static void take_waiting_terminal(struct rt_process *p)
+{
+	if (p->is_listen_poll_open && !p->is_connection_poll_open)
+		process_on_connection(&p->listen_poll, 0, UV_READABLE);
+	if (p->is_connection_poll_open && uv_is_active((uv_handle_t *)&p->connection_poll))
+		process_on_connection_readable(&p->connection_poll, 0, UV_READABLE);
+}
+
+static void exec_command_on_end(struct sw_child *exec_command, int status)
+{
+	struct rt_process *p = container_of(exec_command, struct rt_process, exec_command);
+	struct rt_process_result result = {0};
+
+	take_waiting_terminal(p);
+	read_exit_result(p, status, &result);
+	process_close(p);
+	p->ops->on_end(&result, p->ctx);
 }
 
 static int listen_on_console_socket(struct rt_process *p, struct sw_error *err)
