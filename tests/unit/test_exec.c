@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -43,7 +44,7 @@ struct fixture {
 	struct rt rt; /* the state that all containers on a node share */
 	struct rt_container container;
 	struct rt_process_result result;
-	bool process_ended;
+	bool process_ended, got_terminal;
 };
 
 static void write_file(const struct fixture *f, const char *name, const char *text)
@@ -145,6 +146,33 @@ static void the_environments_of_the_command_and_the_container_are_merged(void **
 	json_decref(process);
 }
 
+static void process_on_terminal(int fd, void *ctx)
+{
+	struct fixture *f = ctx;
+
+	f->got_terminal = !f->process_ended;
+	close(fd);
+}
+
+static void a_command_that_ends_before_the_loop_turns_still_hands_over_its_terminal(void **state)
+{
+	static const struct rt_process_ops ops = {process_on_terminal, process_on_end};
+	static char *argv[] = {(char *)"tty", NULL};
+	const struct rt_process_spec spec = {.argv = argv, .tty = true};
+	struct fixture *f = *state;
+	struct rt_process *p;
+	struct sw_error err;
+	siginfo_t ended;
+
+	write_file(f, "runtime",
+		   "#!/usr/bin/env python3\nimport socket, sys\ns = socket.socket(socket.AF_UNIX)\n"
+		   "s.connect(sys.argv[11])\nsocket.send_fds(s, [b'x'], [0])\n");
+	assert_int_equal(rt_process_start(&f->container, &spec, &ops, f, &p, &err), 0);
+	assert_int_equal(waitid(P_ALL, 0, &ended, WEXITED | WNOWAIT), 0);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_true(f->got_terminal);
+}
+
 static void a_missing_command_is_reported(void **state)
 {
 	static char *argv[] = {(char *)"nothing", NULL};
@@ -181,6 +209,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_environments_of_the_command_and_the_container_are_merged, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(
+			a_command_that_ends_before_the_loop_turns_still_hands_over_its_terminal,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(a_missing_command_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_command_is_refused_at_the_process_limit_or_before_the_container_starts,
