@@ -333,6 +333,9 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 		return rc;
 	bool has_moves = adopt_warn_before_leaving(c, info, has_data);
 
+	if (info->role == PB__NODE_ROLE__MANAGER) /* a worker may not ask */
+		has_data |= node_warn_of_sole_copies(c, sw_id_format(info->node_id).text,
+						     /* omits_data_in_use */ has_data) > 0;
 	request.force = cli_flag_is_on(cli, "force");
 	/* The last manager always needs --force, so that says nothing about a move. */
 	if ((has_moves || (has_data && !request.force)) && isatty(STDIN_FILENO) &&

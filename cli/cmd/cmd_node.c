@@ -414,8 +414,11 @@ static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 	(void)ctx;
 	request.ref = cli->args[i];
 	request.force = cli_flag_is_on(cli, "force");
-	if (rc == 0)
-		rc = client_call(c, METHOD_NodeRemove, &request.base, &reply, err);
+	if (rc != 0)
+		return rc;
+	/* Without --force, the managers refuse for data that is in use, and name it. */
+	node_warn_of_sole_copies(c, request.ref, /* omits_data_in_use */ !request.force);
+	rc = client_call(c, METHOD_NodeRemove, &request.base, &reply, err);
 	if (rc == 0) {
 		remote_note_role(cli, reply->id, PB__NODE_ROLE__WORKER);
 		printf("%s\n", cli->args[i]);

@@ -142,6 +142,44 @@ static int check_nothing_is_stranded(const struct departure *d, struct sw_error 
 				n == 1 ? "" : "s");
 }
 
+struct warnings {
+	bool omits_data_in_use;
+	size_t n;
+};
+
+static void warnings_on_list(const ProtobufCMessage *m, void *ctx)
+{
+	/* `leave` and `node rm` have messages of their own for these. */
+	static const char *const other_kinds[] = {"role", "service", "container",
+						  "move from Docker", NULL};
+	const Pb__DataListReply *list = (const Pb__DataListReply *)m;
+	struct warnings *w = ctx;
+
+	for (size_t i = 0; i < list->n_items; i++) {
+		const Pb__DataItem *item = list->items[i];
+		sw_autofree char *name = member_display_name(item->name);
+
+		if (sw_strv_has((char *const *)other_kinds, item->kind) ||
+		    (w->omits_data_in_use && item->n_users > 0))
+			continue;
+		cli_warn("this goes with the node: %s %s", item->kind, name);
+		w->n++;
+	}
+}
+
+size_t node_warn_of_sole_copies(struct client *c, const char *node, bool omits_data_in_use)
+{
+	static const struct client_stream_ops ops = {.on_message = warnings_on_list,
+						     .timeout_ms = 3000};
+	Pb__DataListRequest request = PB__DATA_LIST_REQUEST__INIT;
+	struct warnings w = {omits_data_in_use};
+	struct sw_error ignored;
+
+	request.node = (char *)node;
+	(void)!client_call_streaming(c, METHOD_DataList, &request.base, &ops, &w, &ignored);
+	return w.n;
+}
+
 /* ---- the steps ---- */
 
 /* The node stays active meanwhile, so that the tasks of a move that fails can start on it again. */

@@ -23,3 +23,8 @@ int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err
 char *volume_format_time(int64_t time_ms, char out[32]);
 /** Call this before an operation starts, so that a bad --timeout changes nothing. */
 int volume_check_timeout(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Names the files that `node retire` would list, and returns how many things that is. It prints
+ * nothing if the managers can't say, because a node must be able to go without them.
+ */
+size_t node_warn_of_sole_copies(struct client *c, const char *node, bool omits_data_in_use);
