@@ -1,6 +1,8 @@
 """What an application has acknowledged, and where each of those writes must be."""
 import math
+import os
 import time
+from pathlib import Path
 
 from lab import Failure
 
@@ -14,7 +16,7 @@ shift
 echo "$run" >/run-name
 while :; do
 	n=$((n + 1))
-	for place; do echo "$run.$n" >>"$place/log" || exit; done
+	for place; do echo "$run.$n" >>"$place$place.log" || exit; done
 	read -r uptime _ </proc/uptime
 	echo "$run.$n $uptime" >>"/acks/$name"
 	sleep 0.2 &
@@ -33,11 +35,15 @@ def describe(writes, times):
     return f"{len(ordered)} of {len(times)} acknowledged writes ({' '.join(shown)})"
 
 
+def read_writes(directory):
+    return {line for file in directory.glob("*") if file.is_file() for line in file.read_text().split()}
+
+
 class Place:
     """A volume or a directory. A seeded file counts as a write: its one line is its name."""
 
-    def __init__(self, target, kept_pattern):
-        self.target = target
+    def __init__(self, target, kept_pattern, name_prefix):
+        self.target, self.name_prefix = target, name_prefix
         self.kept_pattern = kept_pattern  # where its kept data is, below a node's state directory
         self.times = {}  # every acknowledged write, with its time
         self.given_up = set()  # the writes that a command announced the loss of, and that must be in kept data
@@ -58,6 +64,18 @@ class Place:
         """Records that a command, which has just ended, has announced the loss of all other writes so far."""
         self.survivors, self.loss_time = set(survivors), uptime()
 
+    def keep_only(self, writes):
+        """Forgets the other writes, which the product can't be asked for."""
+        self.times = {write: when for write, when in self.times.items() if write in writes}
+        self.given_up &= writes
+        if self.survivors is not None:
+            self.survivors &= writes
+
+    def writes_on_disks(self, state_dir):
+        """Returns the writes in any copy: a live one, a mirror or kept data."""
+        directories = [Path(path) for path, _, files in os.walk(state_dir) if f"{self.target[1:]}.log" in files]
+        return set().union(*map(read_writes, directories))
+
     def check_service(self, found):
         missing = self.owed() - found
         if missing:
@@ -67,8 +85,7 @@ class Place:
 
     def kept_writes(self, state_dir):
         """Returns the writes in each piece of kept data, by its path."""
-        return {directory: {line for file in directory.glob("*") if file.is_file() for line in file.read_text().split()}
-                for directory in state_dir.glob(f"n*/{self.kept_pattern}")}
+        return {directory: read_writes(directory) for directory in state_dir.glob(f"n*/{self.kept_pattern}")}
 
     def describe_unkept(self, state_dir):
         """Says which of the writes that were given up are in no kept data. Returns None if all are kept."""
@@ -88,6 +105,7 @@ class Application:
         self.acks = lab.work_dir / "acks" / name
         self.acks.touch()
         self.n_acks_read = 0
+        self.service_id = None
         self.runs = set()  # one for each start of the writer
         self.last_ack_time, self.last_run = 0, None
 
@@ -106,6 +124,9 @@ class Application:
                               "--format", "{{.Node}} {{.CurrentState}}").splitlines()
         return rows[0].split()[0] if len(rows) == 1 and " Running" in rows[0] else None
 
+    def find_service_id(self):
+        return self.lab.query("service", "inspect", "--format", "{{.ID}}", self.service)
+
     def check_if_writing(self, since):
         """Returns False unless the running task has written since that time. Fails if it then lacks a write."""
         self.read_acks()  # first, so that the service is asked only about writes that it has made already
@@ -118,7 +139,14 @@ class Application:
         if parts[-1].strip() != self.last_run:  # the last write was by a task that has been replaced since
             self.lab.log(f"{self.service} has started again, and has yet to write")
             return False
+        service_id = self.find_service_id()
+        if not service_id:
+            return False
+        is_another_service, self.service_id = service_id != self.service_id, service_id
         for place, text in zip(self.places, parts):
+            if is_another_service and place.name_prefix == "anon-":  # as after `docker compose down`
+                place.keep_only(set(text.split()))
+                place.given_up = set()
             try:
                 place.check_service(set(text.split()))
             except Failure as failure:

@@ -9,6 +9,7 @@ import random
 import re
 import shlex
 import shutil
+import subprocess
 import time
 from types import SimpleNamespace
 
@@ -33,8 +34,12 @@ KINDS = {
     "cluster-backup": (1, False),
     "restore-managers": (2, False),
     "kill": (2, False),
+    "retire": (2, False),
+    "old-disk": (3, True),
 }
 
+HOST_PATH = "/srv/files"  # an adopted folder is such a path too
+SHOP_MOUNTS = f"data:/data, ./uploads:/uploads, /anonymous, {HOST_PATH}:/host"
 COMPOSE_FILE = """\
 name: {name}
 services:
@@ -45,6 +50,7 @@ services:
     environment: {{VERSION: "{version}"}}
     volumes: [{mounts}, {{type: bind, source: {acks}, target: /acks, x-shared: true}}]
     deploy:
+      labels: {{swarm.anonymous-volumes: wait}}
       placement: {{constraints: [node.role == worker]}}
       update_config: {{monitor: 0s}}
       rollback_config: {{monitor: 0s}}
@@ -57,6 +63,11 @@ volumes:
 ADVICE = [("adopt", 0), ("move", 1), ("promote", 3), ("restore", 3)]
 
 
+def replace_tree(path, source):
+    shutil.rmtree(path, ignore_errors=True)
+    subprocess.run(["cp", "-a", source, path], check=True)
+
+
 class Scenario:
     def __init__(self, lab, seed, kinds):
         self.lab, self.kinds = lab, kinds
@@ -66,9 +77,13 @@ class Scenario:
         (lab.work_dir / "acks").mkdir()
         (lab.work_dir / "acks/writer").write_text(WRITER)
         (lab.work_dir / "password").write_text("a password for the backups\n")
-        self.uploads = Place("/uploads", "projects/shop/files/uploads.kept-*")
-        self.shop = Application(lab, "shop", [Place("/data", "volumes/shop_data.kept-*/_data"), self.uploads])
-        self.blog = Application(lab, "blog", [Place("/data", "volumes/blog_data.kept-*/_data")])
+        self.uploads = Place("/uploads", "projects/shop/files/uploads.kept-*", "shop:./uploads")
+        self.shop = Application(lab, "shop", [
+            Place("/data", "volumes/shop_data.kept-*/_data", "shop_data"), self.uploads,
+            Place("/anonymous", "volumes/anon-*.kept-*/_data", "anon-"),
+            Place("/host", f"projects/shop/host{HOST_PATH}.kept-*", f"shop:{HOST_PATH}")])
+        self.blog = Application(lab, "blog", [Place("/posts", "volumes/blog_data.kept-*/_data", "blog_data")])
+        self.disk_copies = {}  # node -> its ID and its applications when its disk was copied
         # The first checkout has the photos. The fresh one has what git tracks.
         self.first, self.fresh = lab.work_dir / "first/shop", lab.work_dir / "fresh/shop"
         self.version, self.has_standby, self.photos = 0, False, []
@@ -100,6 +115,8 @@ class Scenario:
         n_blog_runs = len(self.blog.runs)
         getattr(self, "step_" + kind.replace("-", "_"))()
         self.check()
+        if self.has_standby and self.is_deployed:
+            self.take_over()
         if len(self.blog.runs) != n_blog_runs and not self.blog_may_restart:
             raise Failure("the blog was restarted, although no command named it or its node")
 
@@ -179,7 +196,7 @@ class Scenario:
 
     def write_checkouts(self):
         for checkout in self.first, self.fresh:
-            self.write_project(checkout, self.shop, "data:/data, ./uploads:/uploads", self.version, self.has_standby)
+            self.write_project(checkout, self.shop, SHOP_MOUNTS, self.version, self.has_standby)
             (checkout / "uploads").mkdir(exist_ok=True)
             (checkout / "uploads/.gitkeep").touch()
         for photo in self.photos:
@@ -194,7 +211,7 @@ class Scenario:
 
     def step_set_up(self):
         self.node_ids = self.lab.ready_nodes()
-        self.write_project(self.lab.work_dir / "blog", self.blog, "data:/data")
+        self.write_project(self.lab.work_dir / "blog", self.blog, "data:/posts")
         self.lab.run("laptop", "up", "-d", cwd=self.lab.work_dir / "blog")
         self.blog_may_restart = True
         self.photos = ["photo-0", "photo-1", "photo-2"]
@@ -247,7 +264,16 @@ class Scenario:
 
     # ---- volumes ----
 
+    def take_over(self):
+        """The shop writes to a host path until the operator first wants a copy of its data elsewhere."""
+        rows = self.lab.query("stack", "data", "shop", "--format", "{{.Name}} {{.UsedBy}}")
+        if re.search(rf"^{HOST_PATH} shop_db", rows, re.MULTILINE):
+            self.note("take-over")
+            self.lab.ctl("volume", "take-over", HOST_PATH)
+            self.check()
+
     def move(self, node):
+        self.take_over()
         self.note(f"to {node}")
         # A move is called off if the node notices the first write to the seeded directory meanwhile.
         if "stay unchanged" in self.try_command("begun to use another volume", "volume", "move", "shop_data", node):
@@ -282,6 +308,7 @@ class Scenario:
             self.has_target = True
 
     def step_backup(self):
+        self.take_over()
         self.create_target()
         self.shop.read_acks()
         writes = [place.owed() for place in self.shop.places]
@@ -302,7 +329,8 @@ class Scenario:
 
     def step_put_back(self):
         """Undoes an earlier restore or promotion."""
-        data, uploads = (place.kept_writes(self.lab.state_dir) for place in self.shop.places)
+        kept = [place.kept_writes(self.lab.state_dir) for place in self.shop.places]
+        data = kept[0]
         if not data:
             self.note("nothing is kept")
             return
@@ -312,10 +340,12 @@ class Scenario:
         if name not in self.lab.query("volume", "ls", "-q").split():
             raise Failure(f"volume ls does not list {name}")
         _, text = self.lab.ctl("volume", "adopt", "shop_data", node, "--from", name, "--yes", meanwhile=self.attend)
-        # The directory comes back with the volume if the command says so. Otherwise it must lose nothing.
-        directory = self.lab.state_dir / node / self.uploads.kept_pattern.replace("*", name.split("-")[-1])
-        if "becomes shop_data" in text:
-            self.allow_loss([data[path], uploads[directory]] if "becomes shop:./uploads" in text else [data[path]])
+        # The other places come back with the volume if the command says so. Otherwise they must lose nothing.
+        self.shop.read_acks()
+        for place, copies in zip(self.shop.places, kept):
+            for said in re.findall(rf"^({re.escape(place.name_prefix)}\S*) on \w+ becomes", text, re.MULTILINE):
+                writes, = (writes for path, writes in copies.items() if {node, said.split("/")[-1]} <= set(path.parts))
+                place.allow_loss(writes & place.times.keys())
 
     def step_prune(self):
         self.lab.ctl("volume", "prune")
@@ -328,7 +358,7 @@ class Scenario:
         if self.shop.node() != self.blog.node():
             self.move(self.blog.node())
         self.lab.ctl("run", "--rm", "--mount", "src=shop_data,dst=/shop,ro", "--mount", "src=blog_data,dst=/blog,ro",
-                     "busybox", "du", "/shop/log", "/blog/log")
+                     "busybox", "du", "/shop/data.log", "/blog/posts.log")
 
     # ---- nodes ----
 
@@ -388,6 +418,53 @@ class Scenario:
                 self.advice_seen[self.shop] = (self.find_advice(self.shop)[1], 0)
                 self.follow_advice(self.shop)
                 self.wait_until_writing(self.shop, uptime())
+        self.lab.run("reboot", node)
+        self.lab.wait_until_ready(WORKERS)
+
+    def step_retire(self):
+        """Retires a worker, and lets its host join again, with the old copies that its disk still has."""
+        node = self.pick_worker()
+        if self.is_deployed and self.shop.node() == node:
+            self.take_over()
+        if "has been retired" in self.try_command("would be stranded", "node", "retire", "--yes", node):
+            self.check()
+            self.try_command("not in a cluster", "leave", "--force", node=node, attended=False)
+            self.join(node)
+
+    def disk_of(self, node):
+        """Pairs each directory that outlasts a reboot with the place for its copy."""
+        copy = self.lab.work_dir / "disks" / node
+        copy.mkdir(parents=True, exist_ok=True)
+        return [(self.lab.state_dir / node, copy / "state"), (self.lab.state_dir / "srv" / node, copy / "srv")]
+
+    def copy_disk(self, node, names):
+        self.lab.run("kill", node, "all")
+        for directory, copy in self.disk_of(node):
+            replace_tree(copy, directory)
+        self.disk_copies[node] = SimpleNamespace(node_id=self.node_ids[node], names=names, step=len(self.steps) - 1)
+        self.lab.run("reboot", node)
+        self.lab.wait_until_ready(WORKERS)
+        self.check()
+        time.sleep(3)  # for writes that the copy lacks, and a standby has
+
+    def step_old_disk(self):
+        """Restores a node from a copy of its disk. Only the writes that no other disk has may be lost."""
+        node = self.pick_worker()
+        names = {row for app in self.applications() for row in
+                 self.lab.query("stack", "data", app.name, "--format", "{{.Node}} {{.Name}}").splitlines()
+                 if row.startswith(node)}
+        old = self.disk_copies.get(node)
+        # A copy that lacks a volume altogether is a lost disk, after which only `volume forget` may be left.
+        if old is None or old.node_id != self.node_ids[node] or not names <= old.names:
+            self.copy_disk(node, names)
+        self.note(f"the copy of step {self.disk_copies[node].step}")
+        self.lab.run("kill", node, "all")
+        for directory, copy in self.disk_of(node):
+            replace_tree(directory, copy)
+        for app in self.applications():
+            app.read_acks()
+            for place in app.places:
+                place.keep_only(place.writes_on_disks(self.lab.state_dir))
         self.lab.run("reboot", node)
         self.lab.wait_until_ready(WORKERS)
 
