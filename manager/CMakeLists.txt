@@ -1,6 +1,7 @@
 sw_library(store DIR store DEPS base proto condition)
 sw_library(overview DIR overview DEPS store sched groups)
-sw_library(sched DIR sched DEPS store)
+sw_library(data DIR data DEPS store)
+sw_library(sched DIR sched DEPS store data)
 sw_library(orch DIR orch DEPS store)
 sw_library(groups DIR volumes DEPS store sched)
 sw_library(alloc DIR alloc DEPS store)

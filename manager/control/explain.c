@@ -8,8 +8,8 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/str.h"
+#include "manager/data/copies.h"
 #include "manager/overview/overview.h"
-#include "manager/sched/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
@@ -334,12 +334,12 @@ static void list_disputed_data(struct control *c, Pb__ExplainReply *reply, const
 		bool is_held = false;
 
 		for (const Pb__Node *n = NULL; (n = holders_next(sched, name, n)) != NULL;) {
-			is_held |= holders_has_claim(tx, n, name);
-			is_disputed |= holders_has_claim(tx, n, name) &&
+			is_held |= claims_has(tx, n, name);
+			is_disputed |= claims_has(tx, n, name) &&
 				       copies_find(tx, name, n->id) == NULL &&
-				       !holders_is_former_primary(g, n, name);
+				       !claims_is_former_primary(g, n, name);
 		}
-		if (is_held && is_disputed && holders_are_heeded(c->env.store))
+		if (is_held && is_disputed && claims_are_heeded(c->env.store))
 			msg_add_str(&reply->disputed, &reply->n_disputed, name);
 	}
 	store_tx_free(tx);

@@ -97,8 +97,8 @@ static bool is_held_elsewhere(const struct control *c, const struct store_tx *tx
 {
 	for (const Pb__Node *n = NULL;
 	     (n = holders_next(leader_get_scheduler(c->env.leader), name, n)) != NULL;)
-		if (n->id != node_id && holders_has_claim(tx, n, name))
-			return holders_are_heeded(c->env.store);
+		if (n->id != node_id && claims_has(tx, n, name))
+			return claims_are_heeded(c->env.store);
 	return false;
 }
 

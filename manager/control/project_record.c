@@ -1,7 +1,7 @@
 #include "manager/control/project_record.h"
 
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"

@@ -4,7 +4,8 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
-#include "manager/sched/copies.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/row.h"
 #include "proto/msg.h"
@@ -146,34 +147,29 @@ static int check_is_outermost(const struct store_tx *tx, const Pb__VolumeCopy *c
 	return 0;
 }
 
-/* Returns the name of the copy, to which find_copy_of leads from now on. */
-static char *choose_place(struct store_tx *tx, const char *stack, const Pb__VolumeCopy *c)
+/* Makes find_copy_of lead to `place`, if the project names the host path by a relative one. */
+static void mark_sources(struct store_tx *tx, const char *stack, const char *host_path,
+			 const char *place)
 {
+	sw_autofree char *absolute_place = project_source_path(stack, host_path);
 	const Pb__Project *old = find_project(tx, stack);
-	Pb__Project *project =
-		old != NULL ? store_tx_edit(tx, PB__KIND__KIND_PROJECT, old->id) : NULL;
-	char *place = NULL;
 
-	for (size_t i = 0; project != NULL && i < project->n_sources && place == NULL; i++)
-		if (project->sources[i]->kind == PB__PROJECT_SOURCE_KIND__SOURCE_HOST &&
-		    sw_path_equal(project->sources[i]->host_path, c->name))
-			place = project_source_path(stack, project->sources[i]->name);
-	for (size_t i = 0; place != NULL && i < project->n_sources; i++) {
+	if (old == NULL || sw_streq(place, absolute_place))
+		return;
+	Pb__Project *project = store_tx_edit(tx, PB__KIND__KIND_PROJECT, old->id);
+
+	for (size_t i = 0; i < project->n_sources; i++) {
 		Pb__ProjectSource *source = project->sources[i];
 		sw_autofree char *path = sw_path_clean(source->host_path);
 
 		if (source->kind != PB__PROJECT_SOURCE_KIND__SOURCE_HOST ||
-		    !member_contains(c->name, path))
+		    !member_contains(host_path, path))
 			continue;
 		source->kind = PB__PROJECT_SOURCE_KIND__SOURCE_DATA;
 		source->node_id = 0;
 		msg_set_str(&source->taken_from, path);
 		msg_set_str(&source->host_path, "");
 	}
-	place = place ?: project_source_path(stack, c->name);
-	if (copies_find(tx, place, c->node_id) == NULL)
-		copies_record_unused(tx, place, c->node_id);
-	return place;
 }
 
 static void update_service(struct control *c, struct store_tx *tx, const char *stack,
@@ -193,6 +189,39 @@ static void update_service(struct control *c, struct store_tx *tx, const char *s
 	s->prev_revision_id = 0;
 }
 
+static void switch_stack(struct control *c, struct store_tx *tx, const Pb__Stack *stack,
+			 const char *host_path, const char *place)
+{
+	struct store_iter it = {0};
+
+	mark_sources(tx, stack->name, host_path, place);
+	for (const Pb__Service *s;
+	     (s = store_next_stack_service(c->env.store, stack->id, &it)) != NULL;)
+		update_service(c, tx, stack->name, s);
+}
+
+void take_over_resume(struct control *c, struct store_tx *tx, const char *name)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s; (s = (const Pb__Service *)store_next(
+					    c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id);
+		sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+
+		for (size_t i = 0; stack != NULL && i < ties.n; i++) {
+			const char *path = ties.items[i].name;
+			sw_autofree char *place =
+				claims_name_after_take_over(tx, stack->name, path);
+
+			if (tie_is_host_path(path) && sw_streq(place, name)) {
+				switch_stack(c, tx, stack, path, place);
+				return;
+			}
+		}
+	}
+}
+
 int ctl_tx_for_volume_take_over(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -201,7 +230,6 @@ int ctl_tx_for_volume_take_over(struct control *c, struct store_tx *tx, const Pr
 	Pb__VolumeReply *started = (Pb__VolumeReply *)reply;
 	const Pb__VolumeCopy *copy = NULL;
 	const Pb__Stack *stack;
-	struct store_iter it = {0};
 	int rc = find_used_copy(tx, name, &copy, err);
 
 	if (rc != 0 || copy == NULL)
@@ -218,10 +246,10 @@ int ctl_tx_for_volume_take_over(struct control *c, struct store_tx *tx, const Pr
 			       name);
 	if ((rc = check_is_outermost(tx, copy, err)) != 0)
 		return rc;
-	place = choose_place(tx, stack->name, copy);
-	for (const Pb__Service *s;
-	     (s = store_next_stack_service(c->env.store, stack->id, &it)) != NULL;)
-		update_service(c, tx, stack->name, s);
+	place = claims_name_after_take_over(tx, stack->name, name);
+	if (copies_find(tx, place, copy->node_id) == NULL)
+		copies_record_unused(tx, place, copy->node_id);
+	switch_stack(c, tx, stack, name, place);
 	rc = carry_begin(tx, copy, /* own_path */ "", place, &started->group_id, err);
 	started->name = member_display_name(place);
 	started->stack_id = stack->id;

@@ -11,3 +11,7 @@
 void take_over_redirect(const struct store_tx *tx, const char *stack, const Pb__ServiceSpec *spec);
 /** Likewise for all services and volume policies. The spec need not have been checked. */
 void take_over_redirect_stack(const struct store_tx *tx, const Pb__StackSpec *spec);
+
+struct control;
+/** Call this when `name` is adopted: it may be the copy from a take-over that the records lack. */
+void take_over_resume(struct control *c, struct store_tx *tx, const char *name);

@@ -4,9 +4,9 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/anonymous.h"
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
+#include "manager/data/anonymous.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/requests.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
@@ -216,7 +216,7 @@ static bool is_obstacle(const struct control *c, const Pb__VolumeCopy *copy)
 {
 	if (is_on_unavailable_node(c, copy) || is_left_behind(c, copy))
 		return true;
-	return holders_are_heeded(c->env.store) && !has_running_user(c, copy) &&
+	return claims_are_heeded(c->env.store) && !has_running_user(c, copy) &&
 	       (is_out_of_bounds(c, copy) ||
 		held_data_is_missing(store_node(c->env.store, copy->node_id), copy->name));
 }
@@ -234,7 +234,7 @@ static size_t forget_claims(const struct control *c, struct store_tx *tx, const 
 
 		if (item != NULL && (!item->is_gone || held_data_has_spare(item)) &&
 		    (copy == NULL || is_out_of_bounds(c, copy)))
-			n_forgotten += holders_set_forgotten(tx, o->id, name, true);
+			n_forgotten += claims_set_forgotten(tx, o->id, name, true);
 	}
 	return n_forgotten;
 }

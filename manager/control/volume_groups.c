@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/control/take_over.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/methods.h"
@@ -27,8 +28,14 @@ int ctl_tx_for_volume_promote(struct control *c, struct store_tx *tx, const Prot
 int ctl_tx_for_volume_adopt(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
-	return volumes_adopt(tx, leader_get_scheduler(c->env.leader),
-			     (const Pb__VolumeAdoptRequest *)m, (Pb__VolumeReply *)reply, err);
+	const Pb__VolumeAdoptRequest *r = (const Pb__VolumeAdoptRequest *)m;
+	Pb__VolumeReply *started = (Pb__VolumeReply *)reply;
+	sw_autofree char *name = member_parse_name(r->volume);
+	int rc = volumes_adopt(tx, leader_get_scheduler(c->env.leader), r, started, err);
+
+	if (rc == 0 && started->group_id != 0)
+		take_over_resume(c, tx, name);
+	return rc;
 }
 
 int ctl_tx_for_volume_backup(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
-#include "manager/sched/companions.h"
+#include "manager/data/companions.h"
 #include "manager/volumes/left_out.h"
 #include "proto/sync_state.h"
 

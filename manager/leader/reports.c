@@ -2,8 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
@@ -273,7 +273,7 @@ static void apply_description(struct store_tx *tx, const struct report *report)
 		n->address_changed_ms = store_tx_now(tx);
 	msg_free(n->description != NULL ? &n->description->base : NULL);
 	n->description = msg_clone_of(Pb__NodeDescription, report->description);
-	holders_prune_forgotten(n);
+	claims_prune_forgotten(n);
 }
 
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes)

@@ -6,9 +6,9 @@
 #include "base/buf.h"
 #include "base/id.h"
 #include "base/str.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/overview/internal.h"
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
 #include "manager/volumes/status.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/condition/legacy.h"
@@ -531,7 +531,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	for (size_t i = 0; i < b->overview->services.n_items; i++)
 		add_service_problems(b, &b->verdicts[i]);
 	add_notices_for_data_left_behind(b);
-	holders_list_rivals(b->overview->store, add_notice_for_rival, b);
+	claims_list_rivals(b->overview->store, add_notice_for_rival, b);
 	volumes_list_alerts(b->overview->store, b->context->sched, b->context->now_ms,
 			    add_volume_problem, b);
 	add_notice_for_kept_ports(b);

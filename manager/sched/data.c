@@ -14,8 +14,8 @@
 #include "base/date.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/companions.h"
-#include "manager/sched/copies.h"
+#include "manager/data/companions.h"
+#include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/condition/legacy.h"
@@ -388,7 +388,7 @@ static char *describe_newer_data(const struct sched *s, const struct home_node *
 	const struct node_info *n = node_info_get(s, h->group->newer->node_id);
 	const char *hostname = n != NULL ? node_info_hostname(n) : "a removed node";
 	bool is_live =
-		n != NULL && holders_are_heeded(s->store) &&
+		n != NULL && claims_are_heeded(s->store) &&
 		held_data_epoch(held_data_find(n->node, h->volume)) >= h->group->newer->epoch;
 	sw_autofree char *command = tie_command(is_live ? "adopt" : "promote", h->volume);
 
@@ -449,7 +449,7 @@ static char *find_obstacle(const struct home_search *search, const struct home_n
 				   advice);
 	}
 	if (h->group->ahead_id != 0 && h->node_id == h->group->primary_id) {
-		advice = holders_offer_versions(search->sched->store, h->group, h->volume);
+		advice = claims_offer_versions(search->sched->store, h->group, h->volume);
 		return sw_asprintf("%s has gone back in time on %s: %s", h->subject,
 				   node_info_hostname(n), advice);
 	}

@@ -1,8 +1,8 @@
 /* Tells the operator what a change to some services will mean for their data. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/companions.h"
-#include "manager/sched/copies.h"
+#include "manager/data/companions.h"
+#include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/msg.h"
@@ -62,7 +62,7 @@ static bool check_slot_reaches_data(struct review *r, const struct task_group *g
 		if (n == NULL)
 			continue;
 		/* See holders_check_home. */
-		bool will_wait = holders_are_heeded(r->sched->store) &&
+		bool will_wait = claims_are_heeded(r->sched->store) &&
 				 g->service->spec->replicas == 1 &&
 				 held_data_find(n->node, ties.items[i].name) != NULL;
 

@@ -2,9 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/sched/internal.h"
-#include "proto/format_version.h"
 #include "proto/volume_group.h"
 
 enum { OUTDATED_KEY = 0, NAMED_NODES_MAX = 3 };
@@ -50,97 +49,6 @@ const Pb__Node *holders_next(const struct sched *s, const char *name, const Pb__
 	return next_by_key(s, held_data_key(name), after);
 }
 
-bool holders_are_heeded(const struct store *s)
-{
-	return format_version_of_cluster(store_cluster(s)) >= FORMAT_VERSION(0, 3);
-}
-
-/* ---- claims ---- */
-
-static bool has_record(const struct store_tx *tx, const char *name, uint64_t node_id)
-{
-	const Pb__VolumeCopy *c = copies_find(tx, name, node_id);
-
-	return c != NULL && !c->unchanged;
-}
-
-/* Each node has its own copy for a global service, and none of them is another service's data. */
-static bool serves_global_service(const struct store *s, const Pb__Node *n, const char *name)
-{
-	struct store_iter it = {0};
-
-	for (const Pb__Task *t; (t = store_next_node_task(s, n->id, &it)) != NULL;) {
-		const Pb__Revision *r = t->slot == 0 ? store_revision(s, t->revision_id) : NULL;
-		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
-
-		for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
-			if (sw_streq(c->mounts[i]->source, name))
-				return true;
-	}
-	return false;
-}
-
-/* A host that has joined anew becomes ready in the very pass that follows its former self's removal. */
-static bool is_ready(const struct store_tx *tx, const Pb__Node *n)
-{
-	const Pb__Node *now = store_tx_get(tx, PB__KIND__KIND_NODE, n->id);
-
-	return now != NULL && now->state == PB__NODE_STATE__NODE_READY;
-}
-
-bool holders_has_claim(const struct store_tx *tx, const Pb__Node *n, const char *name)
-{
-	if (!is_ready(tx, n) || !held_data_has_files(held_data_find(n, name)))
-		return false;
-	return !held_data_is_forgotten(n, held_data_key(name)) &&
-	       !serves_global_service(store_tx_get_store(tx), n, name);
-}
-
-bool holders_is_former_primary(const Pb__VolumeGroup *g, const Pb__Node *n, const char *name)
-{
-	const Pb__GroupMember *m = g != NULL ? group_find_member(g, name) : NULL;
-	const Pb__GroupMirror *mirror = g != NULL ? group_find_mirror(g, n->id) : NULL;
-	const Pb__HeldData *item = held_data_find(n, name);
-
-	if (m == NULL || mirror == NULL)
-		return false;
-	return mirror->was_primary || (item != NULL && item->lineage == m->lineage);
-}
-
-bool holders_set_forgotten(struct store_tx *tx, uint64_t node_id, const char *name,
-			   bool is_forgotten)
-{
-	const Pb__Node *old = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
-	uint64_t key = held_data_key(name);
-	size_t n_left = 0;
-	Pb__Node *n;
-
-	if (old == NULL || held_data_is_forgotten(old, key) == is_forgotten ||
-	    !holders_are_heeded(store_tx_get_store(tx)))
-		return false;
-	n = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
-	for (size_t i = 0; i < n->n_forgotten_data; i++)
-		if (n->forgotten_data[i] != key)
-			n->forgotten_data[n_left++] = n->forgotten_data[i];
-	n->forgotten_data = sw_realloc(n->forgotten_data, (n_left + 1) * sizeof key);
-	n->forgotten_data[n_left] = key;
-	n->n_forgotten_data = n_left + is_forgotten;
-	return true;
-}
-
-void holders_prune_forgotten(Pb__Node *n)
-{
-	size_t n_left = 0;
-
-	for (size_t i = 0; i < n->n_forgotten_data; i++) {
-		const Pb__HeldData *item = held_data_find_key(n, n->forgotten_data[i]);
-
-		if (item != NULL && (!item->is_gone || held_data_has_spare(item)))
-			n->forgotten_data[n_left++] = n->forgotten_data[i];
-	}
-	n->n_forgotten_data = n_left;
-}
-
 /* ---- a task's home ---- */
 
 struct check {
@@ -151,14 +59,22 @@ struct check {
 	const char *name; /* of the tie that is being checked */
 };
 
+static bool has_record(const struct store_tx *tx, const char *name, uint64_t node_id)
+{
+	const Pb__VolumeCopy *c = copies_find(tx, name, node_id);
+
+	return c != NULL && !c->unchanged;
+}
+
 /* Replicas that use one name each have their own data under it, so a claim says nothing there. */
 static bool has_one_copy(const struct check *c, const struct tie *tie)
 {
 	const Pb__Mount *m;
 
-	if (tie->hold != HOLD_HARD || tie->mount_index == SIZE_MAX ||
-	    !member_name_is_valid(tie->name))
+	if (tie->hold != HOLD_HARD || !member_name_is_valid(tie->name))
 		return false;
+	if (tie->mount_index == SIZE_MAX) /* an anonymous volume's name is its slot's alone */
+		return tie->kind == TIE_ANONYMOUS && !tie_is_unnamed(tie->name);
 	m = c->group->revision->task->container->mounts[tie->mount_index];
 	return c->group->service->spec->replicas <= 1 || !sw_streq(m->source, tie->name);
 }
@@ -198,7 +114,7 @@ static const Pb__Node *find_recorded_holder(const struct check *c, uint64_t exce
 static const Pb__Node *next_claimant(const struct check *c, uint64_t except_id, const Pb__Node *n)
 {
 	while ((n = holders_next(c->sched, c->name, n)) != NULL)
-		if (n->id != except_id && holders_has_claim(c->tx, n, c->name))
+		if (n->id != except_id && claims_has(c->tx, n, c->name))
 			break;
 	return n;
 }
@@ -268,7 +184,7 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 {
 	struct store_tx *tx = store_tx_new(s->store, 0);
 	const struct check c = {.sched = s, .tx = tx, .name = name};
-	const Pb__Node *n = holders_are_heeded(s->store) ? next_claimant(&c, 0, NULL) : NULL;
+	const Pb__Node *n = claims_are_heeded(s->store) ? next_claimant(&c, 0, NULL) : NULL;
 	sw_autofree char *adopt = tie_command("adopt", name);
 
 	if (n != NULL) {
@@ -279,29 +195,11 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 		sw_buf_addf(b, "To go on with %s, run: %s %s. ",
 			    next_claimant(&c, 0, n) == NULL ? "it" : "one copy", adopt,
 			    next_claimant(&c, 0, n) == NULL ? n->description->hostname : "NODE");
-	} else if (holders_are_heeded(s->store) && (n = find_namesake(s, home_id)) != NULL) {
+	} else if (claims_are_heeded(s->store) && (n = find_namesake(s, home_id)) != NULL) {
 		sw_buf_addf(b, "If that host has joined again, run: %s %s. ", adopt,
 			    n->description->hostname);
 	}
 	store_tx_free(tx);
-}
-
-static const char *name_node(const struct store *s, uint64_t id)
-{
-	const Pb__Node *n = store_node(s, id);
-
-	return n != NULL && n->description != NULL ? n->description->hostname : "a removed node";
-}
-
-char *holders_offer_versions(const struct store *s, const Pb__VolumeGroup *g, const char *name)
-{
-	sw_autofree char *promote = tie_command("promote", name),
-			 *adopt = tie_command("adopt", name);
-
-	return sw_asprintf(
-		"%s has later writes. To go on with those, run: %s. To go on with the older "
-		"data, run: %s %s. Either way, the other copy is kept",
-		name_node(s, g->ahead_id), promote, adopt, name_node(s, g->primary_id));
 }
 
 /* Returns a node whose copy has taken over from the home's since, or NULL. */
@@ -347,8 +245,7 @@ static const Pb__Node *find_absent_claimant(const struct check *c, uint64_t home
 		return NULL;
 	while ((n = holders_next(c->sched, c->name, n)) != NULL)
 		if (n->id != home_id && store_tx_get(c->tx, PB__KIND__KIND_NODE, n->id) != NULL &&
-		    !held_data_is_forgotten(n, held_data_key(c->name)) &&
-		    !serves_global_service(c->sched->store, n, c->name))
+		    !claims_is_void(c->sched->store, n, c->name))
 			break;
 	return n;
 }
@@ -369,9 +266,10 @@ static void describe_spare(const struct check *c, const char *subject, struct sw
 	if (n == NULL || (item = held_data_find_key(n, key)) == NULL)
 		return;
 	sw_buf_addf(b, "%s would start empty, but %s%s has an older copy. ", subject,
-		    n->description->hostname, is_ready(c->tx, n) ? "" : ", which is down,");
+		    n->description->hostname,
+		    claims_node_is_ready(c->tx, n) ? "" : ", which is down,");
 	/* A node turns a mirror that no group wants into kept data, and reports again. */
-	if (!is_ready(c->tx, n) || item->has_mirror ||
+	if (!claims_node_is_ready(c->tx, n) || item->has_mirror ||
 	    member_kept_suffix(item->kept_suffix) != item->kept_suffix)
 		return;
 	kept = sw_asprintf("%s%.40s", c->name, item->kept_suffix);
@@ -438,6 +336,26 @@ static void describe_obstacle(const struct check *c, const Pb__Node *home, struc
 	}
 }
 
+/* Restored managers may not know that a host path was taken over, and has been stale since. */
+static void describe_take_over(const struct check *c, struct sw_buf *b)
+{
+	sw_autofree char *copy = claims_name_after_take_over(c->tx, c->group->stack->name, c->name);
+	sw_autofree char *adopt = tie_command("adopt", copy), *forget = tie_command("forget", copy);
+	const Pb__Node *newest = NULL;
+
+	for (const Pb__Node *n = NULL; (n = holders_next(c->sched, copy, n)) != NULL;)
+		if (!claims_is_void(c->sched->store, n, copy) &&
+		    held_data_epoch(held_data_find(n, copy)) >
+			    held_data_epoch(held_data_find(newest, copy)))
+			newest = n;
+	if (newest != NULL && copies_next(c->tx, copy, &(struct copy_iter){0}) == NULL)
+		sw_buf_addf(
+			b,
+			"its directory \"%s\" has been taken over. To go on with the copy, run: %s "
+			"%s. To return to the original, run: %s",
+			c->name, adopt, newest->description->hostname, forget);
+}
+
 /* The node's latest report may be in this very pass, along with the end of the slot's last task. */
 static const Pb__Node *destination_of(const struct check *c, const struct home_node *home)
 {
@@ -477,7 +395,7 @@ void holders_check_home(const struct sched *s, const struct store_tx *tx,
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(16384);
 	struct check c = {s, tx, g, t};
 
-	if (!holders_are_heeded(s->store) || home->obstacle != NULL ||
+	if (!claims_are_heeded(s->store) || home->obstacle != NULL ||
 	    g->revision->task->standalone != NULL)
 		return;
 	if (home->group == NULL && (!is_firm || destination_of(&c, home) == NULL))
@@ -488,76 +406,21 @@ void holders_check_home(const struct sched *s, const struct store_tx *tx,
 		return;
 	for (size_t i = 0; b.len == 0 && i < ties->n; i++) {
 		c.name = ties->items[i].name;
-		if (!has_one_copy(&c, &ties->items[i]))
+		bool may_be_taken_over = g->stack != NULL && ties->items[i].hold != HOLD_NONE &&
+					 tie_is_host_path(c.name);
+
+		if (!may_be_taken_over && !has_one_copy(&c, &ties->items[i]))
 			continue;
 		if (unheard != NULL)
 			sw_buf_addf(&b,
 				    "waiting for %s to say what data it has, since the managers "
 				    "have gone back to older state",
 				    unheard->description->hostname);
+		else if (may_be_taken_over)
+			describe_take_over(&c, &b);
 		else if (!is_guarded_by_group(tx, c.name))
 			describe_obstacle(&c, destination, &b);
 	}
 	if (b.len > 0)
 		home->obstacle = sw_buf_take(&b);
-}
-
-/* ---- data that nothing uses ---- */
-
-static const Pb__Service *find_sole_user(const struct store *s, const Pb__VolumeCopy *c)
-{
-	for (size_t i = 0; i < c->n_users; i++) {
-		const Pb__Service *service = store_service(s, c->users[i]->service_id);
-
-		if (service != NULL && service->spec->replicas == 1 && !service->one_off &&
-		    tie_hold_on_slot(service, c->users[i]->slot, c->name) == HOLD_HARD)
-			return service;
-	}
-	return NULL;
-}
-
-/* Returns the copy that a service uses instead of the node's data, or NULL. */
-static const Pb__VolumeCopy *find_rival_of(const struct store_tx *tx, const Pb__Node *n,
-					   const Pb__HeldData *item)
-{
-	const struct store *s = store_tx_get_store(tx);
-	const Pb__VolumeCopy *used = NULL;
-	struct store_iter it = {0};
-
-	for (const Pb__VolumeCopy *c;
-	     (c = store_next_volume_copy_by_key(s, item->key, &it)) != NULL;) {
-		const Pb__VolumeGroup *g = store_volume_group(s, c->group_id);
-		const Pb__GroupMember *m = g != NULL ? group_find_member(g, c->name) : NULL;
-
-		/* A group has its own alert for newer data. */
-		if (c->node_id == n->id || (m != NULL && g->newer != NULL) ||
-		    holders_is_former_primary(g, n, c->name))
-			return NULL;
-		if (find_sole_user(s, c) != NULL)
-			used = c;
-	}
-	return used != NULL && holders_has_claim(tx, n, used->name) ? used : NULL;
-}
-
-void holders_list_rivals(const struct store *s,
-			 void (*fn)(void *arg, const Pb__Service *service,
-				    const Pb__VolumeCopy *used, const Pb__Node *rival),
-			 void *arg)
-{
-	struct store_tx *tx = store_tx_new(s, 0);
-	struct store_iter it = {0};
-
-	for (const struct store_object *o;
-	     holders_are_heeded(s) && (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__DataInventory *inventory = held_data_of((const Pb__Node *)o);
-
-		for (size_t i = 0; !inventory->is_outdated && i < inventory->n_items; i++) {
-			const Pb__VolumeCopy *used =
-				find_rival_of(tx, (const Pb__Node *)o, inventory->items[i]);
-
-			if (used != NULL)
-				fn(arg, find_sole_user(s, used), used, (const Pb__Node *)o);
-		}
-	}
-	store_tx_free(tx);
 }

@@ -1,7 +1,7 @@
 /* Tells the user of a Compose project what several nodes mean for it. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/companions.h"
+#include "manager/data/companions.h"
 #include "manager/sched/internal.h"
 #include "proto/compose_container.h"
 #include "proto/msg.h"

@@ -16,7 +16,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/companions.h"
+#include "manager/data/companions.h"
 #include "manager/sched/returns.h"
 #include "manager/store/reasons.h"
 #include "proto/compose_container.h"

@@ -4,8 +4,8 @@
  * or the other tasks of a lost node could take the room in the moment after a takeover.
  */
 #include "base/mem.h"
-#include "manager/sched/companions.h"
-#include "manager/sched/copies.h"
+#include "manager/data/companions.h"
+#include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/service_state.h"

@@ -7,8 +7,8 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/companions.h"
-#include "manager/sched/copies.h"
+#include "manager/data/companions.h"
+#include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
@@ -50,7 +50,9 @@ static void add_ties(struct adoption *a, const struct companion *c)
 		m = tie->mount_index != SIZE_MAX
 			    ? c->service->spec->task->container->mounts[tie->mount_index]
 			    : NULL;
+		/* A node lists an anonymous volume only if that has been in a group. */
 		if (copies_find_group(a->tx, tie->name) != NULL ||
+		    (tie->kind == TIE_ANONYMOUS && held_data_find(a->target, tie->name) != NULL) ||
 		    (m != NULL && tie->hold == HOLD_HARD && member_name_is_valid(tie->name) &&
 		     (m->project == NULL || !m->project->is_file)))
 			add_name(&a->names, tie->name);
@@ -373,7 +375,7 @@ static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *
 	if ((rc = volumes_check_tasks_can_stop(a->tx, g, err)) != 0)
 		return rc;
 	for (char *const *name = names; *name != NULL; name++)
-		holders_set_forgotten(a->tx, a->target->id, *name, false);
+		claims_set_forgotten(a->tx, a->target->id, *name, false);
 	volumes_begin_operation(a->tx, g, PB__GROUP_STATE__GROUP_PROMOTING, a->target->id, reply);
 	g->operation->is_adoption = true;
 	g->operation->displaced_ids = take_ptr(&home_ids);
@@ -395,7 +397,7 @@ int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__Volu
 	sw_autostrv char **names = NULL;
 	int rc;
 
-	if (!holders_are_heeded(store_tx_get_store(tx)))
+	if (!claims_are_heeded(store_tx_get_store(tx)))
 		return sw_fail(err, SW_EPRECOND,
 			       "adopting data needs format version 0.3 (swarmctl cluster inspect)");
 	if (*kept != 0 && a.kept_suffix != member_kept_suffix(kept))

@@ -1,5 +1,5 @@
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
 #include "proto/task_state.h"
@@ -30,7 +30,7 @@ void volumes_distrust_records(struct store_tx *tx)
 	while ((o = store_next(s, PB__KIND__KIND_NODE, &nodes)) != NULL) {
 		Pb__NodeDescription *d;
 
-		if (((const Pb__Node *)o)->description == NULL || !holders_are_heeded(s))
+		if (((const Pb__Node *)o)->description == NULL || !claims_are_heeded(s))
 			continue;
 		d = ((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, o->id))->description;
 		d->data = d->data ?: msg_new(&pb__data_inventory__descriptor);

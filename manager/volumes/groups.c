@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/first_use.h"
@@ -192,7 +192,7 @@ static bool wind_up(struct group_view *v)
 static void look_for_newer_data(const struct groups *groups, const struct store_tx *tx,
 				Pb__VolumeGroup *g)
 {
-	for (size_t i = 0; holders_are_heeded(groups->store) && i < g->n_members; i++) {
+	for (size_t i = 0; claims_are_heeded(groups->store) && i < g->n_members; i++) {
 		const Pb__GroupMember *m = g->members[i];
 
 		for (const Pb__Node *n = NULL;
@@ -202,7 +202,7 @@ static void look_for_newer_data(const struct groups *groups, const struct store_
 
 			if (item->lineage != m->lineage || epoch <= m->epoch ||
 			    (g->newer != NULL && epoch < g->newer->epoch) ||
-			    !holders_has_claim(tx, n, m->name))
+			    !claims_has(tx, n, m->name))
 				continue;
 			g->newer = g->newer ?: msg_new(&pb__newer_epoch__descriptor);
 			g->newer->node_id = n->id;

@@ -3,7 +3,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "proto/container.h"

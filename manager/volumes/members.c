@@ -3,9 +3,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/companions.h"
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
+#include "manager/data/claims.h"
+#include "manager/data/companions.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/sync.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
@@ -339,7 +339,7 @@ static void add_member(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember 
 	for (size_t i = 0; i < g->n_mirrors; i++) {
 		Pb__GroupMirror *m = g->mirrors[i];
 
-		if (!holders_are_heeded(store_tx_get_store(tx)) || m->n_lacks >= MEMBERS_MAX)
+		if (!claims_are_heeded(store_tx_get_store(tx)) || m->n_lacks >= MEMBERS_MAX)
 			m->instant_ms = 0;
 		else if (m->instant_ms != 0 && !group_mirror_lacks(m, owned_member->name))
 			msg_add_str(&m->lacks, &m->n_lacks, owned_member->name);

@@ -9,7 +9,7 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
@@ -93,7 +93,7 @@ static void displace_other_copies(struct group_view *v, Pb__GroupMember *m)
 			row_need_mirror(v->g, n->id)->was_primary = true;
 		else if (group_find_mirror(v->g, n->id) == NULL ||
 			 !group_find_mirror(v->g, n->id)->was_primary)
-			holders_set_forgotten(v->tx, n->id, m->name, true);
+			claims_set_forgotten(v->tx, n->id, m->name, true);
 	}
 }
 

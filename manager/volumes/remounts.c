@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/row.h"
 #include "proto/msg.h"

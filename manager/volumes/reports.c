@@ -1,7 +1,7 @@
 /* Records what nodes report about a group. A node speaks only for its own part in it. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/members.h"
 #include "proto/container.h"
 #include "proto/project_mount.h"

@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/condition/task.h"
@@ -153,7 +153,7 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 
 	/* Its standby and its backups wait on purpose, so their age would only distract. */
 	if (g->ahead_id != 0 && g->newer == NULL) {
-		sw_autofree char *choice = holders_offer_versions(a->store, g, name);
+		sw_autofree char *choice = claims_offer_versions(a->store, g, name);
 
 		alert(a, name,
 		      sw_asprintf("has gone back in time on %s",

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /* Tests what the managers say about backups: what they leave out, when they end, and whose they are. */
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"

@@ -6,7 +6,7 @@
  * that the image "pg" has a VOLUME.
  */
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "proto/format_version.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"

@@ -5,8 +5,8 @@
  * form and split. n1 is a manager; n2 and n3 are workers.
  */
 #include "base/str.h"
-#include "manager/sched/copies.h"
-#include "manager/sched/holders.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "proto/format_version.h"
@@ -431,10 +431,10 @@ static void data_that_turns_up_later_is_pointed_out_until_it_is_forgotten(void *
 
 	start_on_n2(w, "db", "db");
 	report(w, 3, "db", 0, 0);
-	holders_list_rivals(w->store, count_rival, &n_rivals);
+	claims_list_rivals(w->store, count_rival, &n_rivals);
 	assert_int_equal(n_rivals, 1);
 	assert_int_equal(forget(w, "db"), 0);
-	holders_list_rivals(w->store, count_rival, &n_rivals);
+	claims_list_rivals(w->store, count_rival, &n_rivals);
 	assert_int_equal(n_rivals, 1);
 	put_service(w, "db", "db", NULL);
 	run_tasks(w);

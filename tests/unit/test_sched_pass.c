@@ -12,7 +12,7 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "manager/sched/sched.h"
 #include "proto/control.pb-c.h"
 #include "proto/msg.h"

@@ -6,7 +6,7 @@
  * Each replica of a service has a number, called its slot. For each node that has a copy of a
  * volume, the store records which slots use that copy.
  */
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "tests/unit/control_fixture.h"
 
 static void record_start(struct store_tx *tx, const Pb__Task *t)

@@ -1,8 +1,8 @@
-#include "manager/sched/companions.h"
+#include "manager/data/companions.h"
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 #include "proto/compose_container.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"

@@ -1,9 +1,9 @@
-#include "manager/sched/copies.h"
+#include "manager/data/copies.h"
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/anonymous.h"
-#include "manager/sched/holders.h"
+#include "manager/data/anonymous.h"
+#include "manager/data/claims.h"
 #include "manager/store/events.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
@@ -166,7 +166,7 @@ static void add_user(const struct sighting *s, const char *name, uint64_t copy_i
 	}
 	c->last_used_ms = store_tx_now(s->tx);
 	if (!is_unchanged)
-		holders_set_forgotten(s->tx, c->node_id, name, false);
+		claims_set_forgotten(s->tx, c->node_id, name, false);
 	msg_set_str(&c->last_user, slot_name);
 	if (copy_has_user(c, s->service->id, s->task->slot))
 		return;
