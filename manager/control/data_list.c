@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/sched/holders.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/listing.h"
 #include "manager/volumes/row.h"
@@ -217,7 +218,8 @@ static int list_node(const struct control *c, const Pb__DataListRequest *r,
 	const Pb__Node *n = NULL;
 	int rc = row_find_node(s, r->node, &n, err);
 
-	if (rc != 0)
+	/* The disk of a host that has joined again does not go with its former entry. */
+	if (rc != 0 || holders_find_namesake(leader_get_scheduler(c->env.leader), n->id) != NULL)
 		return rc;
 	listing_add_node(s, leader_get_scheduler(c->env.leader), n->id, r->leave_other_data,
 			 sw_wall_ms(), reply);

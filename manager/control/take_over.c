@@ -189,36 +189,50 @@ static void update_service(struct control *c, struct store_tx *tx, const char *s
 	s->prev_revision_id = 0;
 }
 
-static void switch_stack(struct control *c, struct store_tx *tx, const Pb__Stack *stack,
-			 const char *host_path, const char *place)
+static void update_stack(struct control *c, struct store_tx *tx, const Pb__Stack *stack)
 {
 	struct store_iter it = {0};
 
-	mark_sources(tx, stack->name, host_path, place);
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(c->env.store, stack->id, &it)) != NULL;)
 		update_service(c, tx, stack->name, s);
 }
 
-void take_over_resume(struct control *c, struct store_tx *tx, const char *name)
+/* Returns true if the service mounts a host path whose copy is being adopted. */
+static bool mark_adopted_copies(struct store_tx *tx, const char *stack, const Pb__Service *s)
 {
-	struct store_iter it = {0};
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	bool has_any = false;
 
-	for (const Pb__Service *s; (s = (const Pb__Service *)store_next(
-					    c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id);
-		sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	for (size_t i = 0; i < ties.n; i++) {
+		const char *path = ties.items[i].name;
+		sw_autofree char *place = claims_name_after_take_over(tx, stack, path);
+		const Pb__VolumeGroup *g = copies_find_group(tx, place);
 
-		for (size_t i = 0; stack != NULL && i < ties.n; i++) {
-			const char *path = ties.items[i].name;
-			sw_autofree char *place =
-				claims_name_after_take_over(tx, stack->name, path);
-
-			if (tie_is_host_path(path) && sw_streq(place, name)) {
-				switch_stack(c, tx, stack, path, place);
-				return;
-			}
+		if (tie_is_host_path(path) && g != NULL &&
+		    store_tx_changes_object(tx, PB__KIND__KIND_VOLUME_GROUP, g->id)) {
+			mark_sources(tx, stack, path, place);
+			has_any = true;
 		}
+	}
+	return has_any;
+}
+
+void take_over_resume(struct control *c, struct store_tx *tx)
+{
+	struct store_iter stacks = {0};
+
+	for (const Pb__Stack *stack;
+	     (stack = (const Pb__Stack *)store_next(c->env.store, PB__KIND__KIND_STACK, &stacks)) !=
+	     NULL;) {
+		struct store_iter it = {0};
+		bool has_any = false;
+
+		for (const Pb__Service *s;
+		     (s = store_next_stack_service(c->env.store, stack->id, &it)) != NULL;)
+			has_any |= mark_adopted_copies(tx, stack->name, s);
+		if (has_any)
+			update_stack(c, tx, stack);
 	}
 }
 
@@ -249,7 +263,8 @@ int ctl_tx_for_volume_take_over(struct control *c, struct store_tx *tx, const Pr
 	place = claims_name_after_take_over(tx, stack->name, name);
 	if (copies_find(tx, place, copy->node_id) == NULL)
 		copies_record_unused(tx, place, copy->node_id);
-	switch_stack(c, tx, stack, name, place);
+	mark_sources(tx, stack->name, name, place);
+	update_stack(c, tx, stack);
 	rc = carry_begin(tx, copy, /* own_path */ "", place, &started->group_id, err);
 	started->name = member_display_name(place);
 	started->stack_id = stack->id;

@@ -13,5 +13,5 @@ void take_over_redirect(const struct store_tx *tx, const char *stack, const Pb__
 void take_over_redirect_stack(const struct store_tx *tx, const Pb__StackSpec *spec);
 
 struct control;
-/** Call this when `name` is adopted: it may be the copy from a take-over that the records lack. */
-void take_over_resume(struct control *c, struct store_tx *tx, const char *name);
+/** Call this after an adoption, which may bring the copy from a take-over that the records lack. */
+void take_over_resume(struct control *c, struct store_tx *tx);

@@ -30,11 +30,10 @@ int ctl_tx_for_volume_adopt(struct control *c, struct store_tx *tx, const Protob
 {
 	const Pb__VolumeAdoptRequest *r = (const Pb__VolumeAdoptRequest *)m;
 	Pb__VolumeReply *started = (Pb__VolumeReply *)reply;
-	sw_autofree char *name = member_parse_name(r->volume);
 	int rc = volumes_adopt(tx, leader_get_scheduler(c->env.leader), r, started, err);
 
 	if (rc == 0 && started->group_id != 0)
-		take_over_resume(c, tx, name);
+		take_over_resume(c, tx);
 	return rc;
 }
 

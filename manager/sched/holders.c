@@ -164,8 +164,7 @@ static void add_claimants(const struct check *c, uint64_t except_id, struct sw_b
 		    count == 1 ? "has" : "have");
 }
 
-/* A host that has joined anew has lost its ID, and kept its name. */
-static const Pb__Node *find_namesake(const struct sched *s, uint64_t node_id)
+const Pb__Node *holders_find_namesake(const struct sched *s, uint64_t node_id)
 {
 	const struct node_info *old = node_info_get(s, node_id);
 	struct ordered_map_iter it = ordered_map_begin(&s->nodes);
@@ -188,14 +187,14 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 	sw_autofree char *adopt = tie_command("adopt", name);
 
 	if (n != NULL) {
-		if (n == find_namesake(s, home_id) && next_claimant(&c, 0, n) == NULL)
+		if (n == holders_find_namesake(s, home_id) && next_claimant(&c, 0, n) == NULL)
 			sw_buf_add_str(b, "That host has joined again, with the data. ");
 		else
 			add_claimants(&c, 0, b);
 		sw_buf_addf(b, "To go on with %s, run: %s %s. ",
 			    next_claimant(&c, 0, n) == NULL ? "it" : "one copy", adopt,
 			    next_claimant(&c, 0, n) == NULL ? n->description->hostname : "NODE");
-	} else if (claims_are_heeded(s->store) && (n = find_namesake(s, home_id)) != NULL) {
+	} else if (claims_are_heeded(s->store) && (n = holders_find_namesake(s, home_id)) != NULL) {
 		sw_buf_addf(b, "If that host has joined again, run: %s %s. ", adopt,
 			    n->description->hostname);
 	}

@@ -39,13 +39,29 @@ static void add_name(char ***names, const char *name)
 		*names = sw_strv_add(*names, name);
 }
 
+/* Returns false unless the path was taken over, which the records may not know. */
+static bool add_taken_over(struct adoption *a, const Pb__Service *s, const char *path)
+{
+	const Pb__Stack *stack = store_tx_get(a->tx, PB__KIND__KIND_STACK, s->stack_id);
+
+	if (stack == NULL || !tie_is_host_path(path))
+		return false;
+	sw_autofree char *copy = claims_name_after_take_over(a->tx, stack->name, path);
+
+	if (!claims_has(a->tx, a->target, copy) ||
+	    held_data_epoch(held_data_find(a->target, copy)) == 0)
+		return false;
+	add_name(&a->names, copy);
+	return true;
+}
+
 static void add_ties(struct adoption *a, const struct companion *c)
 {
 	for (const struct tie *tie = c->ties.items; tie != NULL && tie < c->ties.items + c->ties.n;
 	     tie++) {
 		const Pb__Mount *m;
 
-		if (tie->hold == HOLD_NONE)
+		if (tie->hold == HOLD_NONE || add_taken_over(a, c->service, tie->name))
 			continue;
 		m = tie->mount_index != SIZE_MAX
 			    ? c->service->spec->task->container->mounts[tie->mount_index]
@@ -201,6 +217,7 @@ static int check_name(const struct adoption *a, const char *name, struct sw_erro
 	const Pb__VolumeGroup *g = copies_find_group(a->tx, name);
 	sw_autofree char *shown = member_display_name(name), *kept = kept_name_of(a, name);
 	const Pb__VolumeCopy *kept_record = copies_find(a->tx, kept, a->target->id);
+	const Pb__VolumeGroup *kept_group = copies_find_group(a->tx, kept);
 	struct copy_iter it = {0};
 	size_t n_used = 0;
 
@@ -212,8 +229,12 @@ static int check_name(const struct adoption *a, const char *name, struct sw_erro
 			"tasks use different data as %s on several nodes: give each a volume of "
 			"its own",
 			shown);
+	if (has_kept(a, name) && kept_group != NULL &&
+	    volumes_check_is_steady(s, kept_group, err) != 0)
+		return err->code;
 	if (has_kept(a, name) && kept_record != NULL &&
-	    (kept_record->group_id != 0 || copy_firmest_hold(a->tx, kept_record) != HOLD_NONE))
+	    ((kept_group != NULL && kept_group->policy != NULL) ||
+	     copy_firmest_hold(a->tx, kept_record) != HOLD_NONE))
 		return sw_fail(err, SW_EPRECOND, "%s%s is in use by %s: remove that first", shown,
 			       a->kept_suffix, kept_record->last_user);
 	return g != NULL ? volumes_check_is_steady(s, g, err)
@@ -357,6 +378,17 @@ static Pb__VolumeGroup *form_group(const struct adoption *a, char *const *names)
 	return row_load(a->tx, members_unite(a->tx, &x));
 }
 
+/* Returns the kept data's name. If it was moved here, it has a group, which would miss it. */
+static char *release_kept(const struct adoption *a, const char *name)
+{
+	char *kept = kept_name_of(a, name);
+	const Pb__VolumeCopy *c = copies_find(a->tx, kept, a->target->id);
+
+	if (c != NULL && c->group_id != 0)
+		store_tx_remove(a->tx, PB__KIND__KIND_VOLUME_COPY, c->id);
+	return kept;
+}
+
 static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *reply,
 		 struct sw_error *err)
 {
@@ -382,7 +414,7 @@ static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *
 	g->operation->n_displaced_ids = n_homes;
 	for (char *const *name = names; *name != NULL; name++)
 		if (has_kept(a, *name))
-			msg_add(&g->operation->kept, &g->operation->n_kept, kept_name_of(a, *name));
+			msg_add(&g->operation->kept, &g->operation->n_kept, release_kept(a, *name));
 	row_save(a->tx, g);
 	reply->group_id = g->id;
 	return 0;

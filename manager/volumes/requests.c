@@ -67,6 +67,22 @@ int volumes_check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGrou
 	return 0;
 }
 
+/* Kept data can be put back only where its tasks may run, and with what was kept beside it. */
+static const Pb__Node *find_node_of_original(const struct store_tx *tx, const Pb__VolumeGroup *g)
+{
+	const char *name = g->n_members > 0 ? g->members[0]->name : "",
+		   *suffix = member_kept_suffix(name);
+
+	if (suffix == NULL)
+		return NULL;
+	sw_autofree char *original = sw_strndup(name, (size_t)(suffix - name));
+	const Pb__VolumeCopy *c = copies_next(tx, original, &(struct copy_iter){0});
+
+	if (c == NULL || c->node_id == g->primary_id)
+		return NULL;
+	return store_tx_get(tx, PB__KIND__KIND_NODE, c->node_id);
+}
+
 /* Sets *ret_id to the named node or, if `ref` is empty, to the best one but the primary. */
 static int pick_node(const struct store_tx *tx, const struct sched *sched, const Pb__VolumeGroup *g,
 		     const char *ref, uint64_t *ret_id, struct sw_error *err)
@@ -77,7 +93,11 @@ static int pick_node(const struct store_tx *tx, const struct sched *sched, const
 
 	members_gather_group(tx, g, &x);
 	if (*ref == 0) {
-		*ret_id = members_choose_node(tx, sched, g, &x);
+		n = find_node_of_original(tx, g);
+		if (n != NULL && members_check_node(tx, sched, g, &x, n, NULL) == 0)
+			*ret_id = n->id;
+		else
+			*ret_id = members_choose_node(tx, sched, g, &x);
 		return *ret_id != 0 ? 0 : members_explain_no_node(tx, sched, g, err);
 	}
 	if ((rc = row_find_node(store_tx_get_store(tx), ref, &n, err)) != 0)
