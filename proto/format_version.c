@@ -133,6 +133,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__group_member__descriptor, "joined_ms"},
 	{FORMAT_VERSION(0, 4), &pb__volume_policy__descriptor, "is_default"},
 	{FORMAT_VERSION(0, 4), &pb__project_source__descriptor, "taken_from"},
+	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "owners"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "placement"},
 #endif

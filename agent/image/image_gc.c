@@ -15,10 +15,10 @@
  * below it. The collector first removes all leftovers and empties the build cache, except for cache
  * directories in use. Then it removes images, oldest first.
  *
- * An image is kept if a container uses it, or if the current or previous revision of a service
- * refers to it. A tagged image that was built or loaded in the cluster may not be in any registry,
- * so it is removed only if another node keeps a copy. The collector asks a manager which images the
- * services need, and which images other nodes keep. If no manager answers, all images are kept.
+ * An image is kept if a container uses it, or if a service needs it now or for a
+ * rollback. A tagged image that was built or loaded in the cluster may not be in any registry,
+ * so it is removed only if another node keeps a copy, or its project is done with it. The collector
+ * asks a manager about both. If no manager answers, all images are kept.
  */
 #include "agent/image/image_gc.h"
 

@@ -7,6 +7,7 @@
 
 #include "agent/image/answer.h"
 #include "agent/image/lookup.h"
+#include "agent/image/removal.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/image_name.h"
@@ -243,7 +244,8 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 
 /* The images that the request wants to keep are pinned for as long as this takes. */
 static int prune_store(struct img_store *store, const Pb__ImagePruneRequest *request,
-		       size_t *ret_n_removed, uint64_t *ret_bytes, struct sw_error *err)
+		       Pb__ImagePruneReply *reply, size_t *ret_n_removed, uint64_t *ret_bytes,
+		       struct sw_error *err)
 {
 	sw_autostrv char **pinned = NULL;
 	int rc = 0;
@@ -261,6 +263,8 @@ static int prune_store(struct img_store *store, const Pb__ImagePruneRequest *req
 		rc = 0;
 	}
 	if (rc == 0)
+		rc = removal_run(store, request, pinned, reply, err);
+	if (rc == 0 && !request->keep_images)
 		rc = img_store_prune(store, request->all, ret_n_removed, ret_bytes, err);
 	for (char **id = pinned; id != NULL && *id != NULL; id++)
 		img_store_unpin(store, *id);
@@ -285,8 +289,11 @@ static void prune_images(struct answer_job *job)
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
 				      &n_cache_dirs, &cache_bytes, &job->err);
-	if (!request->keep_images && rc == 0)
-		(void)!prune_store(env_of(job)->store, request, &n_images, &image_bytes, &job->err);
+	if (request->n_remove > 0) /* the next deploy must not find them in the managers' list */
+		job->report_images_via = env_of(job)->peers;
+	if ((!request->keep_images || request->n_remove > 0) && rc == 0)
+		(void)!prune_store(env_of(job)->store, request, r, &n_images, &image_bytes,
+				   &job->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
 	r->caches = (uint32_t)n_cache_dirs;

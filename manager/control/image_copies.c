@@ -103,6 +103,7 @@ static void image_copies_on_timer(struct sw_timer *timer)
 	if (c->env.leader_channel != NULL &&
 	    (c->env.leader_channel(c->env.arg, &no_leader) != NULL || no_leader.code != 0))
 		return;
+	ctl_remove_obsolete_images(c); /* deploys and returning nodes are its occasions too */
 	for (const struct store_object *o;
 	     (o = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		has_drained |= is_drained((const Pb__Node *)o);

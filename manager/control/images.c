@@ -6,10 +6,13 @@
  */
 #include "manager/control/internal.h"
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/image_owners.h"
+#include "manager/sched/builders.h"
 #include "manager/store/access.h"
 #include "proto/container.h"
 #include "proto/format_version.h"
@@ -250,7 +253,7 @@ int ctl_tx_for_image_add_names(struct control *c, struct store_tx *tx, const Pro
 		image_name_batch_add(batch, request->names[i], id);
 	image_name_batch_apply(batch, tx, /* keep_existing */ false);
 	image_name_batch_free(batch);
-	return 0;
+	return request->owner != NULL ? image_owners_add(tx, id, request->owner, err) : 0;
 }
 
 static bool has_control_characters(const char *text)
@@ -623,93 +626,28 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 /*
  * Serves the method Images.ListRequired, which returns two lists. The first holds the images that
  * services need, either now or after a rollback. The second holds the images that the caller may
- * delete because another node keeps them.
+ * delete because another node keeps them, or their projects are done with them.
  */
 static void images_on_list_required(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
-	Pb__RequiredImagesReply reply = PB__REQUIRED_IMAGES_REPLY__INIT;
-	struct sw_strmap needed = {0}, deletable = {0}; /* sets: the values are unused */
+	sw_automsg Pb__RequiredImagesReply *reply = msg_new(&pb__required_images_reply__descriptor);
+	sw_auto(needed_images) struct needed_images needed = needed_images_find(c->env.store);
 	struct store_iter it = {0};
 
 	(void)m;
-	for (const struct store_object *object;
-	     (object = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__Revision *revision = (const Pb__Revision *)object;
-		const char *name;
-
-		for (size_t i = 0; !sw_is_empty(name = nth_image(revision, i)); i++)
-			sw_strmap_set(&needed, name, c);
-	}
-	it = (struct store_iter){0};
-	for (const struct store_object *object;
-	     (object = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
-		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)object, caller_id))
-			sw_strmap_set(&deletable, ((const Pb__Image *)object)->image_id, c);
-	reply.images = sw_new_n(char *, needed.n_entries + 1);
-	for (; reply.n_images < needed.n_entries; reply.n_images++)
-		reply.images[reply.n_images] = needed.entries[reply.n_images].key;
-	reply.deletable = sw_new_n(char *, deletable.n_entries + 1);
-	for (; reply.n_deletable < deletable.n_entries; reply.n_deletable++)
-		reply.deletable[reply.n_deletable] = deletable.entries[reply.n_deletable].key;
-	rpc_stream_reply(s, &reply.base);
-	free(reply.images);
-	free(reply.deletable);
-	sw_strmap_fini(&needed, NULL);
-	sw_strmap_fini(&deletable, NULL);
+	for (size_t i = 0; i < needed.references.n_entries; i++)
+		msg_add_str(&reply->images, &reply->n_images, needed.references.entries[i].key);
+	for (const Pb__Image *image; (image = (const Pb__Image *)store_next(
+					      c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
+		if (is_kept_elsewhere(c->env.store, image, caller_id) ||
+		    image_judge_worth(image, &needed, sw_wall_ms()) != IMAGE_WANTED)
+			msg_add_str(&reply->deletable, &reply->n_deletable, image->image_id);
+	rpc_stream_reply(s, &reply->base);
 }
 
 /* ---- forwarding builds to nodes ---- */
-
-static bool can_build(const Pb__Node *n)
-{
-	return n->state == PB__NODE_STATE__NODE_READY && n->description != NULL &&
-	       n->description->peer_port != 0 && *n->description->address != 0;
-}
-
-static size_t count_node_tasks(const struct store *s, uint64_t node_id)
-{
-	struct store_iter it = {0};
-	size_t n = 0;
-
-	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;)
-		n += t->desired == PB__TASK_STATE__TASK_RUNNING;
-	return n;
-}
-
-/* Looks up the node `ref`. If `ref` is empty, returns the ready node with the fewest tasks. */
-static const Pb__Node *choose_build_node(struct control *c, const char *ref, struct sw_error *err)
-{
-	const struct store *s = c->env.store;
-	const struct store_object *object;
-	const Pb__Node *chosen = NULL;
-	struct store_iter it = {0};
-	size_t fewest_tasks = SIZE_MAX;
-
-	if (*ref != 0) {
-		if (store_find_by_id_or_name(s, PB__KIND__KIND_NODE, ref, &object, err) != 0)
-			return NULL;
-		chosen = (const Pb__Node *)object;
-		if (!can_build(chosen)) {
-			sw_fail(err, SW_EPRECOND, "node %s is not ready to build", ref);
-			return NULL;
-		}
-		return chosen;
-	}
-	while ((object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)object;
-		size_t n_tasks = can_build(n) ? count_node_tasks(s, n->id) : SIZE_MAX;
-
-		if (n_tasks < fewest_tasks) {
-			fewest_tasks = n_tasks;
-			chosen = n;
-		}
-	}
-	if (chosen == NULL)
-		sw_fail(err, SW_EUNAVAIL, "no node is ready to build");
-	return chosen;
-}
 
 /*
  * The first message selects the node that will run the build. From then on, messages are relayed
@@ -727,7 +665,9 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	else if (request->part_case != PB__BUILD_REQUEST__PART_START)
 		sw_fail(&err, SW_EINVAL, "a build must begin with a start message");
 	else
-		n = choose_build_node(c, request->start->node, &err);
+		n = builders_choose(
+			c->env.store, request->start,
+			rpc_stream_peer(s)->role == RPC_ROLE_LOCAL ? c->env.self_node_id : 0, &err);
 	if (n != NULL) {
 		rpc_forward(s, ctl_get_or_open_channel(c, n), m);
 		return;

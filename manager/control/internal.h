@@ -206,6 +206,8 @@ Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetChec
 uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c);
 
 /* node_images.c */
+/** Has the nodes delete what projects are done with. What fails is tried again at the next call. */
+void ctl_remove_obsolete_images(struct control *c);
 void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* usage.c */

@@ -1,13 +1,16 @@
-/* Implements the NodeImages method, which lists or prunes the images of several nodes at once. */
+/* Lists or prunes the images of several nodes at once, for NodeImages and for the leader. */
 #include "manager/control/internal.h"
 
+#include "base/clock.h"
+#include "base/log.h"
 #include "base/str.h"
-#include "proto/container.h"
+#include "manager/control/image_owners.h"
+#include "manager/sched/builders.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 
-enum { LIST_TIMEOUT_MS = 10000, PRUNE_TIMEOUT_MS = 10 * 60 * 1000 };
+enum { LIST_TIMEOUT_MS = 10000, PRUNE_TIMEOUT_MS = 10 * 60 * 1000, REMOVALS_MAX = 100 };
 
 static const struct rpc_method list_method = {RPC_Peer_ImageList};
 
@@ -36,36 +39,76 @@ static void record_node_reply(struct ctl_fanout *fanout, size_t index, const Pro
 		entry->pruned = msg_clone(m);
 }
 
-static void add_images_of(const Pb__TaskSpec *task, struct sw_strmap *images)
-{
-	const char *name;
-
-	for (size_t i = 0;
-	     task != NULL && !sw_is_empty(name = container_nth_image(task->container, i)); i++)
-		sw_strmap_set(images, name, images);
-}
-
 /*
  * An image that was built in the cluster exists nowhere else. Pruning all nodes must not take it
  * from a service that has no task now, or from a rollback.
  */
 static void keep_needed_images(const struct store *s, Pb__ImagePruneRequest *request)
 {
-	struct sw_strmap images = {0}; /* a set: the values are unused */
-	const struct store_object *o;
+	sw_auto(needed_images) struct needed_images needed = needed_images_find(s);
 
-	for (struct store_iter it = {0}; (o = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		add_images_of(((const Pb__Revision *)o)->task, &images);
-	for (struct store_iter it = {0};
-	     (o = store_next(s, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;) {
-		const Pb__StackSpec *spec = ((const Pb__StackGeneration *)o)->spec;
+	for (size_t i = 0; i < needed.references.n_entries; i++)
+		msg_add_str(&request->keep, &request->n_keep, needed.references.entries[i].key);
+}
 
-		for (size_t i = 0; i < spec->n_services; i++)
-			add_images_of(spec->services[i]->task, &images);
+static void removal_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+			     void *arg)
+{
+	struct control *c = arg;
+
+	(void)reply;
+	if (status->code != 0 && !c->refcount.closing)
+		sw_warn("can't remove obsolete images from a node", SW_ERR(status));
+	sw_refcount_release(&c->refcount);
+}
+
+static void add_obsolete_image(const Pb__Image *image, Pb__ImagePruneRequest *request)
+{
+	msg_add_str(&request->remove, &request->n_remove, image->image_id);
+	for (size_t i = 0; i < image->n_owners; i++)
+		for (size_t k = 0; k < image->owners[i]->n_names; k++)
+			msg_add_str(&request->remove_names, &request->n_remove_names,
+				    image->owners[i]->names[k]);
+}
+
+void ctl_remove_obsolete_images(struct control *c)
+{
+	const struct store *s = c->env.store;
+	sw_auto(needed_images) struct needed_images needed = needed_images_find(s);
+	sw_automsg Pb__ImagePruneRequest *request = msg_new(&pb__image_prune_request__descriptor);
+	sw_auto(ordered_map) struct ordered_map holders = {0};
+	struct store_iter images = {0};
+	const Pb__Image *image;
+
+	while (request->n_remove < REMOVALS_MAX &&
+	       (image = (const Pb__Image *)store_next(s, PB__KIND__KIND_IMAGE, &images)) != NULL) {
+		bool can_go = false;
+
+		if (image_judge_worth(image, &needed, sw_wall_ms()) != IMAGE_OBSOLETE)
+			continue;
+		for (size_t i = 0; i < image->n_nodes; i++) {
+			const Pb__Node *n = store_node(s, image->nodes[i]);
+
+			if (n != NULL && builders_can_reach(n)) {
+				ordered_map_set(&holders, ordered_map_id_key(n->id), (void *)n);
+				can_go = true;
+			}
+		}
+		if (can_go)
+			add_obsolete_image(image, request);
 	}
-	for (size_t i = 0; i < images.n_entries; i++)
-		msg_add_str(&request->keep, &request->n_keep, images.entries[i].key);
-	sw_strmap_fini(&images, NULL);
+	if (request->n_remove == 0)
+		return;
+	struct ordered_map_iter it = ordered_map_begin(&holders);
+
+	request->keep_images = true;
+	keep_needed_images(s,
+			   request); /* a node may know an image by more names than the managers */
+	for (const Pb__Node *n; (n = ordered_map_next(&it)) != NULL;) {
+		sw_refcount_acquire(&c->refcount);
+		rpc_call_unary(ctl_get_or_open_channel(c, n), &prune_method, &request->base,
+			       PRUNE_TIMEOUT_MS, removal_on_reply, c);
+	}
 }
 
 void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

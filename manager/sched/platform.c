@@ -21,17 +21,19 @@ static bool platform_matches(const Pb__Platform *requested, const Pb__Platform *
 	       (requested_arch[0] == 0 || strcasecmp(requested_arch, actual_arch) == 0);
 }
 
-static bool platform_name_matches(const char *name, const Pb__Platform *actual)
+bool platform_name_matches(const char *name, const Pb__Platform *actual)
 {
 	sw_autofree char *copy = sw_strdup(name);
 	Pb__Platform requested = PB__PLATFORM__INIT;
 	char *slash = strchr(copy, '/');
 
-	if (slash == NULL)
-		return false;
-	*slash = 0;
-	requested.os = copy;
-	requested.arch = slash + 1;
+	requested.arch = copy;
+	if (slash != NULL) {
+		*slash = 0;
+		requested.os = copy;
+		requested.arch = slash + 1;
+		requested.arch[strcspn(requested.arch, "/")] = 0;
+	}
 	return platform_matches(&requested, actual);
 }
 
