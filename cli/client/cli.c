@@ -5,6 +5,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/context.h"
+#include "proto/format_version.h"
+#include "proto/msg.h"
 
 #include <stdarg.h>
 
@@ -145,6 +147,19 @@ bool cli_is_remote(struct cli *cli)
 
 	return cli_get_client(cli, &unused_client, &ignored_err) == 0 &&
 	       !sw_is_empty(cli->client_options.context);
+}
+
+int cli_fetch_cluster_format(struct cli *cli, struct sw_error *err)
+{
+	const Pb__Empty request = PB__EMPTY__INIT;
+	sw_automsg Pb__ClusterReply *reply = NULL;
+
+	if (cli->cluster_format != 0)
+		return 0;
+	if (cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err) != 0)
+		return err->code;
+	cli->cluster_format = format_version_of_cluster(reply->cluster);
+	return 0;
 }
 
 void cli_print_error(const struct cli *cli, const struct sw_error *err)

@@ -65,6 +65,8 @@ struct cli {
 
 extern const struct cli_option cli_global_options[];
 
+/** Sets cli->cluster_format, unless it is known already. */
+int cli_fetch_cluster_format(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** Acts as if the command line ended with this option. Both strings must outlive `cli`. */
 void cli_add_option(struct cli *cli, const char *name, const char *value);
 /** Returns the value of an option, or NULL. If the option is repeated, the last value wins. */

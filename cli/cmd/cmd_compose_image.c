@@ -160,7 +160,7 @@ int cmd_compose_build(struct cli *cli, struct sw_error *err)
 		return 0;
 	}
 	cli_name_context(cli, "Building", project.name);
-	rc = build_stack_images(cli, &project, BUILD_ALL, err);
+	rc = build_stack_images(cli, &project, BUILD_ALL_FOR_LATER, err);
 	return rc == 0 && cli_flag_is_on(cli, "push") ? push_built_images(cli, &project, err) : rc;
 }
 

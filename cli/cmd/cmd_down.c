@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/compose_state.h"
+#include "cli/image/project_images.h"
 #include "cli/project/project.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -286,6 +287,30 @@ static int remove_data(struct cli *cli, const struct plan *p, struct sw_error *e
 	return compose_remove_volumes(cli, &volumes, p->erased, p->n_erased, err);
 }
 
+static int remove_images(struct cli *cli, const struct plan *p, bool includes_named,
+			 struct sw_error *err)
+{
+	const struct compose_result *files = &p->view->files;
+	sw_auto(project_images) struct project_images images = {
+		.project = p->view->name,
+		.includes_former_services = p->named_keys == NULL && !p->keeps_stack,
+		.includes_named = includes_named};
+
+	for (size_t i = 0; i < p->n_removed; i++) {
+		const Pb__ServiceSpec *spec = p->removed[i]->spec;
+
+		images.services = sw_strv_add(images.services, spec->name);
+		if (spec->task != NULL && spec->task->container != NULL)
+			images.references =
+				sw_strv_add(images.references, spec->task->container->image);
+	}
+	for (size_t i = 0; p->named_keys == NULL && i < files->n_builds; i++) {
+		images.services = sw_strv_add(images.services, files->builds[i].service);
+		images.references = sw_strv_add(images.references, files->builds[i].image);
+	}
+	return project_images_remove(cli, &images, err);
+}
+
 int cmd_down(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
@@ -294,6 +319,7 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 				       .follows_compose =
 					       sw_streq(cli->command->name, "compose down"),
 				       .removes_orphans = cli_flag_is_on(cli, "remove-orphans")};
+	const char *rmi = cli_option_value(cli, "rmi") ?: "";
 	int rc = compose_find_project(cli, &v.files, &v.name, err);
 
 	if (rc != 0)
@@ -303,10 +329,9 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "only the files say which volumes belong to a profile: name them "
 			       "with -f, or leave out --profile to delete all volumes");
+	if (*rmi != 0 && !sw_streq(rmi, "local") && !sw_streq(rmi, "all"))
+		return sw_fail(err, SW_EINVAL, "--rmi %s: expected local or all", rmi);
 	cli_name_context(cli, "Taking down", v.name);
-	if (cli_option_value(cli, "rmi") != NULL)
-		cli_warn(
-			"--rmi has no effect: a node removes unused images when it needs the room");
 	rc = project_check_claim(cli, &v.files, err)
 		     ?: compose_view_refresh(cli, p.named_keys, VIEW_ONE_OFFS, &v, err);
 	if (rc != 0)
@@ -318,6 +343,8 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 		rc = compose_remove_services(cli, &v, p.removed, p.n_removed, err);
 	else if (rc == 0)
 		rc = compose_remove_stack(cli, &v, err);
+	if (rc == 0 && cli->exit_status == 0 && *rmi != 0)
+		rc = remove_images(cli, &p, sw_streq(rmi, "all"), err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
 	return remove_data(cli, &p, err);

@@ -194,8 +194,8 @@ static Pb__ImageResolveRequest *start_first_reads(struct cli *cli, struct client
 		return NULL;
 	project_read_ahead(c, stack);
 	deployed_read_ahead(c, stack->spec->name, 0);
-	build_stack_read_ahead(c, stack, options->build);
-	if (options->load.compose_rules)
+	build_stack_read_ahead(c, stack);
+	if (options->load.compose_rules || stack->n_builds > 0)
 		client_call_ahead(c, METHOD_ClusterGet, &empty.base);
 	if (options->image_policy == RESOLVE_ALWAYS)
 		images = resolve_make_early_request(stack);

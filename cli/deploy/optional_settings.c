@@ -106,16 +106,10 @@ bool node_allows(const Pb__NodeDescription *d, const char *grant)
 
 static int fetch_has_new_format(struct cli *cli, bool *ret, struct sw_error *err)
 {
-	const Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *reply = NULL;
+	int rc = cli_fetch_cluster_format(cli, err);
 
-	if (cli->cluster_format == 0) {
-		if (cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err) != 0)
-			return err->code;
-		cli->cluster_format = format_version_of_cluster(reply->cluster);
-	}
 	*ret = cli->cluster_format >= FORMAT_VERSION(0, 2);
-	return 0;
+	return rc;
 }
 
 static int fetch_support(struct cli *cli, struct optional_support *ret, struct sw_error *err)

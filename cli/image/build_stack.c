@@ -4,22 +4,64 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/image/build.h"
+#include "cli/image/build_batch.h"
+#include "cli/image/build_order.h"
 #include "cli/image/resolve.h"
+#include "proto/format_version.h"
 #include "proto/image_name.h"
+#include "proto/image_owner.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
-/*
- * An image that was built with arguments from the command line gets this further name. A deploy could
- * not build the same image again, so it uses that one, as Compose does.
- */
+/* What the builds of one command share. Nothing in it changes while they run. */
+struct project {
+	struct cli *cli;
+	struct compose_result *stack;
+	enum build_policy policy;
+	struct inventory inventory;
+	bool has_owners; /* the cluster's format records them, and its managers choose builders well */
+	bool via_manager;             /* otherwise this node builds */
+	struct service_image *images; /* one for each of stack->builds */
+};
+
+struct service_image {
+	const struct project *project;
+	const struct compose_build *section;
+	const Pb__Image
+		*existing; /* the one that is used instead of a build, if the cluster has it */
+	bool needs_build, shares_name;
+	Pb__ImageSummary *built;
+};
+
+static void project_fini(struct project *p)
+{
+	for (size_t i = 0; i < p->stack->n_builds; i++)
+		msg_cleanup(&p->images[i].built);
+	free(p->images);
+	inventory_fini(&p->inventory);
+}
+
+/* Returns NULL if the image is to be looked up by its name. */
+static const char *digest_of(const struct service_image *image)
+{
+	if (image->built != NULL)
+		return *image->built->digest != 0 ? image->built->digest : NULL;
+	if (image->existing == NULL)
+		return NULL;
+	const Pb__ImageOwner *owner =
+		image_find_owner(image->existing, image->project->stack->name, NULL);
+
+	return owner != NULL && *owner->digest != 0 ? owner->digest : NULL;
+}
+
+/* ---- one build ---- */
+
 static char *name_for_extra_args(const char *image)
 {
 	sw_autofree char *full_name = image_full_name(image);
 
-	return sw_asprintf("%s-with-args", full_name);
+	return sw_asprintf("%s" IMAGE_EXTRA_ARGS_SUFFIX, full_name);
 }
 
 /* Copies the settings of a service's `build:` section into the request. */
@@ -34,11 +76,6 @@ static void fill_request(struct build_request *request, const struct compose_bui
 	build_append_string(&s->tags, &s->n_tags, section->image);
 	for (char **tag = section->tags; tag != NULL && *tag != NULL; tag++)
 		build_append_string(&s->tags, &s->n_tags, *tag);
-	if (section->has_extra_args) {
-		sw_autofree char *name = name_for_extra_args(section->image);
-
-		build_append_string(&s->tags, &s->n_tags, name);
-	}
 	msg_set_str(&s->target, section->target);
 	msg_set_str(&s->network, section->network);
 	s->no_cache = section->no_cache;
@@ -93,129 +130,229 @@ static int read_dockerfile_and_context(struct build_request *request,
 	return build_read_inputs(request, section->context, path, err);
 }
 
-static int build_service_image(struct cli *cli, const struct compose_build *section,
-			       struct inventory *inventory, Pb__ImageSummary **ret,
-			       struct sw_error *err)
-{
-	const Pb__Image *previous = inventory_find_image(inventory, section->image);
-	const Pb__Node *node = inventory_find_holder(inventory, previous);
-	struct build_request request = build_request_new();
-	int rc;
-
-	fill_request(&request, section);
-	request.quiet = cli_flag_is_on(cli, "quiet");
-	request.live_progress = isatty(STDERR_FILENO);
-	request.via_manager = cli_is_remote(cli);
-	request.known_image = inventory->has_old_names ? NULL : previous;
-	if (request.via_manager && node != NULL && node->spec != NULL &&
-	    node->description != NULL && *node->description->problem == 0 &&
-	    node->spec->availability == PB__AVAILABILITY__ACTIVE)
-		msg_set_str(&request.start->node, sw_id_format(node->id).text);
-	rc = read_dockerfile_and_context(&request, section, err);
-	if (rc == 0)
-		rc = add_secrets_and_contexts(&request, section, err);
-	if (rc == 0)
-		rc = build_run(cli, &request, ret, err);
-	inventory->has_old_names |= request.known_image == NULL;
-	build_request_fini(&request);
-	if (rc != 0)
-		sw_wrap(err, "failed to build %s", section->service);
-	return rc;
-}
-
-/* Pins the service's image reference to the digest of the newly built image. */
-static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *section,
-			    const Pb__ImageSummary *image)
-{
-	for (size_t i = 0; i < spec->n_services; i++) {
-		Pb__ContainerSpec *container = spec->services[i]->task->container;
-
-		if (!sw_streq(spec->services[i]->name, section->service) || *image->digest == 0)
-			continue;
-		sw_autofree char *pinned = image_pin_to_digest(container->image, image->digest);
-
-		msg_set_str(&container->image, pinned);
-	}
-}
-
 /*
- * Makes the later builds that take this build's image as a context name it by its digest. They may
- * run on another node, and someone else may move the tag meanwhile.
+ * Names an earlier service's image by its digest. This build may run on another node, and someone
+ * else may move the tag meanwhile.
  */
-static void pin_later_contexts(struct compose_result *stack, size_t index, const char *digest)
+static void pin_contexts(const struct service_image *image, Pb__BuildStart *start)
 {
-	sw_autofree char *source = sw_asprintf("=docker-image://%s", stack->builds[index].image);
-	sw_autofree char *pinned = image_pin_to_digest(stack->builds[index].image, digest);
-
-	for (size_t i = index + 1; *digest != 0 && i < stack->n_builds; i++)
-		for (char **pair = stack->builds[i].contexts; pair != NULL && *pair != NULL;
-		     pair++) {
-			if (!sw_ends_with(*pair, source))
+	for (size_t i = 0; i < start->n_contexts; i++)
+		for (const struct service_image *base = image->project->images; base < image;
+		     base++) {
+			if (!sw_streq(start->contexts[i]->image, base->section->image) ||
+			    digest_of(base) == NULL)
 				continue;
-			sw_autofree char *name = sw_strndup(*pair, strcspn(*pair, "="));
+			sw_autofree char *pinned =
+				image_pin_to_digest(base->section->image, digest_of(base));
 
-			free(*pair);
-			*pair = sw_asprintf("%s=docker-image://%s", name, pinned);
+			msg_set_str(&start->contexts[i]->image, pinned);
 		}
 }
 
-int inventory_fetch(struct cli *cli, struct inventory *ret, struct sw_error *err)
+static Pb__ImageOwner *make_owner(const struct service_image *image)
 {
-	return cli_fetch_all(cli, PB__KIND__KIND_IMAGE, &ret->images, err)
-		       ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &ret->nodes, err);
+	Pb__ImageOwner *owner = msg_new(&pb__image_owner__descriptor);
+
+	msg_set_str(&owner->project, image->project->stack->name);
+	msg_set_str(&owner->service, image->section->service);
+	return owner;
 }
 
-void inventory_fini(struct inventory *inventory)
+/* Managers before release 0.4 know nothing of caches, so they are told the last builder. */
+static void describe_builder(const struct service_image *image, const Pb__Image *previous,
+			     Pb__BuildStart *start)
 {
-	object_list_fini(&inventory->images);
-	object_list_fini(&inventory->nodes);
+	const struct project *p = image->project;
+	const Pb__Node *node = inventory_find_holder(&p->inventory, previous);
+
+	for (size_t i = 0; i < p->stack->spec->n_services; i++) {
+		const Pb__ServiceSpec *s = p->stack->spec->services[i];
+
+		if (sw_streq(s->name, image->section->service) && s->task->placement != NULL)
+			start->placement = msg_clone_of(Pb__Placement, s->task->placement);
+	}
+	if (p->has_owners)
+		start->owner = make_owner(image);
+	else if (node != NULL && node->spec != NULL && node->description != NULL &&
+		 *node->description->problem == 0 &&
+		 node->spec->availability == PB__AVAILABILITY__ACTIVE)
+		msg_set_str(&start->node, sw_id_format(node->id).text);
 }
 
-const Pb__Image *inventory_find_image(const struct inventory *inventory, const char *name)
+static bool is_on_record(const struct inventory *inventory, const char *image_id,
+			 const Pb__ImageOwner *owner)
 {
-	sw_autofree char *full_name = image_full_name(name);
+	const Pb__ImageOwner *old = NULL;
 
 	for (size_t i = 0; i < inventory->images.n_items; i++) {
 		const Pb__Image *image = (const Pb__Image *)inventory->images.items[i];
 
-		for (size_t k = 0; k < image->n_names; k++)
-			if (sw_streq(image->names[k], full_name))
-				return image;
+		if (sw_streq(image->image_id, image_id))
+			old = image_find_owner(image, owner->project, owner->service);
 	}
-	return NULL;
+	for (size_t i = 0; old != NULL && i < owner->n_names; i++)
+		if (!image_owner_gave_name(old, owner->names[i]))
+			return false;
+	return old != NULL && old->n_later_builds == 0 &&
+	       old->is_for_deploy == owner->is_for_deploy &&
+	       old->has_extra_args == owner->has_extra_args;
 }
 
-/* The node that built an image comes first, and has the cache to build it again unchanged. */
-const Pb__Node *inventory_find_holder(const struct inventory *inventory, const Pb__Image *image)
+static int record_owner(const struct service_image *image, struct client *c, bool has_extra_args,
+			struct sw_error *err)
 {
-	for (size_t i = 0; image != NULL && i < image->n_nodes; i++) {
-		const Pb__Node *node = cli_find_by_id(&inventory->nodes, image->nodes[i]);
+	Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
+	sw_automsg Pb__ImageOwner *owner = make_owner(image);
+	sw_automsg Pb__IdReply *reply = NULL;
+	const struct project *p = image->project;
 
-		if (node != NULL && node->state == PB__NODE_STATE__NODE_READY)
-			return node;
-	}
-	return NULL;
-}
-
-/* An image that the cluster built is built again, so that edits to its sources show. */
-static int check_image_will_do(struct cli *cli, const struct inventory *inventory,
-			       const struct compose_build *section, bool *ret, struct sw_error *err)
-{
-	const Pb__Image *image = inventory_find_image(inventory, section->image);
-	sw_autofree char *other_name = name_for_extra_args(section->image);
-
-	*ret = inventory_find_holder(inventory, image) != NULL &&
-	       (!image->local || section->no_cache ||
-		image == inventory_find_image(inventory, other_name));
-	if (*ret || !section->may_pull || (image != NULL && image->local))
+	msg_add(&owner->names, &owner->n_names, image_full_name(image->section->image));
+	for (char **tag = image->section->tags; tag != NULL && *tag != NULL; tag++)
+		msg_add(&owner->names, &owner->n_names, image_full_name(*tag));
+	msg_set_str(&owner->digest, digest_of(image) ?: "");
+	owner->is_for_deploy = p->policy != BUILD_ALL_FOR_LATER;
+	owner->has_extra_args = has_extra_args;
+	request.image_id = image->built != NULL ? image->built->id : image->existing->image_id;
+	request.owner = owner;
+	if (!p->has_owners || is_on_record(&p->inventory, request.image_id, owner))
 		return 0;
-	return resolve_ask_registry(cli, section->image, ret, err);
+	return client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
 }
 
-void build_stack_read_ahead(struct client *c, const struct compose_result *stack,
-			    enum build_policy policy)
+static int build_service_image(void *arg, struct client *c, const struct build_observer *observer,
+			       struct sw_error *err)
 {
-	if (policy == BUILD_NONE || stack->n_builds == 0)
+	struct service_image *image = arg;
+	const struct project *p = image->project;
+	const struct compose_build *section = image->section;
+	const Pb__Image *previous = inventory_find_image(&p->inventory, section->image);
+	sw_auto(build_request) struct build_request request = build_request_new();
+	int rc;
+
+	fill_request(&request, section);
+	if (section->has_extra_args && !p->has_owners) {
+		sw_autofree char *name = name_for_extra_args(section->image);
+
+		build_append_string(&request.start->tags, &request.start->n_tags, name);
+	}
+	request.via_manager = p->via_manager;
+	request.known_image = image->shares_name ? NULL : previous;
+	if (request.via_manager)
+		describe_builder(image, previous, request.start);
+	rc = read_dockerfile_and_context(&request, section, err)
+		     ?: add_secrets_and_contexts(&request, section, err);
+	pin_contexts(image, request.start);
+	if (rc == 0)
+		rc = build_run_with_observer(c, &request, observer, &image->built, err)
+			     ?: record_owner(image, c, section->has_extra_args, err);
+	return rc != 0 ? sw_wrap(err, "failed to build %s", section->service) : 0;
+}
+
+/* ---- a project's builds ---- */
+
+/* `compose build` also works on a worker, which may not ask the managers. */
+static int read_cluster(struct project *p, struct sw_error *err)
+{
+	struct cli *cli = p->cli;
+	int rc = inventory_fetch(cli, &p->inventory, err) ?: cli_fetch_cluster_format(cli, err);
+
+	p->has_owners = rc == 0 && cli->cluster_format >= FORMAT_VERSION(0, 4);
+	p->via_manager = cli_is_remote(cli) || (p->has_owners && p->inventory.nodes.n_items > 1);
+	return p->policy == BUILD_ALL_FOR_LATER && !cli_is_remote(cli) ? 0 : rc;
+}
+
+/*
+ * An image that the cluster built is built again, so that edits to its sources show. A deploy could
+ * not repeat a build with arguments from the command line, so it uses that one, as Compose does.
+ */
+static int decide(const struct project *p, struct service_image *image, struct sw_error *err)
+{
+	const struct compose_build *section = image->section;
+	const Pb__Image *found = inventory_find_for_project(&p->inventory, section->image,
+							    p->stack->name, section->service);
+	const Pb__Image *tagged = inventory_find_image(&p->inventory, section->image);
+	const Pb__ImageOwner *owner =
+		found != NULL ? image_find_owner(found, p->stack->name, section->service) : NULL;
+	sw_autofree char *other_name = name_for_extra_args(section->image);
+	bool has_extra_args = owner != NULL
+				      ? owner->has_extra_args
+				      : found == inventory_find_image(&p->inventory, other_name);
+	bool will_do = p->policy == BUILD_NONE;
+
+	if (p->policy == BUILD_MISSING && !section->always) {
+		will_do = found != NULL && inventory_find_holder(&p->inventory, found) != NULL &&
+			  (!found->local || section->no_cache || has_extra_args);
+		if (!will_do && section->may_pull && owner == NULL &&
+		    (tagged == NULL || !tagged->local) &&
+		    resolve_ask_registry(p->cli, section->image, &will_do, err) != 0)
+			return err->code;
+		if (will_do && !cli_flag_is_on(p->cli, "quiet"))
+			printf("Using the existing image %s; --build rebuilds it\n",
+			       section->image);
+	}
+	image->needs_build = !will_do;
+	image->existing = will_do ? found : NULL;
+	return will_do && owner != NULL ? record_owner(image, p->cli->client, has_extra_args, err)
+					: 0;
+}
+
+static int run_builds(const struct project *p, struct sw_error *err)
+{
+	size_t n_builds = p->stack->n_builds, n = 0;
+	sw_autofree struct build_job *jobs = sw_new_n(struct build_job, n_builds);
+	sw_autofree bool *awaits = sw_new_n(bool, (n_builds * n_builds));
+
+	for (struct service_image *image = p->images; image < p->images + n_builds; image++) {
+		const struct compose_build *section = image->section;
+
+		if (!image->needs_build)
+			continue;
+		jobs[n] = (struct build_job){section->service, awaits + n * n_builds, image};
+		for (size_t i = 0; i < n; i++) {
+			const struct compose_build *earlier =
+				((struct service_image *)jobs[i].arg)->section;
+			bool shares_name = builds_share_name(section, earlier);
+
+			image->shares_name |= shares_name;
+			jobs[n].awaits[i] = shares_name || build_may_use(section, earlier);
+		}
+		n++;
+	}
+	fflush(stdout);
+	return build_batch_run(p->cli, jobs, n, build_service_image, err);
+}
+
+/* A service runs its own build, or else the last one of the project that has its image's name. */
+static void pin_service(const struct project *p, const Pb__ServiceSpec *s)
+{
+	Pb__ContainerSpec *container = s->task->container;
+	const struct service_image *chosen = NULL;
+
+	for (size_t i = 0; i < p->stack->n_builds; i++) {
+		const struct compose_build *section = p->images[i].section;
+		bool is_own = sw_streq(section->service, s->name);
+
+		if (is_own || (!image_is_pinned(container->image) &&
+			       image_equal_ignoring_digest(section->image, container->image)))
+			chosen = &p->images[i];
+		if (is_own)
+			break;
+	}
+	if (chosen == NULL || digest_of(chosen) == NULL)
+		return;
+	/* While the tag leads to it, the usual rules about tags and registries apply. */
+	if (chosen->built == NULL &&
+	    (image_is_pinned(container->image) ||
+	     chosen->existing == inventory_find_image(&p->inventory, container->image)))
+		return;
+	sw_autofree char *pinned = image_pin_to_digest(container->image, digest_of(chosen));
+
+	msg_set_str(&container->image, pinned);
+}
+
+void build_stack_read_ahead(struct client *c, const struct compose_result *stack)
+{
+	if (stack->n_builds == 0)
 		return;
 	client_list_ahead(c, PB__KIND__KIND_IMAGE, "", 0);
 	client_list_ahead(c, PB__KIND__KIND_NODE, "", 0);
@@ -224,34 +361,24 @@ void build_stack_read_ahead(struct client *c, const struct compose_result *stack
 int build_stack_images(struct cli *cli, struct compose_result *stack, enum build_policy policy,
 		       struct sw_error *err)
 {
-	sw_auto(inventory) struct inventory inventory = {0};
-	bool quiet = cli_flag_is_on(cli, "quiet");
-	int rc = 0;
+	if (stack->n_builds == 0)
+		return 0;
+	sw_auto(project) struct project p = {
+		cli, stack, policy, .images = sw_new_n(struct service_image, stack->n_builds)};
+	int rc = read_cluster(&p, err);
 
-	if ((policy == BUILD_MISSING || (policy == BUILD_ALL && cli_is_remote(cli))) &&
-	    stack->n_builds > 0)
-		rc = inventory_fetch(cli, &inventory, err);
-	for (size_t i = 0; rc == 0 && policy != BUILD_NONE && i < stack->n_builds; i++) {
-		const struct compose_build *section = &stack->builds[i];
-		sw_automsg Pb__ImageSummary *image = NULL;
-		bool exists = false;
-
-		if (policy == BUILD_MISSING && !section->always)
-			rc = check_image_will_do(cli, &inventory, section, &exists, err);
-		if (exists && !quiet)
-			printf("Using the existing image %s; --build rebuilds it\n",
-			       section->image);
-		if (rc != 0 || exists)
-			continue;
-		rc = build_service_image(cli, section, &inventory, &image, err);
-		if (rc == 0) {
-			pin_built_image(stack->spec, section, image);
-			pin_later_contexts(stack, i, image->digest);
-		}
-		if (rc == 0 && !quiet)
-			printf("Built %s: %.19s\n", section->image, image->id);
-		fflush(stdout);
+	for (size_t i = 0; rc == 0 && i < stack->n_builds; i++) {
+		p.images[i] = (struct service_image){&p, &stack->builds[i]};
+		rc = decide(&p, &p.images[i], err);
 	}
+	if (rc == 0)
+		rc = run_builds(&p, err);
+	for (size_t i = 0; i < stack->n_builds && !cli_flag_is_on(cli, "quiet"); i++)
+		if (p.images[i].built != NULL)
+			printf("Built %s: %.19s\n", stack->builds[i].image, p.images[i].built->id);
+	fflush(stdout);
+	for (size_t i = 0; rc == 0 && i < stack->spec->n_services; i++)
+		pin_service(&p, stack->spec->services[i]);
 	return rc;
 }
 

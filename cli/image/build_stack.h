@@ -5,25 +5,13 @@
 #pragma once
 
 #include "cli/compose/compose.h"
-#include "cli/output/output.h"
-
-/** The images and nodes of the cluster. */
-struct inventory {
-	struct object_list images, nodes;
-	bool has_old_names; /* a build has moved names since */
-};
-/** The caller frees `ret`, even after an error. */
-int inventory_fetch(struct cli *cli, struct inventory *ret, struct sw_error *err) SW_MUST_CHECK;
-void inventory_fini(struct inventory *inventory);
-/** Returns the image that has this name, or NULL. */
-const Pb__Image *inventory_find_image(const struct inventory *inventory, const char *name);
-/** Returns a node that is up and has the image, or NULL. `image` may be NULL. */
-const Pb__Node *inventory_find_holder(const struct inventory *inventory, const Pb__Image *image);
+#include "cli/image/inventory.h"
 
 enum build_policy {
 	BUILD_NONE,
 	BUILD_MISSING, /* the images that do not come from a registry */
 	BUILD_ALL,
+	BUILD_ALL_FOR_LATER, /* no deploy follows, so the images stay until one has used them */
 };
 
 /**
@@ -35,8 +23,7 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 		       struct sw_error *err) SW_MUST_CHECK;
 
 /** Starts the reads of build_stack_images (see client_call_ahead). */
-void build_stack_read_ahead(struct client *c, const struct compose_result *stack,
-			    enum build_policy policy);
+void build_stack_read_ahead(struct client *c, const struct compose_result *stack);
 
 /**
  * Suggests --build if a service has a build section but its image could not be resolved to a

@@ -665,7 +665,8 @@ static int setup(void **state)
 	for (size_t i = 0; i < SW_COUNT(variables_to_unset); i++)
 		unsetenv(variables_to_unset[i]);
 	setenv("SWARM_RUN_DIR", temp_dir, 1);
-	setenv("LC_ALL", "C", 1); /* keeps tar's messages in English */
+	setenv("LC_ALL", "C", 1);                 /* keeps tar's messages in English */
+	setenv("COMPOSE_PARALLEL_LIMIT", "1", 1); /* keeps the calls in order */
 	setenv("SWARM_MONITOR", "0s", 1);
 	for (int tries = 0; listen_at("127.94.17.3", 2377) < 0; tries++)
 		if (tries > TIMEOUT_S || sleep(1) != 0)
