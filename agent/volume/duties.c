@@ -213,6 +213,13 @@ static char **list_members_in_use(const struct duties *d)
 	return names;
 }
 
+/* A node that is leaving still has its duties until its tasks have stopped. */
+static bool can_reach_source(const struct duty *duty)
+{
+	return *duty->current->source_address != 0 &&
+	       identity_in_cluster(duty->duties->env.identity);
+}
+
 static void start_job(struct duty *duty, enum job_kind kind)
 {
 	struct duties *d = duty->duties;
@@ -223,7 +230,7 @@ static void start_job(struct duty *duty, enum job_kind kind)
 	job->node_id = self_id(d);
 	job->duty = msg_clone_of(Pb__VolumeDuty, duty->current);
 	job->report = msg_clone_of(Pb__VolumeReport, duty->report);
-	if (*duty->current->source_address != 0 && identity_in_cluster(d->env.identity))
+	if (can_reach_source(duty))
 		job->source_address =
 			identity_localize(d->env.identity, duty->current->source_address);
 	if (kind == JOB_SETTLE || kind == JOB_ABANDON)
@@ -267,7 +274,7 @@ static void start_next_job(struct duty *duty)
 	const Pb__GroupMirror *mirror = group_find_mirror(g, self_id(d));
 	const Pb__GroupBackup *backup = group_backup(g);
 	const Pb__VolumeReport *r = duty->report;
-	bool has_source = *duty->current->source_address != 0;
+	bool has_source = can_reach_source(duty);
 	bool can_update = has_source && r->is_settled && group_target_id(g) != self_id(d);
 	bool is_settle_due = sw_mono_ms() >= duty->settle_again_ms;
 

@@ -434,6 +434,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	request->read_all = r->read_all;
 	request->needs_instant = r->needs_instant;
 	request->takes_live_rounds = r->may_hold;
+	if (r->job->source_address == NULL)
+		return sw_fail(err, SW_EUNAVAIL, "there is no node to copy from");
 	worker_dial(r->worker, r->job->duties->env.tls, r->job->source_address,
 		    group_source_for(g, r->job->node_id));
 	rc = worker_send(r->worker, request, err);

@@ -72,4 +72,9 @@ for group in "$(state_of n2)"/volume-groups/*; do printf '\377' >"$group/commit"
 check "its mirror is kept" within 30 test -s "$(state_of n2)/volumes/shop_data.kept-3/_data/log"
 check "and a new one is made" within 30 test -s "$mirror/state"
 
+echo "== an update comes due while the standby's node is leaving"
+check "it has a task that is slow to stop" ask service create --name slow --constraint node.hostname==n2 \
+	--stop-grace-period 4s busybox sleep 1d
+check "its agent survives" output_matches "Node left" ctl n2 leave --force
+
 finish_test
