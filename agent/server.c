@@ -22,7 +22,7 @@
 enum { MAX_CONNECTIONS = 512 };
 /* Limits the size of the roster, which is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
-/* A request for an image or a layer needs room only for a digest and an offset. */
+/* A request for an image or a layer needs room only for a few digests and an offset. */
 enum { MAX_IMAGE_REQUEST_BYTES = 1024 };
 
 /* These handlers share images with other nodes. Their `arg` is a `struct peers`. */

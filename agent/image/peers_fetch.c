@@ -163,8 +163,35 @@ static int fetch_metadata(void *ctx, const char *peer, const char *image_id, con
 	return rc;
 }
 
-/* Passes the layer's data to `sink`. `diff_id` is the digest of the uncompressed layer. */
-static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+/* Passes the layer's archive to `sink`. The peer's first message says in which form it comes. */
+static int receive_layer(struct rpc_blocking *call, struct img_layer_request *request,
+			 img_sink sink, void *sink_ctx, struct sw_error *err)
+{
+	struct img_delta_decoder *decoder = NULL;
+	int rc = 0;
+
+	for (bool is_first = true; rc == 0; is_first = false) {
+		sw_automsg Pb__PeerData *piece = NULL;
+
+		if ((rc = rpc_blocking_receive(call, &piece, err)) != 0 || piece == NULL)
+			break;
+		if (is_first && piece->is_delta && request->bases != NULL) {
+			decoder = img_delta_decoder_new(request->bases, sink, sink_ctx);
+			request->got_delta = true;
+		}
+		if (decoder != NULL)
+			rc = img_delta_decoder_feed(decoder, piece->data.data, piece->data.len,
+						    err);
+		else if (piece->data.len > 0)
+			rc = sink(sink_ctx, piece->data.data, piece->data.len, err);
+	}
+	if (rc == 0 && decoder != NULL)
+		rc = img_delta_decoder_end(decoder, err);
+	img_delta_decoder_free(decoder);
+	return rc;
+}
+
+static int fetch_layer(void *ctx, const char *peer, struct img_layer_request *request,
 		       const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		       struct sw_error *err)
 {
@@ -174,18 +201,17 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 	struct rpc_blocking call = {&req.peers->bridge, cancel, PEERS_PATIENCE};
 	int rc;
 
-	message.diff_id = (char *)diff_id;
-	message.offset = (uint64_t)offset;
+	message.diff_id = (char *)request->diff_id;
+	message.offset = (uint64_t)request->offset;
+	if (request->bases != NULL) {
+		message.accepts_delta = true;
+		message.bases = (char **)request->bases->diff_ids;
+		message.n_bases = request->bases->n;
+	}
 	rc = rpc_blocking_dial(
 		&call, &(struct rpc_dialing){channel_for, &req, &method, &message.base}, err);
-	while (rc == 0) {
-		sw_automsg Pb__PeerData *piece = NULL;
-
-		if ((rc = rpc_blocking_receive(&call, &piece, err)) != 0 || piece == NULL)
-			break;
-		if (piece->data.len > 0)
-			rc = sink(sink_ctx, piece->data.data, piece->data.len, err);
-	}
+	if (rc == 0)
+		rc = receive_layer(&call, request, sink, sink_ctx, err);
 	rpc_blocking_hang_up(&call);
 	return rc;
 }

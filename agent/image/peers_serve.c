@@ -103,6 +103,8 @@ struct upload {              /* a layer that is being sent to another node */
 	uint64_t node_id;       /* the other node */
 	char *diff_id;          /* the digest of the uncompressed layer */
 	uint64_t bytes_to_skip; /* how many bytes the other node already has */
+	bool accepts_delta;
+	char **base_ids;
 	struct rpc_thread thread;
 };
 
@@ -120,16 +122,40 @@ static int queue_missing_bytes(void *arg, const void *p, size_t n, struct sw_err
 				       (const char *)p + n_skipped, n - n_skipped, err);
 }
 
-/*
- * Reads the whole layer, including the part that the other node already has, because the layer's
- * digest is computed over all of it.
- */
+/* An empty piece is sent too: it shows the other node that we are still at work. */
+static int queue_delta_piece(void *arg, const void *p, size_t n, struct sw_error *err)
+{
+	struct upload *u = arg;
+	Pb__PeerData d = PB__PEER_DATA__INIT;
+	/* The stream has a queue of its own, so filling the call's too would only cost memory. */
+	int rc = rpc_blocking_flush(&u->thread.call, err);
+
+	d.is_delta = true;
+	d.data = (ProtobufCBinaryData){n, (uint8_t *)p};
+	return rc != 0 ? rc : rpc_blocking_send(&u->thread.call, &d.base, err);
+}
+
+/* A delta tells the caller nothing new about the bases: with their diff IDs, it could fetch them. */
+static int upload_send_delta(struct upload *u, struct sw_error *err)
+{
+	/* Even after an early failure, the caller must know that it can still try the plain form. */
+	int rc = queue_delta_piece(u, "", 0, err);
+
+	if (rc != 0)
+		return rc;
+	return img_store_export_delta(u->peers->env.store, u->diff_id, u->base_ids,
+				      u->bytes_to_skip, queue_delta_piece, u, err);
+}
+
 static int upload_read_layer(struct rpc_thread *thread, struct sw_error *err)
 {
 	struct upload *u = container_of(thread, struct upload, thread);
 
 	if (!img_store_has_layer(u->peers->env.store, u->diff_id))
 		return sw_fail(err, SW_ENOTFOUND, "no layer %.19s on this node", u->diff_id);
+	if (u->accepts_delta)
+		return upload_send_delta(u, err);
+	/* This also reads the part that the other node has, since the digest covers all of it. */
 	return img_store_export_layer(u->peers->env.store, u->diff_id, queue_missing_bytes, u, err);
 }
 
@@ -139,6 +165,7 @@ static void upload_free(struct rpc_thread *thread)
 
 	sw_list_remove(&u->link);
 	free(u->diff_id);
+	sw_strv_free(u->base_ids);
 	free(u);
 }
 
@@ -178,6 +205,9 @@ void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	u->node_id = node_id;
 	u->diff_id = sw_strdup(request->diff_id);
 	u->bytes_to_skip = request->offset;
+	u->accepts_delta = request->accepts_delta;
+	for (size_t i = 0; i < request->n_bases && i < IMG_DELTA_BASES_MAX; i++)
+		u->base_ids = sw_strv_add(u->base_ids, request->bases[i]);
 	u->thread =
 		(struct rpc_thread){upload_read_layer, upload_free, {.patience = PEERS_PATIENCE}};
 	rpc_thread_start(&u->thread, p->env.loop, s);

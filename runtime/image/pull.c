@@ -250,7 +250,9 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 		rc = fetch_peer_documents(pull, *peer, &docs, err);
 	if (rc == 0) {
 		pull->peers_only = true;
+		pull->earlier_layers = img_pull_find_earlier_layers(pull);
 		rc = fetch_layers_and_add_image(pull, &docs, err);
+		sw_strv_free(take_ptr(&pull->earlier_layers));
 		pull->peers_only = false;
 	}
 	if (rc == 0 && pull->location.built_or_loaded)
@@ -457,6 +459,7 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 	p->loop = loop;
 	p->store = store;
 	p->options = *options;
+	p->claims = IMG_CLAIMS_INIT;
 	sw_list_init(&p->pulls);
 	SW_ASSERT(uv_async_init(loop, &p->wake, puller_on_wake) == 0);
 	return p;

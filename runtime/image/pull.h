@@ -17,6 +17,14 @@ struct img_location {         /* which other nodes have an image */
 
 void img_location_fini(struct img_location *l);
 
+struct img_layer_request {
+	const char *diff_id;
+	int64_t offset; /* how much of the archive this node already has */
+	/* If not NULL, the peer may answer with a delta (delta.h). The list may be empty. */
+	const struct img_delta_bases *bases;
+	bool got_delta; /* a result: the peer did */
+};
+
 /**
  * The callbacks that fetch images from other nodes ("peers"). They run on the pull's threads and
  * may block, but return early when *cancel is set.
@@ -36,11 +44,11 @@ struct img_peer_ops {
 			     const atomic_bool *cancel, struct img_documents *ret,
 			     struct sw_error *err);
 	/**
-	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL if the
+	 * Gets a layer as an uncompressed archive, however it travels. Returns SW_EUNAVAIL if the
 	 * node is unreachable or busy; the puller then keeps the bytes received so far, and resumes
 	 * the download later.
 	 */
-	int (*get_layer)(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+	int (*get_layer)(void *ctx, const char *peer, struct img_layer_request *request,
 			 const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 			 struct sw_error *err);
 	/**

@@ -1,7 +1,8 @@
-/* Shared by pull.c, which pulls an image, and pull_layer.c, which fetches each of its layers. */
+/* Shared by pull.c, which pulls an image, and the files that fetch each of its layers. */
 #pragma once
 
 #include "base/list.h"
+#include "runtime/image/claims.h"
 #include "runtime/image/pull.h"
 
 #include <pthread.h>
@@ -10,9 +11,10 @@ struct img_puller {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct img_puller_options options;
-	struct sw_list pulls; /* running and queued pulls, oldest first */
-	unsigned n_running;   /* number of pulls that have a thread */
-	uv_async_t wake;      /* signaled when a pull finishes or is canceled */
+	struct sw_list pulls;     /* running and queued pulls, oldest first */
+	unsigned n_running;       /* number of pulls that have a thread */
+	uv_async_t wake;          /* signaled when a pull finishes or is canceled */
+	struct img_claims claims; /* the layers that are being fetched from peers */
 	bool closing;
 	void (*on_closed)(void *);
 	void *on_closed_ctx;
@@ -36,7 +38,8 @@ struct img_pull {
 	struct img_manifest manifest;
 	struct img_config config;
 	struct img_location location; /* the nodes that have the image */
-	bool peers_only; /* another node supplied the config, so the registry is not used */
+	bool peers_only;       /* another node supplied the config, so the registry is not used */
+	char **earlier_layers; /* see img_pull_find_earlier_layers */
 	atomic_size_t next_layer; /* index of the next layer for a thread to fetch */
 	/* protects `location`, `err` and `rc`, which the layer threads share */
 	pthread_mutex_t lock;
@@ -57,3 +60,12 @@ bool img_pull_find_peers(struct img_pull *pull);
  */
 int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer_index,
 		   struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Returns the diff IDs of this node's earlier version of the image, which the caller frees. Returns
+ * NULL if there is none that peers may learn about.
+ */
+char **img_pull_find_earlier_layers(struct img_pull *pull);
+/** Adds those of pull->earlier_layers to `bases` that most likely have the layer's files. */
+void img_pull_choose_bases(struct img_pull *pull, size_t layer_index,
+			   struct img_delta_bases *bases);

@@ -19,7 +19,8 @@ struct attempt { /* one attempt to fetch the layer from one source */
 	struct img_pull *pull;
 	struct img_registry *registry;
 	const struct img_descriptor *desc;
-	const char *peer, *diff_id;
+	const char *peer;
+	struct img_layer_request request; /* to the peer */
 	struct img_unpack *unpack;
 	struct img_partial *part; /* keeps the received bytes; may be NULL */
 	int64_t resume_offset;    /* the size of the part file when the attempt began */
@@ -148,6 +149,9 @@ static int peer_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct attempt *attempt = ctx;
 
+	/* One message of a delta can stand for gigabytes. */
+	if (attempt->request.got_delta && atomic_load(&attempt->pull->should_stop))
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	attempt->n_received += n;
 	if ((uint64_t)attempt->resume_offset + attempt->n_received > attempt->max_size)
 		return sw_fail(err, SW_ECORRUPT, "it is longer than the expected %llu bytes",
@@ -160,13 +164,13 @@ static int stream_from_peer(struct attempt *attempt, struct img_unpack *u, struc
 	const struct img_peer_ops *ops = attempt->pull->puller->options.peer_ops;
 	int rc;
 
-	/* Honest peers send plain tar archives. A hostile one could send a decompression bomb. */
+	/* peer_sink limits the archive's size, so nothing may expand after it. */
 	img_unpack_require_uncompressed(u);
-	rc = resume_from_part_file(attempt, u, attempt->diff_id, -1, err);
+	rc = resume_from_part_file(attempt, u, attempt->request.diff_id, -1, err);
+	attempt->request.offset = attempt->resume_offset;
 	if (rc == 0)
-		rc = ops->get_layer(ops->ctx, attempt->peer, attempt->diff_id,
-				    attempt->resume_offset, &attempt->pull->should_stop, peer_sink,
-				    attempt, err);
+		rc = ops->get_layer(ops->ctx, attempt->peer, &attempt->request,
+				    &attempt->pull->should_stop, peer_sink, attempt, err);
 	if (rc == SW_ECANCELED &&
 	    !atomic_load(&attempt->pull->should_stop)) /* canceled by the peer */
 		rc = sw_fail(err, SW_EUNAVAIL, "the other node canceled the transfer");
@@ -191,6 +195,7 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	char *const *peers;
 	size_t n_peers;
 	uint64_t max_size;
+	const struct img_delta_bases *bases;
 	bool *excluded; /* for each peer: true once it has sent a corrupt layer */
 	/* the peer that last added to the part file; NULL if an earlier pull left the file */
 	const char *last_part_writer;
@@ -209,15 +214,19 @@ struct peer_fetch { /* the state of fetching one layer from peers */
  * Fetches the layer from one peer. If a resumed download has the wrong digest, the whole layer is
  * requested again, because the part file may have come from another peer or been damaged by a power
  * failure.
+ *
+ * After a bad delta, the plain archive is requested. The fault may be in a base on this node. If it
+ * is in the peer's layer, the peer finds out too, because it verifies what it sends plainly.
  */
 static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error *err)
 {
 	const struct img_peer_ops *ops = fetch->pull->puller->options.peer_ops;
 	const char *peer = fetch->peers[peer_index];
+	const struct img_delta_bases *bases = fetch->bases;
 
 	for (;;) {
 		struct attempt attempt = {.pull = fetch->pull,
-					  .diff_id = fetch->diff_id,
+					  .request = {.diff_id = fetch->diff_id, .bases = bases},
 					  .peer = peer,
 					  .max_size = fetch->max_size};
 		int rc = unpack_and_store(fetch->pull, fetch->diff_id, NULL, stream_from_peer,
@@ -225,11 +234,15 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 		int64_t part_size = img_partial_size(attempt.part);
 
 		img_partial_close(attempt.part, is_resumable(rc));
+		if (rc == SW_ECORRUPT && attempt.request.got_delta)
+			bases = NULL;
 		if (rc == SW_ECORRUPT && attempt.resume_offset > 0) {
 			fetch->suspect_error = *err;
 			fetch->suspect = fetch->last_part_writer;
 			continue;
 		}
+		if (rc == SW_ECORRUPT && attempt.request.got_delta)
+			continue;
 		if (rc == SW_ECORRUPT) {
 			fetch->excluded[peer_index] = true;
 			/*
@@ -296,8 +309,9 @@ static uint64_t max_layer_size(struct img_pull *pull, size_t i)
  * `may_retry` is true, which means that the layer has no other source. The retry limits are reset
  * whenever the download makes progress.
  */
-static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_retry,
-			    struct sw_error *err)
+static int try_peers_in_rounds(struct img_pull *pull, size_t layer_index,
+			       const struct img_delta_bases *bases, bool may_retry,
+			       struct sw_error *err)
 {
 	char *const *peers = peers_of(pull);
 	size_t n = sw_strv_len(peers);
@@ -307,6 +321,7 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_
 				   .peers = peers,
 				   .n_peers = n,
 				   .max_size = max_layer_size(pull, layer_index),
+				   .bases = bases,
 				   .excluded = excluded};
 	struct img_retry retry;
 	struct sw_rand rand;
@@ -330,6 +345,40 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_
 	}
 }
 
+static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_retry,
+			    struct sw_error *err)
+{
+	struct img_puller *puller = pull->puller;
+	const char *diff_id = pull->config.diff_ids[layer_index];
+	bool is_claimed = img_claims_acquire(&puller->claims, diff_id, &pull->should_stop);
+	struct img_delta_bases bases = {0};
+	int rc = 0;
+
+	if (atomic_load(&pull->should_stop)) {
+		rc = sw_fail(err, SW_ECANCELED, "canceled");
+	} else if (!img_store_has_layer(puller->store, diff_id)) {
+		img_pull_choose_bases(pull, layer_index, &bases);
+		rc = try_peers_in_rounds(pull, layer_index, &bases, may_retry, err);
+		img_store_release_bases(puller->store, &bases);
+	}
+	if (is_claimed)
+		img_claims_release(&puller->claims, diff_id);
+	return rc;
+}
+
+static void remember_blob(struct img_pull *pull, size_t layer_index, bool is_verified)
+{
+	const struct img_descriptor *desc = &pull->manifest.layers[layer_index];
+
+	if (desc->media_type == NULL || strstr(desc->media_type, "gzip") == NULL)
+		return;
+	sw_autofree char *repository = img_ref_format_repository(&pull->ref);
+	const struct img_blob blob = {repository, desc->digest, (uint64_t)desc->size};
+
+	img_store_remember_blob(pull->puller->store, pull->config.diff_ids[layer_index], &blob,
+				is_verified);
+}
+
 static int fetch_from_registry(struct img_pull *pull, struct img_registry *registry,
 			       size_t layer_index, struct sw_error *err)
 {
@@ -342,6 +391,8 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 					 attempt.desc->digest, stream_from_registry, &attempt, err);
 
 		img_partial_close(attempt.part, is_resumable(rc));
+		if (rc == 0)
+			remember_blob(pull, layer_index, /* is_verified */ true);
 		/*
 		 * If a resumed download is corrupt, start over, because the part file may have been
 		 * damaged, for example by a power failure.
@@ -378,8 +429,11 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 	struct img_retry retry;
 	int rc;
 
-	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[layer_index]))
+	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[layer_index])) {
+		if (registry != NULL)
+			remember_blob(pull, layer_index, /* is_verified */ false);
 		return 0;
+	}
 	if (peers_of(pull) != NULL) {
 		rc = fetch_from_peers(pull, layer_index, registry == NULL, &peer_err);
 		if (rc == 0 || is_local_error(rc) || registry == NULL) {

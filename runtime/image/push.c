@@ -26,6 +26,9 @@ struct push {
 	struct img_store *store;
 	const struct img_push_options *options;
 	struct img_registry *registry;
+	const char *domain;
+	char *repository; /* the destination, as "REGISTRY/PATH" */
+	char *other_path; /* see find_other_repository */
 	struct img_image *image;
 	char *config, *manifest;
 	size_t config_len, manifest_len;
@@ -105,54 +108,122 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 
 /* ---- uploading ---- */
 
-/*
- * Tries to avoid uploading the blob. Returns true if the repository already has it, or if the
- * registry agrees to link ("mount") it from another repository.
- */
-static bool reuse_blob(struct push *p, const char *digest)
+/* Asks the registry to link ("mount") the blob from its repository `path`. */
+static bool mount_blob(struct push *p, const char *digest, const char *path)
 {
-	if (img_registry_has_blob(p->registry, digest)) {
-		report_progress(p, "%.19s: Layer already exists", digest);
-		return true;
-	}
+	img_registry_enable_push(p->registry, path);
 	if (img_registry_mount_blob(p->registry, digest)) {
 		report_progress(p, "%.19s: Mounted from another repository", digest);
 		return true;
 	}
+	/* These credentials may get no token at all as long as we ask for access to `path`. */
+	img_registry_enable_push(p->registry, p->other_path);
 	return false;
+}
+
+/* Returns the path of the blob's repository, if that is another one in the same registry. */
+static const char *mount_source_of(const struct push *p, const struct img_blob *blob)
+{
+	const char *rest = sw_skip_prefix(blob->repository, p->domain);
+
+	if (rest == NULL || *rest != '/' || sw_streq(blob->repository, p->repository))
+		return NULL;
+	return rest + 1;
+}
+
+struct blob_search { /* for one layer */
+	struct img_blobs known;
+	char **tried_digests;
+};
+
+/* Tries to avoid an upload. Returns true if the repository has the blob, or can mount it. */
+static bool reuse_blob(struct push *p, struct blob_search *search, const char *digest)
+{
+	if (sw_strv_has(search->tried_digests, digest))
+		return false;
+	search->tried_digests = sw_strv_add(search->tried_digests, digest);
+	if (img_registry_has_blob(p->registry, digest)) {
+		report_progress(p, "%.19s: Layer already exists", digest);
+		return true;
+	}
+	for (size_t i = 0; i < search->known.n; i++) {
+		const struct img_blob *blob = &search->known.items[i];
+		const char *path = mount_source_of(p, blob);
+
+		if (path == NULL || !sw_streq(blob->digest, digest) ||
+		    sw_streq(path, p->other_path ?: ""))
+			continue;
+		if (mount_blob(p, digest, path))
+			return true;
+	}
+	return p->other_path != NULL && mount_blob(p, digest, p->other_path);
+}
+
+static void set_layer(struct layer *l, const char *digest, uint64_t size, const char *media_type)
+{
+	snprintf(l->digest, sizeof l->digest, "%s", digest);
+	l->size = size;
+	l->media_type = media_type;
+}
+
+/* Looks for layer `i` in the registry without reading it. On success, fills in p->layers[i]. */
+static bool reuse_known_blob(struct push *p, struct blob_search *search, size_t i)
+{
+	/* The image's own manifest comes first, so that the image keeps its digest. */
+	if (i < p->pulled_manifest.n_layers) {
+		const struct img_descriptor *pulled = &p->pulled_manifest.layers[i];
+
+		if (!sw_streq(pulled->digest, p->image->config.diff_ids[i]) &&
+		    reuse_blob(p, search, pulled->digest)) {
+			set_layer(&p->layers[i], pulled->digest, (uint64_t)pulled->size,
+				  pulled->media_type);
+			return true;
+		}
+	}
+	for (size_t k = 0; k < search->known.n; k++) {
+		const struct img_blob *blob = &search->known.items[k];
+
+		if (reuse_blob(p, search, blob->digest)) {
+			set_layer(&p->layers[i], blob->digest, blob->size, LAYER_MEDIA_TYPE);
+			return true;
+		}
+	}
+	return false;
+}
+
+static int compress_and_upload(struct push *p, struct blob_search *search, const char *diff_id,
+			       struct layer *l)
+{
+	sw_autoclose int fd = -1;
+	int rc = compress_layer(p, diff_id, &fd, l);
+
+	if (rc < 0 || reuse_blob(p, search, l->digest))
+		return rc;
+	rc = img_registry_upload_blob(p->registry, l->digest, fd, l->size, p->err);
+	if (rc == 0)
+		report_progress(p, "%.19s: Pushed", l->digest);
+	return rc < 0 ? sw_wrap(p->err, "layer %.19s", diff_id) : 0;
 }
 
 static int push_layer(struct push *p, size_t i)
 {
 	const char *diff_id = p->image->config.diff_ids[i];
 	struct layer *l = &p->layers[i];
-	sw_autoclose int fd = -1;
-	int rc;
+	struct blob_search search = {
+		.known = img_store_list_blobs(p->store, diff_id, p->repository)};
+	bool is_reused = reuse_known_blob(p, &search, i);
+	int rc = is_reused ? 0 : compress_and_upload(p, &search, diff_id, l);
+	const struct img_blob blob = {p->repository, l->digest, l->size};
 
-	/* If the layer was pulled, the registry may still have it under its original digest. */
-	if (i < p->pulled_manifest.n_layers &&
-	    !sw_streq(p->pulled_manifest.layers[i].digest, diff_id)) {
-		const struct img_descriptor *pulled_layer = &p->pulled_manifest.layers[i];
-
-		if (reuse_blob(p, pulled_layer->digest)) {
-			snprintf(l->digest, sizeof l->digest, "%s", pulled_layer->digest);
-			l->size = (uint64_t)pulled_layer->size;
-			l->media_type = pulled_layer->media_type;
-			return 0;
-		}
-	}
-	rc = compress_layer(p, diff_id, &fd, l);
+	img_blobs_fini(&search.known);
+	sw_strv_free(search.tried_digests);
 	if (rc < 0)
 		return rc;
+	img_store_remember_blob(p->store, diff_id, &blob, /* is_verified */ !is_reused);
 	if (i >= p->pulled_manifest.n_layers ||
 	    !sw_streq(p->pulled_manifest.layers[i].digest, l->digest))
 		p->layers_changed = true;
-	if (reuse_blob(p, l->digest))
-		return 0;
-	rc = img_registry_upload_blob(p->registry, l->digest, fd, l->size, p->err);
-	if (rc == 0)
-		report_progress(p, "%.19s: Pushed", l->digest);
-	return rc < 0 ? sw_wrap(p->err, "layer %.19s", diff_id) : 0;
+	return 0;
 }
 
 static int push_config(struct push *p)
@@ -270,7 +341,6 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 {
 	struct push p = {.store = s, .options = options, .err = err};
 	struct img_ref ref = {0};
-	sw_autofree char *blob_source_repo = NULL;
 	int rc = img_ref_parse_canonical(name, &ref, err);
 
 	if (rc < 0)
@@ -282,9 +352,11 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (rc == 0) {
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);
-		blob_source_repo = find_other_repository(p.image, &ref);
-		img_registry_enable_push(p.registry, blob_source_repo);
-		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
+		p.domain = ref.domain;
+		p.repository = img_ref_format_repository(&ref);
+		p.other_path = find_other_repository(p.image, &ref);
+		img_registry_enable_push(p.registry, p.other_path);
+		report_progress(&p, "The push refers to repository [%s]", p.repository);
 		rc = push_blobs_and_manifest(&p, &ref, ret_digest);
 		if (rc == 0)
 			rc = add_digest_name(&p, &ref, *ret_digest);
@@ -296,6 +368,8 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	img_image_free(p.image);
 	img_manifest_fini(&p.pulled_manifest);
 	img_ref_fini(&ref);
+	free(p.repository);
+	free(p.other_path);
 	free(p.layers);
 	free(p.config);
 	free(p.manifest);

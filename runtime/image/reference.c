@@ -326,6 +326,11 @@ static char *format_reference(const char *domain, const char *path, const struct
 			   r->digest != NULL ? "@" : "", r->digest != NULL ? r->digest : "");
 }
 
+char *img_ref_format_repository(const struct img_ref *r)
+{
+	return sw_asprintf("%s/%s", r->domain, r->path);
+}
+
 char *img_ref_format_full(const struct img_ref *r)
 {
 	return format_reference(r->domain, r->path, r);

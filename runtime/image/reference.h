@@ -42,6 +42,8 @@ int img_ref_parse_canonical(const char *s, struct img_ref *ret, struct sw_error 
 
 /** Formats the reference as "domain/path[:tag][@digest]"; the caller frees the result. */
 char *img_ref_format_full(const struct img_ref *r);
+/** Returns "REGISTRY/PATH", which the caller frees. */
+char *img_ref_format_repository(const struct img_ref *r);
 /**
  * Like img_ref_format_full, but omits the default prefixes "docker.io/" and "library/". The caller
  * frees the result.

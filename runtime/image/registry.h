@@ -82,7 +82,7 @@ int64_t img_registry_seconds_until_retry(const struct img_registry *r);
 
 /**
  * Prepares the client for pushing. `blob_source_repo` names the source repository for
- * img_registry_mount_blob, and may be NULL.
+ * img_registry_mount_blob, and may be NULL. Call this again to change it.
  */
 void img_registry_enable_push(struct img_registry *r, const char *blob_source_repo);
 /** Whether the registry has the blob; also false if the registry can't be reached. */

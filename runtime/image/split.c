@@ -21,7 +21,8 @@ enum {
 	METADATA_MAX_BYTES = 1 << 20, /* maximum size of a pax header or a long name */
 	RECORD_MAX_BYTES = 256 << 10,
 	PATH_MAX_LEN = 4096,
-	COMPRESSION_LEVEL = 3,
+	COMPRESSION_LEVEL = 1,
+	WINDOW_LOG = 16, /* headers resemble their neighbors, and each reader must keep a window */
 };
 
 /* The types of records in a split file. */
@@ -400,6 +401,7 @@ int img_split_new(const char *path, struct img_split **ret, struct sw_error *err
 	s->out = fdopen(fd, "w");
 	s->zstd = ZSTD_createCStream();
 	ZSTD_CCtx_setParameter(s->zstd, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
+	ZSTD_CCtx_setParameter(s->zstd, ZSTD_c_windowLog, WINDOW_LOG);
 	s->raw = (struct sw_buf)SW_BUF_INIT(RECORD_MAX_BYTES);
 	s->metadata = (struct sw_buf)SW_BUF_INIT(METADATA_MAX_BYTES);
 	s->next_size = -1;
@@ -459,7 +461,7 @@ struct rebuilder {
 	ZSTD_inBuffer zstd_in;
 	size_t decompressed_len; /* bytes in `decompressed` */
 	size_t read_offset;      /* the next byte to read from `decompressed` */
-	img_sink sink;
+	img_split_piece_fn on_piece;
 	void *ctx;
 	struct sw_error *err;
 };
@@ -524,7 +526,9 @@ static int copy_raw_record(struct rebuilder *r, uint64_t n)
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_malformed(r);
-		rc = r->sink(r->ctx, r->decompressed + r->read_offset, chunk_len, r->err);
+		const struct img_split_piece piece = {r->decompressed + r->read_offset, chunk_len};
+
+		rc = r->on_piece(r->ctx, &piece, r->err);
 		if (rc < 0)
 			return rc;
 		r->read_offset += chunk_len;
@@ -559,6 +563,7 @@ static int copy_file_record(struct rebuilder *r, uint64_t size)
 	sw_autoclose int fd = -1;
 	char block[64 << 10];
 	char path[PATH_MAX_LEN];
+	struct img_split_piece piece = {.data = block, .path = path};
 	struct stat st;
 	int rc = read_path(r, path);
 
@@ -577,9 +582,11 @@ static int copy_file_record(struct rebuilder *r, uint64_t size)
 			continue;
 		if (n <= 0 || (uint64_t)n > size)
 			return sw_fail(r->err, SW_EIO, "failed to read layer file %s", path);
-		rc = r->sink(r->ctx, block, (size_t)n, r->err);
+		piece.len = (size_t)n;
+		rc = r->on_piece(r->ctx, &piece, r->err);
 		if (rc < 0)
 			return rc;
+		piece.offset += piece.len;
 		size -= (uint64_t)n;
 	}
 	return 0;
@@ -610,13 +617,13 @@ static int copy_records(struct rebuilder *r)
 	return rc;
 }
 
-int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
-		      struct sw_error *err)
+int img_split_walk(const char *path, const char *dir, img_split_piece_fn on_piece, void *ctx,
+		   struct sw_error *err)
 {
 	struct rebuilder *r = sw_new(struct rebuilder);
 	int rc = 0;
 
-	r->sink = sink;
+	r->on_piece = on_piece;
 	r->ctx = ctx;
 	r->err = err;
 	r->in = fopen(path, "re");
@@ -632,4 +639,25 @@ int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ct
 	ZSTD_freeDStream(r->zstd);
 	free(r);
 	return rc;
+}
+
+struct plain_reader {
+	img_sink sink;
+	void *ctx;
+};
+
+static int plain_reader_on_piece(void *ctx, const struct img_split_piece *piece,
+				 struct sw_error *err)
+{
+	const struct plain_reader *reader = ctx;
+
+	return reader->sink(reader->ctx, piece->data, piece->len, err);
+}
+
+int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
+		      struct sw_error *err)
+{
+	struct plain_reader reader = {sink, ctx};
+
+	return img_split_walk(path, dir, plain_reader_on_piece, &reader, err);
 }

@@ -38,3 +38,16 @@ void img_split_abort(struct img_split *s);
  */
 int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
 		      struct sw_error *err) SW_MUST_CHECK;
+
+struct img_split_piece { /* the next bytes of an archive; at most 128 KiB */
+	const void *data;
+	size_t len;
+	const char *path; /* the file that they were read from; NULL for headers and padding */
+	uint64_t offset;  /* in that file */
+};
+typedef int (*img_split_piece_fn)(void *ctx, const struct img_split_piece *piece,
+				  struct sw_error *err);
+
+/** Like img_split_rebuild, but also tells where the bytes come from. */
+int img_split_walk(const char *path, const char *dir, img_split_piece_fn on_piece, void *ctx,
+		   struct sw_error *err) SW_MUST_CHECK;

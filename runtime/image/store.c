@@ -6,6 +6,7 @@
 #include "runtime/image/store.h"
 #include "runtime/image/reserve.h"
 
+#include "base/assert.h"
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/digest.h"
@@ -867,6 +868,95 @@ int img_store_get_index(struct img_store *s, const char *id, const char *digest,
 	rc = img_db_get_index(s->db, id, digest, d, err);
 	unlock_store(s);
 	return rc;
+}
+
+/* ---- transfers between nodes ---- */
+
+int img_store_find_similar(struct img_store *s, const char *repository, char *const *diff_ids,
+			   struct img_image **ret, struct sw_error *err)
+{
+	sw_autofree char *id = NULL;
+	int rc;
+
+	lock_store(s);
+	rc = img_db_find_similar(s->db, repository, diff_ids, &id, err);
+	if (rc == 0)
+		rc = img_db_load_image(s->db, s->dir, id, ret, err);
+	unlock_store(s);
+	return rc;
+}
+
+void img_store_add_base(struct img_store *s, const char *diff_id, struct img_delta_bases *bases)
+{
+	struct sw_error ignored;
+	size_t i = bases->n++;
+
+	SW_ASSERT(i < IMG_DELTA_BASES_MAX);
+	img_store_hold_layer(s, diff_id);
+	bases->diff_ids[i] = sw_strdup(diff_id);
+	if (img_store_get_layer_info(s, diff_id, &bases->dirs[i], NULL, &ignored) != 0)
+		bases->dirs[i] = NULL;
+}
+
+void img_store_release_bases(struct img_store *s, struct img_delta_bases *bases)
+{
+	for (size_t i = 0; i < bases->n; i++) {
+		img_store_release_layer(s, bases->diff_ids[i]);
+		free(bases->diff_ids[i]);
+		free(bases->dirs[i]);
+	}
+	bases->n = 0;
+}
+
+int img_store_export_delta(struct img_store *s, const char *diff_id, char *const *base_ids,
+			   uint64_t offset, img_sink sink, void *ctx, struct sw_error *err)
+{
+	struct img_delta_bases bases = {0};
+	sw_autofree char *dir = NULL;
+	int rc;
+
+	img_store_hold_layer(s, diff_id);
+	for (char *const *id = base_ids; id != NULL && *id != NULL; id++)
+		img_store_add_base(s, *id, &bases);
+	rc = img_store_get_layer_info(s, diff_id, &dir, NULL, err);
+	if (rc == 0) {
+		sw_autofree char *split_path = sw_asprintf("%s/s%s", s->dir, strrchr(dir, '/'));
+
+		rc = img_delta_encode(split_path, dir, &bases, offset, sink, ctx, err);
+	}
+	img_store_release_bases(s, &bases);
+	img_store_release_layer(s, diff_id);
+	return rc;
+}
+
+/* ---- blobs in registries ---- */
+
+void img_blobs_fini(struct img_blobs *blobs)
+{
+	for (size_t i = 0; i < blobs->n; i++) {
+		free(blobs->items[i].repository);
+		free(blobs->items[i].digest);
+	}
+	blobs->n = 0;
+}
+
+void img_store_remember_blob(struct img_store *s, const char *diff_id, const struct img_blob *blob,
+			     bool is_verified)
+{
+	lock_store(s);
+	img_db_add_blob(s->db, diff_id, blob, is_verified);
+	unlock_store(s);
+}
+
+struct img_blobs img_store_list_blobs(struct img_store *s, const char *diff_id,
+				      const char *repository)
+{
+	struct img_blobs blobs;
+
+	lock_store(s);
+	blobs = img_db_list_blobs(s->db, diff_id, repository);
+	unlock_store(s);
+	return blobs;
 }
 
 /* ---- build steps ---- */

@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/error.h"
+#include "runtime/image/delta.h"
 #include "runtime/image/documents.h"
 #include "runtime/image/inflate.h"
 #include "runtime/image/manifest.h"
@@ -190,6 +191,53 @@ int img_store_add_index(struct img_store *s, const char *id, const struct img_do
  */
 int img_store_get_index(struct img_store *s, const char *id, const char *digest,
 			struct img_documents *d, struct sw_error *err) SW_MUST_CHECK;
+
+/* ---- for transfers between nodes ---- */
+
+/**
+ * Guesses which built or loaded image is the earlier version of one with these layers. A name in
+ * `repository` counts most, then shared layers. Returns SW_ENOTFOUND if no image has either.
+ */
+int img_store_find_similar(struct img_store *s, const char *repository, char *const *diff_ids,
+			   struct img_image **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Appends a layer to `bases`, which must have room, and holds it until img_store_release_bases. */
+void img_store_add_base(struct img_store *s, const char *diff_id, struct img_delta_bases *bases);
+void img_store_release_bases(struct img_store *s, struct img_delta_bases *bases);
+/**
+ * Streams the layer as a delta (delta.h). Unlike img_store_export_layer, this does not verify it.
+ * There may be up to IMG_DELTA_BASES_MAX `base_ids`, which need not be in the store.
+ */
+int img_store_export_delta(struct img_store *s, const char *diff_id, char *const *base_ids,
+			   uint64_t offset, img_sink sink, void *ctx,
+			   struct sw_error *err) SW_MUST_CHECK;
+
+/* ---- where registries keep the layers, so that a push need not compress them to find out ---- */
+
+enum { IMG_BLOBS_PER_LAYER_MAX = 8 };
+
+struct img_blob {         /* a layer, compressed with gzip */
+	char *repository; /* "REGISTRY/PATH" */
+	char *digest;
+	uint64_t size;
+};
+
+struct img_blobs {
+	size_t n;
+	struct img_blob items[IMG_BLOBS_PER_LAYER_MAX];
+};
+
+void img_blobs_fini(struct img_blobs *blobs);
+/**
+ * Remembers a layer's blob, in place of the oldest one if there are too many. `is_verified` says that
+ * this node has computed both digests from the same bytes. Otherwise, the blob is only remembered if
+ * it was verified before: a manifest can claim any blob for a layer, which would then be pushed as a
+ * part of other images. A failure is ignored, since it only makes a push slower.
+ */
+void img_store_remember_blob(struct img_store *s, const char *diff_id, const struct img_blob *blob,
+			     bool is_verified);
+/** Lists a layer's blobs: first those in `repository`, and otherwise the newest first. */
+struct img_blobs img_store_list_blobs(struct img_store *s, const char *diff_id,
+				      const char *repository);
 
 /* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */
 

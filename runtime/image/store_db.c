@@ -1,6 +1,7 @@
 /* The image store's SQLite database: images, their names and layers, and cached build steps. */
 #include "runtime/image/store_db.h"
 
+#include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -43,6 +44,9 @@ static const char schema[] =
 	" key TEXT PRIMARY KEY, layer INTEGER REFERENCES layers(n), used_ms INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS by_step_layer ON steps(layer);"
+	"CREATE TABLE IF NOT EXISTS blobs("
+	" layer INTEGER NOT NULL REFERENCES layers(n) ON DELETE CASCADE, repository TEXT NOT NULL,"
+	" digest TEXT NOT NULL, size INTEGER NOT NULL, UNIQUE(layer, repository, digest));"
 	/*
 	 * This table is used to detect layers that a reboot may have left incomplete. Its only row
 	 * holds the host's boot ID and the number of the last layer that was synced to disk.
@@ -696,6 +700,70 @@ int img_db_get_index(struct img_db *db, const char *id, const char *digest, stru
 	}
 	sqlite3_finalize(stmt);
 	return rc;
+}
+
+int img_db_find_similar(struct img_db *db, const char *repository, char *const *diff_ids,
+			char **ret_id, struct sw_error *err)
+{
+	static const char sql[] =
+		"SELECT id FROM (SELECT id, added_ms,"
+		" EXISTS (SELECT 1 FROM names WHERE image = id AND"
+		"  substr(name, 1, length(?1) + 1) IN (?1 || ':', ?1 || '@')) AS is_named,"
+		" (SELECT count(*) FROM image_layers JOIN layers ON n = layer"
+		"  WHERE image = id AND instr(?2, diff_id)) AS n_shared"
+		" FROM images WHERE local) WHERE is_named OR n_shared"
+		" ORDER BY is_named DESC, n_shared DESC, added_ms DESC LIMIT 1";
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(IMG_DOC_MAX_BYTES);
+
+	for (char *const *id = diff_ids; id != NULL && *id != NULL; id++)
+		sw_buf_add_str(&list, *id);
+	return query_one_image_id(db, db_prepare(db, sql, "ss", repository, sw_buf_str(&list)),
+				  ret_id, err);
+}
+
+/* ---- blobs in registries ---- */
+
+void img_db_add_blob(struct img_db *db, const char *diff_id, const struct img_blob *blob,
+		     bool is_verified)
+{
+	static const char add[] =
+		"INSERT OR REPLACE INTO blobs SELECT n, ?2, ?3, ?4 FROM layers"
+		" WHERE diff_id = ?1 AND (?5 OR EXISTS ("
+		"SELECT 1 FROM blobs WHERE layer = n AND digest = ?3 AND blobs.size = ?4))";
+	static const char trim[] =
+		"DELETE FROM blobs WHERE rowid IN ("
+		"SELECT blobs.rowid FROM blobs JOIN layers ON n = layer WHERE diff_id = ?"
+		" ORDER BY blobs.rowid DESC LIMIT -1 OFFSET ?)";
+	struct sw_error ignored;
+	sqlite3_stmt *stmt;
+
+	set_synchronous(db, false);
+	stmt = db_prepare(db, add, "sssii", diff_id, blob->repository, blob->digest,
+			  (int64_t)blob->size, (int64_t)is_verified);
+	run_statement(db, stmt, &ignored);
+	stmt = db_prepare(db, trim, "si", diff_id, (int64_t)IMG_BLOBS_PER_LAYER_MAX);
+	run_statement(db, stmt, &ignored);
+	set_synchronous(db, true);
+}
+
+struct img_blobs img_db_list_blobs(struct img_db *db, const char *diff_id, const char *repository)
+{
+	static const char sql[] =
+		"SELECT repository, digest, blobs.size FROM blobs JOIN layers ON n = layer"
+		" WHERE diff_id = ? ORDER BY repository = ? DESC, blobs.rowid DESC";
+	sqlite3_stmt *stmt = db_prepare(db, sql, "ss", diff_id, repository);
+	struct img_blobs blobs = {0};
+
+	while (stmt != NULL && blobs.n < SW_COUNT(blobs.items) &&
+	       sqlite3_step(stmt) == SQLITE_ROW) {
+		struct img_blob *blob = &blobs.items[blobs.n++];
+
+		blob->repository = sw_strdup(column_text(stmt, 0));
+		blob->digest = sw_strdup(column_text(stmt, 1));
+		blob->size = (uint64_t)sqlite3_column_int64(stmt, 2);
+	}
+	sqlite3_finalize(stmt);
+	return blobs;
 }
 
 /* ---- build steps ---- */

@@ -71,6 +71,11 @@ int img_db_add_index(struct img_db *db, const char *id, const char *digest,
 		     const struct img_documents *d, struct sw_error *err);
 int img_db_get_index(struct img_db *db, const char *id, const char *digest, struct img_documents *d,
 		     struct sw_error *err);
+int img_db_find_similar(struct img_db *db, const char *repository, char *const *diff_ids,
+			char **ret_id, struct sw_error *err);
+void img_db_add_blob(struct img_db *db, const char *diff_id, const struct img_blob *blob,
+		     bool is_verified);
+struct img_blobs img_db_list_blobs(struct img_db *db, const char *diff_id, const char *repository);
 /* The next three functions manage the build cache, which maps a Dockerfile step to its layer. */
 int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
 int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);

@@ -65,9 +65,25 @@ static int fail_write(const struct unpacker *u, const char *context)
 	return fail_sys(u, archive_errno(u->out), "%s: %s", context, archive_error_string(u->out));
 }
 
+static bool has_parent(char *path)
+{
+	char *slash = strrchr(path, '/');
+	struct stat st;
+	bool exists;
+
+	if (slash == NULL)
+		return true;
+	*slash = 0;
+	exists = lstat(path, &st) == 0;
+	*slash = '/';
+	return exists;
+}
+
 /* Creates any missing parent directories of `path`, since the archive may not list them. */
 static int make_parents(const struct unpacker *u, char *path)
 {
+	if (has_parent(path)) /* as usual; this saves a system call for each level */
+		return 0;
 	for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
 		*slash = 0;
 		if (mkdir(path, 0755) < 0 && errno != EEXIST)

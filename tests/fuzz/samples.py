@@ -142,6 +142,11 @@ def tar_entries():
             b"\x0b\1x\x099 path=p\n" + file, b"\x0c\1x\4long" + file]
 
 
+def delta_records():
+    literal = pack("<IHHQ", 2, 0, 0, 0) + b"hi"
+    return [literal + pack("<IHHQ", 3, len(path), 0, 1) + path + literal for path in (b"file", b"link", b"../outside")]
+
+
 def encoded_text():
     return [(mark + "A=\u20ac\U0001f600\r\n").encode(encoding)
             for mark in ("", "\ufeff") for encoding in ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le")]

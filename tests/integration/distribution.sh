@@ -44,7 +44,8 @@ check "an image loaded on one node can be pulled on another" \
 echo "== interrupted layer transfers"
 # n2 sends a 12 MB layer to n3 at 1 MB per second, and the transfer is interrupted after 4 MB. The bytes are counted on
 # n3's network interface.
-layer_size=$(stat -c %s "$work_dir/ctx/rootfs.tar")
+layer_size=$(gzip -1 <"$work_dir/ctx/rootfs.tar" | wc -c) # layers travel compressed
+noise_size=$(stat -c %s "$work_dir/root/noise")
 bytes_received() { on_node n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the directory "part".
 partial_download_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
@@ -62,7 +63,7 @@ start_slow_pull() {
 layer_was_sent_once() { # succeeds if n3's traffic since start_slow_pull amounts to one layer plus some overhead
 	local received=$(($(bytes_received) - bytes_before))
 	echo "received $received bytes for a layer of $layer_size"
-	[ $received -gt "$layer_size" ] && [ $received -lt $((layer_size + layer_size / 10 + 1000000)) ]
+	[ $received -gt "$noise_size" ] && [ $received -lt $((layer_size + layer_size / 10 + 1000000)) ]
 }
 n3_disconnected_from_n2() { output_is "" on_node n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
 layer_is_intact() { cmp "$work_dir/root/noise" "$(image_dir n3)"/l/*/noise; }

@@ -257,6 +257,19 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	return rc != 0 ? rc : script_injected_error("read", err);
 }
 
+/* The fake delta is a text that repeats the arguments. */
+int img_store_export_delta(struct img_store *s, const char *diff_id, char *const *base_ids,
+			   uint64_t offset, img_sink sink, void *ctx, struct sw_error *err)
+{
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1024);
+
+	(void)s;
+	sw_buf_addf(&text, "%s from %d less ", diff_id, (int)offset);
+	for (char *const *id = base_ids; id != NULL && *id != NULL; id++)
+		sw_buf_add_str(&text, *id);
+	return script_injected_error("read", err) ?: sink(ctx, text.data, text.len, err);
+}
+
 /* ---- the thread that pulls an image ---- */
 
 static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -289,7 +302,9 @@ static void pull_work(struct sw_job *j)
 			     d.manifest ?: "none", d.manifest_len);
 		img_documents_fini(&d);
 	} else {
-		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.canceled, pull_on_data,
+		struct img_layer_request request = {.diff_id = "l", .offset = 7};
+
+		rc = source->get_layer(source->ctx, "n2", &request, &pull.canceled, pull_on_data,
 				       NULL, &err);
 		script_print("%zu bytes", pull.bytes_received);
 	}

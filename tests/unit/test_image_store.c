@@ -476,10 +476,11 @@ static int send_documents(void *ctx, const char *peer, const char *id, const cha
 	return 0;
 }
 
-static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+static int send_layer(void *ctx, const char *peer, struct img_layer_request *request,
 		      const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		      struct sw_error *err)
 {
+	const char *diff_id = request->diff_id;
 	size_t n;
 	sw_autofree char *name = sandbox_blob_name(sw_skip_prefix(diff_id, "sha256:")),
 			 *tar = read_blob(name, "", &n);
@@ -491,7 +492,7 @@ static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t 
 		return sw_fail(err, SW_EUNAVAIL, "no answer");
 	if (sw_streq(peer, "empty"))
 		return sw_fail(err, SW_ENOTFOUND, "no such layer");
-	return sink(sink_ctx, tar + offset, n - (size_t)offset, err);
+	return sink(sink_ctx, tar + request->offset, n - (size_t)request->offset, err);
 }
 
 /* ---- pulls and pushes ---- */

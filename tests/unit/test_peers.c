@@ -174,6 +174,9 @@ static void *run_pull(void *arg)
 {
 	struct pull *pull = arg;
 	const struct img_peer_ops *ops = pull->ops;
+	/* Like a node of an earlier release, the fake peer ignores the offer to take a delta. */
+	const struct img_delta_bases bases = {0};
+	struct img_layer_request request = {.diff_id = "sha256:2", .bases = &bases};
 	struct sw_error err;
 
 	pull->rc = ops->find(ops->ctx, "docker.io/library/app:1", &pull->cancel, &pull->known_image,
@@ -182,7 +185,7 @@ static void *run_pull(void *arg)
 		pull->rc = ops->find(ops->ctx, "docker.io/library/app:2", &pull->cancel,
 				     &pull->unknown_image, &err);
 	if (pull->rc == 0)
-		pull->rc = ops->get_layer(ops->ctx, pull->known_image.peers[0], "sha256:2", 0,
+		pull->rc = ops->get_layer(ops->ctx, pull->known_image.peers[0], &request,
 					  &pull->cancel, receive_after_stall, pull, &err);
 	atomic_store(&pull->finished, true);
 	return NULL;

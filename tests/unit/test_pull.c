@@ -179,17 +179,19 @@ static int send_range(struct node *node, int64_t from, int64_t to, img_sink sink
 	return rc;
 }
 
-static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
+static int fake_get_layer(void *ctx, const char *peer, struct img_layer_request *request,
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 			  struct sw_error *err)
 {
 	struct node *node = &fixture.nodes[*peer - 'a'];
+	int64_t from = request->offset;
 	int64_t size = (int64_t)fixture.layer.len;
 	bool fails;
 	int rc;
 
 	(void)ctx;
-	if (!sw_streq(diff_id, fixture.packed.diff_id)) { /* any other layer never arrives */
+	if (!sw_streq(request->diff_id,
+		      fixture.packed.diff_id)) { /* any other layer never arrives */
 		while (!atomic_load(cancel))
 			(void)poll(NULL, 0, 1);
 		return sw_fail(err, SW_ECANCELED, "canceled");

@@ -39,7 +39,9 @@ static struct {
 	const char *script;  /* one letter per request to a node: see fake_get_layer */
 	/* The nodes that were asked, in order. "a!" means that "a" was blamed for corrupt data. */
 	char node_log[32];
-	int paused_ms; /* the total time spent waiting between retries */
+	bool allowed_delta; /* in the last request to a node */
+	bool is_built;      /* what the managers say about any image */
+	int paused_ms;      /* the total time spent waiting between retries */
 } fixture;
 
 /* ---- the registry ---- */
@@ -86,16 +88,24 @@ static int send_compressed_layer(img_sink sink, void *sink_ctx, struct sw_error 
 /*
  * Simulates a node's answer to a request. The next letter of `fixture.script` selects one of these
  * outcomes: u (unavailable), p (some progress, then unavailable), c (corrupt data), z (compressed
- * data), f (our disk is full) or k (OK).
+ * data), f (our disk is full), k (OK) or d (a corrupt delta, which must have been
+ * allowed).
  */
-static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+static int fake_get_layer(void *ctx, const char *peer, struct img_layer_request *request,
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 			  struct sw_error *err)
 {
+	int64_t offset = request->offset;
 	char outcome = *fixture.script != 0 ? *fixture.script++ : 'f';
 
-	(void)ctx, (void)diff_id, (void)cancel;
+	(void)ctx, (void)cancel;
 	strcat(fixture.node_log, peer);
+	fixture.allowed_delta = request->bases != NULL;
+	if (outcome == 'd') {
+		assert_true(fixture.allowed_delta);
+		request->got_delta = true;
+		outcome = 'c';
+	}
 	if (outcome == 'k')
 		return sink(sink_ctx, fixture.layer.data + offset,
 			    fixture.layer.len - (size_t)offset, err);
@@ -116,8 +126,11 @@ static int fake_find_peers(void *ctx, const char *name, const atomic_bool *cance
 {
 	static char *peers[] = {"c", NULL};
 
-	(void)ctx, (void)name, (void)cancel, (void)err;
+	(void)ctx, (void)cancel, (void)err;
 	*ret = (struct img_location){.id = "id", .peers = peers};
+	if (name != NULL)
+		ret->id = (char *)name;
+	ret->built_or_loaded = fixture.is_built;
 	return 0;
 }
 
@@ -162,6 +175,7 @@ static int setup(void **state)
 		exit(77);
 	}
 	memset(&fixture, 0, sizeof fixture);
+	fixture.puller.claims = IMG_CLAIMS_INIT;
 	strcpy(fixture.tmp_dir, "/tmp/test_pull_layer.XXXXXX");
 	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
@@ -269,14 +283,75 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 }
 
 /*
- * Nodes never compress layers. If compressed data were accepted, a few megabytes could expand to
- * fill the disk.
+ * The limit on a layer's size applies to the archive. If that could be compressed itself, a few
+ * megabytes could expand to fill the disk.
  */
 static void a_compressed_layer_from_a_node_is_refused(void **state)
 {
 	(void)state;
 	assert_int_equal(pull_from_nodes("zk", NULL), 0);
 	assert_string_equal(fixture.node_log, "a!b");
+}
+
+static void a_node_is_blamed_only_if_the_plain_archive_is_corrupt_too(void **state)
+{
+	(void)state;
+	assert_int_equal(pull_from_nodes("dcdk", NULL), 0);
+	assert_string_equal(fixture.node_log, "aa!bb");
+	assert_false(fixture.allowed_delta);
+}
+
+static void only_the_layers_of_an_image_that_any_node_may_fetch_are_named_to_peers(void **state)
+{
+	sw_autofree char *config =
+		sw_asprintf("{\"architecture\":\"amd64\",\"os\":\"linux\","
+			    "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"%s\"]}}",
+			    fixture.packed.diff_id);
+	char *names[] = {"r.io/app:1", NULL};
+	struct img_pull pull = {.puller = &fixture.puller,
+				.ref = {.domain = "r.io", .path = "app"},
+				.location.id = "new"};
+	sw_autostrv char **layers = NULL;
+	sw_autofree char *id = NULL;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(pull_from_nodes("k", NULL), 0);
+	assert_int_equal(img_store_add_image(fixture.puller.store, config, strlen(config), NULL, 0,
+					     names, &id, &err),
+			 0);
+	assert_int_equal(img_store_mark_built_or_loaded(fixture.puller.store, id, &err), 0);
+	assert_null(img_pull_find_earlier_layers(&pull));
+	fixture.is_built = true;
+	layers = img_pull_find_earlier_layers(&pull);
+	assert_int_equal(sw_strv_len(layers), 1);
+	assert_string_equal(layers[0], fixture.packed.diff_id);
+	pull.ref.path = "ap"; /* another repository, and no layer in common */
+	assert_null(img_pull_find_earlier_layers(&pull));
+}
+
+static void the_bases_are_the_nearest_layers_that_the_new_image_lacks(void **state)
+{
+	static const struct {
+		size_t layer_index;
+		const char *bases;
+	} rows[] = {{0, "bcdfghij"}, {5, "fgdhcibj"}, {30, "kjihgfdc"}};
+	char *earlier[] = {"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", NULL};
+	char *kept[] = {"a", "e", NULL};
+	struct img_pull pull = {
+		.puller = &fixture.puller, .earlier_layers = earlier, .config.diff_ids = kept};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		struct img_delta_bases bases = {0};
+		char chosen[IMG_DELTA_BASES_MAX + 1] = "";
+
+		img_pull_choose_bases(&pull, rows[i].layer_index, &bases);
+		for (size_t k = 0; k < bases.n; k++)
+			chosen[k] = *bases.diff_ids[k];
+		assert_string_equal(chosen, rows[i].bases);
+		img_store_release_bases(fixture.puller.store, &bases);
+	}
 }
 
 static void no_other_source_is_tried_if_the_disk_is_full(void **state)
@@ -333,6 +408,13 @@ static void a_corrupt_part_file_is_downloaded_again(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			a_node_is_blamed_only_if_the_plain_archive_is_corrupt_too, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			only_the_layers_of_an_image_that_any_node_may_fetch_are_named_to_peers,
+			setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_bases_are_the_nearest_layers_that_the_new_image_lacks, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_the_missing_bytes_are_requested, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
