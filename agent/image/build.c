@@ -2,8 +2,11 @@
  * Handles the ImageBuild call: receives the build contexts (receive.c), runs the builder
  * (runtime/builder) on threads, and reports progress.
  *
- * The build's threads reach the event loop and the caller through proto/rpc/blocking.h.
+ * The build's threads reach the event loop and the caller through proto/rpc/blocking.h. Once they
+ * know which files they need, they lend the stream to the receiver. A client from before release 0.4
+ * sends all its files first.
  */
+#include "agent/image/foreign.h"
 #include "agent/image/images.h"
 #include "agent/image/lookup.h"
 #include "agent/image/receive.h"
@@ -25,11 +28,18 @@
 
 #include <stdio.h>
 #include <unistd.h>
+#include <zstd.h>
 
 enum {
 	CONTEXTS_MAX = 32,
 	DOCKERFILE_MAX_BYTES = 1 << 20,
 	BUILDS_MAX = 16,
+	WAITING_BUILDS_MAX = 256,
+	PATHS_MAX = 250,             /* for one context; beyond that, all of it is requested */
+	PATHS_MAX_BYTES = 8 << 10,   /* likewise */
+	CHUNK_MAX_BYTES = 256 << 10, /* after decompression */
+	WINDOW_LOG_MAX = 21,         /* limits the decompressor's memory to 2 MiB */
+	SSH_TIMEOUT_MS = 300000,
 };
 
 /* A request from one of the build's threads to the loop. */
@@ -42,11 +52,20 @@ struct loop_request {
 
 struct build_call {
 	const struct images_env *env;
-	struct rpc_stream *stream;     /* until the build begins, and `thread` takes it */
+	struct rpc_stream *stream;     /* NULL while `thread` has it */
+	struct sw_list link;           /* in `waiting_builds`, until it is this build's turn */
 	Pb__BuildStart *start_message; /* the caller's first message, with the build options */
 	struct receiver *receiver;     /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
+	bool has_entries;               /* the client has begun to list its files */
+	struct loop_request *reception; /* set while the thread waits for the contexts */
+	const Pb__BuildEvent *paths;    /* what it needs of them, until that has been sent */
+	ZSTD_DCtx *decompressor;
+	struct bld_options *options;
+	struct bld_named_context named_contexts[CONTEXTS_MAX];
+	pthread_mutex_t ssh_lock; /* the client gets one request at a time */
+	bool has_lost_ssh_reply;  /* so a later reply might belong to another request */
 	char *dockerfile_name, *dockerfile_text;
 	size_t dockerfile_len;
 	uint64_t started_at_ms;
@@ -63,7 +82,9 @@ struct build_call {
 	struct loop_request *sandbox_waiters; /* steps that are waiting for the sandbox */
 };
 
-static unsigned n_builds;
+static unsigned n_builds; /* including those that wait */
+static struct sw_list waiting_builds = {&waiting_builds, &waiting_builds};
+static const struct rpc_stream_ops build_ops;
 
 /* ---- on the build's threads ---- */
 
@@ -92,6 +113,7 @@ static int send_archive_data(void *ctx, const void *p, size_t n, struct sw_error
 }
 
 static void ensure_sandbox(void *arg, void *errand);
+static void begin_reception(void *arg, void *errand);
 static void end_build(void *arg, void *errand);
 
 /* Returns the caller's credentials for the image's registry, or NULL. */
@@ -105,8 +127,9 @@ static const char *find_registry_auth(const Pb__BuildStart *start, const char *i
 	return NULL;
 }
 
-static int provide_image(void *ctx, const char *name, bool force_pull, struct img_image **ret,
-			 struct sw_error *err)
+/* `platform` is NULL for this node's. */
+static int provide_image_for(void *ctx, const char *name, const struct bld_platform *platform,
+			     bool force_pull, struct img_image **ret, struct sw_error *err)
 {
 	struct build_call *call = ctx;
 	const struct lookup lookup = {.env = call->env,
@@ -117,7 +140,87 @@ static int provide_image(void *ctx, const char *name, bool force_pull, struct im
 				      .pull = force_pull ? LOOKUP_ALWAYS_PULL
 							 : LOOKUP_PULL_IF_MISSING};
 
+	if (platform != NULL)
+		return foreign_get_image(&lookup, platform, &call->thread.is_canceled, ret, err);
 	return lookup_get_image(&lookup, ret, err);
+}
+
+static int provide_image(void *ctx, const char *name, bool force_pull, struct img_image **ret,
+			 struct sw_error *err)
+{
+	return provide_image_for(ctx, name, NULL, force_pull, ret, err);
+}
+
+static void add_paths(Pb__BuildPaths *list, uint32_t context, const struct sw_strmap *patterns)
+{
+	size_t n_bytes = 0;
+	bool wants_all;
+
+	for (size_t i = 0; i < patterns->n_entries; i++)
+		n_bytes += strlen(patterns->entries[i].key);
+	wants_all = sw_strmap_has(patterns, "") || patterns->n_entries > PATHS_MAX ||
+		    n_bytes > PATHS_MAX_BYTES;
+	for (size_t i = 0; i < (wants_all ? 1 : patterns->n_entries); i++) {
+		Pb__BuildPath *path = msg_new(&pb__build_path__descriptor);
+
+		path->context = context;
+		msg_set_str(&path->pattern, wants_all ? "" : patterns->entries[i].key);
+		msg_add(&list->paths, &list->n_paths, path);
+	}
+}
+
+static void put_contexts_in_options(struct build_call *call)
+{
+	call->options->context = call->contexts[0];
+	for (size_t i = 1; i < call->n_contexts; i++) {
+		const Pb__BuildContext *c = call->start_message->contexts[i];
+
+		call->named_contexts[i - 1] = (struct bld_named_context){
+			c->name, *c->image == 0 ? call->contexts[i] : NULL, c->image, c->git};
+	}
+}
+
+static int receive_contexts(void *ctx, const struct sw_strmap *wanted, struct sw_error *err)
+{
+	sw_automsg Pb__BuildEvent *event = msg_new(&pb__build_event__descriptor);
+	struct build_call *call = ctx;
+	struct loop_request r = {.call = call};
+
+	event->paths = msg_new(&pb__build_paths__descriptor);
+	event->paths->accepts_compression = true;
+	for (uint32_t i = 0; i < call->n_contexts; i++)
+		add_paths(event->paths, i, &wanted[i]);
+	if (rpc_blocking_flush(&call->thread.call, err) != 0)
+		return err->code;
+	call->paths = event;
+	rpc_bridge_await(&call->thread.bridge, begin_reception, &r);
+	put_contexts_in_options(call);
+	*err = r.err;
+	return err->code;
+}
+
+static int ask_ssh_agent(void *ctx, const char *id, struct sw_buf *message, struct sw_error *err)
+{
+	Pb__BuildSshMessage request = PB__BUILD_SSH_MESSAGE__INIT;
+	Pb__BuildEvent event = PB__BUILD_EVENT__INIT;
+	sw_automsg Pb__BuildRequest *reply = NULL;
+	struct build_call *call = ctx;
+
+	request.id = (char *)id;
+	request.data = (ProtobufCBinaryData){message->len, (uint8_t *)message->data};
+	event.ssh_request = &request;
+	pthread_mutex_lock(&call->ssh_lock);
+	if (!call->has_lost_ssh_reply)
+		call->has_lost_ssh_reply =
+			rpc_blocking_send(&call->thread.call, &event.base, err) != 0 ||
+			rpc_blocking_receive(&call->thread.call, &reply, err) != 0;
+	pthread_mutex_unlock(&call->ssh_lock);
+	sw_buf_reset(message);
+	if (reply == NULL || reply->part_case != PB__BUILD_REQUEST__PART_SSH_REPLY ||
+	    reply->ssh_reply->data.len == 0 ||
+	    !sw_buf_add(message, reply->ssh_reply->data.data, reply->ssh_reply->data.len))
+		return sw_fail(err, SW_EUNAVAIL, "the client's ssh agent did not answer");
+	return 0;
 }
 
 static int provide_network(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
@@ -199,7 +302,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 		     struct sw_error *err)
 {
 	const Pb__BuildStart *start = call->start_message;
-	struct bld_named_context named_contexts[CONTEXTS_MAX];
+	sw_autostrv char **ssh_ids = copy_to_strv(start->ssh_ids, start->n_ssh_ids);
 	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, start->n_secrets + 1);
 	char **args = copy_to_strv(start->args, start->n_args),
 	     **labels = copy_to_strv(start->labels, start->n_labels);
@@ -213,8 +316,10 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .tags = tags,
 				      .no_cache = start->no_cache,
 				      .pull = start->pull,
-				      .context = call->contexts[0],
-				      .named_contexts = named_contexts,
+				      .git_context = start->contexts[0]->git,
+				      .ssh_ids = ssh_ids,
+				      .named_contexts = call->named_contexts,
+				      .n_named_contexts = call->n_contexts - 1,
 				      .secrets = secrets,
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
@@ -229,16 +334,14 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 
 	for (size_t i = 0; i < start->n_extra_hosts; i++)
 		extra_hosts[i] = start->extra_hosts[i];
-	for (size_t i = 1; i < call->n_contexts; i++)
-		named_contexts[options.n_named_contexts++] = (struct bld_named_context){
-			.name = start->contexts[i]->name,
-			.context = *start->contexts[i]->image == 0 ? call->contexts[i] : NULL,
-			.image = start->contexts[i]->image};
+	call->options = &options;
+	put_contexts_in_options(call);
 	for (size_t i = 0; i < start->n_secrets; i++)
 		secrets[i] =
 			(struct bld_secret){start->secrets[i]->id, start->secrets[i]->data.data,
 					    start->secrets[i]->data.len};
 	rc = bld_build(host, &options, &call->image_id, err);
+	call->options = NULL;
 	sw_strv_free(args);
 	sw_strv_free(labels);
 	return rc;
@@ -257,6 +360,10 @@ static int build_in_thread(struct rpc_thread *thread, struct sw_error *ret_err)
 				      .cgroup_parent = call->env->cgroup_parent,
 				      .max_parallel_steps = (unsigned)sysconf(_SC_NPROCESSORS_ONLN),
 				      .get_image = provide_image,
+				      .get_foreign_image = provide_image_for,
+				      .receive_contexts =
+					      call->has_entries ? NULL : receive_contexts,
+				      .ask_ssh_agent = ask_ssh_agent,
 				      .get_network = provide_network,
 				      .on_event = build_on_event,
 				      .ctx = call,
@@ -272,7 +379,7 @@ static int build_in_thread(struct rpc_thread *thread, struct sw_error *ret_err)
 		rc = export_image(call, &err);
 	if (rc == 0)
 		result->image = images_get_summary(call->env->store, call->image_id);
-	/* Freeing a context deletes a tree of files, which is too slow to do on the loop. */
+	/* Freeing a large context is too slow to do on the loop. */
 	for (size_t i = 0; i < call->n_contexts; i++) {
 		bld_context_free(call->contexts[i]);
 		call->contexts[i] = NULL;
@@ -288,8 +395,21 @@ static int build_in_thread(struct rpc_thread *thread, struct sw_error *ret_err)
 
 /* ---- on the loop ---- */
 
+static void pass_on_turn(struct build_call *call)
+{
+	struct sw_list *next;
+
+	if (sw_list_is_linked(&call->link))
+		sw_list_remove(&call->link);
+	else if ((next = sw_list_pop(&waiting_builds)) != NULL)
+		rpc_stream_set_paused(sw_list_entry(next, struct build_call, link)->stream, false);
+}
+
 static void free_build_call(struct build_call *call)
 {
+	pass_on_turn(call);
+	ZSTD_freeDCtx(call->decompressor);
+	pthread_mutex_destroy(&call->ssh_lock);
 	for (size_t i = 0; i < call->start_message->n_secrets; i++)
 		explicit_bzero(call->start_message->secrets[i]->data.data,
 			       call->start_message->secrets[i]->data.len);
@@ -311,8 +431,29 @@ static void build_on_thread_end(struct rpc_thread *thread)
 	free_build_call(container_of(thread, struct build_call, thread));
 }
 
+/* Gives the stream back to the thread, which goes on with the build, or reports `err`. */
+static void end_reception(struct build_call *call, const struct sw_error *err)
+{
+	struct loop_request *r = take_ptr(&call->reception);
+
+	if (err != NULL)
+		r->err = *err;
+	call->paths = NULL;
+	receiver_free(take_ptr(&call->receiver));
+	ZSTD_freeDCtx(take_ptr(&call->decompressor));
+	if (call->stream != NULL)
+		rpc_blocking_serve(&call->thread.call, take_ptr(&call->stream));
+	else
+		rpc_thread_cancel(&call->thread);
+	rpc_errand_end(r->errand);
+}
+
 static void abort_build(struct build_call *call, const struct sw_error *err)
 {
+	if (call->reception != NULL) {
+		end_reception(call, err);
+		return;
+	}
 	if (call->stream != NULL) {
 		rpc_stream_set_ops(call->stream, NULL, NULL);
 		rpc_stream_finish(call->stream, err);
@@ -398,6 +539,10 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 		call->dockerfile_len = start->dockerfile_text.len;
 		return 0;
 	}
+	if (*start->contexts[0]->git != 0)
+		return 0;
+	if (call->contexts[0] == NULL)
+		return sw_fail(err, SW_EINVAL, "a query for paths needs the Dockerfile's text");
 	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX_BYTES,
 				   &call->dockerfile_text, &call->dockerfile_len, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
@@ -407,12 +552,16 @@ static void begin_build(struct build_call *call)
 {
 	struct sw_error err;
 
+	receiver_free(take_ptr(&call->receiver));
 	if (load_dockerfile(call, &err) != 0) {
 		abort_build(call, &err);
 		return;
 	}
 	call->started_at_ms = sw_mono_ms();
 	call->thread = (struct rpc_thread){build_in_thread, build_on_thread_end};
+	if (call->start_message->n_ssh_ids > 0)
+		call->thread.call.patience = (struct rpc_patience){
+			SSH_TIMEOUT_MS, SW_ETIMEOUT, "the client has stopped answering"};
 	rpc_thread_start(&call->thread, call->env->loop, take_ptr(&call->stream));
 }
 
@@ -425,8 +574,71 @@ static void build_on_contexts_received(void *arg, const struct sw_error *err)
 		return;
 	}
 	receiver_take_contexts(call->receiver, call->contexts);
-	receiver_free(take_ptr(&call->receiver));
-	begin_build(call);
+	if (call->reception != NULL)
+		end_reception(call, NULL);
+	else
+		begin_build(call);
+}
+
+static void start_receiver(struct build_call *call)
+{
+	call->receiver = receiver_new(call->env->loop, call->env->store, call->stream,
+				      call->n_contexts, build_on_contexts_received, call);
+}
+
+static void send_paths(struct build_call *call)
+{
+	if (call->paths != NULL && rpc_stream_send(call->stream, &call->paths->base))
+		call->paths = NULL;
+}
+
+static void abort_without_caller(struct build_call *call)
+{
+	struct sw_error err;
+
+	call->stream = NULL;
+	sw_fail(&err, SW_ECANCELED, "canceled");
+	abort_build(call, &err);
+}
+
+static void begin_reception(void *arg, void *errand)
+{
+	struct loop_request *r = arg;
+	struct build_call *call = r->call;
+
+	r->errand = errand;
+	call->reception = r;
+	call->stream = rpc_blocking_close(&call->thread.call);
+	if (call->stream == NULL) {
+		abort_without_caller(call);
+		return;
+	}
+	rpc_stream_set_ops(call->stream, &build_ops, call);
+	start_receiver(call);
+	send_paths(call);
+}
+
+static int add_compressed_chunk(struct build_call *call, const Pb__BuildFile *chunk,
+				struct sw_error *err)
+{
+	static uint8_t data[CHUNK_MAX_BYTES + 1]; /* only the loop uses it */
+	ZSTD_inBuffer in = {chunk->data.data, chunk->data.len, 0};
+	ZSTD_outBuffer out = {data, sizeof data, 0};
+	Pb__BuildFile plain = *chunk;
+
+	if (call->decompressor == NULL) {
+		call->decompressor = ZSTD_createDCtx();
+		if (call->decompressor == NULL)
+			return sw_fail(err, SW_EFULL,
+				       "not enough memory to decompress the context");
+		ZSTD_DCtx_setParameter(call->decompressor, ZSTD_d_windowLogMax, WINDOW_LOG_MAX);
+	}
+	if ((in.size > 0 && ZSTD_isError(ZSTD_decompressStream(call->decompressor, &out, &in))) ||
+	    in.pos < in.size || out.pos > CHUNK_MAX_BYTES)
+		return sw_fail(err, SW_EINVAL,
+			       "received a compressed chunk that is damaged or too large");
+	plain.data = (ProtobufCBinaryData){out.pos, data};
+	return receiver_add_file_chunk(call->receiver, &plain, err);
 }
 
 static int handle_start_message(struct build_call *call, const Pb__BuildStart *start,
@@ -449,8 +661,7 @@ static int handle_start_message(struct build_call *call, const Pb__BuildStart *s
 	msg_free(&call->start_message->base);
 	call->start_message = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;
-	call->receiver = receiver_new(call->env->loop, call->env->store, call->stream,
-				      call->n_contexts, build_on_contexts_received, call);
+	start_receiver(call);
 	return 0;
 }
 
@@ -471,11 +682,22 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	case PB__BUILD_REQUEST__PART_START:
 		rc = handle_start_message(call, request->start, &err);
 		break;
+	case PB__BUILD_REQUEST__PART_PATHS_QUERY:
+		if (!call->has_entries && call->reception == NULL) {
+			begin_build(call);
+			return;
+		}
+		rc = sw_fail(&err, SW_EINVAL, "a query for paths must follow the start message");
+		break;
 	case PB__BUILD_REQUEST__PART_ENTRIES:
+		call->has_entries = true;
 		rc = receiver_add_entries(call->receiver, request->entries, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_FILE:
-		rc = receiver_add_file_chunk(call->receiver, request->file, &err);
+		if (request->file->is_compressed)
+			rc = add_compressed_chunk(call, request->file, &err);
+		else
+			rc = receiver_add_file_chunk(call->receiver, request->file, &err);
 		break;
 	default:
 		rc = sw_fail(&err, SW_EINVAL, "received an empty build message");
@@ -503,6 +725,7 @@ static void build_on_writable(struct rpc_stream *s, void *arg)
 	struct build_call *call = arg;
 
 	(void)s;
+	send_paths(call);
 	if (call->receiver != NULL)
 		receiver_on_writable(call->receiver);
 }
@@ -511,7 +734,7 @@ static void build_on_stream_end(struct rpc_stream *s, const struct sw_error *sta
 {
 	(void)s;
 	(void)status;
-	free_build_call(arg);
+	abort_without_caller(arg);
 }
 
 static const struct rpc_stream_ops build_ops = {
@@ -526,8 +749,9 @@ static void accept_call(struct rpc_stream *s, void *arg, bool is_forwarded)
 	struct build_call *call;
 	struct sw_error err;
 
-	if (n_builds >= BUILDS_MAX) {
-		sw_fail(&err, SW_EFULL, "this node is already running %u builds: try again later",
+	if (n_builds >= BUILDS_MAX + WAITING_BUILDS_MAX) {
+		sw_fail(&err, SW_EFULL,
+			"this node already has %u builds running or waiting: try again later",
 			n_builds);
 		rpc_stream_finish(s, &err);
 		return;
@@ -539,7 +763,12 @@ static void accept_call(struct rpc_stream *s, void *arg, bool is_forwarded)
 	call->name_scope = lookup_choose_scope(call->env, is_forwarded);
 	call->start_message = sw_new(Pb__BuildStart);
 	pb__build_start__init(call->start_message);
+	pthread_mutex_init(&call->ssh_lock, NULL);
 	rpc_stream_set_ops(s, &build_ops, call);
+	if (n_builds > BUILDS_MAX) {
+		sw_list_append(&waiting_builds, &call->link);
+		rpc_stream_set_paused(s, true);
+	}
 }
 
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

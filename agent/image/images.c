@@ -13,6 +13,7 @@
 #include "proto/msg.h"
 #include "proto/rpc/blocking.h"
 #include "runtime/builder/caches.h"
+#include "runtime/builder/pool.h"
 #include "runtime/image/inspect.h"
 #include "runtime/image/push.h"
 #include "runtime/image/save.h"
@@ -271,6 +272,7 @@ static void prune_images(struct answer_job *job)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)job->request;
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(job)->state_dir);
+	sw_autofree char *pool_dir = sw_asprintf("%s/images/pool", env_of(job)->state_dir);
 	size_t n_images = 0, n_steps = 0, n_cache_dirs = 0;
 	uint64_t image_bytes = 0, step_bytes = 0, cache_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
@@ -285,6 +287,9 @@ static void prune_images(struct answer_job *job)
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
 				      &n_cache_dirs, &cache_bytes, &job->err);
+	if (request->build_cache && rc == 0)
+		rc = bld_pool_prune(pool_dir, request->before_ms, request->keep_bytes, &cache_bytes,
+				    &job->err);
 	if (!request->keep_images && rc == 0)
 		(void)!prune_store(env_of(job)->store, request, &n_images, &image_bytes, &job->err);
 	r->images = (uint32_t)n_images;

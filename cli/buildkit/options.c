@@ -7,6 +7,7 @@
 #include "proto/image_name.h"
 #include "proto/msg.h"
 #include "runtime/builder/front/program.h"
+#include "runtime/builder/front/url.h"
 
 #include <strings.h>
 
@@ -114,7 +115,7 @@ static const char *const other_options[][2] = {
 	{"input-metadata"},
 	{"multi-platform"},
 	{"context",
-	 "a context from a URL or standard input is not supported: use a local directory"},
+	 "a context from a URL or standard input is not supported: use a local directory or git"},
 	{"requestid", "--call and --check are not supported"},
 	{"attest:", "attestations (--provenance, --sbom) are not supported"},
 };
@@ -158,7 +159,7 @@ static int apply_option(const Bk__Pair *p, Pb__BuildStart *start, char ***warnin
 				       "--platform %.100s: a build can have only one platform",
 				       p->value);
 		msg_set_str(&start->platform, p->value);
-	} else {
+	} else if (!sw_streq(p->key, "context") || !bld_url_is_git(p->value)) {
 		return apply_other_option(p, warnings, err);
 	}
 	return 0;
@@ -189,12 +190,14 @@ static struct bld_dockerfile parse_dockerfile(const Pb__BuildStart *start)
 	struct bld_dockerfile file = {0};
 	struct sw_error ignored;
 
+	if (start->dockerfile_text.len == 0) /* it is in a repository */
+		return file;
 	(void)!bld_dockerfile_parse((const char *)start->dockerfile_text.data,
 				    start->dockerfile_text.len, &file, NULL, &ignored);
 	return file;
 }
 
-static void add_secret_id(char ***ids, const char *mount)
+static void add_mount_id(char ***ids, const char *mount, const char *type)
 {
 	sw_autostrv char **fields = sw_strv_split(mount, ',');
 	const char *id = NULL, *target = "";
@@ -207,11 +210,11 @@ static void add_secret_id(char ***ids, const char *mount)
 			 : strrchr(path, '/') != NULL ? strrchr(path, '/') + 1
 						      : path;
 	}
-	if (sw_strv_has(fields, "type=secret"))
+	if (sw_strv_has(fields, type))
 		add_once(ids, id ?: target, SECRETS_MAX);
 }
 
-char **options_secret_ids(const Pb__BuildStart *start)
+static char **find_mount_ids(const Pb__BuildStart *start, const char *type)
 {
 	sw_auto(bld_dockerfile) struct bld_dockerfile file = parse_dockerfile(start);
 	char **ids = NULL;
@@ -219,7 +222,24 @@ char **options_secret_ids(const Pb__BuildStart *start)
 	for (size_t i = 0; i < file.n_nodes; i++)
 		for (char **flag = file.nodes[i].flags; flag != NULL && *flag != NULL; flag++)
 			if (sw_skip_prefix(*flag, "--mount=") != NULL)
-				add_secret_id(&ids, strchr(*flag, '=') + 1);
+				add_mount_id(&ids, strchr(*flag, '=') + 1, type);
+	return ids;
+}
+
+char **options_secret_ids(const Pb__BuildStart *start)
+{
+	char **ids = find_mount_ids(start, "type=secret");
+
+	add_once(&ids, "GIT_AUTH_TOKEN", SECRETS_MAX);
+	add_once(&ids, "GIT_AUTH_HEADER", SECRETS_MAX);
+	return ids;
+}
+
+char **options_ssh_ids(const Pb__BuildStart *start)
+{
+	char **ids = find_mount_ids(start, "type=ssh");
+
+	add_once(&ids, "default", SECRETS_MAX);
 	return ids;
 }
 

@@ -1,6 +1,7 @@
 #include "cli/buildkit/session.h"
 
 #include "base/mem.h"
+#include "cli/image/build_ssh.h"
 #include "proto/msg.h"
 
 enum { SESSION_POLL_MS = 10 };
@@ -12,6 +13,8 @@ const struct rpc_method session_credentials = {"/moby.filesync.v1.Auth/Credentia
 					       &bk__ref__descriptor, &bk__credentials__descriptor};
 const struct rpc_method session_secret = {"/moby.buildkit.secrets.v1.Secrets/GetSecret",
 					  &bk__ref__descriptor, &bk__secret__descriptor};
+const struct rpc_method session_ssh_check = {"/moby.sshforward.v1.SSH/CheckAgent",
+					     &bk__ref__descriptor, &bk__empty__descriptor};
 
 struct wanted {
 	struct client_link *link;
@@ -57,4 +60,30 @@ int session_ask(struct client_link *l, const char *session, const struct rpc_met
 	if (rc == 0)
 		*(void **)ret = reply != NULL ? take_ptr(&reply) : msg_new(method->reply_type);
 	return rc;
+}
+
+bool session_ask_ssh_agent(struct client_link *l, const char *session, const char *id,
+			   struct sw_buf *message)
+{
+	/* Its messages are plain bytes, which is the same on the wire as a secret. */
+	struct rpc_method method = {"/moby.sshforward.v1.SSH/ForwardAgent", &bk__secret__descriptor,
+				    &bk__secret__descriptor, RPC_BIDI};
+	char *headers[] = {"buildkit.ssh.id", (char *)id, NULL};
+	Bk__Secret request = BK__SECRET__INIT;
+	bool is_open;
+
+	method.headers = headers;
+	request.data = (ProtobufCBinaryData){message->len, (uint8_t *)message->data};
+	is_open = session_call(l, session, &method, NULL, NULL) == 0 &&
+		  rpc_blocking_send(&l->thread.call, &request.base, NULL) == 0;
+	sw_buf_reset(message);
+	while (is_open && !build_ssh_is_complete(message)) {
+		sw_automsg Bk__Secret *part = NULL;
+
+		is_open = rpc_blocking_receive(&l->thread.call, &part, NULL) == 0 && part != NULL &&
+			  part->data.len > 0 &&
+			  sw_buf_add(message, part->data.data, part->data.len);
+	}
+	rpc_blocking_hang_up(&l->thread.call); /* the call must not outlive `method` */
+	return is_open;
 }

@@ -1,6 +1,7 @@
 /** How a build's thread reaches its client. It makes one call to a session at a time. */
 #pragma once
 
+#include "base/buf.h"
 #include "proto/buildkit.pb-c.h"
 #include "proto/rpc/blocking.h"
 
@@ -11,7 +12,8 @@ struct client_link {
 	struct rpc_channel *(*find_session)(struct client_link *l, const char *id);
 };
 
-extern const struct rpc_method session_files, session_credentials, session_secret;
+extern const struct rpc_method session_files, session_credentials, session_secret,
+	session_ssh_check;
 
 /** Begins a call as l->thread.call. `request` is NULL for a streaming call. */
 int session_call(struct client_link *l, const char *session, const struct rpc_method *method,
@@ -19,3 +21,6 @@ int session_call(struct client_link *l, const char *session, const struct rpc_me
 /** Makes a unary call whose request is one string. The caller frees the reply at `ret`. */
 int session_ask(struct client_link *l, const char *session, const struct rpc_method *method,
 		const char *text, void *ret, struct sw_error *err) SW_MUST_CHECK;
+/** Does what build_ssh_agent_ask does, with the client's agent `id`. */
+bool session_ask_ssh_agent(struct client_link *l, const char *session, const char *id,
+			   struct sw_buf *message);

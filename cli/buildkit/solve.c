@@ -11,6 +11,7 @@
 #include "proto/msg.h"
 #include "proto/registry_login.h"
 #include "runtime/builder/front/dockerfile.h"
+#include "runtime/builder/front/url.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -66,9 +67,8 @@ static int read_patterns(const char *dir, const char *name, char ***ret, bool *r
 	return rc;
 }
 
-static int fetch_dockerfile(struct work *w, struct sw_error *err)
+static int fetch_local_dockerfile(struct work *w, const char *name, struct sw_error *err)
 {
-	const char *name = options_get(w->options, "", "filename") ?: "Dockerfile";
 	sw_autofree char *ignore_name = sw_asprintf("%s.dockerignore", name), *text = NULL;
 	char *other_name = sw_streq(name, "Dockerfile") ? "dockerfile" : NULL;
 	sw_autofree char *dir =
@@ -86,15 +86,49 @@ static int fetch_dockerfile(struct work *w, struct sw_error *err)
 			       name);
 	if (n == 0)
 		return sw_fail(err, SW_EINVAL, "%.200s: file with no instructions", name);
-	msg_set_str(&w->build.start->dockerfile_path, name);
 	w->build.start->dockerfile_text = (ProtobufCBinaryData){n, (uint8_t *)take_ptr(&text)};
 	return read_patterns(dir, ignore_name, &w->ignored, &w->has_own_ignore_file, err);
 }
 
+static int fetch_dockerfile(struct work *w, struct sw_error *err)
+{
+	const char *name = options_get(w->options, "", "filename") ?: "Dockerfile";
+
+	msg_set_str(&w->build.start->dockerfile_path, name);
+	if (options_get(w->options, "", "context") != NULL &&
+	    options_get(w->options, "", "dockerfilekey") == NULL)
+		return 0; /* the builder reads it from the repository */
+	return fetch_local_dockerfile(w, name, err);
+}
+
+/* Returns NULL for everything. The client reads some characters differently, and headers are limited. */
+static char **paths_to_request(char **patterns)
+{
+	enum { PATHS_MAX_BYTES = 2000 };
+	size_t n_bytes = 0;
+
+	for (char **p = patterns; *p != NULL; p++) {
+		n_bytes += strlen(*p) + sizeof "followpaths";
+		if (**p == 0 || strpbrk(*p, "[!\\ ") != NULL || strstr(*p, "**") != NULL ||
+		    n_bytes > PATHS_MAX_BYTES)
+			return NULL;
+	}
+	return patterns;
+}
+
+static const char *find_clients_name(const struct work *w, const char *name)
+{
+	if (*name == 0)
+		return options_get(w->options, "", "contextkey") ?: "context";
+	return sw_skip_prefix(options_get(w->options, "context:", name) ?: "", "local:") ?: name;
+}
+
 /* `name` is empty for the main context. The client leaves out the ignored files. */
-static int fetch_context(struct work *w, const char *name, const char *clients_name,
+static int fetch_context(void *arg, const char *name, struct build_context_files *files,
 			 struct sw_error *err)
 {
+	struct work *w = arg;
+	const char *clients_name = find_clients_name(w, name);
 	bool has_patterns = *name == 0 && w->has_own_ignore_file, found;
 	sw_autofree char *small =
 		has_patterns ? NULL
@@ -104,16 +138,18 @@ static int fetch_context(struct work *w, const char *name, const char *clients_n
 	if (!has_patterns &&
 	    (small == NULL || read_patterns(small, ".dockerignore", &patterns, &found, err) != 0))
 		return err->code;
-	sw_autofree char *dir =
-		fetch(w, clients_name, NULL, has_patterns ? w->ignored : patterns, err);
+	sw_autofree char *dir = fetch(w, clients_name, paths_to_request(files->patterns),
+				      has_patterns ? w->ignored : patterns, err);
 
-	return dir != NULL ? build_add_dir_context(&w->build, name, dir, NULL, err) : err->code;
+	return dir != NULL ? build_context_open(files, dir, err) : err->code;
 }
 
-static int fetch_contexts(struct work *w, struct sw_error *err)
+static int add_contexts(struct work *w, struct sw_error *err)
 {
-	int rc = fetch_context(w, "", options_get(w->options, "", "contextkey") ?: "context", err);
+	int rc = 0;
 
+	msg_set_str(&build_add_context(&w->build, "")->git,
+		    options_get(w->options, "", "context") ?: "");
 	for (size_t i = 0; rc == 0 && i < w->options.n; i++) {
 		const char *name = sw_skip_prefix(w->options.pairs[i]->key, "context:"),
 			   *value = w->options.pairs[i]->value;
@@ -121,13 +157,15 @@ static int fetch_contexts(struct work *w, struct sw_error *err)
 			   *image = sw_skip_prefix(value, "docker-image://");
 
 		if (name != NULL && local != NULL)
-			rc = fetch_context(w, name, local, err);
+			build_add_context(&w->build, name);
+		else if (name != NULL && bld_url_is_git(value))
+			msg_set_str(&build_add_context(&w->build, name)->git, value);
 		else if (name != NULL && image != NULL)
 			build_add_image_context(&w->build, name, image);
 		else if (name != NULL)
 			rc = sw_fail(err, SW_EUNSUPP,
 				     "the context %.60s=%.100s is not supported: expected a local "
-				     "directory or docker-image://NAME",
+				     "directory, a git URL or docker-image://NAME",
 				     name, value);
 	}
 	return rc;
@@ -155,6 +193,26 @@ static int fetch_secrets(struct work *w, struct sw_error *err)
 		msg_add(&w->build.start->secrets, &w->build.start->n_secrets, secret);
 	}
 	return 0;
+}
+
+static void find_ssh_agents(struct work *w)
+{
+	sw_autostrv char **ids = options_ssh_ids(w->build.start);
+
+	for (char **id = ids; *id != NULL; id++) {
+		sw_automsg Bk__Empty *reply = NULL;
+
+		if (session_ask(w->solve->client, w->solve->request->session, &session_ssh_check,
+				*id, &reply, NULL) == 0)
+			msg_add_str(&w->build.start->ssh_ids, &w->build.start->n_ssh_ids, *id);
+	}
+}
+
+static bool ask_ssh_agent(void *arg, const char *id, struct sw_buf *message)
+{
+	const struct work *w = arg;
+
+	return session_ask_ssh_agent(w->solve->client, w->solve->request->session, id, message);
 }
 
 /* A failure is no error, because the build may not need that registry. */
@@ -210,10 +268,11 @@ static int build(struct work *w, struct sw_error *err)
 
 	if (options_apply(w->solve, w->build.start, &warnings, err) != 0 ||
 	    run_step(w, PROGRESS_FIRST_STEP, fetch_dockerfile, err) != 0 ||
-	    run_step(w, "[internal] load build context", fetch_contexts, err) != 0 ||
+	    run_step(w, "[internal] load build context", add_contexts, err) != 0 ||
 	    fetch_secrets(w, err) != 0)
 		return err->code;
 	fetch_logins(w);
+	find_ssh_agents(w);
 	warning.kind = PB__BUILD_STEP_KIND__BUILD_STEP_WARNING;
 	for (size_t i = 0; i < sw_strv_len(warnings); i++) {
 		warning.text = warnings[i];
@@ -241,9 +300,11 @@ void solve_run(struct solve *s)
 			 .progress = {.call = &s->client->status, .ref = s->request->ref},
 			 .build = build_request_new(),
 			 .dir = sw_asprintf("%s/XXXXXX", s->builds_dir)};
+	const struct build_supplier supplier = {fetch_context, ask_ssh_agent, &w};
 	struct sw_error err;
 	int rc = sw_mkdir_p(s->builds_dir, 0700, &err);
 
+	w.build.supplier = &supplier;
 	if (rc == 0 && mkdtemp(w.dir) == NULL)
 		rc = sw_fail_sys(&err, errno, "can't create %s", w.dir);
 	if (rc != 0 || build(&w, &err) != 0)

@@ -32,6 +32,8 @@ int options_apply(const struct solve *s, Pb__BuildStart *start, char ***warnings
 		  struct sw_error *err) SW_MUST_CHECK;
 /** The IDs of the secrets that the Dockerfile mounts, as a string vector. */
 char **options_secret_ids(const Pb__BuildStart *start);
+/** The same for ssh agents. "default" is always among them, since git sources use it. */
+char **options_ssh_ids(const Pb__BuildStart *start);
 /** The registries that the build may pull from, as a string vector. */
 char **options_registry_hosts(const Pb__BuildStart *start);
 

@@ -286,6 +286,8 @@ static int read_build_options(struct cli *cli, struct build_request *b, struct s
 		cli_flag_is_on(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
 	b->live_progress = should_show_live_progress(cli);
 	rc = read_limits(cli, s, err);
+	for (size_t i = 0; rc == 0 && cli_option_nth_value(cli, "ssh", i) != NULL; i++)
+		rc = build_add_ssh(b, cli_option_nth_value(cli, "ssh", i), err);
 	return rc == 0 ? read_secrets(cli, s, err) : rc;
 }
 

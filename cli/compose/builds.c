@@ -17,6 +17,7 @@ static const char *const known_build_keys[] = {
 	"context",   "dockerfile", "dockerfile_inline", "args",    "target",
 	"labels",    "network",    "no_cache",          "pull",    "tags",
 	"platforms", "cache_from", "cache_to",          "secrets", "additional_contexts",
+	"ssh",
 };
 
 static bool is_known_build_key(const char *key)
@@ -98,13 +99,41 @@ static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_
 		if (!is_known_build_key(key->text))
 			diag_report(l->diag, DIAG_WARNING, key, &key_path,
 				    "has no effect: the builder does not support this key");
-		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to") ||
-			 sw_streq(key->text, "platforms"))
-			diag_report(
-				l->diag, DIAG_WARNING, key, &key_path,
-				"has no effect: "
-				"a node builds for its own architecture and uses its own cache");
+		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to"))
+			diag_report(l->diag, DIAG_WARNING, key, &key_path,
+				    "has no effect: a node uses its own cache");
+		else if (sw_streq(key->text, "platforms") && build->pairs[i].value->n_children > 1)
+			diag_report(l->diag, DIAG_WARNING, key, &key_path,
+				    "has no effect: an image is built for one platform");
 	}
+}
+
+static char *read_platform(const struct yaml_node *service, const struct yaml_node *build)
+{
+	const struct yaml_node *list = yaml_get(build, "platforms");
+	const char *text = yaml_get_text(service, "platform");
+
+	if (sw_is_empty(text) && list != NULL && list->kind == YAML_SEQ && list->n_children == 1)
+		text = list->items[0]->text;
+	return sw_strdup(text ?: "");
+}
+
+static char **read_ssh(struct compose_loader *l, const struct yaml_node *build)
+{
+	const struct yaml_node *map = yaml_get(build, "ssh");
+	char **options = NULL;
+
+	for (size_t i = 0; map != NULL && i < map->n_children; i++) {
+		const struct yaml_node *value = map->pairs[i].value;
+		sw_autofree char *path = NULL, *option = NULL;
+
+		if (!yaml_is_null(value) && !sw_is_empty(value->text))
+			path = scope_resolve_path(scope_of_yaml_node(l, value), value->text);
+		option = sw_asprintf("%s%s%s", map->pairs[i].key->text, path != NULL ? "=" : "",
+				     path ?: "");
+		options = sw_strv_add(options, option);
+	}
+	return options;
 }
 
 static void fill_build(struct compose_loader *l, const struct yaml_node *build,
@@ -121,6 +150,7 @@ static void fill_build(struct compose_loader *l, const struct yaml_node *build,
 	b->args = read_pairs(l, build, "args");
 	b->labels = read_pairs(l, build, "labels");
 	b->tags = read_tags(l, build, path);
+	b->ssh = read_ssh(l, build);
 	b->no_cache = convert_bool(build, "no_cache");
 	b->pull = convert_bool(build, "pull");
 }
@@ -217,6 +247,7 @@ static void add_build(struct build_collector *bc, const struct yaml_pair *servic
 		return;
 	b.service = sw_asprintf("%s_%s", bc->converter.stack_name, key);
 	b.image = image_of(&bc->converter, service);
+	b.platform = read_platform(service->value, build);
 	b.always = sw_streq(policy, "build");
 	b.may_pull =
 		!sw_is_empty(yaml_get_text(service->value, "image")) && !sw_streq(policy, "never");
@@ -264,6 +295,8 @@ void compose_build_fini(struct compose_build *b)
 	free(b->dockerfile_inline);
 	free(b->target);
 	free(b->network);
+	free(b->platform);
+	sw_strv_free(b->ssh);
 	sw_strv_free(b->args);
 	sw_strv_free(b->labels);
 	sw_strv_free(b->tags);

@@ -77,7 +77,9 @@ struct compose_build { /* a service's `build:` */
 	char *dockerfile, *dockerfile_inline, *target, *network; /* empty if not specified */
 	char **args, **labels;                                   /* NAME=value */
 	char **tags;                                             /* additional names */
-	char **contexts;          /* NAME=DIR or NAME=docker-image://IMAGE */
+	char **contexts;          /* NAME=DIR, NAME=GIT-URL or NAME=docker-image://IMAGE */
+	char **ssh;               /* ID or ID=PATH */
+	char *platform;           /* empty if not specified */
 	Pb__SecretSpec **secrets; /* each is named by its ID in the Dockerfile */
 	size_t n_secrets;
 	bool no_cache, pull;

@@ -198,6 +198,7 @@ SECTION_WITH_POLICY(SECTION_ALLOWS_ANY_KEY, build, "build", {"context", TYPE_TEX
 		    {"target", TYPE_TEXT}, {"network", TYPE_TEXT}, {"args", TYPE_KEY_VALUES},
 		    {"labels", TYPE_KEY_VALUES}, {"additional_contexts", TYPE_KEY_VALUES},
 		    {"tags", TYPE_TEXT_LIST, NOTE("additional names for the image")},
+		    {"ssh", TYPE_KEY_VALUES, NOTE("default, or ID=PATH of a key or an agent")},
 		    {"no_cache", TYPE_BOOL}, {"pull", TYPE_BOOL});
 
 SECTION(http, "x-http[]", {"host", TYPE_TEXT_LIST, REQUIRED, NOTE("HOST[/PATH][:PORT]")},

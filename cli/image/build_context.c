@@ -6,6 +6,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/text.h"
+#include "cli/image/build_digests.h"
+#include "cli/image/build_paths.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,6 +20,9 @@ enum { DEPTH_MAX = 500, LINK_TARGET_MAX = 4096, READ_SIZE = 256 << 10 };
 struct walk {
 	struct build_context_files *files;
 	const struct bld_ignore *ignore;
+	const struct build_paths *wanted;
+	struct build_digests *digests;
+	bool no_cache;
 	char *read_buffer;
 	struct sw_error *err;
 };
@@ -27,7 +32,7 @@ static int compute_file_digest(struct walk *w, int fd, struct build_context_file
 	struct sw_sha256 *hash = sw_sha256_new();
 	uint64_t size = 0;
 
-	for (;;) {
+	while (!*w->wanted->cancel) {
 		ssize_t n = read(fd, w->read_buffer, READ_SIZE);
 
 		if (n < 0 && errno == EINTR)
@@ -45,6 +50,27 @@ static int compute_file_digest(struct walk *w, int fd, struct build_context_file
 	}
 	sw_sha256_end(hash, file->digest);
 	file->size = size;
+	return *w->wanted->cancel ? sw_fail(w->err, SW_ECANCELED, "canceled") : 0;
+}
+
+static int open_entry(struct walk *w, int dir_fd, const char *name, const char *rel_path)
+{
+	int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+	return fd >= 0 ? fd : sw_fail_sys(w->err, errno, "can't open %s", rel_path);
+}
+
+static int find_file_digest(struct walk *w, int dir_fd, const char *name, const struct stat *st,
+			    struct build_context_file *file)
+{
+	file->size = (uint64_t)st->st_size;
+	if (w->no_cache || !build_digests_find(w->digests, st, file->digest)) {
+		sw_autoclose int fd = open_entry(w, dir_fd, name, file->path);
+
+		if (fd < 0 || compute_file_digest(w, fd, file) != 0)
+			return w->err->code;
+	}
+	build_digests_add(w->digests, st, file->digest);
 	return 0;
 }
 
@@ -75,11 +101,11 @@ static int count_against_limits(struct walk *w, const char *rel_path, const stru
 	return 0;
 }
 
-/* Takes ownership of fd. */
-static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth);
+/* Takes ownership of fd. `is_whole` says that all of the directory is wanted. */
+static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth, bool is_whole);
 
 static int visit_entry(struct walk *w, int dir_fd, const char *name, const char *rel_path,
-		       unsigned depth)
+		       unsigned depth, bool is_whole)
 {
 	struct build_context_file file = {0};
 	char target[LINK_TARGET_MAX];
@@ -88,10 +114,15 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	bool excluded;
 	int rc = 0;
 
+	is_whole = is_whole || sw_strmap_has(&w->wanted->matches, rel_path);
+	if (!is_whole && !sw_strmap_has(&w->wanted->waypoints, rel_path))
+		return 0;
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "can't stat %s", rel_path);
 	excluded = w->ignore != NULL && bld_ignore_is_excluded(w->ignore, rel_path);
 	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel_path)))
+		return 0;
+	if (!is_whole && !S_ISDIR(st.st_mode) && !S_ISLNK(st.st_mode))
 		return 0;
 	if (!S_ISDIR(st.st_mode) && !S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode)) {
 		if (w->files->n_skipped++ == 0)
@@ -109,16 +140,12 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 
 		target[n > 0 ? n : 0] = 0;
 		file.link_target = sw_strdup(target);
+	} else if (S_ISREG(st.st_mode)) {
+		rc = find_file_digest(w, dir_fd, name, &st, &file);
 	} else {
-		sw_autoclose int fd =
-			openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+		int fd = open_entry(w, dir_fd, name, rel_path);
 
-		if (fd < 0)
-			rc = sw_fail_sys(w->err, errno, "can't open %s", rel_path);
-		else if (S_ISREG(st.st_mode))
-			rc = compute_file_digest(w, fd, &file);
-		else
-			rc = walk_dir(w, take_fd(&fd), rel_path, depth + 1);
+		rc = fd < 0 ? fd : walk_dir(w, fd, rel_path, depth + 1, is_whole);
 	}
 	/* An excluded directory is listed only if a "!" pattern has re-included something in it. */
 	if (rc < 0 || (excluded && w->files->n_items == n_listed_before)) {
@@ -131,7 +158,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	return 0;
 }
 
-static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth)
+static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth, bool is_whole)
 {
 	sw_autostrv char **names = NULL;
 	int rc = sw_list_dir(fd, ".", SIZE_MAX, &names);
@@ -145,7 +172,7 @@ static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth
 		sw_autofree char *child_path =
 			*rel_path != 0 ? sw_asprintf("%s/%s", rel_path, *name) : sw_strdup(*name);
 
-		rc = visit_entry(w, fd, *name, child_path, depth);
+		rc = visit_entry(w, fd, *name, child_path, depth, is_whole);
 	}
 	close(fd);
 	return rc;
@@ -157,24 +184,42 @@ static int compare_paths(const void *a, const void *b)
 		      ((const struct build_context_file *)b)->path);
 }
 
-int build_context_scan(const char *root, const struct bld_ignore *ignore,
-		       struct build_context_files *ret, struct sw_error *err)
+int build_context_open(struct build_context_files *f, const char *root, struct sw_error *err)
 {
-	sw_autofree char *read_buffer = sw_alloc(READ_SIZE);
-	struct build_context_files f = {.root_fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
-	struct walk w = {&f, ignore, read_buffer, err};
-	int rc = f.root_fd < 0 ? sw_fail_sys(err, errno, "can't open the context %s", root) : 0;
-
-	if (rc == 0)
-		rc = walk_dir(&w, fcntl(f.root_fd, F_DUPFD_CLOEXEC, 3), "", 0);
-	if (rc < 0) {
-		build_context_files_fini(&f);
-		return rc;
-	}
-	if (f.n_items > 1)
-		qsort(f.items, f.n_items, sizeof *f.items, compare_paths);
-	*ret = f;
+	f->root_fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (f->root_fd < 0)
+		return sw_fail_sys(err, errno, "can't open the context %s", root);
+	f->root = sw_strdup(root);
 	return 0;
+}
+
+int build_context_scan(struct build_context_files *f, bool no_cache, const atomic_bool *cancel,
+		       struct sw_error *err)
+{
+	sw_auto(build_paths) struct build_paths wanted = {f->root_fd, f->ignore, cancel};
+	sw_autofree char *read_buffer = sw_alloc(READ_SIZE);
+	struct walk w = {.files = f,
+			 .ignore = f->ignore,
+			 .wanted = &wanted,
+			 .no_cache = no_cache,
+			 .read_buffer = read_buffer,
+			 .err = err};
+	int rc = 0;
+
+	if (f->root == NULL || f->patterns == NULL)
+		return 0;
+	w.digests = build_digests_open(f->root, f->patterns);
+	for (char **pattern = f->patterns; rc == 0 && *pattern != NULL; pattern++)
+		rc = build_paths_add(&wanted, *pattern, err);
+	if (rc == 0)
+		rc = walk_dir(&w, fcntl(f->root_fd, F_DUPFD_CLOEXEC, 3), "", 0,
+			      sw_strmap_has(&wanted.matches, ""));
+	if (rc == 0)
+		build_digests_save(w.digests);
+	build_digests_free(w.digests);
+	if (f->n_items > 1)
+		qsort(f->items, f->n_items, sizeof *f->items, compare_paths);
+	return rc;
 }
 
 void build_context_files_fini(struct build_context_files *f)
@@ -184,6 +229,9 @@ void build_context_files_fini(struct build_context_files *f)
 		free(f->items[k].link_target);
 	}
 	free(f->items);
+	free(f->root);
+	bld_ignore_free(f->ignore);
+	sw_strv_free(f->patterns);
 	free(f->first_skipped);
 	if (f->root_fd > 0)
 		close(f->root_fd);

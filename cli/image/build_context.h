@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "runtime/builder/front/ignore.h"
 
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -18,7 +19,10 @@ struct build_context_file {
 };
 
 struct build_context_files {
-	int root_fd; /* the context's root directory, or 0 until it is opened */
+	char *root;                /* NULL unless the context is a directory on this host */
+	struct bld_ignore *ignore; /* may be NULL */
+	char **patterns;           /* what the builder wants (see BuildPath); NULL for nothing */
+	int root_fd;               /* the context's root directory, or 0 until it is opened */
 	struct build_context_file *items;
 	size_t n_items, cap;
 	uint64_t total_size; /* total size of the regular files */
@@ -26,13 +30,16 @@ struct build_context_files {
 	char *first_skipped; /* the path of the first skipped file, or NULL */
 };
 
+/** Makes `root` the context's directory. */
+int build_context_open(struct build_context_files *f, const char *root,
+		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Lists and hashes the files under `root`, except those that `ignore` excludes. `ignore` may be
- * NULL. Fails as soon as the context exceeds the builder's limit on path length, number of files or
- * total size.
+ * Lists and hashes the files that f->patterns lead to, except the ignored ones. Fails as soon as the
+ * context exceeds the builder's limit on path length, number of files or total size. With `no_cache`,
+ * no digest from an earlier build is used.
  */
-int build_context_scan(const char *root, const struct bld_ignore *ignore,
-		       struct build_context_files *ret, struct sw_error *err) SW_MUST_CHECK;
+int build_context_scan(struct build_context_files *f, bool no_cache, const atomic_bool *cancel,
+		       struct sw_error *err) SW_MUST_CHECK;
 void build_context_files_fini(struct build_context_files *f);
 /**
  * Reads the ignore patterns from <dockerfile>.dockerignore or, if that file does not exist, from

@@ -2,16 +2,13 @@
  * Holds a build's context (the files that the client sends) on the node that runs the build. A
  * context is a list of entries (files, directories and symbolic links), with a digest for each
  * file. The files' contents are stored in a directory called the pool. The pool is kept between
- * builds, so the client sends only the files that the pool lacks. The context's directory tree is
- * created on disk only when a Dockerfile instruction needs it, so a fully cached build never
- * creates the tree.
+ * builds, so the client sends only the files that the pool lacks.
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
  * of "..". The contexts in this process share a quota of BLD_CONTEXT_ENTRIES_MAX entries and
  * BLD_CONTEXT_PATH_BYTES_QUOTA bytes of paths.
  *
- * Several threads may call bld_context_get_or_create_dir at once. The other functions do no
- * locking.
+ * These functions do no locking. Once its files have arrived, a context is only read.
  */
 #pragma once
 
@@ -53,33 +50,9 @@ size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t 
 int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p, size_t n,
 			    bool is_last, struct sw_error *err) SW_MUST_CHECK;
 
-/**
- * Returns an entry's modification time in seconds, as sent by the client. Returns -1 if there is no
- * such entry, or if the time is not positive.
- */
-int64_t bld_context_mtime(const struct bld_context *c, const char *path);
 /** Reads a file from the context. Returns SW_ENOTFOUND if there is no such file. */
 int bld_context_read_file(const struct bld_context *c, const char *path, size_t max_bytes,
 			  char **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
-/**
- * Computes a digest of everything that matches the pattern and is not excluded, and writes the
- * digest to `hex` (65 bytes). Returns SW_ENOTFOUND if the pattern matches nothing. Returns
- * SW_EUNSUPP if a path passes through a symbolic link; the caller must then hash the files in the
- * directory that bld_context_get_or_create_dir returns.
- * With `globstar`, "**" in the pattern matches any number of directories.
- */
-int bld_context_digest(const struct bld_context *c, const char *pattern, bool globstar,
-		       const struct bld_ignore *exclude, char *hex,
-		       struct sw_error *err) SW_MUST_CHECK;
-/**
- * Returns the path of a directory that holds the context's files. The directory is created on first
- * use and removed with the context.
- */
-int bld_context_get_or_create_dir(struct bld_context *c, struct img_store *store, const char **ret,
-				  struct sw_error *err) SW_MUST_CHECK;
-/**
- * Removes the least recently used files until the pool is no larger than `keep_bytes`. Files used
- * in the last few minutes are kept, because a build may be about to read them.
- */
+/** Trims the pool to `keep_bytes`, and to the files that were used in the last two weeks. */
 int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes,
 			   struct sw_error *err) SW_MUST_CHECK;

@@ -1,10 +1,9 @@
-/** Shared by context.c and parts.c. */
+/** Shared by context.c and tree.c. */
 #pragma once
 
 #include "base/digest.h"
 #include "runtime/builder/context.h"
-
-#include <pthread.h>
+#include "runtime/builder/pool.h"
 
 struct entry {
 	char *path;
@@ -18,10 +17,10 @@ struct entry {
 
 struct bld_context {
 	char *pool_dir;
+	struct bld_pool_user pool_user;
 	struct entry *entries; /* sorted by path once the context is finalized */
 	size_t n_entries, cap_entries;
-	bool borrows_entries; /* their strings and their share of the quota are another context's */
-	size_t path_bytes;    /* total length of all paths and link targets */
+	size_t path_bytes;                /* total length of all paths and link targets */
 	uint32_t *client_to_sorted_index; /* client's index -> index in `entries` */
 
 	/* The file that is being received: */
@@ -30,10 +29,9 @@ struct bld_context {
 	uint64_t received_bytes;
 	struct sw_sha256 *hash;
 	char *tmp_path;
-
-	pthread_mutex_t lock; /* guards `tree_dir` */
-	char *tree_dir;       /* NULL until the tree is needed */
 };
 
 /** Returns the entry with this path, or NULL. */
 const struct entry *context_find_entry(const struct bld_context *c, const char *path);
+/** Returns the path of a file's content in the pool. The caller frees it. */
+char *context_content_path(const struct bld_context *c, const struct entry *e);

@@ -1,53 +1,34 @@
-/**
- * Copies files from one directory tree (struct bld_root) to another, as COPY and ADD do. These
- * functions block.
- */
+/** Writes files into a root, as COPY and ADD do. These functions block. */
 #pragma once
 
-#include "runtime/builder/context.h"
-#include "runtime/builder/front/ignore.h"
 #include "runtime/builder/front/mode.h"
 #include "runtime/builder/root.h"
+#include "runtime/builder/selection.h"
 
 #include <stdatomic.h>
 
 struct bld_copy_options {
-	const struct bld_root *from, *to;
-	bool set_owner;
-	uid_t uid, gid;       /* used if set_owner is true */
-	struct bld_mode mode; /* --chmod */
-	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
-	/* The build context to take modification times from, or NULL to use the times on disk. */
-	const struct bld_context *mtime_provider;
-	const char *source;               /* the path being copied; set by bld_copy_path */
-	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
-	const atomic_bool *cancel;        /* copying stops when *cancel is set; may be NULL */
+	const struct bld_root *to;
+	/*
+	 * An absolute path, whose links are followed. A directory's contents are copied into it. So is
+	 * a file, if this is a directory or ends with a slash; otherwise, this is the name of the copy.
+	 */
+	const char *dest;
+	struct bld_owner owner; /* --chown */
+	struct bld_mode mode;   /* --chmod */
+	/* If not NULL, an archive that is named as a source is unpacked, with this store's help. */
+	struct img_store *unpack_with;
+	const atomic_bool *cancel; /* copying stops when *cancel is set; may be NULL */
 };
 
-/**
- * Copies one source path (not a pattern) to the absolute path `dest`. If the source is a directory,
- * its contents are copied into dest. A single file is copied into dest if dest is a directory or
- * ends with a slash; otherwise, dest is the name of the copy.
- */
-int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
+int bld_copy_selection(const struct bld_copy_options *o, const struct bld_selection *s,
+		       unsigned part, struct sw_error *err) SW_MUST_CHECK;
+/** Copies what `query` selects in a directory of this host, which nothing may change meanwhile. */
+int bld_copy_dir(const struct bld_copy_options *o, const char *dir, const struct bld_query *query,
+		 struct sw_error *err) SW_MUST_CHECK;
+/** Copies a regular file that is in no tree. `file` gives its name, size, mode and time. */
+int bld_copy_file(const struct bld_copy_options *o, int fd, const struct bld_node *file,
 		  struct sw_error *err) SW_MUST_CHECK;
-/**
- * Writes `n` bytes from `p` to the file `dest`. The file gets the permissions in `mode`, with any
- * --chmod option applied to them.
- */
-int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mode_t mode,
-		   const char *dest, struct sw_error *err) SW_MUST_CHECK;
-/**
- * Stores in *ret a sorted list of the paths in `from` that match the pattern. Returns SW_ENOTFOUND
- * if there are none. The caller frees the list.
- * With `globstar`, "**" in the pattern matches any number of directories.
- */
-int bld_copy_find_matches(const struct bld_root *from, const char *pattern, bool globstar,
-			  char ***ret, struct sw_error *err) SW_MUST_CHECK;
-/**
- * Hashes the names, types, modes, owners and contents of the files that bld_copy_path would copy.
- * Writes the digest to `hex`, which must have room for 65 bytes.
- */
-int bld_hash_files_to_copy(const struct bld_root *from, const char *source,
-			   const struct bld_ignore *exclude, char *hex,
-			   struct sw_error *err) SW_MUST_CHECK;
+
+/** In copy_archive.c. Returns 1 after unpacking the file, or 0 if it is not a tar archive. */
+int bld_copy_unpack(const struct bld_copy_options *o, int fd, struct sw_error *err) SW_MUST_CHECK;

@@ -1,14 +1,31 @@
-/** Downloads the URLs in a Dockerfile's ADD instructions. */
+/** Downloads the URLs in a Dockerfile's ADD instructions into the pool. */
 #pragma once
 
+#include "base/digest.h"
 #include "base/error.h"
 
 #include <stdatomic.h>
-#include <stddef.h>
+
+struct bld_fetch_request {
+	const char *url;
+	const char *checksum;      /* the expected SHA-256 in hexadecimal, or NULL */
+	const char *authorization; /* the value of that header, or NULL */
+	const char *pool_dir;
+	uint64_t max_bytes;
+	bool no_cache;
+	const atomic_bool *cancel;
+};
+
+struct bld_download {
+	uint64_t size;
+	int64_t mtime; /* from Last-Modified, or 0 */
+	char digest[SW_SHA256_HEX_SIZE];
+	char etag[255]; /* may be empty */
+};
 
 /**
- * Downloads the file at `url` into memory. Fails if the file is larger than `max_bytes`. Blocks
- * until the download ends or *cancel is set. The caller frees *ret.
+ * Opens the file at the URL. An earlier download is used if it has the checksum, or else if the
+ * server confirms its ETag. Blocks until the download ends or *cancel is set.
  */
-int bld_fetch(const char *url, size_t max_bytes, const atomic_bool *cancel, char **ret,
-	      size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+int bld_fetch(const struct bld_fetch_request *request, struct bld_download *ret, int *ret_fd,
+	      struct sw_error *err) SW_MUST_CHECK;

@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/process.h"
 #include "base/str.h"
 #include "base/utf8.h"
 #include "proto/msg_json.h"
@@ -62,12 +63,26 @@ static char **clone_list(char *const *list)
 	return copy;
 }
 
+static const char *image_env_get(const struct bld_image *image, const char *name);
+static void image_env_set(struct bld_image *image, const char *name, const char *value);
+
 /* As in BuildKit, a stage inherits both the image and the ARGs of its base stage. */
 void bld_image_clone(struct bld_image *to, const struct bld_image *from)
 {
 	*to = (struct bld_image){.oci_config = json_deep_copy(from->oci_config),
 				 .layers = clone_list(from->layers),
 				 .arg_vars = clone_list(from->arg_vars)};
+	if (image_env_get(to, "PATH") == NULL)
+		image_env_set(to, "PATH", DEFAULT_PATH);
+}
+
+void bld_image_set_platform(struct bld_image *image, const struct bld_platform *platform)
+{
+	json_object_set_new(image->oci_config, "architecture", json_string(platform->arch));
+	if (*platform->variant != 0)
+		json_object_set_new(image->oci_config, "variant", json_string(platform->variant));
+	else
+		json_object_del(image->oci_config, "variant");
 }
 
 void bld_image_fini(struct bld_image *image)
@@ -143,10 +158,8 @@ static const char *image_env_get(const struct bld_image *image, const char *name
 const char *bld_image_get_var(void *ctx, const char *name)
 {
 	struct bld_image *image = ctx;
-	const char *value = image_env_get(image, name);
+	const char *value = bld_env_get(image->arg_vars, name) ?: image_env_get(image, name);
 
-	if (value == NULL)
-		value = bld_env_get(image->arg_vars, name);
 	if (value == NULL && sw_strv_len(image->unset_vars) < UNSET_VARS_MAX)
 		image->unset_vars = sw_strv_add(image->unset_vars, name);
 	return value;
@@ -164,8 +177,7 @@ char **bld_image_env(const struct bld_image *image)
 	for (char **arg = image->arg_vars; arg != NULL && *arg != NULL; arg++) {
 		sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "="));
 
-		if (bld_env_get(env, name) == NULL)
-			env = sw_strv_add(env, *arg);
+		bld_env_set(&env, name, *arg + strlen(name) + 1);
 	}
 	if (bld_env_get(env, "PATH") == NULL)
 		env = sw_strv_add(env, "PATH=" DEFAULT_PATH);
@@ -245,15 +257,13 @@ static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
 	return object;
 }
 
-static int set_env(struct apply_ctx *a, const char *name, const char *value)
+static void image_env_set(struct bld_image *image, const char *name, const char *value)
 {
-	json_t *config = bld_image_get_run_config(a->image), *env = json_object_get(config, "Env"),
+	json_t *config = bld_image_get_run_config(image), *env = json_object_get(config, "Env"),
 	       *entry;
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
 	size_t k, name_len = strlen(name);
 
-	if (sw_utf8_check_variable(text, a->err) < 0)
-		return sw_wrap(a->err, "ENV");
 	if (!json_is_array(env)) {
 		env = json_array();
 		json_object_set_new(config, "Env", env);
@@ -264,10 +274,21 @@ static int set_env(struct apply_ctx *a, const char *name, const char *value)
 		if (existing != NULL && strncmp(existing, name, name_len) == 0 &&
 		    existing[name_len] == '=') {
 			json_array_set_new(env, k, json_string(text));
-			return 0;
+			return;
 		}
 	}
 	json_array_append_new(env, json_string(text));
+}
+
+static int set_env(struct apply_ctx *a, const char *name, const char *value)
+{
+	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
+
+	if (sw_utf8_check_variable(text, a->err) < 0)
+		return sw_wrap(a->err, "ENV");
+	image_env_set(a->image, name, value);
+	if (bld_env_get(a->image->arg_vars, name) != NULL) /* or else that ARG would hide it */
+		bld_env_set(&a->image->arg_vars, name, value);
 	return 0;
 }
 
@@ -382,9 +403,10 @@ static int apply_healthcheck(struct apply_ctx *a)
 	return 0;
 }
 
-/* Exposes a port or a range, such as "80", "80/tcp" or "8000-8010/udp". */
-static int expose_port_range(struct apply_ctx *a, const char *text)
+/* Exposes a port or a range, such as "80", "80/tcp" or "8000-8010/udp". A host's port is ignored. */
+static int expose_port_range(struct apply_ctx *a, const char *mapping)
 {
+	const char *colon = strrchr(mapping, ':'), *text = colon != NULL ? colon + 1 : mapping;
 	size_t range_len = strcspn(text, "/");
 	const char *proto = text[range_len] == '/' ? text + range_len + 1 : "tcp";
 	sw_autofree char *range = sw_strndup(text, range_len);
@@ -457,9 +479,8 @@ static int apply_single_value(struct apply_ctx *a)
 		return 0;
 	}
 	rc = expand_word(a, a->instr->node->args[0], &value);
-	if (rc == 0 && *value == 0)
-		rc = sw_fail(a->err, SW_EINVAL, "%s: the value is empty",
-			     bld_instr_kind_name(a->instr->kind));
+	if (rc == 0 && a->instr->kind == BLD_STOPSIGNAL && sw_signal_number(value) == 0)
+		rc = sw_fail(a->err, SW_EINVAL, "STOPSIGNAL: invalid signal: \"%.40s\"", value);
 	if (rc == 0)
 		json_object_set_new(config, a->instr->kind == BLD_USER ? "User" : "StopSignal",
 				    json_string(value));

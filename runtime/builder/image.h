@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "runtime/builder/front/platform.h"
 #include "runtime/builder/front/program.h"
 
 #include <jansson.h>
@@ -22,15 +23,18 @@ struct bld_image {
  */
 int bld_image_init(struct bld_image *image, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err) SW_MUST_CHECK;
+/** Begins a stage that is based on `from`. */
 void bld_image_clone(struct bld_image *to, const struct bld_image *from);
 void bld_image_fini(struct bld_image *image);
+void bld_image_set_platform(struct bld_image *image, const struct bld_platform *platform);
 
 /** Returns the document's "config" object, which holds the settings for running the image. */
 json_t *bld_image_get_run_config(const struct bld_image *image);
 /** Returns a string field of the "config" object, or "" if the field is missing. */
 const char *bld_image_get_run_config_string(const struct bld_image *image, const char *key);
 /**
- * Looks up a variable in the image's environment, then in the ARGs. If the variable is unset, adds
+ * Looks up a variable that ENV or ARG has set; as in BuildKit, the later one wins.
+ * If the variable is unset, adds
  * its name to `unset_vars` and returns NULL. This function is the callback for variable expansion;
  * `ctx` must point to a struct bld_image.
  */

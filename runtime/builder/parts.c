@@ -1,92 +1,102 @@
-#include "runtime/builder/parts.h"
+/* Divides a large selection so that files which change together are in the same part. */
+#include "runtime/builder/selection.h"
 
-#include "base/id.h"
 #include "base/mem.h"
-#include "base/path.h"
 #include "base/str.h"
-#include "runtime/builder/context_internal.h"
-#include "runtime/builder/front/glob.h"
 
-#include <string.h>
-#include <sys/stat.h>
+enum {
+	MANY_ENTRIES = 5000,
+	ENTRY_WEIGHT = 8000, /* creating an entry takes about as long as copying this many bytes */
+	OWN_PART_DIVISOR = 32, /* a layer with this fraction of the weight gets a part of its own */
+};
 
-static size_t parent_length(const char *path)
+static uint64_t weigh_item(const struct bld_item *item)
 {
-	const char *slash = strrchr(path, '/');
-
-	return slash != NULL ? (size_t)(slash - path) : 0;
+	return ENTRY_WEIGHT + item->node->size;
 }
 
-/* Returns NULL at the top, and for a directory that the client did not list. */
-static const struct entry *parent_of(const struct bld_context *c, const struct entry *e)
+static uint64_t weigh(const struct bld_selection *s)
 {
-	sw_autofree char *path = sw_strndup(e->path, parent_length(e->path));
+	uint64_t weight = 0;
 
-	return context_find_entry(c, path);
+	for (size_t i = 0; i < s->n_items; i++)
+		weight += weigh_item(&s->items[i]);
+	return weight;
 }
 
-/* Sets the part's bit for the entry, and for the directories that lead to it. */
-static void add_to_part(const struct bld_context *c, const struct entry *e, uint32_t bit,
-			uint32_t *bits)
+bool bld_selection_is_large(const struct bld_selection *s)
 {
-	for (; e != NULL && (bits[e - c->entries] & bit) == 0; e = parent_of(c, e))
-		bits[e - c->entries] |= bit;
+	return weigh(s) >= (uint64_t)MANY_ENTRIES * ENTRY_WEIGHT;
 }
 
-static bool is_plain_directory(const struct bld_context *c, const char *path)
+/* Nothing says which files of a context will change, so its directories are spread evenly. */
+static void assign_by_directory(const struct bld_selection *s, uint8_t *part_of_item)
 {
-	const struct entry *e = context_find_entry(c, path);
+	for (size_t i = 1; i < s->n_items; i++) {
+		const struct bld_node *node = s->items[i].node;
+		sw_autofree char *dir =
+			bld_node_path(S_ISDIR(node->mode) ? node : node->parent, NULL);
 
-	return *path == 0 || (e != NULL && S_ISDIR(e->mode) && !bld_glob_has_wildcard(path));
-}
-
-static struct bld_context *select_part(const struct bld_context *c, const uint32_t *bits,
-				       uint32_t bit)
-{
-	struct bld_context *part = bld_context_new(c->pool_dir);
-
-	part->borrows_entries = true;
-	for (size_t i = 0; i < c->n_entries; i++) {
-		if ((bits[i] & bit) == 0)
-			continue;
-		sw_grow(part->entries, part->cap_entries, part->n_entries + 1);
-		part->entries[part->n_entries++] = c->entries[i];
+		part_of_item[i] = (uint8_t)(sw_hash_str(dir) % BLD_PARTS_MAX);
 	}
-	return part;
 }
 
-struct bld_parts bld_context_divide(const struct bld_context *c, const char *source)
+/* What one step made, such as the installed packages, changes only when that step runs again. */
+static void assign_by_layer(const struct bld_selection *s, uint8_t *part_of_item)
 {
-	sw_autofree char *absolute = sw_asprintf("/%s", source), *clean = sw_path_clean(absolute);
-	sw_autofree char *prefix = sw_asprintf("%s%s", clean + 1, clean[1] != 0 ? "/" : "");
-	sw_autofree uint32_t *bits = NULL;
-	struct bld_parts parts = {0};
-	size_t n_selected = 0;
-	uint32_t used = 0;
+	uint64_t weights[IMG_LAYERS_MAX] = {0}, threshold = weigh(s) / OWN_PART_DIVISOR;
+	uint8_t part_of_layer[IMG_LAYERS_MAX] = {0}, next = 0;
+	const uint8_t rest = BLD_PARTS_MAX - 1;
 
-	if (c->n_entries < BLD_PARTS_MIN_ENTRIES || !is_plain_directory(c, clean + 1))
-		return parts;
-	bits = sw_new_n(uint32_t, c->n_entries);
-	for (const struct entry *e = c->entries; e < c->entries + c->n_entries; e++) {
-		uint32_t bit;
+	for (size_t i = 1; i < s->n_items; i++)
+		weights[s->items[i].node->layer] += weigh_item(&s->items[i]);
+	for (size_t i = 0; i < s->tree->n_layers; i++)
+		part_of_layer[i] = weights[i] >= threshold && next < rest ? next++ : rest;
+	for (size_t i = 1; i < s->n_items; i++)
+		part_of_item[i] = part_of_layer[s->items[i].node->layer];
+}
 
-		if (sw_skip_prefix(e->path, prefix) == NULL)
-			continue;
-		bit = 1U << sw_hash(e->path,
-				    S_ISDIR(e->mode) ? strlen(e->path) : parent_length(e->path)) %
-				    BLD_N_PARTS;
-		add_to_part(c, e, bit, bits);
-		used |= bit;
-		n_selected++;
+static bool is_one_directory(const struct bld_selection *s)
+{
+	for (size_t i = 1; i < s->n_items; i++)
+		if (s->items[i].depth == 0)
+			return false;
+	return s->n_items > 1;
+}
+
+/* Numbers the parts without gaps, and gives each the directories that lead to its items. */
+static void mark_items(struct bld_selection *s, const uint8_t *part_of_item)
+{
+	sw_autofree uint16_t *parts_at_depth = sw_new_n(uint16_t, s->n_items + 1);
+	uint16_t bit_of_part[BLD_PARTS_MAX] = {0};
+
+	for (size_t i = 1; i < s->n_items; i++)
+		bit_of_part[part_of_item[i]] = 1;
+	s->n_parts = 0;
+	for (size_t i = 0; i < BLD_PARTS_MAX; i++)
+		if (bit_of_part[i] != 0)
+			bit_of_part[i] = (uint16_t)(1U << s->n_parts++);
+	for (size_t i = s->n_items; i-- > 0;) { /* a directory then comes after its contents */
+		struct bld_item *item = &s->items[i];
+
+		item->parts = parts_at_depth[item->depth + 1] | bit_of_part[part_of_item[i]];
+		parts_at_depth[item->depth + 1] = 0;
+		parts_at_depth[item->depth] |= item->parts;
 	}
-	for (unsigned i = 0; n_selected >= BLD_PARTS_MIN_ENTRIES && i < BLD_N_PARTS; i++)
-		if ((used & 1U << i) != 0)
-			parts.contexts[parts.n++] = select_part(c, bits, 1U << i);
-	return parts;
 }
 
-void bld_parts_fini(struct bld_parts *parts)
+void bld_selection_divide(struct bld_selection *s)
 {
-	while (parts->n > 0)
-		bld_context_free(parts->contexts[--parts->n]);
+	bool is_context = s->tree->context != NULL;
+	sw_autofree uint8_t *part_of_item = NULL;
+
+	if (!is_one_directory(s) || !bld_selection_is_large(s) ||
+	    (is_context && s->n_items <= MANY_ENTRIES))
+		return;
+	part_of_item = sw_alloc(s->n_items);
+	if (is_context)
+		assign_by_directory(s, part_of_item);
+	else
+		assign_by_layer(s, part_of_item);
+	mark_items(s, part_of_item);
 }

@@ -11,10 +11,12 @@
 #include "base/overlayfs.h"
 #include "base/rand.h"
 #include "base/str.h"
+#include "runtime/builder/front/links.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/openat2.h>
 #include <stdio.h>
 #include <sys/mount.h>
@@ -36,41 +38,71 @@ bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret)
 	return fd >= 0 && fstat(fd, ret) == 0;
 }
 
-int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
-		     struct sw_error *err)
+static int read_link(void *root, const char *path, char **ret, struct sw_error *err)
 {
-	sw_autofree char *prefix = sw_strdup(path);
-	sw_autoclose int parent_fd = bld_root_openat(r, "/", O_PATH | O_DIRECTORY);
+	sw_autoclose int fd = bld_root_openat(root, path, O_PATH | O_NOFOLLOW);
+	char target[PATH_MAX];
+	ssize_t n = fd >= 0 ? readlinkat(fd, "", target, sizeof target) : -1;
 
-	for (char *component = prefix; parent_fd >= 0 && *component != 0;) {
-		char *end = strchrnul(component, '/');
-		char separator = *end;
-		sw_autoclose int fd = -1;
+	if (n >= 0)
+		*ret = sw_strndup(target, (size_t)n);
+	else if (errno != ENOENT && errno != ENOTDIR && errno != EINVAL)
+		return sw_fail_sys(err, errno, "can't look up /%.200s", path);
+	return 0;
+}
 
-		if (end == component) {
-			component++;
-			continue;
-		}
-		*end = 0;
-		fd = bld_root_openat(r, prefix, O_PATH | O_DIRECTORY);
-		if (fd < 0 && errno == ENOENT && mkdirat(parent_fd, component, 0755) == 0) {
-			fd = openat(parent_fd, component,
-				    O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-			if (fd >= 0 && (uid != 0 || gid != 0) &&
-			    fchownat(fd, "", uid, gid, AT_EMPTY_PATH) < 0)
-				return sw_fail_sys(err, errno, "can't change the owner of %s",
-						   prefix);
-		}
-		if (fd < 0)
-			return sw_fail_sys(err, errno, "can't open or create directory %s", prefix);
-		close(parent_fd);
-		parent_fd = take_fd(&fd);
-		*end = separator;
-		component = end;
-	}
+int bld_root_follow(const struct bld_root *r, const char *path, char **ret, struct sw_error *err)
+{
+	return bld_follow_links(path, read_link, (void *)r, ret, err);
+}
+
+/* Whatever this process's umask is. The setgid bit is inherited as usual. */
+static bool make_dir(int parent_fd, const char *name, mode_t mode, const struct bld_owner *owner)
+{
+	struct stat st;
+
+	return mkdirat(parent_fd, name, mode) == 0 && fstatat(parent_fd, name, &st, 0) == 0 &&
+	       fchmodat(parent_fd, name, mode | (st.st_mode & S_ISGID), 0) == 0 &&
+	       (!owner->is_set || fchownat(parent_fd, name, owner->uid, owner->gid, 0) == 0);
+}
+
+int bld_root_mkdir_p(const struct bld_root *r, const char *path, mode_t mode,
+		     const struct bld_owner *owner, int *ret_fd, struct sw_error *err)
+{
+	const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+	sw_autoclose int parent_fd = openat(r->fd, ".", flags);
+	sw_autofree char *real_path = NULL;
+
 	if (parent_fd < 0)
 		return sw_fail_sys(err, errno, "can't open the root directory");
+	if (bld_root_follow(r, path, &real_path, err) != 0)
+		return err->code;
+	for (const char *rest = real_path; *rest != 0; rest += *rest == '/') {
+		sw_autofree char *name = sw_strndup(rest, strcspn(rest, "/"));
+		int fd = openat(parent_fd, name, flags);
+
+		rest += strlen(name);
+		if (fd < 0 && errno == ENOENT && make_dir(parent_fd, name, mode, owner))
+			fd = openat(parent_fd, name, flags);
+		if (fd < 0)
+			return sw_fail_sys(err, errno, "can't open or create directory /%.*s",
+					   (int)(rest - real_path), real_path);
+		close(parent_fd);
+		parent_fd = fd;
+	}
 	*ret_fd = take_fd(&parent_fd);
+	return 0;
+}
+
+int bld_host_path_of(int fd, char **ret, struct sw_error *err)
+{
+	sw_autofree char *fd_path = sw_asprintf("/proc/self/fd/%d", fd);
+	char path[PATH_MAX];
+	ssize_t n = readlink(fd_path, path, sizeof path);
+
+	if (n < 0)
+		return sw_fail_sys(err, errno, "can't resolve a path");
+	*ret = sw_strndup(path, (size_t)n);
 	return 0;
 }
 
@@ -115,6 +147,19 @@ static char *make_mount_point(const char *mounts_dir, struct sw_error *err)
 	return NULL;
 }
 
+/*
+ * Without "volatile" (Linux 5.10), each unmount would wait for all that anyone has written to the disk.
+ * The store syncs once, before it records the image.
+ */
+static int mount_without_syncs(const struct bld_root *r, const char *options)
+{
+	sw_autofree char *volatile_options = sw_asprintf("volatile,%s", options);
+
+	if (r->upper_dir != NULL && sw_overlayfs_mount(r->mount_point, 0, volatile_options) == 0)
+		return 0;
+	return sw_overlayfs_mount(r->mount_point, 0, options);
+}
+
 static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char *lower_dirs,
 			 struct sw_error *err)
 {
@@ -129,7 +174,7 @@ static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char 
 	if (r->mount_point == NULL)
 		return err->code;
 	r->path = sw_strdup(r->mount_point);
-	if (sw_overlayfs_mount(r->mount_point, 0, options) < 0) {
+	if (mount_without_syncs(r, options) < 0) {
 		int saved_errno = errno;
 
 		rmdir(r->mount_point);
@@ -182,12 +227,6 @@ int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *
 
 	return rc == 0 ? open_root(store, mounts_dir, sw_buf_str(&lower_dirs), writable, ret, err)
 		       : rc;
-}
-
-int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
-			       struct bld_root *ret, struct sw_error *err)
-{
-	return open_root(store, mounts_dir, dir, true, ret, err);
 }
 
 int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err)

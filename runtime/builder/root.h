@@ -29,11 +29,8 @@ struct bld_root {
  */
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Uses an existing directory as a root, without a mount. The caller must not write to it. */
+/** Uses an existing directory as a root, without a mount. */
 int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Mounts a writable overlay with `dir` as its lower layer. `dir` itself is never modified. */
-int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
-			       struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Unmounts the root. If `ret_upper_dir` is NULL, the upper directory is removed. Otherwise the
  * directory is kept, and its path is stored in *ret_upper_dir.
@@ -50,11 +47,24 @@ void bld_root_remove_leftovers(const char *mounts_dir);
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 /** Calls stat inside the root. Returns false on failure. */
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);
+/** Follows the links in `path`, even to a target that is missing. The caller frees *ret. */
+int bld_root_follow(const struct bld_root *r, const char *path, char **ret,
+		    struct sw_error *err) SW_MUST_CHECK;
+
+struct bld_owner {
+	bool is_set;
+	uid_t uid;
+	gid_t gid;
+};
+
 /**
- * Creates a directory and its parents if they are missing, with mode 0755 and the owner uid:gid.
- * Stores an O_PATH descriptor of the directory in *ret_fd.
+ * Creates a directory and its parents if they are missing, with this mode and owner. Stores an O_PATH
+ * descriptor of the directory in *ret_fd.
  */
-int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
+int bld_root_mkdir_p(const struct bld_root *r, const char *path, mode_t mode,
+		     const struct bld_owner *owner, int *ret_fd,
 		     struct sw_error *err) SW_MUST_CHECK;
+/** Sets *ret to the path on this host of an open file. The caller frees it. */
+int bld_host_path_of(int fd, char **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Returns the text of a file, or "" if the file can't be read. The caller frees the result. */
 char *bld_root_read_text(const struct bld_root *r, const char *path);

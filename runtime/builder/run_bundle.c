@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/build.h"
+#include "runtime/builder/priority.h"
 #include "runtime/builder/run.h"
 #include "runtime/container/apparmor.h"
 #include "runtime/container/driver.h"
@@ -15,6 +16,30 @@
 #include "runtime/image/manifest.h"
 
 enum { PIDS_MAX = 16384, RESOLV_CONF_MAX_BYTES = 64 << 10 };
+
+/* Compiling the system call filter takes longer than a short step, so all steps share the result. */
+static struct rt_seccomp_cache *seccomp_cache;
+
+static void create_seccomp_cache(void)
+{
+	seccomp_cache = rt_seccomp_cache_new();
+}
+
+static struct rt_seccomp_cache *get_seccomp_cache(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&once, create_seccomp_cache);
+	return seccomp_cache;
+}
+
+const char *run_hostname(const struct run *r)
+{
+	const char *name =
+		bld_env_get(r->step->build->options->build_args, "BUILDKIT_SANDBOX_HOSTNAME");
+
+	return sw_is_empty(name) ? "buildkitsandbox" : name;
+}
 
 static int write_bundle_file(const struct run *r, const char *name, const char *text, mode_t mode)
 {
@@ -36,7 +61,7 @@ static int write_script(struct run *r, const struct bld_root *root)
 		return 0;
 	rc = write_bundle_file(r, "script", r->script, 0755);
 	if (rc == 0)
-		run_mounts_add_bind(r, root, take_ptr(&path), "/dev/pipes/script",
+		run_mounts_add_bind(r, root, take_ptr(&path), r->argv[0],
 				    /* read_only */ true);
 	return rc;
 }
@@ -48,6 +73,9 @@ static int write_script(struct run *r, const struct bld_root *root)
 static void fill_task_spec(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *container,
 			   Pb__Resources *limits, Pb__Mount *mounts, Pb__Mount **mount_ptrs)
 {
+	static char *unset_variables[] = {"HOSTNAME"}, *tmpfs_options[] = {"exec"};
+	static char *all_capabilities[] = {"ALL"}, *no_new_privileges[] = {"no-new-privileges"};
+
 	pb__task_spec__init(task);
 	pb__container_spec__init(container);
 	pb__resources__init(limits);
@@ -56,6 +84,15 @@ static void fill_task_spec(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec 
 	limits->memory = r->step->build->options->memory;
 	limits->nano_cpus = r->step->build->options->nano_cpus;
 	limits->pids = PIDS_MAX;
+	priority_lower_in_spec(task);
+	container->env = unset_variables;
+	container->n_env = SW_COUNT(unset_variables);
+	if (r->is_unprivileged) {
+		container->cap_drop = all_capabilities;
+		container->n_cap_drop = SW_COUNT(all_capabilities);
+		container->security_opt = no_new_privileges;
+		container->n_security_opt = SW_COUNT(no_new_privileges);
+	}
 	container->entrypoint_set = true;
 	container->command_set = true;
 	container->entrypoint = r->argv;
@@ -70,6 +107,9 @@ static void fill_task_spec(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec 
 		mounts[k].type = PB__MOUNT_TYPE__MOUNT_TMPFS;
 		mounts[k].target = m->target;
 		mounts[k].tmpfs_size = m->size;
+		mounts[k].read_only = m->read_only;
+		mounts[k].tmpfs_options = tmpfs_options;
+		mounts[k].n_tmpfs_options = SW_COUNT(tmpfs_options);
 		mount_ptrs[container->n_mounts++] = &mounts[k];
 	}
 	container->mounts = mount_ptrs;
@@ -82,7 +122,6 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	sw_autofree char *passwd = bld_root_read_text(root, "/etc/passwd");
 	sw_autofree char *group = bld_root_read_text(root, "/etc/group");
 	sw_autofree char *json = NULL;
-	sw_autofree char *cgroup = sw_asprintf("%s/build-%s", s->build->host->cgroup_parent, r->id);
 	sw_autofree Pb__Mount *mounts = sw_new_n(Pb__Mount, r->n_mounts + 1);
 	sw_autofree Pb__Mount **mount_ptrs = sw_new_n(Pb__Mount *, r->n_mounts + 1);
 	struct img_config empty_config = {0};
@@ -91,13 +130,13 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	Pb__ContainerSpec container;
 	Pb__Resources limits;
 	struct rt_config_input input = {.id = r->id,
-					.hostname = "buildkitsandbox",
+					.hostname = run_hostname(r),
 					.task = &task,
 					.image_config = &empty_config,
 					.user = &user,
 					.rootfs = root->path,
 					.netns = netns,
-					.cgroup = cgroup,
+					.cgroup = r->cgroup,
 					.etc_dir = r->bundle_dir,
 					.has_hosts = true,
 					.has_resolv_conf = has_resolv_conf,
@@ -109,7 +148,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 					.host_caps = rt_host_caps(),
 					.host_open_files_limit = rt_host_open_files_limit(),
 					.apparmor_profile = rt_apparmor_profile(),
-					.seccomp_cache = rt_seccomp_cache_new()};
+					.seccomp_cache = get_seccomp_cache()};
 	int rc = rt_user_resolve(bld_image_get_run_config_string(s->image, "User"), NULL, passwd,
 				 group, &user, s->err);
 
@@ -118,7 +157,6 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 		rc = rt_generate_config_json(&input, &json, s->err);
 	if (rc == 0)
 		rc = write_bundle_file(r, "config.json", json, 0600);
-	rt_seccomp_cache_free(input.seccomp_cache);
 	rt_user_fini(&user);
 	return rc;
 }
@@ -126,7 +164,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 static int write_hosts(const struct run *r)
 {
 	sw_autofree char *text =
-		sw_strdup("127.0.0.1\tlocalhost buildkitsandbox\n::1\tlocalhost\n");
+		sw_asprintf("127.0.0.1\tlocalhost %s\n::1\tlocalhost\n", run_hostname(r));
 
 	for (char *const *host = r->step->build->options->extra_hosts;
 	     host != NULL && *host != NULL; host++) {
@@ -143,7 +181,7 @@ int run_bundle_write(struct run *r, const struct bld_root *root)
 {
 	/* `netns` is a namespace's path, "none" for a new namespace, or "" for the host's. */
 	const char *netns = "none", *resolv_conf = "";
-	sw_autofree char *host_resolv_conf = NULL;
+	sw_autofree char *host_resolv_conf = NULL, *hostname = sw_asprintf("%s\n", run_hostname(r));
 	int rc = 0;
 
 	if (sw_streq(r->network, "host"))
@@ -160,7 +198,7 @@ int run_bundle_write(struct run *r, const struct bld_root *root)
 	if (rc == 0)
 		rc = write_script(r, root);
 	if (rc == 0)
-		rc = write_bundle_file(r, "hostname", "buildkitsandbox\n", 0644);
+		rc = write_bundle_file(r, "hostname", hostname, 0644);
 	if (rc == 0)
 		rc = write_hosts(r);
 	if (rc == 0 && *resolv_conf != 0)

@@ -6,15 +6,18 @@
 #include "base/path.h"
 #include "runtime/builder/run.h"
 
+#include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/portable.h"
 #include "base/rand.h"
 #include "base/str.h"
 #include "base/units.h"
 #include "runtime/builder/build.h"
 #include "runtime/builder/caches.h"
-#include "runtime/builder/front/glob.h"
+#include "runtime/builder/copy.h"
 #include "runtime/builder/source.h"
+#include "runtime/builder/ssh_socket.h"
 #include "runtime/container/spec.h"
 
 #include <errno.h>
@@ -25,6 +28,8 @@
 #include <sys/stat.h>
 
 enum { CACHE_RETRY_MS = 20 };
+
+static const char *const types[] = {"bind", "cache", "tmpfs", "secret", "ssh"};
 
 struct run_temp_mount_point {
 	char *path;
@@ -46,6 +51,7 @@ static void mount_fini(struct run_mount *m)
 	free(m->id);
 	free(m->env_name);
 	free(m->from);
+	source_files_fini(&m->files);
 	*m = (struct run_mount){0};
 }
 
@@ -56,9 +62,9 @@ static int fail_invalid_mount(struct step *s, const char *subject, const char *p
 
 static int parse_bool(struct step *s, const char *key, const char *value, bool *ret)
 {
-	if (*value == 0 || sw_streq(value, "true") || sw_streq(value, "1"))
+	if (*value == 0 || strcasecmp(value, "true") == 0 || sw_streq(value, "1"))
 		*ret = true;
-	else if (sw_streq(value, "false") || sw_streq(value, "0"))
+	else if (strcasecmp(value, "false") == 0 || sw_streq(value, "0"))
 		*ret = false;
 	else
 		return sw_fail(s->err, SW_EINVAL, "RUN --mount: \"%s\" must be true or false", key);
@@ -92,20 +98,16 @@ static int parse_size(struct step *s, const char *value, uint64_t *ret)
 
 static int parse_type(struct step *s, const char *value, struct run_mount *m)
 {
-	static const char *const types[] = {"bind", "cache", "tmpfs", "secret"};
-
 	for (size_t k = 0; k < SW_COUNT(types); k++) {
-		if (sw_streq(types[k], value)) {
+		if (strcasecmp(types[k], value) == 0) {
 			m->type = (__typeof__(m->type))k;
 			return 0;
 		}
 	}
-	if (sw_streq(value, "ssh"))
-		return sw_fail(s->err, SW_EUNSUPP,
-			       "RUN --mount=type=ssh is not supported: use a secret");
-	return sw_fail(s->err, SW_EINVAL,
-		       "unsupported mount type \"%.40s\": expected bind, cache, tmpfs or secret",
-		       value);
+	return sw_fail(
+		s->err, SW_EINVAL,
+		"unsupported mount type \"%.40s\": expected bind, cache, tmpfs, secret or ssh",
+		value);
 }
 
 static int parse_sharing(struct step *s, const char *value, struct run_mount *m)
@@ -114,7 +116,7 @@ static int parse_sharing(struct step *s, const char *value, struct run_mount *m)
 		[BLD_SHARED] = "shared", [BLD_PRIVATE] = "private", [BLD_LOCKED] = "locked"};
 
 	for (size_t k = 0; k < SW_COUNT(names); k++) {
-		if (sw_streq(names[k], value)) {
+		if (strcasecmp(names[k], value) == 0) {
 			m->sharing = (enum bld_sharing)k;
 			return 0;
 		}
@@ -173,11 +175,26 @@ static int parse_option(struct step *s, const char *key, const char *value, stru
 	return sw_fail(s->err, SW_EINVAL, "RUN --mount: unexpected key '%.60s'", key);
 }
 
-/* Checks the mount's target and makes it absolute. Also fills in the defaults of a secret mount. */
-static int normalize_mount(struct step *s, struct run_mount *m)
+static void set_ssh_defaults(const struct run *r, struct run_mount *m)
 {
+	size_t n_earlier = 0;
+
+	for (size_t k = 0; k < r->n_mounts; k++)
+		n_earlier += r->mounts[k].type == MOUNT_SSH;
+	if (sw_is_empty(m->id))
+		replace_string(&m->id, "default");
+	if (m->target == NULL)
+		m->target = sw_asprintf("/run/buildkit/ssh_agent.%zu", n_earlier);
+}
+
+/* Checks the mount's target and makes it absolute. Also fills in the defaults. */
+static int normalize_mount(const struct run *r, struct run_mount *m)
+{
+	struct step *s = r->step;
 	sw_autofree char *path = NULL;
 
+	if (m->type == MOUNT_SSH)
+		set_ssh_defaults(r, m);
 	if (m->type == MOUNT_SECRET) {
 		if (m->id == NULL && m->source != NULL)
 			m->id = sw_strdup(m->source);
@@ -188,7 +205,7 @@ static int normalize_mount(struct step *s, struct run_mount *m)
 		if (m->id == NULL)
 			return fail_invalid_mount(s, "a secret", "needs an id or a target");
 		if (m->target == NULL && m->env_name == NULL)
-			m->target = sw_asprintf("/run/secrets/%s", m->id);
+			m->target = sw_asprintf("/run/secrets/%s", sw_basename(m->id));
 	}
 	if (m->target == NULL && m->type != MOUNT_SECRET)
 		return fail_invalid_mount(s, "the target", "is missing");
@@ -201,8 +218,9 @@ static int normalize_mount(struct step *s, struct run_mount *m)
 	return 0;
 }
 
-static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
+int run_mounts_add(struct run *r, const char *text)
 {
+	struct step *s = r->step;
 	sw_autofree char *word = NULL;
 	struct run_mount m = {.type = MOUNT_BIND};
 	char **options;
@@ -224,14 +242,18 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 	}
 	sw_strv_free(options);
 	if (rc == 0)
-		rc = normalize_mount(s, &m);
+		rc = normalize_mount(r, &m);
 	if (m.type == MOUNT_BIND && !access_mode_given)
 		m.read_only = true;
-	if (rc < 0)
+	if (rc < 0) {
 		mount_fini(&m);
-	else
-		*ret = m;
-	return rc;
+		return rc;
+	}
+	if (m.type == MOUNT_SSH && bld_env_get(r->env, "SSH_AUTH_SOCK") == NULL)
+		bld_env_set(&r->env, "SSH_AUTH_SOCK", m.target);
+	r->mounts = sw_realloc(r->mounts, sizeof m * (r->n_mounts + 1));
+	r->mounts[r->n_mounts++] = m;
+	return 0;
 }
 
 int run_mounts_parse(struct run *r)
@@ -241,49 +263,64 @@ int run_mounts_parse(struct run *r)
 
 	for (size_t k = 0; rc == 0 && (text = bld_instr_nth_flag_value(r->step->instr,
 								       BLD_FLAG_MOUNT, k)) != NULL;
-	     k++) {
-		r->mounts = sw_realloc(r->mounts, sizeof *r->mounts * (r->n_mounts + 1));
-		rc = parse_mount(r->step, text, &r->mounts[r->n_mounts]);
-		r->n_mounts += rc == 0;
-	}
+	     k++)
+		rc = run_mounts_add(r, text);
 	return rc;
 }
 
 /* ---- the step's key in the build cache ---- */
 
-/* Returns the ID of the directory that a type=cache mount uses. */
-static const char *cache_id(const struct run_mount *m)
+static bool has_files(const struct run_mount *m)
 {
-	return m->id != NULL ? m->id : m->target;
+	return m->type == MOUNT_BIND || (m->type == MOUNT_CACHE && !sw_is_empty(m->from));
 }
 
-static int add_mount_to_cache_key(struct run *r, const struct run_mount *m)
+static bool has_owner_or_mode(const struct run_mount *m)
 {
-	static const char *const types[] = {"bind", "cache", "tmpfs", "secret"};
-	struct source src;
-	char hex[65] = "", options[120];
-	int rc;
+	return m->uid != 0 || m->gid != 0 || m->mode_given;
+}
 
+/* As in BuildKit, mounts share a cache only if it would start out the same for them. */
+static void qualify_cache_id(const struct run *r, struct run_mount *m)
+{
+	const char *space =
+		bld_env_get(r->step->build->options->build_args, "BUILDKIT_CACHE_MOUNT_NS");
+	sw_auto(sw_buf) struct sw_buf id = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES);
+
+	sw_buf_add_str(&id, sw_is_empty(m->id) ? m->target : m->id);
+	if (!sw_is_empty(space))
+		sw_buf_addf(&id, " in %s", space);
+	if (has_owner_or_mode(m))
+		sw_buf_addf(&id, " of %u:%u with mode %o", m->uid, m->gid,
+			    m->mode_given ? m->mode : 0755);
+	if (has_files(m))
+		sw_buf_addf(&id, " from %s", m->files.summary.digests[0]);
+	replace_string(&m->id, sw_buf_str(&id));
+}
+
+static int add_mount_to_cache_key(struct run *r, struct run_mount *m)
+{
+	struct step *s = r->step;
+	char options[120];
+	int rc = 0;
+
+	if (has_files(m)) {
+		m->files.query = (struct bld_query){.pattern = m->source ?: "/", .is_mount = true};
+		rc = source_find(s, m->from ?: "", &m->files.source)
+			     ?: source_files_summarize(s, &m->files);
+		step_cache_key_add(s, "source", m->files.query.pattern);
+		step_cache_key_add(s, "content", m->files.summary.digests[0]);
+		source_files_fini(&m->files); /* the command may run for long */
+	}
+	if (m->type == MOUNT_CACHE)
+		qualify_cache_id(r, m);
 	snprintf(options, sizeof options, "%d %d %u:%u %d %o %llu", m->read_only, m->required,
 		 m->uid, m->gid, m->mode_given, m->mode, (unsigned long long)m->size);
-	step_cache_key_add(r->step, "mount", types[m->type]);
-	step_cache_key_add(r->step, "options", options);
-	step_cache_key_add(r->step, "target", m->target != NULL ? m->target : "");
-	step_cache_key_add(r->step, "env", m->env_name != NULL ? m->env_name : "");
-	if (m->type == MOUNT_SECRET)
-		step_cache_key_add(r->step, "secret", m->id);
-	if (m->type == MOUNT_CACHE)
-		step_cache_key_add(r->step, "cache", cache_id(m));
-	if (m->type != MOUNT_BIND)
-		return 0;
-	rc = source_find(r->step, m->from != NULL ? m->from : "", &src);
-	if (rc < 0)
-		return rc;
-	rc = source_compute_digest(r->step, &src, m->source != NULL ? m->source : "/",
-				   /* globstar */ false, NULL, hex);
-	step_cache_key_add(r->step, "source", m->source != NULL ? m->source : "/");
-	step_cache_key_add(r->step, "content", hex);
-	source_fini(&src);
+	step_cache_key_add(s, "mount", types[m->type]);
+	step_cache_key_add(s, "options", options);
+	step_cache_key_add(s, "target", m->target ?: "");
+	step_cache_key_add(s, "env", m->env_name ?: "");
+	step_cache_key_add(s, "id", m->id ?: "");
 	return rc;
 }
 
@@ -379,40 +416,49 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 		(struct rt_mount){owned_source, sw_strdup(target), read_only, NULL};
 }
 
-/*
- * Adds a type=bind mount. The path m->source is resolved inside the stage, image or build context
- * named by m->from, so that a symbolic link can't expose files on the host.
- */
-static int bind_from_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
+/* Copies the mount's files to `dest` in the host's directory `dir`. */
+static int copy_files(struct step *s, struct run_mount *m, const char *dir, const char *dest)
+{
+	struct bld_root to = {.fd = -1};
+	const struct bld_copy_options options = {
+		.to = &to, .dest = dest, .cancel = s->build->host->cancel};
+	int rc = source_files_select(s, &m->files) ?: bld_root_open_dir(dir, &to, s->err);
+
+	if (rc == 0)
+		rc = bld_copy_selection(&options, &m->files.selection, 0, s->err);
+	bld_root_close(&to, NULL);
+	source_files_fini(&m->files);
+	return rc;
+}
+
+/* Hard links into the pool would be cheaper, but equal files would then be one file with one time. */
+static int bind_context(struct run *r, const struct bld_root *root, struct run_mount *m)
 {
 	struct step *s = r->step;
-	struct bld_root *source_root;
-	struct source src;
-	sw_autoclose int fd = -1;
-	char fd_path[48], path[4096];
-	ssize_t n;
-	int rc = source_find(s, m->from != NULL ? m->from : "", &src);
+	int rc = img_store_create_tmp_dir(s->build->host->store, &m->copy_dir, s->err);
 
-	if (rc < 0)
-		return rc;
-	r->source_roots =
-		sw_realloc(r->source_roots, sizeof *r->source_roots * (r->n_source_roots + 1));
-	source_root = &r->source_roots[r->n_source_roots];
-	rc = source_open(s, &src, !m->read_only, source_root);
 	if (rc == 0)
-		r->n_source_roots++;
-	source_fini(&src);
-	if (rc < 0)
-		return rc;
-	fd = bld_root_openat(source_root, m->source != NULL ? m->source : "/", O_PATH);
-	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
-	n = fd >= 0 ? readlink(fd_path, path, sizeof path - 1) : -1;
-	if (n < 0)
-		return sw_fail(s->err, SW_ENOTFOUND, "RUN --mount: the source %s does not exist",
-			       m->source);
-	path[n] = 0;
-	run_mounts_add_bind(r, root, sw_strdup(path), m->target, m->read_only);
-	return 0;
+		rc = copy_files(s, m, m->copy_dir, "/files");
+	if (rc == 0)
+		run_mounts_add_bind(r, root, sw_asprintf("%s/files", m->copy_dir), m->target,
+				    m->read_only);
+	return rc;
+}
+
+/* The source is resolved inside the layers, so that a symbolic link can't expose the host's files. */
+static int bind_layers(struct run *r, const struct bld_root *root, struct run_mount *m)
+{
+	struct step *s = r->step;
+	sw_autofree char *source = sw_path_clean_absolute(m->files.query.pattern), *path = NULL;
+	int rc = bld_root_open(s->build->host->store, s->build->mounts_dir, m->files.source.layers,
+			       !m->read_only, &m->layers, s->err);
+
+	if (rc == 0)
+		rc = bld_root_follow(&m->layers, source, &path, s->err);
+	if (rc == 0)
+		run_mounts_add_bind(r, root, sw_asprintf("%s/%s", m->layers.path, path), m->target,
+				    m->read_only);
+	return rc;
 }
 
 /*
@@ -426,7 +472,7 @@ static int compare_cache_mounts(const void *a, const void *b)
 {
 	const struct run_mount *x = *(const struct run_mount *const *)a,
 			       *y = *(const struct run_mount *const *)b;
-	int cmp = strcmp(cache_id(x), cache_id(y));
+	int cmp = strcmp(x->id, y->id);
 
 	return cmp != 0 ? cmp : (int)y->sharing - (int)x->sharing;
 }
@@ -438,21 +484,21 @@ static int open_cache(struct run *r, const struct run_mount *m, struct run_cache
 	bool wait_reported = false;
 	int rc;
 
-	while ((rc = bld_cache_open(s->build->host->cache_dir, cache_id(m), m->sharing, &ret->dir,
+	while ((rc = bld_cache_open(s->build->host->cache_dir, m->id, m->sharing, &ret->dir,
 				    &ret->lock_fd, s->err)) == 1) {
 		if (step_is_canceled(s))
 			return sw_fail(s->err, SW_ECANCELED, "canceled");
 		if (!wait_reported) {
 			sw_autofree char *line = sw_asprintf(
 				"waiting for the cache named %s, which another step is using",
-				cache_id(m));
+				m->id);
 
 			step_emit_line(s, line);
 			wait_reported = true;
 		}
 		poll(NULL, 0, CACHE_RETRY_MS);
 	}
-	ret->id = cache_id(m);
+	ret->id = m->id;
 	return rc;
 }
 
@@ -471,7 +517,7 @@ static int open_caches(struct run *r)
 		qsort(sorted, n, sizeof *sorted, compare_cache_mounts);
 	r->caches = sw_new_n(struct run_cache, n + 1);
 	for (size_t k = 0; rc == 0 && k < n; k++) {
-		if (k > 0 && sw_streq(cache_id(sorted[k - 1]), cache_id(sorted[k])))
+		if (k > 0 && sw_streq(sorted[k - 1]->id, sorted[k]->id))
 			continue;
 		rc = open_cache(r, sorted[k], &r->caches[r->n_caches]);
 		r->n_caches += rc == 0;
@@ -479,35 +525,90 @@ static int open_caches(struct run *r)
 	return rc;
 }
 
-static int bind_cache(struct run *r, const struct bld_root *root, const struct run_mount *m)
+/* Whether the directory is as bld_cache_open created it. */
+static bool is_untouched(const char *dir)
+{
+	sw_autostrv char **names = NULL;
+	struct stat st;
+
+	return stat(dir, &st) == 0 && st.st_uid == 0 && st.st_gid == 0 &&
+	       (st.st_mode & 07022) == 0 && sw_list_dir(AT_FDCWD, dir, 0, &names) == 0;
+}
+
+/* Another step may be using the cache, so the files are written elsewhere and then moved in. */
+static int seed_cache(struct step *s, struct run_mount *m, const struct run_cache *c)
+{
+	sw_autostrv char **names = NULL;
+
+	if (img_store_create_tmp_dir(s->build->host->store, &m->copy_dir, s->err) != 0 ||
+	    copy_files(s, m, m->copy_dir, "/") != 0)
+		return s->err->code;
+	int rc = sw_list_dir(AT_FDCWD, m->copy_dir, SIZE_MAX, &names);
+
+	for (char **name = names; rc == 0 && *name != NULL; name++) {
+		sw_autofree char *path = sw_asprintf("%s/%s", m->copy_dir, *name);
+
+		if (renameat2(AT_FDCWD, path, c->lock_fd, *name, RENAME_NOREPLACE) < 0 &&
+		    errno != EEXIST)
+			rc = -errno;
+	}
+	return rc != 0 ? sw_fail_sys(s->err, -rc, "can't fill the cache %s", c->id) : 0;
+}
+
+static int set_up_cache(struct step *s, struct run_mount *m, const struct run_cache *c)
+{
+	struct stat st = {
+		.st_uid = m->uid, .st_gid = m->gid, .st_mode = m->mode_given ? m->mode : 0755};
+
+	if (has_files(m) && seed_cache(s, m, c) != 0)
+		return s->err->code;
+	if ((has_files(m) && !has_owner_or_mode(m) && stat(m->copy_dir, &st) < 0) ||
+	    chown(c->dir, st.st_uid, st.st_gid) < 0 || chmod(c->dir, st.st_mode & 07777) < 0)
+		return sw_fail_sys(s->err, errno, "can't set the owner and mode of cache %s",
+				   c->id);
+	return 0;
+}
+
+/* Only a new cache gets the mount's owner and mode. After that, they are the steps' to change. */
+static int bind_cache(struct run *r, const struct bld_root *root, struct run_mount *m)
 {
 	const struct run_cache *c = r->caches;
 
-	if (m->from != NULL)
-		step_emit_line(r->step,
-			       "warning: a cache mount ignores from= and source=, so a new "
-			       "cache starts empty");
-	while (!sw_streq(c->id, cache_id(m)))
+	while (!sw_streq(c->id, m->id))
 		c++;
-	if (chown(c->dir, m->uid, m->gid) < 0 || chmod(c->dir, m->mode_given ? m->mode : 0755) < 0)
-		return sw_fail_sys(r->step->err, errno, "can't set the owner and mode of cache %s",
-				   c->id);
+	if ((has_files(m) || has_owner_or_mode(m)) && is_untouched(c->dir) &&
+	    set_up_cache(r->step, m, c) != 0)
+		return r->step->err->code;
 	run_mounts_add_bind(r, root, sw_strdup(c->dir), m->target, m->read_only);
 	return 0;
 }
 
-static const struct bld_secret *find_secret(const struct build *b, const char *id)
+static int bind_ssh_agent(struct run *r, const struct bld_root *root, struct run_mount *m)
 {
-	for (size_t k = 0; k < b->options->n_secrets; k++)
-		if (sw_streq(b->options->secrets[k].id, id))
-			return &b->options->secrets[k];
-	return NULL;
+	struct step *s = r->step;
+	sw_autofree char *path = sw_asprintf("%s/ssh-%td", r->bundle_dir, m - r->mounts);
+
+	if (!sw_strv_has(s->build->options->ssh_ids, m->id)) {
+		if (m->required)
+			return sw_fail(s->err, SW_ENOTFOUND,
+				       "the ssh agent \"%s\" was not provided: use --ssh %s", m->id,
+				       m->id);
+		return 0;
+	}
+	if (ssh_socket_open(s->build->host, m->id, path, &m->socket, s->err) != 0)
+		return s->err->code;
+	if (chown(path, m->uid, m->gid) < 0 ||
+	    chmod(path, m->mode_given ? m->mode & 0777 : 0600) < 0)
+		return sw_fail_sys(s->err, errno,
+				   "can't set the owner and mode of the ssh agent's socket");
+	run_mounts_add_bind(r, root, take_ptr(&path), m->target, /* read_only */ true);
+	return 0;
 }
 
 static int bind_secret(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
 	struct step *s = r->step;
-	const struct bld_secret *secret = find_secret(s->build, m->id);
+	const struct bld_secret *secret = build_find_secret(s->build, m->id);
 	sw_autofree char *path = NULL, *value = NULL;
 	uint64_t random_id;
 	int rc;
@@ -543,11 +644,17 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 	record_standard_mount_points(r, root, has_resolv_conf);
 	rc = open_caches(r);
 	for (size_t k = 0; rc == 0 && k < r->n_mounts; k++) {
-		const struct run_mount *m = &r->mounts[k];
+		struct run_mount *m = &r->mounts[k];
 
 		switch (m->type) {
 		case MOUNT_BIND:
-			rc = bind_from_source(r, root, m);
+			if (m->files.source.is_from_client)
+				rc = bind_context(r, root, m);
+			else
+				rc = bind_layers(r, root, m);
+			break;
+		case MOUNT_SSH:
+			rc = bind_ssh_agent(r, root, m);
 			break;
 		case MOUNT_CACHE:
 			rc = bind_cache(r, root, m);
@@ -570,8 +677,15 @@ void run_mounts_release(struct run *r, const struct bld_root *root)
 		bld_cache_close(r->caches[k].lock_fd);
 		free(r->caches[k].dir);
 	}
-	for (size_t k = 0; k < r->n_source_roots; k++)
-		bld_root_close(&r->source_roots[k], NULL);
+	for (size_t k = 0; k < r->n_mounts; k++) {
+		struct run_mount *m = &r->mounts[k];
+
+		ssh_socket_close(take_ptr(&m->socket));
+		bld_root_close(&m->layers, NULL);
+		if (m->copy_dir != NULL)
+			img_store_remove_tmp_dir(m->copy_dir);
+		free(take_ptr(&m->copy_dir));
+	}
 }
 
 void run_mounts_fini(struct run *r)
@@ -587,6 +701,5 @@ void run_mounts_fini(struct run *r)
 	free(r->caches);
 	free(r->mounts);
 	free(r->binds);
-	free(r->source_roots);
 	free(r->temp_mount_points);
 }

@@ -8,9 +8,13 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "base/utf8.h"
+#include "proto/image_name.h"
 #include "runtime/builder/build.h"
 #include "runtime/builder/front/check.h"
+#include "runtime/builder/pool.h"
+#include "runtime/builder/source.h"
 #include "runtime/builder/stage.h"
+#include "runtime/builder/step.h"
 #include "runtime/container/rootfs.h"
 #include "runtime/image/manifest.h"
 #include "runtime/image/pack.h"
@@ -27,10 +31,64 @@ void build_emit_event(struct build *b, enum bld_event_kind kind, unsigned step_n
 
 const struct bld_named_context *build_find_named_context(const struct build *b, const char *name)
 {
-	for (size_t k = 0; k < b->options->n_named_contexts; k++)
-		if (strcasecmp(b->options->named_contexts[k].name, name) == 0)
+	sw_autofree char *full_name = image_full_name(name);
+
+	for (size_t k = 0; k < b->options->n_named_contexts; k++) {
+		sw_autofree char *other = image_full_name(b->options->named_contexts[k].name);
+
+		if (strcasecmp(other, full_name) == 0)
 			return &b->options->named_contexts[k];
+	}
 	return NULL;
+}
+
+const struct bld_secret *build_find_secret(const struct build *b, const char *id)
+{
+	for (size_t k = 0; k < b->options->n_secrets; k++)
+		if (sw_streq(b->options->secrets[k].id, id))
+			return &b->options->secrets[k];
+	return NULL;
+}
+
+char *build_read_secret_line(const struct build *b, const char *prefix, const char *suffix)
+{
+	sw_autofree char *id = sw_asprintf("%s%s", prefix, suffix);
+	const struct bld_secret *secret = build_find_secret(b, id);
+	char *line;
+
+	if (secret == NULL || secret->size == 0)
+		return NULL;
+	line = sw_strndup(secret->data, secret->size);
+	line[strcspn(line, "\r\n")] = 0;
+	return line;
+}
+
+const struct bld_image *build_find_input(struct build *b, const char *key)
+{
+	const struct bld_image *image;
+
+	pthread_mutex_lock(&b->lock);
+	image = sw_strmap_get(&b->inputs, key);
+	pthread_mutex_unlock(&b->lock);
+	return image;
+}
+
+const struct bld_image *build_keep_input(struct build *b, const char *key, struct bld_image *owned)
+{
+	pthread_mutex_lock(&b->lock);
+	if (sw_strmap_has(&b->inputs, key))
+		bld_image_fini(owned);
+	else
+		sw_strmap_set(&b->inputs, key, sw_memdup(owned, sizeof *owned));
+	pthread_mutex_unlock(&b->lock);
+	*owned = (struct bld_image){0};
+	return build_find_input(b, key);
+}
+
+static void free_input(void *image)
+{
+	bld_image_fini(image);
+	free(image);
 }
 
 static int format_manifest(struct build *b, const struct bld_image *image, const char *config,
@@ -84,6 +142,8 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 	if (b->source_date_rfc3339[0] != 0)
 		json_object_set_new(image->oci_config, "created",
 				    json_string(b->source_date_rfc3339));
+	if (b->target.is_explicit)
+		bld_image_set_platform(image, &b->target.platform);
 	config = bld_image_to_json(image);
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
@@ -112,30 +172,39 @@ static int find_target_stage(const struct build *b, size_t *ret, struct sw_error
 	return 0;
 }
 
-static void join_stage_threads(struct build *b)
+/* Goes through the target stage and those that it needs, from the beginning. */
+static int run_stages(struct build *b, size_t target, struct sw_error *err)
 {
+	int rc;
+
 	for (size_t k = 0; k < b->stage_defs.n_stages; k++) {
+		bld_image_fini(&b->stages[k].image);
+		b->stages[k] = (struct stage){.build = b, .index = k};
+	}
+	stage_start(b, target);
+	rc = stage_wait(b, target, err);
+	for (size_t k = b->stage_defs.n_stages; k-- > 0;) /* a stage may still start earlier ones */
 		if (b->stages[k].has_thread)
 			pthread_join(b->stages[k].thread, NULL);
-	}
+	if (!b->failed)
+		return rc;
+	*err = b->err; /* report the first failure, not its consequences */
+	return err->code;
 }
 
 static int build_target_stage(struct build *b, char **ret_id, struct sw_error *err)
 {
 	size_t target;
-	int rc = find_target_stage(b, &target, err);
+	int rc = find_target_stage(b, &target, err) ?: stage_resolve_global_args(b, err);
 
+	b->is_planning = true;
 	if (rc == 0)
-		rc = stage_resolve_global_args(b, err);
-	if (rc < 0)
-		return rc;
-	stage_start(b, target);
-	rc = stage_wait(b, target, err);
-	join_stage_threads(b);
-	if (rc < 0 && b->failed) { /* report the first failure, not its consequences */
-		*err = b->err;
-		rc = err->code;
-	}
+		rc = run_stages(b, target, err);
+	b->is_planning = false;
+	if (rc == 0 && b->host->receive_contexts != NULL)
+		rc = b->host->receive_contexts(b->host->ctx, b->wanted_paths, err);
+	if (rc == 0)
+		rc = run_stages(b, target, err);
 	if (rc == 0 && bld_warnings_are_errors(&b->dockerfile) && b->warnings.n_items > 0)
 		rc = sw_fail(err, SW_EINVAL,
 			     "the Dockerfile treats warnings as errors (check=error=true); "
@@ -173,6 +242,12 @@ static void build_fini(struct build *b)
 		img_store_unpin(b->host->store, *image_id);
 	if (b->secrets_dir != NULL)
 		(void)!sw_remove_tree(b->secrets_dir, &ignored);
+	for (size_t k = 0; k <= b->options->n_named_contexts; k++)
+		sw_strmap_fini(&b->wanted_paths[k], NULL);
+	sw_strmap_fini(&b->inputs, free_input);
+	free(b->wanted_paths);
+	free(b->fetched_dockerfile);
+	free(b->pool_dir);
 	free(b->secrets_dir);
 	free(b->mounts_dir);
 	free(b->stages);
@@ -191,9 +266,9 @@ static void emit_warnings(struct build *b)
 	for (size_t k = 0; k < b->warnings.n_items; k++) {
 		const struct bld_warning *w = &b->warnings.items[k];
 		sw_autofree char *text = sw_asprintf("%s: %s", w->rule, w->text);
-		sw_autofree char *diagnostic = bld_format_diagnostic(
-			b->options->dockerfile_name, b->options->dockerfile_text,
-			b->options->dockerfile_len, w->pos, text);
+		sw_autofree char *diagnostic =
+			bld_format_diagnostic(b->options->dockerfile_name, b->dockerfile_text,
+					      b->dockerfile_len, w->pos, text);
 
 		build_emit_event(b, BLD_EV_DIAGNOSTIC, 0, NULL, diagnostic, 0);
 	}
@@ -209,17 +284,46 @@ static void emit_error(struct build *b, struct sw_error *err)
 
 	if (b->err_pos.line == 0 || err->code == SW_ECANCELED)
 		return;
-	diagnostic = bld_format_diagnostic(b->options->dockerfile_name, b->options->dockerfile_text,
-					   b->options->dockerfile_len, b->err_pos, err->msg);
+	diagnostic = bld_format_diagnostic(b->options->dockerfile_name, b->dockerfile_text,
+					   b->dockerfile_len, b->err_pos, err->msg);
 	build_emit_event(b, BLD_EV_DIAGNOSTIC, 0, NULL, diagnostic, 0);
 	sw_wrap(err, "%s:%d", b->options->dockerfile_name, b->err_pos.line);
+}
+
+static int fetch_dockerfile(struct build *b, struct sw_error *err)
+{
+	const char *name = b->options->dockerfile_name;
+	struct bld_tree *tree = NULL;
+	struct source source;
+	int rc = source_find(&(struct step){.build = b, .err = err}, "", &source);
+
+	if (rc == 0)
+		rc = bld_tree_of_layers(b->host->store, source.layers, &tree, err);
+	if (rc == 0)
+		rc = bld_tree_read_text(tree, name, &b->fetched_dockerfile, err);
+	bld_tree_free(tree);
+	if (b->fetched_dockerfile == NULL)
+		return rc
+			       ?: sw_fail(err, SW_ENOTFOUND, "the repository has no file named %s",
+					  name);
+	b->dockerfile_text = b->fetched_dockerfile;
+	b->dockerfile_len = strlen(b->fetched_dockerfile);
+	return 0;
 }
 
 int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
 	      struct sw_error *err)
 {
+	const struct img_platform platform = img_platform_host();
+	struct bld_pool_user pool_user;
 	struct build b = {.host = host,
 			  .options = options,
+			  .dockerfile_text = options->dockerfile_text,
+			  .dockerfile_len = options->dockerfile_len,
+			  .pool_dir = sw_asprintf("%s/pool", img_store_dir(host->store)),
+			  .host_platform = bld_platform_of(platform.arch, platform.variant),
+			  .target.is_explicit = *options->platform != 0,
+			  .wanted_paths = sw_new_n(struct sw_strmap, options->n_named_contexts + 1),
 			  .n_free_step_slots = host->max_parallel_steps != 0
 						       ? host->max_parallel_steps
 						       : DEFAULT_PARALLEL_STEPS};
@@ -229,10 +333,15 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	pthread_cond_init(&b.step_or_stage_ended, NULL);
 	if (options->source_date_epoch != IMG_KEEP_TIMESTAMPS)
 		sw_time_rfc3339(options->source_date_epoch * 1000, b.source_date_rfc3339);
-	rc = create_dirs(&b, err);
+	bld_pool_enter(&pool_user);
+	rc = bld_platform_parse(options->platform, &b.host_platform, &b.target.platform, err);
 	if (rc == 0)
-		rc = bld_dockerfile_parse(options->dockerfile_text, options->dockerfile_len,
-					  &b.dockerfile, &b.err_pos, err);
+		rc = create_dirs(&b, err);
+	if (rc == 0 && b.dockerfile_text == NULL)
+		rc = fetch_dockerfile(&b, err);
+	if (rc == 0)
+		rc = bld_dockerfile_parse(b.dockerfile_text, b.dockerfile_len, &b.dockerfile,
+					  &b.err_pos, err);
 	if (rc == 0)
 		rc = bld_program_from_dockerfile(&b.dockerfile, &b.stage_defs, &b.err_pos, err);
 	if (rc == 0 && b.stage_defs.n_stages > STAGES_MAX)
@@ -240,13 +349,12 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	if (rc == 0) {
 		bld_check_dockerfile(&b.dockerfile, &b.stage_defs, &b.warnings);
 		b.stages = sw_new_n(struct stage, b.stage_defs.n_stages);
-		for (size_t k = 0; k < b.stage_defs.n_stages; k++)
-			b.stages[k] = (struct stage){.build = &b, .index = k};
 		rc = build_target_stage(&b, ret_id, err);
 		emit_warnings(&b);
 	}
 	if (rc < 0)
 		emit_error(&b, err);
 	build_fini(&b);
+	bld_pool_leave(&pool_user);
 	return rc;
 }

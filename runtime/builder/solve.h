@@ -3,12 +3,18 @@
  * its own thread. A step (one instruction) reuses a cached layer if there is one; otherwise, it
  * runs in a new overlay mount.
  *
+ * The stages are gone through twice. The first pass, the plan, changes no files: it loads the base
+ * images and expands the variables, and so learns which of the client's files the build reads.
+ *
  * A step's cache key is a digest of three things: the layers below the step, the instruction with
  * its variables expanded, and the content of the files that the step reads.
  */
 #pragma once
 
+#include "base/buf.h"
+#include "base/strmap.h"
 #include "runtime/builder/context.h"
+#include "runtime/builder/front/platform.h"
 #include "runtime/builder/front/program.h"
 
 #include <stdatomic.h>
@@ -51,6 +57,18 @@ struct bld_host {
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
 	int (*get_image)(void *ctx, const char *name, bool pull, struct img_image **ret,
 			 struct sw_error *err);
+	/** The same for another platform than this node's. If NULL, `get_image` is used. */
+	int (*get_foreign_image)(void *ctx, const char *name, const struct bld_platform *platform,
+				 bool pull, struct img_image **ret, struct sw_error *err);
+	/**
+	 * Is called once, after the plan, and sets the `context` members of the options. NULL if they
+	 * are set from the start. The keys of wanted[0] are patterns for the main context, and the
+	 * named contexts follow.
+	 */
+	int (*receive_contexts)(void *ctx, const struct sw_strmap *wanted, struct sw_error *err);
+	/** Sends `message` to one of the client's ssh agents, and replaces it with the reply. */
+	int (*ask_ssh_agent)(void *ctx, const char *id, struct sw_buf *message,
+			     struct sw_error *err);
 	/**
 	 * Provides the network for RUN steps: the path of a network namespace, and the text of
 	 * resolv.conf, which may be "".
@@ -64,13 +82,14 @@ struct bld_host {
 
 struct bld_named_context { /* --build-context */
 	const char *name;
-	struct bld_context *context; /* NULL if `image` is used instead */
+	struct bld_context *context; /* is used if the next two are empty or NULL */
 	const char *image;
+	const char *git;
 };
 
 struct bld_options {
 	const char *dockerfile_name; /* for messages */
-	const char *dockerfile_text;
+	const char *dockerfile_text; /* if NULL, the file of that name in `git_context` is read */
 	size_t dockerfile_len;       /* in bytes */
 	const char *target;          /* the stage to build, or "" for the last one */
 	char *const *build_args;     /* --build-arg, as NAME=value */
@@ -79,6 +98,8 @@ struct bld_options {
 	bool no_cache;               /* ignore cached steps */
 	bool pull;                   /* pull base images even if they are already in the store */
 	struct bld_context *context; /* the main build context */
+	const char *git_context;     /* unless empty or NULL, a repository that is used instead */
+	char *const *ssh_ids;        /* the agents that the client offers; may be NULL */
 	const struct bld_named_context *named_contexts;
 	size_t n_named_contexts;
 	const struct bld_secret *secrets;

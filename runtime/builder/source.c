@@ -1,124 +1,168 @@
-/*
- * Finds, opens and hashes sources. A source is the tree of files that COPY, ADD or RUN --mount
- * reads from: a build context, or the layers of a stage or an image.
- */
 #include "runtime/builder/source.h"
 
-#include "base/digest.h"
-#include "base/mem.h"
+#include "base/assert.h"
 #include "base/str.h"
 #include "runtime/builder/build.h"
-#include "runtime/builder/copy.h"
+#include "runtime/builder/front/links.h"
+#include "runtime/builder/git.h"
+#include "runtime/builder/pool.h"
 #include "runtime/builder/stage.h"
 #include "runtime/builder/step.h"
 
-static char **copy_strings(char *const *list)
+static int find_context(struct step *s, size_t index, const char *git_url, struct source *ret)
 {
-	char **out = NULL;
+	const char *keep =
+		bld_env_get(s->build->options->build_args, "BUILDKIT_CONTEXT_KEEP_GIT_DIR") ?: "";
 
-	for (; list != NULL && *list != NULL; list++)
-		out = sw_strv_add(out, *list);
-	return out;
+	if (!sw_is_empty(git_url))
+		return git_check_out(s, git_url, sw_streq(keep, "1") || sw_streq(keep, "true"),
+				     NULL, &ret->layers);
+	ret->is_from_client = true;
+	ret->context_index = index;
+	return 0;
 }
 
 int source_find(struct step *s, const char *name, struct source *ret)
 {
 	struct build *b = s->build;
-	const struct bld_named_context *named_context =
-		*name != 0 ? build_find_named_context(b, name) : NULL;
-	/* If `name` is an image, loading it is reported as a separate step. */
-	struct step image_step = {.build = b, .stage = s->stage, .err = s->err};
-	struct bld_image image = {0};
-	int stage_index, rc;
+	const struct bld_named_context *named;
+	const struct bld_image *image = NULL;
+	int index, rc;
 
 	*ret = (struct source){0};
-	if (*name == 0 || (named_context != NULL && named_context->context != NULL)) {
-		ret->context = *name == 0 ? b->options->context : named_context->context;
+	if (*name == 0)
+		return find_context(s, 0, b->options->git_context, ret);
+	named = build_find_named_context(b, name);
+	if (named != NULL && sw_is_empty(named->image))
+		return find_context(s, 1 + (size_t)(named - b->options->named_contexts), named->git,
+				    ret);
+	index = bld_stage_find(&b->stage_defs, name, s->stage->index);
+	if (named != NULL) {
+		rc = stage_load_image(s, named->image, &b->target, &image);
+	} else if (index >= 0) {
+		rc = stage_wait(b, (size_t)index, s->err);
+		image = &b->stages[index].image;
+	} else if (bld_stage_find(&b->stage_defs, name, SIZE_MAX) > (int)s->stage->index) {
+		return sw_fail(s->err, SW_EINVAL,
+			       "the stage \"%s\" must be defined before the one that reads from it",
+			       name);
+	} else if (sw_streq(name, "scratch")) {
 		return 0;
+	} else {
+		rc = stage_load_image(s, name, &b->target, &image);
 	}
-	/* Only the stages before s->stage are searched. */
-	stage_index =
-		named_context == NULL ? bld_stage_find(&b->stage_defs, name, s->stage->index) : -1;
-	if (stage_index >= 0) {
-		rc = stage_wait(b, (size_t)stage_index, s->err);
-		if (rc == 0)
-			ret->layers = copy_strings(b->stages[stage_index].image.layers);
-		return rc;
-	}
-	if (sw_streq(name, "scratch"))
-		return 0;
-	rc = stage_load_image(&image_step, named_context != NULL ? named_context->image : name,
-			      &image);
-	ret->layers = take_ptr(&image.layers);
-	bld_image_fini(&image);
+	if (rc == 0)
+		ret->layers = image->layers;
 	return rc;
 }
 
-void source_fini(struct source *src)
+void source_files_fini(struct source_files *f)
 {
-	sw_strv_free(src->layers);
-	*src = (struct source){0};
+	bld_selection_fini(&f->selection);
 }
 
-int source_open(struct step *s, const struct source *src, bool writable, struct bld_root *ret)
+int source_files_select(struct step *s, struct source_files *f)
 {
-	const char *context_dir = NULL;
+	const struct bld_options *options = s->build->options;
+	size_t index = f->source.context_index;
+	struct bld_tree *tree = NULL;
+	int rc = 0;
+
+	SW_ASSERT(!s->build->is_planning);
+	if (f->selection.tree != NULL)
+		return 0;
+	if (f->source.is_from_client)
+		tree = bld_tree_of_context(index == 0 ? options->context
+						      : options->named_contexts[index - 1].context);
+	else
+		rc = bld_tree_of_layers(s->build->host->store, f->source.layers, &tree, s->err);
+	if (rc == 0)
+		rc = bld_select(tree, &f->query, &f->selection, s->err);
+	if (rc == 0 && f->summary.n_parts != 0 && f->summary.n_parts != f->selection.n_parts)
+		rc = sw_fail(s->err, SW_ECORRUPT,
+			     "a cached layer has changed on disk: build with --no-cache");
+	return rc;
+}
+
+/* To the client, "**" spans directories. In a Dockerfile, it does only in the filter of --parents. */
+static char *pattern_for_client(const struct bld_query *q)
+{
+	const char *filter = q->pattern + strlen(q->pattern);
+
+	if (q->keep_parents)
+		filter = strstr(q->pattern, "/./") ?: q->pattern;
+	sw_autofree char *head = sw_strndup(q->pattern, (size_t)(filter - q->pattern));
+	sw_autofree char *dir = bld_path_in_tree(head), *tail = bld_path_in_tree(filter);
+
+	for (char *stars = dir; strchr(dir, '\\') == NULL && (stars = strstr(stars, "**")) != NULL;)
+		memmove(stars, stars + 1, strlen(stars));
+	return bld_path_join(dir, tail);
+}
+
+static void note_wanted(struct build *b, const struct source_files *f)
+{
+	sw_autofree char *pattern = pattern_for_client(&f->query);
+
+	pthread_mutex_lock(&b->lock);
+	sw_strmap_set(&b->wanted_paths[f->source.context_index], pattern, b);
+	pthread_mutex_unlock(&b->lock);
+}
+
+static int compute_summary(struct step *s, struct source_files *f)
+{
+	const struct bld_memos memos = {s->build->pool_dir, f->source.layers,
+					s->build->options->no_cache};
+	int rc = source_files_select(s, f);
+
+	f->summary.n_parts = (uint8_t)f->selection.n_parts;
+	f->summary.is_large = bld_selection_is_large(&f->selection);
+	for (unsigned i = 0; rc == 0 && i < f->selection.n_parts; i++)
+		rc = bld_selection_digest(&f->selection, i, &memos, f->summary.digests[i], s->err);
+	return rc;
+}
+
+static void hash_list(struct sw_sha256 *h, char *const *list)
+{
+	size_t n = sw_strv_len(list);
+
+	sw_sha256_add(h, &n, sizeof n);
+	for (size_t i = 0; i < n; i++)
+		sw_sha256_add(h, list[i], strlen(list[i]) + 1);
+}
+
+static void compute_memo_key(const struct source_files *f, char *hex)
+{
+	const bool flags[] = {f->query.keep_parents, f->query.is_mount, f->query.may_divide};
+	struct sw_sha256 *h = sw_sha256_new();
+	uint8_t digest[SW_SHA256_SIZE];
+
+	hash_list(h, (char *[]){"summary", STEP_RULES_VERSION, (char *)f->query.pattern, NULL});
+	hash_list(h, f->query.excludes);
+	hash_list(h, f->source.layers);
+	sw_sha256_add(h, flags, sizeof flags);
+	sw_sha256_end(h, digest);
+	sw_hex(digest, sizeof digest, hex);
+}
+
+int source_files_summarize(struct step *s, struct source_files *f)
+{
+	struct build *b = s->build;
+	char key[SW_SHA256_HEX_SIZE];
 	int rc;
 
-	if (src->context == NULL)
-		return bld_root_open(s->build->host->store, s->build->mounts_dir, src->layers,
-				     writable, ret, s->err);
-	rc = bld_context_get_or_create_dir(src->context, s->build->host->store, &context_dir,
-					   s->err);
-	if (rc == 0 && writable)
-		return bld_root_open_dir_writable(s->build->host->store, s->build->mounts_dir,
-						  context_dir, ret, s->err);
-	return rc == 0 ? bld_root_open_dir(context_dir, ret, s->err) : rc;
-}
-
-static int hash_matching_files(struct step *s, const struct bld_root *root, const char *pattern,
-			       bool globstar, const struct bld_ignore *exclude, char hex[65])
-{
-	char **matches = NULL;
-	struct sw_buf listing = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES);
-	int rc = bld_copy_find_matches(root, pattern, globstar, &matches, s->err);
-
-	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {
-		char digest[65];
-
-		rc = bld_hash_files_to_copy(root, *path, exclude, digest, s->err);
-		if (rc == 0)
-			sw_buf_addf(&listing, "%s %s\n", digest, *path);
-	}
-	if (rc == 0 && listing.overflow)
-		rc = sw_fail(s->err, SW_ETOOBIG,
-			     "too many files match %s: copy their directory instead", pattern);
+	if (b->is_planning && f->source.is_from_client)
+		note_wanted(b, f);
+	if (b->is_planning)
+		return 0;
+	if (f->source.is_from_client)
+		return compute_summary(s, f);
+	/* The same layers give the same answer, so an unchanged build lists no directory. */
+	compute_memo_key(f, key);
+	if (!b->options->no_cache &&
+	    bld_pool_recall(b->pool_dir, key, &f->summary, sizeof f->summary))
+		return 0;
+	rc = compute_summary(s, f);
 	if (rc == 0)
-		sw_sha256_hex(sw_buf_str(&listing), listing.len, hex);
-	sw_buf_fini(&listing);
-	sw_strv_free(matches);
-	return rc;
-}
-
-/*
- * For a build context, this function uses the file digests that the client has sent. That is not
- * possible if a path passes through a symbolic link, in which case bld_context_digest returns
- * SW_EUNSUPP. The files are then read and hashed, as they always are for a stage or an image.
- */
-int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
-			  bool globstar, const struct bld_ignore *exclude, char hex[65])
-{
-	struct bld_root root;
-	int rc = src->context != NULL
-			 ? bld_context_digest(src->context, pattern, globstar, exclude, hex, s->err)
-			 : SW_EUNSUPP;
-
-	if (rc != SW_EUNSUPP)
-		return rc;
-	rc = source_open(s, src, false, &root);
-	if (rc == 0) {
-		rc = hash_matching_files(s, &root, pattern, globstar, exclude, hex);
-		bld_root_close(&root, NULL);
-	}
+		bld_pool_remember(b->pool_dir, key, &f->summary, sizeof f->summary);
 	return rc;
 }

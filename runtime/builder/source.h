@@ -1,17 +1,20 @@
 /**
  * A source is a tree of files that COPY, ADD or RUN --mount reads from: a build context, or the
- * layers of a stage or an image.
+ * layers of a stage, an image or a git repository.
  */
 #pragma once
 
-#include "runtime/builder/context.h"
-#include "runtime/builder/root.h"
+#include "base/digest.h"
+#include "runtime/builder/selection.h"
+#include "runtime/builder/solve.h"
 
 struct step;
 
 struct source {
-	struct bld_context *context; /* NULL if the source consists of layers */
-	char **layers;               /* diff IDs, bottom layer first; source_fini frees them */
+	bool is_from_client;
+	size_t context_index; /* if so: 0 for the main context, or 1 + the index of a named one */
+	char *const
+		*layers; /* if not: diff IDs, bottom layer first; they last as long as the build */
 };
 
 /**
@@ -20,15 +23,24 @@ struct source {
  * If the source is a stage, waits for it to finish.
  */
 int source_find(struct step *s, const char *name, struct source *ret) SW_MUST_CHECK;
-void source_fini(struct source *src);
+
+/** Some files of a source. The caller sets the first two members, and zeroes the rest. */
+struct source_files {
+	struct source source;
+	struct bld_query query;
+	struct source_summary {
+		uint8_t n_parts;
+		bool is_large;
+		char digests[BLD_PARTS_MAX][SW_SHA256_HEX_SIZE];
+	} summary;
+	struct bld_selection selection;
+};
+
 /**
- * Computes a digest of the files that match `pattern` but not `exclude` (which may be NULL), and
- * writes the digest to `hex`. Returns SW_ENOTFOUND if no file matches.
- * With `globstar`, "**" in the pattern matches any number of directories.
+ * Fills in f->summary, for the cache key. While the build is being planned, only notes which files
+ * the client must send.
  */
-int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
-			  bool globstar, const struct bld_ignore *exclude,
-			  char hex[65]) SW_MUST_CHECK;
-/** Opens the source's tree. Close it with bld_root_close, which discards any changes. */
-int source_open(struct step *s, const struct source *src, bool writable,
-		struct bld_root *ret) SW_MUST_CHECK;
+int source_files_summarize(struct step *s, struct source_files *f) SW_MUST_CHECK;
+/** Fills in f->selection, unless that has been done. */
+int source_files_select(struct step *s, struct source_files *f) SW_MUST_CHECK;
+void source_files_fini(struct source_files *f);

@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "runtime/builder/build.h"
 #include "runtime/builder/front/shellword.h"
+#include "runtime/builder/priority.h"
 #include "runtime/builder/step.h"
 #include "runtime/image/manifest.h"
 
@@ -26,38 +27,26 @@ static const char *scope_get_var(void *ctx, const char *name)
 
 static char **predefined_args(const struct build *b)
 {
-	static const char *const prefixes[] = {"BUILD", "TARGET"};
-	struct img_platform host_platform = img_platform_host();
+	const struct bld_platform *host = &b->host_platform, *target = &b->target.platform;
+	const char *last_stage = b->stage_defs.stages[b->stage_defs.n_stages - 1].name ?: "default";
+	const char *const defaults[][2] = {
+		{"BUILDPLATFORM", host->name},
+		{"BUILDOS", "linux"},
+		{"BUILDOSVERSION", ""},
+		{"BUILDARCH", host->arch},
+		{"BUILDVARIANT", host->variant},
+		{"TARGETPLATFORM", target->name},
+		{"TARGETOS", "linux"},
+		{"TARGETOSVERSION", ""},
+		{"TARGETARCH", target->arch},
+		{"TARGETVARIANT", target->variant},
+		{"TARGETSTAGE", *b->options->target != 0 ? b->options->target : last_stage},
+	};
 	char **args = NULL;
 
-	for (size_t i = 0; i < SW_COUNT(prefixes); i++) {
-		const struct {
-			const char *name;
-			char *value;
-		} platform_vars[] = {
-			{"PLATFORM",
-			 sw_asprintf("%s/%s%s%s", host_platform.os, host_platform.arch,
-				     *host_platform.variant != 0 &&
-						     !sw_streq(host_platform.arch, "arm64")
-					     ? "/"
-					     : "",
-				     !sw_streq(host_platform.arch, "arm64") ? host_platform.variant
-									    : "")},
-			{"OS", sw_strdup(host_platform.os)},
-			{"ARCH", sw_strdup(host_platform.arch)},
-			{"VARIANT", sw_strdup(host_platform.variant)},
-		};
-
-		for (size_t k = 0; k < SW_COUNT(platform_vars); k++) {
-			sw_autofree char *name =
-				sw_asprintf("%s%s", prefixes[i], platform_vars[k].name);
-
-			bld_env_set(&args, name, platform_vars[k].value);
-			free(platform_vars[k].value);
-		}
-	}
-	bld_env_set(&args, "TARGETSTAGE",
-		    *b->options->target != 0 ? b->options->target : "default");
+	for (size_t i = 0; i < SW_COUNT(defaults); i++)
+		bld_env_set(&args, defaults[i][0],
+			    bld_env_get(b->options->build_args, defaults[i][0]) ?: defaults[i][1]);
 	return args;
 }
 
@@ -141,89 +130,145 @@ static void start_stage_thread(struct build *b, size_t index)
 	pthread_mutex_unlock(&b->lock);
 }
 
-int stage_load_image(struct step *s, const char *name, struct bld_image *ret)
+static int get_image(struct build *b, const char *name, const struct build_target *target,
+		     struct img_image **ret, struct sw_error *err)
 {
-	struct build *b = s->build;
-	struct img_image *image = NULL;
-	sw_autofree char *config = NULL, *manifest = NULL;
-	size_t config_len, manifest_len;
-	uint64_t start_ms = sw_mono_ms();
+	const struct bld_host *host = b->host;
+	const struct bld_platform *wanted = &target->platform;
+	struct bld_platform found;
 	int rc;
 
-	s->name = sw_asprintf("FROM %s", name);
-	step_begin(s, BLD_EV_START);
-	rc = b->host->get_image(b->host->ctx, name, b->options->pull, &image, s->err);
-	if (rc == 0) {
-		img_store_pin(b->host->store, image->id);
-		pthread_mutex_lock(&b->lock);
-		b->pinned_images = sw_strv_add(b->pinned_images, image->id);
-		pthread_mutex_unlock(&b->lock);
-		rc = img_store_get_config_and_manifest(b->host->store, image->id, &config,
-						       &config_len, &manifest, &manifest_len,
-						       s->err);
-	}
+	if (host->get_foreign_image != NULL && !bld_platform_accepts(wanted, &b->host_platform))
+		rc = host->get_foreign_image(host->ctx, name, wanted, b->options->pull, ret, err);
+	else
+		rc = host->get_image(host->ctx, name, b->options->pull, ret, err);
+	if (rc != 0)
+		return rc;
+	found = bld_platform_of((*ret)->config.platform.arch, (*ret)->config.platform.variant);
+	if (target->is_explicit && *found.arch != 0 && !bld_platform_accepts(wanted, &found))
+		return sw_fail(err, SW_EPRECOND,
+			       "the image %s is for %s, but the build needs it for %s", name,
+			       found.name, wanted->name);
+	return 0;
+}
+
+static int pin_and_read_image(struct build *b, const char *id, struct bld_image *ret,
+			      struct sw_error *err)
+{
+	sw_autofree char *config = NULL, *manifest = NULL;
+	size_t config_len, manifest_len;
+	int rc;
+
+	img_store_pin(b->host->store, id);
+	pthread_mutex_lock(&b->lock);
+	b->pinned_images = sw_strv_add(b->pinned_images, id);
+	pthread_mutex_unlock(&b->lock);
+	rc = img_store_get_config_and_manifest(b->host->store, id, &config, &config_len, &manifest,
+					       &manifest_len, err);
+	return rc ?: bld_image_init(ret, config, config_len, NULL, err);
+}
+
+int stage_load_image(const struct step *user, const char *name, const struct build_target *target,
+		     const struct bld_image **ret)
+{
+	sw_autofree char *key =
+		sw_asprintf("image %s %s", target->is_explicit ? target->platform.name : "", name);
+	sw_autofree char *title = sw_asprintf("FROM %s", name);
+	struct step s = {.build = user->build, .name = title, .err = user->err};
+	uint64_t start_ms = sw_mono_ms();
+	struct img_image *stored = NULL;
+	struct bld_image image;
+	int rc;
+
+	*ret = build_find_input(s.build, key);
+	if (*ret != NULL)
+		return 0;
+	step_begin(&s, BLD_EV_START);
+	rc = get_image(s.build, name, target, &stored, s.err);
 	if (rc == 0)
-		rc = bld_image_init(ret, config, config_len, NULL, s->err);
-	build_emit_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->number, NULL,
-			 rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
-	img_image_free(image);
-	free(take_ptr(&s->name));
+		rc = pin_and_read_image(s.build, stored->id, &image, s.err);
+	if (rc == 0)
+		*ret = build_keep_input(s.build, key, &image);
+	build_emit_event(s.build, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s.number, NULL,
+			 rc == 0 ? NULL : s.err->msg, sw_mono_ms() - start_ms);
+	img_image_free(stored);
 	return rc;
 }
 
-static bool is_host_platform(const char *platform)
+static int choose_platform(struct stage *stage, struct sw_error *err)
 {
-	struct img_platform host_platform = img_platform_host();
-	char **parts = sw_strv_split(platform, '/');
-	bool matches = *platform == 0 ||
-		       (sw_strv_len(parts) >= 2 && sw_streq(parts[0], host_platform.os) &&
-			sw_streq(parts[1], host_platform.arch));
+	struct build *b = stage->build;
+	sw_autofree char *text = NULL;
+	int rc = expand_with_global_args(b, b->stage_defs.stages[stage->index].platform ?: "",
+					 &text, err);
 
-	sw_strv_free(parts);
-	return matches;
+	stage->target = b->target;
+	if (rc != 0 || *text == 0)
+		return rc;
+	stage->target.is_explicit = true;
+	return bld_platform_parse(text, &b->host_platform, &stage->target.platform, err);
 }
 
-/* Loads the stage's base, which is another stage, "scratch", or an image. */
+/* Begins with an empty image. `context` names the files to put in it, or is NULL. */
+static int start_from_scratch(struct stage *stage, const char *context, struct bld_image *ret,
+			      struct sw_error *err)
+{
+	const struct bld_instr instr = {.kind = BLD_FROM,
+					.node = stage->build->stage_defs.stages[stage->index].node};
+	struct step s = {.build = stage->build,
+			 .stage = stage,
+			 .image = ret,
+			 .instr = &instr,
+			 .name = instr.node->original_text,
+			 .cache_key_input = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES),
+			 .err = err};
+	int rc = bld_image_init(ret, NULL, 0, stage->target.platform.arch, err);
+
+	bld_image_set_platform(ret, &stage->target.platform);
+	if (rc == 0 && context != NULL)
+		rc = step_copy_context(&s, context);
+	sw_buf_fini(&s.cache_key_input);
+	return rc;
+}
+
+/* A named context takes the place of the stage with its name. */
+static bool is_replaced(const struct build *b, const struct bld_stage *parsed)
+{
+	return parsed->name != NULL && build_find_named_context(b, parsed->name) != NULL;
+}
+
+/* Loads the stage's base, which is a named context, another stage, "scratch", or an image. */
 static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error *err)
 {
 	struct build *b = stage->build;
 	const struct bld_stage *parsed = &b->stage_defs.stages[stage->index];
-	struct step s = {.build = b, .stage = stage, .err = err};
-	sw_autofree char *base = NULL, *platform = NULL;
-	const struct bld_named_context *named_context;
-	int base_index, rc = expand_with_global_args(b, parsed->base, &base, err);
+	const struct bld_named_context *named;
+	const struct bld_image *image = NULL;
+	sw_autofree char *base = NULL;
+	int index, rc = expand_with_global_args(
+			   b, is_replaced(b, parsed) ? parsed->name : parsed->base, &base, err);
 
-	if (rc == 0)
-		rc = expand_with_global_args(
-			b, parsed->platform != NULL ? parsed->platform : b->options->platform,
-			&platform, err);
-	if (rc == 0 && *base == 0)
-		rc = sw_fail(err, SW_EINVAL, "base name (%s) should not be blank", parsed->base);
-	if (rc == 0 && !is_host_platform(platform))
-		rc = sw_fail(err, SW_EUNSUPP,
-			     "platform %s: this node builds only for its own architecture; choose "
-			     "a matching node with --on",
-			     platform);
-	if (rc < 0)
-		return rc;
-	named_context = build_find_named_context(b, base);
-	base_index = bld_stage_find(&b->stage_defs, base, stage->index);
-	if (named_context != NULL && named_context->context != NULL)
-		return sw_fail(err, SW_EUNSUPP,
-			       "build context \"%s\" is a directory: a stage can only be based on "
-			       "an image",
-			       base);
-	if (named_context != NULL)
-		return stage_load_image(&s, named_context->image, ret);
-	if (base_index >= 0 && b->stage_defs.stages[base_index].name != NULL) {
-		rc = stage_wait(b, (size_t)base_index, err);
-		if (rc == 0)
-			bld_image_clone(ret, &b->stages[base_index].image);
-		return rc;
+	if (rc != 0 || choose_platform(stage, err) != 0)
+		return err->code;
+	if (*base == 0)
+		return sw_fail(err, SW_EINVAL, "base name (%s) should not be blank", parsed->base);
+	named = build_find_named_context(b, base);
+	index = bld_stage_find(&b->stage_defs, base, stage->index);
+	if (named != NULL && sw_is_empty(named->image))
+		return start_from_scratch(stage, base, ret, err);
+	if (named == NULL && index >= 0 && b->stage_defs.stages[index].name != NULL) {
+		rc = stage_wait(b, (size_t)index, err);
+		image = &b->stages[index].image;
+		stage->target = b->stages[index].target;
+	} else if (named == NULL && sw_streq(base, "scratch")) {
+		return start_from_scratch(stage, NULL, ret, err);
+	} else {
+		rc = stage_load_image(&(struct step){.build = b, .err = err},
+				      named != NULL ? named->image : base, &stage->target, &image);
 	}
-	if (sw_streq(base, "scratch"))
-		return bld_image_init(ret, NULL, 0, img_platform_host().arch, err);
-	return stage_load_image(&s, base, ret);
+	if (rc == 0)
+		bld_image_clone(ret, image);
+	return rc;
 }
 
 /*
@@ -377,7 +422,7 @@ static int run_stage(struct stage *stage, struct bld_image *image)
 
 	if (rc == 0)
 		rc = run_onbuild_triggers(stage, image, &err);
-	for (size_t k = 0; rc == 0 && k < parsed->n_instrs; k++) {
+	for (size_t k = 0; rc == 0 && k < parsed->n_instrs && !is_replaced(b, parsed); k++) {
 		node = parsed->instrs[k].node;
 		rc = execute_as_step(stage, image, &parsed->instrs[k], b->dockerfile.escape, k + 1,
 				     parsed->n_instrs, &err);
@@ -391,8 +436,10 @@ static void *stage_thread(void *ctx)
 {
 	struct stage *stage = ctx;
 	struct bld_image image = {0};
-	int rc = run_stage(stage, &image);
+	int rc;
 
+	priority_lower_for_thread();
+	rc = run_stage(stage, &image);
 	pthread_mutex_lock(&stage->build->lock);
 	stage->state = rc == 0 ? STAGE_DONE : STAGE_FAILED;
 	if (rc == 0)
@@ -413,7 +460,7 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 	const struct bld_stage *parsed = &b->stage_defs.stages[index];
 	int dependency_index = bld_stage_find(&b->stage_defs, parsed->base, index);
 
-	if (seen[index])
+	if (seen[index] || is_replaced(b, parsed))
 		return;
 	seen[index] = true;
 	if (dependency_index >= 0 && b->stage_defs.stages[dependency_index].name != NULL)

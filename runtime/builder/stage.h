@@ -4,11 +4,11 @@
  */
 #pragma once
 
+#include "runtime/builder/build.h"
 #include "runtime/builder/image.h"
 
 #include <pthread.h>
 
-struct build;
 struct step;
 
 enum stage_state { STAGE_NOT_STARTED, STAGE_RUNNING, STAGE_DONE, STAGE_FAILED };
@@ -19,7 +19,8 @@ struct stage {
 	pthread_t thread;
 	bool has_thread; /* there is a thread to join */
 	enum stage_state state;
-	struct bld_image image; /* the image that the stage built; valid in STAGE_DONE */
+	struct build_target target; /* what its programs are built for */
+	struct bld_image image;     /* the image that the stage built; valid in STAGE_DONE */
 };
 
 /**
@@ -35,7 +36,8 @@ void stage_start(struct build *b, size_t index);
  */
 int stage_wait(struct build *b, size_t index, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finds or pulls an image and initializes *ret from it. The progress display shows the operation as
- * a step titled "FROM name". The image is protected from removal until the build ends.
+ * Finds or pulls an image, which lasts until the build ends. The progress display shows the operation
+ * as a step titled "FROM name".
  */
-int stage_load_image(struct step *s, const char *name, struct bld_image *ret) SW_MUST_CHECK;
+int stage_load_image(const struct step *user, const char *name, const struct build_target *target,
+		     const struct bld_image **ret) SW_MUST_CHECK;

@@ -48,7 +48,7 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	char text[500];
 	va_list ap;
 
-	if (bld_rule_is_skipped(&s->build->dockerfile, rule))
+	if (s->build->is_planning || bld_rule_is_skipped(&s->build->dockerfile, rule))
 		return;
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
@@ -171,14 +171,13 @@ static int make_transparent(const char *path, const struct stat *st, int type, s
 	       errno != ENODATA;
 }
 
-static int build_layer(struct step *s, bool from_scratch, step_changes_fn *make_changes,
-		       const struct step_part *part, char **ret_diff_id)
+static int build_layer(struct step *s, step_changes_fn *make_changes, const struct step_part *part,
+		       char **ret_diff_id)
 {
 	sw_autofree char *upper_dir = NULL;
 	struct bld_root root;
-	int rc = bld_root_open(s->build->host->store, s->build->mounts_dir,
-			       from_scratch ? NULL : s->image->layers, /* writable */ true, &root,
-			       s->err);
+	int rc = bld_root_open(s->build->host->store, s->build->mounts_dir, s->image->layers,
+			       /* writable */ true, &root, s->err);
 
 	if (rc < 0)
 		return rc;
@@ -237,7 +236,7 @@ static void look_up_layer(struct step *s, const char *part_key, struct layer *la
 		record_held_layer(s->build, layer->diff_id);
 }
 
-static int build_missing_layers(struct step *s, bool from_scratch, step_changes_fn *make_changes,
+static int build_missing_layers(struct step *s, step_changes_fn *make_changes,
 				const struct step_part *parts, struct layer *layers, size_t n)
 {
 	uint64_t start_ms = sw_mono_ms();
@@ -248,9 +247,9 @@ static int build_missing_layers(struct step *s, bool from_scratch, step_changes_
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (layers[i].is_cached)
 			continue;
-		rc = step_is_canceled(s) ? sw_fail(s->err, SW_ECANCELED, "canceled")
-					 : build_layer(s, from_scratch, make_changes, &parts[i],
-						       &layers[i].diff_id);
+		rc = step_is_canceled(s)
+			     ? sw_fail(s->err, SW_ECANCELED, "canceled")
+			     : build_layer(s, make_changes, &parts[i], &layers[i].diff_id);
 		if (rc == 0)
 			rc = img_store_cache_step(s->build->host->store, layers[i].key,
 						  layers[i].diff_id, s->err);
@@ -261,14 +260,18 @@ static int build_missing_layers(struct step *s, bool from_scratch, step_changes_
 	return rc;
 }
 
-int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
+int step_add_layers(struct step *s, bool is_independent, const char *created_by,
 		    step_changes_fn *make_changes, const struct step_part *parts, size_t n)
 {
 	sw_autofree struct layer *layers = sw_new_n(struct layer, n);
+	sw_autofree char *epoch =
+		sw_asprintf("%lld", (long long)s->build->options->source_date_epoch);
 	bool all_are_cached = true;
 	int rc = 0;
 
-	if (!from_scratch)
+	step_cache_key_add(s, "rules", STEP_RULES_VERSION);
+	step_cache_key_add(s, "epoch", epoch);
+	if (!is_independent)
 		step_cache_key_add_list(s, "layers", s->image->layers);
 	for (size_t i = 0; i < n; i++) {
 		look_up_layer(s, parts[i].key, &layers[i]);
@@ -279,10 +282,11 @@ int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
 	else if (all_are_cached)
 		step_begin(s, BLD_EV_CACHED);
 	else
-		rc = build_missing_layers(s, from_scratch, make_changes, parts, layers, n);
+		rc = build_missing_layers(s, make_changes, parts, layers, n);
 	for (size_t i = 0; i < n; i++) {
 		if (rc == 0) {
-			set_created_time(s, layers[i].diff_id, /* only_if_later */ i > 0);
+			set_created_time(s, layers[i].diff_id,
+					 /* only_if_later */ i > 0 || is_independent);
 			bld_image_record_step(s->image, created_by, step_history_timestamp(s),
 					      layers[i].diff_id);
 		}
@@ -291,9 +295,8 @@ int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
 	return rc;
 }
 
-int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
-		   step_changes_fn *make_changes, void *arg)
+int step_add_layer(struct step *s, const char *created_by, step_changes_fn *make_changes, void *arg)
 {
-	return step_add_layers(s, from_scratch, created_by, make_changes,
+	return step_add_layers(s, /* is_independent */ false, created_by, make_changes,
 			       &(struct step_part){.arg = arg}, 1);
 }

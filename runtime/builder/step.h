@@ -13,6 +13,9 @@
 struct build;
 struct stage;
 
+/** Part of every cache key. Raise it when an instruction comes to give another result. */
+#define STEP_RULES_VERSION "2"
+
 enum { STEP_CACHE_KEY_INPUT_MAX_BYTES = 64 << 20 };
 
 struct step {
@@ -54,10 +57,10 @@ typedef int step_changes_fn(struct step *s, struct bld_root *root, void *arg);
  * Adds a layer to the image, with `created_by` as the text of its history entry. The layer is first
  * looked up in the cache, under the hash of s->cache_key_input. On a miss, `make_changes` runs in a
  * writable file system, and its changes are packed into a new layer and cached. That file system
- * starts with the contents of the stage's layers, or starts empty if `from_scratch` is set.
+ * starts with the contents of the stage's layers.
  */
-int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
-		   step_changes_fn *make_changes, void *arg) SW_MUST_CHECK;
+int step_add_layer(struct step *s, const char *created_by, step_changes_fn *make_changes,
+		   void *arg) SW_MUST_CHECK;
 
 struct step_part {
 	const char *key; /* what this part adds to the cache key */
@@ -67,8 +70,9 @@ struct step_part {
 /**
  * Like step_add_layer, but adds a layer for each part. All start from the same file system, so none
  * depends on another. A part may add or replace files, but must not delete any.
+ * With `is_independent`, the key already covers all that matters of the layers below.
  */
-int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
+int step_add_layers(struct step *s, bool is_independent, const char *created_by,
 		    step_changes_fn *make_changes, const struct step_part *parts,
 		    size_t n) SW_MUST_CHECK;
 
@@ -76,3 +80,5 @@ int step_add_layers(struct step *s, bool from_scratch, const char *created_by,
 int step_execute_copy(struct step *s) SW_MUST_CHECK;    /* ADD and COPY; in step_copy.c */
 int step_execute_run(struct step *s) SW_MUST_CHECK;     /* RUN; in step_run.c */
 int step_execute_workdir(struct step *s) SW_MUST_CHECK; /* WORKDIR; in step_copy.c */
+/** Copies a whole named context, for a stage that is based on it. In step_copy.c. */
+int step_copy_context(struct step *s, const char *name) SW_MUST_CHECK;

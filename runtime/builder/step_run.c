@@ -2,13 +2,17 @@
  * Executes a Dockerfile's RUN instruction. The OCI runtime runs the command on the layers built so
  * far, with the same capabilities and system call filter as an ordinary container.
  */
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/portable.h"
 #include "base/process.h"
 #include "base/rand.h"
 #include "base/str.h"
 #include "runtime/builder/build.h"
+#include "runtime/builder/priority.h"
 #include "runtime/builder/run.h"
+#include "runtime/builder/stage.h"
 #include "runtime/container/driver.h"
 #include "runtime/image/pack.h"
 
@@ -49,11 +53,15 @@ static void prepare_command(struct run *r)
 		return;
 	}
 	r->argv = bld_image_shell(s->image);
-	is_heredoc_only = node->n_heredocs == 1 && sw_skip_prefix(node->args[0], "<<") != NULL &&
-			  strpbrk(node->args[0], " \t;|&>") == NULL;
+	is_heredoc_only =
+		node->n_heredocs == 1 && sw_skip_prefix(node->args[0], "<<") != NULL &&
+		strpbrk(node->args[0] + strspn(node->args[0], "<- \t"), " \t;|&>") == NULL;
 	if (is_heredoc_only && sw_skip_prefix(node->heredocs[0].text, "#!") != NULL) {
+		sw_autofree char *path =
+			sw_asprintf("/dev/pipes/%s", sw_basename(node->heredocs[0].name));
+
 		sw_strv_free(r->argv);
-		r->argv = sw_strv_add(NULL, "/dev/pipes/script");
+		r->argv = sw_strv_add(NULL, path);
 		r->script = sw_strdup(node->heredocs[0].text);
 		return;
 	}
@@ -70,24 +78,29 @@ static void prepare_command(struct run *r)
 }
 
 /*
- * Returns the build arguments that configure proxies, such as http_proxy. As in Docker, they apply
- * even without an ARG instruction, and are not part of the cache key.
+ * Adds the build arguments that configure proxies, in lowercase and uppercase. As in Docker, they
+ * apply even without an ARG instruction, and are not part of the cache key.
  */
-static char **proxy_env(const struct step *s)
+static void add_proxy_variables(struct run *r)
 {
-	static const char *const names[] = {"http_proxy", "https_proxy", "ftp_proxy", "no_proxy",
-					    "all_proxy"};
-	char **env = NULL;
+	static const char *const names[][2] = {{"http_proxy", "HTTP_PROXY"},
+					       {"https_proxy", "HTTPS_PROXY"},
+					       {"ftp_proxy", "FTP_PROXY"},
+					       {"no_proxy", "NO_PROXY"},
+					       {"all_proxy", "ALL_PROXY"}};
 
-	for (char *const *arg = s->build->options->build_args; arg != NULL && *arg != NULL; arg++) {
+	for (char *const *arg = r->step->build->options->build_args; arg != NULL && *arg != NULL;
+	     arg++) {
 		for (size_t k = 0; k < SW_COUNT(names); k++) {
-			size_t name_len = strlen(names[k]);
+			size_t name_len = strlen(names[k][0]);
 
-			if (strncasecmp(*arg, names[k], name_len) == 0 && (*arg)[name_len] == '=')
-				env = sw_strv_add(env, *arg);
+			if (strncasecmp(*arg, names[k][0], name_len) != 0 ||
+			    (*arg)[name_len] != '=')
+				continue;
+			bld_env_set(&r->env, names[k][0], *arg + name_len + 1);
+			bld_env_set(&r->env, names[k][1], *arg + name_len + 1);
 		}
 	}
-	return env;
 }
 
 /*
@@ -125,7 +138,6 @@ static int select_network_and_check_security(struct run *r)
 static int compute_cache_key(struct run *r)
 {
 	struct step *s = r->step;
-	char epoch[64];
 
 	step_cache_key_add(s, "kind", "RUN");
 	step_cache_key_add_list(s, "argv", r->argv);
@@ -134,8 +146,7 @@ static int compute_cache_key(struct run *r)
 	step_cache_key_add(s, "directory", bld_image_workdir(s->image));
 	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "network", r->network);
-	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
-	step_cache_key_add(s, "epoch", epoch);
+	step_cache_key_add(s, "hostname", run_hostname(r));
 	return run_mounts_add_to_cache_key(r);
 }
 
@@ -208,8 +219,10 @@ static void delete_container(const char *runtime, const char *run_dir, const cha
  * Forwards output until the runtime has exited, and returns its exit code. We can't rely on seeing
  * end of file, because the command may have left a background process that keeps the pipe open.
  */
-static int forward_output(struct run *r, int fd, pid_t pid, struct output *output)
+static int forward_output(struct run *r, int fd, pid_t pid, struct output *output,
+			  struct priority_watch *watch)
 {
+	uint64_t next_poll_ms = 0;
 	bool finished = false, killed = false;
 	int exit_code;
 
@@ -218,7 +231,12 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 		char buf[16384];
 		ssize_t n = 1;
 
-		if (step_is_canceled(r->step) && !killed) {
+		if (sw_mono_ms() >= next_poll_ms) {
+			priority_watch_poll(watch);
+			next_poll_ms = sw_mono_ms() + POLL_MS;
+		}
+		/* A step that has lost a process might still exit with 0, and be cached. */
+		if ((step_is_canceled(r->step) || watch->ran_out_of_memory) && !killed) {
 			killed = true;
 			delete_container(r->step->build->host->runtime,
 					 r->step->build->host->run_dir, r->id);
@@ -271,35 +289,53 @@ static int fail_with_exit_code(struct run *r, const struct output *output, int e
 	return rc;
 }
 
-static int run_process(struct run *r)
+static int fail_out_of_memory(const struct run *r)
 {
-	struct output *output = sw_new(struct output);
-	int fds[2], exit_code, rc;
-	pid_t pid;
+	unsigned long long limit_mib = r->step->build->options->memory >> 20;
 
-	if (pipe2(fds, O_CLOEXEC) < 0) {
-		free(output);
-		return sw_fail_sys(r->step->err, errno, "can't create a pipe");
-	}
-	rc = spawn_runtime(r, fds[1], &pid);
-	close(fds[1]);
-	if (rc == 0) {
-		exit_code = forward_output(r, fds[0], pid, output);
-		delete_container(r->step->build->host->runtime, r->step->build->host->run_dir,
-				 r->id);
-		if (step_is_canceled(r->step))
-			rc = sw_fail(r->step->err, SW_ECANCELED, "canceled");
-		else if (exit_code != 0)
-			rc = fail_with_exit_code(r, output, exit_code);
-	}
-	close(fds[0]);
-	free(output);
-	return rc;
+	if (limit_mib != 0)
+		return sw_fail(r->step->err, SW_EPRECOND,
+			       "the step ran out of memory and was killed: it reached its limit of "
+			       "%llu MiB "
+			       "(--memory), or the node's tasks left it less",
+			       limit_mib);
+	return sw_fail(
+		r->step->err, SW_EPRECOND,
+		"the step ran out of memory and was killed, so that the node's tasks keep theirs: "
+		"run fewer jobs at once, or build on a node with more free memory");
 }
 
-static int run_in_rootfs(struct step *s, struct bld_root *root, void *arg)
+static int run_process(struct run *r)
 {
-	struct run *r = arg;
+	sw_autofree struct output *output = sw_new(struct output);
+	struct priority_watch watch;
+	int fds[2], exit_code = 0, rc;
+	bool ran_out_of_memory;
+	pid_t pid;
+
+	if (pipe2(fds, O_CLOEXEC) < 0)
+		return sw_fail_sys(r->step->err, errno, "can't create a pipe");
+	(void)fchmod(fds[1], 0622); /* so that any user can open /dev/stdout */
+	watch = priority_watch_begin(r->cgroup);
+	rc = spawn_runtime(r, fds[1], &pid);
+	close(fds[1]);
+	if (rc == 0)
+		exit_code = forward_output(r, fds[0], pid, output, &watch);
+	close(fds[0]);
+	ran_out_of_memory = priority_watch_end(&watch, exit_code);
+	if (rc != 0)
+		return rc;
+	delete_container(r->step->build->host->runtime, r->step->build->host->run_dir, r->id);
+	if (step_is_canceled(r->step))
+		return sw_fail(r->step->err, SW_ECANCELED, "canceled");
+	if (ran_out_of_memory)
+		return fail_out_of_memory(r);
+	return exit_code != 0 ? fail_with_exit_code(r, output, exit_code) : 0;
+}
+
+int run_command(struct run *r, const struct bld_root *root)
+{
+	struct step *s = r->step;
 	struct sw_error ignored;
 	uint64_t random_id;
 	int rc;
@@ -307,6 +343,8 @@ static int run_in_rootfs(struct step *s, struct bld_root *root, void *arg)
 	sw_rand_secure_bytes(&random_id, sizeof random_id);
 	r->id = sw_asprintf("b%016llx", (unsigned long long)random_id);
 	r->bundle_dir = sw_asprintf("%s/bundles/%s", s->build->host->run_dir, r->id);
+	r->cgroup = sw_asprintf("%s/build-%s", s->build->host->cgroup_parent, r->id);
+	add_proxy_variables(r);
 	rc = sw_mkdir_p(r->bundle_dir, 0700, s->err);
 	if (rc == 0)
 		rc = run_bundle_write(r, root);
@@ -317,51 +355,54 @@ static int run_in_rootfs(struct step *s, struct bld_root *root, void *arg)
 	return rc;
 }
 
-static void run_fini(struct run *r)
+static int run_in_rootfs(struct step *s, struct bld_root *root, void *arg)
+{
+	(void)s;
+	return run_command(arg, root);
+}
+
+void run_fini(struct run *r)
 {
 	run_mounts_fini(r);
 	sw_strv_free(r->argv);
 	sw_strv_free(r->env);
 	free(r->script);
 	free(r->bundle_dir);
+	free(r->cgroup);
 	free(r->id);
 }
 
 int step_execute_run(struct step *s)
 {
-	struct run r = {.step = s};
-	char **proxy_vars = proxy_env(s), *created_by;
-	char epoch[24];
-	int rc = 0;
+	const struct bld_platform *host = &s->build->host_platform,
+				  *target = &s->stage->target.platform;
+	int64_t epoch = s->build->options->source_date_epoch;
+	sw_auto(run) struct run r = {.step = s};
+	sw_autofree char *created_by = NULL;
 
-	if (sw_strv_len(s->instr->node->args) == 0 || s->instr->node->args[0][0] == 0) {
-		sw_strv_free(proxy_vars);
+	if (sw_strv_len(s->instr->node->args) == 0 || s->instr->node->args[0][0] == 0)
 		return sw_fail(s->err, SW_EINVAL, "RUN needs a command");
-	}
+	if (!bld_platform_can_run(host, target))
+		return sw_fail(
+			s->err, SW_EUNSUPP,
+			"this node can't run a step for %s: build on such a node, or cross-compile "
+			"in a stage that begins with \"FROM --platform=$BUILDPLATFORM\"",
+			target->name);
 	prepare_command(&r);
 	r.env = bld_image_env(s->image);
-	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
-	rc = select_network_and_check_security(&r);
-	if (rc == 0)
-		rc = run_mounts_parse(&r);
-	if (rc == 0)
-		rc = compute_cache_key(&r);
-	for (char **proxy = proxy_vars; rc == 0 && proxy != NULL && *proxy != NULL; proxy++) {
-		sw_autofree char *name = sw_strndup(*proxy, strcspn(*proxy, "="));
+	if (select_network_and_check_security(&r) != 0 || run_mounts_parse(&r) != 0 ||
+	    compute_cache_key(&r) != 0)
+		return s->err->code;
+	if (s->build->is_planning)
+		return 0;
+	if (epoch > 0 && epoch != IMG_KEEP_TIMESTAMPS &&
+	    bld_env_get(r.env, "SOURCE_DATE_EPOCH") == NULL) {
+		sw_autofree char *text = sw_asprintf("%lld", (long long)epoch);
 
-		bld_env_set(&r.env, name, *proxy + strlen(name) + 1);
+		bld_env_set(&r.env, "SOURCE_DATE_EPOCH", text);
 	}
-	if (s->build->options->source_date_epoch > 0 &&
-	    s->build->options->source_date_epoch != IMG_KEEP_TIMESTAMPS &&
-	    bld_env_get(r.env, "SOURCE_DATE_EPOCH") == NULL)
-		bld_env_set(&r.env, "SOURCE_DATE_EPOCH", epoch);
 	created_by = sw_asprintf("RUN %s", r.argv[sw_strv_len(r.argv) - 1]);
-	if (rc == 0)
-		rc = step_add_layer(s, false, created_by, run_in_rootfs, &r);
-	free(created_by);
-	sw_strv_free(proxy_vars);
-	run_fini(&r);
-	return rc;
+	return step_add_layer(s, created_by, run_in_rootfs, &r);
 }
 
 /* ---- cleaning up after a crash ---- */

@@ -226,7 +226,7 @@ expect_failure "a step can't use the host's network unless the build allows it" 
 check "a step gets the host's network if the build uses --network host" build_inline \
 	'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
 expect_failure "the memory limit is enforced" \
-	'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
+	'ran out of memory.*limit of 50 MiB' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
 check "a RUN step leaves none of the runtime's own files in the image" \
 	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab_script' ctl n1 image build -q -o '$work_dir/clean' - &&
 	[ ! -e '$work_dir/clean/etc/hosts' ] && [ ! -e '$work_dir/clean/.swarm' ]"

@@ -178,9 +178,9 @@ RUN --mount=type=bind,source=src/1.txt,target=/b --mount=type=secret,id=key,targ
 USER 0
 RUN mv /o/out /out && rmdir /o
 D
-expect_refused "an ssh mount is refused" 'ssh is not supported' "$ctx" <<'D'
+expect_refused "a required ssh mount needs an agent" 'use --ssh default' "$ctx" <<'D'
 FROM base
-RUN --mount=type=ssh true
+RUN --mount=type=ssh,required true
 D
 
 echo "== ADD"
@@ -343,7 +343,6 @@ D
 echo "== large and unusual contexts"
 mkdir -p "$run_dir/many/a" # on tmpfs, so that only the builder uses the disk
 (cd "$run_dir/many/a" && seq -f '%06g' 70000 | xargs touch)
-# The builder stores identical files as hard links to one file, and 70,000 exceeds the limit on hard links per file.
 build_produces "70,000 identical files are copied" out=70000 -- "$run_dir/many" <<'D'
 FROM base
 COPY a /a
@@ -359,7 +358,7 @@ count_lost_sessions() { grep -c '"detached"' "$run_dir/n1/agent.log"; }
 lost_sessions_before=$(count_lost_sessions)
 build_produces "200,000 different files are accepted" out=accepted -- "$run_dir/many" <<'D'
 FROM base
-RUN echo accepted > /out
+RUN --mount=target=/many echo accepted > /out
 D
 check "the agent kept its session during the build" output_is "$lost_sessions_before" count_lost_sessions
 rm -r "$run_dir/many"

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "tests/lib/msg_text.h"
 
+#include "proto/local.pb-c.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -99,11 +100,19 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *canne
 	rpc_stream_finish(s, NULL);
 }
 
+/* Every build sends this empty message, so it would only lengthen the transcripts. */
+static bool is_paths_query(const ProtobufCMessage *m)
+{
+	return m->descriptor == &pb__build_request__descriptor &&
+	       ((const Pb__BuildRequest *)m)->part_case == PB__BUILD_REQUEST__PART_PATHS_QUERY;
+}
+
 static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct canned_method *canned_method = arg;
 
-	canned_record(canned_method->state, method_name(canned_method->method), m);
+	if (!is_paths_query(m))
+		canned_record(canned_method->state, method_name(canned_method->method), m);
 	if (canned_method->should_answer_early != NULL && canned_method->should_answer_early(s, m))
 		send_answers(s, canned_method);
 }

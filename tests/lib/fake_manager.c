@@ -265,6 +265,28 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 /* ---- other methods ---- */
 
 /*
+ * Says which paths a build needs: those of an "answer BuildPaths" line, or else all of the first three
+ * contexts. After "refuse BuildPaths MESSAGE", fails as an older builder does.
+ */
+static void answer_paths_query(struct rpc_stream *s)
+{
+	const char *answers = fake->canned.response_lines, *refusals = answers;
+	sw_autofree char *text = canned_next_line(&answers, "answer", "BuildPaths");
+	sw_autofree char *refusal = canned_next_line(&refusals, "refuse", "BuildPaths");
+	sw_automsg Pb__BuildEvent *event = msg_new(&pb__build_event__descriptor);
+	struct sw_error err;
+
+	if (refusal != NULL) {
+		sw_fail(&err, SW_EINVAL, "%s", refusal);
+		rpc_stream_finish(s, &err);
+		return;
+	}
+	event->paths = msg_text_read(&pb__build_paths__descriptor,
+				     text ?: "paths { } paths { context: 1 } paths { context: 2 }");
+	(void)!rpc_stream_send(s, &event->base);
+}
+
+/*
  * Asks the client to upload files from its build context. The test selects the files with
  * "answer MissingFiles" lines. By default, only the first file is requested.
  */
@@ -275,6 +297,8 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 	uint32_t first_index = 0;
 	const char *cursor = fake->canned.response_lines;
 
+	if (request->part_case == PB__BUILD_REQUEST__PART_PATHS_QUERY)
+		answer_paths_query(s);
 	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
 	for (char *text; (text = canned_next_line(&cursor, "answer", "MissingFiles")) != NULL;

@@ -40,11 +40,25 @@ int statvfs(const char *path, struct statvfs *s)
 	return 0;
 }
 
+static int run_copy(const struct bld_host *host, const struct bld_options *options,
+		    struct sw_error *err)
+{
+	const struct sw_strmap wanted = {&(struct sw_strmap_entry){"a"}, 1};
+	sw_autofree char *text = NULL;
+
+	if (host->receive_contexts(host->ctx, &wanted, err) != 0 ||
+	    bld_context_read_file(options->context, "a", 100, &text, NULL, err) != 0)
+		return err->code;
+	script_print("a has %zu bytes", strlen(text));
+	return 0;
+}
+
 /*
  * Runs a step of a fake Dockerfile. These steps are available:
  *
  *     from    requests a base image
  *     run     requests the network
+ *     copy    requests the context's file "a", and prints it
  *     print   emits an event
  *     stall   waits until the build is canceled
  *     flood   emits events until the build is canceled
@@ -117,7 +131,8 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 			     options->platform, options->no_cache, options->pull,
 			     options->tags != NULL ? *options->tags : "");
 	for (char **step = steps; *step != NULL; step++)
-		if (run_step(host, *step, err) != 0)
+		if ((sw_streq(*step, "copy") ? run_copy(host, options, err)
+					     : run_step(host, *step, err)) != 0)
 			return err->code;
 	*ret_id = sw_strdup("built");
 	return 0;

@@ -20,10 +20,11 @@
 #include <sys/xattr.h>
 
 #include <cmocka.h>
+#include <sys/mman.h>
 
 enum {
-	MTIME_MAX = 5000, /* later modification times are clamped to this value */
-	DEPTH_MAX = 500,  /* the deepest nesting of directories that can be copied */
+	MTIME = 5000,
+	DEPTH_MAX = 500, /* the deepest nesting of directories that can be copied */
 	DIR_ENTRIES_MAX = 4 << 20,
 };
 
@@ -88,6 +89,38 @@ static void assert_failed(int rc, const char *message_part)
 		fail_msg("\"%s\" does not contain \"%s\"", err.msg, message_part);
 }
 
+static int select_path(const char *pattern, struct bld_selection *ret)
+{
+	struct bld_tree *tree;
+
+	assert_int_equal(bld_tree_of_dirs((char *[]){"from", NULL}, &tree, &err), 0);
+	return bld_select(tree, &(struct bld_query){.pattern = pattern}, ret, &err);
+}
+
+static int hash_path(const char *pattern, char *hex)
+{
+	sw_auto(bld_selection) struct bld_selection s = {0};
+
+	return select_path(pattern, &s) ?: bld_selection_digest(&s, 0, NULL, hex, &err);
+}
+
+static int copy_path(const char *pattern, const char *dest)
+{
+	copy_options.dest = dest;
+	return bld_copy_dir(&copy_options, "from", &(struct bld_query){.pattern = pattern}, &err);
+}
+
+static int copy_bytes(const void *p, size_t n, mode_t mode, const char *dest)
+{
+	const struct bld_node file = {
+		.name = "bytes", .size = n, .mode = S_IFREG | mode, .mtime = MTIME};
+	sw_autoclose int fd = memfd_create("bytes", MFD_CLOEXEC);
+
+	assert_int_equal(sw_write_all(fd, p, n), 0);
+	copy_options.dest = dest;
+	return bld_copy_file(&copy_options, fd, &file, &err);
+}
+
 static int setup(void **state)
 {
 	(void)state;
@@ -105,12 +138,11 @@ static int setup(void **state)
 	assert_int_equal(symlink("file", "from/d/link") ?: mkfifo("from/d/pipe", 0604), 0);
 	set_attributes("from/d/file", 1, 2, 100);
 	set_attributes("from/d/link", 3, 4, 200);
-	set_attributes("from/d/pipe", 5, 6, MTIME_MAX + 1);
+	set_attributes("from/d/pipe", 5, 6, MTIME);
 	set_attributes("from/d", 7, 8, 300);
 	assert_int_equal(bld_root_open_dir("from", &src_root, NULL), 0);
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
-	copy_options = (struct bld_copy_options){
-		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = MTIME_MAX};
+	copy_options = (struct bld_copy_options){.to = &dest_root, .owner = {.uid = 20, .gid = 30}};
 	return 0;
 }
 
@@ -130,60 +162,60 @@ static void mount_tmpfs_on_destination(const char *options)
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
 }
 
-static void copies_keep_their_owner_and_mode_but_mtimes_are_clamped(void **state)
+static void copies_keep_their_owner_mode_and_time(void **state)
 {
 	(void)state;
 	assert_int_equal(mknod("from/d/socket", S_IFSOCK | 0600, 0), 0);
 	set_attributes("from/d", 7, 8, 300);
-	assert_int_equal(bld_copy_path(&copy_options, ".", "/all", &err), 0);
+	assert_int_equal(copy_path(".", "/all"), 0);
 	assert_attributes("to/all", "40755 0:0", -1);
 	assert_attributes("to/all/d", "40750 7:8", 300);
 	assert_attributes("to/all/d/file", "100640 1:2", 100);
 	assert_attributes("to/all/d/link", "120777 3:4", 200);
-	assert_attributes("to/all/d/pipe", "10604 5:6", MTIME_MAX);
+	assert_attributes("to/all/d/pipe", "10604 5:6", MTIME);
 	assert_false(sw_path_exists("to/all/d/socket"));
-	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/new/.", &err), 0);
+	assert_int_equal(copy_path("d/pipe", "/new/"), 0);
 	assert_attributes("to/new", "40755 0:0", -1);
-	assert_attributes("to/new/pipe", "10604 5:6", MTIME_MAX);
-	assert_int_equal(bld_copy_bytes(&copy_options, "abc", 3, 0604, "/bytes", &err), 0);
-	assert_attributes("to/bytes", "100604 0:0", MTIME_MAX);
+	assert_attributes("to/new/pipe", "10604 5:6", MTIME);
+	assert_int_equal(copy_bytes("abc", 3, 0604, "/bytes"), 0);
+	assert_attributes("to/bytes", "100604 0:0", MTIME);
 }
 
 static void a_requested_owner_applies_to_copies_and_new_directories(void **state)
 {
 	(void)state;
-	copy_options.set_owner = true;
-	assert_int_equal(bld_copy_path(&copy_options, ".", "/all", &err), 0);
+	copy_options.owner.is_set = true;
+	assert_int_equal(copy_path(".", "/all"), 0);
 	assert_attributes("to/all", "40755 20:30", -1);
 	assert_attributes("to/all/d", "40750 20:30", 300);
 	assert_attributes("to/all/d/file", "100640 20:30", 100);
 	assert_attributes("to/all/d/link", "120777 20:30", 200);
-	assert_int_equal(bld_copy_bytes(&copy_options, "abc", 3, 0604, "/new/bytes", &err), 0);
+	assert_int_equal(copy_bytes("abc", 3, 0604, "/new/bytes"), 0);
 	assert_attributes("to/new", "40755 20:30", -1);
-	assert_attributes("to/new/bytes", "100604 20:30", MTIME_MAX);
-	copy_options.gid = 0;
-	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/new/user/", &err), 0);
+	assert_attributes("to/new/bytes", "100604 20:30", MTIME);
+	copy_options.owner.gid = 0;
+	assert_int_equal(copy_path("d/file", "/new/user/"), 0);
 	assert_attributes("to/new", "40755 20:30", -1);
 	assert_attributes("to/new/user", "40755 20:0", -1);
 }
 
-static void mtimes_from_the_build_context_override_those_on_disk(void **state)
+static void layers_are_merged_as_by_overlayfs(void **state)
 {
-	struct bld_context *context = bld_context_new("pool");
-	char hex[SW_SHA256_HEX_SIZE];
+	sw_auto(bld_selection) struct bld_selection all = {0};
+	struct bld_tree *tree;
+	char joined[100] = "";
 
 	(void)state;
-	sw_sha256_hex("text", 4, hex);
-	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
-	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
-	assert_int_equal(bld_context_finalize(context, &err), 0);
-	copy_options.mtime_provider = context;
-	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
-	assert_attributes("to/file", "100640 1:2", 77);
-	assert_attributes("to/link", "120777 3:4", 200);
-	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/single", &err), 0);
-	assert_attributes("to/single", "100640 1:2", 77);
-	bld_context_free(context);
+	assert_int_equal(system("mkdir -p 1/merged/a 1/opaque/a 1/gone/a 1/cut/a 2/opaque/b "
+				"3/merged/c 3/opaque/c 3/cut/c && "
+				"mknod 2/gone c 0 0 && ln -s merged 2/cut"),
+			 0);
+	assert_int_equal(setxattr("2/opaque", "trusted.overlay.opaque", "y", 1, 0), 0);
+	assert_int_equal(bld_tree_of_dirs((char *[]){"1", "2", "3", NULL}, &tree, &err), 0);
+	assert_int_equal(bld_select(tree, &(struct bld_query){.pattern = "/"}, &all, &err), 0);
+	for (size_t i = 1; i < all.n_items; i++)
+		strcat(strcat(joined, all.items[i].name), " ");
+	assert_string_equal(joined, "cut c merged a c opaque b c ");
 }
 
 static void only_capabilities_and_user_xattrs_are_copied(void **state)
@@ -197,7 +229,7 @@ static void only_capabilities_and_user_xattrs_are_copied(void **state)
 		skip();
 	has_user_xattr = setxattr("from/d/file", "user.a", "b", 1, 0) == 0;
 	(void)setxattr("from/d/file", "trusted.overlay.opaque", "y", 1, 0);
-	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
+	assert_int_equal(copy_path("d", "/"), 0);
 	assert_true(getxattr("to/file", "security.capability", value, sizeof value) >= 20);
 	assert_int_equal(getxattr("to/file", "user.a", value, sizeof value) == 1, has_user_xattr);
 	assert_int_equal(getxattr("to/file", "trusted.overlay.opaque", value, sizeof value), -1);
@@ -206,20 +238,18 @@ static void only_capabilities_and_user_xattrs_are_copied(void **state)
 static void files_replace_files_but_not_directories(void **state)
 {
 	(void)state;
-	assert_int_equal(bld_copy_bytes(&copy_options, "older", 5, 0644, "/file", &err), 0);
-	assert_int_equal(bld_copy_bytes(&copy_options, "old", 3, 0644, "/file", &err), 0);
+	assert_int_equal(copy_bytes("older", 5, 0644, "/file"), 0);
+	assert_int_equal(copy_bytes("old", 3, 0644, "/file"), 0);
 	assert_dest_file_text("/file", "old");
-	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/file", &err), 0);
+	assert_int_equal(copy_path("d/file", "/file"), 0);
 	assert_dest_file_text("/file", "text");
-	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/file", &err), 0);
-	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/d", &err), 0);
-	assert_failed(bld_copy_path(&copy_options, ".", "/", &err),
-		      "a directory over the file \"d\"");
-	assert_failed(bld_copy_path(&copy_options, "d", "/d/x", &err),
-		      "directory /d: Not a directory");
-	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/", &err),
-		      "a file over the directory \".\"");
-	assert_int_equal(bld_copy_path(&copy_options, "none", "/", &err), SW_ENOTFOUND);
+	assert_int_equal(copy_path("d/pipe", "/file"), 0);
+	assert_int_equal(copy_path("d/file", "/d"), 0);
+	assert_failed(copy_path(".", "/"), "a directory over the file \"d\"");
+	assert_failed(copy_path("d", "/d/x"), "directory /d: Not a directory");
+	assert_int_equal(mkdir("to/bytes", 0755), 0);
+	assert_failed(copy_bytes("", 0, 0644, "/"), "a file over the directory \"bytes\"");
+	assert_int_equal(copy_path("none", "/"), SW_ENOTFOUND);
 }
 
 static void a_copy_fails_if_the_disk_is_full(void **state)
@@ -228,12 +258,11 @@ static void a_copy_fails_if_the_disk_is_full(void **state)
 
 	(void)state;
 	mount_tmpfs_on_destination("size=64k");
-	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/small", &err), 0);
+	assert_int_equal(copy_path("d/file", "/small"), 0);
 	assert_dest_file_text("/small", "text");
 	write_file("from/large", large_text);
-	assert_failed(bld_copy_path(&copy_options, "large", "/large", &err), "large: No space");
-	assert_failed(bld_copy_bytes(&copy_options, large_text, 1 << 18, 0644, "/large", &err),
-		      "write /large: No space");
+	assert_failed(copy_path("large", "/large"), "large: No space");
+	assert_failed(copy_bytes(large_text, 1 << 18, 0644, "/large"), "write large: No space");
 }
 
 static void a_copy_fails_if_an_entry_cannot_be_created(void **state)
@@ -241,19 +270,18 @@ static void a_copy_fails_if_an_entry_cannot_be_created(void **state)
 	/* Each case is a source path and part of the expected error message. */
 	static const char *const cases[][2] = {{".", "create d: No space"},
 					       {"d", "create file: No space"},
-					       {"d/file", "create /: No space"},
-					       {"d/pipe", "create /: No space"}};
+					       {"d/file", "create file: No space"},
+					       {"d/pipe", "create pipe: No space"}};
 
 	(void)state;
 	mount_tmpfs_on_destination("nr_inodes=1");
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
-		assert_failed(bld_copy_path(&copy_options, cases[i][0], "/", &err), cases[i][1]);
-	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/a", &err),
-		      "create /a: No space");
+		assert_failed(copy_path(cases[i][0], "/"), cases[i][1]);
+	assert_failed(copy_bytes("", 0, 0644, "/a"), "create a: No space");
 	assert_int_equal(unlink("from/d/file"), 0);
-	assert_failed(bld_copy_path(&copy_options, "d", "/", &err), "link link: No space");
+	assert_failed(copy_path("d", "/"), "link link: No space");
 	assert_int_equal(unlink("from/d/link"), 0);
-	assert_failed(bld_copy_path(&copy_options, "d", "/", &err), "create pipe: No space");
+	assert_failed(copy_path("d", "/"), "create pipe: No space");
 }
 
 static void a_copy_can_be_canceled(void **state)
@@ -262,9 +290,9 @@ static void a_copy_can_be_canceled(void **state)
 
 	(void)state;
 	copy_options.cancel = &cancel;
-	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ECANCELED);
+	assert_int_equal(copy_path(".", "/"), SW_ECANCELED);
 	assert_false(sw_path_exists("to/d"));
-	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/", &err), SW_ECANCELED);
+	assert_int_equal(copy_path("d/file", "/"), SW_ECANCELED);
 }
 
 static void the_depth_of_directories_is_limited(void **state)
@@ -274,50 +302,52 @@ static void the_depth_of_directories_is_limited(void **state)
 	(void)state;
 	for (int i = 0; i < DEPTH_MAX; i++)
 		assert_int_equal(mkdir(strcat(path, "/d"), 0755), 0);
-	assert_int_equal(bld_hash_files_to_copy(&src_root, "d", NULL, hex, &err), 0);
-	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
-	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
-	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ETOOBIG);
+	assert_int_equal(hash_path("d", hex), 0);
+	assert_int_equal(copy_path("d", "/"), 0);
+	assert_int_equal(hash_path(".", hex), SW_ETOOBIG);
+	assert_int_equal(copy_path(".", "/"), SW_ETOOBIG);
 }
 
 /* readdir returns DIR_ENTRIES_MAX fake entries, so the first real entry is one too many. */
 static void a_directory_with_too_many_entries_is_an_error(void **state)
 {
-	char hex[65], **matched_paths = NULL;
+	char hex[65];
 
 	(void)state;
 	n_fake_entries = DIR_ENTRIES_MAX;
-	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "more than 4194304 entries");
+	assert_failed(copy_path(".", "/"), "more than 4194304 entries");
 	n_fake_entries = DIR_ENTRIES_MAX;
-	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(hash_path(".", hex), SW_ETOOBIG);
 	n_fake_entries = DIR_ENTRIES_MAX;
-	assert_int_equal(bld_copy_find_matches(&src_root, "d*", false, &matched_paths, &err),
-			 SW_ETOOBIG);
+	assert_int_equal(hash_path("d*", hex), SW_ETOOBIG);
 }
 
 static void wildcard_matches_are_sorted_and_relative(void **state)
 {
-	/* Each case is a pattern and the paths that it matches. */
-	static const char *const cases[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
+	/* Each case is a pattern and the paths that it matches, with links followed. */
+	static const char *const cases[][2] = {{"/*/*", "d/file d/file d/more d/pipe "},
 					       {"d/*e", "d/file d/more d/pipe "},
 					       {"/d/../d/file", "d/file "},
-					       {"/", ". "},
-					       {"d/[", ""},
+					       {"/", " "},
 					       {"none", ""}};
 
 	(void)state;
 	write_file("from/d/more", "");
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		char **matched_paths = NULL, joined[64] = "";
+		sw_auto(bld_selection) struct bld_selection s = {0};
+		char joined[64] = "";
 
-		assert_int_equal(
-			bld_copy_find_matches(&src_root, cases[i][0], false, &matched_paths, &err),
-			*cases[i][1] != 0 ? 0 : SW_ENOTFOUND);
-		for (size_t k = 0; k < sw_strv_len(matched_paths); k++)
-			strcat(strcat(joined, matched_paths[k]), " ");
+		assert_int_equal(select_path(cases[i][0], &s),
+				 *cases[i][1] != 0 ? 0 : SW_ENOTFOUND);
+		for (size_t k = 0; k < s.n_items; k++) {
+			sw_autofree char *path = bld_node_path(s.items[k].node, NULL);
+
+			if (s.items[k].depth == 0)
+				strcat(strcat(joined, path), " ");
+		}
 		assert_string_equal(joined, cases[i][1]);
-		sw_strv_free(matched_paths);
 	}
+	assert_failed(copy_path("d/[", "/"), "syntax error in pattern");
 }
 
 static void a_digest_covers_everything_except_timestamps(void **state)
@@ -339,18 +369,15 @@ static void a_digest_covers_everything_except_timestamps(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		assert_int_equal(bld_hash_files_to_copy(&src_root, "d/file", NULL, before[0], &err),
-				 0);
-		assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, before[1], &err), 0);
+		assert_int_equal(hash_path("d/file", before[0]), 0);
+		assert_int_equal(hash_path(".", before[1]), 0);
 		assert_int_equal(system(cases[i].command), 0);
-		assert_int_equal(bld_hash_files_to_copy(&src_root, "d/file", NULL, after[0], &err),
-				 0);
-		assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, after[1], &err), 0);
+		assert_int_equal(hash_path("d/file", after[0]), 0);
+		assert_int_equal(hash_path(".", after[1]), 0);
 		assert_int_equal(!sw_streq(before[0], after[0]), cases[i].file_digest_changes);
 		assert_int_equal(!sw_streq(before[1], after[1]), cases[i].dir_digest_changes);
 	}
-	assert_int_equal(bld_hash_files_to_copy(&src_root, "none", NULL, after[0], &err),
-			 SW_ENOTFOUND);
+	assert_int_equal(hash_path("none", after[0]), SW_ENOTFOUND);
 }
 
 static void a_digest_covers_file_capabilities(void **state)
@@ -361,13 +388,12 @@ static void a_digest_covers_file_capabilities(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(paths); i++) {
-		assert_int_equal(bld_hash_files_to_copy(&src_root, paths[i], NULL, before, &err),
-				 0);
+		assert_int_equal(hash_path(paths[i], before), 0);
 		capability[4]++; /* the set of permitted capabilities */
 		if (setxattr("from/d/file", "security.capability", capability, sizeof capability,
 			     0) < 0)
 			skip();
-		assert_int_equal(bld_hash_files_to_copy(&src_root, paths[i], NULL, after, &err), 0);
+		assert_int_equal(hash_path(paths[i], after), 0);
 		assert_string_not_equal(before, after);
 	}
 }
@@ -399,11 +425,9 @@ static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
-	assert_failed(bld_root_open_dir_writable(store, "mounts", "from", &first_root, &err),
+	assert_failed(bld_root_open(store, "mounts", NULL, /* writable */ true, &first_root, &err),
 		      "create mounts/");
 	assert_int_equal(mkdir("mounts", 0700), 0);
-	assert_failed(bld_root_open_dir_writable(store, "mounts", "none", &first_root, &err),
-		      "mount the file");
 	assert_int_equal(
 		bld_root_open(store, "mounts", NULL, /* writable */ false, &first_root, &err), 0);
 	assert_null(first_root.upper_dir);
@@ -413,8 +437,8 @@ static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 	assert_false(sw_path_exists(empty_lower_dir));
 	assert_int_equal(
 		bld_root_open(store, "mounts", NULL, /* writable */ true, &first_root, &err), 0);
-	assert_int_equal(bld_root_open_dir_writable(store, "mounts", "from", &second_root, &err),
-			 0);
+	assert_int_equal(
+		bld_root_open(store, "mounts", NULL, /* writable */ true, &second_root, &err), 0);
 	bld_root_close(&first_root, NULL);
 	upper_dir = sw_strdup(second_root.upper_dir);
 	work_dir = sw_strdup(second_root.work_dir);
@@ -443,9 +467,9 @@ static void leftover_mounts_are_removed_but_their_parent_directory_is_kept(void 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(copies_keep_their_owner_and_mode_but_mtimes_are_clamped),
+		TEST(copies_keep_their_owner_mode_and_time),
 		TEST(a_requested_owner_applies_to_copies_and_new_directories),
-		TEST(mtimes_from_the_build_context_override_those_on_disk),
+		TEST(layers_are_merged_as_by_overlayfs),
 		TEST(only_capabilities_and_user_xattrs_are_copied),
 		TEST(files_replace_files_but_not_directories),
 		TEST(a_copy_fails_if_the_disk_is_full),

@@ -34,7 +34,7 @@ static void the_history_marks_steps_without_a_layer(void **state)
 	bld_image_fini(&image);
 }
 
-static void environment_variables_override_build_arguments(void **state)
+static void a_later_build_argument_overrides_the_environment(void **state)
 {
 	static const char config[] = "{\"config\":{\"Env\":[\"A=image\"]}}";
 	struct bld_image image;
@@ -45,11 +45,11 @@ static void environment_variables_override_build_arguments(void **state)
 	assert_int_equal(bld_image_init(&image, config, sizeof config - 1, "amd64", &err), 0);
 	bld_env_set(&image.arg_vars, "A", "argument");
 	bld_env_set(&image.arg_vars, "B", "argument");
-	assert_string_equal(bld_image_get_var(&image, "A"), "image");
+	assert_string_equal(bld_image_get_var(&image, "A"), "argument");
 	assert_string_equal(bld_image_get_var(&image, "B"), "argument");
 	assert_null(bld_image_get_var(&image, "C"));
 	env = bld_image_env(&image);
-	assert_string_equal(bld_env_get(env, "A"), "image");
+	assert_string_equal(bld_env_get(env, "A"), "argument");
 	assert_string_equal(bld_env_get(env, "B"), "argument");
 	assert_non_null(bld_env_get(env, "PATH"));
 	sw_strv_free(env);
@@ -80,7 +80,7 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 	bld_env_set(&image.arg_vars, "PATH", "/argument");
 	env = bld_image_env(&image);
 	assert_int_equal(sw_strv_len(env), 1);
-	assert_string_equal(env[0], "PATH=/bin");
+	assert_string_equal(env[0], "PATH=/argument");
 	shell = bld_image_shell(&image);
 	assert_string_equal(shell[0], "bash");
 	triggers = bld_image_take_onbuild_triggers(&image);
@@ -120,7 +120,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_history_marks_steps_without_a_layer),
-		cmocka_unit_test(environment_variables_override_build_arguments),
+		cmocka_unit_test(a_later_build_argument_overrides_the_environment),
 		cmocka_unit_test(a_configuration_must_be_a_json_object),
 		cmocka_unit_test(entries_that_are_not_strings_are_skipped),
 		cmocka_unit_test(at_most_100_unset_variables_are_remembered),

@@ -50,6 +50,9 @@ static struct rpc_stream {
 	const char *quorum_reply;  /* the reply to the Quorum method, or NULL to fail */
 	int code;                  /* the status of each call */
 	bool refuses_messages;
+	/* If set, this is a builder. Its time stands still until it has the list of files; then this runs. */
+	const char *command_after_list;
+	bool has_sent_paths;
 	/* These are recorded by the fakes. */
 	struct rpc_channel_options options;
 	uint64_t timeout_ms;
@@ -95,6 +98,25 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 	cb(reply, &(struct sw_error){.code = reply != NULL ? 0 : SW_ETIMEOUT}, arg);
 }
 
+/* The list is the third message, after the start and the query for paths. */
+static bool is_waiting_for_list(void)
+{
+	if (peer.command_after_list == NULL)
+		return false;
+	if (peer.n_sent == 2 && !peer.has_sent_paths) {
+		sw_automsg ProtobufCMessage *paths =
+			msg_text_read(peer.method->reply_type, "paths { paths { } }");
+
+		peer.has_sent_paths = true;
+		peer.ops->on_message(&peer, paths, peer.arg);
+	}
+	if (peer.n_sent == 3) {
+		assert_int_equal(system(take_ptr(&peer.command_after_list)), 0);
+		peer.n_sent = 0;
+	}
+	return true;
+}
+
 static void peer_on_idle(uv_idle_t *h)
 {
 	bool fails_as_not_leader = peer.first_reply != NULL && peer.n_calls == 1;
@@ -105,6 +127,8 @@ static void peer_on_idle(uv_idle_t *h)
 		text = peer.resolve_reply;
 	frozen_at_ms++; /* libuv's clock */
 	fake_now_ms++;  /* the clocks of base/clock.h */
+	if (is_waiting_for_list())
+		return;
 	if (peer.elapsed_ms++ == peer.reply_after_ms && text != NULL) {
 		sw_automsg ProtobufCMessage *reply = msg_text_read(peer.method->reply_type, text);
 
@@ -517,12 +541,12 @@ static void a_build_sends_no_files_until_the_list_of_needed_files_is_complete(vo
 		const char *change_command; /* runs in a shell after the files are listed */
 		const char *reply;
 		bool fails;
-		unsigned n_sent, n_half_closes;
+		unsigned n_sent, n_half_closes; /* after the list */
 	} rows[] = {
-		{": >app/a", "missing_files { indexes: 0 last: true } image { }", false, 3, 1},
-		{"rm app/a && mkdir app/a", "missing_files { indexes: 0 last: true }", true, 2, 0},
+		{": >app/a", "missing_files { indexes: 0 last: true } image { }", false, 1, 1},
+		{"rm app/a && mkdir app/a", "missing_files { indexes: 0 last: true }", true, 0, 0},
 		/* Without "last", the list of needed files is not complete. */
-		{"true", "missing_files { indexes: 0 } image { }", false, 2, 0},
+		{"true", "missing_files { indexes: 0 } image { }", false, 0, 0},
 	};
 	uint8_t digest[32];
 
@@ -532,14 +556,15 @@ static void a_build_sends_no_files_until_the_list_of_needed_files_is_complete(vo
 		int rc;
 
 		assert_int_equal(system("rm -rf app && mkdir app && printf text >app/a"), 0);
-		assert_int_equal(build_add_dir_context(&b, "", "app", NULL, &error), 0);
-		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
-		assert_int_equal(system(rows[i].change_command), 0);
-		peer = (struct rpc_stream){
-			.duration_ms = 20, .reply = rows[i].reply, .reply_after_ms = 5};
+		assert_int_equal(build_add_filtered_context(&b, "", "app", NULL, &error), 0);
+		peer = (struct rpc_stream){.duration_ms = 20,
+					   .reply = rows[i].reply,
+					   .reply_after_ms = 5,
+					   .command_after_list = rows[i].change_command};
 		rc = build_run_with_observer(
 			client, &b, &(struct build_observer){.should_continue = always_continue},
 			NULL, &error);
+		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
 		assert_int_equal(rc != 0, rows[i].fails);
 		assert_int_equal(peer.n_sent, rows[i].n_sent);
 		assert_int_equal(peer.n_half_closes, rows[i].n_half_closes);

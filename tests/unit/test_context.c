@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/context.h"
+#include "runtime/builder/pool.h"
+#include "runtime/builder/selection.h"
 
 #include <fcntl.h>
 #include <setjmp.h>
@@ -190,7 +192,7 @@ static void a_cached_file_is_reused_only_if_it_matches_exactly(void **state)
 	bld_context_free(c);
 }
 
-/* Pruning spares anything that was used in the last ten minutes, so file "e" is always kept. */
+/* While a context exists, pruning spares what was used in the ten minutes before, such as "e". */
 static void pruning_removes_the_least_recently_used_content(void **state)
 {
 	static const struct {
@@ -232,45 +234,59 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
 	assert_true(sw_path_exists(newest_path));
 	bld_context_free(c);
+	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
+	assert_false(sw_path_exists(newest_path));
 }
 
-/* A context's "tree" is an on-disk copy of the context. Its files are hard links into the pool. */
-static void the_tree_is_built_from_the_pool_only_once(void **state)
+static int digest_of(const struct bld_context *c, const char *pattern, char *hex)
 {
-	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir),
-			 *pooled_file = content_path(dir, "x");
-	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool_dir), *directory = NULL;
-	sw_autofree char *text = NULL;
-	struct bld_context *c = bld_context_new(dir);
-	const char *tree, *tree_again;
-	struct img_store *store;
+	const struct bld_query query = {.pattern = pattern, .excludes = (char *[]){"**/log", NULL}};
+	sw_auto(bld_selection) struct bld_selection s = {0};
 	struct sw_error err;
-	struct stat st;
+
+	return bld_select(bld_tree_of_context(c), &query, &s, &err)
+		       ?: bld_selection_digest(&s, 0, NULL, hex, &err);
+}
+
+static void a_tree_has_the_directories_that_an_older_client_leaves_out(void **state)
+{
+	struct bld_context *c = bld_context_new(pool_dir);
+	struct bld_tree *tree = bld_tree_of_context(c);
+	sw_autofree char *text = NULL;
+	struct bld_node *node;
+	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
-	assert_int_equal(add_file(c, "a/b/c/file", "x", &err), 0);
+	assert_int_equal(add_file(c, "a/b/c/file", "deep", &err), 0);
+	assert_int_equal(add_file(c, "a/b.txt", "deep", &err), 0);
 	assert_int_equal(bld_context_add(c, "a/b", S_IFDIR | 01770, 0, 42, "", "", &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_equal(bld_context_mtime(c, "./a/b/"), 42);
-	assert_int_equal(bld_context_mtime(c, "a/b/c/file"), -1);
 	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "the context has no file named a/b");
-	assert_true(bld_context_get_or_create_dir(c, store, &tree, &err) < 0);
-	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
-	assert_int_equal(bld_context_store_chunk(c, 0, "x", 1, true, &err), 0);
-	set_age(pooled_file, 1000);
-	assert_int_equal(bld_context_get_or_create_dir(c, store, &tree, &err), 0);
-	assert_int_equal(bld_context_get_or_create_dir(c, store, &tree_again, &err), 0);
-	assert_ptr_equal(tree, tree_again);
-	directory = sw_asprintf("%s/a/b", tree);
-	assert_int_equal(stat(directory, &st), 0);
-	assert_int_equal(st.st_mode, S_IFDIR | 01770);
-	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
-	assert_true(sw_path_exists(pooled_file));
+	assert_int_equal(bld_tree_follow(tree, "./a/b/", &node, &err), 0);
+	assert_int_equal(node->mode, S_IFDIR | 01770);
+	assert_int_equal(node->mtime, 42);
+	assert_int_equal(node->parent->n_children, 2);
+	assert_true(bld_tree_read_text(tree, "a/b/c/file", &text, &err) < 0);
+	assert_non_null(strstr(err.msg, "can't open the content of a/b/c/file"));
+	assert_int_equal(bld_context_store_chunk(c, 0, "deep", 4, true, &err), 0);
+	assert_int_equal(bld_tree_read_text(tree, "a/b/c/file", &text, &err), 0);
+	assert_string_equal(text, "deep");
+	bld_tree_free(tree);
 	bld_context_free(c);
-	assert_false(sw_path_exists(directory));
-	img_store_close(store);
+}
+
+static void a_damaged_memo_is_not_recalled(void **state)
+{
+	sw_autofree char *path = bld_pool_path(pool_dir, "abcd", "memo");
+	char memo[5] = "";
+
+	(void)state;
+	bld_pool_remember(pool_dir, "abcd", "text", sizeof memo);
+	assert_true(bld_pool_recall(pool_dir, "abcd", memo, sizeof memo));
+	assert_string_equal(memo, "text");
+	assert_int_equal(truncate(path, 0) ?: truncate(path, sizeof memo + SW_SHA256_SIZE), 0);
+	assert_false(bld_pool_recall(pool_dir, "abcd", memo, sizeof memo));
 }
 
 static void the_total_size_does_not_overflow(void **state)
@@ -354,8 +370,7 @@ static void the_digest_of_a_directory_depends_on_its_own_files_only(void **state
 			assert_int_equal(add_file(c, "0/file", contents[i][0], &err), 0);
 			assert_int_equal(add_file(c, "1/file", contents[i][1], &err), 0);
 			assert_int_equal(bld_context_finalize(c, &err), 0);
-			assert_int_equal(
-				bld_context_digest(c, patterns[k], false, NULL, hex[i], &err), 0);
+			assert_int_equal(digest_of(c, patterns[k], hex[i]), 0);
 			bld_context_free(c);
 		}
 		assert_string_equal(hex[0], hex[1]);
@@ -363,24 +378,23 @@ static void the_digest_of_a_directory_depends_on_its_own_files_only(void **state
 	}
 }
 
-static void a_symlink_cannot_be_created_through_another_symlink(void **state)
+static void an_entry_below_a_symlink_is_not_in_the_tree(void **state)
 {
-	sw_autofree char *store_dir = sw_asprintf("%s/store", pool_dir),
-			 *outside_path = sw_asprintf("%s/x", pool_dir);
 	struct bld_context *c = bld_context_new(pool_dir);
-	struct img_store *store;
+	struct bld_selection all;
 	struct sw_error err;
-	const char *tree;
 
 	(void)state;
-	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
 	assert_int_equal(bld_context_add(c, "a", S_IFLNK | 0777, 0, 0, "", pool_dir, &err), 0);
 	assert_int_equal(bld_context_add(c, "a/x", S_IFLNK | 0777, 0, 0, "", "/", &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_not_equal(bld_context_get_or_create_dir(c, store, &tree, &err), 0);
-	assert_false(sw_path_exists(outside_path));
+	assert_int_equal(
+		bld_select(bld_tree_of_context(c), &(struct bld_query){.pattern = "."}, &all, &err),
+		0);
+	assert_int_equal(all.n_items, 2);
+	assert_string_equal(all.items[1].name, "a");
+	bld_selection_fini(&all);
 	bld_context_free(c);
-	img_store_close(store);
 }
 
 static void malformed_entries_and_uploads_are_refused(void **state)
@@ -437,18 +451,15 @@ static void compute_digest(const struct digest_input *in, const char *pattern, c
 	sw_autofree char *link = sw_asprintf("%s/link", in->directory);
 	sw_autofree char *log = sw_asprintf("%s/log", in->directory);
 	struct bld_context *c = bld_context_new(pool_dir);
-	struct bld_ignore *exclusions;
 	struct sw_error err;
 
 	sw_sha256_hex(in->text, strlen(in->text), hex);
-	assert_int_equal(bld_ignore_new((char *[]){"**/log", NULL}, &exclusions, &err), 0);
 	assert_int_equal(bld_context_add(c, in->directory, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
 	assert_int_equal(add_file(c, log, in->log_text, &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_equal(bld_context_digest(c, pattern, false, exclusions, hex, &err), 0);
-	bld_ignore_free(exclusions);
+	assert_int_equal(digest_of(c, pattern, hex), 0);
 	bld_context_free(c);
 }
 
@@ -481,28 +492,20 @@ static void a_digest_depends_on_names_modes_contents_and_link_targets(void **sta
 }
 
 /* If a symlink itself were hashed, changes to the file that it points to would go unnoticed. */
-static void a_path_that_includes_a_symlink_has_no_digest(void **state)
+static void a_digest_covers_what_a_symlink_leads_to(void **state)
 {
-	static const struct {
-		const char *pattern;
-		int rc;
-	} rows[] = {{"d/link", SW_EUNSUPP},   {"d/link/f", SW_EUNSUPP}, {"d/l*", SW_EUNSUPP},
-		    {"d/link.txt", 0},        {"d/*.txt", 0},           {"d", 0},
-		    {"d/none", SW_ENOTFOUND}, {"d/n*", SW_ENOTFOUND},   {"d/lin?/f", SW_EUNSUPP},
-		    {"*/link/f", SW_EUNSUPP}};
-	struct bld_context *c = bld_context_new(pool_dir);
-	char hex[SW_SHA256_HEX_SIZE];
-	struct sw_error err;
+	static const char *const rows[][2] = {
+		{"f", "d/link"}, {"/d/f", "d/li*"}, {".", "d/link/f"}, {"..", "d/link/d/f*"}};
+	char before[SW_SHA256_HEX_SIZE], after[SW_SHA256_HEX_SIZE];
 
 	(void)state;
-	assert_int_equal(bld_context_add(c, "d", S_IFDIR | 0755, 0, 0, "", "", &err), 0);
-	assert_int_equal(bld_context_add(c, "d/link", S_IFLNK | 0777, 0, 0, "", "..", &err), 0);
-	assert_int_equal(add_file(c, "d/link.txt", "x", &err), 0);
-	assert_int_equal(bld_context_finalize(c, &err), 0);
-	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_int_equal(bld_context_digest(c, rows[i].pattern, false, NULL, hex, &err),
-				 rows[i].rc);
-	bld_context_free(c);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		compute_digest(&(struct digest_input){"d", "f", 0644, "x", rows[i][0], ""},
+			       rows[i][1], before);
+		compute_digest(&(struct digest_input){"d", "f", 0644, "y", rows[i][0], ""},
+			       rows[i][1], after);
+		assert_string_not_equal(before, after);
+	}
 }
 
 int main(void)
@@ -510,20 +513,21 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(malformed_entries_and_uploads_are_refused),
 		cmocka_unit_test(an_interrupted_upload_leaves_no_file),
-		cmocka_unit_test(a_symlink_cannot_be_created_through_another_symlink),
+		cmocka_unit_test(an_entry_below_a_symlink_is_not_in_the_tree),
 		cmocka_unit_test(invalid_paths_and_file_types_are_refused),
 		cmocka_unit_test(duplicate_paths_are_refused),
 		cmocka_unit_test(identical_files_are_requested_only_once),
 		cmocka_unit_test(truncated_content_is_requested_again),
 		cmocka_unit_test(a_cached_file_is_reused_only_if_it_matches_exactly),
 		cmocka_unit_test(pruning_removes_the_least_recently_used_content),
-		cmocka_unit_test(the_tree_is_built_from_the_pool_only_once),
+		cmocka_unit_test(a_tree_has_the_directories_that_an_older_client_leaves_out),
+		cmocka_unit_test(a_damaged_memo_is_not_recalled),
 		cmocka_unit_test(the_total_size_does_not_overflow),
 		cmocka_unit_test(the_number_of_entries_is_bounded_across_all_contexts),
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_directory_depends_on_its_own_files_only),
 		cmocka_unit_test(a_digest_depends_on_names_modes_contents_and_link_targets),
-		cmocka_unit_test(a_path_that_includes_a_symlink_has_no_digest),
+		cmocka_unit_test(a_digest_covers_what_a_symlink_leads_to),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

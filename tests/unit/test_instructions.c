@@ -517,21 +517,28 @@ static void instructions_give_the_expected_results(void **state)
 static void a_download_has_a_size_limit_and_can_be_canceled(void **state)
 {
 	sw_autofree char *url = sw_asprintf("http://%s/files/a", fixture.http_address);
-	sw_autofree char *private_url = sw_asprintf("http://%s/private", fixture.http_address),
-			 *text = NULL;
-	const atomic_bool canceled = true;
+	sw_autofree char *private_url = sw_asprintf("http://%s/private", fixture.http_address);
+	sw_autofree char *pool_dir = sw_asprintf("%s/downloads", fixture.temp_dir);
+	atomic_bool canceled = false;
+	struct bld_fetch_request request = {
+		.url = url, .pool_dir = pool_dir, .max_bytes = 4, .cancel = &canceled};
+	struct bld_download download;
+	sw_autoclose int fd = -1;
 	struct sw_error err;
-	size_t n = 0;
+	char text[20] = "";
 
 	(void)state;
-	assert_int_equal(bld_fetch(url, 4, &fixture.cancel, &text, &n, &err), SW_ETOOBIG);
-	assert_int_equal(bld_fetch(url, 100, &canceled, &text, &n, &err), SW_ECANCELED);
-	assert_int_equal(bld_fetch(private_url, 100, &fixture.cancel, &text, &n, &err),
-			 SW_EUNAVAIL);
-	assert_non_null(strstr(err.msg, "error: 401"));
-	assert_int_equal(bld_fetch(url, 100, &fixture.cancel, &text, &n, &err), 0);
+	assert_int_equal(bld_fetch(&request, &download, &fd, &err), SW_ETOOBIG);
+	request.max_bytes = 100;
+	canceled = true;
+	assert_int_equal(bld_fetch(&request, &download, &fd, &err), SW_ECANCELED);
+	canceled = false;
+	assert_int_equal(bld_fetch(&request, &download, &fd, &err), 0);
+	assert_int_equal(pread(fd, text, sizeof text - 1, 0), download.size);
 	assert_string_equal(text, "/files/a");
-	assert_int_equal(n, strlen(text));
+	request.url = private_url;
+	assert_int_equal(bld_fetch(&request, &download, &fd, &err), SW_EUNAVAIL);
+	assert_non_null(strstr(err.msg, "error: 401"));
 }
 
 static void add_context_file(const char *path, const char *text)

@@ -27,6 +27,8 @@ struct line_reader {
 struct parser {
 	struct bld_dockerfile *file;
 	struct line_reader reader;
+	unsigned
+		n_failed_searches; /* for a heredoc's end; limited, since each reads the whole file */
 	bool directives_done;
 	bool has_escape_directive, has_syntax_directive, has_check_directive;
 	struct sw_error *err;
@@ -273,6 +275,29 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 		       h->name);
 }
 
+/*
+ * Reads a marker with a space, as in "<< EOF". Unless a later line ends that heredoc, the words are
+ * taken for something else, such as the shift in $((1 << 2)).
+ */
+static bool parse_spaced_marker(struct parser *p, char *const *words, struct bld_heredoc *ret)
+{
+	struct parser trial = {.reader = p->reader};
+	sw_autofree char *joined = NULL;
+
+	if (words[1] == NULL || (!sw_ends_with(words[0], "<<") && !sw_ends_with(words[0], "<<-")))
+		return false;
+	joined = sw_asprintf("%s%s", words[0], words[1]);
+	if (p->n_failed_searches == BLD_HEREDOCS_MAX || !parse_heredoc_marker(joined, ret))
+		return false;
+	if (read_heredoc(&trial, ret) != 0) {
+		p->n_failed_searches++;
+		free(ret->name);
+		return false;
+	}
+	free(take_ptr(&ret->text));
+	return true;
+}
+
 static int read_heredocs(struct parser *p, struct bld_ast_node *node)
 {
 	struct bld_shell_options tokenizer = {
@@ -290,7 +315,7 @@ static int read_heredocs(struct parser *p, struct bld_ast_node *node)
 	for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++) {
 		struct bld_heredoc h;
 
-		if (!parse_heredoc_marker(*word, &h))
+		if (!parse_heredoc_marker(*word, &h) && !parse_spaced_marker(p, word, &h))
 			continue;
 		if (heredoc_owner->n_heredocs == BLD_HEREDOCS_MAX) {
 			free(h.name);

@@ -246,7 +246,8 @@ static void advance_position(const struct bld_glob *g, bool *next, size_t positi
 	}
 }
 
-static bool match_general(const struct bld_glob *g, const char *path)
+/* With `is_prefix`, returns whether some continuation of `path` could match. */
+static bool match_general(const struct bld_glob *g, const char *path, bool is_prefix)
 {
 	bool *current = sw_new_n(bool, g->n_tokens + 1), *next = sw_new_n(bool, g->n_tokens + 1),
 	     matched;
@@ -264,6 +265,8 @@ static bool match_general(const struct bld_glob *g, const char *path)
 		next = previous;
 	}
 	matched = current[g->n_tokens];
+	for (size_t k = 0; is_prefix && k < g->n_tokens; k++)
+		matched |= current[k];
 	free(current);
 	free(next);
 	return matched;
@@ -281,7 +284,7 @@ bool bld_glob_match(const struct bld_glob *g, const char *path)
 	case SUFFIX:
 		return sw_ends_with(path, tail) || (*tail == '/' && sw_streq(path, tail + 1));
 	default:
-		return match_general(g, path);
+		return match_general(g, path, /* is_prefix */ false);
 	}
 }
 
@@ -296,11 +299,9 @@ bool bld_glob_has_wildcard(const char *pattern)
 	return false;
 }
 
-char *bld_glob_fixed_dir(const char *pattern)
+bool bld_glob_may_match_below(const struct bld_glob *g, const char *dir)
 {
-	size_t len = strcspn(pattern, "*?[\\");
+	sw_autofree char *prefix = sw_asprintf("%s/", dir);
 
-	while (len > 0 && pattern[len] != '/')
-		len--;
-	return sw_strndup(pattern, len);
+	return match_general(g, prefix, /* is_prefix */ true);
 }

@@ -18,5 +18,5 @@ void bld_glob_free(struct bld_glob *g);
 /** Whether the pattern matches the whole of `path`. The path must not have a leading slash. */
 bool bld_glob_match(const struct bld_glob *g, const char *path);
 bool bld_glob_has_wildcard(const char *pattern);
-/** Returns the directories before the first wildcard: "a/b" for "a/b/c?/d". The caller frees it. */
-char *bld_glob_fixed_dir(const char *pattern);
+/** Whether the pattern could match a path below the directory `dir`. */
+bool bld_glob_may_match_below(const struct bld_glob *g, const char *dir);

@@ -78,6 +78,7 @@ static bool parse_mode(const char *s, struct bld_mode *m)
 	long octal = strtol(s, &end, 8);
 
 	if (*s >= '0' && *s <= '9') {
+		m->is_octal = true;
 		m->ops[m->n_ops++] = (struct bld_mode_op){
 			.symbol = '=', .class_mask = ALL_BITS, .bits = (mode_t)octal};
 		return *end == 0 && octal >= 0 && octal <= ALL_BITS;

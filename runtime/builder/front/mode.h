@@ -23,6 +23,7 @@ struct bld_mode_op {
 struct bld_mode {
 	struct bld_mode_op ops[BLD_MODE_OPS_MAX];
 	size_t n_ops;
+	bool is_octal;
 };
 
 int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err) SW_MUST_CHECK;
