@@ -178,17 +178,19 @@ int stage_load_image(const struct step *user, const char *name, const struct bui
 	uint64_t start_ms = sw_mono_ms();
 	struct img_image *stored = NULL;
 	struct bld_image image;
-	int rc;
+	int rc = 0;
 
 	*ret = build_find_input(s.build, key);
-	if (*ret != NULL)
+	if (*ret != NULL && !s.build->is_planning)
 		return 0;
 	step_begin(&s, BLD_EV_START);
-	rc = get_image(s.build, name, target, &stored, s.err);
-	if (rc == 0)
-		rc = pin_and_read_image(s.build, stored->id, &image, s.err);
-	if (rc == 0)
-		*ret = build_keep_input(s.build, key, &image);
+	if (*ret == NULL) {
+		rc = get_image(s.build, name, target, &stored, s.err);
+		if (rc == 0)
+			rc = pin_and_read_image(s.build, stored->id, &image, s.err);
+		if (rc == 0)
+			*ret = build_keep_input(s.build, key, &image);
+	}
 	build_emit_event(s.build, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s.number, NULL,
 			 rc == 0 ? NULL : s.err->msg, sw_mono_ms() - start_ms);
 	img_image_free(stored);
@@ -374,7 +376,8 @@ static int execute_as_step(struct stage *stage, struct bld_image *image,
 			     parsed->name != NULL ? parsed->name : default_name, instr_number,
 			     n_instrs, instr->node->original_text);
 	rc = execute_instr(&s);
-	warn_about_unset_variables(&s);
+	if (s.build->is_planning) /* once is enough */
+		warn_about_unset_variables(&s);
 	sw_buf_fini(&s.cache_key_input);
 	free(s.name);
 	return rc;

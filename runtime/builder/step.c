@@ -48,7 +48,7 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	char text[500];
 	va_list ap;
 
-	if (s->build->is_planning || bld_rule_is_skipped(&s->build->dockerfile, rule))
+	if (bld_rule_is_skipped(&s->build->dockerfile, rule))
 		return;
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);

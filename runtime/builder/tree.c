@@ -5,6 +5,7 @@
 #include "runtime/builder/tree.h"
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"
 #include "base/str.h"
@@ -153,6 +154,8 @@ static void append_entry(struct node_list *list, const char *name, const struct 
 {
 	struct bld_node node = {.name = sw_strdup(name), .mode = e->mode, .mtime = e->mtime};
 
+	if (e->mtime == 0) /* the oldest clients send none */
+		node.mtime = sw_wall_ms() / 1000;
 	if (S_ISLNK(e->mode)) {
 		node.target = sw_strdup(e->target);
 	} else if (S_ISREG(e->mode)) {

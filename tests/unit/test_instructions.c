@@ -222,7 +222,7 @@ static int run_fake_runtime(int argc, char **argv)
 			printf("%s\n", json_string_value(value));
 	print_mounts(config, root);
 	print_memory_and_network(config);
-	if (sw_streq(last_arg, "/dev/pipes/script"))
+	if (sw_streq(last_arg, "/dev/pipes/E"))
 		print_common_settings_and_files(config);
 	if ((rest = sw_skip_prefix(last_arg, "write ")) != NULL)
 		make_mount_point(root, rest, false); /* creates an empty file */
