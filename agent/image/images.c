@@ -14,6 +14,7 @@
 #include "proto/msg.h"
 #include "proto/rpc/blocking.h"
 #include "runtime/builder/caches.h"
+#include "runtime/builder/pool.h"
 #include "runtime/image/inspect.h"
 #include "runtime/image/push.h"
 #include "runtime/image/save.h"
@@ -275,6 +276,7 @@ static void prune_images(struct answer_job *job)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)job->request;
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(job)->state_dir);
+	sw_autofree char *pool_dir = sw_asprintf("%s/images/pool", env_of(job)->state_dir);
 	size_t n_images = 0, n_steps = 0, n_cache_dirs = 0;
 	uint64_t image_bytes = 0, step_bytes = 0, cache_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
@@ -289,6 +291,9 @@ static void prune_images(struct answer_job *job)
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
 				      &n_cache_dirs, &cache_bytes, &job->err);
+	if (request->build_cache && rc == 0)
+		rc = bld_pool_prune(pool_dir, request->before_ms, request->keep_bytes, &cache_bytes,
+				    &job->err);
 	if (request->n_remove > 0) /* the next deploy must not find them in the managers' list */
 		job->report_images_via = env_of(job)->peers;
 	if ((!request->keep_images || request->n_remove > 0) && rc == 0)
