@@ -134,6 +134,8 @@ static int apply_build_options(const struct cli *cli, struct compose_build *b, s
 
 	b->no_cache |= cli_flag_is_on(cli, "no-cache");
 	b->pull |= cli_flag_is_on(cli, "pull");
+	for (size_t i = 0; (text = cli_option_nth_value(cli, "ssh", i)) != NULL; i++)
+		set_arg(&b->ssh, *text != 0 ? text : "default");
 	for (size_t i = 0; (text = cli_option_nth_value(cli, "build-arg", i)) != NULL; i++) {
 		sw_autofree char *arg = NULL;
 

@@ -303,7 +303,7 @@ static const struct cli_option build_options[] = {
 	{"output", 'o', "DEST",
 	 "Output destination: DIR, or type=image|local|tar|oci|docker,dest=PATH"},
 	{"on", 0, "NODE",
-	 "Node to build on (default: this host, or the least busy node of a remote cluster)"},
+	 "Node to build on (default: this host, or the builder that a remote cluster chooses)"},
 	{"progress", 0, "TYPE", "Type of progress output: auto (default), tty, plain or quiet"},
 	{"iidfile", 0, "FILE", "Write the image ID to a file"},
 	{"network", 0, "MODE", "Networking mode for RUN instructions: default, none or host"},

@@ -139,6 +139,8 @@ const struct cli_option compose_build_options[] = {
 	{"no-cache", 0, NULL, "Do not use the cache"},
 	{"pull", 0, NULL, "Always attempt to pull newer base images"},
 	{"push", 0, NULL, "Push the images after the build"},
+	{"ssh", 0, "ID[=PATH]",
+	 "Offer an ssh agent or keys to RUN --mount=type=ssh (can be repeated)"},
 	{"with-dependencies", 0, NULL, "Also build the services' dependencies"},
 	QUIET_NO_PROGRESS,
 	{"parallel", 0, NULL, "Accepted for compatibility; images are built side by side anyway"},

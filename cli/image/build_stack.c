@@ -78,6 +78,7 @@ static void fill_request(struct build_request *request, const struct compose_bui
 		build_append_string(&s->tags, &s->n_tags, *tag);
 	msg_set_str(&s->target, section->target);
 	msg_set_str(&s->network, section->network);
+	msg_set_str(&s->platform, section->platform);
 	s->no_cache = section->no_cache;
 	s->pull = section->pull;
 }
@@ -97,6 +98,8 @@ static int add_secrets_and_contexts(struct build_request *request,
 				from->data.len, sw_memdup(from->data.data, from->data.len)};
 		msg_add(&request->start->secrets, &request->start->n_secrets, secret);
 	}
+	for (char **ssh = section->ssh; rc == 0 && ssh != NULL && *ssh != NULL; ssh++)
+		rc = build_add_ssh(request, *ssh, err);
 	for (char **pair = section->contexts; rc == 0 && pair != NULL && *pair != NULL; pair++) {
 		sw_autofree char *name = sw_strndup(*pair, strcspn(*pair, "="));
 		const char *source = *pair + strlen(name) + 1;

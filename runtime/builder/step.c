@@ -11,6 +11,7 @@
 #include "runtime/builder/build.h"
 #include "runtime/builder/front/check.h"
 #include "runtime/builder/front/shellword.h"
+#include "runtime/builder/step_turn.h"
 #include "runtime/image/pack.h"
 
 #include <errno.h>
@@ -266,13 +267,17 @@ int step_add_layers(struct step *s, bool is_independent, const char *created_by,
 	sw_autofree struct layer *layers = sw_new_n(struct layer, n);
 	sw_autofree char *epoch =
 		sw_asprintf("%lld", (long long)s->build->options->source_date_epoch);
-	bool all_are_cached = true;
+	bool all_are_cached = true, takes_turn = !s->build->options->no_cache;
+	char turn[SW_SHA256_HEX_SIZE];
 	int rc = 0;
 
 	step_cache_key_add(s, "rules", STEP_RULES_VERSION);
 	step_cache_key_add(s, "epoch", epoch);
 	if (!is_independent)
 		step_cache_key_add_list(s, "layers", s->image->layers);
+	sw_sha256_hex(s->cache_key_input.data, s->cache_key_input.len, turn);
+	if (takes_turn && !step_turn_take(s, turn))
+		return sw_fail(s->err, SW_ECANCELED, "canceled");
 	for (size_t i = 0; i < n; i++) {
 		look_up_layer(s, parts[i].key, &layers[i]);
 		all_are_cached &= layers[i].is_cached;
@@ -283,6 +288,8 @@ int step_add_layers(struct step *s, bool is_independent, const char *created_by,
 		step_begin(s, BLD_EV_CACHED);
 	else
 		rc = build_missing_layers(s, make_changes, parts, layers, n);
+	if (takes_turn)
+		step_turn_release(turn);
 	for (size_t i = 0; i < n; i++) {
 		if (rc == 0) {
 			set_created_time(s, layers[i].diff_id,
