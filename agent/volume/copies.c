@@ -593,9 +593,12 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 	case PLAN_CLEAR:
 		return clear(c, m->name, err);
 	case PLAN_KEEP:
-		/* Data without a stamp has been in use until the epoch that has just ended. */
-		*ret_kept = copies_choose_kept_name(c, m->name,
-						    f->stamp_epoch ?: m->epoch - (m->epoch > 0));
+		/*
+		 * Members that joined apart have different stamps, but are put back by one number. So
+		 * that is the epoch which has just ended for all of them.
+		 */
+		*ret_kept = copies_choose_kept_name(
+			c, m->name, f->stamp_epoch < m->epoch ? m->epoch - 1 : f->stamp_epoch);
 		return keep(c, m->name, *ret_kept, err);
 	case PLAN_RETIRE:
 		return retire(c, m, dir, f, instant_ms, err);

@@ -157,9 +157,10 @@ class Scenario:
             match = re.search(rf"swarmctl (volume {verb} [^\n\"()]*?)(\. |\.?$|[\"),;])", text, re.MULTILINE)
             if match:
                 return text, tuple(shlex.split(match[1])), patience_s
-        if re.search(r'on different nodes: run "swarmctl volume move" for one of them', text):
-            home = re.search(r"^data: shop_data on (n\d)", text, re.MULTILINE)
-            return text, ("volume", "move", "shop:./uploads", home[1]) if home else None, 1
+        apart = re.search(r'"(\S+)" and its [a-z ]+ "(\S+)" are on different nodes: run "swarmctl volume move"', text)
+        if apart:
+            home = re.search(rf"^data: .*{re.escape(apart[1])}\b.*? on (n\d)", text, re.MULTILINE)
+            return text, ("volume", "move", apart[2], home[1]) if home else None, 1
         return text, ("up",) if "deploy the stack again" in text else None, 0
 
     def follow_advice(self, app):
@@ -205,7 +206,10 @@ class Scenario:
             (self.first / "uploads" / photo).write_text(photo + "\n")
 
     def up(self, checkout):
-        self.lab.run("laptop", "up", "-d", cwd=checkout, meanwhile=self.attend)
+        status, text = self.lab.run("laptop", "up", "-d", cwd=checkout, meanwhile=self.attend, may_fail=True)
+        # To adopt the copy of a host path changes the service, which ends the wait of this deploy.
+        if status != 0 and not ("another command has changed" in text and "volume adopt" in self.steps[-1]):
+            raise Failure(f"up exited with {status}:\n{text}")
         self.is_deployed = True
         for photo in self.photos if checkout == self.first else []:
             if photo not in self.uploads.times:
@@ -342,7 +346,9 @@ class Scenario:
         self.note(f"{name} on {node}")
         if name not in self.lab.query("volume", "ls", "-q").split():
             raise Failure(f"volume ls does not list {name}")
-        _, text = self.lab.ctl("volume", "adopt", "shop_data", node, "--from", name, "--yes", meanwhile=self.attend)
+        # If the node has kept only some of the members, the rest must follow, as the next check will be advised.
+        text = self.try_command("(?s)will wait until you run.*on different nodes",
+                                "volume", "adopt", "shop_data", node, "--from", name, "--yes")
         # The other places come back with the volume if the command says so. Otherwise they must lose nothing.
         self.shop.read_acks()
         for place, copies in zip(self.shop.places, kept):
