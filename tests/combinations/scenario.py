@@ -182,7 +182,9 @@ class Scenario:
         elif command[1] == "restore":
             self.restore(self.snapshots[-1])
         else:
-            self.lab.ctl(*command, *(["--yes"] if command[1] == "adopt" else []))
+            # Data that is spread over several nodes takes one piece of advice after another.
+            self.try_command("not all of its tasks run.*swarmctl volume (adopt|move)",
+                             *command, *(["--yes"] if command[1] == "adopt" else []), attended=False)
 
     def attend(self, elapsed):
         """While a command waits for the shop, the operator asks why in another terminal."""
