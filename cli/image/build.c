@@ -217,7 +217,8 @@ static bool is_registered(const Pb__Image *known, const Pb__ImageSummary *image)
  * Registers the image's tags with the managers. The builder can't do this itself, because it may be
  * on a worker node, and workers are not allowed to tag images for the cluster.
  */
-static int register_tags(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
+static int register_tags(struct client *c, const Pb__ImageSummary *image, Pb__ImageOwner *owner,
+			 struct sw_error *err)
 {
 	Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
@@ -226,6 +227,9 @@ static int register_tags(struct client *c, const Pb__ImageSummary *image, struct
 	request.digest = image->digest;
 	request.names = image->names;
 	request.n_names = image->n_names;
+	request.owner = owner;
+	if (owner != NULL)
+		msg_set_str(&owner->digest, image->digest);
 	return client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
 }
 
@@ -284,7 +288,7 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 	if (!is_registered(b->known_image, image))
 		b->known_image = NULL;
 	if (b->via_manager && image->n_names > 0 && b->known_image == NULL)
-		rc = register_tags(client, image, err);
+		rc = register_tags(client, image, b->start->owner, err);
 	if (rc == 0 && ret != NULL)
 		*ret = take_ptr(&image);
 	return rc;

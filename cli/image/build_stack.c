@@ -152,34 +152,19 @@ static void pin_contexts(const struct service_image *image, Pb__BuildStart *star
 		}
 }
 
-static Pb__ImageOwner *make_owner(const struct service_image *image)
+static Pb__ImageOwner *make_owner(const struct service_image *image, bool has_extra_args)
 {
 	Pb__ImageOwner *owner = msg_new(&pb__image_owner__descriptor);
 
 	msg_set_str(&owner->project, image->project->stack->name);
 	msg_set_str(&owner->service, image->section->service);
+	msg_add(&owner->names, &owner->n_names, image_full_name(image->section->image));
+	for (char **tag = image->section->tags; tag != NULL && *tag != NULL; tag++)
+		msg_add(&owner->names, &owner->n_names, image_full_name(*tag));
+	msg_set_str(&owner->digest, digest_of(image) ?: "");
+	owner->is_for_deploy = image->project->policy != BUILD_ALL_FOR_LATER;
+	owner->has_extra_args = has_extra_args;
 	return owner;
-}
-
-/* Managers before release 0.4 know nothing of caches, so they are told the last builder. */
-static void describe_builder(const struct service_image *image, const Pb__Image *previous,
-			     Pb__BuildStart *start)
-{
-	const struct project *p = image->project;
-	const Pb__Node *node = inventory_find_holder(&p->inventory, previous);
-
-	for (size_t i = 0; i < p->stack->spec->n_services; i++) {
-		const Pb__ServiceSpec *s = p->stack->spec->services[i];
-
-		if (sw_streq(s->name, image->section->service) && s->task->placement != NULL)
-			start->placement = msg_clone_of(Pb__Placement, s->task->placement);
-	}
-	if (p->has_owners)
-		start->owner = make_owner(image);
-	else if (node != NULL && node->spec != NULL && node->description != NULL &&
-		 *node->description->problem == 0 &&
-		 node->spec->availability == PB__AVAILABILITY__ACTIVE)
-		msg_set_str(&start->node, sw_id_format(node->id).text);
 }
 
 static bool is_on_record(const struct inventory *inventory, const char *image_id,
@@ -201,20 +186,35 @@ static bool is_on_record(const struct inventory *inventory, const char *image_id
 	       old->has_extra_args == owner->has_extra_args;
 }
 
+/* Managers before release 0.4 know nothing of caches, so they are told the last builder. */
+static void describe_builder(const struct service_image *image, const Pb__Image *previous,
+			     Pb__BuildStart *start)
+{
+	const struct project *p = image->project;
+	const Pb__Node *node = inventory_find_holder(&p->inventory, previous);
+
+	for (size_t i = 0; i < p->stack->spec->n_services; i++) {
+		const Pb__ServiceSpec *s = p->stack->spec->services[i];
+
+		if (sw_streq(s->name, image->section->service) && s->task->placement != NULL)
+			start->placement = msg_clone_of(Pb__Placement, s->task->placement);
+	}
+	if (p->has_owners)
+		start->owner = make_owner(image, image->section->has_extra_args);
+	else if (node != NULL && node->spec != NULL && node->description != NULL &&
+		 *node->description->problem == 0 &&
+		 node->spec->availability == PB__AVAILABILITY__ACTIVE)
+		msg_set_str(&start->node, sw_id_format(node->id).text);
+}
+
 static int record_owner(const struct service_image *image, struct client *c, bool has_extra_args,
 			struct sw_error *err)
 {
 	Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
-	sw_automsg Pb__ImageOwner *owner = make_owner(image);
+	sw_automsg Pb__ImageOwner *owner = make_owner(image, has_extra_args);
 	sw_automsg Pb__IdReply *reply = NULL;
 	const struct project *p = image->project;
 
-	msg_add(&owner->names, &owner->n_names, image_full_name(image->section->image));
-	for (char **tag = image->section->tags; tag != NULL && *tag != NULL; tag++)
-		msg_add(&owner->names, &owner->n_names, image_full_name(*tag));
-	msg_set_str(&owner->digest, digest_of(image) ?: "");
-	owner->is_for_deploy = p->policy != BUILD_ALL_FOR_LATER;
-	owner->has_extra_args = has_extra_args;
 	request.image_id = image->built != NULL ? image->built->id : image->existing->image_id;
 	request.owner = owner;
 	if (!p->has_owners || is_on_record(&p->inventory, request.image_id, owner))
@@ -242,12 +242,16 @@ static int build_service_image(void *arg, struct client *c, const struct build_o
 	request.known_image = image->shares_name ? NULL : previous;
 	if (request.via_manager)
 		describe_builder(image, previous, request.start);
+	if (previous != NULL && request.start->owner != NULL &&
+	    !is_on_record(&p->inventory, previous->image_id, request.start->owner))
+		request.known_image = NULL;
 	rc = read_dockerfile_and_context(&request, section, err)
 		     ?: add_secrets_and_contexts(&request, section, err);
 	pin_contexts(image, request.start);
 	if (rc == 0)
-		rc = build_run_with_observer(c, &request, observer, &image->built, err)
-			     ?: record_owner(image, c, section->has_extra_args, err);
+		rc = build_run_with_observer(c, &request, observer, &image->built, err);
+	if (rc == 0 && !request.via_manager) /* otherwise that has gone with the tags */
+		rc = record_owner(image, c, section->has_extra_args, err);
 	return rc != 0 ? sw_wrap(err, "failed to build %s", section->service) : 0;
 }
 
@@ -261,7 +265,9 @@ static int read_cluster(struct project *p, struct sw_error *err)
 
 	p->has_owners = rc == 0 && cli->cluster_format >= FORMAT_VERSION(0, 4);
 	p->via_manager = cli_is_remote(cli) || (p->has_owners && p->inventory.nodes.n_items > 1);
-	return p->policy == BUILD_ALL_FOR_LATER && !cli_is_remote(cli) ? 0 : rc;
+	if (rc == SW_EPRECOND && p->policy == BUILD_ALL_FOR_LATER && !cli_is_remote(cli))
+		return 0;
+	return rc;
 }
 
 /*

@@ -335,10 +335,12 @@ static const char *const optional_calls[] = {
 	"info: List",
 	"leave: ClusterGet",
 	"leave: Containers",
+	"leave: DataList",
 	"leave: List",
 	"login: RegistryCheck",
 	"network inspect: Containers",
 	"node ls: Info",
+	"node rm: DataList",
 	"run: ServiceRemove",
 	"stack run: ServiceRemove",
 	NULL,
@@ -667,6 +669,7 @@ static int setup(void **state)
 	setenv("SWARM_RUN_DIR", temp_dir, 1);
 	setenv("LC_ALL", "C", 1);                 /* keeps tar's messages in English */
 	setenv("COMPOSE_PARALLEL_LIMIT", "1", 1); /* keeps the calls in order */
+	unsetenv("SSH_AUTH_SOCK");
 	setenv("SWARM_MONITOR", "0s", 1);
 	for (int tries = 0; listen_at("127.94.17.3", 2377) < 0; tries++)
 		if (tries > TIMEOUT_S || sleep(1) != 0)
