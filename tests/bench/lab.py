@@ -2,6 +2,7 @@
 
 With LOGS=DIR, the nodes' logs are copied there when a lab ends.
 """
+import ctypes
 import json
 import os
 import pathlib
@@ -16,6 +17,8 @@ REPO = pathlib.Path(__file__).resolve().parents[2]
 BIN = pathlib.Path(os.environ.get("SWARM_BIN", REPO / "build/release/bin"))
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 IDLE = ["sh", "-c", "trap 'exit 0' TERM; sleep 100000 & wait"]
+CLONE_NEWNET = 0x40000000
+TOOLS_PATH = f"{REPO}/build/tools/bin:{os.environ['PATH']}"
 
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the lab is taken down
 sys.stdout.reconfigure(line_buffering=True)
@@ -64,6 +67,30 @@ def name_of(pid):
     return pathlib.Path(f"/proc/{pid}/comm").read_text().strip()
 
 
+def enter_network(path: str) -> None:
+    """Moves only the calling thread."""
+    with open(path) as namespace:
+        if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), f"can't enter {path}")
+
+
+def install_tools() -> str:
+    """Returns the path of dockerd."""
+    run(REPO / "deploy/install-deps", "clients", "slow")
+    if not all(shutil.which(name, path=TOOLS_PATH) for name in ("docker-compose", "docker-buildx")):
+        if not shutil.which("micromamba"):
+            raise SystemExit("put docker-compose and docker-buildx on the PATH, or micromamba, which fetches them")
+        run("micromamba", "create", "-qy", "-p", REPO / "build/tools", "--override-channels", "-c", "conda-forge",
+            "docker-compose", "docker-buildx")
+    return run(REPO / "tests/bench/current-docker").strip()
+
+
+def link_docker_plugins(directory: pathlib.Path) -> None:
+    """Puts Compose and buildx into the directory's .docker."""
+    run("bash", "-ec", '. "$repo_dir/tests/integration/api/plugins.sh"; link_docker_plugins',
+        env={**os.environ, "repo_dir": str(REPO), "DOCKER_CONFIG": str(directory / ".docker")})
+
+
 class Lab:
     def __init__(self, name, nodes, managers, *options):
         self.name = os.environ.get("LAB", name)
@@ -101,6 +128,22 @@ class Lab:
         path = self.work_dir / "stack.yml"
         path.write_text(json.dumps(stack))
         return path
+
+    def start_docker(self, node: str, dockerd: str) -> tuple[str, str]:
+        """Replaces the node's agent with a dockerd. Returns its DOCKER_HOST and its version."""
+        directory, cgroup = self.work_dir / node, f"swl-{self.name}-docker-{node}"
+        host = f"unix://{directory}/docker.sock"
+        self.script("kill", node, "agent")
+        directory.mkdir(exist_ok=True)
+        (directory / "daemon.json").write_text(json.dumps({
+            "data-root": str(self.state_dir / node / "docker"), "pidfile": str(directory / "pid"),
+            "exec-root": str(self.run_dir / node / "run/d"), "hosts": [host], "cgroup-parent": cgroup,
+            "registry-mirrors": ["http://192.168.77.250:5000"], "insecure-registries": ["192.168.77.250/32"]}))
+        (self.run_dir / node / "run/cgroup").write_text(cgroup)  # `lab down` removes the cgroup that this file names
+        with open(self.run_dir / node / "dockerd.log", "w") as log:
+            subprocess.Popen([*self.enter(node), dockerd, "--config-file", directory / "daemon.json"], stdout=log, stderr=log)
+        ask = ["docker", "--config", self.work_dir / ".docker", "-H", host, "version", "-f", "{{.Server.Version}}"]
+        return host, wait_for("dockerd to start", lambda: run(*ask, check=False).strip(), 120).split("+")[0]
 
     def agent_pid(self, node):
         return int((self.run_dir / node / "agent.pid").read_text())

@@ -10,26 +10,22 @@ Over ssh, both get the same configuration, with multiplexing on (ControlMaster),
 are the time at a distance, less the time at none, and are also counted with a new login.
 """
 import concurrent.futures
-import ctypes
 import json
 import os
 import pathlib
 import shutil
 import socket
 import statistics
-import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from lab import BIN, IDLE, REPO, Lab, run, timed, wait_for
+from lab import BIN, IDLE, Lab, enter_network, install_tools, link_docker_plugins, run, timed, wait_for
 
 RUNS = int(os.environ.get("RUNS", 3))
 ONLY = os.environ.get("ONLY", "local,ssh,trips").split(",")
 ROUND_TRIP_MS = 100
 PORT = 8080
 LAPTOP = "n3"
-CLONE_NEWNET = 0x40000000
-TOOLS_PATH = f"{REPO}/build/tools/bin:{os.environ['PATH']}"
 
 COMPOSE_FILE = {
     "services": {
@@ -49,13 +45,6 @@ COPY src /src
 RUN cp /src/version /app/version
 CMD ["sh", "-c", "trap 'exit 0' TERM; echo $(cat /app/version) $GREETING >/www/index.html; httpd -f -h /www & wait"]
 """
-
-
-def enter_network(path: str) -> None:
-    """Moves only the calling thread."""
-    with open(path) as namespace:
-        if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
-            raise OSError(ctypes.get_errno(), f"can't enter {path}")
 
 
 class System:
@@ -144,23 +133,8 @@ class Swarm(System):
 
 class Compose(System):
     def start(self, dockerd: str) -> None:
-        directory = self.project.parent
-        self.host = f"unix://{directory}/docker.sock"
-        self.lab.script("kill", self.node, "agent")
-        (directory / "daemon.json").write_text(json.dumps({
-            "data-root": str(self.lab.state_dir / self.node / "docker"), "pidfile": str(directory / "pid"),
-            "exec-root": str(self.lab.run_dir / self.node / "run/d"), "hosts": [self.host],
-            "cgroup-parent": f"swl-{self.lab.name}-docker", "registry-mirrors": ["http://192.168.77.250:5000"],
-            "insecure-registries": ["192.168.77.250:5000"]}))
-        # `lab down` removes the cgroup that this file names.
-        (self.lab.run_dir / self.node / "run/cgroup").write_text(f"swl-{self.lab.name}-docker")
-        with open(self.lab.run_dir / self.node / "dockerd.log", "w") as log:
-            subprocess.Popen([*self.lab.enter(self.node), dockerd, "--config-file", directory / "daemon.json"],
-                             stdout=log, stderr=log)
-        docker = ["docker", "--config", self.lab.work_dir / ".docker", "-H", self.host]
-        engine = wait_for("dockerd to start", lambda: run(*docker, "version", "-f", "{{.Server.Version}}",
-                                                          check=False).strip(), 120)
-        self.name = f"Compose on Docker {engine.split('+')[0]}"  # conda-forge's Compose does not know its version
+        self.host, engine = self.lab.start_docker(self.node, dockerd)
+        self.name = f"Compose on Docker {engine}"  # conda-forge's Compose does not know its version
         self.start_sshd(f"DOCKER_HOST={self.host}")
 
     def command(self, over_ssh: bool, build: bool) -> list[object]:
@@ -168,20 +142,8 @@ class Compose(System):
         return [f"DOCKER_HOST={host}", "docker", "compose", "up", "-d", *(["--build"] if build else [])]
 
 
-def install_tools() -> str:
-    """Returns the path of dockerd."""
-    run(REPO / "deploy/install-deps", "clients", "slow")
-    if not all(shutil.which(name, path=TOOLS_PATH) for name in ("docker-compose", "docker-buildx")):
-        if not shutil.which("micromamba"):
-            raise SystemExit("put docker-compose and docker-buildx on the PATH, or micromamba, which fetches them")
-        run("micromamba", "create", "-qy", "-p", REPO / "build/tools", "--override-channels", "-c", "conda-forge",
-            "docker-compose", "docker-buildx")
-    return run(REPO / "tests/bench/current-docker").strip()
-
-
 def prepare_laptop(directory: pathlib.Path) -> None:
-    run("bash", "-ec", '. "$repo_dir/tests/integration/api/plugins.sh"; link_docker_plugins',
-        env={**os.environ, "repo_dir": str(REPO), "DOCKER_CONFIG": str(directory / ".docker")})
+    link_docker_plugins(directory)
     for key in "host_key", "user_key":
         run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / key)
     os.makedirs("/run/sshd", exist_ok=True)
