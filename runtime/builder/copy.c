@@ -190,11 +190,11 @@ static int copy_contents(struct copier *c, const struct bld_item *dir, int dir_f
 
 /* ---- the destination ---- */
 
-/* As in BuildKit, only an octal --chmod applies to the directories that lead to a copy. */
+/* As in BuildKit, an octal --chmod, less the umask, applies to the directories above a copy. */
 static int make_dest_dir(const struct copier *c, const char *path, int *ret_fd)
 {
 	const struct bld_copy_options *o = c->options;
-	mode_t mode = o->mode.is_octal ? bld_mode_apply(&o->mode, 0, true) & 0777 : 0755;
+	mode_t mode = o->mode.is_octal ? bld_mode_apply(&o->mode, 0, true) & 0755 : 0755;
 
 	return bld_root_mkdir_p(o->to, path, mode, &o->owner, ret_fd, c->err);
 }

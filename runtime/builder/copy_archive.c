@@ -57,15 +57,23 @@ static int try_first_entry(struct img_store *store, int fd, struct sw_error *err
 	return rc != SW_ECORRUPT || strstr(problem.msg, "not a readable tar") == NULL;
 }
 
+/* As in Docker, an entry for "." does not change the destination. */
 static int unpack_in_place(const struct bld_copy_options *o, int fd, struct sw_error *err)
 {
 	sw_autofree char *dir = NULL;
 	sw_autoclose int dir_fd = -1;
+	struct stat st;
 	int rc = bld_root_mkdir_p(o->to, o->dest, 0755, &o->owner, &dir_fd, err);
 
-	if (rc == 0)
-		rc = bld_host_path_of(dir_fd, &dir, err);
-	return rc ?: unpack(fd, dir, NULL, err);
+	if (rc != 0)
+		return rc;
+	if (fstat(dir_fd, &st) < 0)
+		return sw_fail_sys(err, errno, "can't read %s", o->dest);
+	rc = bld_host_path_of(dir_fd, &dir, err) ?: unpack(fd, dir, NULL, err);
+	if (rc == 0 && (fchownat(dir_fd, ".", st.st_uid, st.st_gid, 0) < 0 ||
+			fchmodat(dir_fd, ".", st.st_mode & 07777, 0) < 0))
+		return sw_fail_sys(err, errno, "can't restore the mode of %s", o->dest);
+	return rc;
 }
 
 /* The archive is unpacked elsewhere first, so that only its own files get the owner. */

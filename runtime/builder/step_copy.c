@@ -203,17 +203,35 @@ static bool is_number(const char *text)
 	return strspn(text, "0123456789") == strlen(text);
 }
 
-static int look_up_owner(struct step *s, const char *text, const char *passwd, const char *group,
-			 struct bld_owner *ret)
+/* As in Docker, a name that the image lacks is passed over. Returns whether it was found. */
+static bool look_up_name(struct step *s, const char *text, const char *users, const char *groups,
+			 struct rt_user *ret)
+{
+	sw_autofree char *warning = NULL;
+	struct sw_error problem;
+
+	if (rt_user_resolve(text, NULL, users, groups, ret, &problem) == 0)
+		return true;
+	warning = sw_asprintf("warning: %s, so it will not own the files", problem.msg);
+	step_emit_line(s, warning);
+	return false;
+}
+
+static struct bld_owner look_up_owner(struct step *s, const char *text, const char *passwd, const char *group)
 {
 	sw_autofree char *users = sw_asprintf("root:x:0:0::/:\n%s", passwd ?: "");
 	sw_autofree char *groups = sw_asprintf("root:x:0:\n%s", group ?: "");
-	sw_auto(rt_user) struct rt_user user = {0};
-	int rc = rt_user_resolve(text, NULL, users, groups, &user, s->err);
+	sw_autofree char *name = sw_strndup(text, strcspn(text, ":"));
+	sw_autofree char *root_in_group = sw_asprintf("0%s", text + strlen(name));
+	sw_auto(rt_user) struct rt_user user = {0}, member = {0};
+	struct bld_owner owner = {.is_set = true};
 
-	/* As in Docker, a numeric user ID doubles as the group ID if no group is given. */
-	*ret = (struct bld_owner){true, user.uid, is_number(text) ? user.uid : user.gid};
-	return rc;
+	/* As in Docker, a numeric user ID doubles as the group ID. */
+	if (look_up_name(s, name, users, groups, &user))
+		owner = (struct bld_owner){true, user.uid, is_number(name) ? user.uid : user.gid};
+	if (strchr(text, ':') != NULL && look_up_name(s, root_in_group, users, groups, &member))
+		owner.gid = member.gid;
+	return owner;
 }
 
 /* Resolves USER[:GROUP] in the stage's files. `text` may be NULL. */
@@ -231,7 +249,9 @@ static int resolve_owner(struct step *s, const char *text, struct bld_owner *ret
 	if (rc == 0)
 		rc = bld_tree_read_text(tree, "/etc/group", &group, s->err);
 	bld_tree_free(tree);
-	return rc ?: look_up_owner(s, text, passwd, group, ret);
+	if (rc == 0)
+		*ret = look_up_owner(s, text, passwd, group);
+	return rc;
 }
 
 /* ---- reading the sources, and the cache key ---- */
@@ -474,7 +494,7 @@ int step_execute_workdir(struct step *s)
 	step_cache_key_add(s, "kind", "WORKDIR");
 	step_cache_key_add(s, "path", path);
 	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
-	json_object_set_new(bld_image_get_run_config(s->image), "WorkingDir", json_string(path));
+	json_object_set_new(bld_image_get_run_config(s->image), "WorkingDir", json_string(*word == '/' ? word : path));
 	if (s->build->is_planning)
 		return 0;
 	return step_add_layer(s, s->instr->node->original_text, create_workdir, path);

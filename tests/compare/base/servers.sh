@@ -23,7 +23,7 @@ commit_submodule() { # REPOSITORY URL
 }
 
 start_servers() {
-	mkdir -p "$served"/{app.git/sub,lib.git,dir}
+	mkdir -p "$served"/{app.git/sub,lib.git,outer.git,dir}
 	echo text | tee "$served/"{file.txt,'a b',index.html,dir/index.html} >/dev/null
 	tar -C "$served" --mtime=@5 -cf "$served/file.tar" file.txt
 	touch -d @1000000000 "$served"/{file.*,'a b',index.html,dir/index.html}
@@ -36,7 +36,8 @@ start_servers() {
 	commit_file app .dockerignore link
 	commit_file app version 1 && served_git app tag -a -m v1 v1
 	commit_file app version 2 && served_git app branch stable
-	commit_submodule app ../lib.git
+	commit_file app version 3
+	served_git outer init -q -b main && commit_submodule outer ../lib.git
 	serve busybox httpd -f -vv -p $server:8000 -h "$served" "$@" 2>"$work_dir/http.log"
 	serve "$(git --exec-path)/git-daemon" --export-all --listen=$server --base-path="$served"
 	within 10 on_node n1 git ls-remote git://$server/lib.git && within 10 on_node n1 busybox nc $server 8000 -e true
