@@ -213,6 +213,8 @@ static int fetch_layer(void *ctx, const char *peer, struct img_layer_request *re
 	if (rc == 0)
 		rc = receive_layer(&call, request, sink, sink_ctx, err);
 	rpc_blocking_hang_up(&call);
+	request->peer_is_busy =
+		rc == SW_EUNAVAIL && sw_skip_prefix(err->msg, PEERS_BUSY_TEXT) != NULL;
 	return rc;
 }
 

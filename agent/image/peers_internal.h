@@ -13,6 +13,8 @@ enum { PEERS_CALL_TIMEOUT_MS = 20000 };
 /* Both nodes give up on a layer transfer that makes no progress for this long. */
 #define PEERS_PATIENCE \
 	((struct rpc_patience){120000, SW_EUNAVAIL, "the node sent nothing for 120 s"})
+/* A busy node of any release begins its refusal like this. Its status is that of a dead node. */
+#define PEERS_BUSY_TEXT "the node is already sending"
 
 struct peers {
 	struct peers_env env;

@@ -179,10 +179,10 @@ static int check_upload_limits(const struct peers *p, uint64_t node_id, struct s
 		n_to_node += sw_list_entry(l, struct upload, link)->node_id == node_id;
 	}
 	if (n_total >= UPLOADS_MAX)
-		return sw_fail(err, SW_EUNAVAIL, "the node is already sending %u layers", n_total);
+		return sw_fail(err, SW_EUNAVAIL, PEERS_BUSY_TEXT " %u layers", n_total);
 	if (n_to_node >= UPLOADS_PER_NODE_MAX)
-		return sw_fail(err, SW_EUNAVAIL,
-			       "the node is already sending %u layers to the caller", n_to_node);
+		return sw_fail(err, SW_EUNAVAIL, PEERS_BUSY_TEXT " %u layers to the caller",
+			       n_to_node);
 	return 0;
 }
 

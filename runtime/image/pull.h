@@ -22,7 +22,8 @@ struct img_layer_request {
 	int64_t offset; /* how much of the archive this node already has */
 	/* If not NULL, the peer may answer with a delta (delta.h). The list may be empty. */
 	const struct img_delta_bases *bases;
-	bool got_delta; /* a result: the peer did */
+	bool got_delta;    /* a result: the peer did */
+	bool peer_is_busy; /* a result: the peer works, but is sending too many layers already */
 };
 
 /**

@@ -13,7 +13,7 @@
 #include "runtime/image/retry.h"
 #include "runtime/image/unpack.h"
 
-enum { PEER_POLL_MS = 2000 };
+enum { PEER_POLL_MS = 2000, BUSY_POLL_MS = 500 };
 
 struct attempt { /* one attempt to fetch the layer from one source */
 	struct img_pull *pull;
@@ -201,6 +201,7 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	const char *last_part_writer;
 	int64_t peak_part_size; /* the largest size that the part file has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
+	bool met_busy_peer;     /* in this round of attempts */
 	/*
 	 * A resumed download may turn out to be corrupt. The peer that sent the part file is then
 	 * only a suspect, because the bad bytes may have arrived later. The suspect is reported if
@@ -255,6 +256,7 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 			ops->on_corrupt(ops->ctx, fetch->suspect, fetch->diff_id,
 					&fetch->suspect_error);
 		}
+		fetch->met_busy_peer |= attempt.request.peer_is_busy;
 		fetch->progressed |= part_size > fetch->peak_part_size;
 		fetch->peak_part_size =
 			part_size > fetch->peak_part_size ? part_size : fetch->peak_part_size;
@@ -338,7 +340,12 @@ static int try_peers_in_rounds(struct img_pull *pull, size_t layer_index,
 		if (fetch.progressed)
 			img_retry_begin(&retry, sw_mono_ms());
 		fetch.progressed = false;
-		delay_ms = img_retry_next_delay_ms(&retry, sw_mono_ms(), 0, &rand);
+		/* When many nodes want a new image, waiting for one's turn is not a failure. */
+		if (fetch.met_busy_peer && sw_mono_ms() < retry.deadline_ms)
+			delay_ms = BUSY_POLL_MS;
+		else
+			delay_ms = img_retry_next_delay_ms(&retry, sw_mono_ms(), 0, &rand);
+		fetch.met_busy_peer = false;
 		if (delay_ms < 0)
 			return rc;
 		img_sleep((uint64_t)delay_ms, &pull->should_stop);

@@ -26,7 +26,7 @@ pull_takes() {
 	before=$(bytes_received)
 	ctl n2 image pull "twin:$2" &
 	twin_pid=$!
-	ctl n2 image pull "app:$2" && wait $twin_pid || return
+	ctl n2 image pull "app:$2" && wait "$twin_pid" || return
 	received=$(($(bytes_received) - before))
 	echo "received $received bytes"
 	[ $((received / 1000000)) = "$1" ] && diff -r "$files" "$(layer_dir n2 "$2")"

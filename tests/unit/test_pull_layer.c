@@ -89,7 +89,7 @@ static int send_compressed_layer(img_sink sink, void *sink_ctx, struct sw_error 
  * Simulates a node's answer to a request. The next letter of `fixture.script` selects one of these
  * outcomes: u (unavailable), p (some progress, then unavailable), c (corrupt data), z (compressed
  * data), f (our disk is full), k (OK) or d (a corrupt delta, which must have been
- * allowed).
+ * allowed). With b, the node is busy.
  */
 static int fake_get_layer(void *ctx, const char *peer, struct img_layer_request *request,
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
@@ -101,6 +101,7 @@ static int fake_get_layer(void *ctx, const char *peer, struct img_layer_request 
 	(void)ctx, (void)cancel;
 	strcat(fixture.node_log, peer);
 	fixture.allowed_delta = request->bases != NULL;
+	request->peer_is_busy = outcome == 'b';
 	if (outcome == 'd') {
 		assert_true(fixture.allowed_delta);
 		request->got_delta = true;
@@ -293,6 +294,13 @@ static void a_compressed_layer_from_a_node_is_refused(void **state)
 	assert_string_equal(fixture.node_log, "a!b");
 }
 
+static void a_busy_node_is_asked_more_often_than_a_dead_one(void **state)
+{
+	(void)state;
+	assert_int_equal(pull_from_nodes("cbbbbbbbbk", NULL), 0);
+	assert_string_equal(fixture.node_log, "a!bbbbbbbbb");
+}
+
 static void a_node_is_blamed_only_if_the_plain_archive_is_corrupt_too(void **state)
 {
 	(void)state;
@@ -408,6 +416,8 @@ static void a_corrupt_part_file_is_downloaded_again(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(a_busy_node_is_asked_more_often_than_a_dead_one,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_node_is_blamed_only_if_the_plain_archive_is_corrupt_too, setup, teardown),
 		cmocka_unit_test_setup_teardown(
