@@ -145,8 +145,10 @@ static bool goes_along(const struct adoption *a, const char *name)
 	const Pb__Node *home =
 		c != NULL ? store_tx_get(a->tx, PB__KIND__KIND_NODE, c->node_id) : NULL;
 
-	if (has_kept(a, name) || held_data_has_files(item) || home == a->target)
+	if (has_kept(a, name) || held_data_has_files(item))
 		return true;
+	if (home == a->target) /* old records may lead to data that has left since */
+		return !held_data_is_missing(home, name);
 	return item != NULL && !item->is_gone && c != NULL &&
 	       !held_data_has_files(held_data_find(home, name));
 }

@@ -59,7 +59,7 @@ volumes:
 """
 
 # The advice that the operator follows, best first, with the seconds for which it must have stood. Advice that gives up
-# writes must not be taken before the nodes have had time to report their data. "volume forget" is never taken.
+# writes must not be taken before the nodes have had time to report their data.
 ADVICE = [("adopt", 0), ("move", 1), ("promote", 3), ("restore", 3)]
 
 
@@ -151,6 +151,10 @@ class Scenario:
     def find_advice(self, app):
         """Returns the best command that `explain` gives, and how long to wait before taking it."""
         text = self.explain(app)
+        # Restored managers may bring back a service from before `down`, whose anonymous volume is gone.
+        forgotten = re.search(r"swarmctl volume forget (anon-([^-]+)-\d+)", text)
+        if forgotten and forgotten[2] != app.service_id and "run: swarmctl volume adopt" not in text:
+            return text, ("volume", "forget", forgotten[1]), 3
         if app is self.shop and "has later writes" in text:
             return text, ("volume", "promote"), 0
         for verb, patience_s in ADVICE:
@@ -183,7 +187,7 @@ class Scenario:
             self.restore(self.snapshots[-1])
         else:
             # Data that is spread over several nodes takes one piece of advice after another.
-            self.try_command("not all of its tasks run.*swarmctl volume (adopt|move)",
+            self.try_command("not all of its tasks run.*swarmctl volume (adopt|move|forget)",
                              *command, *(["--yes"] if command[1] == "adopt" else []), attended=False)
 
     def attend(self, elapsed):
