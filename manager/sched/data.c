@@ -347,8 +347,10 @@ static struct home_node describe_best(const struct home_search *search)
 	return home;
 }
 
-static void suggest_promotion(const Pb__VolumeGroup *g, const char *name, struct sw_buf *b)
+static void suggest_promotion(const struct home_node *h, struct sw_buf *b)
 {
+	const Pb__VolumeGroup *g = h->group;
+	const char *name = h->volume;
 	const Pb__GroupMirror *standby = group_find_standby(g);
 	sw_autofree char *promote = tie_command("promote", name),
 			 *restore = tie_command("restore", name);
@@ -358,7 +360,7 @@ static void suggest_promotion(const Pb__VolumeGroup *g, const char *name, struct
 			    "If its standby does not take over, \"swarmctl status\" says why. To "
 			    "go on from it anyway, run: %s. ",
 			    promote);
-	else if (group_has_complete_mirror(g))
+	else if (h->can_promote)
 		sw_buf_addf(b, "To go on from %s, run: %s. ",
 			    standby != NULL && standby->instant_ms != 0
 				    ? "its standby"
@@ -376,7 +378,7 @@ static char *suggest_ways_out(const struct sched *s, const struct home_node *h)
 
 	holders_suggest_adoption(s, h->volume, h->node_id, &b);
 	if (h->group != NULL)
-		suggest_promotion(h->group, h->volume, &b);
+		suggest_promotion(h, &b);
 	sw_buf_addf(&b, "To start with an empty %s elsewhere, run: %s",
 		    *h->volume == '/' ? "directory" : "volume", forget);
 	return sw_buf_take(&b);
@@ -466,6 +468,19 @@ static char *find_obstacle(const struct home_search *search, const struct home_n
 			   h->subject, node_info_hostname(n), advice);
 }
 
+/* The mirror that backups read is on a manager, which may be closed to the task. */
+static bool has_usable_mirror(const struct home_search *search, const Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; i < g->n_mirrors; i++) {
+		const struct node_info *n = node_info_get(search->sched, g->mirrors[i]->node_id);
+
+		if (g->mirrors[i]->instant_ms != 0 && n != NULL &&
+		    !is_excluded_by_constraints(search->sched, search->group, n))
+			return true;
+	}
+	return false;
+}
+
 /* Returns false if none of the task's own data belongs to a VolumeGroup. */
 static bool find_home_of_group(const struct home_search *search, struct home_node *ret)
 {
@@ -488,6 +503,7 @@ static bool find_home_of_group(const struct home_search *search, struct home_nod
 					  .volume = sw_strdup(ties->items[i].name),
 					  .is_recorded = true,
 					  .has_own_data = true,
+					  .can_promote = has_usable_mirror(search, group),
 					  .group = group};
 		ret->obstacle = find_obstacle(search, ret);
 	}

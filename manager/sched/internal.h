@@ -213,7 +213,8 @@ struct home_node {
 	/* The node has yet to report whether a shared directory is its own or a file server's. */
 	bool is_undecided;
 	const Pb__VolumeGroup *group; /* governs the task's own data, so it can run nowhere else */
-	char *obstacle;               /* why it can't run there either, or NULL */
+	bool can_promote; /* the group has a complete mirror where the constraints allow the task */
+	char *obstacle;   /* why it can't run there either, or NULL */
 };
 /** `placed` lists the tasks placed so far in this pass. */
 struct home_node sched_find_home_node(const struct sched *s, const struct store_tx *tx,

@@ -39,29 +39,44 @@ static void add_name(char ***names, const char *name)
 		*names = sw_strv_add(*names, name);
 }
 
-/* Returns false unless the path was taken over, which the records may not know. */
-static bool add_taken_over(struct adoption *a, const Pb__Service *s, const char *path)
+/* Returns the target's copy of a host path whose take-over the records lack, or NULL. */
+static char *find_taken_over(const struct adoption *a, const Pb__Service *s, const char *path)
 {
 	const Pb__Stack *stack = store_tx_get(a->tx, PB__KIND__KIND_STACK, s->stack_id);
 
 	if (stack == NULL || !tie_is_host_path(path))
-		return false;
+		return NULL;
 	sw_autofree char *copy = claims_name_after_take_over(a->tx, stack->name, path);
 
 	if (!claims_has(a->tx, a->target, copy) ||
 	    held_data_epoch(held_data_find(a->target, copy)) == 0)
-		return false;
-	add_name(&a->names, copy);
-	return true;
+		return NULL;
+	return take_ptr(&copy);
+}
+
+static bool is_user(const struct adoption *a, const Pb__Service *s, uint32_t slot)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, slot);
+
+	for (size_t i = 0; i < ties.n; i++) {
+		sw_autofree char *copy = find_taken_over(a, s, ties.items[i].name);
+
+		if (copy != NULL && sw_streq(copy, a->name))
+			return true;
+	}
+	return tie_hold_on_slot(s, slot, a->name) != HOLD_NONE;
 }
 
 static void add_ties(struct adoption *a, const struct companion *c)
 {
 	for (const struct tie *tie = c->ties.items; tie != NULL && tie < c->ties.items + c->ties.n;
 	     tie++) {
+		sw_autofree char *copy = find_taken_over(a, c->service, tie->name);
 		const Pb__Mount *m;
 
-		if (tie->hold == HOLD_NONE || add_taken_over(a, c->service, tie->name))
+		if (copy != NULL)
+			add_name(&a->names, copy);
+		if (tie->hold == HOLD_NONE || copy != NULL)
 			continue;
 		m = tie->mount_index != SIZE_MAX
 			    ? c->service->spec->task->container->mounts[tie->mount_index]
@@ -84,7 +99,7 @@ static void add_ties_of_users(struct adoption *a, const Pb__Service *s)
 	     slot++) {
 		sw_auto(companions) struct companions c = {0};
 
-		if (s->one_off || tie_hold_on_slot(s, slot, a->name) == HOLD_NONE)
+		if (s->one_off || !is_user(a, s, slot))
 			continue;
 		c = companions_find(a->tx, s, s->spec->task, &(Pb__Task){.slot = slot});
 		for (size_t i = 0; i < c.n; i++)
