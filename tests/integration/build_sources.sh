@@ -63,7 +63,7 @@ export DOCKER_CONFIG=$work_dir/docker-config DOCKER_HOST=unix://$run_dir/n1/run/
 if link_docker_plugins; then
 	printf '%b\n' "$list_keys" >app/Dockerfile
 	check "buildx forwards its agent" output_matches the-key docker buildx build --no-cache --ssh default app
-	check "buildx names a repository" docker buildx build "git://$server/app.git#v1"
+	check "buildx names a repository" docker buildx build --policy disabled=true "git://$server/app.git#v1"
 else
 	echo "skipped: buildx is not installed"
 fi
@@ -124,6 +124,6 @@ done
 [ ! -e "/sys/fs/cgroup/$cgroup/memory.swap.max" ] || echo 0 >"/sys/fs/cgroup/$cgroup/memory.swap.max"
 check "a step that needs the same memory dies, and says why" output_matches 'ran out of memory' \
 	not build 'FROM base\nRUN for i in 1 2 3 4 5; do dd if=/dev/zero bs=50M count=1 | sleep 100 & done; wait'
-check "the service keeps its process" output_matches '^[0-9 ]+dd +dd if=' ctl n1 exec db ps -o pid,comm,args
+check "the service keeps its process" output_matches '^dd +[SR]' ctl n1 exec db ps -o comm,stat
 
 finish_test
