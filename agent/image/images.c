@@ -244,13 +244,16 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 }
 
 /* The images that the request wants to keep are pinned for as long as this takes. */
-static int prune_store(struct img_store *store, const Pb__ImagePruneRequest *request,
+static int prune_store(const struct images_env *env, const Pb__ImagePruneRequest *request,
 		       Pb__ImagePruneReply *reply, size_t *ret_n_removed, uint64_t *ret_bytes,
 		       struct sw_error *err)
 {
+	struct img_store *store = env->store;
 	sw_autostrv char **pinned = NULL;
 	int rc = 0;
 
+	if (!request->keep_images && env->role != NULL)
+		pinned = removal_pin_last_copies(store, env->peers);
 	for (size_t i = 0; i < request->n_keep; i++) {
 		struct img_image *image = NULL;
 
@@ -297,8 +300,7 @@ static void prune_images(struct answer_job *job)
 	if (request->n_remove > 0) /* the next deploy must not find them in the managers' list */
 		job->report_images_via = env_of(job)->peers;
 	if ((!request->keep_images || request->n_remove > 0) && rc == 0)
-		(void)!prune_store(env_of(job)->store, request, r, &n_images, &image_bytes,
-				   &job->err);
+		(void)!prune_store(env_of(job), request, r, &n_images, &image_bytes, &job->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
 	r->caches = (uint32_t)n_cache_dirs;

@@ -29,6 +29,9 @@ const struct img_peer_ops *peers_get_puller_ops(const struct peers *p);
  */
 int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
+/** Asks the managers which images this node must keep. It blocks like peers_find_image. */
+int peers_list_required(struct peers *p, Pb__RequiredImagesReply **ret,
+			struct sw_error *err) SW_MUST_CHECK;
 /**
  * Schedules a report of all images, rather than just the changes. Call this when the node has
  * joined a cluster.

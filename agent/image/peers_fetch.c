@@ -105,6 +105,17 @@ int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret
 	return rc;
 }
 
+int peers_list_required(struct peers *p, Pb__RequiredImagesReply **ret, struct sw_error *err)
+{
+	static const struct rpc_method method = {RPC_Images_ListRequired};
+	const Pb__RequiredImagesRequest message = PB__REQUIRED_IMAGES_REQUEST__INIT;
+	struct peer_request req = {p, NULL, &method, &message.base, FIND_TIMEOUT_MS};
+	int rc = submit_and_wait(&req, err);
+
+	*ret = (Pb__RequiredImagesReply *)req.reply;
+	return rc;
+}
+
 static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 		      struct img_location *ret, struct sw_error *err)
 {

@@ -2,6 +2,7 @@
 
 #include "base/str.h"
 #include "proto/image_name.h"
+#include "proto/msg.h"
 
 static bool has_tag(char *const *references, size_t n, const char *tag)
 {
@@ -54,4 +55,34 @@ int removal_run(struct img_store *store, const Pb__ImagePruneRequest *request,
 		}
 	}
 	return 0;
+}
+
+static bool is_deletable(const Pb__RequiredImagesReply *r, const char *id)
+{
+	for (size_t i = 0; i < r->n_deletable; i++)
+		if (sw_streq(r->deletable[i], id))
+			return true;
+	return false;
+}
+
+char **removal_pin_last_copies(struct img_store *store, struct peers *peers)
+{
+	sw_automsg Pb__RequiredImagesReply *r = NULL;
+	struct sw_error ignored;
+	char **ids = NULL;
+
+	if (peers == NULL || peers_list_required(peers, &r, &ignored) != 0)
+		return NULL;
+	for (size_t i = 0; i < r->n_images; i++) {
+		struct img_image *image = NULL;
+
+		if (image_is_pinned(r->images[i]) &&
+		    img_store_get(store, r->images[i], &image, &ignored) == 0 &&
+		    image->built_or_loaded && !is_deletable(r, image->id)) {
+			img_store_pin(store, image->id);
+			ids = sw_strv_add(ids, image->id);
+		}
+		img_image_free(image);
+	}
+	return ids;
 }

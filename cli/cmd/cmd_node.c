@@ -322,9 +322,9 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 		if (firmest != HOLD_NONE && !copy->unchanged)
 			cli_warn("%s keeps its data in %s \"%s\" on this node, %s", copy->last_user,
 				 tie_noun(copy->name), copy->name,
-				 firmest == HOLD_HARD
-					 ? "so it will wait until the node is active again"
-					 : "and will move without it");
+				 firmest == HOLD_HARD ? "so it will wait until the node is active "
+							"again (--with-data moves the data first)"
+						      : "and will move without it");
 	}
 	return rc;
 }

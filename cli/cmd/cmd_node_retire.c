@@ -120,6 +120,11 @@ static void print_list(const struct departure *d)
 		printf("  %s %s%s%s: %s\n", item->kind, name, item->n_users > 0 ? " of " : "",
 		       item->n_users > 0 ? item->users[0] : "",
 		       (size_t)item->fate < SW_COUNT(fates) ? fates[item->fate] : "?");
+		if (sw_streq(item->kind, "built image") && item->fate == PB__FATE__FATE_STAYS &&
+		    sw_skip_prefix(name, "sha256:") == NULL)
+			printf("    to keep it, as a base for builds, run on another node: "
+			       "swarmctl image pull %s\n",
+			       name);
 	}
 	fflush(stdout);
 }

@@ -186,6 +186,8 @@ int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, bui
 	}
 	build_progress_end(b.progress);
 	ordered_map_fini(&b.step_numbers);
+	if (b.err.code == SW_ECANCELED)
+		cli->exit_status = EXIT_INTERRUPTED;
 	if (b.err.code != 0)
 		*err = b.err;
 	return b.err.code;

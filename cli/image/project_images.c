@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/image/inventory.h"
 #include "cli/output/output.h"
 #include "proto/image_name.h"
 #include "proto/image_owner.h"
@@ -114,15 +115,17 @@ static int ask_nodes(struct cli *cli, const Pb__NodeImagesRequest *request, stru
 static int report(struct cli *cli, const struct project_images *p, const struct object_list *before,
 		  struct sw_error *err)
 {
-	sw_auto(object_list) struct object_list after = {0};
-	int rc = cli_fetch_all(cli, PB__KIND__KIND_IMAGE, &after, err);
+	sw_auto(inventory) struct inventory after = {0};
+	int rc = inventory_fetch(cli, &after, err);
 
 	for (size_t i = 0; rc == 0 && i < before->n_items; i++) {
 		const Pb__Image *image = (const Pb__Image *)before->items[i];
 		sw_autostrv char **names = list_names(p, image);
 		sw_autofree char *name = names != NULL ? image_familiar_name(*names) : NULL;
 
-		if (name != NULL && cli_find_by_id(&after, image->id) == NULL)
+		if (inventory_find_holder(&after, image) == NULL) /* its nodes are down, or gone */
+			continue;
+		if (name != NULL && cli_find_by_id(&after.images, image->id) == NULL)
 			fprintf(stderr, "Removed image %s (%.19s)\n", name, image->image_id);
 		else if (name != NULL)
 			fprintf(stderr,

@@ -130,6 +130,8 @@ void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx,
 
 /* resolve.c */
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Pins a tag that only this cluster has. Otherwise a node would run its own, older build of it. */
+void ctl_pin_built_image(const struct store *s, Pb__ContainerSpec *container);
 
 /* ask_nodes.c */
 /**

@@ -174,6 +174,10 @@ int control_add_one_off(struct control *c, struct store_tx *tx, const Pb__Servic
 int ctl_tx_for_service_run(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			   ProtobufCMessage *reply, struct sw_error *err)
 {
-	return control_add_one_off(c, tx, (const Pb__ServiceRunRequest *)m,
-				   &((Pb__IdReply *)reply)->id, err);
+	sw_automsg Pb__ServiceRunRequest *r = msg_clone(m);
+	const Pb__TaskSpec *task = r->spec != NULL ? r->spec->task : NULL;
+
+	if (task != NULL && task->container != NULL && task->standalone == NULL)
+		ctl_pin_built_image(c->env.store, task->container);
+	return control_add_one_off(c, tx, r, &((Pb__IdReply *)reply)->id, err);
 }

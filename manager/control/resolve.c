@@ -65,6 +65,19 @@ static bool was_pushed(const Pb__Image *image, const char *full_name)
 	return false;
 }
 
+void ctl_pin_built_image(const struct store *s, Pb__ContainerSpec *container)
+{
+	sw_autofree char *full_name = image_full_name(container->image);
+	const Pb__Image *image = ctl_find_image(s, full_name);
+
+	if (image == NULL || !image->local || image_is_pinned(container->image) ||
+	    was_pushed(image, full_name))
+		return;
+	sw_autofree char *pinned = image_pin_to_digest(container->image, digest_of(image));
+
+	msg_set_str(&container->image, pinned);
+}
+
 /* Returns the logins to try, or "". The caller frees the result. */
 static char *credentials_for(struct control *c, const Pb__ImageToResolve *image)
 {

@@ -90,6 +90,12 @@ check "from every node" output_is "" holders shop-web
 check "the next deploy builds" up new
 check "and runs the edit" runs shop_web new
 
+run_on_n3() { laptop run --rm --constraint node.hostname==n3 shop-web cat /version 2>/dev/null; }
+check "another node runs that build" output_is new run_on_n3
+echo newer >version
+check "it is built again" laptop compose build
+check "that node does not go on with its own copy" output_is newer run_on_n3
+
 echo "== a tag for each release"
 release() { IMAGE=app:$1 up "$1" --build; }
 release 1 >/dev/null 2>&1
@@ -98,6 +104,7 @@ for n in {2..14}; do check "release $n is deployed" release "$n"; done
 check "an image that no generation needs goes" within 30 output_is "" holders app:2
 check "the user's tag stays" output_matches n2 holders mine
 check "so does an image that no deploy has used" output_is n2 holders probe:a
+for node in n1 n2 n3; do check "$node is pruned, on that host" ctl $node image prune --all; done
 check "the oldest generation comes back" laptop stack rollback shop 6
 check "with its image" runs shop_web 5
 finish_test
