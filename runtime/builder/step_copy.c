@@ -217,7 +217,8 @@ static bool look_up_name(struct step *s, const char *text, const char *users, co
 	return false;
 }
 
-static struct bld_owner look_up_owner(struct step *s, const char *text, const char *passwd, const char *group)
+static struct bld_owner look_up_owner(struct step *s, const char *text, const char *passwd,
+				      const char *group)
 {
 	sw_autofree char *users = sw_asprintf("root:x:0:0::/:\n%s", passwd ?: "");
 	sw_autofree char *groups = sw_asprintf("root:x:0:\n%s", group ?: "");
@@ -494,7 +495,8 @@ int step_execute_workdir(struct step *s)
 	step_cache_key_add(s, "kind", "WORKDIR");
 	step_cache_key_add(s, "path", path);
 	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
-	json_object_set_new(bld_image_get_run_config(s->image), "WorkingDir", json_string(*word == '/' ? word : path));
+	json_object_set_new(bld_image_get_run_config(s->image), "WorkingDir",
+			    json_string(*word == '/' ? word : path));
 	if (s->build->is_planning)
 		return 0;
 	return step_add_layer(s, s->instr->node->original_text, create_workdir, path);
