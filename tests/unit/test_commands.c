@@ -597,6 +597,7 @@ static const char *const tested_elsewhere[] = {
 	"compose cp --all",          /* see tests/compare/life */
 	"compose cp --archive",      /* as for cp */
 	"compose events --until",    /* never exits without it */
+	"image build --ssh",         /* needs an agent; see tests/integration/build_sources.sh */
 	"cp --archive",              /* affects only files; see test_copy */
 };
 
