@@ -129,7 +129,8 @@ static unsigned add_up_merits(const struct search *search, const Pb__Node *n, ui
 		enum merit merit;
 		bool holds;
 	} rows[] = {
-		{MERIT_IS_CALLER, n->id == caller_id},
+		/* A plain build that is meant for the caller's node does not come to a manager. */
+		{MERIT_IS_CALLER, n->id == caller_id && search->build->owner != NULL},
 		{MERIT_BUILT_FOR_PROJECT, n->id == search->project_builder_id},
 		{MERIT_BUILT_TAG, n->id == search->tag_builder_id},
 		{MERIT_BUILT_SERVICE, n->id == search->service_builder_id},

@@ -490,9 +490,14 @@ static bool find_home_of_group(const struct home_search *search, struct home_nod
 		const Pb__VolumeGroup *group = copies_find_group(search->tx, ties->items[i].name);
 		sw_autofree char *tie = group != NULL ? tie_describe(&ties->items[i]) : NULL;
 
-		if (group == NULL || group_home_id(group) == ret->node_id)
+		if (group == NULL || group == ret->group)
 			continue;
-		if (ret->group != NULL) {
+		if (group_home_id(group) == ret->node_id) {
+			/* Groups on one node are merged only once neither is in doubt. */
+			if (group->newer == NULL && group->ahead_id == 0 && *group->problem == 0)
+				continue;
+			home_node_fini(ret);
+		} else if (ret->group != NULL) {
 			ret->obstacle = sw_asprintf("%s and its %s are on different nodes: run "
 						    "\"swarmctl volume move\" for one of them",
 						    ret->subject, tie);
