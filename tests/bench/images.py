@@ -217,10 +217,14 @@ class Swarm(System):
 
     def __init__(self, lab: Lab) -> None:
         super().__init__(lab)
-        self.laptop(self.project, "node", "ls")  # sets up the laptop's context
+        run(REPO / "deploy/lab", "laptop", "node", "ls", env={**os.environ, "LAB": lab.name})  # sets up its context
 
     def laptop(self, directory: pathlib.Path, *arguments: str) -> None:
-        run(REPO / "deploy/lab", "laptop", *arguments, cwd=directory, env={**os.environ, "LAB": self.lab.name})
+        """Goes through nsenter alone, like Docker's client. The lab's script takes about as long as a small push."""
+        run_dir = pathlib.Path("/run/swarm-lab", self.lab.name)
+        swarmctl = pathlib.Path((run_dir / "bin").read_text().strip(), "swarmctl")
+        run("nsenter", f"--net=/run/netns/swl-{self.lab.name}", swarmctl, *arguments, cwd=directory,
+            env={**os.environ, "XDG_CONFIG_HOME": str(run_dir / "laptop"), "SWARM_CONTEXT": "lab"})
 
     def deploy(self) -> None:
         self.laptop(self.project, "up", "-d")
