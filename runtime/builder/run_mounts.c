@@ -591,8 +591,9 @@ static int bind_ssh_agent(struct run *r, const struct bld_root *root, struct run
 	if (!sw_strv_has(s->build->options->ssh_ids, m->id)) {
 		if (m->required)
 			return sw_fail(s->err, SW_ENOTFOUND,
-				       "the ssh agent \"%s\" was not provided: use --ssh %s", m->id,
-				       m->id);
+				       "the ssh agent \"%s\" was not provided: add %s to the "
+				       "service's build.ssh, or use --ssh with a build command",
+				       m->id, m->id);
 		return 0;
 	}
 	if (ssh_socket_open(s->build->host, m->id, path, &m->socket, s->err) != 0)
