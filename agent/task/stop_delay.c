@@ -12,11 +12,11 @@ static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uin
 {
 	uint64_t gap_ms = now_ms - d->last_poll_ms;
 
-	if (n_connections != d->n_connections)
-		return 0;
-	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_INTERVAL_MS
-				     ? gap_ms
-				     : 2 * STOP_DELAY_POLL_INTERVAL_MS);
+	if (gap_ms > 2 * STOP_DELAY_POLL_INTERVAL_MS)
+		gap_ms = 2 * STOP_DELAY_POLL_INTERVAL_MS;
+	if (n_connections == d->n_connections)
+		return d->idle_ms + gap_ms;
+	return d->has_host_port && d->last_poll_ms != 0 ? d->idle_ms + gap_ms / 2 : 0;
 }
 
 bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,

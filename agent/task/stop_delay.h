@@ -27,6 +27,11 @@ struct stop_delay {
 	uint64_t n_connections; /* number of connections so far */
 	uint64_t last_poll_ms;  /* time of the last poll */
 	uint64_t idle_ms;       /* time without a new connection, as of the last poll */
+	/*
+	 * Set by the caller. Clients of a host-mode port keep coming until the task stops, so waiting
+	 * for a pause would only delay its successor. Time with connections then counts half.
+	 */
+	bool has_host_port;
 };
 
 /**

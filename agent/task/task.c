@@ -835,6 +835,9 @@ void task_stop_when_idle(struct task *t)
 {
 	pid_t pid = rt_container_pid(t->container);
 
+	for (size_t i = 0; t->revision != NULL && i < t->revision->n_ports; i++)
+		t->stop.delay.has_host_port |=
+			t->revision->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
 	if (t->sidecar.deadline_ms == 0 && t->holds_sandbox && pid > 0 &&
 	    !connections_have_drained(t, pid))
 		return;

@@ -107,6 +107,18 @@ static void the_delay_has_an_upper_limit(void **state)
 	assert_true(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 }
 
+static void the_clients_of_a_host_port_delay_the_signal_only_briefly(void **state)
+{
+	struct stop_delay d = {.has_host_port = true};
+	uint64_t now_ms = 5000, n_connections = 1;
+
+	(void)state;
+	for (; now_ms < 5000 + 2 * STOP_DELAY_IDLE_MS; now_ms += STOP_DELAY_POLL_INTERVAL_MS)
+		assert_false(stop_delay_poll(&d, now_ms, ++n_connections, 0));
+	assert_false(stop_delay_poll(&d, now_ms, ++n_connections, 1));
+	assert_true(stop_delay_poll(&d, now_ms, ++n_connections, 0));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -116,6 +128,7 @@ int main(void)
 		cmocka_unit_test(the_signal_is_delayed_while_connections_are_queued),
 		cmocka_unit_test(queued_connections_are_counted_only_when_needed),
 		cmocka_unit_test(the_delay_has_an_upper_limit),
+		cmocka_unit_test(the_clients_of_a_host_port_delay_the_signal_only_briefly),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
