@@ -47,7 +47,7 @@ ctl n1 image save big:1 >"$work_dir/big.tar"
 check "loading an archive fails" fails_for_lack_of_space sh -c "'$lab_script' ctl n2 image load <'$work_dir/big.tar'"
 check "a build with a large context fails" fails_for_lack_of_space build n2 "$work_dir/big"
 check "the lack of space is reported before the context is uploaded" \
-	output_matches 'not enough disk space on the builder: .* 45 MiB, .* are free.*dockerignore' \
+	output_matches 'not enough disk space on the builder: .* 44 MiB, .* are free.*dockerignore' \
 	build n2 "$work_dir/big"
 check "a RUN step that writes a large file fails" \
 	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'

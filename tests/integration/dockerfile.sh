@@ -178,7 +178,7 @@ RUN --mount=type=bind,source=src/1.txt,target=/b --mount=type=secret,id=key,targ
 USER 0
 RUN mv /o/out /out && rmdir /o
 D
-expect_refused "a required ssh mount needs an agent" 'use --ssh default' "$ctx" <<'D'
+expect_refused "a required ssh mount needs an agent" 'add default to .*build.ssh' "$ctx" <<'D'
 FROM base
 RUN --mount=type=ssh,required true
 D

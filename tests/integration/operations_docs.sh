@@ -93,6 +93,17 @@ check "the node is active again" ctl n1 node update --availability active n3
 check "the stack is removed" ctl n1 stack rm shop
 check_doc_example n1 'swarmctl volume prune' y
 
+echo "== builds.md"
+mkdir -p keys/.ssh && cd keys && ssh-keygen -q -t ed25519 -N '' -f .ssh/deploy || exit 1
+printf 'FROM busybox\nRUN --mount=type=ssh,required test -S $SSH_AUTH_SOCK\n' >Dockerfile
+check_doc_example n1 'swarmctl node update --label-add swarm.builder=true n3'
+HOME=$PWD check_doc_example n1 'swarmctl image build --ssh default=$HOME/.ssh/deploy .'
+ssh-agent -D -a "$PWD/agent" >/dev/null &
+ssh_agent_pid=$!
+SSH_AUTH_SOCK=$PWD/agent check_doc_example n1 'swarmctl image build --ssh default .'
+kill $ssh_agent_pid
+cd "$work_dir" || exit 1
+
 echo "== project-files.md"
 mkdir -p seeded/data && echo seed >seeded/data/file && cd seeded || exit 1
 printf 'services:\n  app: {image: busybox, command: sleep 9999, init: true, volumes: [./data:/data]}\n' >compose.yaml
