@@ -17,7 +17,7 @@ YML
 printf 'FROM busybox\nARG NOTE\nLABEL note=$NOTE\nCOPY version /\n' >Dockerfile
 up() { echo "$1" >version && laptop up -d --timeout 90s "${@:2}"; } # VERSION [OPTION...]
 runs() { output_is "$2" ctl n1 exec "$1" cat /version; }            # SERVICE VERSION
-holders() { for node in n1 n2 n3; do ! ctl $node image inspect "$1" &>/dev/null || printf %s $node; done; }
+holders() { for node in n1 n2 n3; do ! ctl "$node" image inspect "$1" &>/dev/null || printf %s "$node"; done; }
 builds_on() { # NODE TAG
 	echo "$2" >version && IMAGE=probe:$2 laptop compose build && output_is "$1" holders "probe:$2"
 }
@@ -104,7 +104,7 @@ for n in {2..14}; do check "release $n is deployed" release "$n"; done
 check "an image that no generation needs goes" within 30 output_is "" holders app:2
 check "the user's tag stays" output_matches n2 holders mine
 check "so does an image that no deploy has used" output_is n2 holders probe:a
-for node in n1 n2 n3; do check "$node is pruned, on that host" ctl $node image prune --all; done
+for node in n1 n2 n3; do check "$node is pruned, on that host" ctl "$node" image prune --all; done
 check "the oldest generation comes back" laptop stack rollback shop 6
 check "with its image" runs shop_web 5
 finish_test
