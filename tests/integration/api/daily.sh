@@ -36,7 +36,7 @@ printf 'FROM busybox\nCOPY ../secret /\n' >Dockerfile.bad
 check "a path can't leave the context" fails_with 'secret' docker_cli build -f Dockerfile.bad .
 # The context fits on the disk, but not beside the reserve of an eighth.
 builds_dir=$(find "/var/lib/swarm-lab/$LAB/n1" -maxdepth 2 -type d -name '*builds')
-mkdir ../big && echo 'FROM busybox' >../big/Dockerfile && head -c 15M /dev/urandom >../big/file
+mkdir ../big && printf 'FROM busybox\nCOPY . /big\n' >../big/Dockerfile && head -c 15M /dev/urandom >../big/file
 check "builds get a small disk" on_node n1 mount -t tmpfs -o size=16m builds "$builds_dir"
 check "a context leaves the reserve free" fails_with 'not enough disk space' docker_cli build ../big
 classic_build() { DOCKER_BUILDKIT=0 docker_cli build "$@"; }
