@@ -1,6 +1,6 @@
 /*
  * A repository is not trusted, so the node's git runs in a container like a step's, as a user without
- * privileges. Of the node it sees only the programs and certificates, read-only. It writes to /work.
+ * privileges. Of the node it sees only the programs and certificates, read-only. It writes to /checkout.
  */
 #include "runtime/builder/git.h"
 
@@ -37,14 +37,14 @@ static const char *const environment[] = {
 /* The scripts get all their input in variables, so no text from a URL is read by the shell. */
 static const char resolve_script[] =
 	"#!/bin/sh -e\n"
-	"timeout 300 git ls-remote -- \"$REMOTE\" \"$REF\" \"$REF^{}\" >/work/refs\n";
+	"timeout 300 git ls-remote -- \"$REMOTE\" \"$REF\" \"$REF^{}\" >/checkout/refs\n";
 
 static const char fetch_script[] =
 	"#!/bin/sh -e\n"
 	"umask 022\n"
 	"git -c init.defaultBranch=master init -q --template= --object-format=\"$FORMAT\" "
-	"/work/files\n"
-	"cd /work/files\n"
+	"/checkout/files\n"
+	"cd /checkout/files\n"
 	"git remote add origin \"$REMOTE\"\n"
 	"fetch() { timeout 3600 git fetch -q \"$@\"; }\n"
 	"fetch --depth=1 --no-tags origin \"$REFSPEC\" || true\n"
@@ -62,7 +62,7 @@ struct checkout {
 	struct bld_git_url url;
 	char *shown_remote;     /* without a login */
 	char *commit, *refspec; /* NULL until the ref is resolved */
-	char *work_dir;         /* /work, on the host */
+	char *work_dir;         /* /checkout, on the host */
 	struct bld_image image; /* gets the layer, and names the container's user */
 	struct step step;
 };
@@ -140,7 +140,7 @@ static char **make_environment(const struct checkout *c)
 /* ssh refuses to run for a user who has no name. */
 static int write_passwd(const struct bld_root *root, struct sw_error *err)
 {
-	static const char text[] = "git:x:" GIT_USER ":" GIT_USER "::/work:/bin/sh\n";
+	static const char text[] = "git:x:" GIT_USER ":" GIT_USER "::/checkout:/bin/sh\n";
 	sw_autofree char *path = sw_asprintf("%s/etc/passwd", root->path);
 	sw_autoclose int fd = -1;
 	int rc = bld_root_mkdir_p(root, "/etc", 0755, &(struct bld_owner){0}, &fd, err);
@@ -161,7 +161,7 @@ static int add_mounts(const struct checkout *c, struct run *r, const struct bld_
 				    /* read_only */ true);
 		bld_env_set(&r->env, "GIT_SSL_CAINFO", "/etc/ca.pem");
 	}
-	run_mounts_add_bind(r, root, sw_strdup(c->work_dir), "/work", /* read_only */ false);
+	run_mounts_add_bind(r, root, sw_strdup(c->work_dir), "/checkout", /* read_only */ false);
 	if (bld_url_is_http(c->url.remote) || sw_skip_prefix(c->url.remote, "git://") != NULL)
 		return 0;
 	return run_mounts_add(r, "type=ssh,required,uid=" GIT_USER);
