@@ -23,6 +23,7 @@ static bool is_scp_address(const char *text)
 	       at[1 + strspn(at + 1, NAME_CHARACTERS ".")] == ':';
 }
 
+/* Over HTTP, only the ending ".git" tells a repository from a file to download. */
 bool bld_url_is_git(const char *text)
 {
 	sw_autofree char *remote = sw_strndup(text, strcspn(text, "?#"));
@@ -31,6 +32,7 @@ bool bld_url_is_git(const char *text)
 	       is_scp_address(text) || (bld_url_is_http(text) && sw_ends_with(remote, ".git"));
 }
 
+/* Works in place. A malformed escape stays as it is, and so does %00, which would end the text. */
 static void decode_percent_escapes(char *text)
 {
 	char *out = text;
@@ -47,6 +49,7 @@ static void decode_percent_escapes(char *text)
 	*out = 0;
 }
 
+/* A field can be set once, so a URL that names two refs is refused instead of one being ignored. */
 static int apply_parameter(char *pair, struct bld_git_url *url, struct sw_error *err)
 {
 	const struct {
@@ -78,6 +81,7 @@ static int apply_parameter(char *pair, struct bld_git_url *url, struct sw_error 
 	return 0;
 }
 
+/* The form is REMOTE[?KEY=VALUE&…][#REF[:DIRECTORY]]. */
 int bld_git_url_parse(const char *text, struct bld_git_url *ret, struct sw_error *err)
 {
 	const char *query = text + strcspn(text, "?#"), *hash = sw_strchr_or_end(text, '#');
@@ -99,6 +103,7 @@ int bld_git_url_parse(const char *text, struct bld_git_url *ret, struct sw_error
 		free(ret->ref);
 		ret->ref = sw_strdup("HEAD");
 	}
+	/* git would read these characters as an option, a pattern or a rule for fetching. */
 	if (rc == 0 &&
 	    (strchr("-+", *ret->ref) != NULL || strpbrk(ret->ref, " \t\n:*?[\\^~") != NULL))
 		rc = sw_fail(err, SW_EINVAL, "\"%.100s\" is not a branch, a tag or a commit",
@@ -127,6 +132,7 @@ char *bld_url_file_name(const char *url)
 	const char *host = skip_scheme(url), *start = host + strcspn(host, "/?#");
 	sw_autofree char *path = sw_strndup(start, strcspn(start, "?#")), *clean = NULL;
 
+	/* Decoding comes first, so that an escaped "/" or ".." can't end up in the name. */
 	decode_percent_escapes(path);
 	clean = sw_path_clean_absolute(path);
 	return sw_strdup(clean[1] != 0 ? sw_basename(clean) : "__unnamed__");
@@ -136,6 +142,7 @@ char *bld_url_without_login(const char *url)
 {
 	const char *start = skip_scheme(url), *host = start;
 
+	/* A password may contain "@", so the last one counts. ssh needs its user name, and keeps it. */
 	for (const char *c = start; bld_url_is_http(url) && *c != 0 && *c != '/'; c++)
 		if (*c == '@')
 			host = c + 1;
