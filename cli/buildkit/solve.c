@@ -120,7 +120,9 @@ static const char *find_clients_name(const struct work *w, const char *name)
 {
 	if (*name == 0)
 		return options_get(w->options, "", "contextkey") ?: "context";
-	return sw_skip_prefix(options_get(w->options, "context:", name) ?: "", "local:") ?: name;
+	const char *source = options_get(w->options, "context:", name) ?: "";
+
+	return sw_skip_prefix(source, "local:") ?: name;
 }
 
 /* `name` is empty for the main context. The client leaves out the ignored files. */

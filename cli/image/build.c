@@ -276,9 +276,12 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 			    struct sw_error *err)
 {
 	sw_automsg Pb__ImageSummary *image = NULL;
-	int rc = read_source_date_epoch(b->start, err)
-			 ?: check_managers_guard_ssh(client, b, err) ?: build_exchange_run(client, b, observer, &image, err);
+	int rc = read_source_date_epoch(b->start, err);
 
+	if (rc == 0)
+		rc = check_managers_guard_ssh(client, b, err);
+	if (rc == 0)
+		rc = build_exchange_run(client, b, observer, &image, err);
 	if (rc != 0)
 		return rc;
 	if (image == NULL)

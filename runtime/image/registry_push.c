@@ -19,7 +19,10 @@ enum { CHUNK_MAX_BYTES = 8 << 20, CHUNK_MIN_BYTES = 256 << 10, RESPONSE_MAX_BYTE
 
 void img_registry_enable_push(struct img_registry *r, const char *blob_source_repo)
 {
-	if (r->push_enabled && sw_streq(r->blob_source_repo ?: "", blob_source_repo ?: ""))
+	const char *old_source = r->blob_source_repo ?: "";
+	const char *new_source = blob_source_repo ?: "";
+
+	if (r->push_enabled && sw_streq(old_source, new_source))
 		return; /* the token still has the right scopes */
 	r->push_enabled = true;
 	free(r->blob_source_repo);
