@@ -36,6 +36,7 @@ struct push {
 	struct img_manifest pulled_manifest;
 	struct layer *layers;
 	bool layers_changed; /* a layer has a new digest, so a new manifest is needed */
+	bool has_uploaded_layer;
 	struct sw_error *err;
 };
 
@@ -199,6 +200,7 @@ static int compress_and_upload(struct push *p, struct blob_search *search, const
 
 	if (rc < 0 || reuse_blob(p, search, l->digest))
 		return rc;
+	p->has_uploaded_layer = true;
 	rc = img_registry_upload_blob(p->registry, l->digest, fd, l->size, p->err);
 	if (rc == 0)
 		report_progress(p, "%.19s: Pushed", l->digest);
@@ -214,12 +216,16 @@ static int push_layer(struct push *p, size_t i)
 	bool is_reused = reuse_known_blob(p, &search, i);
 	int rc = is_reused ? 0 : compress_and_upload(p, &search, diff_id, l);
 	const struct img_blob blob = {p->repository, l->digest, l->size};
+	bool is_on_record = is_reused && search.known.n > 0 &&
+			    sw_streq(search.known.items[0].repository, blob.repository) &&
+			    sw_streq(search.known.items[0].digest, blob.digest);
 
 	img_blobs_fini(&search.known);
 	sw_strv_free(search.tried_digests);
 	if (rc < 0)
 		return rc;
-	img_store_remember_blob(p->store, diff_id, &blob, /* is_verified */ !is_reused);
+	if (!is_on_record)
+		img_store_remember_blob(p->store, diff_id, &blob, /* is_verified */ !is_reused);
 	if (i >= p->pulled_manifest.n_layers ||
 	    !sw_streq(p->pulled_manifest.layers[i].digest, l->digest))
 		p->layers_changed = true;
@@ -232,7 +238,8 @@ static int push_config(struct push *p)
 	sw_autoclose int fd = -1;
 	int rc;
 
-	if (img_registry_has_blob(p->registry, p->image->id))
+	/* A registry that lacked a layer lacks the config too, so asking would waste a request. */
+	if (!p->has_uploaded_layer && img_registry_has_blob(p->registry, p->image->id))
 		return 0;
 	fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	if (fd < 0)
