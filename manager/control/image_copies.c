@@ -8,8 +8,11 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "proto/container.h"
+#include "proto/image_name.h"
+#include "proto/image_owner.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
+#include "proto/msg.h"
 #include "proto/service_state.h"
 
 enum { DELAY_MS = 500, RETRY_MS = 60000, PULL_TIMEOUT_MS = 30 * 60 * 1000, PULLS_MAX = 8 };
@@ -39,6 +42,61 @@ const Pb__Node *ctl_only_holder_of(const struct store *s, const Pb__Image *image
 		holder = store_node(s, image->nodes[i]);
 	}
 	return holder;
+}
+
+static bool is_built_for(const struct store *s, const char *project, const Pb__ServiceSpec *service)
+{
+	const char *name = service->task->container->image;
+	sw_autofree char *full_name = image_full_name(name);
+	const char *tag = strrchr(full_name, ':');
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     tag != NULL && (o = store_next(s, PB__KIND__KIND_IMAGE, &it)) != NULL;) {
+		const Pb__ImageOwner *owner =
+			image_find_owner((const Pb__Image *)o, project, service->name);
+
+		for (size_t i = 0; owner != NULL && i < owner->n_names; i++)
+			if (strncmp(owner->names[i], full_name, (size_t)(tag - full_name) + 1) == 0)
+				return true;
+	}
+	return false;
+}
+
+static bool has_holder(const struct store *s, const char *name)
+{
+	const Pb__Image *image = ctl_find_image(s, name);
+
+	for (size_t i = 0; image != NULL && i < image->n_nodes; i++)
+		if (is_up(store_node(s, image->nodes[i])))
+			return true;
+	return false;
+}
+
+int ctl_check_built_images(const struct store *s, const Pb__StackSpec *spec,
+			   Pb__StackApplyReply *reply, struct sw_error *err)
+{
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ServiceSpec *service = spec->services[i];
+		const char *name = service->task->container->image;
+		const Pb__Service *deployed = (const Pb__Service *)store_find_by_name(
+			s, PB__KIND__KIND_SERVICE, service->name);
+
+		if ((deployed != NULL && sw_streq(deployed->spec->task->container->image, name)) ||
+		    has_holder(s, name) || !is_built_for(s, spec->name, service))
+			continue;
+		/* Without a slash, the name is in no repository that a user could push to. */
+		if (strchr(name, '/') == NULL)
+			return sw_fail(err, SW_EPRECOND,
+				       "no node that is up has the image that was built for %s: "
+				       "bring its node back, or deploy those sources again",
+				       service->name);
+		msg_add(&reply->warnings, &reply->n_warnings,
+			sw_asprintf("no node that is up has the image that was built for %s; its "
+				    "tasks start only if it was pushed",
+				    service->name));
+	}
+	return 0;
 }
 
 /* At random, so that a node that keeps failing is passed over in time. */

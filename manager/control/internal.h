@@ -110,6 +110,9 @@ bool ctl_stores_image_details(const struct store *s);
 bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *image_id);
 
 /* image_copies.c */
+/** Refuses a rollback to a built image that no node can supply, before any service has changed. */
+int ctl_check_built_images(const struct store *s, const Pb__StackSpec *spec,
+			   Pb__StackApplyReply *reply, struct sw_error *err) SW_MUST_CHECK;
 void ctl_image_copies_init(struct control *c);
 void ctl_image_copies_on_change(struct control *c, const struct store_change *change);
 

@@ -571,6 +571,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	old = (const Pb__Stack *)store_find_by_name(c->env.store, PB__KIND__KIND_STACK, spec->name);
 	if (old != NULL && old->removing)
 		return sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", old->name);
+	if (is_rollback && ctl_check_built_images(c->env.store, spec, reply, err) != 0)
+		return err->code;
 	d.follows_compose = stack_spec_follows_compose(spec);
 	d.is_rollback = is_rollback;
 	d.keep_before_ms = is_rollback ? *target_ms : 0;

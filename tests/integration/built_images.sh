@@ -107,4 +107,10 @@ check "so does an image that no deploy has used" output_is n2 holders probe:a
 for node in n1 n2 n3; do check "$node is pruned, on that host" ctl "$node" image prune --all; done
 check "the oldest generation comes back" laptop stack rollback shop 6
 check "with its image" runs shop_web 5
+check "history names only what was edited" output_lacks placement laptop stack history shop
+for node in n1 n2 n3; do ctl "$node" image rm --force app:9 &>/dev/null; done
+refuses_rollback() { output_matches "no node that is up has the image" not laptop stack rollback "$@" shop 10; }
+check "the plan notices an image that is gone" within 10 refuses_rollback --plan
+check "so does the rollback" refuses_rollback
+check "which changes nothing" runs shop_web 5
 finish_test
