@@ -218,6 +218,10 @@ static Pb__ServiceSpec *copy_without_ids(const Pb__ServiceSpec *spec)
 		c->secrets[i]->object_id = 0;
 	for (size_t i = 0; c != NULL && i < c->n_configs; i++)
 		c->configs[i]->object_id = 0;
+	/* This digest only repeats the one in the image's name. */
+	if (s->task != NULL && s->task->placement != NULL &&
+	    s->task->placement->image_platforms != NULL)
+		msg_set_str(&s->task->placement->image_platforms->digest, "");
 	return s;
 }
 

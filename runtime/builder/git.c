@@ -47,7 +47,7 @@ static const char fetch_script[] =
 	"cd /checkout/files\n"
 	"git remote add origin \"$REMOTE\"\n"
 	"fetch() { timeout 3600 git fetch -q \"$@\"; }\n"
-	"fetch --depth=1 --no-tags origin \"$REFSPEC\" || true\n"
+	"fetch --depth=1 --no-tags origin \"$REFSPEC\" 2>/dev/null || true\n"
 	/* The branch may have moved on, or the server may not hand out single commits. */
 	"git cat-file -e \"$COMMIT\" 2>/dev/null || fetch --depth=2147483647 --tags origin\n"
 	"git checkout -q --detach \"$COMMIT\"\n"
@@ -173,6 +173,7 @@ static int run_git(struct checkout *c, const char *script)
 	const struct build *b = s->build;
 	sw_auto(run) struct run r = {.step = s,
 				     .argv = sw_strv_add(NULL, "/dev/pipes/git"),
+				     .helper = "git",
 				     .script = sw_strdup(script),
 				     .env = make_environment(c),
 				     .network = sw_streq(b->options->network, "host") ? "host"

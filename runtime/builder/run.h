@@ -31,6 +31,7 @@ struct run {
 	char *script;        /* the text of a heredoc that starts with "#!", or NULL */
 	char *id;            /* the container's ID */
 	char *cgroup;
+	const char *helper;   /* for a program of ours, such as "git": what errors call it */
 	bool is_unprivileged; /* the command can gain no capability, even from a setuid program */
 	char *bundle_dir;     /* the path of the container's OCI bundle */
 	struct run_mount *mounts;

@@ -38,7 +38,9 @@ void bld_selection_fini(struct bld_selection *s)
 static int fail_not_found(const struct selector *s, const char *path)
 {
 	return sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found%s", path,
-		       s->selection->tree->context != NULL ? " in the context" : "");
+		       s->selection->tree->context != NULL
+			       ? " in the context, or excluded by .dockerignore"
+			       : "");
 }
 
 static int append_item(struct selector *s, struct bld_item item)

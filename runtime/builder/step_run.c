@@ -169,7 +169,9 @@ static void flush_line(struct run *r, struct output *output)
 			output->line[k] = ' ';
 	if (output->n_lines++ < OUTPUT_LINES_MAX)
 		step_emit_line(r->step, output->line);
-	snprintf(output->last_line, sizeof output->last_line, "%.190s", output->line);
+	/* Our helpers are quiet until they fail, and then give the cause before their advice. */
+	if (r->helper == NULL || output->n_lines == 1)
+		snprintf(output->last_line, sizeof output->last_line, "%.190s", output->line);
 	output->line_len = 0;
 }
 
@@ -274,7 +276,9 @@ static int fail_with_exit_code(struct run *r, const struct output *output, int e
 	bool show_last_line = r->step->build->options->n_secrets == 0 && *output->last_line != 0;
 	int shown_len, rc;
 
-	for (char **arg = r->argv; *arg != NULL; arg++)
+	if (r->helper != NULL)
+		sw_buf_addf(&command, "%s", r->helper);
+	for (char **arg = r->argv; r->helper == NULL && *arg != NULL; arg++)
 		sw_buf_addf(&command, "%s%s", arg != r->argv ? " " : "", *arg);
 	text = sw_buf_str(&command);
 	shown_len = (int)strnlen(text, SHOWN_COMMAND_MAX_BYTES);
