@@ -15,6 +15,7 @@
 #include "agent/join.h"
 #include "agent/local.h"
 #include "agent/metrics.h"
+#include "agent/self_checks.h"
 #include "agent/server.h"
 #include "agent/task/device_monitor.h"
 #include "agent/task/disk.h"
@@ -69,6 +70,7 @@ struct agent {
 	struct tasks *tasks;
 	struct disk_monitor *disk; /* detects when the disk is full */
 	struct log_keeper *log_keeper;
+	struct self_checks *checks;
 	/* the modules in image/ */
 	struct img_store *images;
 	struct img_puller_options pull_options;
@@ -1017,6 +1019,11 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 		loop, &(struct recorder_env){&a->call_env, &a->identity, a->access_log,
 					     o->state_dir, o->run_dir, o->history_interval_ms});
 	create_task_modules(a);
+	a->checks = self_checks_new(loop, (void *[PART_COUNT]){
+						  [PART_DISK] = a->disk,
+						  [PART_MANAGER] = a->managerd,
+						  [PART_PROXY] = a->http,
+					  });
 	create_server(a);
 	create_metrics(a);
 	sw_timer_init(&a->hostname_timer, loop, NULL, agent_on_hostname_timer);

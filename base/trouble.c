@@ -40,6 +40,16 @@ static bool is_same(const struct sw_trouble *a, const struct sw_trouble *b)
 	return sw_streq(a->phrase, b->phrase) && sw_streq(a->subject, b->subject);
 }
 
+/* Removes the oldest entry that has no effect. */
+static void make_room(void)
+{
+	size_t i = 0;
+
+	while (i + 1 < list.n_entries && list.entries[i].trouble.effect != SW_EFFECT_NONE)
+		i++;
+	remove_entry(i);
+}
+
 /* Returns whether the list has changed. A node's trouble that finds the list full counts as a change. */
 static bool update_entry(struct entry entry, const char *detail)
 {
@@ -57,8 +67,12 @@ static bool update_entry(struct entry entry, const char *detail)
 	if (entry.trouble.scope != SW_TROUBLE_NODE &&
 	    (i == SW_TROUBLES_MAX || n_with_subject == SW_TROUBLES_MAX / 2))
 		return false;
-	if (i == SW_TROUBLES_MAX)
-		return true;
+	if (i == SW_TROUBLES_MAX) {
+		if (entry.trouble.effect == SW_EFFECT_NONE)
+			return true;
+		make_room();
+		i = list.n_entries;
+	}
 	snprintf(entry.trouble.detail, sizeof entry.trouble.detail, "%s", detail);
 	is_new = i == list.n_entries ||
 		 !sw_streq(list.entries[i].trouble.detail, entry.trouble.detail);
@@ -98,6 +112,11 @@ void sw_trouble_set_for(enum sw_trouble_scope scope, const char *subject, const 
 
 	snprintf(entry.trouble.subject, sizeof entry.trouble.subject, "%s", subject);
 	record(entry, detail);
+}
+
+void sw_trouble_set_fault(enum sw_trouble_effect effect, const char *phrase, const char *detail)
+{
+	record((struct entry){{.phrase = phrase, .effect = effect}, UINT64_MAX}, detail);
 }
 
 void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *err)

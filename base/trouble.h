@@ -23,10 +23,21 @@ enum { SW_TROUBLE_INCIDENT_MS = 10 * 60 * 1000 }; /* how long most incidents are
 /** What the sentence is about. Services and routes get at most half of the list. */
 enum sw_trouble_scope { SW_TROUBLE_NODE, SW_TROUBLE_SERVICE, SW_TROUBLE_ROUTE };
 
+/** What a trouble keeps its node from doing. The numbers are those of Pb__NodeFault. */
+enum sw_trouble_effect {
+	SW_EFFECT_NONE,
+	SW_EFFECT_DISK_FAILED,
+	SW_EFFECT_DISK_FULL,
+	SW_EFFECT_NO_TASKS,
+	SW_EFFECT_NO_NETWORK,
+	SW_EFFECT_NO_HTTP,
+};
+
 struct sw_trouble {
 	const char *phrase;
 	char detail[SW_TROUBLE_DETAIL_SIZE];
 	enum sw_trouble_scope scope;
+	enum sw_trouble_effect effect;
 	char subject[SW_TROUBLE_SUBJECT_SIZE]; /* the name of the service or route */
 };
 
@@ -38,6 +49,8 @@ void sw_trouble_set(const char *phrase, const char *detail);
  */
 void sw_trouble_set_for(enum sw_trouble_scope scope, const char *subject, const char *phrase,
 			const char *detail);
+/** Like sw_trouble_set. Managers act on a trouble with an effect, so it always finds room. */
+void sw_trouble_set_fault(enum sw_trouble_effect effect, const char *phrase, const char *detail);
 /** Records the outcome of work that is repeated: an error begins the trouble, and 0 ends it. */
 void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *err);
 /** Records an incident, which has no end that could be seen. It is listed for `duration_ms`. */

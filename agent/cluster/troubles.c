@@ -8,6 +8,9 @@
 /* The list is polled, because any thread may change it, and because incidents expire. */
 enum { POLL_INTERVAL_MS = 1000 };
 
+_Static_assert((int)SW_EFFECT_NO_HTTP == (int)PB__NODE_FAULT__FAULT_NO_HTTP,
+	       "the enums must agree");
+
 struct watch {
 	struct sw_timer timer;
 	uint64_t version;
@@ -46,6 +49,7 @@ void troubles_describe(Pb__NodeDescription *description)
 
 		msg_set_str(&t->phrase, troubles[i].phrase);
 		msg_set_str(&t->detail, troubles[i].detail);
+		t->fault = (Pb__NodeFault)troubles[i].effect;
 		if (troubles[i].scope != SW_TROUBLE_NODE)
 			msg_set_str(troubles[i].scope == SW_TROUBLE_SERVICE ? &t->service
 									    : &t->route,
