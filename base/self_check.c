@@ -1,5 +1,6 @@
 #include "base/self_check.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 

@@ -1,5 +1,6 @@
 #include "proto/node_fault.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
