@@ -1,5 +1,6 @@
 #include "base/dir.h"
 
+#include "base/disk_space.h"
 #include "base/mem.h"
 #include "base/str.h"
 
@@ -7,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <sys/statvfs.h>
 
 enum { RESERVE_MAX_BYTES = 128 << 20, RESERVE_DIVISOR = 8 };
 
@@ -52,39 +52,40 @@ int sw_list_dir(int dir_fd, const char *path, size_t max_names, char ***ret)
 	return rc;
 }
 
-static uint64_t room_of(const struct statvfs *fs)
+static uint64_t room_of(const struct sw_disk_space *fs)
 {
-	uint64_t available = (uint64_t)fs->f_bavail * fs->f_frsize;
-	uint64_t reserve = (uint64_t)fs->f_blocks * fs->f_frsize / RESERVE_DIVISOR;
+	uint64_t reserve = fs->total_bytes / RESERVE_DIVISOR;
 
-	if (fs->f_blocks == 0)
-		return UINT64_MAX;
 	if (reserve > RESERVE_MAX_BYTES)
 		reserve = RESERVE_MAX_BYTES;
-	return available > reserve ? available - reserve : 0;
+	return sw_disk_headroom(fs) > reserve ? fs->free_bytes - reserve : 0;
 }
 
 uint64_t sw_disk_room(int fd)
 {
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
-	return fstatvfs(fd, &fs) == 0 ? room_of(&fs) : UINT64_MAX;
+	return sw_disk_space_of(fd, &fs) ? room_of(&fs) : UINT64_MAX;
 }
 
 uint64_t sw_disk_room_in(const char *dir)
 {
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
-	return statvfs(dir, &fs) == 0 ? room_of(&fs) : UINT64_MAX;
+	return sw_disk_space_in(dir, &fs) ? room_of(&fs) : UINT64_MAX;
 }
 
 int sw_check_disk_room(const char *dir, uint64_t n_bytes, struct sw_error *err)
 {
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
 	/* The reserve must be whole even if nothing is to be added. */
-	if (statvfs(dir, &fs) != 0 || room_of(&fs) >= (n_bytes ?: 1))
+	if (!sw_disk_space_in(dir, &fs) || room_of(&fs) >= (n_bytes ?: 1))
 		return 0;
+	if (room_of(&fs) == 0 && sw_disk_inodes_are_scarcer(&fs))
+		return sw_fail(err, SW_EFULL,
+			       "the disk is too full: %s has %" PRIu64 " inodes free", dir,
+			       fs.free_inodes);
 	return sw_fail(err, SW_EFULL, "the disk is too full: %s has %" PRIu64 " MiB free", dir,
-		       (uint64_t)fs.f_bavail * fs.f_frsize >> 20);
+		       fs.free_bytes >> 20);
 }

@@ -15,8 +15,8 @@ int sw_list_dir(int dir_fd, const char *path, size_t max_names, char ***ret);
 
 /**
  * How many bytes a copy, a project's files or a build context may take on the file system. An eighth
- * of the disk, but at most 128 MiB, stays free for the node and its tasks. Returns UINT64_MAX if the
- * file system does not tell.
+ * of the disk, but at most 128 MiB, stays free for the node and its tasks, and so does that share of
+ * the inodes. Returns UINT64_MAX if the file system does not tell.
  */
 uint64_t sw_disk_room(int fd);
 uint64_t sw_disk_room_in(const char *dir);

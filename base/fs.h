@@ -55,6 +55,7 @@ struct sw_tree_usage {
 	uint64_t n_bytes;   /* on disk */
 	int64_t written_ms; /* the latest modification of an entry */
 	bool is_partial;
+	uint64_t n_files;
 };
 /**
  * Adds what is below the directory `owned_fd`, which may be -1, to *usage. Follows no link. Gives

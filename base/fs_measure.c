@@ -28,6 +28,7 @@ static void measure(int fd, int depth, uint64_t deadline_ms, struct sw_tree_usag
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, "..") ||
 		    fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0)
 			continue;
+		usage->n_files++;
 		usage->n_bytes += (uint64_t)st.st_blocks * 512;
 		if (st.st_mtime > usage->written_ms / 1000 && st.st_mtime < INT64_MAX / 1000)
 			usage->written_ms = (int64_t)st.st_mtime * 1000;

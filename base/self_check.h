@@ -18,7 +18,7 @@ struct sw_check;
 struct sw_check_kind {
 	const char *phrase; /* of the finding; no other code may set that trouble */
 	enum sw_trouble_effect effect;
-	const char *silence; /* the finding's detail if the work does not end */
+	const char *silence; /* the finding's detail if the work does not end; NULL: no finding */
 	unsigned period_s; /* between pieces of work; after an error, the next comes in a second */
 	unsigned deadline_s; /* for one piece */
 	unsigned patience_s; /* how long errors may go on before they count */
@@ -42,6 +42,7 @@ struct sw_check {
 	bool has_failed; /* the last piece gave an error, or this one is past its deadline */
 	bool has_finding;
 	uint64_t n_finished;
+	char error[SW_TROUBLE_DETAIL_SIZE]; /* empty unless `has_failed` */
 	/* These are counted in ticks. */
 	uint64_t now_s, due_s, deadline_s, remedy_due_s, remedy_interval_s;
 	uint64_t changed_s; /* when `has_failed` last changed */

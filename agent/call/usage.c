@@ -5,6 +5,7 @@
 #include "agent/call/call.h"
 
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/mem.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
@@ -13,7 +14,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/statvfs.h>
 #include <sys/sysinfo.h>
 
 struct usage_call {
@@ -86,13 +86,13 @@ static void read_host_memory(Pb__HostUsage *h)
 static Pb__HostUsage *read_host_usage(const char *state_dir)
 {
 	Pb__HostUsage *h = msg_new(&pb__host_usage__descriptor);
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
 	read_host_cpu(h);
 	read_host_memory(h);
-	if (statvfs(state_dir, &fs) == 0) {
-		h->disk_used = (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize;
-		h->disk_total = h->disk_used + (uint64_t)fs.f_bavail * fs.f_frsize;
+	if (sw_disk_space_in(state_dir, &fs)) {
+		h->disk_used = fs.used_bytes;
+		h->disk_total = h->disk_used + fs.free_bytes;
 	}
 	return h;
 }

@@ -6,9 +6,10 @@
 
 #include <inttypes.h>
 
-#define NEAR_LIMIT  "is near its memory limit"
-#define MANY_ERRORS "answers many requests with errors"
-#define FILLING     "will run out of disk space within a day"
+#define NEAR_LIMIT      "is near its memory limit"
+#define MANY_ERRORS     "answers many requests with errors"
+#define USING_UP_INODES "will run out of inodes within a day"
+#define FILLING         "will run out of disk space within a day"
 
 /*
  * The detail is written when the alarm begins and then stays, because each change of a trouble is
@@ -77,6 +78,15 @@ static void update_disk(struct disk_trend *t, uint64_t free_bytes)
 	sw_trouble_set(FILLING, detail);
 }
 
+void alarms_update_inodes(struct alarms *a, const struct sw_disk_space *space)
+{
+	bool is_on = disk_trend_add(&a->inodes, sw_disk_inodes_as_bytes(space));
+
+	sw_trouble_set(USING_UP_INODES, is_on ? "something keeps adding small files. \"du "
+						"--inodes\" on that host shows where"
+					      : NULL);
+}
+
 void alarms_update(struct alarms *a, const Pb__HistorySample *sample, const struct ledger *ledger)
 {
 	for (size_t i = 0; i < sample->n_rows; i++) {
@@ -118,5 +128,6 @@ void alarms_fini(struct alarms *a)
 	end_all(&a->services, SW_TROUBLE_SERVICE, NEAR_LIMIT);
 	end_all(&a->routes, SW_TROUBLE_ROUTE, MANY_ERRORS);
 	sw_trouble_set(FILLING, NULL);
+	sw_trouble_set(USING_UP_INODES, NULL);
 	*a = (struct alarms){0};
 }

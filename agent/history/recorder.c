@@ -72,12 +72,15 @@ static void take_sample(struct recorder *r, const Pb__NodeUsage *reading)
 {
 	sw_automsg Pb__HistorySample *sample = msg_new(&pb__history_sample__descriptor);
 	uint64_t now_ms = sw_mono_ms(), elapsed_ms = now_ms - r->sampled_at_ms ?: 1;
+	struct sw_disk_space space;
 
 	access_log_take_sample(r->env.access_log, sample);
 	if (r->sampled_at_ms != 0) {
 		ledger_take_sample(&r->ledger, elapsed_ms, sample);
 		msg_add(&sample->rows, &sample->n_rows, host_row(r, reading, elapsed_ms));
 		alarms_update(&r->alarms, sample, &r->ledger);
+		if (sw_disk_space_in(r->env.state_dir, &space))
+			alarms_update_inodes(&r->alarms, &space);
 		keeper_add_sample(r->keeper, r->due_slot_ms, take_ptr(&sample));
 	}
 	r->sampled_at_ms = now_ms;

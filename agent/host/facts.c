@@ -4,6 +4,7 @@
 #include "agent/host/trial.h"
 #include "base/blocking.h"
 #include "base/cidr.h"
+#include "base/disk_space.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/process.h"
@@ -23,7 +24,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
-#include <sys/statvfs.h>
 #include <sys/timex.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -305,11 +305,10 @@ static void check_disk_and_container(const struct host_query *query, struct host
 	const struct trial trial = {dir, query->runtime ?: "crun", query->shim,
 				    query->cgroup_parent};
 	struct sw_error err;
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
 	facts->state_dir = query->state_dir;
-	facts->free_bytes =
-		statvfs(query->state_dir, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
+	facts->free_bytes = sw_disk_space_in(query->state_dir, &fs) ? fs.free_bytes : 0;
 	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0) {
 		(void)sw_fail_sys(&err, errno, "can't create a mount namespace");
 		facts->container_error = sw_strdup(err.msg);

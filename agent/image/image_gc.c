@@ -23,6 +23,7 @@
 #include "agent/image/image_gc.h"
 
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/log.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -34,8 +35,6 @@
 #include "runtime/builder/caches.h"
 #include "runtime/builder/context.h"
 #include "runtime/image/reference.h"
-
-#include <sys/statvfs.h>
 
 enum {
 	FIRST_RUN_DELAY_MS = 30000,
@@ -77,17 +76,11 @@ struct image_gc {
 /* Asks a manager which images this node must keep. */
 static const struct rpc_method keep_list_method = {RPC_Images_ListRequired};
 
-/* Returns the usage of the image store's file system, calculated as df does. */
 static unsigned disk_used_percent(const struct image_gc_env *env)
 {
-	struct statvfs fs;
-	uint64_t used_blocks, usable_blocks;
+	struct sw_disk_space fs;
 
-	if (statvfs(img_store_dir(env->store), &fs) != 0 || fs.f_blocks == 0)
-		return 0;
-	used_blocks = fs.f_blocks - fs.f_bfree;
-	usable_blocks = used_blocks + fs.f_bavail;
-	return usable_blocks > 0 ? (unsigned)(used_blocks * 100 / usable_blocks) : 0;
+	return sw_disk_space_in(img_store_dir(env->store), &fs) ? sw_disk_used_percent(&fs) : 0;
 }
 
 static unsigned target_usage_percent(const struct image_gc_env *env)

@@ -1,13 +1,12 @@
 #include "agent/task/log_keeper.h"
 
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/id.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/log/reader.h"
-
-#include <sys/statvfs.h>
 
 enum {
 	POLL_INTERVAL_MS = 2000,
@@ -157,14 +156,15 @@ static void keeper_on_poll(struct sw_timer *t)
 {
 	struct log_keeper *k = container_of(t, struct log_keeper, timer);
 	uint64_t reserve = 0, free_bytes = 0, interval_ms = SWEEP_INTERVAL_MS;
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
 	sw_timer_set(t, sw_ms_until_next_period(POLL_INTERVAL_MS));
 	if (k->is_sweeping)
 		return;
-	if (statvfs(k->env.state_dir, &fs) == 0) {
-		free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-		reserve = (uint64_t)fs.f_blocks * fs.f_frsize / 10;
+	/* Only bytes count here: to delete all logs would free next to no inodes. */
+	if (sw_disk_space_in(k->env.state_dir, &fs)) {
+		free_bytes = fs.free_bytes;
+		reserve = fs.total_bytes / 10;
 		reserve = reserve < RESERVE_BYTES ? reserve : RESERVE_BYTES;
 	}
 	if (free_bytes < reserve)

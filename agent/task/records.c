@@ -4,6 +4,7 @@
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/write_behind.h"
 #include "proto/msg.h"
 
 #include <dirent.h>
@@ -37,7 +38,7 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 	memcpy(&short_digest, digest, sizeof short_digest);
 	if (short_digest == *last_digest)
 		return 0;
-	rc = sw_write_file_nosync(path, packed, packed_len, 0600, err);
+	rc = sw_write_behind(path, packed, packed_len, err);
 	*last_digest = rc == 0 ? short_digest : 0;
 	return rc;
 }
@@ -46,7 +47,7 @@ void records_remove(const char *dir, uint64_t task_id)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id_format(task_id).text);
 
-	unlink(path);
+	sw_remove_behind(path);
 }
 
 static Pb__TaskRecord *decode_record(const char *data, size_t data_len, uint64_t task_id)

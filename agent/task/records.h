@@ -2,7 +2,8 @@
  * Stores a record of each of this node's tasks on disk, one file per task, so that a restarted
  * agent can take the tasks over without a manager.
  *
- * These functions block, but only briefly, because the files are small and are not fsynced.
+ * These functions block, but only briefly, because the files are small and are not fsynced. Saving
+ * and removing return even while the disk hangs (base/write_behind.h).
  */
 #pragma once
 

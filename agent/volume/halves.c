@@ -6,6 +6,7 @@
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/dir.h"
+#include "base/disk_space.h"
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -14,7 +15,6 @@
 #include "proto/methods.h"
 
 #include <fcntl.h>
-#include <sys/statvfs.h>
 
 enum {
 	TICK_MS = 200,
@@ -409,15 +409,15 @@ static void advance(struct half *h)
 static char *describe_shortage(const struct half *h)
 {
 	sw_autofree char *root = sw_asprintf("%s/root", h->dir), *name = NULL;
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
-	if (h->node.reached != GOAL_SERVE || h->node.duty == NULL || statvfs(root, &fs) != 0 ||
-	    (fs.f_bavail >= fs.f_blocks / 10 && fs.f_favail >= fs.f_files / 10))
+	if (h->node.reached != GOAL_SERVE || h->node.duty == NULL || !sw_disk_space_in(root, &fs) ||
+	    sw_disk_headroom(&fs) >= fs.total_bytes / 10)
 		return NULL;
 	name = group_display_name(h->node.duty->group);
 	return sw_asprintf(
 		"the disk of %.200s has less than a tenth of its %s free: raise x-standby.size",
-		name, fs.f_bavail < fs.f_blocks / 10 ? "space" : "inodes");
+		name, sw_disk_inodes_are_scarcer(&fs) ? "inodes" : "space");
 }
 
 static bool is_idle(const struct half *h)

@@ -1,11 +1,11 @@
 #include "agent/volume/room.h"
 
 #include "base/dir.h"
+#include "base/disk_space.h"
 #include "base/mem.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 
 enum { RESERVE_BYTES = 4 << 20, PORTION_BYTES = 64 << 10 };
 
@@ -13,12 +13,12 @@ enum { RESERVE_BYTES = 4 << 20, PORTION_BYTES = 64 << 10 };
 uint64_t room_for_indexes(const char *dir)
 {
 	enum { DATA_BYTES_PER_BYTE = 512, BYTES_PER_FILE = 128 };
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
-	if (statvfs(dir, &fs) != 0)
+	if (!sw_disk_space_in(dir, &fs))
 		return 0;
-	return 3 * ((uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize / DATA_BYTES_PER_BYTE +
-		    (uint64_t)(fs.f_files - fs.f_ffree) * BYTES_PER_FILE);
+	return 3 * (fs.used_bytes / DATA_BYTES_PER_BYTE +
+		    (fs.total_inodes - fs.free_inodes) * BYTES_PER_FILE);
 }
 
 static int open_reserve(const char *state_dir, int flags)

@@ -1,6 +1,7 @@
 /* Keeps incomplete downloads in "part files", so that the downloads can be resumed. */
 #include "runtime/image/partial.h"
 
+#include "base/disk_space.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -10,7 +11,6 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum {
@@ -32,10 +32,9 @@ struct img_partial {
 
 static int64_t max_part_bytes(const char *store_dir, unsigned divisor)
 {
-	struct statvfs s;
+	struct sw_disk_space s;
 
-	return statvfs(store_dir, &s) == 0 ? (int64_t)((uint64_t)s.f_bavail * s.f_frsize / divisor)
-					   : 0;
+	return sw_disk_space_in(store_dir, &s) ? (int64_t)(s.free_bytes / divisor) : 0;
 }
 
 struct img_partial *img_partial_open(const char *store_dir, const char *digest, int64_t size)
