@@ -11,5 +11,6 @@ sw_library(agent_volume DIR volume DEPS agent_cluster agent_project agent_task m
 add_dependencies(sw_agent_volume swarm-mirror)
 sw_library(agent_history DIR history DEPS agent_call agent_http PACKAGES PkgConfig::SQLITE)
 sw_library(agent_adopt DIR adopt DEPS agent_call agent_image)
-sw_library(agent DEPS agent_adopt agent_history agent_volume agent_http agent_project agent_cluster agent_host agent_task agent_image agent_call pki http)
+sw_library(agent_check DIR check DEPS image proto)
+sw_library(agent DEPS agent_check agent_adopt agent_history agent_volume agent_http agent_project agent_cluster agent_host agent_task agent_image agent_call pki http)
 sw_program(swarm-agentd main.c agent)

@@ -2,6 +2,8 @@
 #include "agent/agent.h"
 
 #include "agent/call/event_history.h"
+#include "agent/check/disk_writes.h"
+#include "agent/check/suspect_images.h"
 #include "agent/cluster/address.h"
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
@@ -31,6 +33,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/dns/resolv_conf.h"
 #include "proto/msg.h"
 
@@ -459,14 +462,11 @@ static int verify_manager(void *arg, struct rpc_peer *manager, struct sw_error *
 static Pb__NodeDescription *build_node_description(void *arg)
 {
 	const struct agent *a = arg;
-	const char *disk_error = disk_full_message(a->disk);
 	const struct node_description_input input = {
 		.hostname = a->options.hostname,
 		.address = a->identity.address,
 		.local_address = a->identity.local_address,
 		.runtime = oci_runtime_version(a->oci),
-		.problem = disk_error != NULL ? disk_error : oci_runtime_problem(a->oci),
-		.disk_full = disk_error != NULL,
 		.labels = a->options.labels,
 		.allowed_privileges = a->options.allowed_privileges,
 		.generic_resources = a->options.generic_resources,
@@ -478,6 +478,10 @@ static Pb__NodeDescription *build_node_description(void *arg)
 	};
 	Pb__NodeDescription *description = describe_node(&input);
 
+	sw_trouble_set_fault(SW_EFFECT_NO_TASKS, "cannot run containers",
+			     oci_runtime_problem(a->oci));
+	sw_trouble_set_fault(SW_EFFECT_NO_NETWORK, "cannot set up its network",
+			     a->net != NULL ? net_setup_error(a->net) : NULL);
 	troubles_describe(description);
 	http_entry_describe(a->http, description);
 	device_monitor_describe(a->devices, description);
@@ -612,7 +616,6 @@ static void create_cluster_modules(struct agent *a)
 
 	a->autolock = autolock_new(&autolock_env);
 	a->session = session_new(&session_env);
-	troubles_watch(a->loop, send_node_description, a);
 	a->managerd = managerd_new(&managerd_env);
 	a->restarter = restarter_new(a->loop, a->session, a->managerd);
 
@@ -805,13 +808,15 @@ static void agent_on_docker_path_mount(void *arg, Pb__Mount *m)
 	docker_socket_prepare_mount(((struct agent *)arg)->docker_sockets, m);
 }
 
-static void agent_on_disk_changed(void *arg, bool full)
+static void free_disk_space(void *arg)
 {
-	struct agent *a = arg;
+	image_gc_run_now(((struct agent *)arg)->image_gc);
+}
 
-	session_send_description(a->session);
-	if (full)
-		image_gc_run_now(a->image_gc);
+static void diagnose_failed_start(void *arg, const char *image,
+				  void (*cb)(void *cb_arg, const char *fault), void *cb_arg)
+{
+	self_checks_diagnose(((struct agent *)arg)->checks, image, cb, cb_arg);
 }
 
 static bool host_lacks_path(const char *path)
@@ -848,6 +853,7 @@ static void create_task_modules(struct agent *a)
 		.on_networks_changed = agent_on_task_networks_changed,
 		.on_docker_path_mount =
 			a->options.serve_docker_api ? agent_on_docker_path_mount : NULL,
+		.diagnose = diagnose_failed_start,
 		.host_lacks_path = host_lacks_path,
 		.volume_wait_reason = find_volume_wait_reason,
 		.arg = a,
@@ -864,10 +870,22 @@ static void create_task_modules(struct agent *a)
 		.hostname = a->hostname,
 		.volumes = a->volumes,
 		.tasks = a->tasks,
-		.on_change = agent_on_disk_changed,
+		.clean_up = free_disk_space,
 		.arg = a,
 	};
 	a->disk = disk_monitor_new(&disk_monitor_env);
+}
+
+static void create_self_checks(struct agent *a)
+{
+	struct self_checks_env env = {
+		.loop = a->loop, .on_change = send_node_description, .arg = a};
+
+	env.parts[PART_DISK] = disk_writes_new(a->loop, a->options.state_dir);
+	env.parts[PART_SPACE] = a->disk;
+	env.parts[PART_IMAGES] = suspect_images_new(a->loop, a->images);
+	env.parts[PART_AGENT] = a->options.watchdog;
+	a->checks = self_checks_new(&env);
 }
 
 /* ---- the servers ---- */
@@ -1019,11 +1037,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 		loop, &(struct recorder_env){&a->call_env, &a->identity, a->access_log,
 					     o->state_dir, o->run_dir, o->history_interval_ms});
 	create_task_modules(a);
-	a->checks = self_checks_new(loop, (void *[PART_COUNT]){
-						  [PART_DISK] = a->disk,
-						  [PART_MANAGER] = a->managerd,
-						  [PART_PROXY] = a->http,
-					  });
+	create_self_checks(a);
 	create_server(a);
 	create_metrics(a);
 	sw_timer_init(&a->hostname_timer, loop, NULL, agent_on_hostname_timer);

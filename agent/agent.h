@@ -49,6 +49,7 @@ struct agent_options {
 	const char *metrics_addr;        /* where /metrics is served, or "off" */
 	uint32_t history_interval_ms;    /* for tests; 0 means a minute */
 	const struct sw_stall_detector *stall_detector; /* detects stalls of the event loop */
+	struct watchdog *watchdog;
 };
 
 /** Creates the agent and starts it on `loop`. If this fails, the program must exit. */

@@ -1,6 +1,7 @@
 /* swarm-agentd: option parsing and signal handling for the agent. */
 #include "agent/agent.h"
 
+#include "agent/check/watchdog.h"
 #include "agent/cluster/describe.h"
 #include "base/blocking.h"
 #include "base/heap_trimmer.h"
@@ -21,8 +22,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 struct program {
@@ -118,28 +117,6 @@ static void raise_file_limit(void)
 		limit.rlim_cur = limit.rlim_max;
 		(void)setrlimit(RLIMIT_NOFILE, &limit);
 	}
-}
-
-/*
- * Connects to the socket on which systemd waits for the readiness notification (sd_notify(3)).
- * Returns -1 if there is none.
- */
-static int open_notify_socket(void)
-{
-	const char *path = getenv("NOTIFY_SOCKET");
-	struct sockaddr_un addr = {.sun_family = AF_UNIX};
-	size_t n = path != NULL ? strlen(path) : 0;
-	sw_autoclose int fd = -1;
-
-	if (n == 0 || n >= sizeof addr.sun_path)
-		return -1;
-	memcpy(addr.sun_path, path, n);
-	if (path[0] == '@') /* an abstract socket */
-		addr.sun_path[0] = 0;
-	unsetenv("NOTIFY_SOCKET"); /* OCI runtimes would pass it on to containers */
-	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	n += offsetof(struct sockaddr_un, sun_path);
-	return connect(fd, (struct sockaddr *)&addr, (socklen_t)n) == 0 ? take_fd(&fd) : -1;
 }
 
 /* Logs that an option has an invalid value, and returns the exit status for that error. */
@@ -255,7 +232,6 @@ int main(int argc, char **argv)
 	struct agent_options options = {0};
 	uint64_t peer_port_number = 0, disk_watermark_percent = 0;
 	struct sw_error err = {0};
-	int notify_fd;
 
 	/* The agent's threads mostly wait, so they don't need separate malloc arenas. */
 	mallopt(M_ARENA_MAX, 1);
@@ -342,7 +318,7 @@ int main(int argc, char **argv)
 	}
 	if (check_only)
 		_exit(0);
-	notify_fd = open_notify_socket();
+	options.watchdog = watchdog_new();
 	uv_loop_init(&program.loop);
 	if (agent_new(&program.loop, &options, &program.agent, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
@@ -351,9 +327,7 @@ int main(int argc, char **argv)
 	watch_stop_signal(&program, &program.sigterm, SIGTERM);
 	watch_stop_signal(&program, &program.sigint, SIGINT);
 	sw_info("agent started", SW_STR("version", SW_VERSION));
-	if (notify_fd >= 0)
-		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
-	sw_close_fd(&notify_fd);
+	watchdog_start(options.watchdog);
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
 	sw_heap_trimmer_start(&program.heap_trimmer, &program.loop);
 	(void)sw_set_loop_thread_flag(true); /* from here on, this thread must not block */

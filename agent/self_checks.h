@@ -5,15 +5,26 @@
 
 enum part {
 	PART_DISK,
-	PART_MANAGER,
-	PART_PROXY,
-	PART_OVERLAY,
+	PART_SPACE,
 	PART_IMAGES,
 	PART_AGENT,
-	PART_COUNT
+	PART_COUNT,
 };
 
 struct self_checks;
 
-/** `parts` has the objects that the rows' functions take. They must never be freed. */
-struct self_checks *self_checks_new(uv_loop_t *loop, void *const parts[PART_COUNT]);
+struct self_checks_env {
+	uv_loop_t *loop;
+	void *parts[PART_COUNT]; /* what the functions of each row take; never freed */
+	/** Called within a second of each change of the troubles, whether or not a check made it. */
+	void (*on_change)(void *arg);
+	void *arg;
+};
+
+struct self_checks *self_checks_new(const struct self_checks_env *env);
+/**
+ * Says why a task with that image may have failed to start: checks the disk and the image anew, and
+ * calls `cb` within seconds with the fault or NULL. Without `cb`, only has the image verified soon.
+ */
+void self_checks_diagnose(struct self_checks *s, const char *image,
+			  void (*cb)(void *arg, const char *fault), void *arg);

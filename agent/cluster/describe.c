@@ -166,7 +166,6 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 		description->egress_addresses = net_egress_capacity(input->net);
 		description->mtu = net_underlay_mtu(input->net);
 		add_wireguard_key(description, input->net);
-		msg_set_str(&description->network_error, net_setup_error(input->net));
 		net_describe_kept_ports(input->net, description);
 	}
 	description->peer_port = input->peer_port;
@@ -175,7 +174,5 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 	     input->allowed_privileges != NULL && input->allowed_privileges[i] != NULL; i++)
 		msg_add_str(&description->privileges, &description->n_privileges,
 			    input->allowed_privileges[i]);
-	description->disk_full = input->disk_full;
-	msg_set_str(&description->problem, input->problem != NULL ? input->problem : "");
 	return description;
 }

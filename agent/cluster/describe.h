@@ -13,8 +13,6 @@ struct node_description_input {
 	const char *address;       /* this host's advertised address */
 	const char *local_address; /* differs behind 1:1 NAT; NULL outside a cluster */
 	const char *runtime; /* the OCI runtime's name and version, or "" if there is no runtime */
-	const char *problem; /* why no container can run here, or NULL */
-	bool disk_full;      /* whether `problem` is due to a full disk */
 	char *const *labels; /* engine labels, "key=value" */
 	char *const *allowed_privileges;   /* privileges that containers may request */
 	char *const *generic_resources;    /* generic resources, already validated */

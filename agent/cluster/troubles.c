@@ -1,43 +1,11 @@
 #include "agent/cluster/troubles.h"
 
-#include "base/clock.h"
-#include "base/mem.h"
 #include "base/trouble.h"
 #include "proto/msg.h"
-
-/* The list is polled, because any thread may change it, and because incidents expire. */
-enum { POLL_INTERVAL_MS = 1000 };
+#include "proto/node_fault.h"
 
 _Static_assert((int)SW_EFFECT_NO_HTTP == (int)PB__NODE_FAULT__FAULT_NO_HTTP,
 	       "the enums must agree");
-
-struct watch {
-	struct sw_timer timer;
-	uint64_t version;
-	void (*on_change)(void *arg);
-	void *arg;
-};
-
-static void watch_on_timer(struct sw_timer *t)
-{
-	struct watch *w = container_of(t, struct watch, timer);
-	uint64_t version = sw_trouble_version();
-
-	sw_timer_set(t, sw_ms_until_next_period(POLL_INTERVAL_MS));
-	if (version == w->version)
-		return;
-	w->version = version;
-	w->on_change(w->arg);
-}
-
-void troubles_watch(uv_loop_t *loop, void (*on_change)(void *arg), void *arg)
-{
-	struct watch *w = sw_new(struct watch);
-
-	*w = (struct watch){.on_change = on_change, .arg = arg};
-	sw_timer_init(&w->timer, loop, NULL, watch_on_timer);
-	sw_timer_set(&w->timer, POLL_INTERVAL_MS);
-}
 
 void troubles_describe(Pb__NodeDescription *description)
 {
@@ -56,4 +24,5 @@ void troubles_describe(Pb__NodeDescription *description)
 				    troubles[i].subject);
 		msg_add(&description->troubles, &description->n_troubles, t);
 	}
+	node_faults_fill_old_fields(description);
 }

@@ -6,21 +6,18 @@
 #include "agent/task/disk.h"
 
 #include "base/clock.h"
+#include "base/disk_space.h"
 #include "base/fs.h"
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
 #include "base/trouble.h"
 
 #include <fcntl.h>
+#include <inttypes.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 
-enum {
-	POLL_INTERVAL_MS = 500,
-	SEARCH_TIMEOUT_MS = 1000, /* time limit for the whole search */
-};
+enum { SEARCH_TIMEOUT_MS = 1000 }; /* time limit for the whole search */
 
 enum disk_level { DISK_FINE, DISK_LOW, DISK_FULL };
 
@@ -39,34 +36,32 @@ static const struct {
 
 struct disk_monitor {
 	struct disk_monitor_env env;
-	struct sw_timer timer;
+	struct sw_check *check;
 	enum disk_level level;
 	bool searching;
-	uint64_t free_bytes, total_bytes;
-	uint64_t reported_free_bytes; /* `free_bytes` when the last search began */
-	char *full_message;           /* NULL unless the disk is full */
+	struct sw_disk_space space; /* not measured during a search */
+	uint64_t reported_headroom; /* when the last search began */
+	char *full_message;         /* NULL unless the disk is full */
 	/* state of the search */
 	struct sw_job job;
 	struct sw_strmap task_names; /* container ID -> its task's name */
 	uint64_t deadline_ms;
-	char *largest_consumer; /* describes the largest task or volume so far */
-	uint64_t largest_consumer_bytes;
+	char *largest_consumer;  /* describes the largest task or volume so far */
+	uint64_t largest_amount; /* its files if inodes are scarcer, and otherwise its bytes */
 };
 
 static enum disk_level measure_level(struct disk_monitor *d)
 {
-	struct statvfs fs;
-
-	if (statvfs(d->env.state_dir, &fs) != 0 || fs.f_blocks == 0)
+	if (!sw_disk_space_in(d->env.state_dir, &d->space))
 		return DISK_FINE;
-	d->free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-	d->total_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
+	uint64_t headroom = sw_disk_headroom(&d->space);
+
 	for (enum disk_level l = DISK_FULL; l != DISK_FINE; l--) {
 		bool has_begun = d->level >= l;
 
-		if (d->free_bytes < (has_begun ? levels[l].end_bytes : levels[l].begin_bytes) &&
-		    d->free_bytes < d->total_bytes / (has_begun ? levels[l].end_divisor
-								: levels[l].begin_divisor))
+		if (headroom < (has_begun ? levels[l].end_bytes : levels[l].begin_bytes) &&
+		    headroom < d->space.total_bytes / (has_begun ? levels[l].end_divisor
+								 : levels[l].begin_divisor))
 			return l;
 	}
 	return DISK_FINE;
@@ -83,8 +78,10 @@ static void measure_candidate(struct disk_monitor *d, const char *path, char *ow
 	struct sw_tree_usage usage = {0};
 
 	sw_measure_tree(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), d->deadline_ms, &usage);
-	if (usage.n_bytes > d->largest_consumer_bytes) {
-		d->largest_consumer_bytes = usage.n_bytes;
+	uint64_t amount = sw_disk_inodes_are_scarcer(&d->space) ? usage.n_files : usage.n_bytes;
+
+	if (amount > d->largest_amount) {
+		d->largest_amount = amount;
 		free(d->largest_consumer);
 		d->largest_consumer = take_ptr(&owned_description);
 	}
@@ -132,15 +129,43 @@ static void search_in_thread(struct sw_job *j)
 	sw_strv_free(volumes);
 }
 
+static void describe_consumer(const struct disk_monitor *d, const char *separator, int n_decimals,
+			      struct sw_buf *text)
+{
+	enum { FILES_WORTH_BLAME = 1000 };
+
+	if (d->largest_consumer == NULL ||
+	    (sw_disk_inodes_are_scarcer(&d->space) && d->largest_amount < FILES_WORTH_BLAME))
+		return;
+	sw_buf_addf(text, "%s%s", separator, d->largest_consumer);
+	if (sw_disk_inodes_are_scarcer(&d->space))
+		sw_buf_addf(text, " has %" PRIu64 " files", d->largest_amount);
+	else
+		sw_buf_addf(text, " takes up %.*f GB", n_decimals, (double)d->largest_amount / 1e9);
+}
+
+static void set_full_message(struct disk_monitor *d)
+{
+	struct sw_buf text = SW_BUF_INIT(SW_TROUBLE_DETAIL_SIZE);
+
+	sw_buf_addf(&text, "the disk on node %s is full%s", d->env.hostname,
+		    sw_disk_inodes_are_scarcer(&d->space) ? " (out of inodes)" : "");
+	describe_consumer(d, ": ", 1, &text);
+	free(d->full_message);
+	d->full_message = sw_buf_take(&text);
+}
+
 static void warn_of_low_space(const struct disk_monitor *d)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(SW_TROUBLE_DETAIL_SIZE);
 
-	sw_buf_addf(&text, "%s has %.2f of %.1f GB free", d->env.state_dir,
-		    (double)d->reported_free_bytes / 1e9, (double)d->total_bytes / 1e9);
-	if (d->largest_consumer != NULL)
-		sw_buf_addf(&text, ", and %s takes up %.2f GB", d->largest_consumer,
-			    (double)d->largest_consumer_bytes / 1e9);
+	if (sw_disk_inodes_are_scarcer(&d->space))
+		sw_buf_addf(&text, "%s has %" PRIu64 " of %" PRIu64 " inodes free",
+			    d->env.state_dir, d->space.free_inodes, d->space.total_inodes);
+	else
+		sw_buf_addf(&text, "%s has %.2f of %.1f GB free", d->env.state_dir,
+			    (double)d->space.free_bytes / 1e9, (double)d->space.total_bytes / 1e9);
+	describe_consumer(d, ", and ", 2, &text);
 	sw_buf_add_str(&text,
 		       ". \"swarmctl image prune\" and \"swarmctl builder prune\" free some");
 	sw_trouble_set(RUNNING_OUT, sw_buf_str(&text));
@@ -154,16 +179,12 @@ static void disk_on_search_done(struct sw_job *j)
 	sw_strmap_fini(&d->task_names, free);
 	d->task_names = (struct sw_strmap){0};
 	warn_of_low_space(d); /* on a full disk too, or its end would be announced */
-	if (d->level == DISK_LOW)
+	if (d->level == DISK_LOW) {
+		disk_monitor_clean_up(d);
 		return;
-	free(d->full_message);
-	d->full_message = d->largest_consumer != NULL
-				  ? sw_asprintf("the disk on node %s is full: %s takes up %.1f GB",
-						d->env.hostname, d->largest_consumer,
-						(double)d->largest_consumer_bytes / 1e9)
-				  : sw_asprintf("the disk on node %s is full", d->env.hostname);
-	sw_err("disk full", SW_STR("reason", d->full_message));
-	d->env.on_change(d->env.arg, /* full */ true);
+	}
+	set_full_message(d);
+	sw_check_begin(d->check); /* to report the name of the largest consumer */
 }
 
 static void record_task_name(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
@@ -176,38 +197,49 @@ static void record_task_name(const Pb__TaskAssignment *a, const struct rt_contai
 static void start_search(struct disk_monitor *d)
 {
 	d->searching = true;
-	d->reported_free_bytes = d->free_bytes;
-	d->largest_consumer_bytes = 0;
+	d->reported_headroom = sw_disk_headroom(&d->space);
+	d->largest_amount = 0;
 	free(take_ptr(&d->largest_consumer));
+	if (d->level == DISK_FULL)
+		set_full_message(d);
 	tasks_for_each_container(d->env.tasks, record_task_name, d);
 	sw_job_start_on_own_thread(&d->job, d->env.loop, NULL, search_in_thread,
 				   disk_on_search_done);
 }
 
-/* ---- polling ---- */
+/* ---- the check ---- */
 
-static void disk_on_poll(struct sw_timer *t)
+static void update_level(struct disk_monitor *d)
 {
-	struct disk_monitor *d = container_of(t, struct disk_monitor, timer);
 	enum disk_level before = d->level;
 
-	sw_timer_set(t, sw_ms_until_next_period(POLL_INTERVAL_MS));
-	if (d->searching)
-		return;
 	d->level = measure_level(d);
 	/* The warning gets new figures each time that the free space has halved. */
 	if (d->level == before &&
-	    (d->level != DISK_LOW || d->free_bytes >= d->reported_free_bytes / 2))
+	    (d->level != DISK_LOW || sw_disk_headroom(&d->space) >= d->reported_headroom / 2))
 		return;
+	free(take_ptr(&d->full_message));
 	if (d->level != DISK_FINE)
 		start_search(d);
 	else
 		sw_trouble_set(RUNNING_OUT, NULL);
-	if (before != DISK_FULL)
-		return;
-	free(take_ptr(&d->full_message));
-	sw_info("disk no longer full");
-	d->env.on_change(d->env.arg, /* full */ false);
+}
+
+void disk_monitor_begin_check(void *part, struct sw_check *c)
+{
+	struct disk_monitor *d = part;
+
+	d->check = c;
+	if (!d->searching)
+		update_level(d);
+	sw_check_finish(c, d->full_message);
+}
+
+void disk_monitor_clean_up(void *part)
+{
+	const struct disk_monitor *d = part;
+
+	d->env.clean_up(d->env.arg);
 }
 
 struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env)
@@ -215,12 +247,5 @@ struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env)
 	struct disk_monitor *d = sw_new(struct disk_monitor);
 
 	d->env = *env;
-	sw_timer_init(&d->timer, env->loop, NULL, disk_on_poll);
-	sw_timer_set(&d->timer, 0);
 	return d;
-}
-
-const char *disk_full_message(const struct disk_monitor *d)
-{
-	return d->full_message;
 }

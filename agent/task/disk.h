@@ -9,6 +9,7 @@
 #pragma once
 
 #include "agent/task/tasks.h"
+#include "base/self_check.h"
 #include "runtime/volume/volume.h"
 
 struct disk_monitor;
@@ -19,18 +20,15 @@ struct disk_monitor_env {
 	const char *state_dir, *hostname;
 	struct vol_store *volumes;
 	const struct tasks *tasks;
-	/**
-	 * Called when the disk becomes full or has space again. By then, disk_full_message reflects
-	 * the new state.
-	 */
-	void (*on_change)(void *arg, bool full);
+	/** Asks for unused images and caches to be removed. */
+	void (*clean_up)(void *arg);
 	void *arg;
 };
 
-/** Starts watching the disk that holds `env->state_dir`. */
 struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env);
 /**
- * Returns a message such as "the disk on node n1 is full: task web.1 takes up 3.2 GB", or NULL
- * if the disk is not full.
+ * The work and the remedy of a self-check, which finishes at once. Its error is a message such as
+ * "the disk on node n1 is full: task web.1 takes up 3.2 GB".
  */
-const char *disk_full_message(const struct disk_monitor *d);
+void disk_monitor_begin_check(void *part, struct sw_check *c);
+void disk_monitor_clean_up(void *part);

@@ -187,24 +187,6 @@ void task_leave_networks(struct task *t)
 		net_sandbox_remove(*t->env->net, t->id);
 }
 
-void fail_task(struct task *t, const struct sw_error *err)
-{
-	/* The managers remove a failed `docker run --rm` container, but not a rejected one. */
-	bool had_process = t->step >= STEP_STARTING || t->standalone.should_run;
-	Pb__TaskReason reason = t->step == STEP_STARTING ? PB__TASK_REASON__REASON_START_FAILED
-							 : PB__TASK_REASON__REASON_OTHER;
-
-	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
-	if (standalone_survive_failure(t, err))
-		return;
-	task_set_step(t, STEP_ENDED);
-	probes_stop_for_task(tasks_get_probes(t->tasks), t);
-	task_leave_networks(t);
-	report_reason(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
-		      reason, err->msg);
-	task_emit_event(t, TASK_EVENT_FAIL);
-}
-
 /* ---- image ---- */
 
 struct image_lookup {
@@ -751,8 +733,10 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	if (task_handle_reboot_exit(t, &effective_exit) ||
 	    (!unhealthy && sidecar_handle_exit(t, e)))
 		return;
-	if (!stop_requested && effective_exit.code != 0)
+	if (!stop_requested && effective_exit.code != 0) {
 		count_exit(t, e, unhealthy ? culprit : NULL);
+		task_suspect_image(t);
+	}
 	if (!stop_requested && !hook_failed &&
 	    (try_restart_in_place(t, &effective_exit, reason) ||
 	     keep_exited_standalone_container(t)))

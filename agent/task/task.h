@@ -230,6 +230,8 @@ void task_on_exit(struct task *t, const struct rt_exit *e);
 void task_end_for_reboot(struct task *t);
 /** Ends the task as FAILED, or as REJECTED if it never had a process. */
 void fail_task(struct task *t, const struct sw_error *err);
+/** Call this when the program has failed. If that was right after its start, its image is verified. */
+void task_suspect_image(const struct task *t);
 /** Updates the status and sends it to the managers. An earlier state is ignored. */
 void report_state(struct task *t, Pb__TaskState state, const char *message);
 /** Like report_state, for a message that the managers act on. */

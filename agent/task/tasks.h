@@ -85,6 +85,12 @@ struct tasks_env {
 	 * caller frees the result. May be NULL.
 	 */
 	char *(*volume_wait_reason)(void *arg, const Pb__ContainerSpec *spec);
+	/**
+	 * Has the node check whether it is to blame for a failed start with that image. Within
+	 * seconds, `cb` gets the fault or NULL. Both the function and `cb` may be NULL.
+	 */
+	void (*diagnose)(void *arg, const char *image, void (*cb)(void *cb_arg, const char *fault),
+			 void *cb_arg);
 	bool (*host_lacks_path)(const char *path); /* may be NULL */
 	void *arg;
 };

@@ -99,12 +99,10 @@ static void architectures_are_named_as_in_docker(void **state)
 	}
 }
 
-static void problems_are_reported_and_resources_never_go_negative(void **state)
+static void resources_never_go_negative(void **state)
 {
 	const struct node_description_input input = {.address = "",
 						     .runtime = "",
-						     .problem = "the disk is full",
-						     .disk_full = true,
 						     .reserved_nano_cpus = UINT64_MAX,
 						     .reserved_memory = UINT64_MAX};
 	Pb__NodeDescription *description = describe_node(&input);
@@ -115,8 +113,6 @@ static void problems_are_reported_and_resources_never_go_negative(void **state)
 	assert_string_equal(description->hostname, hostname);
 	assert_int_equal(description->resources->nano_cpus, 0);
 	assert_int_equal(description->resources->memory, 0);
-	assert_string_equal(description->problem, "the disk is full");
-	assert_true(description->disk_full);
 	msg_free(&description->base);
 }
 
@@ -125,7 +121,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_description_covers_the_agent_options_and_the_host),
 		cmocka_unit_test(architectures_are_named_as_in_docker),
-		cmocka_unit_test(problems_are_reported_and_resources_never_go_negative),
+		cmocka_unit_test(resources_never_go_negative),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,7 +10,6 @@
 #include "tests/unit/frozen_time.h"
 #include "tests/unit/loop_time.h"
 
-#include <dlfcn.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,9 +24,9 @@
 
 static struct {
 	uint64_t free_bytes, total_bytes;
-	unsigned n_checks;  /* calls to statvfs */
-	unsigned n_changes; /* calls to disk_on_changed */
-	bool reported_full, unreadable;
+	uint64_t free_inodes, total_inodes;
+	unsigned n_cleanups;
+	bool unreadable;
 } fake_disk = {.total_bytes = 100000 * MB};
 
 /* ---- fakes for functions in the C library, libuv and the agent ---- */
@@ -35,20 +34,12 @@ static struct {
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
-	fake_disk.n_checks++;
-	*s = (struct statvfs){
-		.f_frsize = 1, .f_blocks = fake_disk.total_bytes, .f_bavail = fake_disk.free_bytes};
+	*s = (struct statvfs){.f_frsize = 1,
+			      .f_blocks = fake_disk.total_bytes,
+			      .f_bavail = fake_disk.free_bytes,
+			      .f_files = fake_disk.total_inodes,
+			      .f_favail = fake_disk.free_inodes};
 	return fake_disk.unreadable ? -1 : 0;
-}
-
-/* Makes every timer fire after 1 ms. */
-int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t repeat)
-{
-	int (*real_start)(uv_timer_t *, uv_timer_cb, uint64_t, uint64_t);
-
-	assert_true(timeout == 1 || timeout == 500); /* checks are normally 500 ms apart */
-	*(void **)&real_start = dlsym(RTLD_NEXT, "uv_timer_start");
-	return real_start(t, cb, 1, repeat);
 }
 
 /* Lists two fake containers, "a" and "b". Each container pointer really points to an ID string. */
@@ -74,24 +65,21 @@ char *task_display_name(const Pb__TaskAssignment *a)
 
 /* ---- the tests and their helpers ---- */
 
-static void disk_on_changed(void *arg, bool full)
+static void clean_up(void *arg)
 {
 	(void)arg;
-	fake_disk.n_changes++;
-	fake_disk.reported_full = full;
+	fake_disk.n_cleanups++;
 }
 
-/*
- * Sets the free space and waits for 20 checks. Returns how many times so far the disk has become
- * full or has recovered.
- */
-static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
+static const struct sw_check_kind kind = {.phrase = "is full", .begin = disk_monitor_begin_check};
+
+/* Returns the check's error, once any search has ended. */
+static const char *check_with(uv_loop_t *loop, struct sw_check *c, uint64_t free_bytes)
 {
 	fake_disk.free_bytes = free_bytes;
-	for (unsigned target_n_checks = fake_disk.n_checks + 20;
-	     fake_disk.n_checks < target_n_checks;)
-		uv_run(loop, UV_RUN_ONCE);
-	return fake_disk.n_changes;
+	sw_check_begin(c);
+	uv_run(loop, UV_RUN_DEFAULT);
+	return c->error;
 }
 
 /* A large disk counts as full when less than 32 MB is free, and recovers when 64 MB is free. */
@@ -102,31 +90,25 @@ static void a_full_disk_recovers_only_when_64_mb_is_free(void **state)
 	 * not report them.
 	 */
 	static uv_loop_t loop;
-	static const struct disk_monitor *monitor;
+	static struct sw_check c = {.kind = &kind};
 	char dir[] = "/tmp/test_disk.XXXXXX";
 	struct disk_monitor_env env = {
-		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .clean_up = clean_up};
 	struct sw_error err;
 
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	uv_loop_init(&loop);
 	assert_int_equal(vol_store_open(dir, &env.volumes, &err), 0);
-	fake_disk.free_bytes = 40 * MB;
-	monitor = disk_monitor_new(&env);
-	assert_int_equal(set_free_space_and_count_changes(&loop, 32 * MB), 0);
+	c.part = disk_monitor_new(&env);
+	assert_string_equal(check_with(&loop, &c, 32 * MB), "");
+	assert_int_equal(fake_disk.n_cleanups, 1);
 	fake_disk.unreadable = true;
-	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
+	assert_string_equal(check_with(&loop, &c, 0), "");
 	fake_disk.unreadable = false;
-	fake_disk.free_bytes = 32 * MB - 1;
-	while (fake_disk.n_changes == 0) /* the callback runs after a disk usage scan */
-		uv_run(&loop, UV_RUN_ONCE);
-	assert_true(fake_disk.reported_full);
-	assert_string_equal(disk_full_message(monitor), "the disk on node n1 is full");
-	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB - 1), 1);
-	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB), 2);
-	assert_false(fake_disk.reported_full);
-	assert_null(disk_full_message(monitor));
+	assert_string_equal(check_with(&loop, &c, 32 * MB - 1), "the disk on node n1 is full");
+	assert_string_equal(check_with(&loop, &c, 64 * MB - 1), "the disk on node n1 is full");
+	assert_string_equal(check_with(&loop, &c, 64 * MB), "");
 	vol_store_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -148,8 +130,8 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	sw_autofree char *sparse_dir = sw_asprintf("%s/sparse/_data", volumes_dir),
 			 *sparse_file = sw_asprintf("%s/file", sparse_dir);
 	struct disk_monitor_env env = {
-		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
-	const struct disk_monitor *monitor;
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .clean_up = clean_up};
+	static struct sw_check c = {.kind = &kind};
 
 	(void)state;
 	uv_loop_init(&loop);
@@ -162,10 +144,8 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	assert_int_equal(truncate(sparse_file, 100 * MB), 0);
 	/* A disk this small counts as full when less than 10 MB is free, and recovers at 20 MB. */
 	fake_disk.total_bytes = 320 * MB;
-	fake_disk.free_bytes = 10 * MB;
-	fake_disk.n_changes = 0;
-	monitor = disk_monitor_new(&env);
-	assert_int_equal(set_free_space_and_count_changes(&loop, 10 * MB), 0);
+	c.part = disk_monitor_new(&env);
+	assert_string_equal(check_with(&loop, &c, 10 * MB), "");
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *directory = sw_asprintf("%s/%s", dir, rows[i][0]),
 				 *file = sw_asprintf("%s/file", directory);
@@ -173,14 +153,14 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 		assert_int_equal(sw_mkdir_p(directory, 0700, NULL), 0);
 		assert_int_equal(sw_write_file_nosync(file, content, sizeof content, 0600, NULL),
 				 0);
-		fake_disk.n_changes = 0;
-		while (set_free_space_and_count_changes(&loop, 9 * MB) == 0)
-			continue;
-		assert_non_null(strstr(disk_full_message(monitor), rows[i][1]));
-		assert_int_equal(set_free_space_and_count_changes(&loop, 19 * MB), 1);
-		assert_int_equal(set_free_space_and_count_changes(&loop, 20 * MB), 2);
+		assert_non_null(strstr(check_with(&loop, &c, 9 * MB), rows[i][1]));
+		assert_non_null(strstr(check_with(&loop, &c, 19 * MB), rows[i][1]));
+		assert_string_equal(check_with(&loop, &c, 20 * MB), "");
 		unlink(file);
 	}
+	fake_disk.total_inodes = 1000;
+	assert_string_equal(check_with(&loop, &c, 300 * MB),
+			    "the disk on node n1 is full (out of inodes)");
 	vol_store_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
