@@ -22,6 +22,11 @@ static inline const char *node_disk_fault(const Pb__NodeDescription *d)
 	return node_fault(d, PB__NODE_FAULT__FAULT_DISK_FAILED);
 }
 
+static inline const char *node_network_fault(const Pb__NodeDescription *d)
+{
+	return node_fault(d, PB__NODE_FAULT__FAULT_NO_NETWORK);
+}
+
 static inline const char *node_http_fault(const Pb__NodeDescription *d)
 {
 	return node_fault(d, PB__NODE_FAULT__FAULT_NO_HTTP);

@@ -16,6 +16,7 @@
 #include "proto/condition/task.h"
 #include "proto/device_request.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/service_state.h"
 
 #include <inttypes.h>
@@ -481,16 +482,17 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 
 static void explain_troubles(Pb__ExplainReply *reply, const Pb__NodeDescription *d)
 {
-	if (*d->network_error != 0)
-		add_line(reply, "  it cannot set up its network: %s", d->network_error);
-	if (*d->http_error != 0)
-		add_line(reply, "  it does not answer HTTP: %s", d->http_error);
+	if (node_network_fault(d) != NULL)
+		add_line(reply, "  it cannot set up its network: %s", node_network_fault(d));
+	if (node_http_fault(d) != NULL)
+		add_line(reply, "  it does not answer HTTP: %s", node_http_fault(d));
 	for (size_t i = 0; i < d->n_troubles; i++) {
 		const Pb__NodeTrouble *t = d->troubles[i];
 		const char *subject = *t->route != 0 ? t->route : t->service;
 
-		add_line(reply, "  %s %s: %s", *subject != 0 ? subject : "it", t->phrase,
-			 t->detail);
+		if (t->fault == PB__NODE_FAULT__FAULT_NONE) /* the others have their lines above */
+			add_line(reply, "  %s %s: %s", *subject != 0 ? subject : "it", t->phrase,
+				 t->detail);
 	}
 }
 
@@ -503,8 +505,8 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		 n->state == PB__NODE_STATE__NODE_READY ? "ready" : "down");
 	if (n->message[0] != 0)
 		add_line(reply, "  %s", n->message);
-	if (n->description != NULL && n->description->problem[0] != 0)
-		add_line(reply, "  %s", n->description->problem);
+	if (node_task_fault(n->description) != NULL)
+		add_line(reply, "  %s", node_task_fault(n->description));
 	if (n->description != NULL && n->state == PB__NODE_STATE__NODE_READY)
 		explain_troubles(reply, n->description);
 	/* Tasks that are still stopping are included. */

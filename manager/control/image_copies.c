@@ -13,6 +13,7 @@
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/service_state.h"
 
 enum { DELAY_MS = 500, RETRY_MS = 60000, PULL_TIMEOUT_MS = 30 * 60 * 1000, PULLS_MAX = 8 };
@@ -108,7 +109,7 @@ static const Pb__Node *choose_node(struct control *c, const Pb__Node *holder)
 
 	for (const Pb__Node *n;
 	     (n = (const Pb__Node *)store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (n != holder && is_up(n) && *n->description->problem == 0 &&
+		if (n != holder && is_up(n) && node_task_fault(n->description) == NULL &&
 		    n->description->peer_port != 0 &&
 		    sw_streq(n->description->platform->arch, holder->description->platform->arch) &&
 		    sw_rand_below(c->env.proposer.rand, ++n_seen) == 0)

@@ -150,6 +150,13 @@ static inline bool node_is_shutting_down(const Pb__Node *n)
 	return n->description != NULL && n->description->shutting_down;
 }
 
+/* sick_nodes.c: what becomes of tasks whose node is up, but can't do its work */
+bool task_is_on_failed_disk(const struct service_view *v, const Pb__Task *t);
+/** Whether its node has kept the task from starting. That is no failure of the service. */
+bool task_was_thwarted(const struct service_view *v, const Pb__Task *t);
+/** Marks the tasks on failed disks as moving, if they are free to go and have somewhere to go. */
+void sick_nodes_evacuate(struct service_view *v);
+
 /* stacks.c */
 /** Removes the stack's unused objects. Uses only the view's `orch` and `tx` members. */
 void stack_reconcile(struct service_view *v, uint64_t stack_id);

@@ -283,11 +283,13 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		     !service_is_job(s) && i < v.n_slots && !service_view_tx_is_full(&v); i++)
 			slot_retire_dead_tasks(&v, &v.slots[i]);
 	} else if (service_is_job(s)) {
+		sick_nodes_evacuate(&v);
 		job_reconcile(&v);
 		reaper_reconcile(&v);
 	} else {
 		if (s->must_start)
 			start_stopped_tasks(&v);
+		sick_nodes_evacuate(&v);
 		if (service_is_global(s))
 			global_reconcile(&v);
 		else

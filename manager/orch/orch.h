@@ -11,6 +11,7 @@
  *   dependencies.c           makes a service wait for its dependencies
  *   jobs.c, run.c            start each run of a job, and create its tasks
  *   balance.c                evens out the load across the nodes
+ *   sick_nodes.c             takes tasks off nodes whose disks have failed
  *   reaper.c                 removes old tasks and revisions
  *   stacks.c                 removes the objects that a stack no longer uses
  */

@@ -5,6 +5,7 @@
  *	a new version       a deploy, `service update`, a rollback, a changed secret or config, or a
  *	                    dependency with `restart: true`
  *	a forbidden node    a drain, a changed constraint, or a changed label of the node
+ *	a sick node         its disk has failed
  *	a better node       `swarmctl rebalance`, or a node that joins
  */
 #include "manager/orch/internal.h"
@@ -60,9 +61,10 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
 	/* When rebalancing moves a task, that task keeps running until its successor is running. */
-	return service_starts_first(v) || (outdated != NULL && outdated->moving &&
-					   service_view_task_in_current_family(v, outdated) &&
-					   !service_view_is_node_drained_or_excluded(v, outdated));
+	return service_starts_first(v) ||
+	       (outdated != NULL && outdated->moving && !task_is_on_failed_disk(v, outdated) &&
+		service_view_task_in_current_family(v, outdated) &&
+		!service_view_is_node_drained_or_excluded(v, outdated));
 }
 
 /* The answer is kept, because a pass may create thousands of tasks. */

@@ -140,6 +140,14 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 		*ret_attempt = 0;
 		return true;
 	}
+	/* It uses up no attempt. The growing delay keeps a node that always fails from causing a storm. */
+	if (task_was_thwarted(v, dead_task)) {
+		*ret_not_before_ms =
+			dead_task->state_ms +
+			(int64_t)restart_delay_ms(NULL, count_delay_doublings(s, dead_task));
+		*ret_attempt = dead_task->attempt;
+		return true;
+	}
 	if (!condition_allows_restart(p, dead_task, lost) &&
 	    !(lost && has_synchronous_standby(v, dead_task)))
 		return false;

@@ -18,7 +18,7 @@
 #include "proto/condition/task.h"
 #include "proto/service_state.h"
 
-enum { STOP_MARGIN_MS = 60 * 1000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
+enum { STOP_MARGIN_MS = 60 * 1000, KILL_MARGIN_MS = 3000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
 
 const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
 			       bool want_current)
@@ -81,11 +81,14 @@ static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 
 bool task_is_stopping(struct service_view *v, const Pb__Task *t)
 {
-	int64_t timeout_ms = stop_grace_ms(v, t) + STOP_MARGIN_MS;
-
 	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_has_ended(t) || t->node_id == 0 ||
 	    service_view_is_node_lost(v, t))
 		return false;
+	/* A process that waits for a disk outlasts SIGKILL, but runs none of its code after that. */
+	int64_t margin_ms =
+		t->may_stop && task_is_on_failed_disk(v, t) ? KILL_MARGIN_MS : STOP_MARGIN_MS;
+	int64_t timeout_ms = stop_grace_ms(v, t) + margin_ms;
+
 	if (t->updated_ms + timeout_ms <= v->now_ms)
 		return false;
 	service_view_wake_at(v, t->updated_ms + timeout_ms);

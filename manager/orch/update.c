@@ -137,6 +137,8 @@ static const Pb__Task *find_failed_task(const struct service_view *v, const stru
 		if (!service_view_task_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
+		if (task_was_thwarted(v, t) || (t->moving && task_is_on_failed_disk(v, t)))
+			continue;
 		if (task_state_info(t->state)->failed &&
 		    (t->running_ms == 0 || t->state_ms - t->running_ms <= monitor_ms))
 			return t;
@@ -315,6 +317,8 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 		return false;
 	if (task_is_up(current))
 		return true;
+	if (current->node_id == 0 && task_is_on_failed_disk(v, old)) /* its place is of no use */
+		return false;
 	if (current->home_node_id == old->node_id) /* it needs the old task's local data */
 		return !outlives_mistake(v, old, /* start_first */ false);
 	if (is_unschedulable(current) &&

@@ -12,6 +12,7 @@
 #include "proto/condition/findings.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/sentences.h"
+#include "proto/node_fault.h"
 
 enum { PROBLEM_NAMES_MAX = 5 };      /* how many names a problem may list */
 #define PROBLEM_LEADER_NAME "leader" /* Problem.name of the leader's own troubles */
@@ -75,18 +76,18 @@ static inline bool node_is_unreachable(const Pb__Node *n)
 
 static inline bool node_has_http_error(const Pb__Node *n)
 {
-	return !node_is_down(n) && n->description != NULL && n->description->http_error[0] != 0;
+	return !node_is_down(n) && node_http_fault(n->description) != NULL;
 }
 
 static inline bool node_has_network_error(const Pb__Node *n)
 {
-	return !node_is_down(n) && n->description != NULL && n->description->network_error[0] != 0;
+	return !node_is_down(n) && node_network_fault(n->description) != NULL;
 }
 
 /** Whether the node is up, but reports that it cannot run containers. */
 static inline bool node_has_problem(const Pb__Node *n)
 {
-	return !node_is_down(n) && n->description != NULL && n->description->problem[0] != 0;
+	return !node_is_down(n) && node_task_fault(n->description) != NULL;
 }
 
 static inline bool trouble_is_of_node(const Pb__NodeTrouble *t)

@@ -333,12 +333,37 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 				   format_number(n_replaced).text, format_number(n_lost).text);
 }
 
+static const struct node_problem {
+	const char *singular, *plural;
+	Pb__NodeFault fault;                  /* as its agent reports it, */
+	bool (*is_seen_in)(const Pb__Node *); /* or else what the managers observe */
+} node_problems[] = {
+	{"is down", "are down", .is_seen_in = node_is_unexpectedly_down},
+	{"cannot write to its disk", "cannot write to their disks",
+	 PB__NODE_FAULT__FAULT_DISK_FAILED},
+	{"cannot run tasks", "cannot run tasks", PB__NODE_FAULT__FAULT_NO_TASKS},
+	{"cannot set up its network", "cannot set up their networks",
+	 PB__NODE_FAULT__FAULT_NO_NETWORK},
+	{"does not answer HTTP", "do not answer HTTP", PB__NODE_FAULT__FAULT_NO_HTTP},
+	{"has been cloned", "have been cloned", .is_seen_in = node_has_clone},
+	{"cannot be reached", "cannot be reached", .is_seen_in = node_is_unreachable},
+};
+
+static bool is_affected(const struct node_problem *kind, const Pb__Node *n)
+{
+	if (kind->is_seen_in != NULL)
+		return kind->is_seen_in(n);
+	if (kind->fault == PB__NODE_FAULT__FAULT_NO_TASKS &&
+	    node_disk_fault(n->description) != NULL)
+		return false; /* that row says it better */
+	return !node_is_down(n) && node_fault(n->description, kind->fault) != NULL;
+}
+
 /*
- * Adds a single problem for all nodes that satisfy `is_affected`, if there are any. The overview is
+ * Adds a single problem for all nodes that are affected by it, if there are any. The overview is
  * a grid of nodes and services (axis.h), and each axis_item here represents one node in that grid.
  */
-static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const Pb__Node *),
-			     const char *singular_phrase, const char *plural_phrase)
+static void add_node_problem(struct reply_builder *b, const struct node_problem *kind)
 {
 	const struct overview *o = b->overview;
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
@@ -349,7 +374,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 		const struct axis_item *item = &o->nodes.items[i];
 
 		if (item->priority < AXIS_PRIORITY_PROBLEM ||
-		    !is_affected(store_node(o->store, item->id)))
+		    !is_affected(kind, store_node(o->store, item->id)))
 			continue;
 		first = first ?: item;
 		if (n_affected++ < PROBLEM_NAMES_MAX)
@@ -360,11 +385,11 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	const Pb__Node *n = store_node(o->store, first->id);
 	Pb__Problem *problem = problem_insert(
 		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
-		n_affected == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
-				: sw_asprintf("%s nodes %s", format_number(n_affected).text,
-					      plural_phrase));
+		n_affected == 1
+			? sw_asprintf("%s %s", first->name, kind->singular)
+			: sw_asprintf("%s nodes %s", format_number(n_affected).text, kind->plural));
 
-	problem->key = problem_key("nodes", singular_phrase);
+	problem->key = problem_key("nodes", kind->singular);
 	problem->node_id = n->id;
 	problem->name = sw_strdup(first->name);
 	problem->command = n_affected == 1 ? problem_explain_node_command(b, n)
@@ -372,11 +397,13 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	if (n_affected > 1)
 		problem_add_detail(problem, "%s%s", sw_buf_str(&names),
 				   n_affected > PROBLEM_NAMES_MAX ? " and others" : "");
-	problem_add_sentence(problem,
-			     is_affected == node_has_problem         ? n->description->problem
-			     : is_affected == node_has_network_error ? n->description->network_error
-			     : is_affected == node_has_http_error    ? n->description->http_error
-								     : n->message);
+	if (kind->fault != PB__NODE_FAULT__FAULT_NONE)
+		problem_add_sentence(problem, node_fault(n->description, kind->fault));
+	else
+		problem_add_sentence(problem, n->message);
+	if (kind->fault == PB__NODE_FAULT__FAULT_DISK_FAILED)
+		problem_add_detail(problem,
+				   "Tasks that stay there may count as running, and yet not work.");
 	if (n_affected == 1 && node_is_down(n))
 		problem_add_lost_tasks(problem, &o->tally, n->id);
 }
@@ -521,13 +548,8 @@ void reply_builder_add_problems(struct reply_builder *b)
 
 	r->problems = sw_new_n(Pb__Problem *, max_problems(b) + 1);
 	add_quorum_problem(b);
-	add_node_problem(b, node_is_unexpectedly_down, "is down", "are down");
-	add_node_problem(b, node_has_problem, "cannot run tasks", "cannot run tasks");
-	add_node_problem(b, node_has_network_error, "cannot set up its network",
-			 "cannot set up their networks");
-	add_node_problem(b, node_has_http_error, "does not answer HTTP", "do not answer HTTP");
-	add_node_problem(b, node_has_clone, "has been cloned", "have been cloned");
-	add_node_problem(b, node_is_unreachable, "cannot be reached", "cannot be reached");
+	for (size_t i = 0; i < SW_COUNT(node_problems); i++)
+		add_node_problem(b, &node_problems[i]);
 	for (size_t i = 0; i < b->overview->services.n_items; i++)
 		add_service_problems(b, &b->verdicts[i]);
 	add_notices_for_data_left_behind(b);

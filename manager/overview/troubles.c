@@ -119,7 +119,9 @@ static void add_to_groups(struct ordered_map *groups, const struct store *s, con
 			ordered_map_pair_key(sw_hash_str(t->phrase), trouble_key(t));
 		struct trouble_group *g = ordered_map_get(groups, key);
 
-		if (service == NULL && !trouble_is_of_node(t))
+		/* problems.c lists the faults, along with those of older nodes. */
+		if ((service == NULL && !trouble_is_of_node(t)) ||
+		    t->fault != PB__NODE_FAULT__FAULT_NONE)
 			continue;
 		if (g == NULL) {
 			ordered_map_set(groups, key, g = sw_new(struct trouble_group));

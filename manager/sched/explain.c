@@ -12,6 +12,7 @@
 #include "proto/grant.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/volume_group.h"
 
 #include <inttypes.h>
@@ -27,8 +28,8 @@ void explain_availability(const struct task_group *g, const struct node_info *n,
 	(void)g;
 	if (node->state != PB__NODE_STATE__NODE_READY)
 		sw_buf_addf(b, "it is %s", states[node->state % SW_COUNT(states)]);
-	else if (node->description != NULL && node->description->problem[0] != 0)
-		sw_buf_add_str(b, node->description->problem);
+	else if (node_task_fault(node->description) != NULL)
+		sw_buf_add_str(b, node_task_fault(node->description));
 	else if (node->spec != NULL)
 		sw_buf_addf(b, "it is %s", availabilities[node->spec->availability % 3]);
 }

@@ -12,6 +12,7 @@
 #include "proto/grant.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -70,8 +71,7 @@ void task_group_fini(struct task_group *g)
 
 static bool node_accepts_tasks(const Pb__Node *n)
 {
-	return n->state == PB__NODE_STATE__NODE_READY &&
-	       (n->description == NULL || n->description->problem[0] == 0) &&
+	return n->state == PB__NODE_STATE__NODE_READY && node_task_fault(n->description) == NULL &&
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 

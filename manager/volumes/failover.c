@@ -4,6 +4,7 @@
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
+#include "proto/node_fault.h"
 #include "proto/sync_state.h"
 
 enum {
@@ -117,7 +118,10 @@ static bool should_replace_standby(struct group_view *v)
 		return true;
 	if (n->state != PB__NODE_STATE__NODE_READY)
 		return group_view_has_reached(v, n->state_ms + STANDBY_PATIENCE_MS);
-	return n->spec->availability != PB__AVAILABILITY__PAUSE && *n->description->problem == 0 &&
+	if (node_disk_fault(n->description) != NULL) /* each write would wait for it */
+		return !row_disk_has_failed(v->store, v->g->primary_id);
+	return n->spec->availability != PB__AVAILABILITY__PAUSE &&
+	       node_task_fault(n->description) == NULL &&
 	       members_check_node(v->tx, v->sched, v->g, &v->gathering, n, NULL) != 0 &&
 	       group_view_has_reached(v, v->g->sync->paired_ms + RETRY_MS);
 }
@@ -165,7 +169,8 @@ static bool primary_is_lost(struct group_view *v, const Pb__Node *n)
 {
 	int64_t apart_ms = v->g->sync->apart_ms;
 
-	if (group_primary_report(v->g)->is_broken)
+	if (group_primary_report(v->g)->is_broken ||
+	    row_disk_has_failed(v->store, v->g->primary_id))
 		return true;
 	if (n != NULL && n->state == PB__NODE_STATE__NODE_READY)
 		return false;

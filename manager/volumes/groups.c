@@ -8,6 +8,7 @@
 #include "manager/volumes/first_use.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
+#include "proto/node_fault.h"
 
 struct groups {
 	const struct store *store;
@@ -101,7 +102,11 @@ static bool node_has_changed(const Pb__Node *old, const Pb__Node *n)
 	return old == NULL || n == NULL || old->state != n->state ||
 	       !msg_equal(&old->spec->base, &n->spec->base) || old->description == NULL ||
 	       n->description == NULL ||
-	       !sw_streq(old->description->problem, n->description->problem);
+	       (node_task_fault(old->description) == NULL) !=
+		       (node_task_fault(n->description) == NULL) ||
+	       (node_disk_fault(old->description) == NULL) !=
+		       (node_disk_fault(n->description) == NULL) ||
+	       old->description->shutting_down != n->description->shutting_down;
 }
 
 void groups_on_change(struct groups *groups, const struct store_change *c)

@@ -10,6 +10,7 @@
 #include "proto/adopt_record.h"
 #include "proto/container.h"
 #include "proto/format_version.h"
+#include "proto/node_fault.h"
 #include "proto/project_mount.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"
@@ -595,8 +596,9 @@ int members_check_node(const struct store_tx *tx, const struct sched *sched,
 		return sw_fail(err, SW_EPRECOND, "%s is down", name);
 	if (n->spec->availability != PB__AVAILABILITY__ACTIVE)
 		return sw_fail(err, SW_EPRECOND, "%s is drained or paused", name);
-	if (*d->problem != 0)
-		return sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", name, d->problem);
+	if (node_task_fault(d) != NULL)
+		return sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", name,
+			       node_task_fault(d));
 	if (group_policy(g)->sync_size != 0 && sync_check_node(g, n, err) != 0)
 		return SW_EPRECOND;
 	for (size_t i = 0; d->format_version < FORMAT_VERSION(0, 4) && i < g->n_members; i++)

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/events.h"
+#include "proto/node_fault.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -156,4 +157,11 @@ bool row_node_is_ready(const struct store *s, uint64_t node_id)
 bool row_primary_can_serve(const struct store *s, const Pb__VolumeGroup *g)
 {
 	return row_node_is_ready(s, g->primary_id) && *g->problem == 0 && g->newer == NULL;
+}
+
+bool row_disk_has_failed(const struct store *s, uint64_t node_id)
+{
+	const Pb__Node *n = store_node(s, node_id);
+
+	return n != NULL && node_disk_fault(n->description) != NULL;
 }

@@ -29,3 +29,5 @@ const char *row_node_name(const struct store *s, uint64_t node_id);
 bool row_node_is_ready(const struct store *s, uint64_t node_id);
 /** Whether the primary is up, and has the data as far as anyone knows. */
 bool row_primary_can_serve(const struct store *s, const Pb__VolumeGroup *g);
+/** Whether the node last said that writes to its disk fail or hang. */
+bool row_disk_has_failed(const struct store *s, uint64_t node_id);

@@ -285,6 +285,10 @@ static void decide(struct store_tx *tx, Pb__VolumeGroup *g)
 	const Pb__SyncReport *primary = group_primary_report(g), *standby = group_standby_report(g);
 	Pb__SyncDisk *s = g->sync;
 
+	/* The standby has hung up in order to take over. A grant would leave the data on the bad disk. */
+	if (primary->ask != 0 && g->state == PB__GROUP_STATE__GROUP_PROMOTING &&
+	    g->operation->is_takeover && row_disk_has_failed(store_tx_get_store(tx), g->primary_id))
+		return;
 	if (primary->ask != 0 && primary->ask != s->primary_grant) {
 		s->primary_grant = primary->ask;
 		s->is_made = true;

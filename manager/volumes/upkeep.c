@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
+#include "proto/node_fault.h"
 
 /* A standby whose node is away for this long is replaced. A reboot takes less. */
 enum { STANDBY_PATIENCE_MS = 10 * 60 * 1000 };
@@ -77,7 +78,10 @@ static bool should_replace(struct group_view *v, const Pb__GroupMirror *standby)
 		return true;
 	if (n->state != PB__NODE_STATE__NODE_READY)
 		return group_view_has_reached(v, n->state_ms + STANDBY_PATIENCE_MS);
-	return n->spec->availability != PB__AVAILABILITY__PAUSE && *n->description->problem == 0 &&
+	if (node_disk_fault(n->description) != NULL)
+		return !row_disk_has_failed(v->store, v->g->primary_id);
+	return n->spec->availability != PB__AVAILABILITY__PAUSE &&
+	       node_task_fault(n->description) == NULL &&
 	       members_check_node(v->tx, NULL, v->g, &v->gathering, n, NULL) != 0;
 }
 

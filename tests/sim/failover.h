@@ -98,6 +98,7 @@ struct node {
 	int agent_until, link_until, managers_until, deaf_until, mute_until, drained_until;
 	int back_off_until; /* the agent reports what it has asked for, but takes no step */
 	int copying_until;  /* no goal for the files is reached before */
+	int sick_until; /* the agent reports that its disk has failed, though it may only be slow */
 	int crash_tick;
 	int shutdown_tick; /* when the host stops waiting for its agent, or 0 */
 	bool has_heard;
@@ -141,6 +142,7 @@ void event_partition(struct node *n, int ticks);
 void event_lose_quorum(struct node *n, int ticks);
 void event_shut_down(struct node *n, int ticks);
 void event_drain(struct node *n, int ticks);
+void event_fail_self_check(struct node *n, int ticks);
 void events_run_at_random(void);
 /** Needs a healthy cluster. */
 void events_run_story(void);

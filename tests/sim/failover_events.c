@@ -108,6 +108,11 @@ void event_drain(struct node *n, int ticks)
 	deploy_edit(PB__KIND__KIND_NODE, n->id, "spec { availability: DRAIN }");
 }
 
+void event_fail_self_check(struct node *n, int ticks)
+{
+	n->sick_until = w.tick + ticks;
+}
+
 static void lose_disk(struct node *n, int ticks)
 {
 	node_power_off(n, ticks);
@@ -230,6 +235,7 @@ static const struct event {
 	{"no leader", 3, event_lose_quorum},
 	{"shutdown", 3, event_shut_down},
 	{"drain", 3, event_drain},
+	{"failed self-check", 3, event_fail_self_check},
 	{"disk lost", 8, lose_disk, NULL, true},
 	{"disk fails", 4, NULL, fail_disk, true},
 	{"disk fails, then the host", 4, NULL, fail_disk_and_crash, true},

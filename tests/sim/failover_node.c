@@ -229,7 +229,7 @@ static void describe_copy(const struct copy *c, const char *name, Pb__DataInvent
 static void send_description(struct node *n)
 {
 	sw_automsg Pb__NodeDescription *d = NULL;
-	uint64_t hash = n->shutdown_tick;
+	uint64_t hash = 2 * n->shutdown_tick + (w.tick < n->sick_until);
 
 	EACH (c, n->copies) {
 		const uint64_t parts[] = {hash,
@@ -255,6 +255,12 @@ static void send_description(struct node *n)
 	d->sync->free_bytes = 1ULL << 40;
 	d->shutting_down = n->shutdown_tick != 0;
 	msg_set_str(&d->problem, d->shutting_down ? "it is shutting down" : "");
+	while (d->n_troubles > 0)
+		msg_free(&d->troubles[--d->n_troubles]->base);
+	if (w.tick < n->sick_until) {
+		msg_add(&d->troubles, &d->n_troubles, msg_new(&pb__node_trouble__descriptor));
+		d->troubles[0]->fault = PB__NODE_FAULT__FAULT_DISK_FAILED;
+	}
 	leader_record_description(sim.leader, n->id, d);
 }
 

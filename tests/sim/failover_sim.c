@@ -125,7 +125,7 @@ static void recover(void)
 {
 	EACH (n, w.nodes)
 		n->agent_until = n->link_until = n->managers_until = n->deaf_until = n->mute_until =
-			n->drained_until = n->back_off_until = 0;
+			n->drained_until = n->back_off_until = n->sick_until = 0;
 	for (int i = 1, n_healthy = 0; n_healthy < 10 * SECOND; i++) {
 		REQUIRE(i < RECOVERY_TICKS);
 		if (i % (40 * SECOND) == 0)
@@ -150,8 +150,9 @@ static void drill_without_managers(void)
 /* Returns how long it took until the standby acknowledged a write. */
 static int drill_switch(void)
 {
-	static void (*const causes[])(struct node * n, int ticks) = {
-		node_power_off, event_partition, event_drain, event_shut_down};
+	static void (*const causes[])(struct node * n,
+				      int ticks) = {node_power_off, event_partition, event_drain,
+						    event_shut_down, event_fail_self_check};
 	uint64_t standby_id = group_sync(stored_group())->standby_id;
 	int cause = below(SW_COUNT(causes)), start = w.tick;
 	unsigned n_moves = w.n_moves;
