@@ -61,7 +61,7 @@ check "that data is untouched" output_is mine cat "$(state_of "$target")/volumes
 rm -r "$(state_of "$target")/volumes/shop_data"
 on_node "$target" mount -t tmpfs -o size=20m small "$(state_of "$target")/volumes"
 check "a node whose disk is too small" output_matches "too full" not ask volume move shop_data "$target"
-on_node "$target" umount "$(state_of "$target")/volumes"
+on_node "$target" umount -l "$(state_of "$target")/volumes"
 check "the task was never stopped for these" is_writing_on "$home"
 
 echo "== a canceled move"
