@@ -55,13 +55,18 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 			json_string(a->secure ? sw_skip_prefix(text, "certificate ") ?: text
 					      : "none"));
 		json_object_set_new(row, "Guards", json_string(a->guards));
+		if (*list->entry_node != 0)
+			json_object_set_new(row, "EntryNode", json_string(list->entry_node));
 		has_guards |= *a->guards != 0;
 		json_array_append_new(rows, row);
 	}
 	warn_about_http_nodes(list);
 	for (size_t i = 0; i < list->n_problems; i++)
 		cli_warn("%s", list->problems[i]);
-	return cli_print_rows(cli, rows, has_guards ? COLUMNS "\t{{.Guards}}" : COLUMNS, NULL, err);
+	rc = cli_print_rows(cli, rows, has_guards ? COLUMNS "\t{{.Guards}}" : COLUMNS, NULL, err);
+	if (rc == 0 && *list->entry_node != 0 && cli_option_value(cli, "format") == NULL)
+		printf("\nThe entry node is %s.\n", list->entry_node);
+	return rc;
 }
 
 int cmd_http_ca(struct cli *cli, struct sw_error *err)

@@ -9,6 +9,7 @@
 #include "cli/cmd/cmd.h"
 #include "cli/output/describe.h"
 #include "proto/cluster.h"
+#include "proto/entry.h"
 #include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -291,6 +292,53 @@ static int set_http_ports(Pb__Cluster *c, const char *value, struct sw_error *er
 	return http_check_settings(c, err);
 }
 
+/* An older manager would drop these settings without a word. */
+static int prepare_entry(Pb__Cluster *c, struct sw_error *err)
+{
+	if (c->entry == NULL)
+		c->entry = msg_new(&pb__entry_settings__descriptor);
+	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 4))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "this needs format version 0.4: see \"swarmctl cluster inspect\"");
+}
+
+static int set_entry_hook(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	if (prepare_entry(c, err) != 0)
+		return err->code;
+	msg_set_str(&c->entry->hook, value);
+	return 0;
+}
+
+static int set_entry_pause(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	if (!sw_streq(value, "on") && !sw_streq(value, "off"))
+		return sw_fail(err, SW_EINVAL, "expected on or off, not \"%s\"", value);
+	if (*entry_settings(c)->hook == 0)
+		return sw_fail(err, SW_EPRECOND, "the cluster has no entry hook: use --entry-hook");
+	c->entry->paused = sw_streq(value, "on");
+	return 0;
+}
+
+static int clear_entry_addresses(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	(void)value;
+	if (prepare_entry(c, err) != 0)
+		return err->code;
+	while (c->entry->n_addresses > 0)
+		free(c->entry->addresses[--c->entry->n_addresses]);
+	return 0;
+}
+
+static int add_entry_address(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	if (*value == 0)
+		return 0;
+	msg_add_str(&c->entry->addresses, &c->entry->n_addresses, value);
+	return entry_check_address(value, err);
+}
+
 /* The options that change settings, in the order in which they are applied. */
 static const struct {
 	const char *option;
@@ -305,6 +353,10 @@ static const struct {
 	{"data-format-upgrade", set_format_upgrade},
 	{"autolock", set_autolock},
 	{"encrypt-ingress", set_encrypt_ingress},
+	{"entry-address", clear_entry_addresses},
+	{"entry-address", add_entry_address},
+	{"entry-hook", set_entry_hook},
+	{"entry-pause", set_entry_pause},
 	{"http-authority", set_http_authority},
 	{"http-dns-hook", set_http_dns_hook},
 	{"http-eab-secret", set_http_eab_secret},
@@ -378,6 +430,8 @@ static int try_update(struct cli *cli, struct sw_error *err)
 		request.cluster = cluster_reply->cluster;
 		rc = client_call(client, METHOD_ClusterUpdate, &request.base, &update_reply, err);
 	}
+	for (size_t i = 0; rc == 0 && i < update_reply->n_warnings; i++)
+		cli_warn("%s", update_reply->warnings[i]);
 	return rc;
 }
 

@@ -167,6 +167,10 @@ static const struct cli_option cluster_update_options[] = {
 	 "When to switch to a new release's data format: auto (a day after the last node is "
 	 "upgraded), now, or hold (postpone it)"},
 	{"encrypt-ingress", 0, NULL, "Encrypt routes' and published ports' traffic between nodes"},
+	{"entry-address", 0, "ADDRESS",
+	 "The floating addresses at which visitors arrive (can be repeated; '' for none)"},
+	{"entry-hook", 0, "SERVICE", "The service that leads visitors to a node that works"},
+	{"entry-pause", 0, "on|off", "Pause or resume the entry hook; a restore pauses it"},
 	{"http-authority", 0, "NAME",
 	 "Who certifies public names: letsencrypt (default), staging, internal, or an ACME URL"},
 	{"http-dns-hook", 0, "SERVICE", "The service that publishes DNS challenges, for wildcards"},

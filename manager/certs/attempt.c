@@ -1,5 +1,6 @@
 /* Takes one row at a time through an ACME order. Meanwhile row_reconcile leaves that row alone. */
 #include "manager/certs/internal.h"
+#include "proto/node_fault.h"
 
 enum { NODES_WAIT_MS = 10000, NODES_POLL_MS = 100 };
 
@@ -75,7 +76,7 @@ static bool nodes_can_answer(const struct certs *c, const struct demand *demand,
 		const Pb__Node *n = (const Pb__Node *)o;
 
 		if (n->state != PB__NODE_STATE__NODE_READY || n->description == NULL ||
-		    !n->description->serves_http || *n->description->http_error != 0)
+		    !n->description->serves_http || node_http_fault(n->description) != NULL)
 			continue;
 		if (c->env.applied_index(c->env.arg, n->id) >=
 		    MAX(account_index, demand->site_version))

@@ -6,6 +6,7 @@
 
 #include "base/cidr.h"
 #include "base/str.h"
+#include "manager/control/entry_settings.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
@@ -91,6 +92,10 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 		msg_cleanup(&to->http);
 		to->http = msg_clone(&from->http->base);
 	}
+	if (from->entry != NULL) { /* likewise */
+		msg_cleanup(&to->entry);
+		to->entry = msg_clone(&from->entry->base);
+	}
 	while (to->n_webhooks > 0)
 		msg_free(&to->webhooks[--to->n_webhooks]->base);
 	for (size_t i = 0; i < from->n_webhooks; i++)
@@ -121,6 +126,10 @@ static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *req
 
 	if (requested->http == NULL)
 		msg_free((ProtobufCMessage *)take_ptr(&old_copy->http));
+	if (requested->entry == NULL)
+		msg_free((ProtobufCMessage *)take_ptr(&old_copy->entry));
+	if (requested->entry_state == NULL)
+		msg_free((ProtobufCMessage *)take_ptr(&old_copy->entry_state));
 	*ret_unchanged = msg_equal(&old_copy->base, &requested->base);
 	copy_settings(old_copy, requested);
 	only_settings_differ = msg_equal(&old_copy->base, &requested->base);
@@ -169,6 +178,8 @@ int ctl_tx_for_cluster_update(struct control *c, struct store_tx *tx, const Prot
 			       "not all nodes support it",
 			       format_version_text(requested->format_version).text);
 	if ((rc = check_settings(requested, err)) != 0 ||
+	    (rc = entry_settings_check(c->env.store, requested->entry, (Pb__IdReply *)reply,
+				       err)) != 0 ||
 	    (rc = check_read_only_fields(old, requested, &unchanged, err)) != 0)
 		return rc;
 	if (!has_same_pools(old, requested) &&

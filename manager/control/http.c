@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/http_answers.h"
+#include "proto/entry.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -125,8 +126,13 @@ void ctl_on_http_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	const struct control *c = arg;
 	const Pb__HttpAccount *account = store_http_account(c->env.store, HTTP_ACCOUNT_ID);
 	sw_automsg Pb__HttpListReply *list = new_list(c, (const Pb__HttpListRequest *)m);
+	const Pb__Cluster *cluster = store_cluster(c->env.store);
+	const struct store_object *entry_node =
+		store_get(c->env.store, PB__KIND__KIND_NODE, entry_state(cluster)->confirmed_node);
 	Pb__HttpListReply reply = *list;
 
+	if (entry_node != NULL && entry_hook_is_on(cluster))
+		reply.entry_node = (char *)store_object_name(PB__KIND__KIND_NODE, entry_node);
 	if (account != NULL)
 		reply.ca_cert = account->ca_cert;
 	rpc_stream_reply(s, &reply.base);

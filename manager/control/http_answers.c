@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/http/node_answers.h"
 #include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
@@ -46,14 +47,10 @@ static void find_probers(struct entry *entries, size_t n)
 static char *find_problem(const struct control *c, const struct entry *e, uint64_t index,
 			  Pb__HttpListReply *list)
 {
-	const Pb__NodeDescription *d = e->node->description;
+	char *problem = node_answers_find_problem(c->env.store, e->node);
 
-	if (d == NULL || e->node->state != PB__NODE_STATE__NODE_READY)
-		return sw_strdup("it is down");
-	if (*d->http_error != 0 || !d->serves_http)
-		return sw_strdup(*d->http_error != 0 ? d->http_error : HTTP_OFF_TEXT);
-	if (*d->wireguard_key == 0 && http_settings(store_cluster(c->env.store))->encrypt_ingress)
-		return sw_asprintf("it can't encrypt: %s", d->wireguard_error);
+	if (problem != NULL)
+		return problem;
 	if (leader_network_applied_index(c->env.leader, e->node->id) < index) {
 		list->pending = true;
 		return sw_strdup("it has yet to confirm the latest change");

@@ -59,6 +59,7 @@ static void session_free(struct agent_session *s)
 	ordered_map_fini(&s->networks_to_remove);
 	ordered_map_fini(&s->dirty_registries);
 	ordered_map_fini(&s->dirty_duties);
+	msg_cleanup(&s->sent_entry);
 	free(s);
 }
 
@@ -427,6 +428,7 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 
 	(void)index;
 	http_view_on_change(a, c);
+	entry_view_on_change(a, c);
 	duties_on_change(a, c);
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
@@ -759,9 +761,10 @@ bool assigner_pack_next_message(struct assigner *a, uint64_t node_id, struct sw_
 	flush_tasks(s, m);
 	flush_registries(s, m);
 	duties_flush(s, m);
+	m->entry = entry_view_build(s);
 	m->http = http_view_build(s); /* first, or it would be sent as a network */
 	flush_networks(s, m, &views);
-	if (!m->snapshot && m->http == NULL &&
+	if (!m->snapshot && m->http == NULL && m->entry == NULL &&
 	    m->n_tasks + m->n_removed_tasks + views.len + m->n_removed_networks + m->n_registries +
 			    m->n_duties + m->n_removed_duties ==
 		    0) {

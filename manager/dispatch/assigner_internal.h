@@ -50,6 +50,8 @@ struct agent_session {
 	struct ordered_map dirty_duties;       /* (volume group, 0): to be sent or removed */
 	struct ordered_map networks;           /* (network, 0) -> struct session_network */
 	struct ordered_map networks_to_remove; /* (network, 0): networks to be removed */
+	Pb__EntryView *sent_entry;             /* NULL if none has been sent */
+	bool entry_is_dirty;
 };
 
 struct assigner {
@@ -149,6 +151,11 @@ void http_view_rebuild_from_store(struct assigner *a);
 void http_view_on_change(struct assigner *a, const struct store_change *c);
 /** Returns what the session has yet to be sent, or NULL. */
 Pb__HttpView *http_view_build(struct agent_session *s);
+
+/* entry_view.c */
+void entry_view_on_change(struct assigner *a, const struct store_change *c);
+/** Returns the view if the session has yet to be sent it, or NULL. */
+Pb__EntryView *entry_view_build(struct agent_session *s);
 
 /* duties.c */
 void duties_attach(struct agent_session *s);

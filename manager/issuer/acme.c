@@ -175,7 +175,7 @@ static void run_on_work_done(struct sw_job *job)
 	if (run->is_in_hook)
 		dns_hook_run(&run->acme->hook,
 			     (const char *[]){method, c->type, run->host + strlen("*."), c->token,
-					      c->key_auth});
+					      c->key_auth, NULL});
 	else
 		proceed(run->acme);
 }

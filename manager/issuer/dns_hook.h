@@ -3,8 +3,6 @@
 
 #include "manager/issuer/issuer.h"
 
-enum { DNS_HOOK_WORDS = 5 };
-
 struct dns_hook {
 	const struct issuer_env *env;
 	struct sw_timer timer;
@@ -18,8 +16,8 @@ void dns_hook_init(struct dns_hook *hook, const struct issuer_env *env,
 		   void (*on_end)(struct dns_hook *hook));
 /** Fails if the service does not exist. */
 int dns_hook_check(const struct dns_hook *hook, struct sw_error *err) SW_MUST_CHECK;
-/** Appends the words to the service's command. `on_end` follows, unless the hook is closed. */
-void dns_hook_run(struct dns_hook *hook, const char *const words[DNS_HOOK_WORDS]);
+/** For `words`, see struct hook_call. `on_end` follows, unless the hook is closed. */
+void dns_hook_run(struct dns_hook *hook, const char *const *words);
 /** Makes the run fail soon. */
 void dns_hook_cancel(struct dns_hook *hook);
 void dns_hook_close(struct dns_hook *hook);

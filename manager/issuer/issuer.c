@@ -6,12 +6,14 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/issuer/acme.h"
+#include "manager/issuer/entry_hook.h"
 #include "proto/msg.h"
 
 struct issuer {
 	struct issuer_env env;
 	struct certs *certs;
 	struct acme *acme;
+	struct entry_hook entry_hook;
 	struct sw_timer step_timer;
 	bool closed;
 };
@@ -121,12 +123,14 @@ struct issuer *issuer_new(const struct issuer_env *env)
 		.arg = issuer,
 	});
 	issuer->acme = acme_new(&issuer->env, issuer->certs);
+	entry_hook_init(&issuer->entry_hook, &issuer->env);
 	return issuer;
 }
 
 void issuer_set_is_leader(struct issuer *issuer, bool is_leader)
 {
 	certs_set_is_leader(issuer->certs, is_leader && !issuer->closed);
+	entry_hook_set_is_leader(&issuer->entry_hook, is_leader && !issuer->closed);
 }
 
 void issuer_close(struct issuer *issuer)
@@ -134,11 +138,13 @@ void issuer_close(struct issuer *issuer)
 	issuer->closed = true;
 	issuer_set_is_leader(issuer, false);
 	acme_close(issuer->acme);
+	entry_hook_close(&issuer->entry_hook);
 	sw_timer_close(&issuer->step_timer);
 }
 
 void issuer_free(struct issuer *issuer)
 {
+	entry_hook_fini(&issuer->entry_hook);
 	certs_free(issuer->certs);
 	free(issuer->acme);
 	free(issuer);

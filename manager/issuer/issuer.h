@@ -1,4 +1,7 @@
-/** Carries out the decisions of manager/certs: makes keys, runs ACME orders, and writes to Raft. */
+/**
+ * Carries out the decisions of manager/certs: makes keys, runs ACME orders, and writes to Raft. It
+ * also runs the entry hook.
+ */
 #pragma once
 
 #include "base/loop.h"

@@ -337,7 +337,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 			   "restore_failed keep backup backup_failed adopt takeover went_back "
 			   "one_disk two_disks differs"},
 		{"registry", "create remove"},
-		{"cluster", "upgrade recover"},
+		{"cluster", "upgrade recover entry"},
 		{"alert", "begin change end"},
 		{"webhook", "skip"},
 		{"event", "more"},

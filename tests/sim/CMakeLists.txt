@@ -23,6 +23,8 @@ target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
 	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
+add_executable(entry_sim entry_sim.c volume_managers.c sim_seeds.c ../lib/msg_text.c)
+target_link_libraries(entry_sim PRIVATE sw_flags sw_leader sw_dispatch)
 
 set(n_quick 5)
 if(SW_SANITIZE) # there, one seed of the cluster takes half a minute
@@ -44,6 +46,7 @@ sw_simulation(replacements 0 132 cluster_sim --scenario replacements) # each see
 sw_simulation(jobs 1 40 cluster_sim --scenario jobs)
 sw_simulation(agent 1 100 agent_sim)
 sw_simulation(http 10 30 http_sim)
+sw_simulation(entry 1 30 entry_sim)
 sw_simulation(volume 1 30 volume_sim)
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)

@@ -1,0 +1,29 @@
+#include "manager/http/node_answers.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/http_route.h"
+#include "proto/http_status.h"
+#include "proto/node_fault.h"
+
+char *node_answers_find_problem(const struct store *store, const Pb__Node *n)
+{
+	const Pb__NodeDescription *d = n->description;
+
+	if (d == NULL || n->state != PB__NODE_STATE__NODE_READY)
+		return sw_strdup("it is down");
+	if (node_http_fault(d) != NULL || !d->serves_http)
+		return sw_strdup(node_http_fault(d) ?: HTTP_OFF_TEXT);
+	if (*d->wireguard_key == 0 && http_settings(store_cluster(store))->encrypt_ingress)
+		return sw_asprintf("it can't encrypt: %s", d->wireguard_error);
+	return NULL;
+}
+
+size_t node_answers_count_silent_routes(const Pb__Node *n)
+{
+	size_t n_silent = 0;
+
+	for (size_t i = 0; http_node_probes(n) && i < n->description->http_reach->n_misses; i++)
+		n_silent += !sw_streq(n->description->http_reach->misses[i]->cause, "refused");
+	return n_silent;
+}

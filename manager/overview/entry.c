@@ -1,0 +1,59 @@
+#include "manager/overview/entry.h"
+
+#include "base/mem.h"
+#include "proto/entry.h"
+#include "proto/msg.h"
+
+static void add_problem(struct reply_builder *b, const char *title, const char *detail,
+			const char *command)
+{
+	Pb__Problem *problem =
+		problem_insert(b, PB__PROBLEM_KIND__PROBLEM_NODE, 0, sw_strdup(title));
+
+	msg_set_str(&problem->command, command);
+	problem_add_sentence(problem, detail);
+}
+
+void reply_builder_add_entry_problem(struct reply_builder *b)
+{
+	const struct store *store = b->overview->store;
+	const Pb__EntrySettings *settings = entry_settings(store_cluster(store));
+	const Pb__EntryState *state = entry_state(store_cluster(store));
+	sw_autofree char *missing = NULL;
+
+	if (*settings->hook == 0)
+		return;
+	if (store_find_by_name(store, PB__KIND__KIND_SERVICE, settings->hook) == NULL)
+		missing = sw_asprintf("deploy service %s again, or do without it", settings->hook);
+	if (settings->paused)
+		add_problem(
+			b, "The entry hook is paused",
+			"a restore from a backup pauses it too. Resume it only if this cluster is "
+			"to get the visitors",
+			"swarmctl update --entry-pause off");
+	else if (missing != NULL)
+		add_problem(b, "The entry hook does not exist", missing,
+			    "swarmctl update --entry-hook ''");
+	else if (state->lacks_candidate)
+		add_problem(
+			b, "No node can take the visitors",
+			"the entry hook needs an active node that can run tasks, answers for the "
+			"routes, meets its constraints, and lacks the label " ENTRY_LABEL "=off",
+			"swarmctl node ls");
+	else if (*state->error != 0)
+		add_problem(b, "The entry hook fails", state->error, "");
+}
+
+void reply_builder_name_entry_node(struct reply_builder *b)
+{
+	const Pb__Cluster *c = store_cluster(b->overview->store);
+	const struct store_object *n =
+		store_get(b->overview->store, PB__KIND__KIND_NODE, entry_state(c)->confirmed_node);
+	sw_autofree char *before = NULL;
+
+	if (n == NULL || !entry_hook_is_on(c))
+		return;
+	before = b->reply->summary;
+	b->reply->summary = sw_asprintf("%s The entry node is %s.", before,
+					store_object_name(PB__KIND__KIND_NODE, n));
+}
