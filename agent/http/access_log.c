@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <sys/stat.h>
 
@@ -26,13 +27,15 @@ enum {
 	BATCH_BYTES = 256 << 10,
 	BATCH_DELAY_MS = 40, /* lets lines gather, so that a request costs no wakeup */
 	RETRY_MS = 5000,
+	STOP_WAIT_S = 1,
 	MISMATCH_KEPT_MS = 60000,
 };
 
 struct access_log {
 	uv_loop_t *loop;
 	char *dir;
-	int fd; /* -1 while there is no thread */
+	int fd;        /* -1 while the log is stopped */
+	int thread_fd; /* a copy of `fd`; -1 while there is no thread */
 	uv_thread_t thread;
 	atomic_bool should_stop;
 	atomic_int mode;
@@ -48,7 +51,7 @@ struct access_log *access_log_new(uv_loop_t *loop, const char *state_dir)
 
 	log->loop = loop;
 	log->dir = sw_asprintf("%s/http-log", state_dir);
-	log->fd = -1;
+	log->fd = log->thread_fd = -1;
 	log->files = (struct log_files){log->dir, FILE_BYTES, FILES_MAX};
 	uv_mutex_init(&log->lock);
 	return log;
@@ -131,9 +134,9 @@ static void read_pipe(void *arg)
 		size_t n_taken, n_kept = 0;
 		ssize_t n;
 
-		poll(&(struct pollfd){log->fd, POLLIN, 0}, 1,
+		poll(&(struct pollfd){log->thread_fd, POLLIN, 0}, 1,
 		     rc != 0 || log->mismatch_ms != 0 ? RETRY_MS : -1);
-		n = read(log->fd, batch + n_held, BATCH_BYTES - n_held);
+		n = read(log->thread_fd, batch + n_held, BATCH_BYTES - n_held);
 		n_held += n > 0 ? (size_t)n : 0;
 		n_taken = take_lines(log, batch, n_held, &n_kept);
 		if (log->mode == PB__HTTP_LOG_MODE__HTTP_LOG_OFF)
@@ -151,6 +154,18 @@ static void read_pipe(void *arg)
 	sw_trouble_set(LACKS_PROXY_PROTOCOL, NULL);
 }
 
+/* The thread may be stuck in a write, which must not hold up the proxy. */
+static void join_stopping_thread(struct access_log *log, int wait_s)
+{
+	struct timespec deadline;
+
+	clock_gettime(CLOCK_REALTIME, &deadline);
+	deadline.tv_sec += wait_s;
+	if (log->thread_fd >= 0 && log->should_stop &&
+	    pthread_timedjoin_np(log->thread, NULL, &deadline) == 0)
+		sw_close_fd(&log->thread_fd);
+}
+
 int access_log_start(struct access_log *log, const char *pipe_path, int *ret_fd,
 		     struct sw_error *err)
 {
@@ -162,9 +177,14 @@ int access_log_start(struct access_log *log, const char *pipe_path, int *ret_fd,
 		    (log->fd = open(pipe_path, O_RDWR | O_NONBLOCK | O_CLOEXEC)) < 0)
 			return sw_fail_sys(err, errno, "can't open %s", pipe_path);
 		fcntl(log->fd, F_SETPIPE_SZ, PIPE_BYTES);
+	}
+	join_stopping_thread(log, 0);
+	if (log->thread_fd < 0) {
+		if ((log->thread_fd = fcntl(log->fd, F_DUPFD_CLOEXEC, 0)) < 0)
+			return sw_fail_sys(err, errno, "can't open %s", pipe_path);
 		log->should_stop = false;
 		if ((rc = uv_thread_create(&log->thread, read_pipe, log)) != 0) {
-			sw_close_fd(&log->fd);
+			sw_close_fd(&log->thread_fd);
 			return sw_fail_uv(err, rc, "can't start a thread");
 		}
 	}
@@ -178,7 +198,7 @@ void access_log_stop(struct access_log *log)
 		return;
 	log->should_stop = true;
 	(void)!write(log->fd, "\n", 1); /* wakes the thread; a full pipe does that too */
-	uv_thread_join(&log->thread);
+	join_stopping_thread(log, STOP_WAIT_S);
 	sw_close_fd(&log->fd);
 }
 

@@ -20,6 +20,7 @@ struct access_log *access_log_new(uv_loop_t *loop, const char *state_dir);
  */
 int access_log_start(struct access_log *log, const char *pipe_path, int *ret_fd,
 		     struct sw_error *err) SW_MUST_CHECK;
+/** Does not wait for a disk that hangs. Reading then resumes with a start after the disk is back. */
 void access_log_stop(struct access_log *log);
 void access_log_set_mode(struct access_log *log, Pb__HttpLogMode mode);
 

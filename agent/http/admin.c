@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-enum { TIMEOUT_S = 20, ANSWER_MAX = 64 << 20, CHUNK_SIZE = 16384 };
+enum { TIMEOUT_S = 20, CHECK_TIMEOUT_S = 4, ANSWER_MAX = 64 << 20, CHUNK_SIZE = 16384 };
 
 static int fail_to_talk(struct sw_error *err, int errnum)
 {
@@ -21,17 +21,18 @@ static int fail_to_talk(struct sw_error *err, int errnum)
 		       strerror(errnum == EAGAIN ? ETIMEDOUT : errnum));
 }
 
-int admin_ask(const char *dir, const char *command, char **ret, struct sw_error *err)
+static int exchange(const char *dir, const char *socket_name, unsigned timeout_s,
+		    const char *command, char **ret, struct sw_error *err)
 {
-	const struct timeval timeout = {.tv_sec = TIMEOUT_S};
-	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_S * 1000ULL;
+	const struct timeval timeout = {.tv_sec = timeout_s};
+	uint64_t deadline_ms = sw_mono_ms() + timeout_s * 1000ULL;
 	sw_auto(sw_buf) struct sw_buf answer = SW_BUF_INIT(ANSWER_MAX);
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	char chunk[CHUNK_SIZE];
 
 	SW_WARN_IF_ON_LOOP_THREAD();
-	snprintf(address.sun_path, sizeof address.sun_path, "%s/admin.sock", dir);
+	snprintf(address.sun_path, sizeof address.sun_path, "%s/%s", dir, socket_name);
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) != 0 ||
 	    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
 	    connect(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
@@ -47,6 +48,11 @@ int admin_ask(const char *dir, const char *command, char **ret, struct sw_error 
 		return fail_to_talk(err, ECONNRESET);
 	*ret = sw_buf_take(&answer);
 	return 0;
+}
+
+int admin_ask(const char *dir, const char *command, char **ret, struct sw_error *err)
+{
+	return exchange(dir, "admin.sock", TIMEOUT_S, command, ret, err);
 }
 
 int admin_tell(const char *dir, const char *expected, struct sw_error *err, const char *fmt, ...)
@@ -68,4 +74,38 @@ int admin_tell(const char *dir, const char *expected, struct sw_error *err, cons
 	for (char *newline; (newline = strchr(answer, '\n')) != NULL;)
 		*newline = ' ';
 	return sw_fail(err, SW_EINVAL, "HAProxy says: %.300s", answer);
+}
+
+/* Returns the number that follows `label` in the answer, or 0 if there is none. */
+static int64_t ask_number(const char *dir, unsigned timeout_s, const char *command,
+			  const char *label)
+{
+	sw_autofree char *answer = NULL;
+	const char *found;
+
+	exchange(dir, "admin.sock", timeout_s, command, &answer, NULL);
+	found = strstr(answer ?: "", label);
+	return found != NULL ? strtoll(found + strlen(label), NULL, 10) : 0;
+}
+
+int admin_check_proxy(const char *dir, struct sw_error *err)
+{
+	sw_autofree char *answer = NULL;
+	int rc = exchange(dir, "check.sock", CHECK_TIMEOUT_S,
+			  "GET /.well-known/swarm/ready HTTP/1.0\r\n\r\n", &answer, err);
+
+	/* A full frontend accepts nobody, and to replace it would cut off all who are served. */
+	if (rc == SW_ETIMEOUT &&
+	    ask_number(dir, 1, "show info\n", "\nCurrConns: ") >= PROXY_CLIENTS_MAX * 9 / 10)
+		return 0;
+	if (answer == NULL || sw_ends_with(answer, " ready.\n"))
+		return rc;
+	answer[strcspn(answer, "\r\n")] = 0;
+	return sw_fail(err, SW_EIO, "HAProxy answers a test request with \"%.60s\"", answer);
+}
+
+bool admin_has_balancer(const char *dir)
+{
+	return ask_number(dir, CHECK_TIMEOUT_S, "get var proc.asked\n", "value=<") >=
+	       sw_wall_ms() / 1000 - 60;
 }

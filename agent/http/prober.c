@@ -54,6 +54,7 @@ static void end_round(struct prober *p)
 	due_ms = p->is_outdated ? now_ms : reach_due_ms(&p->reach);
 	if (due_ms != UINT64_MAX)
 		sw_timer_set(&p->timer, due_ms > now_ms + GATHER_MS ? due_ms - now_ms : GATHER_MS);
+	p->env.on_round(p->env.arg, reach_is_cut_off(&p->reach));
 }
 
 static void probe_in_thread(struct sw_job *job)

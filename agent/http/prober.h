@@ -15,6 +15,9 @@ struct prober_env {
 	uv_loop_t *loop;
 	struct session *session;
 	struct host_networking *const *net; /* *net is NULL while the node is in no cluster */
+	/** Called after each round of probes, with the result of reach_is_cut_off. */
+	void (*on_round)(void *arg, bool is_cut_off);
+	void *arg;
 };
 
 struct prober *prober_new(const struct prober_env *env);

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/process.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/kernel/listeners.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -223,10 +224,10 @@ static int write_start_files(const struct proxy *p, const char *dir, struct sw_e
 			sw_buf_addf(&text,
 				    "global\n setenv RUN '%s'\n setenv USER_ID %d\n setenv THREADS "
 				    "%ld\n"
-				    " setenv POOLS %d\n setenv LANE %u\n",
+				    " setenv POOLS %d\n setenv LANE %u\n setenv CLIENTS %d\n",
 				    p->dir, HTTP_PROXY_UID,
 				    n_processors < THREADS_MAX ? n_processors : THREADS_MAX,
-				    ROUTE_MAP_POOLS, HTTP_LANE_ADDRESS + 1);
+				    ROUTE_MAP_POOLS, HTTP_LANE_ADDRESS + 1, PROXY_CLIENTS_MAX);
 		sw_buf_add(&text, f->data, (size_t)(f->end - f->data));
 		rc = sw_write_file_nosync(path, text.data, text.len, 0600, err);
 		sw_buf_reset(&text);
@@ -302,10 +303,14 @@ static bool is_outdated(struct proxy *p, uint64_t signature)
 	       (!survivor_is_alive(&p->retiring, 0) && survivor_has_old_library(&p->current));
 }
 
+static char *find_program(void)
+{
+	return sw_find_program("haproxy") ?: sw_find_program("/usr/sbin/haproxy");
+}
+
 static int run_proxy(struct proxy *p, struct sw_error *err)
 {
-	sw_autofree char *program =
-		sw_find_program("haproxy") ?: sw_find_program("/usr/sbin/haproxy");
+	sw_autofree char *program = find_program();
 	uint64_t signature = program != NULL ? signature_of(program) : p->current.signature;
 	int rc;
 
@@ -362,6 +367,27 @@ static void bound_log(const struct proxy *p)
 		(void)!truncate(path, 0);
 }
 
+static void kill_for(struct proxy *p, const struct sw_error *cause)
+{
+	sw_trouble_note("has replaced its proxy", cause->msg, SW_TROUBLE_INCIDENT_MS);
+	survivor_kill(&p->current);
+}
+
+bool proxy_is_running(const struct proxy *p)
+{
+	return p->current.pidfd >= 0;
+}
+
+void proxy_kill_if_sick(struct proxy *p)
+{
+	sw_autofree char *program = find_program();
+	struct sw_error err;
+
+	if (program != NULL && survivor_is_alive(&p->current, 0) &&
+	    admin_check_proxy(p->dir, &err) != 0)
+		kill_for(p, &err);
+}
+
 static int reconcile_once(struct proxy *p, struct sw_error *err)
 {
 	int rc = (p->view_is_saved ? 0 : save_view(p, err)) ?: run_proxy(p, err);
@@ -379,11 +405,14 @@ static int reconcile_once(struct proxy *p, struct sw_error *err)
 	p->certificates_are_loaded = rc == 0;
 	if (rc != SW_ETIMEOUT && rc != SW_EUNAVAIL)
 		return rc;
-	survivor_kill(&p->current);
+	if (rc == SW_ETIMEOUT)
+		kill_for(p, err);
+	else
+		survivor_kill(&p->current);
 	return SW_ECONFLICT;
 }
 
-int proxy_reconcile(struct proxy *p, uint64_t epoch, struct sw_error *err)
+int proxy_reconcile(struct proxy *p, uint64_t epoch, bool is_ready, struct sw_error *err)
 {
 	int rc;
 
@@ -392,6 +421,7 @@ int proxy_reconcile(struct proxy *p, uint64_t epoch, struct sw_error *err)
 		return sw_remove_tree(p->dir, err);
 	}
 	route_map_set_epoch(&p->tables[ROUTES].wanted, epoch);
+	route_map_set_ready(&p->tables[ROUTES].wanted, is_ready);
 	bound_log(p);
 	rc = reconcile_once(p, err);
 	return rc == SW_ECONFLICT ? reconcile_once(p, err) : rc; /* the proxy died or hung */

@@ -274,6 +274,21 @@ uint64_t reach_due_ms(const struct reach *r)
 
 /* ---- reporting ---- */
 
+bool reach_is_cut_off(const struct reach *r)
+{
+	struct ordered_map_iter it = ordered_map_begin(&r->ways);
+	bool has_route = false;
+
+	for (const struct way *w; (w = ordered_map_next(&it)) != NULL;) {
+		if (!w->is_route || w->is_idle)
+			continue;
+		if (w->verdict != MISSED || sw_streq(w->cause, "refused"))
+			return false;
+		has_route = true;
+	}
+	return has_route;
+}
+
 static void add_port(struct sw_buf *text, const struct way *w)
 {
 	sw_buf_addf(text, "%sport %u: %s", text->len > 0 ? ", " : "", w->port, w->cause);

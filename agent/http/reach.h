@@ -30,6 +30,8 @@ void reach_record(struct reach *r, Pb__ProbeResult *const *results, uint64_t now
 void reach_doubt(struct reach *r);
 /** When the next probe is due, or UINT64_MAX if only a change of the input can make one due. */
 uint64_t reach_due_ms(const struct reach *r);
+/** Whether there are routes with tasks, and none answers. A task that refuses has answered. */
+bool reach_is_cut_off(const struct reach *r);
 
 /** The caller frees the results of these. A trouble is "" if there is none. */
 Pb__HttpReach *reach_describe(const struct reach *r);

@@ -130,6 +130,11 @@ void route_map_set_epoch(struct route_map *map, uint64_t epoch)
 	set_entry(map, "@pool", sw_asprintf("%u", HTTP_LANE_ADDRESS + slot * ROUTE_MAP_POOLS));
 }
 
+void route_map_set_ready(struct route_map *map, bool is_ready)
+{
+	set_entry(map, "@ready", sw_strdup(is_ready ? "yes" : "no"));
+}
+
 void route_map_copy(struct route_map *to, const struct route_map *from)
 {
 	route_map_fini(to);

@@ -22,6 +22,8 @@ void route_map_build(struct route_map *map, const Pb__HttpView *view);
 void route_map_build_trusted(struct route_map *map, const Pb__HttpView *view);
 /** After `epoch` has changed, no connection that was kept before is used again. */
 void route_map_set_epoch(struct route_map *map, uint64_t epoch);
+/** Sets what the proxy tells balancers. */
+void route_map_set_ready(struct route_map *map, bool is_ready);
 void route_map_copy(struct route_map *to, const struct route_map *from);
 /** Reads the answer to "show map". */
 void route_map_parse(struct route_map *map, const char *listing);

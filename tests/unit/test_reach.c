@@ -174,6 +174,20 @@ static void without_routes_nothing_is_due(void **state)
 	assert_int_equal(reach_due_ms(&reach), UINT64_MAX);
 }
 
+static void only_silence_on_every_route_cuts_a_node_off(void **state)
+{
+	(void)state;
+	run(20, REFUSED, TIMED_OUT);
+	assert_false(reach_is_cut_off(&reach));
+	run(20, TIMED_OUT, OK);
+	assert_true(reach_is_cut_off(&reach));
+	run(6, OK, OK);
+	assert_false(reach_is_cut_off(&reach));
+	merge(TASK(""));
+	run(20, TIMED_OUT, OK);
+	assert_false(reach_is_cut_off(&reach));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -184,6 +198,7 @@ int main(void)
 		TEST(failures_under_an_outdated_view_are_no_trouble),
 		TEST(a_route_without_a_ready_task_is_not_probed),
 		TEST(the_neighbor_is_the_next_node_that_is_up_and_probes),
+		TEST(only_silence_on_every_route_cuts_a_node_off),
 		TEST(without_routes_nothing_is_due),
 	};
 
