@@ -2,12 +2,17 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "overlay/apply/entry_addresses.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <string.h>
+
+#define IPV4_ADVICE                                                                         \
+	"nodes reach each other over IPv4, so give each a private IPv4 address, from your " \
+	"provider's private network or a VPN"
 
 static bool is_ipv4_address(const struct ifaddrs *ifa)
 {
@@ -17,7 +22,51 @@ static bool is_ipv4_address(const struct ifaddrs *ifa)
 static bool is_usable_ipv4_address(const struct ifaddrs *ifa)
 {
 	return is_ipv4_address(ifa) && (ifa->ifa_flags & IFF_UP) != 0 &&
-	       (ifa->ifa_flags & IFF_LOOPBACK) == 0;
+	       (ifa->ifa_flags & IFF_LOOPBACK) == 0 &&
+	       !sw_ends_with(ifa->ifa_name, ENTRY_INTERFACE_SUFFIX);
+}
+
+static in_addr_t ipv4_of(const struct sockaddr *address)
+{
+	return address != NULL ? ((const struct sockaddr_in *)address)->sin_addr.s_addr : 0;
+}
+
+/* Without our label, keepalived's address is a /32 within the subnet of the interface's own. */
+static bool seems_to_float(const struct ifaddrs *all, const struct ifaddrs *ifa)
+{
+	if (ipv4_of(ifa->ifa_netmask) != INADDR_BROADCAST)
+		return false;
+	for (const struct ifaddrs *own = all; own != NULL; own = own->ifa_next)
+		if (is_ipv4_address(own) && sw_streq(own->ifa_name, ifa->ifa_name) &&
+		    ipv4_of(own->ifa_netmask) != INADDR_BROADCAST &&
+		    ((ipv4_of(own->ifa_addr) ^ ipv4_of(ifa->ifa_addr)) &
+		     ipv4_of(own->ifa_netmask)) == 0)
+			return true;
+	return false;
+}
+
+static bool is_entry_address(struct in_addr address)
+{
+	struct ifaddrs *interfaces = NULL;
+	bool found = false;
+
+	if (getifaddrs(&interfaces) < 0)
+		return false;
+	for (const struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next)
+		found |= is_ipv4_address(ifa) && ipv4_of(ifa->ifa_addr) == address.s_addr &&
+			 sw_ends_with(ifa->ifa_name, ENTRY_INTERFACE_SUFFIX);
+	freeifaddrs(interfaces);
+	return found;
+}
+
+/* Accepts "2001:db8::1", "[2001:db8::1]:2377" and "fe80::1%eth0". */
+static bool is_ipv6_text(const char *text)
+{
+	const char *start = sw_skip_prefix(text, "[") ?: text;
+	sw_autofree char *host = sw_strndup(start, strcspn(start, "]%"));
+	struct in6_addr in;
+
+	return inet_pton(AF_INET6, host, &in) == 1;
 }
 
 /* Finds the address of the named interface or, if `name` is NULL, the host's only address. */
@@ -25,19 +74,26 @@ static int find_interface_address(const char *name, char ret[64], struct sw_erro
 {
 	struct ifaddrs *interfaces = NULL;
 	unsigned n_found = 0;
+	bool has_ipv6 = false;
 
 	if (getifaddrs(&interfaces) < 0)
 		return sw_fail(err, SW_EIO, "failed to read this host's addresses");
 	for (struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next) {
 		const struct sockaddr_in *in = (const struct sockaddr_in *)ifa->ifa_addr;
 
-		if (!is_usable_ipv4_address(ifa) ||
-		    (name != NULL && !sw_streq(ifa->ifa_name, name)))
+		if (name != NULL && !sw_streq(ifa->ifa_name, name))
+			continue;
+		has_ipv6 |= in != NULL && in->sin_family == AF_INET6 &&
+			    (ifa->ifa_flags & IFF_LOOPBACK) == 0;
+		if (!is_usable_ipv4_address(ifa) || seems_to_float(interfaces, ifa))
 			continue;
 		if (n_found++ == 0)
 			inet_ntop(AF_INET, &in->sin_addr, ret, 64);
 	}
 	freeifaddrs(interfaces);
+	if (n_found == 0 && has_ipv6)
+		return sw_fail(err, SW_EINVAL, "%s has no IPv4 address: " IPV4_ADVICE,
+			       name ?: "this host");
 	if (n_found == 0)
 		return sw_fail(err, SW_EINVAL,
 			       name != NULL ? "%s is neither an IPv4 address nor an "
@@ -63,12 +119,19 @@ int host_address_parse(const char *text, unsigned default_port, char ret_ip[64],
 		*ret_port = default_port;
 		return find_interface_address(NULL, ret_ip, err);
 	}
+	if (is_ipv6_text(text))
+		return sw_fail(err, SW_EINVAL, "%s is an IPv6 address: " IPV4_ADVICE, text);
 	host = colon != NULL ? sw_strndup(text, (size_t)(colon - text)) : sw_strdup(text);
 	if (colon != NULL && (!sw_parse_u64(colon + 1, 65535, &port) || port == 0))
 		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a port", text, colon + 1);
 	*ret_port = (unsigned)port;
 	if (inet_pton(AF_INET, host, &in) != 1)
 		return find_interface_address(host, ret_ip, err);
+	if (is_entry_address(in))
+		return sw_fail(
+			err, SW_EINVAL,
+			"%s is an entry address, which moves between nodes: use this host's own",
+			host);
 	snprintf(ret_ip, 64, "%s", host);
 	return 0;
 }
@@ -86,6 +149,7 @@ static bool find_default_route_address(char ret[64])
 	inet_pton(AF_INET, "192.0.2.1", &to.sin_addr); /* an example address from RFC 5737 */
 	return fd >= 0 && connect(fd, (struct sockaddr *)&to, sizeof to) == 0 &&
 	       getsockname(fd, (struct sockaddr *)&from, &from_len) == 0 &&
+	       !is_entry_address(from.sin_addr) &&
 	       inet_ntop(AF_INET, &from.sin_addr, ret, 64) != NULL;
 }
 

@@ -13,7 +13,7 @@ enum {
 /**
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. If `text` is
  * NULL or empty, the host's own address is used. In that case, the host must have exactly one
- * address, not counting loopback addresses.
+ * address, not counting loopback and floating addresses.
  */
 int host_address_parse(const char *text, unsigned default_port, char ret_ip[64], unsigned *ret_port,
 		       struct sw_error *err) SW_MUST_CHECK;

@@ -13,6 +13,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -22,17 +23,16 @@
  * The fake getifaddrs below reports these interfaces and addresses. It marks the first
  * `n_interfaces_up` rows as up.
  */
-static const char *const interfaces[][2] = {{"lo", "127.0.0.1"},
-					    {"eth0", "10.0.0.1"},
-					    {"eth1", "10.0.1.1"},
-					    {"eth1", "10.0.1.2"},
-					    {"tun0", NULL}};
+static const char *const interfaces[][2] = {{"lo", "127.0.0.1"},   {"eth0", "10.0.0.1"},
+					    {"eth1", "10.0.1.1"},  {"eth1", "10.0.1.2"},
+					    {"tun0", NULL},        {"eth0:entry", "10.0.0.100"},
+					    {"eth0", "10.0.0.101"}}; /* the only /32 */
 static size_t n_interfaces_up = 2;
 static bool getifaddrs_fails;
 
 int getifaddrs(struct ifaddrs **ret)
 {
-	static struct sockaddr_in addresses[SW_COUNT(interfaces)];
+	static struct sockaddr_in addresses[SW_COUNT(interfaces)], masks[SW_COUNT(interfaces)];
 	static struct ifaddrs entries[SW_COUNT(interfaces)];
 
 	*ret = NULL;
@@ -49,6 +49,9 @@ int getifaddrs(struct ifaddrs **ret)
 					      .ifa_addr = interfaces[i][1] != NULL
 								  ? (struct sockaddr *)&addresses[i]
 								  : NULL};
+		masks[i].sin_addr.s_addr =
+			htonl(i + 1 < SW_COUNT(interfaces) ? 0xffffff00 : 0xffffffff);
+		entries[i].ifa_netmask = (struct sockaddr *)&masks[i];
 		*ret = &entries[i];
 	}
 	return 0;
@@ -199,6 +202,20 @@ static void an_address_is_guessed_only_if_the_host_has_exactly_one(void **state)
 	assert_string_equal(ip, "10.0.0.1");
 }
 
+static void a_floating_address_is_never_chosen(void **state)
+{
+	struct sw_error err;
+	char ip[64];
+
+	(void)state;
+	n_interfaces_up = SW_COUNT(interfaces);
+	assert_int_equal(host_address_resolve("eth0", NULL, ip, &err), 0);
+	assert_string_equal(ip, "10.0.0.1");
+	assert_int_equal(host_address_resolve("10.0.0.100", NULL, ip, &err), SW_EINVAL);
+	assert_non_null(strstr(err.msg, "10.0.0.100 is an entry address"));
+	n_interfaces_up = 2;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -209,6 +226,7 @@ int main(void)
 		cmocka_unit_test(the_error_explains_why_no_address_was_found),
 		cmocka_unit_test(ports_are_parsed_and_a_port_in_use_is_detected),
 		cmocka_unit_test(an_address_is_guessed_only_if_the_host_has_exactly_one),
+		cmocka_unit_test(a_floating_address_is_never_chosen),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
