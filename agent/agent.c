@@ -426,16 +426,23 @@ static void stop_node(void *agent, void (*cb)(void *arg), void *arg)
 }
 
 struct shutdown {
-	struct duties *duties;
+	struct agent *agent;
 	void (*cb)(void *arg);
 	void *arg;
 };
 
-static void shutdown_on_tasks_stopped(void *arg)
+static void shutdown_on_volumes_closed(void *arg)
 {
 	sw_autofree struct shutdown *s = arg;
 
-	duties_shut_down_host(s->duties, s->cb, s->arg);
+	http_entry_finish_shutdown(s->agent->http, s->cb, s->arg);
+}
+
+static void shutdown_on_tasks_stopped(void *arg)
+{
+	struct shutdown *s = arg;
+
+	duties_shut_down_host(s->agent->duties, shutdown_on_volumes_closed, s);
 }
 
 static void stop_tasks_for_shutdown(void *agent, void (*cb)(void *arg), void *arg)
@@ -446,9 +453,10 @@ static void stop_tasks_for_shutdown(void *agent, void (*cb)(void *arg), void *ar
 	bool expects_answer = session_was_attached_within(a->session, MANAGERS_WAIT_MS);
 
 	sw_info("stopping tasks: the host is shutting down");
-	tasks_shut_down_host(
-		a->tasks, expects_answer ? MANAGERS_WAIT_MS : 0, shutdown_on_tasks_stopped,
-		sw_memdup(&(struct shutdown){a->duties, cb, arg}, sizeof(struct shutdown)));
+	http_entry_begin_shutdown(a->http);
+	tasks_shut_down_host(a->tasks, expects_answer ? MANAGERS_WAIT_MS : 0,
+			     shutdown_on_tasks_stopped,
+			     sw_memdup(&(struct shutdown){a, cb, arg}, sizeof(struct shutdown)));
 	session_send_description(a->session);
 }
 
@@ -883,6 +891,7 @@ static void create_self_checks(struct agent *a)
 
 	env.parts[PART_DISK] = disk_writes_new(a->loop, a->options.state_dir);
 	env.parts[PART_SPACE] = a->disk;
+	env.parts[PART_PROXY] = a->http;
 	env.parts[PART_IMAGES] = suspect_images_new(a->loop, a->images);
 	env.parts[PART_AGENT] = a->options.watchdog;
 	a->checks = self_checks_new(&env);
@@ -1029,7 +1038,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	a->projects = projects_new(&(struct projects_env){loop, o->state_dir, a->session, &a->tls});
 	a->access_log = access_log_new(loop, o->state_dir);
 	a->http = http_entry_new(&(struct http_entry_env){loop, o->run_dir, a->session,
-							  o->serve_http, &a->net, a->access_log});
+							  o->serve_http, &a->net, a->access_log,
+							  a->images, a->puller});
 	a->duties = duties_new(&(struct duties_env){loop, o->state_dir, o->run_dir, o->shim,
 						    &a->identity, a->session, &a->tls, a->volumes,
 						    a->images, a->puller, &a->tasks, &a->net});

@@ -3,6 +3,7 @@
 #include "agent/check/disk_writes.h"
 #include "agent/check/suspect_images.h"
 #include "agent/check/watchdog.h"
+#include "agent/http/entry.h"
 #include "agent/task/disk.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -27,6 +28,14 @@ static const struct sw_check_kind table[PART_COUNT] = {
 			.period_s = 1,
 			.begin = disk_monitor_begin_check,
 			.remedy = disk_monitor_clean_up},
+	[PART_PROXY] = {.phrase = "has a proxy that does not work",
+			.effect = SW_EFFECT_NO_HTTP,
+			.silence = "HAProxy does not answer",
+			.period_s = 5,
+			.deadline_s = 20,
+			.patience_s = 10,
+			.begin = http_entry_check_proxy,
+			.remedy = http_entry_replace_proxy},
 	/* If this work hangs, the disk's row says why. */
 	[PART_IMAGES] = {.phrase = "has found a damaged image",
 			 .period_s = 1,

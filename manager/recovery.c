@@ -18,6 +18,7 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "manager/leader/entry.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
 #include "manager/volumes/origin.h"
@@ -141,6 +142,8 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 		add_own_node(r->manager, tx);
 	if (r->is_from_backup && store_cluster(r->store) != NULL)
 		rename_backup_origin(r, tx);
+	if (r->is_from_backup)
+		entry_pause_after_restore(tx);
 	events_add(tx, &r->manager->rand,
 		   &(struct event){"cluster", "recover", 0, "",
 				   "the cluster was recovered without its other managers"});

@@ -1,6 +1,7 @@
 #include "agent/http/log_files.h"
 
 #include "base/buf.h"
+#include "base/disk_space.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,7 +12,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 
 enum {
 	CHUNK_BYTES = 128 << 10,
@@ -53,10 +53,10 @@ static struct numbers find_files(const char *dir)
 
 static int check_space(int fd, struct sw_error *err)
 {
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
-	if (fstatvfs(fd, &fs) != 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= RESERVE_BYTES ||
-	    fs.f_bavail >= fs.f_blocks / 8)
+	if (!sw_disk_space_of(fd, &fs) || sw_disk_headroom(&fs) >= RESERVE_BYTES ||
+	    sw_disk_headroom(&fs) >= fs.total_bytes / 8)
 		return 0;
 	return sw_fail(err, SW_EFULL, "the disk is nearly full; requests are still served");
 }

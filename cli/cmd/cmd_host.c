@@ -139,7 +139,10 @@ int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, st
 		if (f->verdict == PB__HOST_VERDICT__HOST_ERROR)
 			failed_check = f->item;
 	}
-	if (failed_check != NULL)
+	/* Without an address, the agent would only refuse with the same words. */
+	if (failed_check != NULL && sw_streq(failed_check, "address"))
+		rc = sw_fail(err, SW_EPRECOND, "this host can't be a node yet");
+	else if (failed_check != NULL)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "this host can't be a node yet. To try anyway, add --skip-check %s",
 			     failed_check);

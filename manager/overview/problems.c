@@ -8,6 +8,7 @@
 #include "base/str.h"
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
+#include "manager/overview/entry.h"
 #include "manager/overview/internal.h"
 #include "manager/volumes/status.h"
 #include "manager/volumes/sync_status.h"
@@ -558,6 +559,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 			    add_volume_problem, b);
 	add_notice_for_kept_ports(b);
 	reply_builder_add_moves(b);
+	reply_builder_add_entry_problem(b);
 	reply_builder_add_troubles(b);
 	if (r->n_problems > max_problems(b))
 		msg_free(&r->problems[--r->n_problems]->base);
@@ -570,6 +572,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", task_summary, node_summary)
 					   : take_ptr(&node_summary);
 	add_disks_to_summary(b->overview->store, r);
+	reply_builder_name_entry_node(b);
 	r->headline = r->total_problems > 0 ? format_headline(r->total_problems)
 					    : take_ptr(&task_summary);
 }

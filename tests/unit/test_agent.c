@@ -8,6 +8,8 @@
  */
 #include "agent/agent.h"
 #include "agent/call/event_history.h"
+#include "agent/check/disk_writes.h"
+#include "agent/check/suspect_images.h"
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
@@ -19,6 +21,7 @@
 #include "agent/local.h"
 #include "agent/metrics.h"
 #include "agent/project/projects.h"
+#include "agent/self_checks.h"
 #include "agent/server.h"
 #include "agent/task/device_monitor.h"
 #include "agent/task/disk.h"
@@ -26,6 +29,7 @@
 #include "agent/task/oci.h"
 #include "agent/volume/duties.h"
 #include "base/fs.h"
+#include "proto/msg.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/script.h"
 
@@ -38,7 +42,7 @@
 
 /* Agents are never freed, so this array keeps them reachable for the leak checker. */
 static struct agent *agents[32], **newest_agent = agents;
-static bool is_locked, is_disk_full;
+static bool is_locked;
 /* The options and callbacks that the agent passed to some of its parts. */
 static struct net_options net_options;
 static struct img_puller_options puller_options;
@@ -92,6 +96,7 @@ FAKE_PART(managerd)
 FAKE_PART(metrics)
 FAKE_PART(peers)
 FAKE_PART(renewer)
+FAKE_PART(self_checks)
 FAKE_PART(server)
 FAKE_PART(session)
 FAKE_PART(tasks)
@@ -168,6 +173,15 @@ FAKE_THAT_RETURNS((void)0,
 		  void http_entry_describe(const struct http_entry *e, Pb__NodeDescription *d))
 FAKE_THAT_RETURNS(cb(arg),
 		  void http_entry_stop(struct http_entry *e, void (*cb)(void *), void *arg))
+FAKE_THAT_RETURNS(cb(arg), void http_entry_finish_shutdown(struct http_entry *e, void (*cb)(void *),
+							   void *arg))
+FAKE_THAT_RECORDS(self_checks_diagnose, struct self_checks *s, const char *image,
+		  void (*cb)(void *, const char *), void *arg)
+FAKE_THAT_RETURNS(NULL, struct disk_writes *disk_writes_new(uv_loop_t *loop, const char *dir))
+FAKE_THAT_RETURNS(NULL,
+		  struct suspect_images *suspect_images_new(uv_loop_t *loop, struct img_store *s))
+FAKE_THAT_RETURNS("no VXLAN", const char *net_setup_error(const struct host_networking *net))
+FAKE_THAT_RECORDS(http_entry_begin_shutdown, struct http_entry *e)
 FAKE_THAT_RECORDS(http_entry_on_assignments, struct http_entry *e, const Pb__Assignments *m)
 FAKE_THAT_RECORDS(http_entry_ack_ingress, struct http_entry *e, uint64_t version)
 FAKE_THAT_RECORDS(tasks_report_all, struct tasks *t)
@@ -175,8 +189,6 @@ FAKE_THAT_RETURNS(false, bool tasks_status_can_wait(const struct tasks *t, const
 FAKE_THAT_RETURNS(false, bool tasks_is_host_shutting_down(const struct tasks *t))
 FAKE_THAT_RETURNS(true, bool session_was_attached_within(const struct session *s, uint64_t ms))
 FAKE_THAT_RETURNS("x86_64", const char *host_kernel_arch(void))
-FAKE_THAT_RETURNS(is_disk_full ? "disk full" : NULL,
-		  const char *disk_full_message(const struct disk_monitor *d))
 FAKE_THAT_RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 FAKE_THAT_RETURNS(NULL, char *net_uplink_interface_name(const char *prefix))
 FAKE_THAT_RETURNS("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
@@ -207,13 +219,13 @@ int autolock_unlock(struct autolock *a, const char *key, struct sw_error *err)
 
 Pb__NodeDescription *describe_node(const struct node_description_input *input)
 {
-	script_print("%s at %s:%u, runtime \"%s\", problem \"%s\", disk_full=%d net=%d "
+	script_print("%s at %s:%u, runtime \"%s\", net=%d "
 		     "labels=%s privileges=%s resources=%s reserved_cpu=%d reserved_memory=%d",
 		     input->hostname, input->address, input->peer_port, input->runtime,
-		     input->problem, input->disk_full, input->net != NULL, *input->labels,
-		     *input->allowed_privileges, *input->generic_resources,
-		     (int)input->reserved_nano_cpus, (int)input->reserved_memory);
-	return NULL;
+		     input->net != NULL, *input->labels, *input->allowed_privileges,
+		     *input->generic_resources, (int)input->reserved_nano_cpus,
+		     (int)input->reserved_memory);
+	return msg_new(&pb__node_description__descriptor);
 }
 
 int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
@@ -577,9 +589,11 @@ static void do_report_removal(char *args)
 
 static void do_report_disk(char *args)
 {
-	is_disk_full = sw_streq(args, "full");
-	disk_monitor.on_change(disk_monitor.arg, is_disk_full);
-	session.describe_node(session.arg);
+	disk_monitor.clean_up(disk_monitor.arg);
+	self_checks.on_change(self_checks.arg);
+	sw_automsg Pb__NodeDescription *d = session.describe_node(session.arg);
+
+	script_print("for older managers: \"%s\", \"%s\"", d->problem, d->network_error);
 }
 
 /* Prints the name of the function in `call`, then calls that function. */
