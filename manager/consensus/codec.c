@@ -103,6 +103,14 @@ void consensus_frame_encode(const struct consensus_frame *f, struct sw_buf *b)
 	case CONSENSUS_FRAME_REMOVED:
 		put_uint(b, f->removed.conf_index, 8);
 		break;
+	case CONSENSUS_FRAME_PROBE:
+		put_uint(b, f->probe.sent_ms, 8);
+		put_uint(b, f->probe.acked_index, 8);
+		break;
+	case CONSENSUS_FRAME_PROBE_RESULT:
+		put_uint(b, f->probe_result.sent_ms, 8);
+		put_uint(b, f->probe_result.fault, 1);
+		break;
 	}
 }
 
@@ -287,6 +295,14 @@ static void get_body(struct reader *r, struct consensus_frame *f)
 		return;
 	case CONSENSUS_FRAME_REMOVED:
 		f->removed.conf_index = get_index_or_term(r);
+		return;
+	case CONSENSUS_FRAME_PROBE:
+		f->probe.sent_ms = get_uint(r, 8);
+		f->probe.acked_index = get_index_or_term(r);
+		return;
+	case CONSENSUS_FRAME_PROBE_RESULT:
+		f->probe_result.sent_ms = get_uint(r, 8);
+		f->probe_result.fault = (uint8_t)get_uint(r, 1);
 		return;
 	}
 	r->malformed = true;

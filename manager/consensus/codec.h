@@ -29,6 +29,8 @@ enum consensus_frame_type {
 	CONSENSUS_FRAME_TIMEOUT_NOW,
 	CONSENSUS_FRAME_SNAPSHOT_ACK,
 	CONSENSUS_FRAME_REMOVED, /* sent by a leader: "you are no longer a member" */
+	CONSENSUS_FRAME_PROBE,   /* see health.c; releases before 0.4 drop these two */
+	CONSENSUS_FRAME_PROBE_RESULT,
 };
 
 /** A log entry within a frame. `data` points into the frame's bytes. */
@@ -81,6 +83,15 @@ struct consensus_frame {
 		struct {
 			uint64_t conf_index; /* index of a configuration that omits the receiver */
 		} removed;
+		struct {
+			uint64_t sent_ms; /* on the sender's clock */
+			uint64_t
+				acked_index; /* what the receiver has acknowledged in `term`, or 0 */
+		} probe;
+		struct {
+			uint64_t sent_ms; /* copied from the probe */
+			uint8_t fault;    /* a Pb__ManagerFault, perhaps of a later release */
+		} probe_result;
 	};
 };
 

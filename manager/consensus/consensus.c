@@ -25,6 +25,7 @@
 #include <string.h>
 
 enum { MAX_UNANSWERED_REQUESTS = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
+enum { CHECK_INTERVAL_MS = 1000, MAX_HOLD_MS = 2000 };
 
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
@@ -67,7 +68,7 @@ struct consensus {
 	struct consensus_options options;
 	char address[128];
 	struct consensus_core *core;
-	struct consensus_disk *disk;
+	struct consensus_disk *disk; /* NULL if the directory is damaged */
 	struct seal *seal; /* decrypts snapshot files for sending; used only on the loop thread */
 	struct sw_refcount refcount;
 	struct sw_timer timer;
@@ -80,7 +81,9 @@ struct consensus {
 	size_t n_unanswered;          /* requests in `pending` and `in_flight` */
 	size_t inbound_bytes;         /* total size of the frames in `events` */
 	bool in_turn, closing, torn_down, had_fatal_error, disk_failing;
-	done_cb membership_cb; /* callback of the membership change in progress */
+	uint64_t next_check_ms;
+	uint64_t stalled_since_ms; /* when the core began to wait for its term and vote, or 0 */
+	done_cb membership_cb;     /* callback of the membership change in progress */
 	void *membership_arg;
 	void (*close_cb)(void *);
 	void *close_arg;
@@ -98,7 +101,9 @@ struct consensus {
 
 static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 {
-	return consensus_disk_set_term_and_vote(((struct consensus *)arg)->disk, term, vote);
+	const struct consensus *c = arg;
+
+	return c->disk != NULL && consensus_disk_set_term_and_vote(c->disk, term, vote);
 }
 
 /* Queues disk operation number `seq`, which replaces the log entries starting at `from_index`. */
@@ -173,14 +178,26 @@ static void io_snapshot_take(void *arg, const struct consensus_snapshot_meta *m)
 		     snapshot_on_done);
 }
 
-static void io_snapshot_discard(void *arg, uint64_t index)
-{
-	snapshot_remove(consensus_disk_dir(((struct consensus *)arg)->disk), index);
-}
-
 static void io_snapshot_delete_older(void *arg, uint64_t index)
 {
-	snapshot_remove_older_than(consensus_disk_dir(((struct consensus *)arg)->disk), index);
+	consensus_disk_delete_older_snapshots(((struct consensus *)arg)->disk, index);
+}
+
+/*
+ * A snapshot that failed has left no file. Any other is older than the current one, or than the one
+ * that is being installed, after which the older ones are deleted anyway.
+ */
+static void io_snapshot_discard(void *arg, uint64_t index)
+{
+	(void)index;
+	io_snapshot_delete_older(arg,
+				 consensus_core_snapshot_index(((struct consensus *)arg)->core));
+}
+
+/* A snapshot is read on the loop, so a disk that is known to hang must be left alone. */
+static bool disk_hangs(const struct consensus *c)
+{
+	return consensus_own_fault(c) == PB__MANAGER_FAULT__MANAGER_DISK_HANGS;
 }
 
 static void *io_snapshot_open(void *arg, uint64_t index, uint64_t *ret_size)
@@ -189,6 +206,8 @@ static void *io_snapshot_open(void *arg, uint64_t index, uint64_t *ret_size)
 	struct snapshot_file *f = NULL;
 	struct sw_error err = {0};
 
+	if (disk_hangs(c))
+		return NULL;
 	if (snapshot_open(consensus_disk_dir(c->disk), c->seal, index, &f, &err) != 0) {
 		sw_err("can't send the snapshot", SW_ERR(&err));
 		return NULL;
@@ -200,9 +219,11 @@ static void *io_snapshot_open(void *arg, uint64_t index, uint64_t *ret_size)
 static size_t io_snapshot_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
 {
 	struct sw_error err = {0};
-	size_t n = snapshot_read(snapshot, offset, buf, cap, &err);
+	size_t n;
 
-	(void)arg;
+	if (disk_hangs(arg))
+		return 0;
+	n = snapshot_read(snapshot, offset, buf, cap, &err);
 	if (n == 0)
 		sw_err("can't send the snapshot", SW_ERR(&err));
 	return n;
@@ -346,11 +367,30 @@ static void start_membership_change(struct consensus *c, struct consensus_event 
 	c->membership_arg = e->arg;
 }
 
+/*
+ * The core drops frames while it waits for its term and vote to be written. That is usually brief,
+ * so we hold its input back. If it lasts, the core needs the frames to answer probes.
+ */
+static bool must_hold_input(struct consensus *c)
+{
+	uint64_t now = sw_mono_ms();
+
+	if (consensus_core_resume(c->core, now)) {
+		c->stalled_since_ms = 0;
+		return c->had_fatal_error;
+	}
+	if (c->stalled_since_ms == 0)
+		c->stalled_since_ms = now;
+	return !c->disk_failing && !fault_is_set(consensus_own_fault(c)) &&
+	       now < c->stalled_since_ms + MAX_HOLD_MS;
+}
+
 static void handle_events(struct consensus *c)
 {
 	struct sw_list *l;
 
-	while (!c->had_fatal_error && (l = sw_list_pop(&c->events)) != NULL) {
+	while (!c->had_fatal_error && !must_hold_input(c) &&
+	       (l = sw_list_pop(&c->events)) != NULL) {
 		struct consensus_event *e = sw_list_entry(l, struct consensus_event, link);
 		uint64_t now = sw_mono_ms();
 
@@ -469,7 +509,7 @@ static void drop_events(struct consensus *c)
 static void log_disk_health(struct consensus *c)
 {
 	struct sw_error reason = {0};
-	bool disk_failing = consensus_disk_get_error(c->disk, &reason);
+	bool disk_failing = c->disk != NULL && consensus_disk_get_error(c->disk, &reason);
 
 	if (disk_failing && !c->disk_failing)
 		sw_err("can't write the Raft log, retrying", SW_ERR(&reason));
@@ -478,11 +518,27 @@ static void log_disk_health(struct consensus *c)
 	c->disk_failing = disk_failing;
 }
 
+static void check_health(struct consensus *c)
+{
+	Pb__ManagerFault disk_fault = PB__MANAGER_FAULT__MANAGER_OK;
+
+	if (c->disk != NULL && consensus_own_fault(c) == PB__MANAGER_FAULT__MANAGER_LOG_LOST)
+		consensus_disk_mark_lost(c->disk);
+	if (sw_mono_ms() < c->next_check_ms)
+		return;
+	c->next_check_ms = sw_mono_ms() + CHECK_INTERVAL_MS;
+	if (c->disk != NULL)
+		disk_fault = consensus_disk_check(c->disk);
+	consensus_core_check_health(c->core, sw_mono_ms(), disk_fault);
+}
+
 static void arm_timer(struct consensus *c)
 {
 	uint64_t now_ms = sw_mono_ms(), next_tick_ms = consensus_core_next_tick(c->core);
 
-	if (next_tick_ms == UINT64_MAX)
+	if (c->next_check_ms < next_tick_ms)
+		next_tick_ms = c->next_check_ms;
+	if (c->had_fatal_error)
 		sw_timer_stop(&c->timer);
 	else
 		sw_timer_set(&c->timer, next_tick_ms > now_ms ? next_tick_ms - now_ms : 0);
@@ -497,13 +553,17 @@ static void run_turn(struct consensus *c)
 	c->in_turn = true;
 	if (!c->closing && !c->had_fatal_error) {
 		consensus_core_mark_durable(c->core, sw_mono_ms(),
-					    consensus_disk_durable_seq(c->disk));
+					    c->disk != NULL ? consensus_disk_durable_seq(c->disk)
+							    : 0);
 		handle_events(c);
 	}
-	if (!c->closing && !c->had_fatal_error && !sw_list_is_empty(&c->pending))
+	if (!c->closing && !c->had_fatal_error && !sw_list_is_empty(&c->pending) &&
+	    sw_list_is_empty(&c->events))
 		submit_pending(c);
 	if (!c->closing && !c->had_fatal_error && consensus_core_next_tick(c->core) <= sw_mono_ms())
 		consensus_core_tick(c->core, sw_mono_ms());
+	if (!c->closing && !c->had_fatal_error)
+		check_health(c);
 	if (c->closing || c->had_fatal_error) {
 		fail_requests(c, &c->pending, SW_ENOTLEADER);
 		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
@@ -569,6 +629,12 @@ static int open_core(struct consensus *c, struct sw_error *err)
 
 	rc = consensus_disk_open(c->options.dir, consensus_on_writes_durable, c, &c->disk, &state,
 				 &snapshot, &snapshot_len, err);
+	io.arg = c;
+	if (rc == SW_ECORRUPT && c->options.tolerates_damage) {
+		sw_err("the Raft log is damaged", SW_ERR(err));
+		state.loss = PB__MANAGER_FAULT__MANAGER_LOG_DAMAGED;
+		return consensus_core_new(&o, &io, &state, sw_mono_ms(), &c->core, err);
+	}
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
@@ -577,7 +643,6 @@ static int open_core(struct consensus *c, struct sw_error *err)
 		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot,
 					    snapshot_len, err);
 	free(snapshot);
-	io.arg = c;
 	if (rc == 0)
 		rc = consensus_core_new(&o, &io, &state, sw_mono_ms(), &c->core, err);
 	if (rc != 0)
@@ -610,8 +675,8 @@ static void teardown(struct consensus *c)
 		 * snapshot from memory that the core owns.
 		 */
 		consensus_disk_close(c->disk);
-		consensus_core_free(c->core);
 	}
+	consensus_core_free(c->core);
 	seal_free(c->seal);
 	sw_timer_close(&c->timer);
 	sw_deferred_close(&c->next_turn);
@@ -776,14 +841,22 @@ uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address
 
 int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/key", consensus_disk_dir(c->disk));
+	sw_autofree char *path = NULL;
 
+	if (c->disk == NULL)
+		return 0;
+	path = sw_asprintf("%s/key", consensus_disk_dir(c->disk));
 	return keyfile_encrypt(path, 0600, err);
 }
 
 bool consensus_has_disk_error(const struct consensus *c)
 {
 	return c->disk_failing;
+}
+
+Pb__ManagerFault consensus_own_fault(const struct consensus *c)
+{
+	return consensus_core_own_fault(c->core);
 }
 
 uint64_t consensus_applied_index(const struct consensus *c)

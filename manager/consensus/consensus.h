@@ -11,6 +11,7 @@
 #pragma once
 
 #include "base/error.h"
+#include "proto/manager_fault.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -29,6 +30,10 @@ struct consensus_member {
 	bool leader;
 	bool reachable; /* we have heard from the member in the last two election timeouts */
 	bool caught_up; /* the member's log is nearly up to date, according to the leader */
+	/* Only the leader, and a member that knows no leader, learn these about the others. */
+	bool answers_probes;
+	Pb__ManagerFault fault;
+	bool may_be_rebuilt; /* it has lost its log, and it is safe to remove it now */
 };
 
 /**
@@ -84,6 +89,8 @@ struct consensus_options {
 	struct consensus_fsm fsm;
 	struct consensus_transport transport;
 	uint64_t seed; /* for the random election timeouts */
+	/* If the directory is damaged, start as a member that has lost its log, and don't fail. */
+	bool tolerates_damage;
 };
 
 /** Creates the first member of a new group. Fails if the directory already holds a database. */
@@ -159,6 +166,11 @@ uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address
 uint64_t consensus_applied_index(const struct consensus *c);
 /** Whether writes to the log are currently failing. */
 bool consensus_has_disk_error(const struct consensus *c);
+/**
+ * Why this member stores no entries. Even when idle, it notices errors of its disk within 10 seconds,
+ * and a disk that hangs within 22.
+ */
+Pb__ManagerFault consensus_own_fault(const struct consensus *c);
 /**
  * Calls `on_entry`, in log order, for each proposed entry that is in the log but not yet applied.
  * These entries may or may not be committed.

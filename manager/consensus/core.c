@@ -5,7 +5,7 @@
  * snapshot if one is due. Labels such as S5 refer to guards (workarounds for libraft's flaws); see
  * guards.c.
  *
- * The core is "stalled" while it waits to retry a failed write of the term and vote.
+ * The core is "stalled" while it waits for the term and vote to become durable.
  */
 #include "manager/consensus/core.h"
 
@@ -201,12 +201,16 @@ static void restart_if_disk_idle(struct consensus_core *c)
 {
 	if (!c->restart_pending || c->n_disk_ops > 0 || c->stalled || c->committing_snapshot)
 		return;
+	if (c->started && fault_is_set(c->loss))
+		return;
 	if (c->started) {
 		raft_close(&c->raft, NULL);
 		memset(&c->raft, 0, sizeof c->raft);
 		c->started = false;
 	}
 	start_raft(c);
+	if (fault_is_set(c->loss)) /* libraft was started only to learn who the members are */
+		core_schedule_raft_restart(c);
 }
 
 /* ---- after each event ---- */
@@ -312,7 +316,7 @@ static void maybe_snapshot(struct consensus_core *c)
 {
 	if (c->taking_snapshot || c->committing_snapshot || c->installing_snapshot ||
 	    c->restart_pending || c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
-	    memlog_term(&c->log, c->applied_index) == 0)
+	    fault_is_set(c->disk_fault) || memlog_term(&c->log, c->applied_index) == 0)
 		return;
 	consensus_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
 	c->new_snapshot.index = c->applied_index;
@@ -335,11 +339,15 @@ static void notify_leader_change(struct consensus_core *c)
 	c->io.on_leader_changed(c->io.arg, is_leader, leader_id);
 }
 
-/* Runs after each event. Does nothing if the core has failed or is stalled. */
+/* Runs after each event. */
 void core_after_event(struct consensus_core *c)
 {
-	if (c->had_fatal_error || c->stalled)
+	if (c->had_fatal_error)
 		return;
+	if (c->stalled) { /* this may last, and a deposed leader must not go on acting as one */
+		notify_leader_change(c);
+		return;
+	}
 	/*
 	 * S12: when a leader adds a second voter, it delays writing the change to its own disk
 	 * (step.c). If we lost leadership during that delay, we restart libraft.
@@ -689,42 +697,44 @@ static void receive_removal_notice(struct consensus_core *c, const struct consen
 		core_halt_after_removal(c);
 }
 
+static void receive_frame(struct consensus_core *c, uint64_t sender_id, const char *address,
+			  struct consensus_frame *f)
+{
+	record_contact(c, sender_id);
+	if (guard_reject_stale_term(c, sender_id, address, f) ||
+	    notify_if_removed(c, sender_id, address, f))
+		return;
+	/*
+	 * A term has only one leader. If we are that leader, an append or snapshot frame of this
+	 * term is either forged or an echo of a frame that we sent.
+	 */
+	if ((f->type == CONSENSUS_FRAME_APPEND || f->type == CONSENSUS_FRAME_SNAPSHOT) &&
+	    f->term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER)
+		return;
+	if (f->type == CONSENSUS_FRAME_APPEND)
+		receive_append(c, sender_id, address, f);
+	else if (f->type == CONSENSUS_FRAME_SNAPSHOT)
+		incoming_snapshot_on_chunk(c, sender_id, address, f);
+	else if (f->type == CONSENSUS_FRAME_SNAPSHOT_ACK)
+		snapshot_transfer_on_ack(c, sender_id, f);
+	else if (f->type == CONSENSUS_FRAME_REMOVED)
+		receive_removal_notice(c, f);
+	else
+		receive_control_frame(c, sender_id, address, f);
+}
+
 void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sender_id,
 			    const char *address, const uint8_t *p, size_t n)
 {
 	struct consensus_frame f;
 
 	c->now = now;
-	if (c->had_fatal_error || c->stalled || c->restart_pending || !c->started ||
-	    sender_id == 0 || sender_id == c->options.raft_id)
+	if (c->had_fatal_error || !c->started || sender_id == 0 || sender_id == c->options.raft_id)
 		return;
 	if (consensus_frame_decode(p, n, &f, NULL) != 0)
 		return;
-	record_contact(c, sender_id);
-	if (guard_reject_stale_term(c, sender_id, address, &f) ||
-	    notify_if_removed(c, sender_id, address, &f)) {
-		consensus_frame_fini(&f);
-		return;
-	}
-	/*
-	 * A term has only one leader. If we are that leader, an append or snapshot frame of this
-	 * term is either forged or an echo of a frame that we sent.
-	 */
-	if ((f.type == CONSENSUS_FRAME_APPEND || f.type == CONSENSUS_FRAME_SNAPSHOT) &&
-	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {
-		consensus_frame_fini(&f);
-		return;
-	}
-	if (f.type == CONSENSUS_FRAME_APPEND)
-		receive_append(c, sender_id, address, &f);
-	else if (f.type == CONSENSUS_FRAME_SNAPSHOT)
-		incoming_snapshot_on_chunk(c, sender_id, address, &f);
-	else if (f.type == CONSENSUS_FRAME_SNAPSHOT_ACK)
-		snapshot_transfer_on_ack(c, sender_id, &f);
-	else if (f.type == CONSENSUS_FRAME_REMOVED)
-		receive_removal_notice(c, &f);
-	else
-		receive_control_frame(c, sender_id, address, &f);
+	if (!health_on_frame(c, sender_id, address, &f) && !c->stalled && !c->restart_pending)
+		receive_frame(c, sender_id, address, &f);
 	consensus_frame_fini(&f);
 	core_after_event(c);
 }
@@ -799,7 +809,7 @@ int consensus_core_transfer_leadership(struct consensus_core *c, uint64_t now, u
 	if (c->had_fatal_error || c->stalled || c->restart_pending || !c->started ||
 	    raft_state(&c->raft) != RAFT_LEADER || c->delayed_write_index != 0)
 		return SW_ENOTLEADER;
-	ev.transfer.server_id = voter_id;
+	ev.transfer.server_id = voter_id != 0 ? voter_id : health_choose_successor(c);
 	if (core_step(c, &ev) != 0)
 		return SW_EPRECOND;
 	core_after_event(c);
@@ -845,6 +855,7 @@ int consensus_core_new(const struct consensus_core_options *o, const struct cons
 	sw_rand_init(&c->rand, o->seed);
 	c->term = disk->term;
 	c->vote = disk->vote;
+	c->loss = disk->loss;
 	c->snapshot = disk->snapshot;
 	disk->snapshot = (struct consensus_snapshot_meta){0};
 	if (c->snapshot.index > 0)

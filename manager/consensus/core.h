@@ -66,14 +66,15 @@ struct consensus_disk_state {
 	uint64_t first_index;
 	struct consensus_entry **entries;
 	size_t n_entries;
+	Pb__ManagerFault loss; /* set if this state is known to be incomplete */
 };
 
 void consensus_disk_state_fini(struct consensus_disk_state *s);
 
 struct consensus_io {
 	/**
-	 * Returns true once the term and vote are durable. Returns false if the write fails; the
-	 * core then suspends all other work until a retry succeeds.
+	 * Returns true once the term and vote are durable. Until then the core suspends all other
+	 * work, and repeats the call from consensus_core_resume and at each tick.
 	 */
 	bool (*set_term)(void *arg, uint64_t term, uint64_t vote);
 
@@ -182,6 +183,16 @@ void consensus_core_mark_durable(struct consensus_core *c, uint64_t now, uint64_
  */
 void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool ok, size_t size);
 void consensus_core_tick(struct consensus_core *c, uint64_t now);
+/** Tries consensus_io.set_term again. Returns false while the core must still wait for it. */
+bool consensus_core_resume(struct consensus_core *c, uint64_t now);
+/**
+ * Call this once a second. It probes the other members, and makes a leader with a faulty disk step
+ * aside (health.c).
+ */
+void consensus_core_check_health(struct consensus_core *c, uint64_t now,
+				 Pb__ManagerFault disk_fault);
+/** The owner must remember a loss across restarts, for consensus_disk_state.loss. */
+Pb__ManagerFault consensus_core_own_fault(const struct consensus_core *c);
 /** The time at which consensus_core_tick is next due, or UINT64_MAX. */
 uint64_t consensus_core_next_tick(const struct consensus_core *c);
 /** Reports that the connection to member `id` has been lost. */

@@ -70,6 +70,15 @@ struct membership_change {
 	uint64_t deadline_ms, next_poll_ms;
 };
 
+/** What we know about another member's storage (health.c). */
+struct peer_health {
+	uint64_t id;
+	uint64_t probed_ms; /* when the latest probe that it has answered was sent, or 0 */
+	Pb__ManagerFault reported_fault; /* that answer */
+	uint64_t match_index;            /* at the last check */
+	unsigned n_stuck_checks;         /* in a row, at which it was behind and had not advanced */
+};
+
 struct consensus_core {
 	struct raft raft;
 	bool started; /* libraft has been started */
@@ -98,7 +107,7 @@ struct consensus_core {
 	uint64_t durable_seq; /* the `seq` of the last durable operation */
 
 	/*
-	 * Set if the term or vote could not be written. All work is then suspended. The `held_`
+	 * Set while the term or vote is not yet durable. All work is then suspended. The `held_`
 	 * fields keep the output of libraft's last step.
 	 */
 	bool stalled;
@@ -171,6 +180,17 @@ struct consensus_core {
 	struct {
 		uint64_t id, time_ms;
 	} contacts[CONSENSUS_MAX_MEMBERS];
+
+	Pb__ManagerFault disk_fault;
+	Pb__ManagerFault loss; /* once this is set, `restart_pending` stays set */
+	struct peer_health peers[CONSENSUS_MAX_MEMBERS];
+	uint64_t next_step_aside_ms;
+	/* An empty entry that all others must store before a member is rebuilt, and when it was made. */
+	uint64_t proof_index, proof_ms;
+	/* The last leader that has sent us an append, whether or not libraft got to see it. */
+	struct {
+		uint64_t id, term, time_ms;
+	} heard_leader;
 };
 
 static inline bool guard_enabled(const struct consensus_core *c, uint32_t bit)
@@ -229,6 +249,16 @@ void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 				   struct consensus_frame *f);
 void guard_fix_outgoing_message(struct consensus_core *c, struct raft_message *m);
 bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool is_address_change);
+
+/* health.c */
+/** Sees every frame, even while libraft can't. Returns true if the frame needs nothing more. */
+bool health_on_frame(struct consensus_core *c, uint64_t sender_id, const char *address,
+		     const struct consensus_frame *f);
+void health_describe_member(const struct consensus_core *c, struct consensus_member *m);
+/** Returns the healthy voter with the most entries, or 0. Only for the leader. */
+uint64_t health_choose_successor(const struct consensus_core *c);
+/** Returns the member that has sent an append within two election timeouts, or 0. */
+uint64_t health_heard_leader_id(const struct consensus_core *c);
 
 /* members.c */
 void members_tick(struct consensus_core *c);

@@ -15,12 +15,21 @@
 #include <time.h>
 
 enum { RETRY_MS = 250, MAX_BATCH_BYTES = 8 * 1024 * 1024 };
+enum {
+	TEST_PERIOD_S = 5,
+	ERROR_PATIENCE_S = 3,
+	WRITE_DEADLINE_S = 15,
+	SLOWEST_BYTES_PER_S = 1 << 20, /* a received snapshot gets more time, at this rate */
+};
+
+struct term_and_vote {
+	uint64_t term, vote;
+};
 
 struct consensus_disk {
-	struct disk_db *db;
-	pthread_mutex_t db_lock; /* protects `db`, which both threads use */
-	pthread_mutex_t lock;    /* protects the fields below */
-	pthread_cond_t wakeup;   /* signaled when a job is queued or the thread must stop */
+	struct disk_db *db;    /* belongs to the worker thread */
+	pthread_mutex_t lock;  /* protects the fields below */
+	pthread_cond_t wakeup; /* signaled when a job is queued or the thread must stop */
 	pthread_t thread;
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */
@@ -31,6 +40,20 @@ struct consensus_disk {
 	struct sw_error batch_error;
 	bool term_write_failing; /* the term and vote could not be written */
 	struct sw_error term_write_error;
+	struct term_and_vote wanted, stored;
+	bool is_lost, is_loss_stored;
+	bool is_test_due;              /* a batch must be written, even an empty one */
+	uint64_t oldest_kept_snapshot; /* older ones are to be deleted; 0 if that has been done */
+	bool is_busy;
+	uint64_t n_rounds;          /* how often the thread has tried to do its work */
+	Pb__ManagerFault diagnosis; /* of the last round */
+	struct {
+		uint64_t n_rounds; /* at the last check */
+		uint64_t
+			healing_round; /* if this round or a later one succeeds, the fault is over */
+		unsigned idle_s, busy_s, failing_s;
+		Pb__ManagerFault fault;
+	} check;
 	void (*notify)(void *);
 	void *arg;
 };
@@ -101,36 +124,103 @@ static void mark_batch_durable(struct consensus_disk *d)
 	}
 }
 
+/* After a failed write, nobody knows which of the two values the disk holds. */
+static bool is_term_due(const struct consensus_disk *d)
+{
+	return d->wanted.term != d->stored.term || d->wanted.vote != d->stored.vote ||
+	       d->term_write_failing;
+}
+
+static bool is_batch_due(const struct consensus_disk *d)
+{
+	return d->head != NULL || d->batch_failing || d->is_test_due ||
+	       d->is_lost != d->is_loss_stored;
+}
+
+static bool has_work(const struct consensus_disk *d)
+{
+	return is_term_due(d) || is_batch_due(d) || d->oldest_kept_snapshot != 0;
+}
+
+/* This and the next two functions are called with d->lock held, and release it for their I/O. */
+static void write_term(struct consensus_disk *d)
+{
+	const struct term_and_vote wanted = d->wanted;
+	struct sw_error err = {0};
+	int rc;
+
+	pthread_mutex_unlock(&d->lock);
+	rc = disk_db_set_term(d->db, wanted.term, wanted.vote, &err);
+	pthread_mutex_lock(&d->lock);
+	d->term_write_failing = rc != 0;
+	d->term_write_error = err;
+	if (rc == 0)
+		d->stored = wanted;
+	d->notify(d->arg);
+}
+
+static void write_batch(struct consensus_disk *d)
+{
+	bool must_store_loss = d->is_lost && !d->is_loss_stored;
+	struct sw_error err = {0};
+	int rc;
+
+	if (d->batch == NULL)
+		d->batch = dequeue_batch(d);
+	d->is_test_due = false;
+	pthread_mutex_unlock(&d->lock);
+	rc = must_store_loss ? disk_db_set_lost(d->db, true, &err) : 0;
+	if (rc == 0)
+		rc = disk_db_write_batch(d->db, d->batch, &err);
+	pthread_mutex_lock(&d->lock);
+	d->batch_failing = rc != 0;
+	d->batch_error = err;
+	if (rc == 0) {
+		d->is_loss_stored |= must_store_loss;
+		mark_batch_durable(d);
+	}
+	d->notify(d->arg);
+}
+
+static void finish_round(struct consensus_disk *d)
+{
+	const struct sw_error *err = d->batch_failing ? &d->batch_error : &d->term_write_error;
+	Pb__ManagerFault diagnosis = PB__MANAGER_FAULT__MANAGER_OK;
+	uint64_t oldest_kept_snapshot = d->oldest_kept_snapshot;
+
+	d->oldest_kept_snapshot = 0;
+	pthread_mutex_unlock(&d->lock);
+	if (oldest_kept_snapshot != 0)
+		snapshot_remove_older_than(disk_db_dir(d->db), oldest_kept_snapshot);
+	if (err->code != 0) /* only this thread changes the errors */
+		diagnosis = disk_db_diagnose(d->db, err);
+	pthread_mutex_lock(&d->lock);
+	d->diagnosis = diagnosis;
+	d->n_rounds++;
+}
+
 static void *disk_thread(void *arg)
 {
 	struct consensus_disk *d = arg;
 
 	pthread_mutex_lock(&d->lock);
 	for (;;) {
-		struct sw_error err = {0};
-		int rc;
-
-		while (d->head == NULL && d->batch == NULL && !d->stopping)
+		while (!has_work(d) && !d->stopping)
 			pthread_cond_wait(&d->wakeup, &d->lock);
-		if (d->batch == NULL)
-			d->batch = dequeue_batch(d);
-		if (d->batch == NULL)
+		if (!has_work(d))
 			break;
-		pthread_mutex_unlock(&d->lock);
-		pthread_mutex_lock(&d->db_lock);
-		rc = disk_db_write_batch(d->db, d->batch, &err);
-		pthread_mutex_unlock(&d->db_lock);
-		pthread_mutex_lock(&d->lock);
-		d->batch_failing = rc != 0;
-		d->batch_error = err;
-		if (rc == 0) {
-			mark_batch_durable(d);
-			d->notify(d->arg);
-		} else if (d->stopping) {
+		d->is_busy = true;
+		if (is_term_due(d))
+			write_term(d);
+		if (is_batch_due(d))
+			write_batch(d);
+		finish_round(d);
+		d->is_busy = false;
+		if (!fault_is_set(d->diagnosis))
+			continue;
+		if (d->stopping)
 			break;
-		} else {
-			wait_before_retry(d);
-		}
+		wait_before_retry(d);
 	}
 	pthread_mutex_unlock(&d->lock);
 	return NULL;
@@ -189,17 +279,69 @@ void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
 
 bool consensus_disk_set_term_and_vote(struct consensus_disk *d, uint64_t term, uint64_t vote)
 {
-	struct sw_error err = {0};
-	int rc;
+	bool is_durable = false;
 
-	pthread_mutex_lock(&d->db_lock);
-	rc = disk_db_set_term(d->db, term, vote, &err);
-	pthread_mutex_unlock(&d->db_lock);
 	pthread_mutex_lock(&d->lock);
-	d->term_write_failing = rc != 0;
-	d->term_write_error = err;
+	/* One write at a time: the next values must not be taken for those that are being written. */
+	if (!is_term_due(d)) {
+		d->wanted = (struct term_and_vote){term, vote};
+		is_durable = !is_term_due(d);
+		pthread_cond_signal(&d->wakeup);
+	}
 	pthread_mutex_unlock(&d->lock);
-	return rc == 0;
+	return is_durable;
+}
+
+void consensus_disk_mark_lost(struct consensus_disk *d)
+{
+	pthread_mutex_lock(&d->lock);
+	if (!d->is_lost)
+		pthread_cond_signal(&d->wakeup);
+	d->is_lost = true;
+	pthread_mutex_unlock(&d->lock);
+}
+
+void consensus_disk_delete_older_snapshots(struct consensus_disk *d, uint64_t index)
+{
+	pthread_mutex_lock(&d->lock);
+	d->oldest_kept_snapshot = index;
+	pthread_cond_signal(&d->wakeup);
+	pthread_mutex_unlock(&d->lock);
+}
+
+static bool is_write_overdue(const struct consensus_disk *d)
+{
+	size_t deadline_s = WRITE_DEADLINE_S;
+
+	for (const struct disk_job *j = d->batch; j != NULL; j = j->next)
+		deadline_s += j->snapshot_len / SLOWEST_BYTES_PER_S;
+	return d->check.busy_s >= deadline_s;
+}
+
+Pb__ManagerFault consensus_disk_check(struct consensus_disk *d)
+{
+	bool has_advanced;
+
+	pthread_mutex_lock(&d->lock);
+	has_advanced = d->n_rounds != d->check.n_rounds;
+	d->check.n_rounds = d->n_rounds;
+	d->check.idle_s = has_advanced ? 1 : d->check.idle_s + 1;
+	d->check.busy_s = d->is_busy && !has_advanced ? d->check.busy_s + 1 : 0;
+	d->check.failing_s = fault_is_set(d->diagnosis) ? d->check.failing_s + 1 : 0;
+	if (is_write_overdue(d)) {
+		d->check.fault = PB__MANAGER_FAULT__MANAGER_DISK_HANGS;
+		d->check.healing_round = d->n_rounds + 2; /* the end of this write proves little */
+	} else if (d->check.failing_s >= ERROR_PATIENCE_S) {
+		d->check.fault = d->diagnosis;
+	} else if (d->check.failing_s == 0 && d->n_rounds >= d->check.healing_round) {
+		d->check.fault = PB__MANAGER_FAULT__MANAGER_OK;
+	}
+	if (d->check.idle_s >= TEST_PERIOD_S || fault_is_set(d->check.fault)) {
+		d->is_test_due = true;
+		pthread_cond_signal(&d->wakeup);
+	}
+	pthread_mutex_unlock(&d->lock);
+	return d->check.fault;
 }
 
 uint64_t consensus_disk_durable_seq(struct consensus_disk *d)
@@ -252,7 +394,7 @@ int consensus_disk_open(const char *dir, void (*notify)(void *), void *arg,
 	d->tail = &d->head;
 	d->notify = notify;
 	d->arg = arg;
-	pthread_mutex_init(&d->db_lock, NULL);
+	d->wanted = d->stored = (struct term_and_vote){ret_state->term, ret_state->vote};
 	pthread_mutex_init(&d->lock, NULL);
 	pthread_cond_init(&d->wakeup, NULL);
 	SW_ASSERT(pthread_create(&d->thread, NULL, disk_thread, d) == 0);
@@ -271,7 +413,6 @@ void consensus_disk_close(struct consensus_disk *d)
 	job_free_all(d->batch);
 	job_free_all(d->head);
 	disk_db_close(d->db);
-	pthread_mutex_destroy(&d->db_lock);
 	pthread_mutex_destroy(&d->lock);
 	pthread_cond_destroy(&d->wakeup);
 	free(d);

@@ -22,7 +22,7 @@ int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *addr
 /**
  * Loads and verifies the directory's contents. The caller frees *ret_snapshot, which is NULL if
  * there is no snapshot. A missing or empty directory is initialized for a new member. `notify` is
- * called on the worker thread whenever a batch has become durable.
+ * called on the worker thread after each attempt to write.
  */
 int consensus_disk_open(const char *dir, void (*notify)(void *), void *arg,
 			struct consensus_disk **ret, struct consensus_disk_state *ret_state,
@@ -31,7 +31,10 @@ int consensus_disk_open(const char *dir, void (*notify)(void *), void *arg,
 /** Finishes the queued writes, then stops. A failing write is retried at most once. */
 void consensus_disk_close(struct consensus_disk *d);
 
-/** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
+/**
+ * Returns whether this term and vote are durable. If not, they are written ahead of the queue: ask
+ * again after `notify`.
+ */
 bool consensus_disk_set_term_and_vote(struct consensus_disk *d, uint64_t term, uint64_t vote);
 /** Queues a write that replaces the entries from `from_index` onward. */
 void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_index,
@@ -57,5 +60,14 @@ void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
 uint64_t consensus_disk_durable_seq(struct consensus_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */
 bool consensus_disk_get_error(struct consensus_disk *d, struct sw_error *ret);
+/** Has the worker thread record that the log is incomplete. Further calls do nothing. */
+void consensus_disk_mark_lost(struct consensus_disk *d);
+/** Has the worker thread delete the snapshots that are older than `index`. */
+void consensus_disk_delete_older_snapshots(struct consensus_disk *d, uint64_t index);
+/**
+ * Call this once a second; the calls are its only clock. It has an idle disk commit an empty
+ * transaction now and then, and returns the fault that has lasted, if any.
+ */
+Pb__ManagerFault consensus_disk_check(struct consensus_disk *d);
 
 const char *consensus_disk_dir(const struct consensus_disk *d);

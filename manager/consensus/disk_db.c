@@ -33,7 +33,7 @@
 #define NEW_MARK_NAME "mark.new"
 
 /* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */
-enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4 };
+enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4, RECORD_IS_LOST = 5 };
 
 /* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
 enum { META_HEADER_BYTES = 3 * 8 };
@@ -51,7 +51,7 @@ enum {
  * The tables have these columns (see docs/formats/raft-log.md):
  * - i: an entry's index
  * - t: an entry's term and type, packed as term * 4 + type
- * - k: the kind of record, RECORD_TERM or RECORD_SNAPSHOT_META
+ * - k: the kind of record, such as RECORD_TERM
  * - b: the encrypted data
  * - n: the number of commits
  */
@@ -92,12 +92,19 @@ static void build_path(const struct disk_db *d, const char *name, char out[PATH_
 	snprintf(out, PATH_MAX, "%s/%s", d->dir, name);
 }
 
-static int fail_with_db_error(struct disk_db *d, struct sw_error *err, const char *action)
+static int code_of_db_error(const struct disk_db *d)
 {
 	int code = sqlite3_errcode(d->db) & 0xff;
 
-	return sw_fail(err, code == SQLITE_FULL ? SW_EFULL : SW_EIO, "%s in %s/raft.db: %s", action,
-		       d->dir, sqlite3_errmsg(d->db));
+	if (code == SQLITE_CORRUPT || code == SQLITE_NOTADB)
+		return SW_ECORRUPT;
+	return code == SQLITE_FULL ? SW_EFULL : SW_EIO;
+}
+
+static int fail_with_db_error(struct disk_db *d, struct sw_error *err, const char *action)
+{
+	return sw_fail(err, code_of_db_error(d), "%s in %s/raft.db: %s", action, d->dir,
+		       sqlite3_errmsg(d->db));
 }
 
 static int run_sql(struct disk_db *d, const char *sql, struct sw_error *err)
@@ -159,6 +166,22 @@ static void reserve_space(struct disk_db *d)
 	}
 }
 
+/*
+ * A checkpoint truncates raft.db to its size, which frees the space reserved beyond that. SQLite
+ * would not tell us of its own checkpoints, so this hook replaces them.
+ */
+static int db_on_commit(void *arg, sqlite3 *db, const char *name, int n_wal_pages)
+{
+	enum { CHECKPOINT_PAGES = 1000 }; /* SQLite's default */
+	struct disk_db *d = arg;
+
+	if (n_wal_pages >= CHECKPOINT_PAGES) {
+		sqlite3_wal_checkpoint(db, name); /* if it fails, the next commit tries again */
+		d->reservations[0].reserved_end = 0;
+	}
+	return SQLITE_OK;
+}
+
 static void open_reservations(struct disk_db *d)
 {
 	static const char *const names[] = {"raft.db", "raft.db-wal"};
@@ -169,6 +192,7 @@ static void open_reservations(struct disk_db *d)
 		build_path(d, names[i], path);
 		d->reservations[i].fd = open(path, O_WRONLY | O_CLOEXEC);
 	}
+	sqlite3_wal_hook(d->db, db_on_commit, d);
 	reserve_space(d);
 }
 
@@ -237,15 +261,6 @@ static int put_state_row(struct disk_db *d, int kind, const uint8_t *p, size_t n
 	sqlite3_bind_int(d->queries[Q_SET_STATE], 1, kind);
 	sqlite3_bind_blob(d->queries[Q_SET_STATE], 2, d->sealed, (int)sealed_len, SQLITE_STATIC);
 	return run_query(d, Q_SET_STATE, err);
-}
-
-static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_error *err)
-{
-	uint8_t buf[16];
-
-	put_le64(buf, term);
-	put_le64(buf + 8, vote);
-	return put_state_row(d, RECORD_TERM, buf, sizeof buf, err);
 }
 
 static int put_snapshot_meta(struct disk_db *d, const struct consensus_snapshot_meta *m,
@@ -345,18 +360,46 @@ int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_err
 	return commit_transaction(d, err);
 }
 
-int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t voted_for, struct sw_error *err)
+static int commit_state_row(struct disk_db *d, int kind, const uint8_t *p, size_t n,
+			    struct sw_error *err)
 {
 	int rc = run_sql(d, "BEGIN IMMEDIATE", err);
 
 	if (rc != 0)
 		return rc;
-	rc = put_term(d, term, voted_for, err);
+	rc = put_state_row(d, kind, p, n, err);
 	if (rc != 0) {
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
 		return rc;
 	}
 	return commit_transaction(d, err);
+}
+
+int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t voted_for, struct sw_error *err)
+{
+	uint8_t buf[16];
+
+	put_le64(buf, term);
+	put_le64(buf + 8, voted_for);
+	return commit_state_row(d, RECORD_TERM, buf, sizeof buf, err);
+}
+
+int disk_db_set_lost(struct disk_db *d, bool is_lost, struct sw_error *err)
+{
+	return commit_state_row(d, RECORD_IS_LOST, &(uint8_t){is_lost}, 1, err);
+}
+
+Pb__ManagerFault disk_db_diagnose(struct disk_db *d, const struct sw_error *err)
+{
+	if (err->code == SW_EFULL || err->sys_errno == ENOSPC)
+		return PB__MANAGER_FAULT__MANAGER_DISK_FULL;
+	/* SQLite says only "disk I/O error", so we ask the file system ourselves. */
+	if (futimens(d->mark_fd, NULL) != 0)
+		return errno == EROFS ? PB__MANAGER_FAULT__MANAGER_DISK_READ_ONLY
+				      : PB__MANAGER_FAULT__MANAGER_DISK_FAILS;
+	if (err->code == SW_ECORRUPT)
+		return PB__MANAGER_FAULT__MANAGER_LOG_DAMAGED;
+	return PB__MANAGER_FAULT__MANAGER_DISK_FAILS;
 }
 
 /* ---- opening ---- */
@@ -408,6 +451,8 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 		rc = create_schema(d, err);
 	if (rc == 0)
 		rc = query_integer(d, "PRAGMA user_version", &version, err);
+	if (rc == 0 && version == 0)
+		rc = sw_fail(err, SW_ECORRUPT, "%s has been emptied: " REJOIN_ADVICE, path);
 	if (rc == 0 && version != 1)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "%s was written by a later release, in format %llu: install that "
@@ -614,6 +659,17 @@ static int load_snapshot_meta(struct disk_db *d, struct consensus_snapshot_meta 
 	return 0;
 }
 
+static int load_loss(struct disk_db *d, struct consensus_disk_state *state, struct sw_error *err)
+{
+	sw_autofree uint8_t *p = NULL;
+	size_t n = 0;
+	int rc = load_state_row(d, RECORD_IS_LOST, &p, &n, err);
+
+	if (n > 0 && p[0] != 0)
+		state->loss = PB__MANAGER_FAULT__MANAGER_LOG_LOST;
+	return rc;
+}
+
 static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct consensus_disk_state *state,
 		      size_t *cap, struct sw_error *err)
 {
@@ -665,8 +721,9 @@ static int load_entries(struct disk_db *d, struct consensus_disk_state *state, s
 	while ((step_rc = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
 		rc = load_entry(d, s, state, &cap, err);
 	if (rc == 0 && step_rc != SQLITE_DONE)
-		rc = sw_fail(err, SW_EIO, "can't read the log in %s/raft.db (%s): " REJOIN_ADVICE,
-			     d->dir, sqlite3_errmsg(d->db));
+		rc = sw_fail(err, code_of_db_error(d),
+			     "can't read the log in %s/raft.db (%s): " REJOIN_ADVICE, d->dir,
+			     sqlite3_errmsg(d->db));
 	sqlite3_finalize(s);
 	return rc;
 }
@@ -713,6 +770,8 @@ int disk_db_load(struct disk_db *d, struct consensus_disk_state *ret, uint8_t **
 		state.vote = get_le64(term_record + 8);
 		rc = load_snapshot_meta(d, &state.snapshot, err);
 	}
+	if (rc == 0)
+		rc = load_loss(d, &state, err);
 	if (rc == 0)
 		rc = load_entries(d, &state, err);
 	if (rc == 0)

@@ -31,8 +31,12 @@ void disk_db_close(struct disk_db *db);
 const char *disk_db_dir(const struct disk_db *db);
 int disk_db_load(struct disk_db *db, struct consensus_disk_state *ret, uint8_t **ret_snapshot,
 		 size_t *ret_snapshot_len, struct sw_error *err) SW_MUST_CHECK;
-/** Executes the list of jobs that begins at `first`, in one transaction. */
+/** Executes the list of jobs that begins at `first`, in one transaction. The list may be empty. */
 int disk_db_write_batch(struct disk_db *db, struct disk_job *first,
 			struct sw_error *err) SW_MUST_CHECK;
+/** Records whether the log is known to be incomplete, for consensus_disk_state.loss. */
+int disk_db_set_lost(struct disk_db *db, bool is_lost, struct sw_error *err) SW_MUST_CHECK;
+/** Says what is wrong, after a write has failed with `err`. */
+Pb__ManagerFault disk_db_diagnose(struct disk_db *db, const struct sw_error *err);
 int disk_db_set_term(struct disk_db *db, uint64_t term, uint64_t voted_for,
 		     struct sw_error *err) SW_MUST_CHECK;

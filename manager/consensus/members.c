@@ -272,6 +272,11 @@ uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **r
 
 	if (c->started && !c->had_fatal_error && !c->restart_pending)
 		raft_leader(r, &id, &address);
+	/* While libraft gets no frames, calls and reports must still find the leader. */
+	if (!c->had_fatal_error && (c->stalled || fault_is_set(c->loss))) {
+		id = health_heard_leader_id(c);
+		address = NULL;
+	}
 	if (ret_address != NULL)
 		*ret_address = id != 0 && address != NULL ? address : "";
 	return id;
@@ -339,6 +344,7 @@ static void fill_member(const struct consensus_core *c, const struct raft_server
 	m->leader = s->id == leader_id;
 	m->reachable = m->self || core_can_reach_member(c, s->id);
 	m->caught_up = m->self || (c->started && is_caught_up(c, s->id));
+	health_describe_member(c, m);
 }
 
 size_t consensus_core_members(const struct consensus_core *c, struct consensus_member *out,
@@ -353,7 +359,8 @@ size_t consensus_core_members(const struct consensus_core *c, struct consensus_m
 	 * latest configuration in the log, because its members are the ones that can elect a
 	 * leader.
 	 */
-	if (c->started && leader_id == 0 && c->raft.configuration.n > 0) {
+	if (c->started && (leader_id == 0 || fault_is_set(c->loss)) &&
+	    c->raft.configuration.n > 0) {
 		for (; n < c->raft.configuration.n && n < cap; n++)
 			fill_member(c, &c->raft.configuration.servers[n], leader_id, &out[n]);
 		return n;

@@ -140,6 +140,8 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 		params.old_term = old_state.term;
 		rc = create_group(db, &params, err);
 	}
+	if (rc == 0 && fault_is_set(old_state.loss)) /* the new group has lost nothing */
+		rc = disk_db_set_lost(db, false, err);
 	free(snapshot);
 	consensus_disk_state_fini(&old_state);
 	disk_db_close(db);

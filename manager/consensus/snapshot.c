@@ -239,14 +239,6 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 	return 0;
 }
 
-void snapshot_remove(const char *dir, uint64_t index)
-{
-	char path[PATH_MAX];
-
-	snapshot_path(dir, index, path);
-	unlink(path);
-}
-
 void snapshot_remove_older_than(const char *dir, uint64_t index)
 {
 	DIR *d = opendir(dir);

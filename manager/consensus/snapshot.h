@@ -36,6 +36,5 @@ void snapshot_close(struct snapshot_file *f);
 /** Reads the whole snapshot. Fails if it is larger than `max_bytes`. The caller frees *ret. */
 int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t max_bytes,
 		  uint8_t **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
-void snapshot_remove(const char *dir, uint64_t index);
 /** Removes every snapshot file with an index below `index`, including unfinished ones. */
 void snapshot_remove_older_than(const char *dir, uint64_t index);

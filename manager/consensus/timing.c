@@ -46,6 +46,12 @@ static void tick_election(struct consensus_core *c)
 	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election_ms ||
 	    raft_role(&c->raft) != RAFT_VOTER || postpone_if_starved(c))
 		return;
+	if (fault_is_set(c->disk_fault)) { /* give up on the leader, but don't campaign */
+		c->next_election_ms = c->now + c->options.election_timeout_ms;
+		if (raft_state(&c->raft) == RAFT_FOLLOWER)
+			c->raft.follower_state.current_leader.id = 0;
+		return;
+	}
 	c->next_election_ms = c->now + MIN_ELECTION_GAP_MS;
 	/*
 	 * If we are the only voter, a timeout would make us leader again without starting a new
@@ -113,7 +119,7 @@ static void tick_failover(struct consensus_core *c)
 		return;
 	c->failover_due_ms = 0;
 	if ((!is_leaderless_follower && !is_in_pre_vote) || core_is_sole_voter(c) ||
-	    raft_role(&c->raft) != RAFT_VOTER)
+	    raft_role(&c->raft) != RAFT_VOTER || fault_is_set(c->disk_fault))
 		return;
 	if (++c->n_failover_attempts < MAX_FAILOVER_ATTEMPTS)
 		c->failover_due_ms = c->now + FAILOVER_RETRY_MS;
@@ -137,16 +143,20 @@ static void extend_step_down_deadline(struct consensus_core *c)
 		c->raft.election_timer_start += late_ms;
 }
 
-void consensus_core_tick(struct consensus_core *c, uint64_t now)
+bool consensus_core_resume(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
-	if (c->had_fatal_error)
-		return;
-	if (c->stalled) {
-		if (!core_retry_stalled_step(c))
-			return;
+	if (!c->had_fatal_error && c->stalled && core_retry_stalled_step(c)) {
 		core_finish_disk_ops(c);
+		core_after_event(c);
 	}
+	return !c->stalled;
+}
+
+void consensus_core_tick(struct consensus_core *c, uint64_t now)
+{
+	if (!consensus_core_resume(c, now) || c->had_fatal_error)
+		return;
 	if (c->started && !c->restart_pending && !c->stalled) {
 		if (raft_state(&c->raft) != RAFT_LEADER) {
 			tick_election(c);

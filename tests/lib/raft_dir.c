@@ -17,7 +17,7 @@
 #include <cmocka.h>
 
 struct raft_dir_fixture fixture;
-atomic_bool sync_fails;
+atomic_bool sync_fails, sync_hangs, is_sync_waiting;
 unsigned syncs_until_crash;
 
 /*
@@ -29,6 +29,11 @@ int fsync(int fd)
 	(void)fd;
 	if (syncs_until_crash > 0 && --syncs_until_crash == 0)
 		raise(SIGKILL);
+	while (sync_hangs) {
+		is_sync_waiting = true;
+		usleep(1000);
+	}
+	is_sync_waiting = false;
 	errno = EIO;
 	return sync_fails ? -1 : 0;
 }
@@ -41,6 +46,12 @@ int fdatasync(int fd)
 void do_nothing(void *arg)
 {
 	(void)arg;
+}
+
+void store_term(uint64_t term, uint64_t vote)
+{
+	while (!consensus_disk_set_term_and_vote(fixture.disk, term, vote))
+		usleep(1000);
 }
 
 void close_all(void)

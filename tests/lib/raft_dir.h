@@ -28,6 +28,8 @@ struct raft_dir_fixture {
 extern struct raft_dir_fixture fixture;
 /** While this is true, every call to fsync fails. */
 extern atomic_bool sync_fails;
+/** While this is true, calls to fsync wait. `is_sync_waiting` says whether one does. */
+extern atomic_bool sync_hangs, is_sync_waiting;
 /** The process is killed after this many calls to fsync. 0 means that no crash is planned. */
 extern unsigned syncs_until_crash;
 
@@ -37,6 +39,8 @@ void do_nothing(void *arg);
 void close_all(void);
 /** Closes everything, opens the directory again, and returns the result of opening it. */
 int reopen(void);
+/** Waits until the term and vote are durable. */
+void store_term(uint64_t term, uint64_t vote);
 /** Creates a temporary directory and makes it the working directory. */
 int setup(void **state);
 /** Closes everything and removes the temporary directory. */

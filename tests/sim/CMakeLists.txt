@@ -39,6 +39,7 @@ endfunction()
 foreach(mode hostile inorder members members-inorder)
 	sw_simulation(raft.${mode} 1 100 raft_sim --mode ${mode})
 endforeach()
+sw_simulation(raft.disks 1 30 raft_sim --mode disks)
 sw_simulation(cluster 1 30 cluster_sim)
 sw_simulation(replacements 0 132 cluster_sim --scenario replacements) # each seed is one cell of its table
 sw_simulation(jobs 1 40 cluster_sim --scenario jobs)

@@ -11,6 +11,8 @@
  *     inorder           packets arrive once and in order, unless a link is cut
  *     members           like `hostile`, but members also join and leave
  *     members-inorder   like `inorder`, but members also join and leave
+ *     disks             like `hostile`, with very late packets; then disks hang, go back in time
+ *                       and are damaged, and their members are rebuilt
  *
  * MASK selects the guards to switch off. A guard is a workaround for a flaw in libraft (see the
  * GUARD_ bits in manager/consensus/core.h).
@@ -43,6 +45,11 @@ struct node {
 	uint64_t digest; /* a digest of the applied entries, which serves as the replicated state */
 	uint64_t applied_index;
 	enum membership membership;
+	Pb__ManagerFault disk_fault;
+	bool has_lost_data; /* the truth, which the members have to find out */
+	bool is_replaced;
+	struct sim_disk
+		*spare_disk; /* an earlier copy of its disk, or the one that this replaced */
 	struct {
 		int target_host_number; /* the member that this leader is adding or removing */
 		bool is_removal;
@@ -55,6 +62,7 @@ struct cluster {
 	struct node nodes[SIM_MAX_HOSTS];
 	int n_nodes;                 /* nodes created so far, including removed ones */
 	bool has_membership_changes; /* members join and leave */
+	bool has_bad_disks;
 	uint32_t disabled_guards;
 	char failure[600];
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first state digest seen at each index */
@@ -332,6 +340,48 @@ static void cause_or_repair_random_fault(struct cluster *cluster)
 	}
 }
 
+/* ---- probes and rebuilds ---- */
+
+/* As in manager/membership.c, the successor starts only after the removal. */
+static void rebuild_lost_members(struct node *leader)
+{
+	struct cluster *cluster = leader->cluster;
+	struct consensus_member members[SIM_MAX_HOSTS];
+	size_t n = consensus_core_members(leader->raft.core, members, SIM_MAX_HOSTS);
+
+	for (size_t i = 0; i < n; i++) {
+		struct node *lost = &cluster->nodes[members[i].raft_id - 1];
+
+		if (!members[i].may_be_rebuilt)
+			continue;
+		if (!lost->has_lost_data)
+			record_failure(cluster, "a sound member is rebuilt", members[i].raft_id, 0);
+		if (lost->membership == MEMBER)
+			lost->membership = LEAVING;
+	}
+}
+
+static void check_health(struct node *node)
+{
+	struct cluster *cluster = node->cluster;
+	Pb__ManagerFault fault;
+
+	if (node->has_lost_data && node->membership == REMOVED && !node->is_replaced) {
+		node->is_replaced = true;
+		boot_new_node(cluster);
+	}
+	if (node->raft.core == NULL || node->is_replaced)
+		return;
+	consensus_core_check_health(node->raft.core, cluster->sim.now_ms, node->disk_fault);
+	fault = consensus_core_own_fault(node->raft.core);
+	if (fault_is_loss(fault))
+		node->raft.loss = fault;
+	if (fault_is_loss(fault) && !node->has_lost_data)
+		record_failure(cluster, "a sound member believes in a loss",
+			       (uint64_t)node->host_number, 0);
+	rebuild_lost_members(node);
+}
+
 static void tick_all(struct cluster *cluster)
 {
 	for (int i = 0; i < cluster->n_nodes; i++)
@@ -348,6 +398,8 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 		while (sim_step(&cluster->sim, until_ms) && cluster->failure[0] == 0)
 			;
 		tick_all(cluster);
+		for (int i = 0; cluster->sim.now_ms % 1000 == 0 && i < cluster->n_nodes; i++)
+			check_health(&cluster->nodes[i]);
 		if (sim_chance(&cluster->sim, 2))
 			propose_random_entry(cluster);
 		if (inject_faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
@@ -355,7 +407,8 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 		if (cluster->has_membership_changes && inject_faults &&
 		    sw_rand_below(&cluster->sim.rand, 600) == 0)
 			plan_membership_change(cluster);
-		if (cluster->has_membership_changes && sim_chance(&cluster->sim, 5))
+		if ((cluster->has_membership_changes || cluster->has_bad_disks) &&
+		    sim_chance(&cluster->sim, 5))
 			request_membership_change(cluster);
 	}
 }
@@ -393,6 +446,78 @@ static void check_new_node_can_join(struct cluster *cluster)
 				       cluster->nodes[i].membership);
 }
 
+/* ---- the mode "disks" ---- */
+
+/* Returns a running member other than `except` that leads, or one that does not. */
+static struct node *find_member(struct cluster *cluster, bool leads, const struct node *except)
+{
+	for (struct node *n = cluster->nodes; n < cluster->nodes + cluster->n_nodes; n++)
+		if (n != except && n->membership == MEMBER && n->raft.core != NULL &&
+		    consensus_core_is_elected(n->raft.core) == leads)
+			return n;
+	record_failure(cluster, "no member has the role", leads, 0);
+	return NULL;
+}
+
+static void freeze_leader(struct cluster *cluster)
+{
+	struct node *leader = find_member(cluster, true, NULL);
+	uint64_t applied_before;
+
+	if (leader == NULL)
+		return;
+	sim_disk_set_frozen(leader->raft.disk, true);
+	run_for(cluster, 2000, false);
+	leader->disk_fault = PB__MANAGER_FAULT__MANAGER_DISK_HANGS;
+	run_for(cluster, 8000, false);
+	applied_before = cluster->max_applied_index;
+	run_for(cluster, 2000, false);
+	if (consensus_core_is_elected(leader->raft.core) ||
+	    cluster->max_applied_index == applied_before)
+		record_failure(cluster, "a frozen leader has not made way",
+			       (uint64_t)leader->host_number, 0);
+	sim_disk_set_frozen(leader->raft.disk, false);
+	leader->disk_fault = PB__MANAGER_FAULT__MANAGER_OK;
+	run_for(cluster, 5000, false);
+}
+
+/*
+ * Raft can't be safe while a member votes with a loss that nobody knows of. So the random faults resume
+ * only after the probes have had their chance.
+ */
+static void lose_data(struct cluster *cluster)
+{
+	struct node *victim = find_member(cluster, false, NULL);
+	struct node *other = find_member(cluster, false, victim);
+	struct sim_disk *old_disk;
+
+	if (victim == NULL || other == NULL)
+		return;
+	old_disk = sim_disk_clone(victim->raft.disk);
+	run_for(cluster, 1900 - cluster->sim.now_ms % 1000, false);
+	sim_member_crash(&victim->raft);
+	victim->spare_disk = victim->raft.disk;
+	victim->raft.disk = old_disk;
+	victim->has_lost_data = true;
+	if (sim_chance(&cluster->sim, 30))
+		victim->raft.loss = PB__MANAGER_FAULT__MANAGER_LOG_DAMAGED;
+	if (sim_chance(&cluster->sim, 50))
+		sim_member_crash(&other->raft);
+	boot_node(victim);
+	consensus_core_tick(victim->raft.core, cluster->sim.now_ms);
+	run_for(cluster, 5200, false);
+	if (other->raft.core == NULL && victim->membership != MEMBER)
+		record_failure(cluster, "a rebuild began while another member was down",
+			       (uint64_t)victim->host_number, 0);
+	run_for(cluster, 10000, true);
+	heal(cluster);
+	/* One that a snapshot has brought up to date before any probe has no loss to find. */
+	if (fault_is_set(victim->raft.loss) &&
+	    (!victim->is_replaced || cluster->nodes[cluster->n_nodes - 1].membership != MEMBER))
+		record_failure(cluster, "a member was not rebuilt", (uint64_t)victim->host_number,
+			       victim->membership);
+}
+
 struct options {
 	const char *mode;
 	uint32_t disabled_guards;
@@ -417,6 +542,11 @@ static bool run_seed(void *arg, uint64_t seed)
 	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
 	cluster->net.deliver = deliver_to_node;
 	cluster->net.arg = cluster;
+	cluster->has_bad_disks = strcmp(options->mode, "disks") == 0;
+	if (cluster->has_bad_disks) {
+		cluster->net.late_percent = 5;
+		n_members = n_members == 1 ? 3 : n_members;
+	}
 	for (int i = 0; i < n_members; i++)
 		add_node(cluster, n_members);
 	run_for(cluster, 50, false); /* lets the first entries reach the disks */
@@ -430,16 +560,24 @@ static bool run_seed(void *arg, uint64_t seed)
 		heal(cluster);
 	if (cluster->failure[0] == 0 && cluster->has_membership_changes)
 		check_new_node_can_join(cluster);
+	if (cluster->failure[0] == 0 && cluster->has_bad_disks) {
+		cluster->net.duplicate_percent = 8;
+		freeze_leader(cluster);
+		lose_data(cluster);
+	}
 	passed = cluster->failure[0] == 0;
-	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,
-	       passed ? "passed" : cluster->failure,
-	       (unsigned long long)cluster->max_applied_index);
+	printf("seed %llu %s: %s, %llu entries, %d hosts\n", (unsigned long long)seed,
+	       options->mode, passed ? "passed" : cluster->failure,
+	       (unsigned long long)cluster->max_applied_index, cluster->n_nodes);
 	for (int i = 0; i < cluster->n_nodes; i++)
 		if (cluster->nodes[i].raft.core != NULL)
 			sim_member_crash(&cluster->nodes[i].raft);
 	sim_fini(&cluster->sim);
-	for (int i = 0; i < cluster->n_nodes; i++)
+	for (int i = 0; i < cluster->n_nodes; i++) {
 		sim_member_fini(&cluster->nodes[i].raft);
+		if (cluster->nodes[i].spare_disk != NULL)
+			sim_disk_free(cluster->nodes[i].spare_disk);
+	}
 	free(cluster);
 	return passed;
 }

@@ -30,7 +30,7 @@ struct sim_disk {
 	uint8_t *snapshot_data;
 	size_t snapshot_size;
 	struct sw_list queue;
-	bool busy;
+	bool busy, is_frozen;
 };
 
 struct completion { /* the timer event that ends the current write */
@@ -95,7 +95,7 @@ static void start_next_op(struct sim_disk *d)
 	struct completion *c;
 	uint64_t delay_ms = sw_rand_range(&d->sim->rand, 1, 8);
 
-	if (d->busy || sw_list_is_empty(&d->queue))
+	if (d->busy || d->is_frozen || sw_list_is_empty(&d->queue))
 		return;
 	if (sim_chance(d->sim, d->hang_percent))
 		delay_ms = sw_rand_range(&d->sim->rand, 10, 8000);
@@ -122,6 +122,30 @@ void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent,
 {
 	d->hang_percent = hang_percent;
 	d->term_write_failure_percent = term_write_failure_percent;
+}
+
+void sim_disk_set_frozen(struct sim_disk *d, bool is_frozen)
+{
+	d->is_frozen = is_frozen;
+	start_next_op(d);
+}
+
+struct sim_disk *sim_disk_clone(const struct sim_disk *d)
+{
+	struct sim_disk *copy = sim_disk_new(d->sim, d->done, d->arg);
+
+	copy->term = d->term;
+	copy->vote = d->vote;
+	if (d->snapshot_meta.index > 0) {
+		consensus_snapshot_meta_copy(&copy->snapshot_meta, &d->snapshot_meta);
+		copy->snapshot_data = sw_memdup(d->snapshot_data, d->snapshot_size);
+		copy->snapshot_size = d->snapshot_size;
+	}
+	copy->log.first_index = d->log.first_index;
+	for (size_t i = 0; i < d->log.n_entries; i++)
+		memlog_append(&copy->log,
+			      consensus_entry_ref(memlog_get(&d->log, d->log.first_index + i)));
+	return copy;
 }
 
 void sim_disk_crash(struct sim_disk *d)
@@ -167,7 +191,7 @@ void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)
 {
-	if (sim_chance(d->sim, d->term_write_failure_percent))
+	if (d->is_frozen || sim_chance(d->sim, d->term_write_failure_percent))
 		return false;
 	d->term = term;
 	d->vote = vote;

@@ -18,6 +18,10 @@ void sim_disk_free(struct sim_disk *d);
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent,
 			 unsigned term_write_failure_percent);
+/** While the disk is frozen, it begins no write. */
+void sim_disk_set_frozen(struct sim_disk *d, bool is_frozen);
+/** Returns a new disk with what this one has stored, like a provider's snapshot. */
+struct sim_disk *sim_disk_clone(const struct sim_disk *d);
 /** Simulates a power failure. Queued writes survive up to a random point; the rest are lost. */
 void sim_disk_crash(struct sim_disk *d);
 /**

@@ -228,6 +228,11 @@ bool sim_member_boot(struct sim_member *m, struct consensus_core_options options
 	options.address = "m";
 	m->is_writing_snapshot = false;
 	sim_disk_load(m->disk, &state, &p, &n);
+	if (m->loss == PB__MANAGER_FAULT__MANAGER_LOG_DAMAGED) {
+		consensus_disk_state_fini(&state);
+		state = (struct consensus_disk_state){0};
+	}
+	state.loss = m->loss;
 	if (state.snapshot.index > 0)
 		m->ops->restore(m->arg, state.snapshot.index, p, n, NULL);
 	return consensus_core_new(&options, &io, &state, m->net->sim->now_ms, &m->core, NULL) == 0;

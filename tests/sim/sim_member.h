@@ -25,6 +25,7 @@ struct sim_member {
 	int host_number;             /* the Raft ID is host_number + 1 */
 	struct consensus_core *core; /* NULL while the member is down */
 	struct sim_disk *disk;
+	Pb__ManagerFault loss; /* what the next boot is told */
 	bool is_writing_snapshot;
 	uint8_t *snapshot;
 	size_t snapshot_size;

@@ -22,11 +22,11 @@ static void deliver_packet(void *arg, bool should_run)
 	free(packet);
 }
 
-static void schedule_packet(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)
+static void schedule_packet(struct sim_net *net, int from, int to, const uint8_t *p, size_t len,
+			    uint64_t max_delay_ms)
 {
 	struct packet *packet = sw_alloc(sizeof *packet + len);
-	uint64_t arrival_ms =
-		net->sim->now_ms + sw_rand_range(&net->sim->rand, 1, net->max_delay_ms);
+	uint64_t arrival_ms = net->sim->now_ms + sw_rand_range(&net->sim->rand, 1, max_delay_ms);
 
 	*packet = (struct packet){.net = net, .from = from, .to = to, .len = len};
 	memcpy(packet->data, p, len);
@@ -42,8 +42,10 @@ bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_
 		return false;
 	if (!net->in_order && sim_chance(net->sim, net->loss_percent))
 		return true;
-	schedule_packet(net, from, to, p, len);
+	schedule_packet(net, from, to, p, len, net->max_delay_ms);
 	if (!net->in_order && sim_chance(net->sim, net->duplicate_percent))
-		schedule_packet(net, from, to, p, len);
+		schedule_packet(net, from, to, p, len, net->max_delay_ms);
+	if (net->late_percent > 0 && sim_chance(net->sim, net->late_percent))
+		schedule_packet(net, from, to, p, len, 20000);
 	return true;
 }

@@ -11,6 +11,7 @@ enum { SIM_MAX_HOSTS = 24 };
 struct sim_net {
 	struct sim *sim;
 	unsigned loss_percent, duplicate_percent;
+	unsigned late_percent; /* packets of which a copy arrives up to 20 seconds later */
 	uint64_t max_delay_ms;
 	bool in_order; /* like TCP: nothing is lost, duplicated or reordered while a link is up */
 	bool blocked[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* indexed by sender, then receiver */

@@ -77,6 +77,8 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 		{CONSENSUS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
 		{CONSENSUS_FRAME_SNAPSHOT_ACK, 5, .ack = {1, 2}},
 		{CONSENSUS_FRAME_REMOVED, 5, .removed = {1}},
+		{CONSENSUS_FRAME_PROBE, 5, .probe = {UINT64_MAX, 2}},
+		{CONSENSUS_FRAME_PROBE_RESULT, 5, .probe_result = {1, 255}},
 	};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONSENSUS_MAX_FRAME_BYTES);
 
@@ -117,7 +119,7 @@ static void headers_that_are_truncated_or_lack_a_term_are_refused(void **state)
 static void impossible_frames_are_refused(void **state)
 {
 	const struct consensus_frame frames[] = {
-		{.type = CONSENSUS_FRAME_REMOVED + 1, .term = 5}, /* an unknown type */
+		{.type = CONSENSUS_FRAME_PROBE_RESULT + 1, .term = 5}, /* an unknown type */
 		{.type = CONSENSUS_FRAME_REMOVED, .term = 0},
 		{.type = CONSENSUS_FRAME_REMOVED, .term = UINT64_MAX},
 		APPEND(UINT64_MAX, 2, 5, zeros, 1, CONSENSUS_COMMAND),

@@ -46,7 +46,7 @@ static void the_vote_and_term_and_a_truncated_log_survive_a_restart(void **state
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
-	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, UINT64_MAX - 1));
+	store_term(7, UINT64_MAX - 1);
 	append_entries(1, "abcd");
 	append_entries(2, "x");
 	reopen_and_expect_log(1, "ax");
@@ -95,6 +95,60 @@ static void space_is_reserved_for_the_log(void **state)
 	reopen_and_expect_log(1, "");
 	assert_true(stat_of("raft/raft.db").st_blocks * 512 >= 8 * MIB);
 	assert_true(stat_of("raft/raft.db-wal").st_blocks * 512 >= 8 * MIB);
+}
+
+static void the_reserve_outlasts_checkpoints(void **state)
+{
+	struct disk_db *db;
+
+	(void)state;
+	assert_int_equal(disk_db_open("raft", &db, NULL), 0);
+	for (int i = 0; i < 2100; i++) /* a checkpoint follows 1,000 pages */
+		assert_int_equal(disk_db_write_batch(db, NULL, NULL), 0);
+	assert_true(stat_of("raft/raft.db").st_blocks * 512 >= 16 * MIB);
+	assert_true(stat_of("raft/raft.db-wal").st_size < 5 * MIB);
+	disk_db_close(db);
+}
+
+static void check_until(Pb__ManagerFault fault)
+{
+	for (int i = 0; consensus_disk_check(fixture.disk) != fault; i++) {
+		assert_true(i < 60000);
+		usleep(1000);
+	}
+}
+
+static void an_idle_disk_is_tested_and_only_lasting_faults_count(void **state)
+{
+	(void)state;
+	reopen_and_expect_log(1, "");
+	sync_hangs = true;
+	for (int i = 0; i < 5; i++)
+		assert_int_equal(consensus_disk_check(fixture.disk), PB__MANAGER_FAULT__MANAGER_OK);
+	while (!is_sync_waiting)
+		usleep(1000);
+	for (int i = 0; i < 13; i++)
+		assert_int_equal(consensus_disk_check(fixture.disk), PB__MANAGER_FAULT__MANAGER_OK);
+	check_until(PB__MANAGER_FAULT__MANAGER_DISK_HANGS);
+	assert_false(consensus_disk_set_term_and_vote(fixture.disk, 7, 2)); /* it does not wait */
+	sync_hangs = false;
+	check_until(PB__MANAGER_FAULT__MANAGER_OK);
+	sync_fails = true;
+	check_until(PB__MANAGER_FAULT__MANAGER_DISK_FAILS);
+	sync_fails = false;
+	check_until(PB__MANAGER_FAULT__MANAGER_OK);
+}
+
+static void a_database_that_is_cut_short_counts_as_damaged(void **state)
+{
+	static const off_t sizes[] = {0, 50, 4096};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(sizes); i++) {
+		create_populated_dir();
+		assert_int_equal(truncate("raft/raft.db", sizes[i]), 0);
+		assert_int_equal(reopen(), SW_ECORRUPT);
+	}
 }
 
 static void a_large_received_snapshot_is_written_completely(void **state)
@@ -185,7 +239,8 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
 	assert_false(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
-	assert_true(consensus_disk_get_error(fixture.disk, &fixture.err));
+	while (!consensus_disk_get_error(fixture.disk, &fixture.err))
+		usleep(1000);
 	assert_non_null(strstr(fixture.err.msg, "raft.db"));
 	append_entries(1, "a");
 	close_all();
@@ -197,8 +252,10 @@ static void a_failure_to_save_the_term_is_forgotten_once_a_retry_succeeds(void *
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
 	assert_false(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
+	while (!consensus_disk_get_error(fixture.disk, &fixture.err))
+		usleep(1000);
 	sync_fails = false;
-	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
+	store_term(7, 2);
 	assert_false(consensus_disk_get_error(fixture.disk, &fixture.err));
 }
 
@@ -211,7 +268,7 @@ static void saving_the_term_does_not_clear_the_error_of_a_queued_write(void **st
 	queue_snapshot(/* from_leader */ true);
 	while (!consensus_disk_get_error(fixture.disk, &fixture.err))
 		usleep(1000);
-	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
+	store_term(7, 2);
 	assert_true(consensus_disk_get_error(fixture.disk, &fixture.err));
 	assert_non_null(strstr(fixture.err.msg, "snap-"));
 }
@@ -468,7 +525,7 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 				       &fixture.snapshot_size, NULL),
 			 SW_ECORRUPT);
 	/* A snapshot that can't be synced leaves no file behind. */
-	snapshot_remove(".", 8);
+	snapshot_remove_older_than(".", 9);
 	sync_fails = true;
 	assert_int_not_equal(snapshot_write(".", seal, 8, supply_next_quarter, &quarter, NULL), 0);
 	assert_false(sw_path_exists("snap-00000000000000000008"));
@@ -478,6 +535,11 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(the_reserve_outlasts_checkpoints, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			an_idle_disk_is_tested_and_only_lasting_faults_count, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_database_that_is_cut_short_counts_as_damaged,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_vote_and_term_and_a_truncated_log_survive_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(

@@ -148,12 +148,27 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 	reopen_and_expect_log(1, "");
 	queue_snapshot(/* from_leader */ true);
 	append_entries(9, "abcd");
-	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, 0));
+	store_term(7, 0);
 	close_all();
 	assert_int_equal(
 		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL), 0);
 	/* Entries 9 to 12 are "a" to "d". The snapshot, "S", replaces the first two of them. */
 	expect_new_group(12, 7, "Scd!");
+}
+
+static void a_loss_is_remembered_until_a_recovery(void **state)
+{
+	(void)state;
+	create_populated_dir();
+	assert_int_equal(reopen(), 0);
+	consensus_disk_mark_lost(fixture.disk);
+	assert_int_equal(reopen(), 0);
+	assert_int_equal(fixture.loaded.loss, PB__MANAGER_FAULT__MANAGER_LOG_LOST);
+	close_all();
+	assert_int_equal(
+		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL), 0);
+	assert_int_equal(reopen(), 0);
+	assert_int_equal(fixture.loaded.loss, PB__MANAGER_FAULT__MANAGER_OK);
 }
 
 static void a_group_can_be_created_only_in_a_new_directory(void **state)
@@ -440,6 +455,8 @@ static void a_member_stops_when_its_membership_is_revoked(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(a_loss_is_remembered_until_a_recovery, setup_member,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			recovery_applies_each_entry_once_and_raises_the_index_and_term,
 			setup_member, teardown),
