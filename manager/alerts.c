@@ -69,7 +69,10 @@ static void alerts_on_timer(struct sw_timer *t)
 	};
 
 	reply = overview_build_reply(m->alerts.overview, &context, TASKS_PER_BATCH);
-	if (reply != NULL && !m->alerts.is_proposing)
+	/* An outage is announced by outage.c. An alert about it could be stored only afterward. */
+	if (!managers_can_commit(&(struct manager_list){m->store, managers, context.n_managers}))
+		alert_candidates_clear(&m->alerts.candidates);
+	else if (reply != NULL && !m->alerts.is_proposing)
 		propose_alerts(m, reply);
 	pause_ms = (sw_mono_ms() - started_ms) * IDLE_FACTOR;
 	if (pause_ms < ROUND_MS)

@@ -12,9 +12,11 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/fs.h"
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "manager/raft_id.h"
 #include "proto/msg.h"
 #include "proto/pki/keyfile.h"
 #include "proto/pki/pki.h"
@@ -172,9 +174,14 @@ int certificate_load(struct manager *m, struct sw_error *err)
 void manager_encrypt_raft_key(struct manager *m)
 {
 	SW_ALLOW_BLOCKING(); /* writes one small file, and only if it is not encrypted yet */
+	sw_autofree char *kept_key =
+		sw_asprintf("%s/" RAFT_KEPT_LOG_NAME "/key", m->options.state_dir);
 	struct sw_error err;
 
-	if (consensus_encrypt_key_file(m->consensus, &err) != 0)
+	if (consensus_own_fault(m->consensus) == PB__MANAGER_FAULT__MANAGER_DISK_HANGS)
+		return;
+	if (consensus_encrypt_key_file(m->consensus, &err) != 0 ||
+	    (sw_path_exists(kept_key) && keyfile_encrypt(kept_key, 0600, &err) != 0))
 		sw_err("can't encrypt the Raft log's key, will retry", SW_ERR(&err));
 }
 

@@ -17,9 +17,11 @@
 #include "manager/issuer/issuer.h"
 #include "manager/leader/restart_turns.h"
 #include "manager/manager.h"
+#include "manager/monitor/bulletins.h"
 #include "manager/monitor/cluster_metrics.h"
 #include "manager/monitor/webhooks.h"
 #include "manager/overview/alerts.h"
+#include "manager/overview/managers.h"
 #include "manager/overview/overview.h"
 #include "proto/cluster.h"
 #include "proto/local.pb-c.h"
@@ -63,6 +65,17 @@ struct recalls {
 	bool is_closed;
 };
 
+/** A time in which nothing can be committed (outage.c). */
+struct outage {
+	struct sw_timer timer;
+	struct bulletins *bulletins;
+	char *reason; /* NULL unless there is an outage, and it is more than an election */
+	unsigned bad_s, good_s; /* for how long commits have been impossible, or possible */
+	Pb__Problem *announced; /* what the webhooks were told, until they are told of its end */
+	uint64_t began_ms;      /* monotonic */
+	bool was_sidelined;
+};
+
 struct manager {
 	uv_loop_t *loop;
 	struct manager_options options;
@@ -90,6 +103,7 @@ struct manager {
 		struct alert_candidates candidates;
 		bool is_proposing, is_closed;
 	} alerts;
+	struct outage outage;
 
 	struct store_watcher watcher;
 	struct sw_deferred next_pass;               /* runs the leader's next pass */
@@ -112,6 +126,9 @@ struct manager {
 	struct sw_timer removal_timer; /* when to retry removing a member */
 	struct sw_backoff removal_backoff;
 	struct sw_backoff join_backoff;
+	uint64_t rebuilt_node_id; /* the member that is being removed has lost its log; or 0 */
+	Pb__ManagerFault rebuilt_fault;
+	unsigned lost_s; /* for how long our own log has been known to be lost */
 	bool joining, removing_member, membership_shutting_down;
 
 	/* leader only: decides which manager may restart next after an upgrade */
@@ -193,6 +210,8 @@ void membership_repeat_join_if_unrecorded(struct manager *m);
  * this manager is the leader.
  */
 void membership_reconcile(struct manager *m);
+/** Call this once a second. It advances the rebuilding of a manager that has lost its log. */
+void membership_tick(struct manager *m);
 /** Returns the node ID of the member with that Raft ID, or 0 if there is no such member. */
 uint64_t membership_node_id(const struct manager *m, uint64_t raft_id);
 /** Returns the members' current addresses. The caller frees them with sw_strv_free. */
@@ -202,6 +221,8 @@ char **membership_addresses(void *arg);
  * valid until the next call.
  */
 size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap);
+/** Likewise, but without the node IDs, which take a search of all nodes. */
+size_t membership_list_unnamed(const struct manager *m, Pb__ManagerStatus *out, size_t cap);
 
 /* recovery.c */
 /**
@@ -269,6 +290,17 @@ extern const struct rpc_method metrics_methods[]; /* the handlers take a struct 
  */
 const struct sw_zone *time_zone_cache_get(void *arg, const char *name);
 void time_zone_cache_close(struct manager *m);
+
+/* outage.c */
+void outage_init(struct manager *m);
+/** A new leader has just committed an entry, so it refuses nothing. */
+void outage_begin_term(struct manager *m);
+void outage_close(struct manager *m);
+/** Whether this manager stores no entries, and agents should use another. Takes the manager. */
+bool outage_is_sidelined(void *arg);
+/** Implements rpc_server_options.divert. */
+struct rpc_channel *outage_divert_call(void *arg, const struct rpc_method *method,
+				       struct sw_error *ret_err);
 
 /* alerts.c */
 void alerts_init(struct manager *m);

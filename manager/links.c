@@ -233,7 +233,9 @@ struct member_link *links_find_leader(const struct manager *m, struct sw_error *
 
 	if (m->is_leader)
 		return NULL;
-	if (l == NULL)
+	if (l == NULL && m->outage.reason != NULL)
+		sw_fail(err, SW_EUNAVAIL, "the cluster has no leader: %s", m->outage.reason);
+	else if (l == NULL)
 		sw_fail(err, SW_EUNAVAIL,
 			"the cluster has no leader at the moment: too few "
 			"managers are reachable, or an election is under way; try again");

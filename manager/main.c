@@ -2,6 +2,7 @@
 #include "manager/manager.h"
 
 #include "base/blocking.h"
+#include "base/fs.h"
 #include "base/heap_trimmer.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -19,6 +20,7 @@ struct program {
 	uv_signal_t sigterm, sighup, sigint;
 	struct sw_stall_detector stall_detector;
 	struct sw_heap_trimmer heap_trimmer;
+	const char *socket_path;
 	bool stopping;
 };
 
@@ -63,11 +65,20 @@ static void main_on_sighup(uv_signal_t *s, int signum)
 		sw_info("identity reloaded");
 }
 
+/* Tells the agent why we exit. The file is next to the socket, since the disk may be the reason. */
+static void leave_last_words(const struct program *p, const struct sw_error *reason)
+{
+	SW_ALLOW_BLOCKING(); /* the process is about to exit */
+	sw_autofree char *path = sw_asprintf("%s.error", p->socket_path);
+
+	(void)!sw_write_file_nosync(path, reason->msg, strlen(reason->msg), 0600, NULL);
+}
+
 /* Exits without an orderly shutdown, because all important state is already on disk. */
 static void main_on_fatal(void *arg, const struct sw_error *reason)
 {
-	(void)arg;
 	sw_err("fatal error, exiting", SW_ERR(reason));
+	leave_last_words(arg, reason);
 	exit(1);
 }
 
@@ -147,7 +158,7 @@ int main(int argc, char **argv)
 	keyfile_init(disk_key_path);
 	manager_options.state_dir = state_dir;
 	manager_options.identity_dir = identity_dir;
-	manager_options.socket_path = socket_path;
+	manager_options.socket_path = program.socket_path = socket_path;
 	manager_options.listen_address = listen_address;
 	manager_options.advertise_address =
 		advertise_address != NULL ? advertise_address : listen_address;
@@ -156,6 +167,7 @@ int main(int argc, char **argv)
 	uv_loop_init(&program.loop);
 	if (manager_new(&program.loop, &manager_options, &program.manager, &err) != 0) {
 		sw_err("manager can't start", SW_ERR(&err));
+		leave_last_words(&program, &err);
 		return 1;
 	}
 	install_signal_handler(&program, &program.sigterm, SIGTERM, main_on_stop_signal);

@@ -372,6 +372,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		dispatcher_resend_reports(m->dispatcher);
 	membership_repeat_join_if_unrecorded(m);
 	if (is_leader) {
+		outage_begin_term(m);
 		maybe_bootstrap(m);
 		membership_reconcile(m);
 		schedule_pass_if_needed(m);
@@ -530,6 +531,7 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 			.arg = m},
 		.transport = {.send = links_send, .arg = m},
 		.seed = sw_rand_new_seed(),
+		.tolerates_damage = true,
 	};
 
 	int rc = recovery_run_if_scheduled(m, dir, err);
@@ -607,7 +609,7 @@ static void create_components(struct manager *m)
 	m->control = control_new(&control_env);
 	m->dispatcher = dispatcher_new(&dispatcher_env);
 	m->ca = ca_new(&ca_env);
-	m->webhooks = webhooks_new(m->loop, &m->refcount, m->store, &proposer);
+	m->webhooks = webhooks_new(m->loop, &m->refcount, m->store, &proposer, start_read_barrier);
 	m->issuer = issuer_new(&(struct issuer_env){
 		.loop = m->loop,
 		.refcount = &m->refcount,
@@ -685,6 +687,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	certificate_init(m);
 	recalls_init(m);
 	alerts_init(m);
+	outage_init(m);
 	create_components(m);
 	if ((rc = open_consensus(m, err)) != 0)
 		return rc;
@@ -717,6 +720,7 @@ static void manager_on_all_closed(struct sw_refcount *refcount)
 	forget_diverged_managers(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);
+	bulletins_free(m->outage.bulletins);
 	issuer_free(m->issuer);
 	cluster_metrics_fini(&m->cluster_metrics);
 	leader_free(m->leader);
@@ -777,6 +781,7 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 	hosts_cancel_probes(m);
 	recalls_close(m);
 	alerts_close(m);
+	outage_close(m);
 	webhooks_close(m->webhooks);
 	issuer_close(m->issuer);
 	rpc_server_close(m->server, SERVER_CLOSE_GRACE_MS, server_on_closed, m);

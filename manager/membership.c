@@ -11,12 +11,17 @@
  * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a
  * manager that has lost its state rejoins with a new Raft ID, so the member with the old ID becomes
  * an orphan.
+ *
+ * A member whose log is damaged or has gone back in time is rebuilt. The leader removes it when that is
+ * safe (consensus/health.c). The member keeps asking whether this has happened. Only then does it set
+ * its files aside and exit, to start again with a new Raft ID.
  */
 #include "manager/internal.h"
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "manager/raft_id.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
@@ -24,7 +29,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_DELAY_MS = 100 };
+enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_DELAY_MS = 100, LOST_RESTART_S = 120 };
 
 static const char *membership_failure_text(int rc)
 {
@@ -192,6 +197,13 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		forward_to_leader(m, s, msg);
 		return;
 	}
+	if (req->has_lost_log) {
+		Pb__RaftJoinReply reply = PB__RAFT_JOIN_REPLY__INIT;
+
+		reply.is_removed = member.raft_id == 0;
+		rpc_stream_reply(s, &reply.base);
+		return;
+	}
 	if (check_join(m, n, req, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
@@ -260,6 +272,21 @@ static void drop_join_channel(struct manager *m)
 	m->join_channel = NULL;
 }
 
+static bool has_lost_log(const struct manager *m)
+{
+	return fault_is_loss(consensus_own_fault(m->consensus));
+}
+
+static void start_anew(struct manager *m)
+{
+	struct sw_error err;
+
+	raft_id_retire_keeping_log(m->options.state_dir);
+	sw_fail(&err, SW_EREVOKED, "this manager starts again, to be rebuilt from the leader: %s",
+		manager_fault_cause(consensus_own_fault(m->consensus)));
+	manager_fatal(m, &err);
+}
+
 static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	struct manager *m = arg;
@@ -268,6 +295,11 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 	if (m->membership_shutting_down)
 		return;
 	drop_join_channel(m);
+	if (has_lost_log(m)) { /* membership_tick asks again */
+		if (reply != NULL && ((const Pb__RaftJoinReply *)reply)->is_removed)
+			start_anew(m);
+		return;
+	}
 	if (reply != NULL) {
 		/* If we rejoined with a new Raft ID, the old ID's log is no longer needed. */
 		raft_id_delete_retired_log(m->options.state_dir);
@@ -299,6 +331,7 @@ void membership_join(struct manager *m)
 	req.address = (char *)m->options.advertise_address;
 	req.raft_id = m->raft_id;
 	req.format_version = newest_supported_format;
+	req.has_lost_log = has_lost_log(m);
 	m->joining = true;
 	m->join_channel = rpc_channel_new(m->loop, &options);
 	rpc_call_unary(m->join_channel, &raft_methods[RAFT_JOIN], &req.base, JOIN_TIMEOUT_MS,
@@ -351,11 +384,29 @@ static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 	sw_timer_set(&m->removal_timer, sw_backoff_next(&m->removal_backoff, &m->rand));
 }
 
+static void report_rebuild(const struct manager *m)
+{
+	const struct store_object *n = store_get(m->store, PB__KIND__KIND_NODE, m->rebuilt_node_id);
+	sw_autofree char *detail = NULL;
+
+	if (n == NULL)
+		return;
+	detail = sw_asprintf("%s gets the cluster's state anew, because %s; its old files are kept "
+			     "in manager/" RAFT_KEPT_LOG_NAME,
+			     store_object_name(PB__KIND__KIND_NODE, n),
+			     manager_fault_cause(m->rebuilt_fault));
+	sw_trouble_note("has had to rebuild a manager", detail, SW_TROUBLE_INCIDENT_MS);
+}
+
 static void removal_on_raft_result(void *arg, int rc, uint64_t index)
 {
+	struct manager *m = arg;
 	struct sw_error err = {0};
 
 	(void)index;
+	if (rc == 0)
+		report_rebuild(m);
+	m->rebuilt_node_id = 0;
 	if (rc != 0)
 		sw_fail(&err, rc, "the member could not be removed: %s",
 			membership_failure_text(rc));
@@ -427,6 +478,62 @@ void membership_reconcile(struct manager *m)
 	}
 }
 
+/* ---- rebuilding ---- */
+
+/* Whether a node that is up has left the group to be rebuilt, or is joining it for another reason. */
+static bool is_anyone_joining(const struct manager *m)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *object;
+	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
+
+		if (n->raft_id != 0 && n->state == PB__NODE_STATE__NODE_READY &&
+		    !is_member(m, n->raft_id))
+			return true;
+	}
+	return false;
+}
+
+static void remove_lost_member(struct manager *m)
+{
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+
+	for (size_t i = 0; i < n_members && !m->removing_member; i++) {
+		if (!members[i].may_be_rebuilt || is_anyone_joining(m))
+			continue;
+		m->removing_member = true;
+		m->rebuilt_node_id = membership_node_id(m, members[i].raft_id);
+		m->rebuilt_fault = members[i].fault;
+		consensus_remove_member(m->consensus, members[i].raft_id, removal_on_raft_result,
+					m);
+	}
+}
+
+void membership_tick(struct manager *m)
+{
+	struct sw_error err;
+
+	if (m->is_leader) {
+		remove_lost_member(m);
+		return;
+	}
+	if (!has_lost_log(m))
+		return;
+	membership_join(m);
+	/*
+	 * An operator may have put the right files back, and the agent may know of other managers by
+	 * now. A manager that has announced an outage stays, or it would announce it again.
+	 */
+	if (++m->lost_s >= LOST_RESTART_S && m->outage.announced == NULL) {
+		sw_fail(&err, SW_ECORRUPT, "%s",
+			manager_fault_cause(consensus_own_fault(m->consensus)));
+		manager_fatal(m, &err);
+	}
+}
+
 /* ---- member queries ---- */
 
 char **membership_addresses(void *arg)
@@ -454,9 +561,8 @@ uint64_t membership_node_id(const struct manager *m, uint64_t raft_id)
 	return 0;
 }
 
-size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
+size_t membership_list_unnamed(const struct manager *m, Pb__ManagerStatus *out, size_t cap)
 {
-	struct manager *m = arg;
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
 	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	static char addresses[CLUSTER_MANAGERS_MAX][128];
@@ -465,10 +571,24 @@ size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 		pb__manager_status__init(&out[i]);
 		snprintf(addresses[i], sizeof addresses[i], "%s", members[i].address);
 		out[i].raft_id = members[i].raft_id;
-		out[i].node_id = membership_node_id(m, members[i].raft_id);
 		out[i].address = addresses[i];
 		out[i].leader = members[i].leader;
-		out[i].reachable = members[i].reachable || members[i].self;
+		out[i].reachable = (members[i].reachable || members[i].self) &&
+				   !fault_is_set(members[i].fault);
+		out[i].fault = members[i].fault;
+		out[i].is_joining = !members[i].voter;
 	}
 	return n_members < cap ? n_members : cap;
+}
+
+size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
+{
+	const struct manager *m = arg;
+	size_t n = membership_list_unnamed(m, out, cap);
+
+	for (size_t i = 0; i < n; i++)
+		out[i].node_id = out[i].raft_id == m->raft_id
+					 ? m->node_id
+					 : membership_node_id(m, out[i].raft_id);
+	return n;
 }

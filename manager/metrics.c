@@ -27,7 +27,8 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 							 : 0);
 	sw_metric_write_gauge(out, "swarm_raft_log_unwritable",
 			      "Whether writes to the Raft log are failing.",
-			      consensus_has_disk_error(m->consensus));
+			      consensus_has_disk_error(m->consensus) ||
+				      fault_is_set(consensus_own_fault(m->consensus)));
 	sw_histogram_write(&m->proposal_latency, out, "swarm_raft_transaction_latency_seconds",
 			   "Time from proposing a change to applying it.");
 }
@@ -45,7 +46,8 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 
 	for (size_t i = 0; i < n_members; i++) {
 		n_voters += members[i].voter;
-		n_reachable += members[i].voter && (members[i].self || members[i].reachable);
+		n_reachable += members[i].voter && (members[i].self || members[i].reachable) &&
+			       !fault_is_set(members[i].fault);
 		n_diverged += ordered_map_has(
 			&m->diverged_managers,
 			ordered_map_id_key(membership_node_id(m, members[i].raft_id)));
@@ -60,18 +62,33 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 	cluster_metrics_write(&m->cluster_metrics, m->store, out);
 }
 
+/* Returns NULL if the manager is healthy. The caller frees the result. */
+static char *explain_bad_health(const struct manager *m)
+{
+	Pb__ManagerFault fault = consensus_own_fault(m->consensus);
+
+	if (fault_is_set(fault))
+		return sw_asprintf("the manager cannot store changes (%s)",
+				   manager_fault_cause(fault));
+	if (consensus_has_disk_error(m->consensus))
+		return sw_strdup("the manager can't write its Raft log");
+	if (consensus_leader_id(m->consensus, NULL) == 0)
+		return sw_strdup("the manager does not know of a leader");
+	if (m->outage.reason != NULL)
+		return sw_asprintf("nothing can be changed: %s", m->outage.reason);
+	return NULL;
+}
+
 static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_METRICS_BYTES);
 	Pb__MetricsReply reply = PB__METRICS_REPLY__INIT;
 	const struct manager *m = arg;
+	sw_autofree char *unhealthy_reason = explain_bad_health(m);
 	struct sw_error err;
-	const char *leader_address;
 
-	if (consensus_has_disk_error(m->consensus))
-		reply.unhealthy_reason = (char *)"the manager can't write its Raft log";
-	else if (consensus_leader_id(m->consensus, &leader_address) == 0)
-		reply.unhealthy_reason = (char *)"the manager does not know of a leader";
+	if (unhealthy_reason != NULL)
+		reply.unhealthy_reason = unhealthy_reason;
 	if (!((const Pb__MetricsRequest *)msg)->health_only) {
 		write_own_metrics(m, &text);
 		if (m->is_leader)

@@ -21,13 +21,13 @@
 
 /*
  * Moves the Raft log out of the way if its ID has been retired, that is, if the file
- * raft-id.removed exists. That file is deleted last, so if we crash partway, the next start
+ * raft-id has the suffix. That file is deleted last, so if we crash partway, the next start
  * finishes the job.
  */
-static int move_retired_log_aside(const char *state_dir, struct sw_error *err)
+static int move_retired_log_aside(const char *state_dir, const char *suffix, struct sw_error *err)
 {
-	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
-	sw_autofree char *retired_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT "%s", state_dir, suffix);
+	sw_autofree char *retired_log_path = sw_asprintf(LOG_PATH_FMT "%s", state_dir, suffix);
 	sw_autofree char *log_path = sw_asprintf(LOG_PATH_FMT, state_dir);
 	int rc = 0;
 
@@ -53,8 +53,10 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
 	sw_autofree char *text = NULL;
-	int rc = move_retired_log_aside(state_dir, err);
+	int rc = move_retired_log_aside(state_dir, RETIRED_SUFFIX, err);
 
+	if (rc == 0)
+		rc = move_retired_log_aside(state_dir, RAFT_KEPT_SUFFIX, err);
 	if (rc != 0)
 		return rc;
 	if (sw_path_is_absent(path))
@@ -68,15 +70,25 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 	return 0;
 }
 
-void raft_id_retire(const char *state_dir)
+static void retire(const char *state_dir, const char *suffix)
 {
 	SW_ALLOW_BLOCKING(); /* the process is about to exit */
 	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
-	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT "%s", state_dir, suffix);
 	struct sw_error err;
 
 	if (sw_rename(path, retired_id_path, &err) != 0)
 		sw_warn("can't retire the Raft ID", SW_ERR(&err));
+}
+
+void raft_id_retire(const char *state_dir)
+{
+	retire(state_dir, RETIRED_SUFFIX);
+}
+
+void raft_id_retire_keeping_log(const char *state_dir)
+{
+	retire(state_dir, RAFT_KEPT_SUFFIX);
 }
 
 void raft_id_delete_retired_log(const char *state_dir)
@@ -85,6 +97,7 @@ void raft_id_delete_retired_log(const char *state_dir)
 	sw_autofree char *retired_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 
-	if (sw_remove_tree(retired_log_path, &err) != 0)
+	/* On a frozen file system, even deleting what does not exist would wait. */
+	if (sw_path_exists(retired_log_path) && sw_remove_tree(retired_log_path, &err) != 0)
 		sw_warn("can't delete the retired Raft log", SW_ERR(&err));
 }

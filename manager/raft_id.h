@@ -12,6 +12,9 @@
 
 #include <stdint.h>
 
+#define RAFT_KEPT_SUFFIX   ".lost"
+#define RAFT_KEPT_LOG_NAME "raft" RAFT_KEPT_SUFFIX
+
 /*
  * Reads the ID, or generates one. If the previous ID was retired, the old Raft log is first moved
  * to the directory "raft.removed".
@@ -19,5 +22,10 @@
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
 /* Marks the ID as retired, because the group has removed this manager. */
 void raft_id_retire(const char *state_dir);
+/*
+ * Likewise, for a manager that is rebuilt. Its log is moved to RAFT_KEPT_LOG_NAME, where it stays
+ * until the next such log replaces it.
+ */
+void raft_id_retire_keeping_log(const char *state_dir);
 /* Deletes the log of a retired ID. Call this after the manager has rejoined the group. */
 void raft_id_delete_retired_log(const char *state_dir);

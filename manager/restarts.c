@@ -29,7 +29,7 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 
 		req.n_other_managers += is_other_manager;
 		req.n_caught_up += is_other_manager && is_linked && members[i].reachable &&
-				   members[i].caught_up;
+				   members[i].caught_up && !fault_is_set(members[i].fault);
 	}
 	reason_to_wait = restart_turns_request(&m->restart_turns, &req, sw_mono_ms());
 	reply.granted = reason_to_wait == NULL;

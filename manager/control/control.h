@@ -44,6 +44,11 @@ struct control_env {
 };
 
 struct control *control_new(const struct control_env *env);
+/**
+ * Says why nothing can be committed, or "" once that is over. Meanwhile writes are refused with that
+ * reason, and the callers of those under way are told.
+ */
+void control_set_outage(struct control *c, const char *reason);
 /** Ends the log streams, which would otherwise delay closing the server. */
 void control_end_log_streams(struct control *c);
 /** Ends the streams of the Overview RPC, which would otherwise delay closing the server. */

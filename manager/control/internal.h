@@ -20,11 +20,13 @@ struct control {
 	struct sw_timer write_deadline_timer;
 	/* Writes that are waiting for the state to change, or for other writes to finish. */
 	struct sw_list waiting_writes;
-	size_t n_writes_in_flight;                /* writes that have been proposed to Raft */
-	const void *exclusive_write;              /* the write that must run alone (exclusive.c) */
-	struct sw_list watch_streams;             /* open Watch streams */
-	struct sw_list overview_streams;          /* open Overview streams */
-	struct sw_list log_readers;               /* list of struct log_reader */
+	struct sw_list proposed_writes;  /* those in flight whose callers have no answer yet */
+	char outage[400];                /* why nothing can be committed, or empty */
+	size_t n_writes_in_flight;       /* writes that have been proposed to Raft */
+	const void *exclusive_write;     /* the write that must run alone (exclusive.c) */
+	struct sw_list watch_streams;    /* open Watch streams */
+	struct sw_list overview_streams; /* open Overview streams */
+	struct sw_list log_readers;      /* list of struct log_reader */
 	struct sw_deferred deferred_logs_refresh; /* opens log streams when tasks or nodes change */
 	struct sw_timer logs_retry_timer;         /* reopens broken log streams */
 	struct sw_strmap agent_channels;          /* node ID -> struct agent_channel */

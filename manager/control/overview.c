@@ -109,6 +109,10 @@ static size_t reader_list_managers(const struct reader *r,
 		for (size_t k = 0;
 		     r->leader_reply != NULL && k < r->leader_reply->n_unreachable_ids; k++)
 			out[i].reachable &= r->leader_reply->unreachable_ids[k] != out[i].raft_id;
+		for (size_t k = 0;
+		     r->leader_reply != NULL && k < r->leader_reply->n_faulty_managers; k++)
+			if (r->leader_reply->faulty_managers[k]->raft_id == out[i].raft_id)
+				out[i].fault = r->leader_reply->faulty_managers[k]->fault;
 	}
 	return n;
 }
@@ -166,6 +170,9 @@ static int check_can_serve(struct control *c, struct sw_error *err)
 			       "this manager is already serving %d dashboards: close one, or ask "
 			       "another manager",
 			       READERS_MAX);
+	if (store_cluster(c->env.store) == NULL && *c->outage != 0)
+		return sw_fail(err, SW_EUNAVAIL, "the cluster's state is not available: %s",
+			       c->outage);
 	if (c->refcount.closing || store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "this manager is starting or stopping: try again");
 	return 0;

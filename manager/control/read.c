@@ -94,8 +94,12 @@ struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind ki
 	Pb__Cluster *cluster = (Pb__Cluster *)copy;
 
 	if (kind == PB__KIND__KIND_CLUSTER && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER)
-		for (size_t i = 0; i < cluster->n_webhooks; i++)
+		for (size_t i = 0; i < cluster->n_webhooks; i++) {
 			msg_set_str(&cluster->webhooks[i]->url, "(hidden)");
+			if (*cluster->webhooks[i]->body_template !=
+			    0) /* it may hold a pager's key */
+				msg_set_str(&cluster->webhooks[i]->body_template, "(hidden)");
+		}
 	return copy;
 }
 

@@ -6,6 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/str.h"
+#include "proto/manager_fault.h"
 
 /* The name of a manager, for messages. */
 static const char *manager_name(const struct control *c, const Pb__ManagerStatus *m)
@@ -24,14 +25,18 @@ static size_t find_lost_managers(const struct control *c,
 				 char *ret_names[CLUSTER_MANAGERS_MAX])
 {
 	size_t n = c->env.list_managers(c->env.arg, managers, CLUSTER_MANAGERS_MAX), n_lost = 0;
+	size_t n_reachable = 0;
 	bool has_leader = false;
 
 	for (size_t i = 0; i < n; i++) {
 		has_leader |= managers[i].leader;
-		if (!managers[i].reachable)
+		n_reachable += managers[i].reachable != 0;
+		/* This manager stays, even if it has a fault. */
+		if (!managers[i].reachable && !(fault_is_set(managers[i].fault) &&
+						managers[i].node_id == c->env.self_node_id))
 			ret_names[n_lost++] = (char *)manager_name(c, &managers[i]);
 	}
-	return has_leader || 2 * n_lost < n ? 0 : n_lost;
+	return has_leader || 2 * n_reachable > n ? 0 : n_lost;
 }
 
 /*
@@ -44,17 +49,23 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
 	char *lost_names[CLUSTER_MANAGERS_MAX];
 	uint64_t unreachable_ids[CLUSTER_MANAGERS_MAX];
+	Pb__ManagerStatus *faulty[CLUSTER_MANAGERS_MAX];
 	const struct control *c = arg;
 
 	(void)m;
+	r.lost_managers = lost_names;
+	r.n_lost_managers = find_lost_managers(c, managers, lost_names);
 	/* If the caller is another manager, also give it the IDs of all unreachable managers. */
 	r.unreachable_ids = unreachable_ids;
+	r.faulty_managers = faulty;
 	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, CLUSTER_MANAGERS_MAX);
-	     i < n; i++)
-		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
-			unreachable_ids[r.n_unreachable_ids++] = managers[i].raft_id;
-	r.lost_managers = lost_names;
-	r.n_lost_managers = find_lost_managers(arg, managers, lost_names);
+	     i < n; i++) {
+		if (managers[i].reachable || rpc_stream_peer(s)->role != RPC_ROLE_MANAGER)
+			continue;
+		unreachable_ids[r.n_unreachable_ids++] = managers[i].raft_id;
+		if (fault_is_set(managers[i].fault))
+			faulty[r.n_faulty_managers++] = &managers[i];
+	}
 	rpc_stream_reply(s, &r.base);
 }
 

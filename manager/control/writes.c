@@ -14,6 +14,8 @@
 #include "manager/store/events.h"
 #include "proto/msg.h"
 
+#include <stdio.h>
+
 enum {
 	MAX_ATTEMPTS = 20, /* how many times a write is attempted if it keeps conflicting */
 	DEADLINE_CHECK_INTERVAL_MS = 250, /* how often to check the waiting writes' deadlines */
@@ -27,7 +29,7 @@ enum {
 
 /* The state of one write, from its request to its reply. */
 struct write_op {
-	struct sw_list link; /* in control.waiting_writes while it waits */
+	struct sw_list link; /* in control.waiting_writes or control.proposed_writes */
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write_method *write_method;
@@ -84,6 +86,7 @@ static void op_on_proposal_result(void *arg, int rc, const struct sw_error *err)
 	struct write_op *op = arg;
 
 	op->in_flight = false;
+	sw_list_remove(&op->link);
 	op->control->n_writes_in_flight--;
 	release_exclusivity(op);
 	if (rc == SW_ECONFLICT && op->n_attempts < MAX_ATTEMPTS && op->stream != NULL) {
@@ -127,6 +130,12 @@ static void writes_on_deadline_timer(struct sw_timer *t)
 		sw_timer_set(t, DEADLINE_CHECK_INTERVAL_MS);
 }
 
+/* The code is one that clients don't retry. */
+static int fail_with_outage(const struct control *c, struct sw_error *err)
+{
+	return sw_fail(err, SW_EPRECOND, "the change was not made: %s", c->outage);
+}
+
 static void op_attempt(struct write_op *op)
 {
 	struct control *c = op->control;
@@ -135,7 +144,8 @@ static void op_attempt(struct write_op *op)
 	bool is_exclusive;
 	int rc;
 
-	if (c->exclusive_write != NULL && c->exclusive_write != op && !c->refcount.closing) {
+	if (c->exclusive_write != NULL && c->exclusive_write != op && !c->refcount.closing &&
+	    *c->outage == 0) {
 		sw_fail(&err, SW_EUNAVAIL, "another change must finish first");
 		op_wait(op, &err);
 		return;
@@ -151,6 +161,8 @@ static void op_attempt(struct write_op *op)
 		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
 		rc = http_check_tx(tx, &err) ?: store_tx_check_format_version(tx, &err);
+	if (*c->outage != 0 && (rc == SW_EUNAVAIL || (rc == 0 && !store_tx_is_empty(tx))))
+		rc = fail_with_outage(c, &err);
 	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);
 	if (is_exclusive)
 		c->exclusive_write = op;
@@ -166,6 +178,7 @@ static void op_attempt(struct write_op *op)
 		op_finish(op, rc != 0 ? &err : NULL);
 	} else {
 		op->in_flight = true;
+		sw_list_append(&c->proposed_writes, &op->link);
 		c->n_writes_in_flight++;
 		events_record_changes(tx, c->env.proposer.rand);
 		events_set_actor(tx, op->actor);
@@ -220,8 +233,32 @@ static void retry_waiting_writes(struct sw_deferred *deferred)
 		op_attempt(sw_list_entry(link, struct write_op, link));
 }
 
+void control_set_outage(struct control *c, const char *reason)
+{
+	struct sw_error err;
+
+	snprintf(c->outage, sizeof c->outage, "%s", reason);
+	if (*reason == 0)
+		return;
+	fail_with_outage(c, &err);
+	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
+		op_finish(sw_list_entry(link, struct write_op, link), &err);
+	/* After SW_EUNKNOWN a client would try again, and then hear that nothing was changed. */
+	sw_fail(&err, SW_ETIMEOUT, "the change is not stored yet, but may still take effect: %s",
+		reason);
+	for (struct sw_list *link; (link = sw_list_pop(&c->proposed_writes)) != NULL;) {
+		struct write_op *op = sw_list_entry(link, struct write_op, link);
+
+		if (op->stream == NULL)
+			continue;
+		rpc_stream_set_ops(op->stream, NULL, NULL);
+		rpc_stream_finish(take_ptr(&op->stream), &err);
+	}
+}
+
 void ctl_writes_init(struct control *c)
 {
+	sw_list_init(&c->proposed_writes);
 	sw_list_init(&c->waiting_writes);
 	sw_deferred_init(&c->deferred_write_retry, c->env.loop, &c->refcount, retry_waiting_writes);
 	sw_timer_init(&c->write_deadline_timer, c->env.loop, &c->refcount,

@@ -1,4 +1,4 @@
-/** Builds a webhook's next payload (docs/operate/monitoring.md). This module does no I/O. */
+/** Builds a webhook's next payload (docs/operate/webhooks.md). This module does no I/O. */
 #pragma once
 
 #include "manager/store/store.h"
@@ -17,6 +17,8 @@ enum {
  * hook->delivered_index.
  */
 char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_last_index);
+/** Builds a payload with one event, or returns NULL if the webhook does not select it. */
+char *payload_build_one(const Pb__Webhook *hook, const Pb__Event *e);
 /** Builds a payload with the one event "webhook.test". The caller frees it. */
 char *payload_build_test(int64_t now_ms);
 

@@ -1,12 +1,11 @@
 #include "manager/monitor/webhooks.h"
 
 #include "base/backoff.h"
-#include "base/blocking.h"
-#include "base/curl.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/monitor/payload.h"
+#include "manager/monitor/post.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
@@ -15,7 +14,7 @@
 enum {
 	BATCH_DELAY_MS = 2000, /* how long events are collected, to be sent together */
 	MAX_RETRY_DELAY_MS = 60000,
-	POST_TIMEOUT_S = 30,
+	PING_INTERVAL_MS = 60000,
 };
 
 /*
@@ -30,9 +29,9 @@ struct sender {
 	bool failing; /* the last post failed */
 	/* The members below describe the latest post. While `job` runs, its thread owns them. */
 	struct sw_job job;
-	char *url, *body;
-	uint64_t last_event_index; /* Raft index of the newest event in the post; 0 for a test */
-	struct sw_error err;       /* SW_EINVAL if the server would never accept this post */
+	struct post post;
+	bool is_test, is_ping;
+	uint64_t last_event_index; /* Raft index of the newest event in the post, or 0 */
 };
 
 struct webhooks {
@@ -40,6 +39,7 @@ struct webhooks {
 	struct sw_refcount *refcount;
 	struct store *store;
 	struct proposer proposer;
+	webhooks_barrier_fn *commit_barrier;
 	struct store_watcher watcher;
 	bool is_leader;
 	atomic_bool closing;
@@ -71,13 +71,22 @@ static void sender_reschedule(struct sender *s, uint64_t delay_ms)
 
 static void record_result(struct sender *s);
 
+static bool is_as_last_time(const struct sender *s, const Pb__Webhook *hook)
+{
+	return sw_streq(s->post.url, hook->url) && s->is_ping == (hook->is_ping != 0);
+}
+
 static void sender_go_on(struct sender *s)
 {
 	const Pb__Webhook *hook = sender_webhook(s);
-	bool must_back_off = s->failing && hook != NULL && !hook->is_testing;
+	bool may_pause = hook != NULL && !hook->is_testing;
 
-	sender_reschedule(s, must_back_off ? sw_backoff_next(&s->backoff, s->owner->proposer.rand)
-					   : BATCH_DELAY_MS);
+	if (may_pause && s->failing)
+		sender_reschedule(s, sw_backoff_next(&s->backoff, s->owner->proposer.rand));
+	else if (may_pause && s->is_ping && is_as_last_time(s, hook))
+		sender_reschedule(s, PING_INTERVAL_MS);
+	else
+		sender_reschedule(s, BATCH_DELAY_MS);
 }
 
 static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
@@ -92,17 +101,15 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 /* Of a series of failures only the first is recorded, so that retries cost no Raft entries. */
 static void apply_result(const struct sender *s, const Pb__Cluster *c, Pb__Webhook *hook)
 {
-	bool is_test = s->last_event_index == 0;
-
-	if (is_test)
+	if (s->is_test)
 		hook->is_testing = false;
 	if (!s->failing && hook->delivered_index < s->last_event_index)
 		hook->delivered_index = s->last_event_index;
-	if (s->err.code == 0)
+	if (s->post.err.code == 0)
 		msg_set_str(&hook->error, "");
-	else if ((is_test || *hook->error == 0) &&
+	else if ((s->is_test || *hook->error == 0) &&
 		 format_version_of_cluster(c) >= FORMAT_VERSION(0, 3))
-		msg_set_str(&hook->error, s->err.msg);
+		msg_set_str(&hook->error, s->post.err.msg);
 }
 
 /*
@@ -118,7 +125,7 @@ static void record_result(struct sender *s)
 	struct store_tx *tx;
 	size_t position;
 
-	if (!may_deliver(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks) {
+	if (!may_deliver(w) || (position = cluster_find_webhook(c, s->post.url)) == c->n_webhooks) {
 		sender_reschedule(s, BATCH_DELAY_MS);
 		return;
 	}
@@ -127,10 +134,10 @@ static void record_result(struct sender *s)
 	hook = ((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id))
 		       ->webhooks[position];
 	apply_result(s, c, hook);
-	if (s->err.code != 0 && hook->delivered_index != old->delivered_index) {
+	if (s->post.err.code != 0 && hook->delivered_index != old->delivered_index) {
 		sw_autofree char *number = sw_asprintf("%zu", position + 1);
 		sw_autofree char *message =
-			sw_asprintf("a batch of events was not delivered: %s", s->err.msg);
+			sw_asprintf("a batch of events was not delivered: %s", s->post.err.msg);
 
 		events_add(tx, w->proposer.rand,
 			   &(struct event){PAYLOAD_WEBHOOK_KIND, "skip", 0, number, message});
@@ -144,79 +151,67 @@ static void record_result(struct sender *s)
 
 /* ---- posting ---- */
 
-static size_t discard_response(char *p, size_t size, size_t n, void *arg)
-{
-	(void)p, (void)arg;
-	return size * n;
-}
-
 static void send_post_in_thread(struct sw_job *j)
 {
-	SW_WARN_IF_ON_LOOP_THREAD();
 	struct sender *s = container_of(j, struct sender, job);
-	char message[CURL_ERROR_SIZE] = "";
-	struct curl_slist *headers;
-	const struct curl_lib *lib;
-	long status = 0;
-	CURLcode rc;
-	CURL *handle;
 
-	if (sw_curl_open(&lib, &handle, &s->err) != 0)
-		return;
-	headers = lib->slist_append(NULL, "Content-Type: application/json");
-	sw_curl_prepare(lib, handle, s->url, message, &s->owner->closing);
-	lib->easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 0L); /* a redirect would drop the body */
-	lib->easy_setopt(handle, CURLOPT_TIMEOUT, (long)POST_TIMEOUT_S);
-	lib->easy_setopt(handle, CURLOPT_HTTPHEADER, headers);
-	lib->easy_setopt(handle, CURLOPT_POSTFIELDS, s->body);
-	lib->easy_setopt(handle, CURLOPT_WRITEFUNCTION, discard_response);
-	rc = lib->easy_perform(handle);
-	lib->easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);
-	if (rc != CURLE_OK)
-		sw_fail(&s->err, SW_EUNAVAIL, "%s",
-			message[0] != 0 ? message : lib->easy_strerror(rc));
-	else if (status / 100 != 2)
-		sw_fail(&s->err,
-			status == 400 || status == 413 || status == 422 ? SW_EINVAL : SW_EUNAVAIL,
-			"the server answered with status %ld", status);
-	lib->easy_cleanup(handle);
-	lib->slist_free_all(headers);
+	post_send(&s->post, &s->owner->closing);
 }
 
 static void post_on_done(struct sw_job *j)
 {
 	struct sender *s = container_of(j, struct sender, job);
 
-	free(take_ptr(&s->body));
-	s->failing = s->err.code != 0 && s->err.code != SW_EINVAL;
+	free(take_ptr(&s->post.body));
+	s->failing = s->post.err.code != 0 && s->post.err.code != SW_EINVAL;
 	if (s->failing) /* The URL is not logged, because it may contain a secret token. */
 		sw_warn("webhook failed, retrying", SW_INT("webhook", s - s->owner->senders + 1),
-			SW_ERR(&s->err));
+			SW_ERR(&s->post.err));
 	else
 		sw_backoff_reset(&s->backoff);
 	record_result(s);
+}
+
+static void start_post(struct sender *s)
+{
+	sw_job_start_on_own_thread(&s->job, s->owner->loop, s->owner->refcount, send_post_in_thread,
+				   post_on_done);
+}
+
+static void ping_on_committed(void *arg, int rc)
+{
+	struct sender *s = arg;
+
+	if (rc == 0 && may_deliver(s->owner))
+		start_post(s);
+	else
+		sender_reschedule(s, BATCH_DELAY_MS);
 }
 
 static void sender_on_timer(struct sw_timer *t)
 {
 	struct sender *s = container_of(t, struct sender, timer);
 	const Pb__Webhook *hook = sender_webhook(s);
+	const struct webhooks *w = s->owner;
+	char *body = NULL;
 
 	s->last_event_index = 0;
-	if (hook != NULL && hook->is_testing)
-		s->body = payload_build_test(s->owner->proposer.wall_ms(s->owner->proposer.arg));
-	else if (hook != NULL)
-		s->body = payload_build_next(s->owner->store, hook, &s->last_event_index);
-	if (s->body == NULL) {
+	s->is_ping = hook != NULL && hook->is_ping;
+	s->is_test = hook != NULL && hook->is_testing;
+	if (s->is_test && !s->is_ping)
+		body = payload_build_test(w->proposer.wall_ms(w->proposer.arg));
+	else if (hook != NULL && !s->is_ping)
+		body = payload_build_next(w->store, hook, &s->last_event_index);
+	if (body == NULL && !s->is_ping) {
 		s->failing = false;
 		return;
 	}
-	free(s->url);
-	s->url = sw_strdup(hook->url);
-	s->err = (struct sw_error){0};
+	post_prepare(&s->post, hook, body);
 	s->busy = true;
-	sw_job_start_on_own_thread(&s->job, s->owner->loop, s->owner->refcount, send_post_in_thread,
-				   post_on_done);
+	if (s->is_ping) /* a ping vouches for the cluster, so it must follow a commit */
+		w->commit_barrier(w->proposer.arg, ping_on_committed, s);
+	else
+		start_post(s);
 }
 
 /* ---- lifecycle ---- */
@@ -231,7 +226,8 @@ static void wake_senders(void *arg)
 		if (hook == NULL || s->busy)
 			continue;
 		/* A different URL means a different webhook, so the backoff starts over. */
-		if (s->failing && !sw_streq(s->url, hook->url)) {
+		if ((s->failing || s->is_ping) && !is_as_last_time(s, hook)) {
+			s->is_ping = false;
 			s->failing = false;
 			sw_backoff_reset(&s->backoff);
 			sw_timer_stop(&s->timer);
@@ -252,7 +248,7 @@ static void webhooks_on_change(void *arg, const struct store_change *c, uint64_t
 }
 
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,
-			      const struct proposer *proposer)
+			      const struct proposer *proposer, webhooks_barrier_fn *commit_barrier)
 {
 	struct webhooks *w = sw_new(struct webhooks);
 
@@ -260,6 +256,7 @@ struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, str
 	w->refcount = refcount;
 	w->store = store;
 	w->proposer = *proposer;
+	w->commit_barrier = commit_barrier;
 	for (struct sender *s = w->senders; s < w->senders + CLUSTER_WEBHOOKS_MAX; s++) {
 		s->owner = w;
 		s->backoff = (struct sw_backoff){.first_ms = BATCH_DELAY_MS,
@@ -298,6 +295,6 @@ void webhooks_close(struct webhooks *w)
 void webhooks_free(struct webhooks *w)
 {
 	for (size_t i = 0; i < CLUSTER_WEBHOOKS_MAX; i++)
-		free(w->senders[i].url);
+		post_fini(&w->senders[i].post);
 	free(w);
 }

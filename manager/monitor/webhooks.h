@@ -3,7 +3,7 @@
  *
  * Each webhook's progress is recorded in the store, so a new leader loses no events, though it may
  * repeat some. Each webhook has at most one POST request in flight, and a failing webhook does not
- * delay the others.
+ * delay the others. A webhook that is a "ping" gets no events, but a GET request every minute.
  */
 #pragma once
 
@@ -12,12 +12,15 @@
 
 struct webhooks;
 
+/** Commits an empty entry, and then calls `cb`. `arg` is the proposer's. */
+typedef void webhooks_barrier_fn(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
+
 /**
  * The caller owns `refcount`. The new object keeps the count above zero until webhooks_close has
  * been called and the last request has finished.
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,
-			      const struct proposer *proposer);
+			      const struct proposer *proposer, webhooks_barrier_fn *commit_barrier);
 void webhooks_set_is_leader(struct webhooks *w, bool is_leader);
 /** The number of webhooks whose last request failed. */
 unsigned webhooks_count_failing(const struct webhooks *w);

@@ -46,19 +46,26 @@ static void add_event(struct round *r, const char *action, const Pb__Problem *p,
 	r->n_events++;
 }
 
-static void announce(struct round *r, const char *action, Pb__Alert *alert, const Pb__Problem *p)
+char *alert_message(const Pb__Problem *p)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(16 * TEXT_BYTES_MAX);
+
+	for (size_t i = 0; i < p->n_details; i++)
+		sw_buf_addf(&text, "%s%s", i > 0 ? " " : "", p->details[i]);
+	if (*p->command != 0)
+		sw_buf_addf(&text, "%sNext step: %s", text.len > 0 ? " " : "", p->command);
+	return sw_strdup(sw_buf_str(&text));
+}
+
+static void announce(struct round *r, const char *action, Pb__Alert *alert, const Pb__Problem *p)
+{
+	sw_autofree char *text = alert_message(p);
 
 	msg_cleanup(&alert->problem);
 	alert->problem = msg_clone(&p->base);
 	alert->from_leader = p->kind == PB__PROBLEM_KIND__PROBLEM_QUORUM &&
 			     sw_streq(p->name, PROBLEM_LEADER_NAME);
-	for (size_t i = 0; i < p->n_details; i++)
-		sw_buf_addf(&text, "%s%s", i > 0 ? " " : "", p->details[i]);
-	if (*p->command != 0)
-		sw_buf_addf(&text, "%sNext step: %s", text.len > 0 ? " " : "", p->command);
-	add_event(r, action, p, sw_buf_str(&text), NULL);
+	add_event(r, action, p, text, NULL);
 }
 
 /*

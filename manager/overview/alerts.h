@@ -28,3 +28,5 @@ struct alert_candidates {
 void alerts_update(struct alert_candidates *c, const Pb__OverviewReply *reply, uint64_t now_ms,
 		   struct store_tx *tx, struct sw_rand *rand);
 void alert_candidates_clear(struct alert_candidates *c);
+/** Returns the problem's details and next step as an event's message. The caller frees it. */
+char *alert_message(const Pb__Problem *p);

@@ -135,6 +135,12 @@ uint64_t problem_key(const char *topic, const char *subject);
 /** Returns the command that explains the node. The caller frees it. */
 char *problem_explain_node_command(const struct reply_builder *b, const Pb__Node *n);
 
+/* managers.c */
+/** Call this before any other problem is added. */
+void reply_builder_add_managers(struct reply_builder *b);
+/** Call this last. If nothing can be committed, the headline then says so. */
+void reply_builder_lead_with_outage(struct reply_builder *b);
+
 /* troubles.c */
 void reply_builder_add_troubles(struct reply_builder *b);
 /* moves.c */

@@ -381,55 +381,6 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 		problem_add_lost_tasks(problem, &o->tally, n->id);
 }
 
-/* ---- managers ---- */
-
-static const char *manager_name(const struct reply_builder *b, const Pb__ManagerStatus *m)
-{
-	const Pb__Node *n = store_node(b->overview->store, m->node_id);
-
-	return n != NULL && n->description != NULL ? n->description->hostname : m->address;
-}
-
-static void add_quorum_problem(struct reply_builder *b)
-{
-	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
-	size_t n_managers = b->context->n_managers, n_unreachable = 0;
-	const char *leader_name = NULL;
-	Pb__Problem *problem;
-
-	for (size_t i = 0; i < n_managers; i++) {
-		const Pb__ManagerStatus *m = &b->context->managers[i];
-
-		if (m->leader)
-			leader_name = manager_name(b, m);
-		else if (!m->reachable)
-			sw_buf_addf(&names, "%s%s", n_unreachable++ > 0 ? ", " : "",
-				    manager_name(b, m));
-	}
-	b->reply->has_leader = leader_name != NULL;
-	b->reply->quorum =
-		sw_asprintf("%zu manager%s, %s%s", n_managers, n_managers == 1 ? "" : "s",
-			    leader_name != NULL ? "led by " : "no leader", leader_name ?: "");
-	if (leader_name != NULL && n_unreachable == 0)
-		return;
-	problem = problem_insert(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
-				 leader_name == NULL
-					 ? sw_strdup("No leader: nothing can be changed now")
-					 : sw_asprintf("%zu of %zu managers %s unreachable",
-						       n_unreachable, n_managers,
-						       n_unreachable == 1 ? "is" : "are"));
-	if (n_unreachable > 0)
-		problem_add_detail(problem, "No answer from %s.", sw_buf_str(&names));
-	if (leader_name == NULL)
-		problem_add_detail(
-			problem, "Tasks keep running. Start the missing managers; if they are lost "
-				 "for good, see \"swarmctl cluster recover --help\".");
-	else if (2 * (n_managers - n_unreachable - 1) <= n_managers) /* a bare majority */
-		problem_add_detail(problem, "If one more fails, the cluster will lose quorum.");
-	if (leader_name != NULL)
-		problem->command = sw_strdup("swarmctl node ls");
-}
-
 /* ---- the summary ---- */
 
 static char *format_headline(uint32_t n_problems)
@@ -520,7 +471,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	Pb__OverviewReply *r = b->reply;
 
 	r->problems = sw_new_n(Pb__Problem *, max_problems(b) + 1);
-	add_quorum_problem(b);
+	reply_builder_add_managers(b);
 	add_node_problem(b, node_is_unexpectedly_down, "is down", "are down");
 	add_node_problem(b, node_has_problem, "cannot run tasks", "cannot run tasks");
 	add_node_problem(b, node_has_network_error, "cannot set up its network",
@@ -550,4 +501,5 @@ void reply_builder_add_problems(struct reply_builder *b)
 	add_disks_to_summary(b->overview->store, r);
 	r->headline = r->total_problems > 0 ? format_headline(r->total_problems)
 					    : take_ptr(&task_summary);
+	reply_builder_lead_with_outage(b);
 }

@@ -236,6 +236,14 @@ bool consensus_has_disk_error(const struct consensus *c)
 	return c->has_disk_error;
 }
 
+Pb__ManagerFault consensus_own_fault(const struct consensus *c)
+{
+	for (size_t i = 0; i < c->n_members; i++)
+		if (c->members[i].self)
+			return c->members[i].fault;
+	return PB__MANAGER_FAULT__MANAGER_OK;
+}
+
 void mock_raft_break_disk(char *args)
 {
 	raft.has_disk_error = true;
@@ -246,7 +254,8 @@ void mock_raft_break_disk(char *args)
 /*
  * Replaces the members. Each word of `args` is "ID[,leader][,lost][,behind][,standby][,moved]". A
  * member is "lost" if it is unreachable, and "behind" if its log is out of date. A "standby" does
- * not vote, and a "moved" member has a new address.
+ * not vote, and a "moved" member has a new address. A word may also have ",rebuild" if the member may be
+ * rebuilt, and end with "=NUMBER", which is a ManagerFault.
  */
 void mock_raft_set_members(char *args)
 {
@@ -259,6 +268,9 @@ void mock_raft_set_members(char *args)
 		m->leader = strstr(word, "leader") != NULL;
 		m->voter = strstr(word, "standby") == NULL;
 		m->reachable = strstr(word, "lost") == NULL;
+		m->answers_probes = m->reachable && !m->self;
+		m->may_be_rebuilt = strstr(word, "rebuild") != NULL;
+		m->fault = (Pb__ManagerFault)atoi((strchr(word, '=') ?: "=0") + 1);
 		m->caught_up = strstr(word, "behind") == NULL;
 		snprintf(m->address, sizeof m->address, "m%" PRIu64 ":%d", m->raft_id,
 			 strstr(word, "moved") != NULL ? 2 : 1);

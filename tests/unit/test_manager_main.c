@@ -10,9 +10,17 @@
  *   removed       the manager reports a fatal error
  *   interrupted   reloading fails, and the process gets SIGINT instead of SIGTERM
  */
+#include "base/fs.h"
 #include "tests/unit/daemon_fixture.h"
 
-#define main daemon_main
+static int print_file(const char *path, const char *text, ...)
+{
+	print_setting(path, text);
+	return 0;
+}
+
+#define sw_write_file_nosync print_file
+#define main                 daemon_main
 #include "manager/main.c"
 #undef main
 

@@ -51,6 +51,9 @@ static struct {
 	bool hide_changes;         /* true while a command edits the store directly */
 	char *ignored_unlink_path; /* the next unlink of this file has no effect */
 	long http_status;          /* returned for webhook requests; 0 means no connection */
+	const char *http_answer;
+	curl_write_callback on_answer;
+	void *on_answer_arg;
 } fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
 
 /* ---- results ---- */
@@ -242,6 +245,10 @@ static CURLcode fake_setopt(CURL *h, CURLoption option, ...)
 	va_start(ap, option);
 	if (option == CURLOPT_POSTFIELDS)
 		mock_print("body: %s", va_arg(ap, char *));
+	else if (option == CURLOPT_WRITEFUNCTION)
+		fixture.on_answer = va_arg(ap, curl_write_callback);
+	else if (option == CURLOPT_WRITEDATA)
+		fixture.on_answer_arg = va_arg(ap, void *);
 	else if (option == CURLOPT_HTTPHEADER)
 		mock_print("%s", va_arg(ap, struct curl_slist *)->data);
 	else if (option == CURLOPT_TIMEOUT || option == CURLOPT_FOLLOWLOCATION)
@@ -263,6 +270,8 @@ static CURLcode fake_getinfo(CURL *h, CURLINFO info, ...)
 
 static CURLcode fake_perform(CURL *h)
 {
+	for (const char *p = fixture.http_answer; !sw_is_empty(p); p++)
+		fixture.on_answer(&(char){*p == '~' ? '\n' : *p}, 1, 1, fixture.on_answer_arg);
 	return fixture.http_status != 0 ? CURLE_OK : CURLE_COULDNT_CONNECT;
 }
 
@@ -299,8 +308,10 @@ void sw_curl_prepare(const struct curl_lib *lib, CURL *h, const char *url,
 
 static void do_answer_webhook(char *args)
 {
-	fixture.http_status = atol(args);
+	fixture.http_status = atol(transcript_next_word(&args));
+	fixture.http_answer = args;
 	assert_true(mock_loop_run_job());
+	fixture.http_answer = NULL;
 }
 
 /* ---- the cluster's state ---- */
@@ -642,7 +653,8 @@ static const struct transcript_command commands[] = {
 	{"reload", do_reload},
 	{"wait", mock_loop_advance_time},         /* MS */
 	{"refuse", mock_loop_refuse_connections}, /* refuses the pending TCP connections */
-	{"respond", do_answer_webhook}, /* STATUS: answers a webhook; 0 means no connection */
+	/* STATUS [TEXT]: answers a webhook; 0 means no connection, and "~" a line break */
+	{"respond", do_answer_webhook},
 
 	{"add", do_add},             /* KIND ID FIELDS */
 	{"edit", do_edit},           /* KIND ID FIELDS */

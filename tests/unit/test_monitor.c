@@ -181,7 +181,7 @@ static size_t deliver(Pb__Webhook *webhook)
 	j = json_loads(body, 0, NULL);
 	webhook->delivered_index = index;
 	sw_buf_reset(&output);
-	sw_buf_add_str(&output, json_string_value(json_object_get(j, "content")));
+	sw_buf_add_str(&output, json_string_value(json_object_get(j, "text")));
 	return json_array_size(json_object_get(j, "events"));
 }
 
@@ -267,6 +267,39 @@ static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 	assert_int_equal(deliver(&webhook), 70);
 }
 
+#define ZWSP "\xe2\x80\x8b"
+
+static void what_a_program_prints_is_no_markup_in_chat(void **state)
+{
+	static const char *const rows[][3] = {
+		/* the message, for Slack, for Discord */
+		{"<!channel> &", "&lt;!channel&gt; &amp;", "\\<!channel> &"},
+		{"@here web@sha256:1", "@" ZWSP "here web@sha256:1", "@" ZWSP "here web@sha256:1"},
+		{"<http://x.test|go>", "&lt;http://x.test|go&gt;", "\\<http://x.test\\|go>"},
+		{"[go](x)", "[go]" ZWSP "(x)", "\\[go]" ZWSP "(x)"},
+		{"`a`\n*b*", "`a` *b*", "\\`a\\` \\*b\\*"},
+	};
+	Pb__Webhook webhook = PB__WEBHOOK__INIT;
+	Pb__Event e = PB__EVENT__INIT;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		e.message = (char *)rows[i][0];
+		sw_autofree char *body = payload_build_one(&webhook, &e);
+		sw_autofree char *slack = sw_asprintf("  : %s\n", rows[i][1]);
+		sw_autofree char *discord = sw_asprintf("  : %s\n", rows[i][2]);
+		sw_autojson json_t *j = json_loads(body, 0, NULL);
+		const json_t *event = json_array_get(json_object_get(j, "events"), 0);
+
+		assert_string_equal(json_string_value(json_object_get(j, "text")), slack);
+		assert_string_equal(json_string_value(json_object_get(j, "content")), discord);
+		assert_string_equal(json_string_value(json_object_get(event, "message")),
+				    e.message);
+		assert_non_null(
+			strstr(body, "\"mrkdwn\":false,\"allowed_mentions\":{\"parse\":[]}"));
+	}
+}
+
 static void misspelled_event_names_are_refused(void **state)
 {
 	static const char *const invalid_names[] = {"", "nodes", "node.", "task.failed",
@@ -293,6 +326,7 @@ int main(void)
 		TEST(a_delivery_is_split_after_a_hundred_events),
 		TEST(a_summary_ends_before_the_first_line_that_does_not_fit),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),
+		TEST(what_a_program_prints_is_no_markup_in_chat),
 		TEST(misspelled_event_names_are_refused),
 	};
 

@@ -391,7 +391,7 @@ static void problems_are_sorted_by_urgency(void **state)
 	fixture.managers[0].leader = false;
 	assert_string_equal(
 		problems_text(),
-		"web has no suitable node for 1 task; No leader: nothing can be changed now");
+		"No leader: nothing can be changed now; web has no suitable node for 1 task");
 }
 
 static void healthy_nodes_are_folded(void **state)
