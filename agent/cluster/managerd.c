@@ -37,13 +37,13 @@ enum {
 	STOP_TIMEOUT_MS = 5000
 };
 
-#define CANNOT_START "cannot start its manager"
-
 struct managerd {
 	struct managerd_env env;
 	pid_t pid; /* 0 if the manager is not running */
 	int pidfd;
 	int exit_status; /* the last exit status, as a shell would report it; -1 if unknown */
+	unsigned n_exits;
+	struct sw_error failure;
 	uv_poll_t exit_poll;
 	bool should_run;
 	bool stopping; /* the process was told to stop; no new one starts until it has exited */
@@ -120,6 +120,22 @@ static void report_crash(int exit_status)
 		sw_trouble_note("has had a crash of its manager", detail, SW_TROUBLE_INCIDENT_MS);
 }
 
+/* A manager leaves the reason for its exit next to its socket. It is not trusted with root's rights. */
+static void record_exit(struct managerd *m)
+{
+	static const char name[] = "manager/manager.sock.error";
+	sw_autoclose int dir_fd = open(m->env.run_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	sw_autofree char *reason =
+		sw_read_regular_file(dir_fd, name, SW_FOLLOW_NO_SYMLINKS, sizeof m->failure.msg);
+
+	unlinkat(dir_fd, name, 0);
+	m->n_exits++;
+	if (sw_is_empty(reason))
+		sw_fail(&m->failure, SW_EUNAVAIL, "it exited with status %d", m->exit_status);
+	else
+		sw_fail(&m->failure, SW_EUNAVAIL, "it exited: %s", reason);
+}
+
 static void managerd_on_wiped(struct sw_job *j);
 
 /*
@@ -156,6 +172,7 @@ static void handle_exit(struct managerd *m)
 		 */
 		sw_warn("manager exited and will be restarted", SW_INT("status", m->exit_status));
 		report_crash(m->exit_status);
+		record_exit(m);
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 	}
 	m->stopping = false;
@@ -317,13 +334,17 @@ static int make_dirs(struct managerd *m, struct sw_error *err)
 	const struct managerd_env *env = &m->env;
 	sw_autofree char *sock_dir = sw_asprintf("%s/manager", env->run_dir);
 	sw_autofree char *link_path = sw_asprintf("%s/manager.sock", env->run_dir);
-	int rc = sw_mkdir_p_durable(env->manager_dir, 0700, err);
+	struct stat st;
+	/* A restart must write nothing to the state's disk, which may hang. */
+	bool is_ready =
+		stat(env->manager_dir, &st) == 0 && st.st_uid == env->uid && st.st_gid == env->gid;
+	int rc = is_ready ? 0 : sw_mkdir_p_durable(env->manager_dir, 0700, err);
 
 	if (rc == 0)
 		rc = sw_mkdir_p(sock_dir, 0750, err);
 	if (rc != 0)
 		return rc;
-	if (chown(env->manager_dir, env->uid, env->gid) < 0 ||
+	if ((!is_ready && chown(env->manager_dir, env->uid, env->gid) < 0) ||
 	    chown(sock_dir, env->uid, env->gid) < 0)
 		return sw_fail_sys(err, errno, "failed to change the owner of %s to %s",
 				   env->manager_dir, env->user);
@@ -392,8 +413,7 @@ static void ensure_running(struct managerd *m)
 			managerd_mark_outdated(m);
 		return;
 	}
-	if (make_dirs(m, &err) != 0) {
-		sw_trouble_set(CANNOT_START, err.msg);
+	if (make_dirs(m, &m->failure) != 0) {
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
@@ -405,12 +425,10 @@ static void ensure_running(struct managerd *m)
 	sw_strv_free(argv);
 	m->started_at_ms = sw_mono_ms();
 	if (pid < 0 || !watch_process(m, pid)) {
-		sw_fail_sys(&err, errno, "%s", m->env.program);
-		sw_trouble_set(CANNOT_START, err.msg);
+		sw_fail_sys(&m->failure, errno, "can't start %s", m->env.program);
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
-	sw_trouble_set(CANNOT_START, NULL);
 	unlink(marker_path);
 	snprintf(pid_text, sizeof pid_text, "%d\n", (int)pid);
 	if (sw_write_file_nosync(pid_file, pid_text, strlen(pid_text), 0644, &err) != 0)
@@ -450,9 +468,20 @@ void managerd_restart(struct managerd *m)
 	sw_timer_set(&m->timer, STOP_TIMEOUT_MS);
 }
 
+void managerd_kill(struct managerd *m)
+{
+	managerd_restart(m);
+	if (m->pid != 0)
+		kill(m->pid, SIGKILL);
+}
+
+struct managerd_process managerd_get_process(const struct managerd *m)
+{
+	return (struct managerd_process){m->should_run, m->pid, m->n_exits, m->failure.msg};
+}
+
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
-	sw_trouble_set(CANNOT_START, NULL);
 	m->should_run = false;
 	m->wipe_requested = wipe;
 	m->on_stopped = cb;

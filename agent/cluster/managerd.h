@@ -51,6 +51,18 @@ void managerd_restart(struct managerd *m);
  * afterward. If the manager was not running, `cb` may be called before this function returns.
  */
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
+/** Like managerd_restart, for a manager that would not react to a request to stop. */
+void managerd_kill(struct managerd *m);
+
+struct managerd_process {
+	bool is_wanted;   /* as managerd_is_started */
+	pid_t pid;        /* 0 if none is running */
+	unsigned n_exits; /* those that the agent did not ask for */
+	const char
+		*failure; /* why the last one exited or could not start, or ""; changes in place */
+};
+
+struct managerd_process managerd_get_process(const struct managerd *m);
 /** Makes the manager reload the node's certificate and key. */
 void managerd_reload(struct managerd *m);
 /** Whether managerd_start has been called, with no call to managerd_stop since then. */

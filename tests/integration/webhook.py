@@ -1,6 +1,7 @@
 """Receives webhooks: webhook.py PORT DIR
 
 The JSON body of each POST to /NAME is appended to DIR/NAME. If that file does not exist, the response is a 503.
+A GET counts as a post of the word "ping".
 """
 import http.server
 import pathlib
@@ -9,10 +10,15 @@ import sys
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.record(b"ping", True)
+
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.record(self.rfile.read(int(self.headers["Content-Length"])), self.headers["Content-Type"] == "application/json")
+
+    def record(self, body, is_valid):
         path = pathlib.Path(sys.argv[2] + self.path)
-        is_accepted = path.exists() and self.headers["Content-Type"] == "application/json"
+        is_accepted = path.exists() and is_valid
         if is_accepted:
             with path.open("ab") as file:
                 file.write(body + b"\n")

@@ -4,7 +4,7 @@
  * acts as the manager. To "wipe" a manager is to delete its state. A manager is "outdated" if it
  * must be restarted to complete an upgrade.
  */
-#include "agent/cluster/managerd.h"
+#include "agent/cluster/manager_check.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/loop.h"
@@ -258,6 +258,7 @@ static void a_manager_that_exits_is_restarted_with_a_backoff(void **state)
 	run_until_start_count(f, 3);
 	/* The delays are 200 and 400 ms, minus at most 25% jitter. */
 	assert_true(sw_mono_ms() - start_ms >= 150 + 300);
+	assert_string_equal(managerd_get_process(f->managerd).failure, "it exited with status 1");
 }
 
 static void starting_waits_until_the_previous_manager_has_stopped(void **state)
@@ -656,9 +657,32 @@ static void a_start_is_retried_if_the_program_is_missing(void **state)
 	run_until_start_count(f, 1);
 }
 
+static void a_slow_manager_is_not_taken_for_a_sick_one(void **state)
+{
+	static const struct {
+		struct manager_symptoms symptoms;
+		enum manager_ailment ailment;
+	} rows[] = {
+		{{.state = 'R'}, AILMENT_NONE},
+		{{.state = 'R', .n_exits = 1, .n_busy_checks = 59}, AILMENT_NONE},
+		{{.state = 'D', .has_run = true}, AILMENT_NONE},
+		{{.state = 'R', .n_busy_checks = 60}, AILMENT_HANGS},
+		{{.state = 'S'}, AILMENT_HANGS},
+		{{.state = 'D'}, AILMENT_AWAITS_DISK},
+		{{.state = 'T', .has_run = true}, AILMENT_STOPPED},
+		{{.state = 'R', .n_exits = 2}, AILMENT_EXITS},
+		{{.state = 0}, AILMENT_EXITS},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++)
+		assert_int_equal(manager_check_diagnose(&rows[i].symptoms), rows[i].ailment);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_slow_manager_is_not_taken_for_a_sick_one),
 		cmocka_unit_test_setup_teardown(an_outdated_manager_stays_marked_until_it_restarts,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_exits_is_restarted_with_a_backoff,
