@@ -1,6 +1,7 @@
 #include "agent/metrics.h"
 
 #include "agent/cluster/address.h"
+#include "base/disk_space.h"
 #include "base/listen.h"
 #include "base/log.h"
 #include "base/metrics.h"
@@ -9,8 +10,6 @@
 #include "proto/format_version.h"
 #include "proto/http/server.h"
 #include "proto/methods.h"
-
-#include <sys/statvfs.h>
 
 enum {
 	DEFAULT_PORT = 9323,
@@ -52,7 +51,7 @@ static bool is_manager(const struct metrics_env *env)
 static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out)
 {
 	struct sw_metric metric;
-	struct statvfs fs;
+	struct sw_disk_space fs;
 
 	metric = sw_metric_begin(
 		out, "swarm_build_info", "gauge",
@@ -75,11 +74,11 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 		access_log_write_metrics(env->access_log, out);
 	if (env->recorder != NULL)
 		recorder_write_metrics(env->recorder, out);
-	if (statvfs(env->state_dir, &fs) == 0 && fs.f_blocks > 0)
+	if (sw_disk_space_in(env->state_dir, &fs))
 		sw_metric_write_gauge(
 			out, "swarm_disk_free_ratio",
 			"Free space on the disk that holds this node's state, from 0 to 1.",
-			(double)fs.f_bavail / (double)fs.f_blocks);
+			(double)sw_disk_headroom(&fs) / (double)fs.total_bytes);
 	sw_metric_write_gauge(
 		out, "swarm_networks_pending",
 		"Networks whose latest change has not been applied to the kernel yet.",

@@ -3,6 +3,7 @@
 #include "agent/check/disk_writes.h"
 #include "agent/check/suspect_images.h"
 #include "agent/check/watchdog.h"
+#include "agent/cluster/manager_check.h"
 #include "agent/http/entry.h"
 #include "agent/task/disk.h"
 #include "base/clock.h"
@@ -28,6 +29,14 @@ static const struct sw_check_kind table[PART_COUNT] = {
 			.period_s = 1,
 			.begin = disk_monitor_begin_check,
 			.remedy = disk_monitor_clean_up},
+	/* The manager tests its own log, since it may have to report on that without any commit. */
+	[PART_MANAGER] = {.phrase = "has a manager that does not work",
+			  .silence = "it does not answer",
+			  .period_s = 5,
+			  .deadline_s = 20,
+			  .patience_s = 15,
+			  .begin = manager_check_begin,
+			  .remedy = manager_check_remedy},
 	[PART_PROXY] = {.phrase = "has a proxy that does not work",
 			.effect = SW_EFFECT_NO_HTTP,
 			.silence = "HAProxy does not answer",

@@ -596,6 +596,7 @@ static void create_components(struct manager *m)
 		.loop = m->loop,
 		.send_reports = batches_send_to_leader,
 		.send_claim = batches_send_claim,
+		.is_sidelined = outage_is_sidelined,
 		.get_manager_addresses = membership_addresses,
 		.arg = m,
 	};
@@ -644,6 +645,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		.max_connections = MAX_CONNECTIONS,
 		.limits_workers = true,
 		.leader_channel = links_leader_channel,
+		.divert = outage_divert_call,
 		.admit_peer = admit_caller,
 	};
 	int rc;

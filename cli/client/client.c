@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
@@ -43,6 +44,7 @@ struct client {
 	struct rpc_channel *manager_channel, *agent_channel;
 	struct ahead ahead;
 	/* The call in progress. */
+	enum cli_method method;
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
 	const struct client_stream_ops *ops;
@@ -230,6 +232,18 @@ static int connect_agent(struct client *c, struct sw_error *err)
 		       "no agent answers at %s: is swarm-agentd running on this host?", path);
 }
 
+/* If this host's agent knows why its manager does not answer, sets `err` and returns true. */
+static bool read_manager_fault(const struct client *c, struct sw_error *err)
+{
+	sw_autofree char *path = sw_asprintf("%s/manager.fault", c->run_dir);
+	sw_autofree char *cause = NULL;
+
+	if (c->is_remote || sw_read_file(path, sizeof err->msg, &cause, NULL, NULL) != 0)
+		return false;
+	sw_fail(err, SW_EUNAVAIL, "this node's manager does not work: %s", cause);
+	return true;
+}
+
 /*
  * Fills in `err` with a message that says why no manager answers on this host, and where to find
  * one. Sets *ret_may_be_starting if this node has the manager role.
@@ -266,6 +280,8 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_may_
 			"this node is not a manager: run this command on %s%s, or use a context",
 			sw_is_empty(info->manager) ? "a manager" : "the manager at ",
 			info->manager);
+	if (*ret_may_be_starting)
+		(void)read_manager_fault(c, err);
 	msg_free(&info->base);
 	return err->code;
 }
@@ -412,6 +428,23 @@ static void warn_about_quorum(struct client *c)
 	cli_warn("%s", c->quorum_warning);
 }
 
+static void client_on_slow_call(uv_timer_t *t);
+
+/* For `status`, the cause is the answer. Other calls go on waiting, since a restart may follow. */
+static void explain_silence(struct client *c)
+{
+	struct sw_error fault;
+
+	if (!read_manager_fault(c, &fault)) {
+		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_THRESHOLD_MS, 0);
+	} else if (c->method == METHOD_Overview) {
+		c->status = fault;
+		client_cancel_call(c);
+	} else {
+		cli_warn("%s", fault.msg);
+	}
+}
+
 static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				   void *arg)
 {
@@ -419,7 +452,9 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 	struct client *c = arg;
 	struct sw_buf lost_names = {.max = 300};
 
-	(void)status;
+	if (r == NULL && sw_code_is_retryable(status->code) && !c->is_remote && !c->finished &&
+	    c->call_channel == c->manager_channel)
+		explain_silence(c);
 	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->warned_about_quorum)
 		return;
 	for (size_t i = 0; i < r->n_lost_managers; i++) {
@@ -478,6 +513,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	uv_timer_init(&c->loop, &c->slow_call_timer);
 	c->slow_call_timer.data = c;
 	c->call_channel = ch;
+	c->method = m;
 	/* The managers' methods come first in enum cli_method; the rest are the agent's. */
 	if (m < MANAGER_METHOD_COUNT && !c->warned_about_quorum)
 		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_THRESHOLD_MS, 0);

@@ -183,6 +183,29 @@ static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error
 	return 0;
 }
 
+/* An older leader would take such a webhook for an ordinary one. */
+static int check_webhook_format(const Pb__Cluster *c, struct sw_error *err)
+{
+	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 4))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "this needs format version 0.4: see \"swarmctl cluster inspect\"");
+}
+
+static int set_webhook_template(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	msg_set_str(&c->webhooks[c->n_webhooks - 1]->body_template, value);
+	return check_webhook_format(c, err);
+}
+
+static int add_ping(Pb__Cluster *c, const char *url, struct sw_error *err)
+{
+	int rc = add_webhook(c, url, err);
+
+	c->webhooks[c->n_webhooks - 1]->is_ping = true;
+	return rc != 0 ? rc : check_webhook_format(c, err);
+}
+
 static int request_test_posts(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	if (sw_streq(value, "false"))
@@ -369,6 +392,8 @@ static const struct {
 	{"webhook-rm", remove_webhook},
 	{"webhook-add", add_webhook},
 	{"webhook-only", set_webhook_filter},
+	{"webhook-template", set_webhook_template},
+	{"webhook-ping", add_ping},
 	{"webhook-test", request_test_posts},
 };
 
@@ -507,6 +532,11 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 	    (cli_option_value(cli, "webhook-add") == NULL ||
 	     cli_option_nth_value(cli, "webhook-add", 1) != NULL))
 		return sw_fail(err, SW_EINVAL, "--webhook-only needs exactly one --webhook-add");
+	if (cli_option_value(cli, "webhook-template") != NULL &&
+	    (cli_option_value(cli, "webhook-add") == NULL ||
+	     cli_option_nth_value(cli, "webhook-add", 1) != NULL))
+		return sw_fail(err, SW_EINVAL,
+			       "--webhook-template needs exactly one --webhook-add");
 	if ((rc = settings_apply_options(cli, err)) != 0)
 		return rc;
 	printf("Swarm updated.\n");

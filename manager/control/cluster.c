@@ -14,6 +14,7 @@
 #include "proto/msg.h"
 #include "proto/pki/keyfile.h"
 #include "proto/pki/pki.h"
+#include "proto/webhook_body.h"
 
 #include <stdlib.h>
 
@@ -44,7 +45,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       w->n_events, MAX_WEBHOOK_EVENTS);
 	for (size_t i = 0; rc == 0 && i < w->n_events; i++)
 		rc = events_validate_name(w->events[i], err);
-	return rc;
+	return rc != 0 ? rc : webhook_check_body(w, err);
 }
 
 static int check_settings(const Pb__Cluster *c, struct sw_error *err)

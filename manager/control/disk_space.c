@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/methods.h"
+#include "proto/node_fault.h"
 
 static const char *const methods_that_add_data[] = {
 	CONTROL_PATH "StackApply",   CONTROL_PATH "ServiceCreate", CONTROL_PATH "ServiceRun",
@@ -34,9 +35,9 @@ static const char *disk_full_reason(const struct store *s)
 		if (node->raft_id == 0)
 			continue; /* not a manager */
 		n_managers++;
-		if (node->description != NULL && node->description->disk_full) {
+		if (node_fault(node->description, PB__NODE_FAULT__FAULT_DISK_FULL) != NULL) {
 			n_full++;
-			reason = node->description->problem;
+			reason = node_fault(node->description, PB__NODE_FAULT__FAULT_DISK_FULL);
 		}
 	}
 	return 2 * n_full >= n_managers ? reason : NULL;

@@ -93,6 +93,20 @@ static void end_sessions_if_isolated(struct dispatcher *d)
 	}
 }
 
+static bool is_sidelined(const struct dispatcher *d)
+{
+	return d->env.is_sidelined != NULL && d->env.is_sidelined(d->env.arg);
+}
+
+static void end_all_sessions(struct dispatcher *d, const char *reason)
+{
+	while (ordered_map_count(&d->sessions) > 0) {
+		struct ordered_map_iter it = ordered_map_begin(&d->sessions);
+
+		end_session(ordered_map_next(&it), SW_EUNAVAIL, reason);
+	}
+}
+
 static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 {
 	struct dispatcher *d = container_of(t, struct dispatcher, heartbeat_timer);
@@ -106,6 +120,8 @@ static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 	newcomers_tick(&d->newcomers);
 	check_held_back_sessions(d);
 	end_sessions_if_isolated(d);
+	if (is_sidelined(d))
+		end_all_sessions(d, "this manager cannot store changes: try another manager");
 	sw_timer_set(t, HEARTBEAT_FORWARD_MS);
 }
 
@@ -284,7 +300,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 	struct sw_error err;
 
 	(void)m;
-	if (d->refcount.closing || store_cluster(d->env.store) == NULL) {
+	if (d->refcount.closing || store_cluster(d->env.store) == NULL || is_sidelined(d)) {
 		sw_fail(&err, SW_EUNAVAIL, "this manager is not ready: try another manager");
 		rpc_stream_finish(stream, &err);
 		return;
@@ -447,14 +463,7 @@ void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg)
 	d->on_closed_arg = arg;
 	newcomers_close(&d->newcomers);
 	store_unwatch(d->env.store, &d->watcher);
-	for (;;) {
-		struct ordered_map_iter it = ordered_map_begin(&d->sessions);
-		struct session_stream *s = ordered_map_next(&it);
-
-		if (s == NULL)
-			break;
-		end_session(s, SW_EUNAVAIL, "this manager is stopping: try another manager");
-	}
+	end_all_sessions(d, "this manager is stopping: try another manager");
 	sw_deferred_close(&d->flush);
 	sw_timer_close(&d->heartbeat_timer);
 	sw_refcount_call_when_zero(&d->refcount, dispatcher_on_closed);

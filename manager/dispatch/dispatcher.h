@@ -37,6 +37,8 @@ struct dispatcher_env {
 	 */
 	void (*send_claim)(void *arg, const Pb__IdentityClaim *claim,
 			   void (*cb)(void *cb_arg, int verdict), void *cb_arg);
+	/** Whether this manager stores no entries, so that agents must use another. May be NULL. */
+	bool (*is_sidelined)(void *arg);
 	void *arg;
 };
 

@@ -192,6 +192,12 @@ struct rpc_server_options {
 	 */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/**
+	 * Sees each call first; may be NULL. It may refuse the call by setting *ret_err, or return a
+	 * channel to a server that is to handle it. A call is not forwarded twice.
+	 */
+	struct rpc_channel *(*divert)(void *arg, const struct rpc_method *method,
+				      struct sw_error *ret_err);
+	/**
 	 * Decides whether to admit a peer. It can refuse the peer (for example, a revoked one), or
 	 * give it a lower role than its certificate states. Called when a connection begins, and by
 	 * rpc_server_recheck_admission. May be NULL.

@@ -481,6 +481,22 @@ static bool route_to_leader(struct rpc_stream *s)
 	return true;
 }
 
+/* Returns true if the call was forwarded or refused. */
+static bool divert_call(struct rpc_stream *s)
+{
+	const struct rpc_server_options *o = &s->server->options;
+	struct sw_error err = {0};
+	struct rpc_channel *to = o->divert != NULL ? o->divert(o->arg, s->method, &err) : NULL;
+
+	if (err.code != 0)
+		rpc_stream_finish(s, &err);
+	else if (to != NULL && rpc_stream_metadata(s, "swarm-forwarded") == NULL)
+		rpc_forward(s, to, NULL);
+	else
+		return false;
+	return true;
+}
+
 void server_accept_call(struct rpc_stream *s)
 {
 	struct method_entry *entry =
@@ -511,7 +527,7 @@ void server_accept_call(struct rpc_stream *s)
 	if (s->method->max_request_bytes != 0 &&
 	    s->method->max_request_bytes < s->max_incoming_message_bytes)
 		s->max_incoming_message_bytes = s->method->max_request_bytes;
-	if (route_to_leader(s))
+	if (divert_call(s) || route_to_leader(s))
 		return;
 	if (s->method->kind == RPC_CLIENT_STREAM || s->method->kind == RPC_BIDI)
 		server_invoke_handler(s, NULL);

@@ -14,13 +14,13 @@ self=$(readlink -f "$0")
 # Only the disk, the manager and the image store keep anything that could go back in time. The image store hangs or is
 # full when its disk is.
 table='
-disk_hangs     ; only worker leader ; @ can.{1,3}t write to its disk.*(hangs|finished no write|not finished)
-disk_errors    ; only worker leader ; @ can.{1,3}t write to its disk.*(Read-only|I/O error)
+disk_hangs     ; only worker leader ; @ cannot (write|store).*its disk hangs
+disk_errors    ; only worker leader ; @ cannot (write|store).*read-only
 disk_full      ; only worker leader ; the disk on node @ is full
 disk_inodes    ; only worker leader ; the disk on node @ is full .out of inodes
 disk_back      ; only worker leader ; -
 manager_hangs  ; only leader        ; @ has .*manager
-manager_errors ; only leader        ; @.*(damaged|rebuilt)
+manager_errors ; only leader        ; @ .*Raft log is damaged
 manager_full   ; only leader        ; @.*(manager|write)
 manager_back   ; only leader        ; -
 proxy_hangs    ; only leader        ; @ has .*proxy

@@ -126,6 +126,9 @@ FAKE_THAT_RECORDS(event_history_add_image_event, struct event_history *h, const 
 		  const char *actor, const char *name)
 FAKE_THAT_RECORDS(event_history_add_network_changes, struct event_history *h, uint64_t task_id,
 		  const Pb__TaskSpec *before, const Pb__TaskSpec *after)
+FAKE_THAT_RECORDS(managerd_kill, struct managerd *m)
+FAKE_THAT_RETURNS((struct managerd_process){0},
+		  struct managerd_process managerd_get_process(const struct managerd *m))
 FAKE_THAT_RECORDS(managerd_mark_outdated, const struct managerd *m)
 FAKE_THAT_RECORDS(managerd_reload, struct managerd *m)
 FAKE_THAT_RECORDS(managerd_restart, struct managerd *m)

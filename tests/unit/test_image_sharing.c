@@ -51,7 +51,8 @@ struct rpc_channel *session_channel(const struct session *s)
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
-	*s = (struct statvfs){.f_blocks = 120,
+	*s = (struct statvfs){.f_frsize = 1,
+			      .f_blocks = 120,
 			      .f_bfree = 120 - disk_used_percent,
 			      .f_bavail = 100 - disk_used_percent};
 	return script_injected_error("statvfs", &(struct sw_error){0}) != 0 ? -1 : 0;

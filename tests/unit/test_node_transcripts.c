@@ -109,7 +109,7 @@ static char request_method[16], request_path[16];
 
 int statvfs(const char *directory, struct statvfs *s)
 {
-	*s = (struct statvfs){.f_blocks = 100, .f_bfree = 30, .f_bavail = 25};
+	*s = (struct statvfs){.f_frsize = 1, .f_blocks = 100, .f_bfree = 30, .f_bavail = 25};
 	if (script_injected_error("blocks", &(struct sw_error){0}) != 0)
 		s->f_blocks = 0;
 	return script_injected_error("statvfs", &(struct sw_error){0})
