@@ -4,12 +4,14 @@
  */
 #include "agent/image/images.h"
 
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
 #include "runtime/image/archive.h"
+#include "runtime/image/verify.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -27,9 +29,12 @@ struct fetch { /* the state of one pull or load call */
 	struct sw_refcount refcount;    /* delays freeing this struct until the timer has closed */
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
 	char *reference;  /* what is pulled; NULL for a load */
-	int archive_fd;   /* an unnamed temporary file for the archive being loaded */
-	bool receiving;   /* the archive is still arriving */
-	char **image_ids; /* IDs of the new images */
+	char *auth;       /* for the pull, or NULL */
+	int64_t began_ms; /* wall-clock time */
+	bool needs_repair, is_repairing; /* a second pull replaces what has turned out damaged */
+	int archive_fd;            /* an unnamed temporary file for the archive being loaded */
+	bool receiving;            /* the archive is still arriving */
+	char **image_ids;          /* IDs of the new images */
 	Pb__ImageSummary **images; /* their summaries, for the reply */
 	size_t n_images;
 	struct sw_error err;
@@ -53,6 +58,7 @@ static void fetch_free(struct fetch *f)
 	free(f->images);
 	free(f->import_as);
 	free(f->reference);
+	free(f->auth);
 	sw_strv_free(f->image_ids);
 	sw_refcount_call_when_zero(&f->refcount, fetch_on_closed);
 }
@@ -106,14 +112,40 @@ static void summarize_images(struct fetch *f)
 
 /* ---- pull ---- */
 
-static void summarize_in_thread(struct sw_job *j)
+static void pull_on_done(struct img_pull *p, const char *image_id, const struct sw_error *err,
+			 void *ctx);
+
+/* A pull skips the layers that the store has, so those are read here. */
+static void verify_in_thread(struct sw_job *j)
 {
-	summarize_images(container_of(j, struct fetch, job));
+	struct fetch *f = container_of(j, struct fetch, job);
+	const char *name = f->image_ids != NULL ? f->image_ids[0] : f->reference;
+	struct sw_error why;
+	int rc = 0;
+
+	f->needs_repair = false;
+	if (!f->is_repairing && f->err.code != SW_ECANCELED)
+		rc = img_store_verify_image_fully(f->env->store, name, f->began_ms,
+						  &f->needs_repair, &why);
+	if (rc != 0 && rc != SW_ENOTFOUND && f->err.code == 0)
+		sw_fail(&f->err, rc, "can't verify %s: %s", f->reference, why.msg);
+	if (!f->needs_repair)
+		summarize_images(f);
 }
 
-static void pull_on_summarized(struct sw_job *j)
+static void pull_on_verified(struct sw_job *j)
 {
-	fetch_finish(container_of(j, struct fetch, job));
+	struct fetch *f = container_of(j, struct fetch, job);
+
+	if (f->needs_repair) {
+		f->is_repairing = true;
+		f->err = (struct sw_error){0};
+		sw_strv_free(take_ptr(&f->image_ids));
+		if (img_pull(f->env->puller, f->reference, f->auth, pull_on_done, f, &f->err) == 0)
+			return;
+	}
+	sw_timer_close(&f->progress_timer);
+	fetch_finish(f);
 }
 
 static void pull_on_done(struct img_pull *p, const char *image_id, const struct sw_error *err,
@@ -122,13 +154,12 @@ static void pull_on_done(struct img_pull *p, const char *image_id, const struct 
 	struct fetch *f = ctx;
 
 	(void)p;
-	sw_timer_close(&f->progress_timer);
 	image_gc_run_now(f->env->gc);
 	if (err != NULL)
 		f->err = *err;
 	else
 		f->image_ids = sw_strv_add(NULL, image_id);
-	sw_job_start(&f->job, f->env->loop, NULL, summarize_in_thread, pull_on_summarized);
+	sw_job_start_on_own_thread(&f->job, f->env->loop, NULL, verify_in_thread, pull_on_verified);
 }
 
 static void pull_on_progress_timer(struct sw_timer *t)
@@ -153,9 +184,10 @@ void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	f->stream = s;
 	f->archive_fd = -1;
 	f->reference = sw_strdup(request->reference);
+	f->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
+	f->began_ms = sw_wall_ms();
 	rpc_stream_set_ops(s, &ops, f);
-	if (img_pull(env->puller, request->reference, *request->auth != 0 ? request->auth : NULL,
-		     pull_on_done, f, &f->err) != 0) {
+	if (img_pull(env->puller, f->reference, f->auth, pull_on_done, f, &f->err) != 0) {
 		fetch_finish(f);
 		return;
 	}

@@ -111,7 +111,7 @@ static void inspect_task_image(struct answer_job *job)
 	const char *ref = ((const Pb__TaskImageRequest *)job->request)->image;
 	struct img_image *image = NULL;
 
-	if (img_store_get(env_of(job)->store, ref, &image, &job->err) == 0)
+	if (img_store_get_even_if_damaged(env_of(job)->store, ref, &image, &job->err) == 0)
 		set_json_reply(job, img_image_json(image));
 	img_image_free(image);
 }
@@ -216,7 +216,7 @@ static void remove_one_image(struct answer_job *job)
 	const char *ref = ref_of(job);
 	Pb__ImageRemoveReply *r;
 
-	if (img_store_get(store, ref, &image, &job->err) != 0 ||
+	if (img_store_get_even_if_damaged(store, ref, &image, &job->err) != 0 ||
 	    img_store_remove(store, ref, &job->err) != 0) {
 		img_image_free(image);
 		return;
@@ -228,7 +228,7 @@ static void remove_one_image(struct answer_job *job)
 	else
 		for (char **name = image->names; name != NULL && *name != NULL; name++)
 			msg_add(&r->untagged, &r->n_untagged, image_familiar_name(*name));
-	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
+	if (img_store_get_even_if_damaged(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
 	job->report_images_via = env_of(job)->peers;
 	job->subject = sw_strdup(image->id);
@@ -257,9 +257,11 @@ static int prune_store(const struct images_env *env, const Pb__ImagePruneRequest
 	for (size_t i = 0; i < request->n_keep; i++) {
 		struct img_image *image = NULL;
 
-		rc = img_store_get_and_pin(store, request->keep[i], &image, err);
-		if (rc == 0)
+		rc = img_store_get_even_if_damaged(store, request->keep[i], &image, err);
+		if (rc == 0) {
+			img_store_pin(store, image->id);
 			pinned = sw_strv_add(pinned, image->id);
+		}
 		img_image_free(image);
 		if (rc != 0 && rc != SW_ENOTFOUND && rc != SW_EINVAL)
 			break;

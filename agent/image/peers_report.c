@@ -223,9 +223,10 @@ static void image_listing_on_done(struct sw_job *j)
 	fill_report(p, r);
 	/*
 	 * If the list of changes has reached the limit, some may be missing. Start over, and report
-	 * all images instead of the changes.
+	 * all images instead of the changes. Likewise if the store has lost track of them.
 	 */
-	if (r->full ? p->lists_only_changes : r->n_images == CHANGES_PER_REPORT_MAX) {
+	if ((r->full ? p->lists_only_changes : r->n_images == CHANGES_PER_REPORT_MAX) ||
+	    (p->lists_only_changes && p->listing_error.code == SW_ECORRUPT)) {
 		p->full_report_sent = p->lists_only_changes = false;
 		msg_free(&r->base);
 		free_images(p);

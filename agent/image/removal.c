@@ -42,7 +42,7 @@ int removal_run(struct img_store *store, const Pb__ImagePruneRequest *request,
 	for (size_t i = 0; i < request->n_remove; i++) {
 		struct img_image *image = NULL;
 		struct sw_error why;
-		int rc = img_store_get(store, request->remove[i], &image, &why);
+		int rc = img_store_get_even_if_damaged(store, request->remove[i], &image, &why);
 
 		if (rc == 0)
 			rc = remove_image(store, request, image, sw_strv_has(kept_ids, image->id),
@@ -77,7 +77,7 @@ char **removal_pin_last_copies(struct img_store *store, struct peers *peers)
 		struct img_image *image = NULL;
 
 		if (image_is_pinned(r->images[i]) &&
-		    img_store_get(store, r->images[i], &image, &ignored) == 0 &&
+		    img_store_get_even_if_damaged(store, r->images[i], &image, &ignored) == 0 &&
 		    image->built_or_loaded && !is_deletable(r, image->id)) {
 			img_store_pin(store, image->id);
 			ids = sw_strv_add(ids, image->id);

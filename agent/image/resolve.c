@@ -122,7 +122,7 @@ static int find_stored_ports(struct rpc_thread *thread, struct sw_error *err)
 {
 	struct resolution *r = container_of(thread, struct resolution, query.thread);
 	struct img_image *image = NULL;
-	int rc = img_store_get(r->store, r->image_id, &image, err)
+	int rc = img_store_get_even_if_damaged(r->store, r->image_id, &image, err)
 			 ?: send_ports(r, &image->config, err);
 
 	img_image_free(image);

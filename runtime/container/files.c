@@ -82,7 +82,7 @@ int rt_files_open_layers(const struct rt_files *f, bool with_upper, int *ret_fd,
 
 	/* An overlay needs two layers, and a container from release 0.1 may have no "init". */
 	if (sw_mkdir_p(init, 0755, err) != 0 || sw_mkdir_p(empty, 0755, err) != 0 ||
-	    img_store_get(f->images, f->image_id, &image, err) != 0)
+	    img_store_get_even_if_damaged(f->images, f->image_id, &image, err) != 0)
 		return err->code;
 	sw_buf_add_str(&options, "index=off,metacopy=off,lowerdir=");
 	if (with_upper)
@@ -194,7 +194,7 @@ int rt_files_open_root(const struct rt_files *f, int *ret_fd, struct sw_error *e
 	if (f->spec == NULL)
 		return rt_files_open_layers(f, /* with_upper */ true, ret_fd, err);
 	if (check_data_is_here(f, err) != 0 ||
-	    img_store_get(f->images, f->image_id, &image, err) != 0)
+	    img_store_get_even_if_damaged(f->images, f->image_id, &image, err) != 0)
 		return err->code;
 	const struct rt_bundle_args args = {.spec = &(struct rt_spec){.id = f->id, .task = f->spec},
 					    .dir = f->dir,

@@ -171,7 +171,8 @@ static char **add_image_dirs(char **dirs, struct rt *rt, const char *image_id, c
 {
 	struct img_image *image = NULL;
 
-	if (sw_is_empty(image_id) || img_store_get(rt->images, image_id, &image, NULL) != 0)
+	if (sw_is_empty(image_id) ||
+	    img_store_get_even_if_damaged(rt->images, image_id, &image, NULL) != 0)
 		return dirs;
 	for (char **layer = image->layer_dirs; layer != NULL && *layer != NULL; layer++) {
 		sw_autofree char *dir = sw_asprintf("%s%s", *layer, target);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/image/manifest.h"
+#include "runtime/image/verify.h"
 
 #include <stdio.h>
 
@@ -170,7 +171,8 @@ static bool needs_no_digest_name(const struct img_pull *pull)
 
 	if (!pull->peers_only || !pull->location.built_or_loaded || pull->tagged_name == NULL)
 		return false;
-	if (img_store_get(pull->puller->store, pull->location.id, &stored, &ignored) != 0)
+	if (img_store_get_even_if_damaged(pull->puller->store, pull->location.id, &stored,
+					  &ignored) != 0)
 		return true;
 	same_manifest = sw_streq(stored->digest, pull->ref.digest);
 	img_image_free(stored);
@@ -322,13 +324,17 @@ static void *pull_thread(void *ctx)
 {
 	struct img_pull *pull = ctx;
 	struct img_registry *registry = open_registry(pull);
-	struct sw_error err = {0};
+	struct sw_error err = {0}, damage;
 	int rc = pull_from_any_source(pull, registry, &err);
 
 	img_registry_free(registry);
 	pull->rc = rc;
 	if (rc < 0) {
 		pull->err = err;
+		if (rc != SW_ECANCELED &&
+		    img_store_tolerate_damage(pull->puller->store, pull->name, &damage))
+			sw_wrap(&pull->err, "this node's %.200s; no other copy can be had",
+				damage.msg);
 		sw_wrap(&pull->err, "can't pull %s", pull->name);
 	}
 	uv_async_t *wake = &pull->puller->wake;

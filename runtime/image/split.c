@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/portable.h"
 #include "base/str.h"
 #include "runtime/image/unpack.h"
 
@@ -66,11 +67,25 @@ static bool hash_set_add_path(struct hash_set *s, const char *path)
 	return hash_set_insert(s, sw_hash_str(path));
 }
 
+static bool hash_set_has_path(const struct hash_set *s, const char *path)
+{
+	uint64_t h = sw_hash_str(path) ?: 1;
+
+	if (s->cap == 0)
+		return false;
+	for (size_t i = h & (s->cap - 1); s->hashes[i] != 0; i = (i + 1) & (s->cap - 1))
+		if (s->hashes[i] == h)
+			return true;
+	return false;
+}
+
 /* ---- writing a split file ---- */
 
 /* Offsets and lengths of the fields of a tar header. */
 enum {
 	TAR_NAME_LEN = 100,
+	TAR_MODE_OFFSET = 100,
+	TAR_MODE_LEN = 8,
 	TAR_SIZE_OFFSET = 124,
 	TAR_SIZE_LEN = 12,
 	TAR_TYPE_OFFSET = 156,
@@ -111,6 +126,10 @@ struct img_split {
 	bool cannot_rebuild;        /* the archive uses an unsupported feature, or is invalid */
 	int write_errno;            /* errno of a failed write */
 	struct hash_set seen_paths; /* for detecting duplicates */
+	/* If this is set, the archive is only listed (img_split_list), and nothing is written. */
+	img_split_entry_fn on_entry;
+	void *ctx;
+	struct hash_set listed_dirs, listed_others;
 };
 
 static void write_compressed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)
@@ -161,7 +180,7 @@ static void put_raw(struct img_split *s, const void *p, size_t n)
 {
 	const char *cursor = p;
 
-	while (n > 0) {
+	while (n > 0 && s->on_entry == NULL) {
 		size_t chunk_len =
 			RECORD_MAX_BYTES - s->raw.len < n ? RECORD_MAX_BYTES - s->raw.len : n;
 
@@ -283,11 +302,55 @@ static void handle_file(struct img_split *s, int64_t size)
 	if (!tar_normalize_name(path, normalized) || !hash_set_add_path(&s->seen_paths, normalized))
 		s->cannot_rebuild = true;
 	/* A sparse entry's payload is not the file's content, so the split file keeps it. */
-	if (size > 0 && !s->cannot_rebuild && !s->next_is_sparse)
+	if (size > 0 && !s->cannot_rebuild && !s->next_is_sparse && s->on_entry == NULL)
 		put_file_record(s, (uint64_t)size, normalized);
 	begin_payload(s, s->next_is_sparse ? RAW_PAYLOAD : FILE_PAYLOAD, (uint64_t)size);
 	if (s->cannot_rebuild)
 		s->state = DISCARD;
+}
+
+/* Whether the entry ends up under its own name, and leaves the earlier ones as they are. */
+static bool claim_path(struct img_split *s, char *path, bool is_dir)
+{
+	for (char *slash = path; (slash = strchr(slash, '/')) != NULL; *slash++ = '/') {
+		*slash = 0;
+		if (hash_set_has_path(&s->listed_others, path))
+			return false;
+	}
+	if (!is_dir)
+		return hash_set_add_path(&s->listed_others, path) &&
+		       !hash_set_has_path(&s->listed_dirs, path);
+	hash_set_add_path(&s->listed_dirs, path);
+	return !hash_set_has_path(&s->listed_others, path);
+}
+
+static void list_entry(struct img_split *s, char type, uint64_t size)
+{
+	sw_autofree char *name = sw_strdup(s->next_path) ?: path_from_header(s->header);
+	char path[PATH_MAX_LEN];
+	struct img_split_entry entry = {.path = path, .size = size};
+
+	if (!tar_normalize_name(name, path) || !claim_path(s, path, type == '5') ||
+	    (type != '5' && sw_ends_with(name, "/"))) {
+		s->cannot_rebuild = true;
+		return;
+	}
+	if (sw_skip_prefix(sw_basename(path), ".wh.") != NULL) {
+		s->cannot_rebuild |= size > 0; /* a whiteout's content is not unpacked */
+		return;
+	}
+	if (type == '0' || type == 0 || type == '7')
+		entry.type = S_IFREG;
+	else if (type == '5')
+		entry.type = S_IFDIR;
+	else if (type == '2')
+		entry.type = S_IFLNK;
+	else if (type != '1')
+		return;
+	entry.is_executable =
+		(parse_tar_number(s->header + TAR_MODE_OFFSET, TAR_MODE_LEN) & S_IXUSR) != 0;
+	if (*path != 0 && !s->next_is_sparse)
+		s->on_entry(s->ctx, &entry);
 }
 
 static void handle_header(struct img_split *s)
@@ -323,6 +386,8 @@ static void handle_header(struct img_split *s)
 		size = s->next_size;
 	s->next_size = -1;
 	s->next_is_sparse |= type == 'S';
+	if (s->on_entry != NULL)
+		list_entry(s, type, (uint64_t)size);
 	if (type == 'S' || type == '0' || type == 0 || type == '7') { /* a regular file */
 		handle_file(s, size);
 		s->sparse_map_continues = type == 'S' && h[TAR_SPARSE_MORE_OFFSET] != 0;
@@ -418,6 +483,8 @@ static void split_free(struct img_split *s)
 	sw_buf_fini(&s->metadata);
 	free(s->next_path);
 	free(s->seen_paths.hashes);
+	free(s->listed_dirs.hashes);
+	free(s->listed_others.hashes);
 	free(s->path);
 	free(s);
 }
@@ -459,8 +526,11 @@ struct rebuilder {
 	ZSTD_DStream *zstd;
 	unsigned char compressed[64 << 10], decompressed[128 << 10];
 	ZSTD_inBuffer zstd_in;
-	size_t decompressed_len; /* bytes in `decompressed` */
-	size_t read_offset;      /* the next byte to read from `decompressed` */
+	size_t decompressed_len;  /* bytes in `decompressed` */
+	size_t read_offset;       /* the next byte to read from `decompressed` */
+	bool is_complete;         /* the zstd stream has ended */
+	uint64_t n_to_skip;       /* bytes of the archive that the caller does not want */
+	struct img_split *lister; /* if set, it gets the headers, and no file is read */
 	img_split_piece_fn on_piece;
 	void *ctx;
 	struct sw_error *err;
@@ -488,6 +558,7 @@ static int refill(struct rebuilder *r)
 			return sw_fail(r->err, SW_ECORRUPT, "the layer's split file is damaged: %s",
 				       ZSTD_getErrorName(rc));
 		r->decompressed_len = out.pos;
+		r->is_complete = rc == 0;
 		r->read_offset = 0;
 	}
 	return 1;
@@ -516,6 +587,42 @@ static int read_varint(struct rebuilder *r, uint64_t *ret)
 	return fail_malformed(r);
 }
 
+static int fail_unsupported(const struct rebuilder *r)
+{
+	return sw_fail(r->err, SW_EUNSUPP,
+		       "the layer's archive can't be rebuilt, because it contains "
+		       "duplicate names, sparse files or unusual headers");
+}
+
+/* Returns how many of the archive's next `n` bytes are to be left out. */
+static uint64_t skip_bytes(struct rebuilder *r, uint64_t n)
+{
+	uint64_t n_skipped = r->n_to_skip < n ? r->n_to_skip : n;
+
+	r->n_to_skip -= n_skipped;
+	return n_skipped;
+}
+
+static int pass_raw_bytes(struct rebuilder *r, const unsigned char *p, size_t n)
+{
+	size_t n_skipped = (size_t)skip_bytes(r, n);
+	const struct img_split_piece piece = {p + n_skipped, n - n_skipped};
+
+	if (r->lister == NULL)
+		return piece.len > 0 ? r->on_piece(r->ctx, &piece, r->err) : 0;
+	img_split_add(r->lister, p, n);
+	return r->lister->cannot_rebuild ? fail_unsupported(r) : 0;
+}
+
+/* The release that wrote the split file may have read the headers differently. */
+static int pass_over_listed_file(const struct rebuilder *r, uint64_t size)
+{
+	if (r->lister->state != FILE_PAYLOAD || r->lister->remaining_bytes != size)
+		return fail_unsupported(r);
+	end_payload(r->lister);
+	return 0;
+}
+
 static int copy_raw_record(struct rebuilder *r, uint64_t n)
 {
 	while (n > 0) {
@@ -526,9 +633,7 @@ static int copy_raw_record(struct rebuilder *r, uint64_t n)
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_malformed(r);
-		const struct img_split_piece piece = {r->decompressed + r->read_offset, chunk_len};
-
-		rc = r->on_piece(r->ctx, &piece, r->err);
+		rc = pass_raw_bytes(r, r->decompressed + r->read_offset, chunk_len);
 		if (rc < 0)
 			return rc;
 		r->read_offset += chunk_len;
@@ -569,18 +674,26 @@ static int copy_file_record(struct rebuilder *r, uint64_t size)
 
 	if (rc < 0)
 		return rc;
+	if (r->lister != NULL)
+		return pass_over_listed_file(r, size);
+	piece.offset = skip_bytes(r, size);
+	if (piece.offset == size)
+		return 0;
 	fd = sw_open_regular_file(r->dir_fd, path, SW_FOLLOW_PARENT_SYMLINKS);
 	if (fd < 0 ? errno != ENXIO : fstat(fd, &st) < 0)
 		return sw_fail_sys(r->err, errno, "can't open layer file %s", path);
 	if (fd < 0 || (uint64_t)st.st_size != size)
 		return sw_fail(r->err, SW_ECORRUPT,
 			       "layer file %s was changed after it was unpacked", path);
+	size -= piece.offset;
 	while (size > 0) {
-		ssize_t n = read(fd, block, sizeof block);
+		ssize_t n = pread(fd, block, sizeof block, (off_t)piece.offset);
 
 		if (n < 0 && errno == EINTR)
 			continue;
-		if (n <= 0 || (uint64_t)n > size)
+		if (n < 0)
+			return sw_fail_sys(r->err, errno, "failed to read layer file %s", path);
+		if (n == 0 || (uint64_t)n > size)
 			return sw_fail(r->err, SW_EIO, "failed to read layer file %s", path);
 		piece.len = (size_t)n;
 		rc = r->on_piece(r->ctx, &piece, r->err);
@@ -606,38 +719,64 @@ static int copy_records(struct rebuilder *r)
 		else if (rc == 0 && type == RECORD_FILE)
 			rc = copy_file_record(r, size);
 		else if (rc == 0 && type == RECORD_UNSUPPORTED)
-			rc = sw_fail(r->err, SW_EUNSUPP,
-				     "the layer's archive can't be rebuilt, because it contains "
-				     "duplicate names, sparse files or unusual headers");
+			rc = fail_unsupported(r);
 		else if (rc == 0)
 			rc = fail_malformed(r);
 		if (rc < 0)
 			return rc;
 	}
+	return rc == 0 && !r->is_complete ? fail_malformed(r) : rc;
+}
+
+static int read_split_file(struct rebuilder *r, const char *path)
+{
+	int rc;
+
+	r->in = fopen(path, "re");
+	if (r->in == NULL)
+		return sw_fail_sys(r->err, errno, "can't open the layer's split file %s", path);
+	r->zstd = ZSTD_createDStream();
+	rc = copy_records(r);
+	ZSTD_freeDStream(r->zstd);
+	fclose(r->in);
 	return rc;
+}
+
+int img_split_walk_from(const char *path, const char *dir, uint64_t offset,
+			img_split_piece_fn on_piece, void *ctx, struct sw_error *err)
+{
+	sw_autofree struct rebuilder *r = sw_new(struct rebuilder);
+	sw_autoclose int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+	if (dir_fd < 0)
+		return sw_fail_sys(err, errno, "can't open layer %s", dir);
+	r->dir_fd = dir_fd;
+	r->n_to_skip = offset;
+	r->on_piece = on_piece;
+	r->ctx = ctx;
+	r->err = err;
+	return read_split_file(r, path);
 }
 
 int img_split_walk(const char *path, const char *dir, img_split_piece_fn on_piece, void *ctx,
 		   struct sw_error *err)
 {
-	struct rebuilder *r = sw_new(struct rebuilder);
-	int rc = 0;
+	return img_split_walk_from(path, dir, 0, on_piece, ctx, err);
+}
 
-	r->on_piece = on_piece;
-	r->ctx = ctx;
+int img_split_list(const char *path, img_split_entry_fn on_entry, void *ctx, struct sw_error *err)
+{
+	sw_autofree struct rebuilder *r = sw_new(struct rebuilder);
+	int rc;
+
 	r->err = err;
-	r->in = fopen(path, "re");
-	r->dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (r->in == NULL || r->dir_fd < 0)
-		rc = sw_fail_sys(err, errno, "can't open layer %s", dir);
-	r->zstd = ZSTD_createDStream();
-	if (rc == 0)
-		rc = copy_records(r);
-	if (r->in != NULL)
-		fclose(r->in);
-	sw_close_fd(&r->dir_fd);
-	ZSTD_freeDStream(r->zstd);
-	free(r);
+	r->lister = sw_new(struct img_split);
+	r->lister->metadata = (struct sw_buf)SW_BUF_INIT(METADATA_MAX_BYTES);
+	r->lister->next_size = -1;
+	r->lister->on_entry = on_entry;
+	r->lister->ctx = ctx;
+	rc = read_split_file(r, path);
+	split_free(r->lister);
 	return rc;
 }
 

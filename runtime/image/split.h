@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "runtime/image/inflate.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -50,4 +51,22 @@ typedef int (*img_split_piece_fn)(void *ctx, const struct img_split_piece *piece
 
 /** Like img_split_rebuild, but also tells where the bytes come from. */
 int img_split_walk(const char *path, const char *dir, img_split_piece_fn on_piece, void *ctx,
+		   struct sw_error *err) SW_MUST_CHECK;
+/** Like img_split_walk, but begins `offset` bytes into the archive, and opens no file before that. */
+int img_split_walk_from(const char *path, const char *dir, uint64_t offset,
+			img_split_piece_fn on_piece, void *ctx, struct sw_error *err) SW_MUST_CHECK;
+
+struct img_split_entry {
+	const char *path; /* relative, and not through a link that the archive has made */
+	unsigned type;    /* S_IFREG, S_IFDIR or S_IFLNK; 0 for a hard link */
+	uint64_t size;
+	bool is_executable;
+};
+typedef void (*img_split_entry_fn)(void *ctx, const struct img_split_entry *entry);
+
+/**
+ * Lists what unpacking has created, except whiteouts, devices and sparse files. Returns SW_EUNSUPP if
+ * the headers don't tell, as when one entry replaces another. The entries so far then prove nothing.
+ */
+int img_split_list(const char *path, img_split_entry_fn on_entry, void *ctx,
 		   struct sw_error *err) SW_MUST_CHECK;

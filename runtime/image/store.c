@@ -15,10 +15,14 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "base/trouble.h"
+#include "runtime/image/layer_check.h"
+#include "runtime/image/mounted.h"
 #include "runtime/image/partial.h"
 #include "runtime/image/reference.h"
 #include "runtime/image/split.h"
 #include "runtime/image/store_db.h"
+#include "runtime/image/store_internal.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -29,38 +33,51 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-/*
- * The subdirectory "l" contains the unpacked layers. The subdirectory "s" contains their "split
- * files", which allow the original archives to be rebuilt (see split.h).
- *
- * `lock` is not held while a layer's files are deleted. Deletion can take minutes, and would keep
- * new tasks from reading the database.
- */
-struct img_store {
-	char *dir;
-	char *retired_dir; /* "retired/BOOT_ID": damaged layers that may still be mounted */
-	struct img_db *db;
-	pthread_mutex_t lock; /* protects the database, `damaged_layers` and `copies` */
-	int lock_fd;          /* the lock file, which keeps other processes out */
-	atomic_uint_fast64_t change_count;
-	struct sw_strmap damaged_layers; /* diff IDs of layers that failed verification */
-	struct sw_strmap copies;         /* IDs of the images that have `has_borrowed_names` set */
-	uint64_t n_layers_written;       /* added or replaced; protected by `lock` */
-	uint64_t next_sync_at;           /* a sync is due once n_layers_written has reached this */
-	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
-	struct sw_strmap pins;           /* image ID -> count, cast to a pointer */
-	struct sw_strmap holds;          /* diff ID -> count, cast to a pointer */
-};
-
 static void lock_store(struct img_store *s)
 {
 	SW_WARN_IF_ON_LOOP_THREAD();
 	pthread_mutex_lock(&s->lock);
 }
 
+static int replace_index_if_damaged(struct img_store *s, struct sw_error *err)
+{
+	sw_autofree char *damage = sw_strdup(img_db_damage(s->db)), *detail = NULL;
+	size_t n_saved = 0;
+	int rc;
+
+	if (damage == NULL)
+		return 0;
+	rc = img_db_replace(s->db, &n_saved, err);
+	if (rc != 0)
+		detail = sw_asprintf("images.db: %s. It can't be replaced: %s", damage, err->msg);
+	else
+		detail = sw_asprintf(
+			"%s. It is set aside as %s/images.db.damaged, and %zu of its images "
+			"could be saved. Others are fetched again when needed; one that only "
+			"this node had must be built again",
+			damage, s->dir, n_saved);
+	sw_trouble_note("has found its index of images damaged", detail, SW_TROUBLE_INCIDENT_MS);
+	s->index_replaced_ms = sw_mono_ms();
+	s->has_lost_changes = s->is_open;
+	atomic_fetch_add(&s->change_count, 1);
+	return rc;
+}
+
+/* Every use of the database ends here, so it does not matter which one meets the damage. */
 static void unlock_store(struct img_store *s)
 {
+	(void)replace_index_if_damaged(s, &(struct sw_error){0});
 	pthread_mutex_unlock(&s->lock);
+}
+
+void img_store_lock(struct img_store *s)
+{
+	lock_store(s);
+}
+
+void img_store_unlock(struct img_store *s)
+{
+	unlock_store(s);
 }
 
 static void add_to_count(struct sw_strmap *counts, const char *key, intptr_t delta)
@@ -150,6 +167,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	s->lock_fd = -1;
 	pthread_mutex_init(&s->lock, NULL);
 	pthread_mutex_init(&s->use_counts_lock, NULL);
+	pthread_mutex_init(&s->checks_lock, NULL);
 	rc = sw_mkdir_p(layers_dir, 0700, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(splits_dir, 0700, err);
@@ -165,10 +183,12 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = img_db_open(db_path, &s->db, err);
 	if (rc == 0)
+		rc = replace_index_if_damaged(s, err ?: &(struct sw_error){0});
+	if (rc == 0)
 		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot_id, &boot_id_len,
 				  err);
 	if (rc == 0)
-		rc = img_db_recover_from_crash(s->db, layers_dir, boot_id, err);
+		rc = img_db_recover_from_crash(s->db, boot_id, err);
 	if (rc == 0)
 		rc = open_retired_layers(s, boot_id, err);
 	if (rc == 0)
@@ -180,6 +200,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 		img_store_close(s);
 		return sw_wrap(err, "image store \"%s\"", dir);
 	}
+	s->is_open = true;
 	*ret = s;
 	return 0;
 }
@@ -190,7 +211,10 @@ void img_store_close(struct img_store *s)
 		return;
 	img_db_close(s->db);
 	sw_close_fd(&s->lock_fd);
-	sw_strmap_fini(&s->damaged_layers, NULL);
+	sw_strmap_fini(&s->damaged_layers, free);
+	sw_strmap_fini(&s->odd_layers, NULL);
+	img_store_forget_checks(s);
+	pthread_mutex_destroy(&s->checks_lock);
 	sw_strmap_fini(&s->copies, NULL);
 	sw_strmap_fini(&s->pins, NULL);
 	sw_strmap_fini(&s->holds, NULL);
@@ -262,32 +286,81 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 	return sw_fail(err, SW_ENOTFOUND, "no image named %s on this node", name);
 }
 
-static int get_image(struct img_store *s, const char *name, bool pin, struct img_image **ret,
-		     struct sw_error *err)
+int img_store_find_id(struct img_store *s, const char *name, char **ret_id, struct sw_error *err)
 {
-	sw_autofree char *id = NULL, *full_name = NULL;
+	sw_autofree char *full_name = NULL;
+
+	return find_image_id(s, name, ret_id, &full_name, err);
+}
+
+static int refuse_if_damaged(const struct img_store *s, const struct img_image *image,
+			     struct sw_error *err)
+{
+	for (char **id = image->config.diff_ids; id != NULL && *id != NULL; id++) {
+		const struct img_damage *damage = sw_strmap_get(&s->damaged_layers, *id);
+
+		if (damage != NULL && damage->hides_images)
+			return sw_fail(err, SW_ENOTFOUND,
+				       "the image must be pulled or built again on this node: %s",
+				       damage->why.msg);
+	}
+	return 0;
+}
+
+enum get_mode { GET_WHOLE, GET_WHOLE_AND_PIN, GET_EVEN_IF_DAMAGED };
+
+static int get_image_locked(struct img_store *s, const char *name, enum get_mode mode,
+			    struct img_image **ret, struct sw_error *err)
+{
+	sw_autofree char *id = NULL;
+	struct img_image *image = NULL;
+	int rc = img_store_find_id(s, name, &id, err);
+
+	if (rc == 0)
+		rc = img_db_load_image(s->db, s->dir, id, &image, err);
+	if (rc == 0 && mode != GET_EVEN_IF_DAMAGED)
+		rc = refuse_if_damaged(s, image, err);
+	if (rc == 0 && mode == GET_WHOLE_AND_PIN)
+		img_store_pin(s, id);
+	if (rc == 0)
+		*ret = take_ptr(&image);
+	img_image_free(image);
+	return rc;
+}
+
+static int get_image(struct img_store *s, const char *name, enum get_mode mode,
+		     struct img_image **ret, struct sw_error *err)
+{
+	struct sw_error why = {0};
 	int rc;
 
 	lock_store(s);
-	rc = find_image_id(s, name, &id, &full_name, err);
-	if (rc == 0)
-		rc = img_db_load_image(s->db, s->dir, id, ret, err);
-	if (rc == 0 && pin)
-		img_store_pin(s, id);
+	rc = get_image_locked(s, name, mode, ret, &why);
+	if (rc != 0 && img_db_damage(s->db) != NULL)
+		rc = replace_index_if_damaged(s, &why)
+			     ?: get_image_locked(s, name, mode, ret, &why);
 	unlock_store(s);
+	if (rc != 0 && err != NULL)
+		*err = why;
 	return rc;
 }
 
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err)
 {
-	return get_image(s, name, false, ret, err);
+	return get_image(s, name, GET_WHOLE, ret, err);
 }
 
 int img_store_get_and_pin(struct img_store *s, const char *name, struct img_image **ret,
 			  struct sw_error *err)
 {
-	return get_image(s, name, true, ret, err);
+	return get_image(s, name, GET_WHOLE_AND_PIN, ret, err);
+}
+
+int img_store_get_even_if_damaged(struct img_store *s, const char *name, struct img_image **ret,
+				  struct sw_error *err)
+{
+	return get_image(s, name, GET_EVEN_IF_DAMAGED, ret, err);
 }
 
 static int load_images(struct img_store *s, char *const *ids, struct img_image ***ret,
@@ -355,7 +428,11 @@ int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t 
 
 	lock_store(s);
 	ids = img_db_take_changed_ids(s->db);
-	rc = load_images(s, ids, ret, ret_n, &removed_ids, err);
+	if (s->has_lost_changes)
+		rc = sw_fail(err, SW_ECORRUPT, "the index of images has been replaced");
+	else
+		rc = load_images(s, ids, ret, ret_n, &removed_ids, err);
+	s->has_lost_changes = false;
 	unlock_store(s);
 	if (rc == 0)
 		*ret_removed_ids = take_ptr(&removed_ids);
@@ -414,34 +491,73 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 	return rc;
 }
 
+/* An index that was replaced, or has gone back in time, does not know what some containers use. */
+static bool knows_all_pinned_images(struct img_store *s)
+{
+	sw_autostrv char **ids = NULL;
+
+	pthread_mutex_lock(&s->use_counts_lock);
+	for (size_t i = 0; i < s->pins.n_entries; i++)
+		ids = sw_strv_add(ids, s->pins.entries[i].key);
+	pthread_mutex_unlock(&s->use_counts_lock);
+	for (char **id = ids; id != NULL && *id != NULL; id++)
+		if (!img_db_has_image(s->db, *id))
+			return false;
+	return s->is_open;
+}
+
+static void trash_files(const struct img_store *s, const char *dir_name, char ***trash)
+{
+	sw_autofree char *path = sw_asprintf("%s/l/%s", s->dir, dir_name);
+	sw_autofree char *split_path = sw_asprintf("%s/s/%s", s->dir, dir_name);
+	sw_autofree char *trash_path = sw_asprintf("%s/tmp/old-%s", s->dir, dir_name);
+
+	unlink(split_path);
+	if (rename(path, trash_path) == 0)
+		*trash = sw_strv_add(*trash, trash_path);
+}
+
+/* Discards the directories that have no row, unless they are mounted. */
+static int trash_orphans(struct img_store *s, char ***trash, struct sw_error *err)
+{
+	sw_autofree char *layers_dir = sw_asprintf("%s/l", s->dir);
+	sw_autostrv char **orphans = NULL;
+	struct sw_strmap mounted = {0};
+	int rc = img_db_list_orphans(s->db, layers_dir, &orphans, err);
+
+	/* In doubt, they stay until the next time. */
+	if (rc == 0 && orphans != NULL && img_list_mounted_layers(layers_dir, &mounted, NULL) == 0)
+		for (char **name = orphans; *name != NULL; name++)
+			if (!sw_strmap_has(&mounted, *name))
+				trash_files(s, *name, trash);
+	sw_strmap_fini(&mounted, NULL);
+	return rc;
+}
+
 /*
  * Discards the given layers, which no image or build step uses: renames their directories, and adds
  * the new paths to *trash for empty_trash to delete. Only layers older than `cutoff_ms` are
  * discarded. Layers that have a hold or are listed in `keep` are skipped.
  *
  * A layer's database row is deleted before its directory is renamed. A crash between the two steps
- * leaves an orphaned directory, which img_db_recover_from_crash removes.
+ * leaves an orphaned directory, which trash_orphans removes. It also decides about a directory that
+ * an unknown image may use.
  */
 static int trash_layers(struct img_store *s, char **dir_names, char **diff_ids, int64_t cutoff_ms,
 			const struct sw_strmap *keep, char ***trash, struct sw_error *err)
 {
+	bool are_surely_unused = dir_names != NULL && knows_all_pinned_images(s);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && dir_names != NULL && dir_names[i] != NULL; i++) {
-		sw_autofree char *path = NULL, *trash_path = NULL, *split_path = NULL;
+		sw_autofree char *path = sw_asprintf("%s/l/%s", s->dir, dir_names[i]);
 
-		path = sw_asprintf("%s/l/%s", s->dir, dir_names[i]);
 		if (is_in_use(s, &s->holds, diff_ids[i]) || sw_strmap_has(keep, diff_ids[i]) ||
 		    !was_added_before(path, cutoff_ms))
 			continue;
 		rc = img_db_drop_layer(s->db, dir_names[i], err);
-		split_path = sw_asprintf("%s/s/%s", s->dir, dir_names[i]);
-		trash_path = sw_asprintf("%s/tmp/old-%s", s->dir, dir_names[i]);
-		if (rc == 0) {
-			unlink(split_path);
-			if (rename(path, trash_path) == 0)
-				*trash = sw_strv_add(*trash, trash_path);
-		}
+		if (rc == 0 && are_surely_unused)
+			trash_files(s, dir_names[i], trash);
 	}
 	return rc;
 }
@@ -529,7 +645,8 @@ static int prune_leftovers_locked(struct img_store *s, int64_t before_ms, char *
 	const struct sw_strmap no_layers_to_keep = {0};
 
 	img_partial_remove_old(s->dir, before_ms);
-	return trash_unused_layers(s, before_ms, &no_layers_to_keep, trash, err);
+	return trash_unused_layers(s, before_ms, &no_layers_to_keep, trash, err)
+		       ?: trash_orphans(s, trash, err);
 }
 
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n_removed, uint64_t *ret_bytes,
@@ -666,11 +783,39 @@ static int replace_layer(struct img_store *s, const char *diff_id, const char *t
 	if (rc < 0)
 		return rc;
 	if (mkdtemp(retired) == NULL || rename(tmp_dir, retired) < 0 ||
-	    renameat2(AT_FDCWD, retired, AT_FDCWD, dir, RENAME_EXCHANGE) < 0 ||
+	    renameat2(AT_FDCWD, retired, AT_FDCWD, dir,
+		      sw_path_is_absent(dir) ? 0 : RENAME_EXCHANGE) < 0 ||
 	    rename(new_split_path, split_path) < 0)
 		return sw_fail_sys(err, errno, "can't replace layer %.19s", diff_id);
-	sw_strmap_remove(&s->damaged_layers, diff_id);
+	s->n_repairs++;
 	return 0;
+}
+
+/*
+ * If a new copy fails verification too, the cause is in the archive. Such a layer must not be
+ * fetched again and again, with the node taking the blame. The lock is released meanwhile.
+ */
+static void note_if_odd(struct img_store *s, const char *diff_id, const char *tmp_dir)
+{
+	sw_autofree char *split_path = sw_asprintf("%s.split", tmp_dir);
+	const struct img_layer_files copy = {diff_id, (char *)tmp_dir, split_path};
+	int rc;
+
+	unlock_store(s);
+	rc = img_layer_check_all(&copy, NULL);
+	lock_store(s);
+	if (rc == SW_ECORRUPT)
+		sw_strmap_set(&s->odd_layers, diff_id, NULL);
+}
+
+/* They may have been lost with their layers. A failure shows when a layer is moved there. */
+static void restore_parent_dirs(const struct img_store *s)
+{
+	sw_autofree char *layers_dir = sw_asprintf("%s/l", s->dir);
+	sw_autofree char *splits_dir = sw_asprintf("%s/s", s->dir);
+
+	(void)mkdir(layers_dir, 0700);
+	(void)mkdir(splits_dir, 0700);
 }
 
 int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
@@ -678,13 +823,18 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 {
 	int rc;
 
+	restore_parent_dirs(s);
 	lock_store(s);
+	if (sw_strmap_has(&s->damaged_layers, diff_id))
+		note_if_odd(s, diff_id, tmp_dir);
 	if (!img_db_has_layer(s->db, diff_id))
 		rc = img_db_add_layer(s->db, s->dir, diff_id, tmp_dir, size, err);
 	else if (sw_strmap_has(&s->damaged_layers, diff_id))
 		rc = replace_layer(s, diff_id, tmp_dir, err);
 	else
 		rc = SW_EEXIST;
+	if (rc == 0)
+		free(sw_strmap_remove(&s->damaged_layers, diff_id));
 	s->n_layers_written += rc != SW_EEXIST;
 	unlock_store(s);
 	if (rc < 0)
@@ -751,7 +901,8 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 			diff_id, hex);
 	if (rc == SW_ECORRUPT) { /* mark the layer, so that the next pull replaces it */
 		lock_store(s);
-		sw_strmap_set(&s->damaged_layers, diff_id, s);
+		if (!sw_strmap_has(&s->damaged_layers, diff_id))
+			sw_strmap_set(&s->damaged_layers, diff_id, sw_new(struct img_damage));
 		unlock_store(s);
 	}
 	return rc;
@@ -968,6 +1119,10 @@ int img_store_find_cached_step(struct img_store *s, const char *key, char **ret_
 
 	lock_store(s);
 	rc = img_db_find_step(s->db, key, ret_diff_id, err);
+	if (rc == 0 && *ret_diff_id != NULL && sw_strmap_has(&s->damaged_layers, *ret_diff_id)) {
+		free(take_ptr(ret_diff_id));
+		rc = sw_fail(err, SW_ENOTFOUND, "this step's layer is damaged");
+	}
 	if (rc == 0 && *ret_diff_id != NULL)
 		adjust_use_count(s, &s->holds, *ret_diff_id, 1);
 	unlock_store(s);

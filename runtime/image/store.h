@@ -9,7 +9,7 @@
  *
  * After a crash, an image is either complete or absent. To ensure this, a layer's directory is
  * renamed into place before its database row is committed. Directories without a row are removed
- * when the store is opened.
+ * when the store is opened or pruned, unless they are mounted.
  *
  * The layers from an unfinished pull or build are kept for a day, so that the next pull or build
  * can reuse them. The store's format is described in docs/formats/image-store.md.
@@ -55,7 +55,7 @@ const char *img_store_dir(const struct img_store *s);
 
 /**
  * Finds an image by reference or by ID ("sha256:…", or a prefix of at least 6 hex digits). Returns
- * SW_EINVAL if several images have the prefix.
+ * SW_EINVAL if several images have the prefix. A damaged image (verify.h) counts as missing.
  */
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
@@ -64,6 +64,9 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
  */
 int img_store_get_and_pin(struct img_store *s, const char *name, struct img_image **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
+/** Like img_store_get, for callers that start no container from the image. */
+int img_store_get_even_if_damaged(struct img_store *s, const char *name, struct img_image **ret,
+				  struct sw_error *err) SW_MUST_CHECK;
 /** The size of all layers, including those that only the build cache uses. */
 uint64_t img_store_layer_bytes(struct img_store *s);
 /** Lists all images, newest first; the caller frees each image and the array. */

@@ -3,6 +3,7 @@
 
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -19,6 +20,9 @@ enum { SCHEMA_VERSION = 1, INDEXES_PER_IMAGE_MAX = 16 };
 struct img_db {
 	sqlite3 *conn;
 	struct sw_strmap changed_ids;
+	char *path;
+	char damage[100]; /* empty if none has been seen */
+	bool must_reopen; /* the file has been replaced, but the new one is not open yet */
 };
 
 static const char schema[] =
@@ -64,6 +68,8 @@ static int db_fail(struct img_db *db, struct sw_error *err)
 {
 	int code = sqlite3_errcode(db->conn);
 
+	if (code == SQLITE_CORRUPT || code == SQLITE_NOTADB || db->must_reopen)
+		snprintf(db->damage, sizeof db->damage, "%s", sqlite3_errmsg(db->conn));
 	return sw_fail(err,
 		       code == SQLITE_CORRUPT || code == SQLITE_NOTADB ? SW_ECORRUPT
 		       : code == SQLITE_FULL                           ? SW_EFULL
@@ -188,22 +194,33 @@ static int schema_version(struct img_db *db)
 	return version;
 }
 
-int img_db_open(const char *path, struct img_db **ret, struct sw_error *err)
+static int open_connection(struct img_db *db, struct sw_error *err)
 {
-	struct img_db *db = sw_new(struct img_db);
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_FULLMUTEX;
 	int rc;
 
-	if (sqlite3_open_v2(path, &db->conn, flags, NULL) != SQLITE_OK) {
-		rc = sw_fail(err, SW_EIO, "open %s: %s", path, sqlite3_errmsg(db->conn));
-		img_db_close(db);
-		return rc;
-	}
+	if (sqlite3_open_v2(db->path, &db->conn, flags, NULL) != SQLITE_OK)
+		return sw_fail(err, SW_EIO, "open %s: %s", db->path, sqlite3_errmsg(db->conn));
 	sqlite3_busy_timeout(db->conn, 5000);
 	rc = exec_sql(db, schema, err);
 	if (rc == 0 && schema_version(db) != SCHEMA_VERSION) /* avoid a write on every open */
 		rc = exec_sql(db, "PRAGMA user_version=1", err);
-	if (rc < 0) {
+	/* Our statements are valid, so the file's header or its tables are not. */
+	if (rc != 0 && sqlite3_errcode(db->conn) == SQLITE_ERROR)
+		snprintf(db->damage, sizeof db->damage, "%s", sqlite3_errmsg(db->conn));
+	return rc;
+}
+
+int img_db_open(const char *path, struct img_db **ret, struct sw_error *err)
+{
+	struct img_db *db = sw_new(struct img_db);
+	int rc;
+
+	db->path = sw_strdup(path);
+	rc = open_connection(db, err);
+	if (rc == 0)
+		img_db_check_pages(db);
+	if (rc < 0 && img_db_damage(db) == NULL) {
 		img_db_close(db);
 		return rc;
 	}
@@ -217,6 +234,7 @@ void img_db_close(struct img_db *db)
 		return;
 	sqlite3_close(db->conn);
 	sw_strmap_fini(&db->changed_ids, NULL);
+	free(db->path);
 	free(db);
 }
 
@@ -247,12 +265,7 @@ static int64_t query_number(sqlite3_stmt *stmt)
 	return n;
 }
 
-/*
- * A layer that was not synced to disk may be incomplete after a reboot. If the host has rebooted,
- * this function deletes the build steps that use such layers, and then deletes all unused layers.
- */
-static int drop_unsynced_layers_after_reboot(struct img_db *db, const char *boot_id,
-					     struct sw_error *err)
+int img_db_recover_from_crash(struct img_db *db, const char *boot_id, struct sw_error *err)
 {
 	int rc;
 
@@ -283,32 +296,31 @@ uint64_t img_db_total_layer_bytes(struct img_db *db)
 		db_prepare(db, "SELECT coalesce(sum(size), 0) FROM layers", ""));
 }
 
-int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const char *boot_id,
-			      struct sw_error *err)
+int img_db_list_orphans(struct img_db *db, const char *layers_dir, char ***names,
+			struct sw_error *err)
 {
-	int rc = drop_unsynced_layers_after_reboot(db, boot_id, err);
-	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;
+	DIR *d = opendir(layers_dir);
+	sqlite3_stmt *stmt;
+	int rc;
 
-	if (rc == 0 && d == NULL)
-		return sw_fail_sys(err, errno, "can't open %s", layers_dir);
+	if (d == NULL)
+		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "can't open %s", layers_dir);
+	stmt = db_prepare(db, "SELECT 1 FROM layers WHERE n = ?", "");
+	rc = stmt != NULL ? 0 : db_fail(db, err);
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
-		sqlite3_stmt *stmt;
-		sw_autofree char *path = NULL;
-
-		if (*e->d_name == '.')
-			continue;
-		stmt = db_prepare(db, "SELECT 1 FROM layers WHERE n = ?", "i",
-				  (int64_t)strtoll(e->d_name, NULL, 36));
-		if (stmt == NULL)
-			rc = db_fail(db, err);
-		path = sw_asprintf("%s/%s", layers_dir, e->d_name);
-		if (stmt != NULL && sqlite3_step(stmt) == SQLITE_DONE)
-			rc = sw_remove_tree(path, err);
-		sqlite3_finalize(stmt);
+		sqlite3_bind_int64(stmt, 1, strtoll(e->d_name, NULL, 36));
+		if (*e->d_name != '.' && sqlite3_step(stmt) == SQLITE_DONE)
+			*names = sw_strv_add(*names, e->d_name);
+		sqlite3_reset(stmt);
 	}
-	if (d != NULL)
-		closedir(d);
+	sqlite3_finalize(stmt);
+	closedir(d);
 	return rc;
+}
+
+bool img_db_has_image(struct img_db *db, const char *id)
+{
+	return query_number(db_prepare(db, "SELECT 1 FROM images WHERE id = ?", "s", id)) == 1;
 }
 
 int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
@@ -376,6 +388,8 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		image->built_or_loaded = sqlite3_column_int(stmt, 3) != 0;
 		rc = img_config_parse(sqlite3_column_blob(stmt, 2),
 				      (size_t)sqlite3_column_bytes(stmt, 2), &image->config, err);
+		if (rc != 0) /* it was valid when it was stored */
+			(void)!img_db_check_image(db, id, NULL);
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %s", id)
 				       : db_fail(db, err);
@@ -517,6 +531,21 @@ bool img_db_has_layer(struct img_db *db, const char *diff_id)
 	return found;
 }
 
+/* Skips the directories of layers that the database has lost, which containers may still use. */
+static int64_t choose_layer_number(struct img_db *db, const char *store_dir)
+{
+	int64_t last = query_number(
+		db_prepare(db, "SELECT seq FROM sqlite_sequence WHERE name = 'layers'", ""));
+
+	for (int64_t n = last > 0 ? last + 1 : 1;; n++) {
+		sw_autofree char *name = layer_dir_name(n);
+		sw_autofree char *path = sw_asprintf("%s/l/%s", store_dir, name);
+
+		if (!sw_path_exists(path))
+			return n;
+	}
+}
+
 /*
  * Records a layer and moves `tmp_dir` into the store. The layer's split file, which holds the tar
  * metadata needed to rebuild its archive (split.h), is moved too.
@@ -530,10 +559,12 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 	set_synchronous(db, false);
 	rc = exec_sql(db, "BEGIN IMMEDIATE", err);
 	if (rc == 0)
-		rc = run_statement(db,
-				   db_prepare(db, "INSERT INTO layers(diff_id, size) VALUES(?, ?)",
-					      "si", diff_id, (int64_t)size),
-				   err);
+		rc = run_statement(
+			db,
+			db_prepare(db, "INSERT INTO layers(n, diff_id, size) VALUES(?, ?, ?)",
+				   "isi", choose_layer_number(db, store_dir), diff_id,
+				   (int64_t)size),
+			err);
 	if (rc == 0) {
 		sw_autofree char *tmp_split_path = sw_asprintf("%s.split", tmp_dir),
 				 *split_path = NULL;
@@ -854,4 +885,159 @@ int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,
 					     " SELECT image FROM indexes WHERE digest = ?1 LIMIT 1",
 					     "s", digest),
 				  ret_id, err);
+}
+
+/* ---- damage ---- */
+
+const char *img_db_damage(const struct img_db *db)
+{
+	return *db->damage != 0 ? db->damage : NULL;
+}
+
+void img_db_drop_cache(struct img_db *db)
+{
+	if (!db->must_reopen)
+		sqlite3_db_release_memory(db->conn);
+}
+
+void img_db_check_pages(struct img_db *db)
+{
+	sw_autostrv char **rows = NULL;
+
+	if (query_strings(db, db_prepare(db, "PRAGMA integrity_check(1)", ""), &rows, NULL) == 0 &&
+	    rows != NULL && !sw_streq(rows[0], "ok"))
+		snprintf(db->damage, sizeof db->damage, "%s", sqlite3_errstr(SQLITE_CORRUPT));
+	img_db_drop_cache(db);
+}
+
+static bool rows_agree(const char *id, const char *config, size_t config_len, char *const *layers)
+{
+	struct img_config parsed = {0};
+	char hex[SW_SHA256_HEX_SIZE];
+	bool agree;
+
+	if (config == NULL || !sw_ends_with(id, sw_sha256_hex(config, config_len, hex)))
+		return false;
+	/* An earlier release may have accepted what this one does not. */
+	if (img_config_parse(config, config_len, &parsed, &(struct sw_error){0}) != 0)
+		return true;
+	agree = sw_strv_len(layers) == sw_strv_len(parsed.diff_ids);
+	for (size_t i = 0; agree && layers != NULL && layers[i] != NULL; i++)
+		agree = sw_streq(layers[i], parsed.diff_ids[i]);
+	img_config_fini(&parsed);
+	return agree;
+}
+
+int img_db_check_image(struct img_db *db, const char *id, struct sw_error *err)
+{
+	static const char sql[] = "SELECT diff_id FROM image_layers JOIN layers ON n = layer"
+				  " WHERE image = ? ORDER BY pos";
+	sw_autofree char *config = NULL, *manifest = NULL;
+	sw_autostrv char **layers = NULL;
+	size_t config_len = 0, manifest_len = 0;
+	int rc = img_db_get_config_and_manifest(db, id, &config, &config_len, &manifest,
+						&manifest_len, err);
+
+	if (rc == 0)
+		rc = query_strings(db, db_prepare(db, sql, "s", id), &layers, err);
+	if (rc != 0 || rows_agree(id, config, config_len, layers))
+		return rc;
+	snprintf(db->damage, sizeof db->damage, "the rows of image %.19s are wrong", id);
+	return sw_fail(err, SW_ECORRUPT, "image database: %s", db->damage);
+}
+
+/* Copies rows until one can't be read. The constraints keep out those that refer to lost ones. */
+static int copy_rows(struct img_db *from, struct img_db *to, const char *table,
+		     const char *placeholders, struct sw_error *err)
+{
+	sw_autofree char *select = sw_asprintf("SELECT * FROM %s NOT INDEXED", table);
+	sw_autofree char *insert =
+		sw_asprintf("INSERT OR REPLACE INTO %s VALUES(%s)", table, placeholders);
+	sqlite3_stmt *reader = db_prepare(from, select, ""), *writer = db_prepare(to, insert, "");
+	int rc = writer != NULL ? 0 : db_fail(to, err);
+
+	while (rc == 0 && reader != NULL && sqlite3_step(reader) == SQLITE_ROW) {
+		int status;
+
+		for (int i = 0; i < sqlite3_column_count(reader); i++)
+			sqlite3_bind_value(writer, i + 1, sqlite3_column_value(reader, i));
+		status = sqlite3_step(writer);
+		if (status != SQLITE_DONE && status != SQLITE_CONSTRAINT &&
+		    status != SQLITE_MISMATCH)
+			rc = db_fail(to, err);
+		sqlite3_reset(writer);
+	}
+	sqlite3_finalize(reader);
+	sqlite3_finalize(writer);
+	return rc;
+}
+
+static int copy_whole_images(struct img_db *from, struct img_db *to, size_t *ret_n,
+			     struct sw_error *err)
+{
+	static const char *const tables[][2] = {
+		{"layers", "?, ?, ?"}, {"images", "?, ?, ?, ?, ?, ?"}, {"image_layers", "?, ?, ?"},
+		{"names", "?, ?"},     {"indexes", "?, ?, ?, ?"},      {"sync_state", "?, ?, ?"},
+	};
+	sw_autostrv char **ids = NULL;
+	int rc = exec_sql(to, "BEGIN IMMEDIATE", err);
+
+	/* With this, SQLite also reads a file that has been cut short. */
+	(void)exec_sql(from, "PRAGMA writable_schema=ON", NULL);
+	for (size_t i = 0; rc == 0 && i < SW_COUNT(tables); i++)
+		rc = copy_rows(from, to, tables[i][0], tables[i][1], err);
+	rc = rc ?: img_db_list_image_ids(to, &ids, err);
+	for (char **id = ids; rc == 0 && id != NULL && *id != NULL; id++) {
+		rc = img_db_check_image(to, *id, err);
+		*ret_n += rc == 0;
+		if (rc == SW_ECORRUPT || rc == SW_ENOTFOUND)
+			rc = img_db_drop_image(to, *id, err);
+	}
+	/* Nothing vouches for the other layers' rows. Their numbers may be used again. */
+	rc = rc
+		     ?: exec_sql(to,
+				 "DELETE FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ");"
+				 "UPDATE sync_state SET last_synced_layer = 0",
+				 err);
+	return commit_or_rollback(to, rc, err);
+}
+
+/* Moves a closed database with its log, or deletes it if `to` is NULL. */
+static int move_files(const char *from, const char *to, struct sw_error *err)
+{
+	static const char *const suffixes[] = {"-shm", "-wal", ""};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < SW_COUNT(suffixes); i++) {
+		sw_autofree char *source = sw_asprintf("%s%s", from, suffixes[i]);
+		sw_autofree char *target = sw_asprintf("%s%s", to ?: from, suffixes[i]);
+
+		rc = sw_remove_tree(target, err);
+		if (rc == 0 && !sw_path_is_absent(source))
+			rc = sw_rename(source, target, err);
+	}
+	return rc;
+}
+
+int img_db_replace(struct img_db *db, size_t *ret_n_saved, struct sw_error *err)
+{
+	sw_autofree char *new_path = sw_asprintf("%s.new", db->path);
+	sw_autofree char *aside_path = sw_asprintf("%s.damaged", db->path);
+	struct img_db *fresh = NULL;
+	int rc = 0, open_rc;
+
+	*ret_n_saved = 0;
+	if (!db->must_reopen) {
+		rc = move_files(new_path, NULL, err) ?: img_db_open(new_path, &fresh, err);
+		if (fresh != NULL)
+			rc = copy_whole_images(db, fresh, ret_n_saved, err);
+		img_db_close(fresh);
+	}
+	sqlite3_close(take_ptr(&db->conn));
+	if (rc == 0 && !db->must_reopen)
+		rc = move_files(db->path, aside_path, err) ?: move_files(new_path, db->path, err);
+	open_rc = open_connection(db, rc == 0 ? err : NULL);
+	db->must_reopen = open_rc != 0 && open_rc != SW_ECORRUPT;
+	*db->damage = 0; /* after a failure, the next call that meets the damage tries again */
+	return rc ?: open_rc;
 }

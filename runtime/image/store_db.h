@@ -9,15 +9,33 @@
 
 struct img_db;
 
+/** A damaged file is no error here: ask img_db_damage next. */
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_db_close(struct img_db *db);
+/** Says how the database is damaged, if any call has found that. Otherwise returns NULL. */
+const char *img_db_damage(const struct img_db *db);
+/** Makes the next calls read the file. */
+void img_db_drop_cache(struct img_db *db);
+/** Looks for damage in the whole file. */
+void img_db_check_pages(struct img_db *db);
+/** Looks for damage in one image's rows: they must agree with its ID. */
+int img_db_check_image(struct img_db *db, const char *id, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes each directory in `layers_dir` that has no row in the database. A new `boot_id` means
- * that the host has rebooted, so layers that were never synced to disk may be incomplete. In that
- * case, those layers are dropped from the build cache, and all unused layers are deleted.
+ * Renames the file to PATH.damaged, and goes on with a new one. That has the images whose rows are
+ * whole, but no build cache.
  */
-int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const char *boot_id,
+int img_db_replace(struct img_db *db, size_t *ret_n_saved, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * A new `boot_id` means that the host has rebooted, so layers that were never synced to disk may be
+ * incomplete. In that case, those layers are dropped from the build cache, and the rows of all unused
+ * layers are deleted.
+ */
+int img_db_recover_from_crash(struct img_db *db, const char *boot_id,
 			      struct sw_error *err) SW_MUST_CHECK;
+/** Adds to *names the directories in `layers_dir` that have no row. */
+int img_db_list_orphans(struct img_db *db, const char *layers_dir, char ***names,
+			struct sw_error *err) SW_MUST_CHECK;
+bool img_db_has_image(struct img_db *db, const char *id);
 /**
  * Returns the newest layer's number. Call this before syncing the file system, and pass the result
  * to img_db_add_image, which records the layers up to that number as durable.

@@ -138,6 +138,13 @@ static void check_rebuild(const char *dir, const char *split_path, const char *o
 		abort();
 }
 
+static void check_entry(void *ctx, const struct img_split_entry *entry)
+{
+	(void)ctx;
+	if (*entry->path == 0 || *entry->path == '/' || strstr(entry->path, "/../") != NULL)
+		abort();
+}
+
 static void write_split_file(const char *path, const uint8_t *tar, size_t n)
 {
 	struct img_split *s = NULL;
@@ -148,7 +155,9 @@ static void write_split_file(const char *path, const uint8_t *tar, size_t n)
 	/* Feed the archive in pieces that are not aligned to blocks. */
 	for (size_t offset = 0; offset < n; offset += 700)
 		img_split_add(s, tar + offset, n - offset < 700 ? n - offset : 700);
-	if (img_split_end(s, &err) == 0 && unlink(path) != 0)
+	if (img_split_end(s, &err) != 0)
+		return;
+	if (img_split_list(path, check_entry, NULL, &err) == SW_ECORRUPT || unlink(path) != 0)
 		abort();
 }
 

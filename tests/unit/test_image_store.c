@@ -13,9 +13,11 @@
 #include "base/str.h"
 #include "runtime/image/archive.h"
 #include "runtime/image/inspect.h"
+#include "runtime/image/layer_check.h"
 #include "runtime/image/pull.h"
 #include "runtime/image/push.h"
 #include "runtime/image/save.h"
+#include "runtime/image/verify.h"
 #include "tests/lib/fake_curl.h"
 #include "tests/lib/sandbox.h"
 #include "tests/unit/frozen_time.h"
@@ -202,6 +204,41 @@ static void do_get(char *args)
 
 	if (succeeded(img_store_get(store, args, &image, &error)))
 		print_and_free_image(image);
+}
+
+static void do_verify(char *args)
+{
+	const char *fully = sw_skip_prefix(args, "fully ");
+	bool is_damaged = false;
+	int rc = fully != NULL ? img_store_verify_image_fully(store, fully, INT64_MAX, &is_damaged,
+							      &error)
+			       : img_store_verify_image(store, args, &is_damaged, &error);
+
+	if (succeeded(rc))
+		sandbox_print("%s", is_damaged ? error.msg : "whole");
+}
+
+/* "check-hastily DIFF_ID" checks a layer twice, with deadlines that have always passed. */
+static void do_check_hastily(char *args)
+{
+	sw_auto(img_layer_check) struct img_layer_check check = {0};
+	sw_autofree char *dir = NULL;
+	int rc = img_store_get_layer_info(store, args, &dir, NULL, &error);
+
+	SW_ASSERT(rc == 0);
+	sw_autofree char *split_path = sw_asprintf("store/s%s", strrchr(dir, '/'));
+	const struct img_layer_files layer = {args, dir, split_path};
+
+	for (int round = 0; round < 2 && rc == 0; round++) {
+		unsigned n_walks = 0, n_reads = 0;
+
+		for (; rc == 0 && (n_walks == 0 || check.n_walked > 0); n_walks++)
+			rc = img_layer_check_entries(&check, &layer, 0, &error);
+		for (; rc == 0 && check.needs_hashing; n_reads++)
+			rc = img_layer_check_contents(&check, &layer, 0, &error);
+		if (succeeded(rc))
+			sandbox_print("%u calls for entries, %u for contents", n_walks, n_reads);
+	}
 }
 
 /* "get-prefix N HASH" looks up an image by the first N digits of HASH. */
@@ -584,6 +621,8 @@ int main(void)
 		{"list", do_list},
 		{"list-changed", do_list_changed},
 		{"get", do_get},
+		{"verify", do_verify},
+		{"check-hastily", do_check_hastily},
 		{"get-prefix", do_get_prefix},
 		{"inspect", do_inspect},
 		{"tag", do_tag},

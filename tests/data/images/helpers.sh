@@ -55,3 +55,32 @@ docker_archive() { echo "$1" >manifest.json && tar czf in manifest.json -C blobs
 # the metadata needed to rebuild a layer's original archive.
 stored() { echo "layers: $(cat store/l/*/top 2>/dev/null | sort | xargs), split files: $(find store/s -type f | wc -l)" && ls store/tmp; }
 sql() { python3 -IS -c 'import sqlite3, sys; sqlite3.connect("store/images.db").executescript(sys.argv[1])' "$1"; }
+
+# spoil_table NAME: overwrites the first pages of a table and of its indexes.
+spoil_table() {
+	python3 -IS - "$1" <<'PYTHON'
+import sqlite3, sys
+db = sqlite3.connect("store/images.db")
+pages = db.execute("SELECT rootpage FROM sqlite_master WHERE tbl_name = ?", sys.argv[1:]).fetchall()
+db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+with open("store/images.db", "r+b") as f:
+    for (page,) in pages:
+        f.seek((page - 1) * 4096)
+        f.write(b"?" * 4096)
+PYTHON
+}
+
+# odd_image NAME KIND:PATH…: writes an image with one layer. The kinds are f(ile), e(mpty file), d(irectory) and l(ink to y).
+odd_image() {
+	python3 -IS - "$@" <<'PYTHON'
+import io, sys, tarfile
+with tarfile.open(f"blobs/{sys.argv[1]}.tar", "w") as tar:
+    for n, word in enumerate(sys.argv[2:], 1):
+        entry = tarfile.TarInfo(word[2:])
+        entry.type = {"d": tarfile.DIRTYPE, "l": tarfile.SYMTYPE}.get(word[0], tarfile.REGTYPE)
+        entry.linkname = "y" if entry.issym() else ""
+        entry.size = n if word[0] == "f" else 0
+        tar.addfile(entry, io.BytesIO(b"x" * n))
+PYTHON
+	gzip <"blobs/$1.tar" >"blobs/$1.gz" && image "$1" "$1"
+}
