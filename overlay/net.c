@@ -368,6 +368,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 	record_network_results(net, batch);
 	gate_record_result(net, batch);
 	record_firewall_result(net, batch);
+	wireguard_record_result(net, batch);
 	record_setup_result(net, batch);
 	for (size_t i = 0; i < batch->n_sandboxes; i++)
 		sandbox_record_result(net, &batch->sandboxes[i]);

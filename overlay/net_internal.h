@@ -107,6 +107,7 @@ struct host_networking {
 	struct host_net_config host; /* `peers` is set only in a batch's copy */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error;         /* why this host can't encrypt */
+	bool has_tunnel;               /* the last batch has set WireGuard up */
 	struct ordered_map disk_links; /* (disk, 0) -> Pb__SyncLink */
 	struct net_kept kept;
 	struct gate *gate;
@@ -241,6 +242,7 @@ void net_remove_saved_views(const struct host_networking *net);
 void wireguard_init_key(struct host_networking *net);
 void wireguard_fini(struct host_networking *net);
 void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch);
+void wireguard_record_result(struct host_networking *net, const struct sync_batch *batch);
 /** Returns this node's number (NodePeer.number) from the view, or 0 if it is not known. */
 uint32_t net_own_node_number(const struct host_networking *net, const struct view *v);
 

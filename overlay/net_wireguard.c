@@ -6,12 +6,15 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "overlay/net_internal.h"
 #include "proto/msg.h"
 
 #include <stdlib.h>
 
 enum { CONFIG_SIZE_MAX = 4 << 20 };
+
+static const char tunnel_trouble[] = "cannot set up its WireGuard tunnel";
 
 void wireguard_init_key(struct host_networking *net)
 {
@@ -37,6 +40,7 @@ void wireguard_fini(struct host_networking *net)
 	ordered_map_fini(&net->disk_links);
 	explicit_bzero(&net->wireguard_key, sizeof net->wireguard_key);
 	free(net->wireguard_error);
+	sw_trouble_set(tunnel_trouble, NULL);
 }
 
 void net_set_disk_link(struct host_networking *net, uint64_t disk_id, const Pb__SyncLink *link)
@@ -152,4 +156,15 @@ void batch_add_wireguard(const struct host_networking *net, struct sync_batch *b
 			      "this node has not been assigned a WireGuard address yet");
 	batch->wireguard.should_configure = batch->wireguard.err.code == 0;
 	free(peers);
+}
+
+/* A synchronous disk needs the tunnel too, and has no network that would report the error. */
+void wireguard_record_result(struct host_networking *net, const struct sync_batch *batch)
+{
+	const struct sync_wireguard *w = &batch->wireguard;
+	bool has_failed = w->should_configure && w->err.code != 0;
+	sw_autofree char *reason = sw_strndup(w->err.msg, strcspn(w->err.msg, "\n"));
+
+	net->has_tunnel = w->should_configure && !has_failed;
+	sw_trouble_set(tunnel_trouble, has_failed ? reason : NULL);
 }

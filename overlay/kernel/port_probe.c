@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/mem.h"
-#include "overlay/model/addr.h"
+#include "overlay/kernel/own_ipv6.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 #include "proto/probe.h"
@@ -44,6 +44,7 @@ struct attempt {
 struct port_probe {
 	Pb__ProbeTarget *const *targets;
 	Pb__ProbeResult *const *results;
+	const uint32_t *marks; /* one for each target, or NULL */
 	size_t n_targets;
 	size_t next_target;                              /* index of the next target to try */
 	struct attempt attempts[PROBE_OPEN_SOCKETS_MAX]; /* the attempts in progress */
@@ -218,7 +219,12 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 		return;
 	}
 	fd = open_socket(t, addr.any.sa_family);
-	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, addr_len);
+	if (fd < 0 || (probe->marks != NULL &&
+		       setsockopt(fd, SOL_SOCKET, SO_MARK, &probe->marks[target_index],
+				  sizeof *probe->marks) != 0))
+		errnum = errno;
+	else
+		errnum = send_probe(fd, t, &addr, addr_len);
 	if (errnum != 0) {
 		set_result_from_errno(result, errnum);
 		return;
@@ -285,10 +291,12 @@ static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 	return true;
 }
 
-static void probe_targets(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results,
-			  size_t n, uint64_t deadline_ms, int cancel_fd)
+void port_probe_run_marked(Pb__ProbeTarget *const *targets, const uint32_t *marks,
+			   Pb__ProbeResult *const *results, size_t n, uint64_t deadline_ms,
+			   int cancel_fd)
 {
-	struct port_probe probe = {.targets = targets, .results = results, .n_targets = n};
+	struct port_probe probe = {
+		.targets = targets, .results = results, .marks = marks, .n_targets = n};
 
 	probe.deadline_us = deadline_ms * 1000;
 	do {
@@ -299,28 +307,6 @@ static void probe_targets(Pb__ProbeTarget *const *targets, Pb__ProbeResult *cons
 		 poll_attempts(&probe, cancel_fd));
 	while (probe.n_attempts > 0)
 		close(probe.attempts[--probe.n_attempts].fd);
-}
-
-/* Finds an address at which IPv6 clients on other hosts can reach this one. */
-static bool find_own_ipv6_address(char ret[INET6_ADDRSTRLEN])
-{
-	struct ifaddrs *interfaces = NULL;
-	bool found = false;
-
-	if (getifaddrs(&interfaces) != 0)
-		return false;
-	for (const struct ifaddrs *ifa = interfaces; ifa != NULL && !found; ifa = ifa->ifa_next) {
-		struct sockaddr_in6 a;
-
-		if (ifa->ifa_addr == NULL || ifa->ifa_addr->sa_family != AF_INET6)
-			continue;
-		memcpy(&a, ifa->ifa_addr, sizeof a);
-		found = !IN6_IS_ADDR_LOOPBACK(&a.sin6_addr) &&
-			!IN6_IS_ADDR_LINKLOCAL(&a.sin6_addr) && addr_from_ipv6(&a.sin6_addr) == 0 &&
-			inet_ntop(AF_INET6, &a.sin6_addr, ret, INET6_ADDRSTRLEN) != NULL;
-	}
-	freeifaddrs(interfaces);
-	return found;
 }
 
 static bool needs_ipv6_probe(const Pb__ProbeTarget *t, const Pb__ProbeResult *r)
@@ -336,8 +322,8 @@ void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *res
 	sw_automsg Pb__ProbeReply *reply = msg_new(&pb__probe_reply__descriptor);
 	char address[INET6_ADDRSTRLEN];
 
-	probe_targets(targets, results, n, deadline_ms, cancel_fd);
-	if (!find_own_ipv6_address(address))
+	port_probe_run_marked(targets, NULL, results, n, deadline_ms, cancel_fd);
+	if (!own_ipv6_find(OWN_IPV6_ANY, address))
 		return;
 	for (size_t i = 0; i < n; i++) {
 		Pb__ProbeTarget t = *targets[i];
@@ -348,7 +334,8 @@ void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *res
 		msg_add(&ipv6->targets, &ipv6->n_targets, msg_clone(&t.base));
 		msg_add(&reply->results, &reply->n_results, msg_new(&pb__probe_result__descriptor));
 	}
-	probe_targets(ipv6->targets, reply->results, ipv6->n_targets, deadline_ms, cancel_fd);
+	port_probe_run_marked(ipv6->targets, NULL, reply->results, ipv6->n_targets, deadline_ms,
+			      cancel_fd);
 	for (size_t i = 0, k = 0; i < n; i++)
 		if (needs_ipv6_probe(targets[i], results[i]))
 			results[i]->ipv6_outcome = reply->results[k++]->outcome;

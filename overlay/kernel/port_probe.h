@@ -14,3 +14,7 @@
  */
 void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		    uint64_t deadline_ms, int cancel_fd);
+/** Likewise, but ignores `also_ipv6`. Unless `marks` is NULL, it has each target's firewall mark. */
+void port_probe_run_marked(Pb__ProbeTarget *const *targets, const uint32_t *marks,
+			   Pb__ProbeResult *const *results, size_t n, uint64_t deadline_ms,
+			   int cancel_fd);
