@@ -2,6 +2,7 @@
 
 #include "agent/volume/half_strays.h"
 #include "agent/volume/loop_device.h"
+#include "agent/volume/next_kernel.h"
 #include "base/blocking.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -96,8 +97,8 @@ static int check_module(const char *status, struct sw_error *err)
 
 	if (sw_skip_prefix(status, "version: 8.4.") == NULL)
 		return sw_fail(err, SW_EUNSUPP,
-			       "the module drbd is not version 8.4: use the one that comes with "
-			       "the kernel");
+			       "the module drbd is not version 8.4: remove drbd-dkms if that is "
+			       "installed, or else boot a kernel whose own module is 8.4");
 	if (strstr(status, " cs:") != NULL &&
 	    sw_read_file(HELPER_PARAMETER, OUTPUT_MAX_BYTES, &helper, NULL, NULL) == 0 &&
 	    !sw_streq(helper, HELPER "\n"))
@@ -129,8 +130,7 @@ int drbd_check_support(struct sw_error *err)
 	has_module = has_module || run(NULL, NULL, "modprobe --dry-run drbd") == 0;
 	if (!has_module)
 		return sw_fail(err, SW_EUNSUPP,
-			       "the kernel lacks the module drbd: install a kernel that has it (on "
-			       "Ubuntu, the package linux-modules-extra)");
+			       "the kernel lacks the module drbd: " DRBD_MODULE_ADVICE);
 	return 0;
 }
 
