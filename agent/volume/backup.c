@@ -24,6 +24,7 @@
 #define ARGS(...) ((char *const[]){__VA_ARGS__, NULL})
 
 enum { CALLS_MAX = 4, LISTED_MAX = 5000, SECOND_OPINION_MS = 5000 };
+enum { FIRST_STALL_MS = 15000, STALLS_MAX = 6 };
 
 __attribute__((format(printf, 2, 3))) static void add_arg(char ***args, const char *format, ...)
 {
@@ -146,22 +147,75 @@ static int maintain(const struct job *job, const struct restic *r, struct sw_err
 	return rc ?: write_marker(marker, n_checks + 1, err);
 }
 
+static bool is_also_standby(const struct job *job)
+{
+	const Pb__GroupMirror *mirror = group_find_mirror(job->duty->group, job->node_id);
+
+	return mirror != NULL && mirror->is_standby;
+}
+
+/* A group has one job at a time, so this one does the standby's work while it waits for the target. */
+static void update_standby_if_due(const struct restic *r)
+{
+	struct job *job = r->arg;
+	struct sw_error err = {0};
+
+	if (is_also_standby(job) && !job->must_settle && sw_mono_ms() >= job->update_due_ms)
+		duty_report_update(job, r->worker, job_update_standby(job, r->worker, &err));
+}
+
+static int prepare_mirror(struct job *job, const struct restic *r, struct sw_error *err)
+{
+	/* This comes first, so that no task is frozen for a target that is away. */
+	int rc = restic_run(r, ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL, err)
+			 ?: receive_update(job, r->worker, RESTIC_CONTACT_MS, err);
+
+	settle_describe_mirror(job);
+	if (rc == 0 && is_also_standby(job)) {
+		msg_set_str(&job->report->error, "");
+		duty_report_update(job, r->worker, 0);
+	}
+	return rc;
+}
+
+/*
+ * The mirror must not change while restic reads it. For a standby's sake, a snapshot that stalls is
+ * begun anew. The target may just be slow, so each attempt gets twice the patience.
+ */
+static int update_and_save(struct job *job, const struct restic *r, struct sw_error *err)
+{
+	uint64_t every_ms = group_policy(job->duty->group)->standby_every_ms;
+	struct restic reader = *r;
+	int rc = SW_EUNAVAIL;
+
+	if (is_also_standby(job))
+		reader.stall_ms = every_ms > FIRST_STALL_MS ? every_ms : FIRST_STALL_MS;
+	for (int i = 0; i < STALLS_MAX && rc == SW_EUNAVAIL; i++) {
+		if ((rc = prepare_mirror(job, r, err)) != 0)
+			return rc;
+		rc = save_snapshot(job, &reader, err);
+		reader.stall_ms *= 2;
+	}
+	return rc;
+}
+
 int backup_run(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
 	sw_autofree char *work_dir = work_dir_of(job->duties);
-	const struct restic r = {w, job->duty->target, job->duties->env.run_dir, work_dir};
+	const struct restic r = {w,
+				 job->duty->target,
+				 job->duties->env.run_dir,
+				 work_dir,
+				 .meanwhile = update_standby_if_due,
+				 .arg = job};
 	struct sw_error warning = {0};
 	int rc;
 
 	if (r.target == NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "the target is gone, or this node is no longer a manager");
-	/* This comes first, so that no task is frozen for a target that is away. */
-	rc = restic_run(&r, ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL, err)
-		     ?: receive_update(job, w, RESTIC_CONTACT_MS, err);
-	settle_describe_mirror(job);
-	if ((rc = rc ?: save_snapshot(job, &r, err)) != 0)
+	if ((rc = update_and_save(job, &r, err)) != 0)
 		return rc;
 	/* In a damaged repository, an old snapshot may be the last one that can be restored. */
 	if (g->backup->is_scheduled && group_policy(g)->backup != NULL &&

@@ -6,6 +6,7 @@
 #include "agent/volume/pace.h"
 #include "agent/volume/room.h"
 #include "agent/volume/serials.h"
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
@@ -122,11 +123,54 @@ static void duty_free(struct duty *duty)
 	free(duty);
 }
 
+static void schedule_update(struct duty *duty, int last_rc)
+{
+	uint64_t every_ms = group_policy(duty->current->group)->standby_every_ms;
+	uint64_t age_ms = (uint64_t)(sw_wall_ms() - duty->report->instant_ms);
+	uint64_t delay_ms = IMAGES_PERIOD_MS;
+
+	if (every_ms != 0)
+		delay_ms = pace_next_update_ms(every_ms, age_ms, last_rc, &duty->n_costly_failures);
+	duty->update_due_ms = sw_mono_ms() + delay_ms;
+}
+
+struct interim_update {
+	struct job *job;
+	int rc;
+};
+
+static void take_interim_update(void *arg)
+{
+	const struct interim_update *update = arg;
+	struct job *job = update->job;
+	struct duty *duty = find_duty(job->duties, job->duty->group->id);
+	Pb__VolumeReport interim = *job->report;
+
+	SW_ASSERT(duty != NULL && duty->job == job);
+	if (job->is_outdated)
+		return;
+	sw_automsg Pb__VolumeReport *old = duty->report;
+
+	interim.backup = old->backup; /* the run has no outcome yet */
+	interim.kept = old->kept;
+	interim.n_kept = old->n_kept;
+	duty->report = msg_clone(&interim.base);
+	if ((old->instant_ms == 0) != (interim.instant_ms == 0))
+		duties_survey_soon(job->duties);
+	duty->must_report |= !msg_equal(&old->base, &interim.base);
+	schedule_update(duty, update->rc);
+	job->update_due_ms = duty->update_due_ms;
+	send_report_if_needed(duty);
+}
+
+void duty_report_update(struct job *job, struct worker *w, int rc)
+{
+	worker_run_on_loop(w, take_interim_update, &(struct interim_update){job, rc});
+}
+
 static void take_outcome(struct duty *duty, struct job *job, const struct sw_error *err)
 {
-	uint64_t every_ms = group_policy(duty->current->group)->standby_every_ms,
-		 now_ms = sw_mono_ms();
-	uint64_t age_ms = (uint64_t)(sw_wall_ms() - job->report->instant_ms);
+	uint64_t now_ms = sw_mono_ms();
 
 	if (err->code != 0 && !sw_streq(err->msg, duty->report->problem) &&
 	    !sw_streq(err->msg, duty->report->error))
@@ -151,11 +195,8 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 	if (!msg_equal(&group_policy(job->duty->group)->base,
 		       &group_policy(duty->current->group)->base))
 		duty->update_due_ms = 0;
-	else if (job->kind == JOB_STANDBY && every_ms == 0)
-		duty->update_due_ms = now_ms + IMAGES_PERIOD_MS;
 	else if (job->kind == JOB_STANDBY)
-		duty->update_due_ms = now_ms + pace_next_update_ms(every_ms, age_ms, err->code,
-								   &duty->n_costly_failures);
+		schedule_update(duty, err->code);
 }
 
 static void duty_on_job_end(void *arg, const struct sw_error *err)
@@ -228,6 +269,7 @@ static void start_job(struct duty *duty, enum job_kind kind)
 	job->duties = d;
 	job->kind = kind;
 	job->node_id = self_id(d);
+	job->update_due_ms = duty->update_due_ms;
 	job->duty = msg_clone_of(Pb__VolumeDuty, duty->current);
 	job->report = msg_clone_of(Pb__VolumeReport, duty->report);
 	if (can_reach_source(duty))

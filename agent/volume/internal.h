@@ -57,9 +57,10 @@ struct job {
 	char **members_in_use; /* of all the node's groups, which are not orphans */
 	Pb__VolumeReport *report;
 	_Atomic uint64_t n_bytes;
-	bool awaits_disk; /* settling has ended at PLAN_AWAIT_DISK */
-	bool must_settle; /* an update has found a mirror that must be put aside first */
-	bool is_outdated; /* a new transition has begun; only the loop uses this */
+	uint64_t update_due_ms; /* like the duty's, for a backup that updates the standby itself */
+	bool awaits_disk;       /* settling has ended at PLAN_AWAIT_DISK */
+	bool must_settle;       /* an update has found a mirror that must be put aside first */
+	bool is_outdated;       /* a new transition has begun; only the loop uses this */
 };
 
 /** This node's part in one group. */
@@ -81,6 +82,8 @@ struct duty {
 /* duties.c */
 /** Has the duty look at the disk again. */
 void duty_recheck(struct duty *duty);
+/** Reports a standby's update in the middle of a job, from that job's thread, and schedules the next. */
+void duty_report_update(struct job *job, struct worker *w, int rc);
 
 /* gate.c */
 /** Whether a mount in a task's spec leads to the member's files. */
@@ -92,6 +95,7 @@ void inventory_start(struct duties *d);
 
 /* jobs.c: this runs on a worker's thread, like the functions of the next five files. */
 int job_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
+int job_update_standby(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 
 /* settle.c */
 /** Saves the duty, takes the steps of plan.h, and fills in the report. */

@@ -117,6 +117,19 @@ static int settle_with_reserve(struct job *job, struct worker *w, struct sw_erro
 	return rc;
 }
 
+int job_update_standby(struct job *job, struct worker *w, struct sw_error *err)
+{
+	int rc;
+
+	if (group_sync(job->duty->group)->standby_id == job->node_id)
+		rc = fetch_images(job, w, err);
+	else
+		rc = receive_update(job, w, STANDBY_PATIENCE_MS, err);
+	msg_set_str(&job->report->error, rc != 0 ? err->msg : "");
+	settle_describe_mirror(job);
+	return rc;
+}
+
 int job_run(struct job *job, struct worker *w, struct sw_error *err)
 {
 	Pb__VolumeReport *report = job->report;
@@ -144,12 +157,7 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 		msg_set_str(&report->backup->error, rc != 0 ? err->msg : "");
 		break;
 	case JOB_STANDBY:
-		if (group_sync(job->duty->group)->standby_id == job->node_id)
-			rc = fetch_images(job, w, err);
-		else
-			rc = receive_update(job, w, STANDBY_PATIENCE_MS, err);
-		msg_set_str(&report->error, rc != 0 ? err->msg : "");
-		break;
+		return job_update_standby(job, w, err);
 	default:
 		return settle_abandon(job, w, err);
 	}

@@ -9,6 +9,7 @@
 #include "base/process.h"
 #include "base/str.h"
 #include "proto/volume_group.h"
+#include "runtime/container/usage.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,6 +20,7 @@
 #include <sys/syscall.h>
 
 enum { OUTPUT_MAX_BYTES = 32 << 20, COMPLAINT_MAX_BYTES = 4096, ROOM_CHECK_MS = 50 };
+enum { POLL_MS = 250, PROGRESS_MIN_BYTES = 32 << 10 /* more than retries and keepalives */ };
 enum { INPUT_FD, OUTPUT_FD, ERRORS_FD, ENV_FD, N_FDS };
 
 static int write_environment(const struct restic *r, int fd)
@@ -97,21 +99,45 @@ static int fail_with_complaint(int fd, const char *command, int status, struct s
 		       status < 0 ? "got no answer in time" : "failed", sw_buf_str(&line));
 }
 
-static int wait_for_exit(const struct restic *r, int pidfd, uint64_t timeout_ms,
+struct progress {
+	uint64_t n_bytes; /* read and written, on files and sockets */
+	uint64_t seen_ms;
+};
+
+static bool has_stalled(pid_t pid, struct progress *last, uint64_t stall_ms)
+{
+	sw_autofree char *path = sw_asprintf("/proc/%d/io", (int)pid), *text = NULL;
+	uint64_t n_bytes;
+
+	if (sw_read_file(path, 4096, &text, NULL, NULL) != 0)
+		return false;
+	n_bytes = rt_usage_parse_field(text, "rchar:") + rt_usage_parse_field(text, "wchar:");
+	if (n_bytes >= last->n_bytes + PROGRESS_MIN_BYTES)
+		*last = (struct progress){n_bytes, sw_mono_ms()};
+	return sw_mono_ms() - last->seen_ms >= stall_ms;
+}
+
+static int wait_for_exit(const struct restic *r, pid_t pid, int pidfd, uint64_t timeout_ms,
 			 struct sw_error *err)
 {
+	uint64_t step_ms = r->output_dir != NULL ? ROOM_CHECK_MS : POLL_MS;
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
+	struct progress progress = {.seen_ms = sw_mono_ms()};
 	int rc;
 
-	if (r->output_dir == NULL)
-		return worker_wait(r->worker, pidfd, POLLIN, timeout_ms, err);
-	while ((rc = worker_wait(r->worker, pidfd, POLLIN, ROOM_CHECK_MS, err)) == SW_ETIMEOUT &&
-	       sw_mono_ms() < deadline_ms)
-		if (sw_disk_room_in(r->output_dir) == 0)
+	while ((rc = worker_wait(r->worker, pidfd, POLLIN, step_ms, NULL)) == SW_ETIMEOUT &&
+	       sw_mono_ms() < deadline_ms) {
+		if (r->output_dir != NULL && sw_disk_room_in(r->output_dir) == 0)
 			return sw_fail(err, SW_EFULL,
 				       "the disk of the manager that reads the backup is too full "
 				       "for it");
-	return rc;
+		if (r->stall_ms != 0 && has_stalled(pid, &progress, r->stall_ms))
+			return sw_fail(err, SW_EUNAVAIL, "restic made no progress for %u s",
+				       (unsigned)(r->stall_ms / 1000));
+		if (r->stall_ms == 0 && r->meanwhile != NULL)
+			r->meanwhile(r);
+	}
+	return rc == SW_ECANCELED ? worker_check(r->worker, err) : rc;
 }
 
 static int spawn_and_wait(const struct restic *r, char *const *argv, const int *fds,
@@ -125,8 +151,12 @@ static int spawn_and_wait(const struct restic *r, char *const *argv, const int *
 		return rc;
 	pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	rc = pidfd < 0 ? sw_fail_sys(err, errno, "can't wait for restic")
-		       : wait_for_exit(r, pidfd, timeout_ms, err);
+		       : wait_for_exit(r, pid, pidfd, timeout_ms, err);
 	kill(-pid, SIGKILL);
+	/* A process that waits for a hanging disk outlasts even that signal. */
+	while (r->meanwhile != NULL && pidfd >= 0 &&
+	       worker_wait(r->worker, pidfd, POLLIN, POLL_MS, NULL) == SW_ETIMEOUT)
+		r->meanwhile(r);
 	status = sw_child_wait(pid);
 	if (rc == SW_ETIMEOUT)
 		return fail_with_complaint(fds[ERRORS_FD], command, -1, err);

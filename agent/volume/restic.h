@@ -10,6 +10,11 @@ struct restic {
 	const char *work_dir;   /* for restic's cache */
 	const char *input;      /* its standard input, or NULL */
 	const char *output_dir; /* if set, restic is stopped before it fills that disk */
+	/* If not 0, restic is stopped once it has hardly read or written anything for this long. */
+	uint64_t stall_ms;
+	/* May be NULL. Called often while restic runs; with `stall_ms`, only while it is being stopped. */
+	void (*meanwhile)(const struct restic *r);
+	void *arg;
 };
 
 /** The first command of a run gets this long, so that a target that is away is soon reported. */
@@ -18,7 +23,8 @@ enum { RESTIC_CONTACT_MS = 60000 };
 /**
  * `args` is a string vector. Unless `ret_output` is NULL, the caller frees *ret_output. Returns
  * SW_ECONFLICT if the repository is locked, SW_EDENIED for a wrong password, SW_ETIMEOUT, SW_EFULL if
- * `output_dir` runs short of room, and SW_ECORRUPT for any other failure that restic reports.
+ * `output_dir` runs short of room, SW_EUNAVAIL after a stall, and SW_ECORRUPT for any other failure
+ * that restic reports.
  */
 int restic_run(const struct restic *r, char *const *args, uint64_t timeout_ms, char **ret_output,
 	       struct sw_error *err) SW_MUST_CHECK;
