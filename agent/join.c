@@ -16,6 +16,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "overlay/kernel/own_ipv6.h"
 #include "proto/ca.pb-c.h"
 #include "proto/cluster.h"
 #include "proto/control.pb-c.h"
@@ -193,6 +194,14 @@ static unsigned choose_port(void)
 		       : FALLBACK_MANAGER_PORT;
 }
 
+/* The choice is stored, so a port never opens to IPv6 later, behind a firewall made for IPv4. */
+static char *default_listen_address(unsigned port)
+{
+	char unused[INET6_ADDRSTRLEN];
+
+	return sw_asprintf("%s:%u", own_ipv6_find(OWN_IPV6_ANY, unused) ? "[::]" : "0.0.0.0", port);
+}
+
 static int check_listen_address(const char *listen, struct sw_error *err)
 {
 	unsigned port;
@@ -222,7 +231,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 		enrollment->port =
 			listen != NULL ? host_address_port(listen, MANAGER_PORT) : choose_port();
 	enrollment->listen_address =
-		listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", enrollment->port);
+		listen != NULL ? sw_strdup(listen) : default_listen_address(enrollment->port);
 	if (!host_address_is_local(enrollment->address))
 		return host_address_behind_nat(enrollment->address, listen,
 					       enrollment->local_address, err);

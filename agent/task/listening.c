@@ -3,6 +3,7 @@
 #include "agent/task/hooks.h"
 #include "base/clock.h"
 #include "base/str.h"
+#include "overlay/kernel/own_ipv6.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
 #include "runtime/container/connections.h"
@@ -17,6 +18,8 @@ enum {
 	FIRST_POLL_MS = 5,
 	EARLY_POLLS_PER_AGE = 3, /* until that comes to QUICK_POLL_MS; a look takes a millisecond */
 	POLLS_PER_AGE = 50,      /* the interval grows with the time since the start */
+	IPV6_WATCH_MS = 120000,  /* a program has opened its ports by then */
+	IPV6_PORTS_MAX = 8,
 };
 
 /* A container that may change its routes may also redirect a port on which nothing listens. */
@@ -71,6 +74,62 @@ static void keep_looking(struct task *t)
 		look_again_in(t, delay_ms < SLOW_POLL_MS ? (uint64_t)delay_ms : SLOW_POLL_MS);
 }
 
+static bool admits_ipv6_clients(const Pb__PortConfig *p)
+{
+	return p->protocol == PB__PROTOCOL__TCP &&
+	       (*p->host_ip == 0 ||
+		(strchr(p->host_ip, ':') != NULL && !sw_streq(p->host_ip, "::1")));
+}
+
+static bool may_get_ipv6_clients(const struct task *t)
+{
+	char unused[INET6_ADDRSTRLEN];
+
+	for (size_t i = 0; t->revision != NULL && i < t->revision->n_ports; i++)
+		if (admits_ipv6_clients(t->revision->ports[i]))
+			return t->holds_sandbox && own_ipv6_find(OWN_IPV6_PUBLIC, unused);
+	return false;
+}
+
+/* A program may open a port's two sockets one after the other, so a warning is checked again. */
+static void look_at_families(struct task *t)
+{
+	bool is_settled = true;
+	unsigned n_looks = 0;
+
+	t->listening.ipv4_only_port = 0;
+	if (!may_get_ipv6_clients(t))
+		return;
+	for (size_t i = 0; i < t->revision->n_ports && n_looks < IPV6_PORTS_MAX; i++) {
+		const Pb__PortConfig *p = t->revision->ports[i];
+
+		if (!admits_ipv6_clients(p))
+			continue;
+		enum rt_listener found =
+			rt_find_listener(rt_container_pid(t->container), p->target);
+
+		n_looks++;
+		is_settled &= found == RT_LISTENS_ON_IPV6;
+		if (found == RT_LISTENS_ON_IPV4_ONLY && t->listening.ipv4_only_port == 0)
+			t->listening.ipv4_only_port = p->target;
+	}
+	if (!is_settled && sw_wall_ms() - t->started_wall_ms < IPV6_WATCH_MS)
+		look_again_in(t, SLOW_POLL_MS);
+}
+
+char *listening_add_notice(const struct task *t, char *owned_notice)
+{
+	sw_autofree char *notice = owned_notice;
+	uint32_t port = t->listening.ipv4_only_port;
+
+	if (port == 0 || t->status.restarting)
+		return take_ptr(&notice);
+	return sw_asprintf(
+		"%s%sIPv6 clients are refused, because the program listens on port %u "
+		"only for IPv4: have it listen on [::]:%u, or publish the port at 0.0.0.0",
+		notice, *notice != 0 ? "; " : "", port, port);
+}
+
 bool listening_holds_back(struct task *t)
 {
 	if (!t->assignment->awaits_route_ports || rt_health_config_of(t->container) != NULL)
@@ -86,7 +145,8 @@ bool listening_begin(struct task *t)
 {
 	free(take_ptr(&t->listening.problem));
 	t->listening.due_ms = 0;
-	if (!is_watched(t))
+	t->listening.ipv4_only_port = 0;
+	if (!is_watched(t) && !may_get_ipv6_clients(t))
 		return false;
 	if (t->status.state < PB__TASK_STATE__TASK_RUNNING && listening_holds_back(t)) {
 		report_reason(t, PB__TASK_STATE__TASK_STARTING, PB__TASK_REASON__REASON_PORT_CLOSED,
@@ -97,6 +157,7 @@ bool listening_begin(struct task *t)
 	/* A deploy ends as soon as its tasks are healthy, so it must learn of a closed port now. */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY) {
 		look(t);
+		look_at_families(t);
 		keep_looking(t);
 	} else {
 		look_again_in(t, FIRST_LOOK_MS);
@@ -107,7 +168,7 @@ bool listening_begin(struct task *t)
 void listening_recheck(struct task *t)
 {
 	if (t->step == STEP_RUNNING && t->listening.due_ms == 0 &&
-	    (is_watched(t) || t->listening.problem != NULL))
+	    (is_watched(t) || t->listening.problem != NULL || may_get_ipv6_clients(t)))
 		look_again_in(t, QUICK_POLL_MS);
 }
 
@@ -124,6 +185,7 @@ void listening_poll(struct task *t)
 		task_finish_start(t);
 	} else if (is_up) {
 		look(t);
+		look_at_families(t);
 		if (!t->probe.is_failing) /* which has a message of its own */
 			report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 		keep_looking(t);

@@ -2,6 +2,8 @@
  * Finds out whether a started program accepts connections on the ports of its routes. Until it does,
  * the task's status says so, and a task that is to replace a serving one is not reported as running.
  * A port that has been seen open is not checked again before the program's next start.
+ *
+ * Also warns if a published port leads IPv6 clients to a program that listens only on IPv4.
  */
 #pragma once
 
@@ -18,3 +20,5 @@ void listening_recheck(struct task *t);
 void listening_poll(struct task *t);
 /** Whether the task is to replace a serving one, and its program does not accept connections yet. */
 bool listening_holds_back(struct task *t);
+/** Returns the notice with the warning about IPv6 added, if there is one. The caller frees it. */
+char *listening_add_notice(const struct task *t, char *owned_notice);

@@ -79,7 +79,7 @@ static const struct cli_option join_options[] = {
 	{"token", 0, "TOKEN", "Token for joining the cluster"},
 	{"advertise-addr", 0, "ADDRESS",
 	 "Address or interface that other nodes use to reach this one"},
-	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default 0.0.0.0:2377)"},
+	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default: all, port 2377)"},
 	SKIP_CHECK,
 	{0},
 };
@@ -129,7 +129,7 @@ static const struct cli_option cluster_upgrade_options[] = {
 static const struct cli_option init_options[] = {
 	{"advertise-addr", 0, "ADDRESS",
 	 "Address or interface that other nodes use to reach this one"},
-	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default 0.0.0.0:2377)"},
+	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default: all, port 2377)"},
 	{"default-addr-pool", 0, "SUBNET",
 	 "Address pool for network subnets (default 10.0.0.0/8 if free; can be repeated)"},
 	{"subnet-size", 0, "LENGTH", "Prefix length of each network's subnet (default 20)"},
@@ -150,7 +150,7 @@ static const struct cli_option init_options[] = {
 static const struct cli_option host_check_options[] = {
 	{"advertise-addr", 0, "ADDRESS",
 	 "Address or interface that other nodes use to reach this one"},
-	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default 0.0.0.0:2377)"},
+	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default: all, port 2377)"},
 	{"default-addr-pool", 0, "SUBNET",
 	 "Address pool for network subnets (default 10.0.0.0/8 if free; can be repeated)"},
 	{"data-path-port", 0, "PORT", "UDP port for overlay network traffic (default 4789)"},

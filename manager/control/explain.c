@@ -310,7 +310,8 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {
 	if (task_counts_as_replica(t))
-		return task_phase(t) != PHASE_SERVING || task_closed_port(t) != NULL;
+		return task_phase(t) != PHASE_SERVING || task_closed_port(t) != NULL ||
+		       task_notice(t) != NULL;
 	/*
 	 * List a failed task if nothing is running in its slot, or if it was an attempt to replace
 	 * `running_task`.

@@ -10,9 +10,11 @@
  * `admit_peer` callback determines the current role. The callback runs when a connection begins. It
  * runs again for every connection whenever roles or root certificates may have changed.
  */
+#include "base/listen.h"
 #include "base/str.h"
 #include "proto/rpc/internal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum {
@@ -24,11 +26,21 @@ enum {
 	CONNECTIONS_PER_PEER_MAX = 128,
 };
 
-size_t address_host_length(const char *address)
+struct address_source address_source_of(const char *address)
 {
 	const char *port = strrchr(address, ':');
+	int host_len = (int)(port != NULL ? (size_t)(port - address) : strlen(address));
+	struct address_source source;
+	struct sockaddr_storage parsed;
+	struct sockaddr_in6 ipv6;
 
-	return port != NULL ? (size_t)(port - address) : strlen(address);
+	snprintf(source.text, sizeof source.text, "%.*s", host_len, address);
+	if (*address != '[' || sw_parse_listen_address(address, &parsed, NULL) != 0)
+		return source;
+	memcpy(&ipv6, &parsed, sizeof ipv6);
+	memset(ipv6.sin6_addr.s6_addr + 8, 0, 8);
+	uv_ip6_name(&ipv6, source.text, sizeof source.text);
+	return source;
 }
 
 /* Connections that have sent no data are evicted first. In a tie, the older one is evicted. */
@@ -45,7 +57,6 @@ static bool evict_if_full(struct rpc_server *s, const struct conn *c)
 {
 	struct conn *victim = NULL, *same_host_victim = NULL;
 	struct sw_error err;
-	size_t host_len = address_host_length(c->address);
 	unsigned n_same_host = 0;
 
 	sw_list_each (l, &s->anonymous_conns) {
@@ -53,7 +64,7 @@ static bool evict_if_full(struct rpc_server *s, const struct conn *c)
 
 		if (victim == NULL || !should_evict_older_first(victim, other))
 			victim = other;
-		if (memcmp(c->address, other->address, host_len + 1) != 0) /* with the colon */
+		if (!sw_streq(c->source.text, other->source.text))
 			continue;
 		if (same_host_victim == NULL || !should_evict_older_first(same_host_victim, other))
 			same_host_victim = other;
@@ -70,8 +81,10 @@ static bool evict_if_full(struct rpc_server *s, const struct conn *c)
 bool admission_add_anonymous_conn(struct conn *c)
 {
 	struct rpc_server *s = c->server;
-	bool address_is_full = evict_if_full(s, c);
+	bool address_is_full;
 
+	c->source = address_source_of(c->address);
+	address_is_full = evict_if_full(s, c);
 	sw_list_append(&s->anonymous_conns, &c->anonymous_link);
 	s->n_anonymous_conns++;
 	return address_is_full;

@@ -101,7 +101,7 @@ static char *make_caller_key(const struct rpc_peer *p)
 {
 	if (p->role != RPC_ROLE_NONE)
 		return sw_asprintf("%s %s", role_name(p->role), p->name);
-	return sw_strndup(p->address, address_host_length(p->address));
+	return sw_strdup(address_source_of(p->address).text);
 }
 
 static size_t max_calls_for_caller(const struct rpc_peer *p)

@@ -103,6 +103,11 @@ struct conn_ops {
 	void (*on_free)(struct conn *c); /* the final callback */
 };
 
+/** What anonymous callers are counted by: an IPv4 address, or the /64 that one IPv6 host may own. */
+struct address_source {
+	char text[48];
+};
+
 struct conn {
 	struct sw_list link;           /* in the server's or channel's list */
 	struct sw_list dirty_link;     /* in the reactor's list of connections to flush */
@@ -165,6 +170,7 @@ struct conn {
 	struct rpc_peer peer;
 	enum rpc_role cert_role; /* from the certificate; peer.role is the effective role */
 	char name[65], serial[41], address[300]; /* storage for the strings in `peer` */
+	struct address_source source;
 	/* why one end refused the other; more precise than OpenSSL's error */
 	struct sw_error refusal_reason;
 };
@@ -207,8 +213,8 @@ bool admission_add_anonymous_conn(struct conn *c);
 void admission_on_handshake_done(struct conn *c);
 /** Call this when the connection has presented a certificate or has ended. */
 void admission_remove_anonymous_conn(struct conn *c);
-/** The length of the host in "host:port". */
-size_t address_host_length(const char *address);
+/** `address` is "host:port". */
+struct address_source address_source_of(const char *address);
 /** Calls the server's `admit_peer` callback again for every connection. */
 void admission_recheck_now(struct rpc_server *s);
 

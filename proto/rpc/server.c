@@ -224,10 +224,13 @@ struct conn *server_new_conn(struct rpc_server *s)
 static void format_address(const struct sockaddr_storage *addr, char *out, size_t n)
 {
 	char ip[64] = "?";
+	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)addr;
 
-	if (addr->ss_family == AF_INET6) {
-		const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)addr;
-
+	if (addr->ss_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&in6->sin6_addr)) {
+		/* An IPv4 caller of a server that listens on both families. */
+		uv_inet_ntop(AF_INET, in6->sin6_addr.s6_addr + 12, ip, sizeof ip);
+		snprintf(out, n, "%s:%u", ip, ntohs(in6->sin6_port));
+	} else if (addr->ss_family == AF_INET6) {
 		uv_ip6_name(in6, ip, sizeof ip);
 		snprintf(out, n, "[%s]:%u", ip, ntohs(in6->sin6_port));
 	} else {
@@ -371,6 +374,14 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 	l->uv.handle.data = l;
 	l->tls = rpc_tls_ref(tls);
 	rc = uv_tcp_bind(&l->uv.tcp, (struct sockaddr *)&addr, 0);
+	/* The host may have been booted without IPv6 since the address was chosen. */
+	if (rc == UV_EAFNOSUPPORT && sw_skip_prefix(address, "[::]:") != NULL) {
+		const struct sockaddr_in any = {.sin_family = AF_INET,
+						.sin_port =
+							((struct sockaddr_in6 *)&addr)->sin6_port};
+
+		rc = uv_tcp_bind(&l->uv.tcp, (const struct sockaddr *)&any, 0);
+	}
 	if (rc == 0)
 		rc = uv_listen(&l->uv.stream, BACKLOG, listener_on_connection);
 	if (rc == 0)

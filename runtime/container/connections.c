@@ -164,6 +164,25 @@ char *rt_parse_closed_port(FILE *tcp, FILE *tcp6, const uint32_t *ports, size_t 
 	return sw_strdup(sw_buf_str(&text));
 }
 
+static bool has_listener(pid_t pid, const char *table, uint32_t port)
+{
+	struct listeners l = {&port, 1};
+	FILE *f = open_proc_net(pid, table);
+
+	read_listeners(f, &l);
+	sw_strv_free(l.names);
+	if (f != NULL)
+		fclose(f);
+	return l.open != 0;
+}
+
+enum rt_listener rt_find_listener(pid_t pid, uint32_t port)
+{
+	if (has_listener(pid, "tcp6", port))
+		return RT_LISTENS_ON_IPV6;
+	return has_listener(pid, "tcp", port) ? RT_LISTENS_ON_IPV4_ONLY : RT_DOES_NOT_LISTEN;
+}
+
 char *rt_describe_closed_port(pid_t pid, const uint32_t *ports, size_t n_ports)
 {
 	FILE *tcp = open_proc_net(pid, "tcp"), *tcp6 = open_proc_net(pid, "tcp6");

@@ -36,3 +36,8 @@ char *rt_describe_closed_port(pid_t pid, const uint32_t *ports, size_t n_ports);
 
 /** Like rt_describe_closed_port, but reads the streams of /proc/net/tcp and tcp6, which may be NULL. */
 char *rt_parse_closed_port(FILE *tcp, FILE *tcp6, const uint32_t *ports, size_t n_ports);
+
+enum rt_listener { RT_DOES_NOT_LISTEN, RT_LISTENS_ON_IPV4_ONLY, RT_LISTENS_ON_IPV6 };
+
+/** Looks for a listener on the TCP port that others can reach, in the namespace of process `pid`. */
+enum rt_listener rt_find_listener(pid_t pid, uint32_t port);

@@ -7,6 +7,7 @@
 #include "agent/join.h"
 #include "base/fs.h"
 #include "base/listen.h"
+#include "overlay/kernel/own_ipv6.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "tests/unit/loop_time.h"
@@ -262,6 +263,14 @@ static int call_join(struct fixture *f, const char *first_address, const char *a
 		       TEST_TIMEOUT_MS, join_on_reply, f);
 	run_until(f->world, &f->world->n_ended_client_calls, 1);
 	return f->world->client_status.code;
+}
+
+/* The default listen address must not depend on the host that runs the test. */
+bool own_ipv6_find(enum own_ipv6_reach reach, char ret[INET6_ADDRSTRLEN])
+{
+	(void)reach;
+	*ret = 0;
+	return false;
 }
 
 static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)

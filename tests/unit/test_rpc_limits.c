@@ -123,7 +123,6 @@ static void silent_connections_are_evicted_first_and_then_the_oldest(void **stat
 	add_conn(w, "10.0.0.1:3");
 	assert_true(conns[0]->dead);
 	assert_int_equal(w->server->n_anonymous_conns, 1024);
-	assert_int_equal(address_host_length("unix"), 4);
 }
 
 static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_role(void **state)

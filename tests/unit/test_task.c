@@ -18,6 +18,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "overlay/kernel/own_ipv6.h"
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
 #include "runtime/container/process.h"
@@ -373,6 +374,19 @@ char *rt_describe_closed_port(pid_t pid, const uint32_t *ports, size_t n_ports)
 {
 	(void)pid, (void)ports, (void)n_ports;
 	return NULL;
+}
+
+bool own_ipv6_find(enum own_ipv6_reach reach, char ret[INET6_ADDRSTRLEN])
+{
+	(void)reach;
+	*ret = 0;
+	return false;
+}
+
+enum rt_listener rt_find_listener(pid_t pid, uint32_t port)
+{
+	(void)pid, (void)port;
+	return RT_LISTENS_ON_IPV6;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
