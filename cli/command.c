@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/deploy/wait.h"
 #include "cli/in_project.h"
+#include "cli/output/guard.h"
 #include "cli/synonyms.h"
 
 #include <fcntl.h>
@@ -198,8 +199,14 @@ int cli_main(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
 
-	if (argc < 2 || !sw_streq(argv[1], "__complete"))
-		return run_line(argc - 1, argv + 1, /* may_use_project */ true);
+	if (argc < 2 || !sw_streq(argv[1], "__complete")) {
+		int status;
+
+		guard_begin();
+		status = run_line(argc - 1, argv + 1, /* may_use_project */ true);
+		guard_end();
+		return status;
+	}
 	cli_complete(argc - 2, argv + 2, &out);
 	write_and_free(&out, stdout);
 	return 0;

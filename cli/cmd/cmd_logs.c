@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "cli/client/host.h"
 #include "cli/cmd/logs.h"
+#include "cli/output/guard.h"
 #include "cli/output/human.h"
 
 /* ---- the printer ---- */
@@ -36,7 +37,7 @@ bool log_printer_print(struct log_printer *l, const Pb__LogLine *line)
 	}
 	if (!is_continuation)
 		fputs(lead, out);
-	fwrite(line->line.data, 1, line->line.len, out);
+	guard_write_raw(out, line->line.data, line->line.len);
 	l->partial_line_file = out;
 	l->partial_line_task_id = line->task_id;
 	if (!line->partial)

@@ -14,6 +14,7 @@
 #include "cli/deploy/docker_ports.h"
 #include "cli/image/registry_share.h"
 #include "cli/in_project.h"
+#include "cli/output/guard.h"
 #include "cli/service/env_flags.h"
 #include "cli/service/service_flags.h"
 #include "proto/container.h"
@@ -119,7 +120,7 @@ static void output_on_line(const ProtobufCMessage *m, void *arg)
 		fprintf(stderr, "%s\n", line->notice);
 		return;
 	}
-	fwrite(line->line.data, 1, line->line.len, out);
+	guard_write_raw(out, line->line.data, line->line.len);
 	if (!line->partial)
 		fputc('\n', out);
 	fflush(out);

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/units.h"
+#include "cli/output/guard.h"
 #include "cli/output/human.h"
 #include "proto/msg.h"
 
@@ -231,7 +232,7 @@ static int show_current_usage(struct cli *cli, struct sw_error *err)
 		if (rc != 0)
 			break;
 		if (keep_refreshing)
-			printf("\033[H\033[J"); /* clears the screen */
+			guard_put_raw(stdout, "\033[H\033[J"); /* clears the screen */
 		rc = print_usage_table(cli, previous_reading, current_reading, err);
 		msg_free(&previous_reading->base);
 		previous_reading = take_ptr(&current_reading);

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/wait.h"
+#include "cli/output/guard.h"
 #include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/sync_state.h"
@@ -88,7 +89,9 @@ static void show_progress(struct progress *p, const char *name, const Pb__Volume
 	    (!is_terminal && p->phase != NULL && sw_streq(phase, p->phase) &&
 	     sw_mono_ms() - p->shown_ms < PROGRESS_LINE_MS))
 		return;
-	fprintf(stderr, "%s%s: %s", is_terminal ? "\r\033[K" : "", name, phase);
+	if (is_terminal)
+		guard_put_raw(stderr, "\r\033[K");
+	fprintf(stderr, "%s: %s", name, phase);
 	if (is_resyncing(s->group))
 		fprintf(stderr, " (%u %%)", group_standby_report(s->group)->percent);
 	else if (s->n_bytes > 0)
@@ -102,7 +105,7 @@ static void show_progress(struct progress *p, const char *name, const Pb__Volume
 static void progress_fini(struct progress *p)
 {
 	if (p->phase != NULL && isatty(STDERR_FILENO))
-		fputs("\r\033[K", stderr);
+		guard_put_raw(stderr, "\r\033[K");
 	free(take_ptr(&p->phase));
 }
 

@@ -12,6 +12,7 @@
 #include "cli/deploy/wait_report.h"
 #include "cli/deploy/wait_scope.h"
 #include "cli/output/board.h"
+#include "cli/output/guard.h"
 #include "cli/output/human.h"
 #include "cli/output/ports.h"
 #include "cli/project/project.h"
@@ -141,8 +142,12 @@ static void redraw_in_place(struct waiter *w, const struct board_row *rows, size
 		sw_buf_add_str(&b, WATCHING_TEXT);
 	if (w->last_printed != NULL && is_watching && sw_streq(w->last_printed, sw_buf_str(&b)))
 		return;
-	if (w->last_printed != NULL) /* move the cursor up, and erase everything below it */
-		printf("\033[%uA\033[J", board_count_lines(w->last_printed, size.ws_col));
+	if (w->last_printed != NULL) { /* move the cursor up, and erase everything below it */
+		sw_autofree char *erase = sw_asprintf(
+			"\033[%uA\033[J", board_count_lines(w->last_printed, size.ws_col));
+
+		guard_put_raw(stdout, erase);
+	}
 	fputs(sw_buf_str(&b), stdout);
 	free(w->last_printed);
 	w->last_printed = sw_strdup(sw_buf_str(&b));

@@ -4,6 +4,8 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/output/board.h"
+#include "cli/output/guard.h"
 
 #include <stdio.h>
 #include <sys/ioctl.h>
@@ -84,7 +86,9 @@ static void print_plain(const struct build_progress *p, const Pb__BuildStepEvent
 {
 	sw_autofree char *text = build_progress_format_event(event);
 
-	if (!p->quiet || event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
+	if (!p->quiet && event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_LINE)
+		guard_put_raw(stderr, text); /* like a log */
+	else if (!p->quiet || event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
 		fputs(text, stderr);
 }
 
@@ -110,8 +114,10 @@ static void add_line(struct sw_buf *b, int *n_lines, int columns, const char *le
 		     const char *right)
 {
 	int width = columns - (int)strlen(right) - 2;
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 16);
 
-	sw_buf_addf(b, "\x1b[2K%-*.*s %s\n", width, width, left, right);
+	append_sanitized_text(&text, left); /* the frame is written past the guard */
+	sw_buf_addf(b, "\x1b[2K%-*.*s %s\n", width, width, sw_buf_str(&text), right);
 	(*n_lines)++;
 }
 
@@ -156,7 +162,7 @@ static void draw_progress(struct build_progress *p)
 	for (size_t k = first_shown; k < p->n_steps && n_lines < rows - 2; k++)
 		draw_step(&b, &n_lines, columns, &p->steps[k]);
 	sw_buf_add_str(&b, "\x1b[J"); /* erases the rest of the screen */
-	fputs(sw_buf_str(&b), stderr);
+	guard_put_raw(stderr, sw_buf_str(&b));
 	sw_buf_fini(&b);
 	p->n_drawn_lines = n_lines;
 	p->last_drawn_ms = sw_mono_ms();

@@ -6,6 +6,7 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "cli/output/filter.h"
+#include "cli/output/guard.h"
 #include "cli/output/table.h"
 #include "proto/ports.h"
 #include "proto/task_state.h"
@@ -74,7 +75,9 @@ int cli_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		format = "{{.ID}}";
 	if (rc == 0)
 		rc = table_render(rows, format, default_format, headers, &out, err);
-	if (rc == 0)
+	if (rc == 0 && format != NULL && strchr(format, '\033') != NULL) /* the user wants colors */
+		guard_write_raw(stdout, sw_buf_str(&out), out.len);
+	else if (rc == 0)
 		fwrite(sw_buf_str(&out), 1, out.len, stdout);
 	return rc;
 }
