@@ -72,7 +72,8 @@ static void update_disk(struct disk_trend *t, uint64_t free_bytes)
 	if (t->is_on)
 		detail =
 			sw_asprintf("its disk is losing %.2f GB an hour, and had %.2f GB free when "
-				    "this began. \"swarmctl system df\" shows what takes up space",
+				    "this began. \"swarmctl image ls\" and \"swarmctl volume ls\" "
+				    "show what is stored",
 				    (double)t->bytes_per_hour / 1e9, (double)free_bytes / 1e9);
 	sw_trouble_set(FILLING, detail);
 }

@@ -68,6 +68,8 @@ int ctl_prepare_viewer_plan(const struct store *store, const char *viewer,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Whether some service already has an image from this registry. */
 bool ctl_viewer_may_ask_registry(const struct store *store, const char *host);
+/** Whether the request only lists or measures. */
+bool ctl_viewer_may_ask_volumes(const Pb__VolumesRequest *request);
 
 /* logs.c */
 void ctl_logs_init(struct control *c);

@@ -89,9 +89,17 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const Pb__VolumesRequest *request = (const Pb__VolumesRequest *)m;
 	struct control *c = arg;
 	struct sw_error err;
+	bool removes = request->n_remove + request->n_remove_on_node > 0 ||
+		       *request->remove_logs_of_stack != 0;
 	int rc = 0;
 
-	if (request->n_remove_on_node > 0 && store_node(c->env.store, request->node_id) == NULL)
+	if (rpc_stream_peer(s)->role == RPC_ROLE_VIEWER && !ctl_viewer_may_ask_volumes(request))
+		rc = sw_fail(&err, SW_EDENIED,
+			     "operator \"%s\" is read-only: it can list volumes, but not remove "
+			     "anything",
+			     rpc_stream_peer(s)->name);
+	else if (request->n_remove_on_node > 0 &&
+		 store_node(c->env.store, request->node_id) == NULL)
 		rc = sw_fail(&err, SW_ENOTFOUND, "no such node");
 	/* `request->remove` lists the volumes to be removed. */
 	for (size_t i = 0; rc == 0 && i < request->n_remove; i++)
@@ -103,8 +111,5 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		return;
 	}
 	query_nodes(c, s, &volumes_method, m,
-		    request->n_remove + request->n_remove_on_node + request->n_measure > 0 ||
-				    *request->remove_logs_of_stack != 0
-			    ? REMOVE_TIMEOUT_MS
-			    : QUERY_TIMEOUT_MS);
+		    removes || request->n_measure > 0 ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
 }

@@ -66,3 +66,13 @@ bool ctl_viewer_may_ask_registry(const struct store *store, const char *host)
 	}
 	return false;
 }
+
+/* The request is passed on to agents, which may know fields that this manager does not. */
+bool ctl_viewer_may_ask_volumes(const Pb__VolumesRequest *request)
+{
+	Pb__VolumesRequest rest = *request;
+
+	rest.n_measure = 0;
+	rest.node_id = 0;
+	return protobuf_c_message_get_packed_size(&rest.base) == 0;
+}

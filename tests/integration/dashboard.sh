@@ -32,7 +32,7 @@ check "a read-only context is issued" within 60 ctl n1 operator create --read-on
 for name in ann viewer; do
 	check "context $name is imported" "${laptop_ctl[@]}" context import "$work_dir/$name.ctx"
 done
-check "a service is created" within 60 with_context ann service create -d --name web --init busybox sh -c 'echo hello; exec sleep 100000'
+check "a service is created" within 60 with_context ann service create -d --name web --init --mount src=seen,dst=/seen busybox sh -c 'echo hello; exec sleep 100000'
 check "the event identifies the operator who created the service" \
 	within 60 output_matches "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
 check "the viewer can read logs" within 120 output_matches hello with_context viewer service logs web
@@ -50,6 +50,11 @@ sed -i s/old/new/ "$work_dir/site/compose.yml"
 check "after an edit it has, without the value" output_matches '\+ KEY=\(hidden\)' up_site viewer --dry-run
 check "the viewer can't deploy" output_matches "is read-only" not up_site viewer
 check "the project is removed" with_context ann down -p site
+for command in "volume ls" "volume inspect seen" "node ls" "explain n1" "explain web" "service ps web" "image ls" \
+	"net check" "http ls" "cluster inspect" "top --since 12h"; do
+	# shellcheck disable=SC2086
+	check "the viewer can follow an alert's advice to run '$command'" with_context viewer $command
+done
 for command in "service rm web" "exec web true" "join-token manager" "operator create other"; do
 	# shellcheck disable=SC2086
 	check "the viewer is not allowed to run '$command'" \
