@@ -110,6 +110,7 @@ static void add_details(pid_t pid, Pb__TaskUsage *t)
 	t->memory_with_cache = details.memory_with_cache_bytes;
 	t->oom_kills = details.n_oom_kills;
 	t->memory_stat = details.memory_stat;
+	t->kernel_cache = details.kernel_cache_bytes;
 }
 
 static void measure_in_thread(struct sw_job *job)

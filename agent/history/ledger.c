@@ -126,6 +126,7 @@ static unsigned memory_percent(const Pb__TaskUsage *u)
 	uint64_t cache = rt_usage_parse_field(u->memory_stat, "total_active_file") /* cgroup v1 */
 				 ?: rt_usage_parse_field(u->memory_stat, "active_file");
 
+	cache += u->kernel_cache;
 	if (u->memory_limit == 0 || cache > u->memory)
 		return 0;
 	return (unsigned)((u->memory - cache) * 100 / u->memory_limit);

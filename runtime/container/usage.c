@@ -201,6 +201,16 @@ static char *read_cgroup_file(pid_t pid, const char *controller, const char *nam
 	return dir != NULL ? read_text_or_empty(dir, name) : sw_strdup("");
 }
 
+/* cgroup v1 tells only the sum of the kernel's memory. Where that is large, it is mostly cache. */
+static uint64_t read_kernel_cache(pid_t pid, bool is_v2, const char *memory_stat)
+{
+	if (is_v2)
+		return rt_usage_parse_field(memory_stat, "slab_reclaimable");
+	sw_autofree char *text = read_cgroup_file(pid, "memory", "memory.kmem.usage_in_bytes");
+
+	return strtoull(text, NULL, 10);
+}
+
 void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret)
 {
 	bool is_v2 = rt_has_cgroup_v2();
@@ -220,4 +230,5 @@ void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret)
 	ret->memory_with_cache_bytes = strtoull(memory, NULL, 10);
 	ret->n_oom_kills = rt_usage_parse_field(events, "oom_kill");
 	ret->memory_stat = read_cgroup_file(pid, "memory", "memory.stat");
+	ret->kernel_cache_bytes = read_kernel_cache(pid, is_v2, ret->memory_stat);
 }

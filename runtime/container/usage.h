@@ -41,6 +41,8 @@ struct rt_usage_details {
 	uint64_t memory_with_cache_bytes;
 	char *memory_stat; /* the text of that file; the caller frees it */
 	uint64_t n_oom_kills;
+	uint64_t
+		kernel_cache_bytes; /* file names and inodes, which the kernel drops when it must */
 };
 /** Like rt_read_usage. */
 void rt_read_usage_details(pid_t pid, struct rt_usage_details *ret);

@@ -108,6 +108,9 @@ static void the_page_cache_does_not_count_toward_the_limit(void **state)
 	ledger_add_task(&ledger, 1, "db", "");
 	read_task("memory: 99 memory_limit: 100 memory_stat: \"active_file 60\"", false);
 	assert_int_equal(ledger_memory_percent(&ledger, "db"), 39);
+	read_task("memory: 99 memory_limit: 100 kernel_cache: 50 memory_stat: \"active_file 9\"",
+		  false);
+	assert_int_equal(ledger_memory_percent(&ledger, "db"), 40);
 	read_task(
 		"memory: 99 memory_limit: 100 memory_stat: \"active_file 0\\ntotal_active_file 9\"",
 		false);

@@ -164,6 +164,17 @@ static void both_cgroup_versions_are_read(void **state)
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
 		assert_int_equal(u.n_processes, 4);
 	}
+	assert_int_equal(system("cd memory; echo slab_reclaimable 7 >memory.stat; "
+				"echo 8 >memory.kmem.usage_in_bytes"),
+			 0);
+	for (int version = 1; version <= 2; version++) {
+		struct rt_usage_details details;
+
+		uses_cgroup_v2 = version == 2;
+		rt_read_usage_details(getpid(), &details);
+		assert_int_equal(details.kernel_cache_bytes, uses_cgroup_v2 ? 7 : 8);
+		free(details.memory_stat);
+	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
