@@ -9,6 +9,7 @@
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
 #include "agent/cluster/manager_check.h"
+#include "agent/cluster/overlay_check.h"
 #include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
 #include "agent/cluster/troubles.h"
@@ -894,6 +895,7 @@ static void create_self_checks(struct agent *a)
 	env.parts[PART_SPACE] = a->disk;
 	env.parts[PART_MANAGER] = manager_check_new(a->loop, a->managerd, a->options.run_dir);
 	env.parts[PART_PROXY] = a->http;
+	env.parts[PART_OVERLAY] = overlay_check_new(a->loop, &a->net, a->session);
 	env.parts[PART_IMAGES] = suspect_images_new(a->loop, a->images);
 	env.parts[PART_AGENT] = a->options.watchdog;
 	a->checks = self_checks_new(&env);

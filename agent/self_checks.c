@@ -4,6 +4,7 @@
 #include "agent/check/suspect_images.h"
 #include "agent/check/watchdog.h"
 #include "agent/cluster/manager_check.h"
+#include "agent/cluster/overlay_check.h"
 #include "agent/http/entry.h"
 #include "agent/task/disk.h"
 #include "base/clock.h"
@@ -45,11 +46,14 @@ static const struct sw_check_kind table[PART_COUNT] = {
 			.patience_s = 10,
 			.begin = http_entry_check_proxy,
 			.remedy = http_entry_replace_proxy},
-	/* If this work hangs, the disk's row says why. */
-	[PART_IMAGES] = {.phrase = "has found a damaged image",
-			 .period_s = 1,
-			 .recovery_s = SW_TROUBLE_INCIDENT_MS / 1000,
-			 .begin = suspect_images_begin},
+	[PART_OVERLAY] = {.phrase = "cannot reach containers on other nodes",
+			  .silence =
+				  "its probes of other nodes do not end: look at the kernel's log",
+			  .period_s = 5,
+			  .deadline_s = 120,
+			  .begin = overlay_check_begin},
+	/* The store reports damage, since a pull can find it too. If this hangs, the disk says why. */
+	[PART_IMAGES] = {.period_s = 1, .begin = suspect_images_begin},
 	[PART_AGENT] = {.period_s = 1, .begin = watchdog_note_turn},
 };
 

@@ -8,6 +8,7 @@ enum part {
 	PART_SPACE,
 	PART_MANAGER,
 	PART_PROXY,
+	PART_OVERLAY,
 	PART_IMAGES,
 	PART_AGENT,
 	PART_COUNT,
@@ -27,6 +28,7 @@ struct self_checks *self_checks_new(const struct self_checks_env *env);
 /**
  * Says why a task with that image may have failed to start: checks the disk and the image anew, and
  * calls `cb` within seconds with the fault or NULL. Without `cb`, only has the image verified soon.
+ * An empty name stands for no image.
  */
 void self_checks_diagnose(struct self_checks *s, const char *image,
 			  void (*cb)(void *arg, const char *fault), void *arg);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 
 enum { TEXT_MAX = 4096 };
 
@@ -99,5 +100,5 @@ bool http_node_forbids_probes(const Pb__Node *n)
 bool http_node_is_probed(const Pb__Node *n)
 {
 	return http_node_probes(n) && n->description->serves_http &&
-	       *n->description->http_error == 0 && !http_node_forbids_probes(n);
+	       node_http_fault(n->description) == NULL && !http_node_forbids_probes(n);
 }

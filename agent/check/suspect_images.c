@@ -37,9 +37,8 @@ static void verify_in_thread(struct sw_job *j)
 		/* An image that can't be checked is not known to be the cause. */
 		(void)!img_store_verify_image(s->store, *name, &is_damaged, &err);
 		if (is_damaged)
-			sw_strmap_set(
-				&s->found, *name,
-				sw_asprintf("its copy of %s was damaged: %s", shown, err.msg));
+			sw_strmap_set(&s->found, *name,
+				      sw_asprintf("in its copy of %s, %s", shown, err.msg));
 	}
 }
 
@@ -48,15 +47,13 @@ static void images_on_verified(struct sw_job *j)
 	struct suspect_images *s = container_of(j, struct suspect_images, job);
 
 	sw_strv_free(take_ptr(&s->names));
-	if (s->found.n_entries == 0) {
-		sw_check_finish(s->check, NULL);
+	sw_check_finish(s->check, NULL);
+	if (s->found.n_entries == 0)
 		return;
-	}
 	sw_strmap_fini(&s->damage, free);
 	s->damage = s->found;
 	s->damage_ms = sw_mono_ms();
 	s->found = (struct sw_strmap){0};
-	sw_check_finish(s->check, s->damage.entries[0].value);
 }
 
 void suspect_images_begin(void *part, struct sw_check *c)
@@ -74,7 +71,7 @@ void suspect_images_begin(void *part, struct sw_check *c)
 
 void suspect_images_add(struct suspect_images *s, const char *name)
 {
-	if (!sw_strv_has(s->waiting, name) && sw_strv_len(s->waiting) < WAITING_MAX)
+	if (*name != 0 && !sw_strv_has(s->waiting, name) && sw_strv_len(s->waiting) < WAITING_MAX)
 		s->waiting = sw_strv_add(s->waiting, name);
 }
 

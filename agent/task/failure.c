@@ -42,8 +42,15 @@ static void failure_on_diagnosis(void *arg, const char *fault)
 	task_advance(f->task);
 }
 
-static const char *image_of(const struct task *t)
+/*
+ * Returns the image to verify, or "". Damage may be harmless, and yet the store withholds the image
+ * until it is pulled again. So nothing is verified for a task that can't pull, or has just failed to.
+ */
+static const char *suspect_of(const struct task *t)
 {
+	if (t->revision == NULL || task_is_standalone(t) || t->step <= STEP_PULLING ||
+	    sw_streq(t->revision->task->container->pull_policy, "never"))
+		return "";
 	return t->revision->task->container->image;
 }
 
@@ -52,8 +59,8 @@ void task_suspect_image(const struct task *t)
 	bool has_run_well =
 		t->started_wall_ms != 0 && sw_wall_ms() - t->started_wall_ms > EARLY_EXIT_MS;
 
-	if (t->env->diagnose != NULL && t->revision != NULL && !has_run_well)
-		t->env->diagnose(t->env->arg, image_of(t), NULL, NULL);
+	if (t->env->diagnose != NULL && !has_run_well)
+		t->env->diagnose(t->env->arg, suspect_of(t), NULL, NULL);
 }
 
 void fail_task(struct task *t, const struct sw_error *err)
@@ -61,6 +68,7 @@ void fail_task(struct task *t, const struct sw_error *err)
 	struct failure f = {t, PB__TASK_STATE__TASK_REJECTED, PB__TASK_REASON__REASON_OTHER, *err};
 	/* A standalone container can run nowhere else, and its user is waiting for the error. */
 	bool is_urgent = t->env->diagnose == NULL || t->revision == NULL || task_is_standalone(t);
+	const char *image = suspect_of(t);
 
 	/* The managers remove a failed `docker run --rm` container, but not a rejected one. */
 	if (t->step >= STEP_STARTING || t->standalone.should_run)
@@ -68,8 +76,6 @@ void fail_task(struct task *t, const struct sw_error *err)
 	if (t->step == STEP_STARTING)
 		f.reason = PB__TASK_REASON__REASON_START_FAILED;
 	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
-	if (is_urgent)
-		task_suspect_image(t);
 	if (standalone_survive_failure(t, err))
 		return;
 	task_set_step(t, STEP_ENDED);
@@ -80,5 +86,5 @@ void fail_task(struct task *t, const struct sw_error *err)
 		return;
 	}
 	t->busy = true; /* which also keeps the task from being freed */
-	t->env->diagnose(t->env->arg, image_of(t), failure_on_diagnosis, sw_memdup(&f, sizeof f));
+	t->env->diagnose(t->env->arg, image, failure_on_diagnosis, sw_memdup(&f, sizeof f));
 }

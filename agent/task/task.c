@@ -26,6 +26,7 @@
 #include "agent/task/data.h"
 #include "agent/task/hooks.h"
 #include "agent/task/inherit.h"
+#include "agent/task/listening.h"
 #include "agent/task/project.h"
 #include "agent/task/sidecars.h"
 #include "agent/task/stopped.h"
@@ -129,7 +130,7 @@ void report_reason(struct task *t, Pb__TaskState state, Pb__TaskReason reason, c
 	if (state == PB__TASK_STATE__TASK_COMPLETE && *message == 0) {
 		message = notice = sw_strdup(t->project.notice ?: "");
 	} else if (state == PB__TASK_STATE__TASK_RUNNING && *message == 0) {
-		message = notice = task_data_notice(t);
+		message = notice = listening_add_notice(t, task_data_notice(t));
 		if (t->listening.problem != NULL && !t->status.restarting) {
 			reason = PB__TASK_REASON__REASON_PORT_CLOSED;
 			message = with_port = sw_asprintf(

@@ -135,10 +135,11 @@ struct task {
 		char *error; /* why the task is being stopped as unhealthy, or NULL */
 	} probe;
 
-	struct {                 /* listening.c */
-		uint64_t due_ms; /* monotonic: when to look at the program's ports, or 0 */
-		char *problem;   /* what the last look found, or NULL */
-		uint32_t port;   /* the one that `problem` is about */
+	struct {                         /* listening.c */
+		uint64_t due_ms;         /* monotonic: when to look at the program's ports, or 0 */
+		char *problem;           /* what the last look found, or NULL */
+		uint32_t port;           /* the one that `problem` is about */
+		uint32_t ipv4_only_port; /* a port on which IPv6 clients are refused, or 0 */
 	} listening;
 
 	struct {                      /* standalone.c and containers.c */

@@ -6,6 +6,7 @@
 #include "agent/volume/half_strays.h"
 #include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
+#include "agent/volume/next_kernel.h"
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/dir.h"
@@ -89,6 +90,7 @@ static void survey_in_thread(struct sw_job *job)
 	v->found = holdings_survey(&d->copies);
 	v->found_support = survey_support(d);
 	half_report_strays(d->copies.disks_dir);
+	next_kernel_report(d->copies.disks_dir);
 }
 
 static void inventory_on_surveyed(struct sw_job *job)

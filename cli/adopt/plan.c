@@ -8,6 +8,7 @@
 #include "cli/output/ports.h"
 #include "proto/grant.h"
 #include "proto/local_data.h"
+#include "proto/node_fault.h"
 #include "proto/project_mount.h"
 #include "proto/volume_group.h"
 
@@ -295,11 +296,12 @@ static int check_has_node(const struct plan *p, const Pb__ServiceSpec *s, struct
 		if (is_pinned_elsewhere(s, h) ||
 		    h->node->spec->availability != PB__AVAILABILITY__ACTIVE)
 			continue;
-		if (*d->problem != 0)
-			sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", h->name, d->problem);
-		else if (*d->network_error != 0)
+		if (node_task_fault(d) != NULL)
+			sw_fail(err, SW_EPRECOND, "%s can't run tasks: %s", h->name,
+				node_task_fault(d));
+		else if (node_network_fault(d) != NULL)
 			sw_fail(err, SW_EPRECOND, "%s can't set up networks: %s", h->name,
-				d->network_error);
+				node_network_fault(d));
 		else if (grant != NULL)
 			sw_fail(err, SW_EPRECOND, "%s needs \"allow = %s\" in agent.conf on %s",
 				s->name, grant, h->name);

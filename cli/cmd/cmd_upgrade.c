@@ -13,6 +13,7 @@
 #include "cli/tunnel/saved.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 
 #include <inttypes.h>
 
@@ -72,7 +73,8 @@ static struct upgrade_node summarize(const Pb__Node *n, const Pb__ClusterReply *
 
 	copy_sanitized(node.name, sizeof node.name, d != NULL ? d->hostname : id.text);
 	copy_sanitized(node.version, sizeof node.version, d != NULL ? d->version : "");
-	node.has_problem = d != NULL && (*d->problem != 0 || *d->network_error != 0);
+	node.has_problem =
+		d != NULL && (node_task_fault(d) != NULL || node_network_fault(d) != NULL);
 	node.role = n->role == PB__NODE_ROLE__MANAGER ? UPGRADE_FOLLOWER : UPGRADE_WORKER;
 	for (size_t i = 0; i < cluster->n_managers; i++) {
 		const Pb__ManagerStatus *m = cluster->managers[i];

@@ -102,7 +102,7 @@ static struct board_row progress_row(const struct waiter *w, const Pb__Service *
 				.converged = p.condition.has_converged};
 	char period[40];
 
-	if (p.problem_task != NULL && !row.converged && p.trial_state == NULL)
+	if (p.problem_task != NULL && !row.converged)
 		row.reason = p.problem_task->message;
 	if (p.trial_state != NULL) {
 		unit_format_duration(p.trial_ms * 1000000, period);

@@ -11,6 +11,7 @@
 #include "proto/image_name.h"
 #include "proto/image_owner.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 
 #include <stdio.h>
 
@@ -202,7 +203,7 @@ static void describe_builder(const struct service_image *image, const Pb__Image 
 	if (p->has_owners)
 		start->owner = make_owner(image, image->section->has_extra_args);
 	else if (node != NULL && node->spec != NULL && node->description != NULL &&
-		 *node->description->problem == 0 &&
+		 node_task_fault(node->description) == NULL &&
 		 node->spec->availability == PB__AVAILABILITY__ACTIVE)
 		msg_set_str(&start->node, sw_id_format(node->id).text);
 }

@@ -448,8 +448,10 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 			views_restart_logs(a);
 		assigner_drop_cache(a); /* it has the port for WireGuard */
 		if (format_version_of_cluster((const Pb__Cluster *)c->old) <
-		    format_version_of_cluster((const Pb__Cluster *)c->new))
+		    format_version_of_cluster((const Pb__Cluster *)c->new)) {
 			resend_all_tasks(a);
+			views_on_format_raised(a);
+		}
 		if (changes_ingress(http_settings((const Pb__Cluster *)c->old),
 				    http_settings((const Pb__Cluster *)c->new)))
 			views_on_network_changed(a, PB__NETWORK_ID__NETWORK_INGRESS);

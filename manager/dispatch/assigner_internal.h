@@ -74,8 +74,8 @@ struct assigner {
 	struct ordered_map nodes_by_address; /* (hash of the address, node) */
 	struct ordered_map packed_items[ALL_ITEMS + 1]; /* (network, item) -> see view_cache.c */
 	/*
-	 * Set once any service publishes an ingress port. From then on, every node is sent the
-	 * ingress network.
+	 * Set once any service publishes an ingress port, or an overlay network spans two nodes. From
+	 * then on, every node is sent the ingress network.
 	 */
 	bool ingress_enabled;
 	/* Called when a node's session has something to send. */
@@ -111,6 +111,9 @@ bool task_gets_connections(const struct store *store, const Pb__Task *t);
 const char *node_address(const Pb__Node *n);
 bool node_is_down(const Pb__Node *n);
 bool node_is_superseded(const struct assigner *a, const Pb__Node *n);
+/** Returns NodePeer.agent_port. `n` may be NULL. */
+uint32_t node_checked_agent_port(const struct assigner *a, const Pb__Node *n);
+void views_on_format_raised(struct assigner *a);
 
 /* view_log.c */
 struct session_network *session_network_new(struct agent_session *s, uint64_t network_id);

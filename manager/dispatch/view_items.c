@@ -6,6 +6,7 @@
 #include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/expand.h"
+#include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -208,6 +209,18 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 	msg_add(&view->services, &view->n_services, service_view);
 }
 
+uint32_t node_checked_agent_port(const struct assigner *a, const Pb__Node *n)
+{
+	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
+
+	if (d == NULL || d->shutting_down || d->format_version < FORMAT_VERSION(0, 4))
+		return 0;
+	/* An older manager may not give its agents the ingress network, without which they can't answer. */
+	if (format_version_of_cluster(store_cluster(a->store)) < FORMAT_VERSION(0, 4))
+		return 0;
+	return d->peer_port;
+}
+
 /* Adds the node to the view as a peer, or lists the peer as removed. */
 static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, uint64_t node_id)
 {
@@ -232,6 +245,9 @@ static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, ui
 	if (store_cluster(a->store) != NULL && store_cluster(a->store)->wireguard_port != 0)
 		p->wireguard_port = store_cluster(a->store)->wireguard_port;
 	p->mtu = n->description->mtu;
+	p->agent_port = view->network_id == INGRESS ? node_checked_agent_port(a, n) : 0;
+	if (p->agent_port != 0)
+		msg_set_str(&p->name, n->description->hostname);
 	p->probes = view->network_id == INGRESS && http_node_probes(n);
 	if (p->probes && http_node_is_probed(n)) {
 		msg_set_str(&p->name, n->description->hostname);

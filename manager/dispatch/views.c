@@ -50,6 +50,30 @@ static void for_each_network(struct assigner *a, const Pb__Task *t,
 		visit(a, INGRESS, t);
 }
 
+/* Makes every node use the ingress network from now on. */
+static void enable_ingress(struct assigner *a)
+{
+	struct ordered_map_iter it = ordered_map_begin(&a->sessions);
+
+	if (a->ingress_enabled)
+		return;
+	a->ingress_enabled = true;
+	for (struct agent_session *s; (s = ordered_map_next(&it)) != NULL;)
+		session_ref_network(s, INGRESS);
+}
+
+static bool is_overlay_between_nodes(const struct assigner *a, uint64_t network_id)
+{
+	const Pb__Network *network = store_network(a->store, network_id);
+	struct ordered_map_iter it =
+		ordered_map_seek(&a->member_counts, ordered_map_id_key(network_id));
+	unsigned n_nodes = 0;
+
+	while (n_nodes < 2 && ordered_map_next_with_prefix(&it, network_id) != NULL)
+		n_nodes++;
+	return n_nodes == 2 && network != NULL && network->vni != 0;
+}
+
 static void add_to_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct ordered_map_key key = ordered_map_pair_key(network_id, t->node_id);
@@ -58,8 +82,11 @@ static void add_to_member_index(struct assigner *a, uint64_t network_id, const P
 	if (ordered_map_set(&a->members, ordered_map_pair_key(network_id, t->id), a) != NULL)
 		return;
 	ordered_map_set(&a->member_counts, key, (void *)(n_on_node + 1));
-	if (n_on_node == 0 && network_id != INGRESS)
-		views_mark_dirty(a, network_id, PEER, t->node_id);
+	if (n_on_node > 0 || network_id == INGRESS)
+		return;
+	views_mark_dirty(a, network_id, PEER, t->node_id);
+	if (is_overlay_between_nodes(a, network_id))
+		enable_ingress(a); /* the nodes test VXLAN through it (overlay/net_paths.c) */
 }
 
 static void remove_from_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
@@ -218,18 +245,6 @@ static void index_service_networks(struct assigner *a, const Pb__Service *s, boo
 		update_service_index(a, s->vips[i]->network_id, s->id, present);
 	for (size_t i = 0; s->stack_id != 0 && task != NULL && i < task->n_networks; i++)
 		update_service_index(a, task->networks[i]->network_id, s->id, present);
-}
-
-/* Makes every node use the ingress network from now on. */
-static void enable_ingress(struct assigner *a)
-{
-	struct ordered_map_iter it = ordered_map_begin(&a->sessions);
-
-	if (a->ingress_enabled)
-		return;
-	a->ingress_enabled = true;
-	for (struct agent_session *s; (s = ordered_map_next(&it)) != NULL;)
-		session_ref_network(s, INGRESS);
 }
 
 static void index_ingress_service(struct assigner *a, uint64_t id)
@@ -407,6 +422,9 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 		views_restart_logs(a);
 	}
 	if (http_node_probes(old) != http_node_probes(updated) ||
+	    node_checked_agent_port(a, old) != node_checked_agent_port(a, updated) ||
+	    (node_checked_agent_port(a, old) != 0 &&
+	     !sw_streq(old->description->hostname, n->description->hostname)) ||
 	    http_node_is_probed(old) != http_node_is_probed(updated))
 		views_mark_dirty(a, INGRESS, PEER, n->id);
 	if (same_address_and_mtu && old->number == updated->number &&
@@ -423,6 +441,16 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
 			for_each_network(a, t, mark_endpoint_dirty);
+}
+
+void views_on_format_raised(struct assigner *a)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *n;
+	     (n = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (node_checked_agent_port(a, (const Pb__Node *)n) != 0)
+			views_mark_dirty(a, INGRESS, PEER, n->id);
 }
 
 /* ---- indexes ---- */

@@ -4,6 +4,7 @@
 #include "base/metrics.h"
 #include "base/strmap.h"
 #include "proto/http_route.h"
+#include "proto/node_fault.h"
 
 static void write_nodes(const struct store *s, struct sw_buf *out)
 {
@@ -16,9 +17,10 @@ static void write_nodes(const struct store *s, struct sw_buf *out)
 		const Pb__Node *n = (const Pb__Node *)o;
 		const Pb__NodeDescription *d = n->description;
 
-		if (d != NULL && (d->serves_http || *d->http_error != 0))
+		if (d != NULL && (d->serves_http || node_http_fault(d) != NULL))
 			sw_metric_add(m,
-				      n->state == PB__NODE_STATE__NODE_READY && *d->http_error == 0,
+				      n->state == PB__NODE_STATE__NODE_READY &&
+					      node_http_fault(d) == NULL,
 				      "node", d->hostname, "id", sw_id_format(n->id).text, NULL);
 	}
 }

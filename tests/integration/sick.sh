@@ -28,7 +28,7 @@ proxy_errors   ; only leader        ; -
 proxy_full     ; only leader        ; @ has .*proxy
 overlay_hangs  ; only leader        ; @.*4789
 overlay_errors ; only leader        ; @.*4789
-images_errors  ; worker leader      ; @ has found a damaged image.*serve
+images_errors  ; worker leader      ; @ has found damage in an image.*serve
 images_index   ; worker leader      ; @ has .*index
 images_back    ; worker leader      ; -
 agent_hangs    ; worker leader      ; @ is down.*heartbeat

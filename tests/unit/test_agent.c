@@ -13,6 +13,7 @@
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
+#include "agent/cluster/overlay_check.h"
 #include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
 #include "agent/docker_socket.h"
@@ -311,6 +312,13 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct host_net
 	net_options = *options;
 	*ret = (struct host_networking *)&net_options;
 	return script_injected_error("net", err);
+}
+
+struct overlay_check *overlay_check_new(uv_loop_t *loop, struct host_networking *const *net,
+					const struct session *s)
+{
+	(void)loop, (void)net, (void)s;
+	return NULL;
 }
 
 void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg)
