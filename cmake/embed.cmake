@@ -20,6 +20,13 @@ function(sw_embed TARGET TABLE HEADER)
 			"__asm__(\".pushsection ${section}\\n${prefix}${symbol}: .incbin \\\"${file}\\\"\\n"
 			"${end_directive}${prefix}${symbol}_end: .byte 0\\n.popsection\");\n"
 			"__attribute__((visibility(\"hidden\"))) extern const char ${symbol}[], ${symbol}_end[];\n")
+		# A compiler cache does not see what .incbin reads, so the source itself has to change with the file.
+		get_source_file_property(is_generated ${file} GENERATED)
+		if(NOT is_generated)
+			file(SHA256 ${file} digest)
+			string(APPEND declarations "struct content_${digest};\n")
+			set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
+		endif()
 		string(APPEND rows "\t{\"${name}\", ${symbol}, ${symbol}_end},\n")
 	endforeach()
 	file(CONFIGURE OUTPUT ${source}

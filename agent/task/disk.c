@@ -132,13 +132,13 @@ static void search_in_thread(struct sw_job *j)
 static void describe_consumer(const struct disk_monitor *d, const char *separator, int n_decimals,
 			      struct sw_buf *text)
 {
-	enum { FILES_WORTH_BLAME = 1000 };
+	enum { FILES_WORTH_BLAME = 1000, BYTES_WORTH_BLAME = 128 << 10 };
+	bool counts_files = sw_disk_inodes_are_scarcer(&d->space);
 
-	if (d->largest_consumer == NULL ||
-	    (sw_disk_inodes_are_scarcer(&d->space) && d->largest_amount < FILES_WORTH_BLAME))
+	if (d->largest_amount < (counts_files ? FILES_WORTH_BLAME : BYTES_WORTH_BLAME))
 		return;
 	sw_buf_addf(text, "%s%s", separator, d->largest_consumer);
-	if (sw_disk_inodes_are_scarcer(&d->space))
+	if (counts_files)
 		sw_buf_addf(text, " has %" PRIu64 " files", d->largest_amount);
 	else
 		sw_buf_addf(text, " takes up %.*f GB", n_decimals, (double)d->largest_amount / 1e9);

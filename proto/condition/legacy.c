@@ -95,7 +95,8 @@ bool legacy_has_given_up(const Pb__Service *s, const Pb__Task *failed)
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
 
 	if (p == NULL || s->spec->mode != PB__SERVICE_MODE__REPLICATED ||
-	    failed->state == PB__TASK_STATE__TASK_ORPHANED)
+	    failed->state == PB__TASK_STATE__TASK_ORPHANED ||
+	    failed->reason == PB__TASK_REASON__REASON_NODE_FAULT)
 		return false;
 	return p->condition == PB__RESTART_CONDITION__RESTART_NONE ||
 	       (p->max_attempts > 0 && p->window_ms == 0 &&

@@ -81,8 +81,8 @@ fi
 echo "-- healed or named after $((SECONDS - since)) s"
 
 case $1 in
-only:disk_hangs | only:disk_errors)
-	check "a change is refused for that reason" output_matches "n1.*disk" not laptop service scale -d shop_web=4
+only:disk_hangs | only:disk_errors | only:disk_full | only:disk_inodes)
+	check "a change is refused for that reason" output_matches "n1.*disk|disk on node n1" not deploy 2 web
 	;;
 only:manager_errors) ;;
 *)
@@ -100,4 +100,5 @@ echo "== the repair"
 ! declare -F "repair_$fault" >/dev/null || "repair_$fault"
 check "the node takes tasks again" within 30 disk_works
 check_writer n2
+check "no healthy part was repaired" output_is "" grep -E '"agent","event":"(has |cannot write)' "$run_dir/n2/agent.log"
 finish_test

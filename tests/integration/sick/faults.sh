@@ -2,6 +2,10 @@
 # PART_works succeeds if that part of the victim does its work.
 # shellcheck shell=bash disable=SC2016,SC2154
 
+lower_limit() { # OPTION PID: any user may do that to a process of their own
+	setpriv --reuid "$(stat -c %u "/proc/$2")" --regid "$(stat -c %g "/proc/$2")" --clear-groups prlimit "$1" --pid "$2"
+}
+
 # ---- the disk ----
 
 mount_disk() {
@@ -44,7 +48,7 @@ break_disk_back() {
 # ---- the manager ----
 
 manager_pid() { cat "$run_dir/$victim/run/manager.pid"; }
-raft_db() { find "$disk/manager" -maxdepth 2 -name raft.db | head -n 1; }
+raft_db() { echo "$disk/manager/raft/raft.db"; }
 manager_works() {
 	local before
 	before=$(cat "$(raft_db)"* | cksum)
@@ -64,7 +68,7 @@ without_manager() { # COMMAND...
 break_manager_hangs() { kill -STOP "$(manager_pid)"; }
 break_manager_errors() { save_dir manager && without_manager scramble "$(raft_db)"; }
 repair_manager_errors() { [ "$role" != only ] || without_manager restore_manager; }
-break_manager_full() { prlimit --pid "$(manager_pid)" --fsize=1 && timeout 5 "$lab_script" laptop node update --label-add n=0 n2; }
+break_manager_full() { check "its files can grow no more" lower_limit --fsize=1 "$(manager_pid)"; }
 break_manager_back() { save_dir manager && make_changes && without_manager restore_manager; }
 
 # ---- the proxy ----
@@ -75,7 +79,7 @@ for_proxy() { local pid; for pid in $(proxy_pids); do "$@" "$pid" || return; don
 
 break_proxy_hangs() { check "the proxy is stopped" for_proxy kill -STOP; }
 break_proxy_errors() { check "the proxy crashes" for_proxy kill -KILL; }
-break_proxy_full() { check "the proxy has no descriptors left" for_proxy prlimit --nofile=3 --pid; }
+break_proxy_full() { check "the proxy has no descriptors left" for_proxy lower_limit --nofile=3; }
 
 # ---- the overlay ----
 
