@@ -8,6 +8,8 @@
  */
 #include "tests/unit/daemon_fixture.h"
 
+#include <sys/un.h>
+
 #define main daemon_main
 #include "agent/main.c"
 #undef main

@@ -32,6 +32,12 @@ int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err)
 	return 0;
 }
 
+Pb__ManagerFault consensus_own_fault(const struct consensus *c)
+{
+	(void)c;
+	return PB__MANAGER_FAULT__MANAGER_OK;
+}
+
 static int fixture_setup(void **state)
 {
 	memset(&fixture, 0, sizeof fixture);
