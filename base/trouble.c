@@ -141,6 +141,17 @@ size_t sw_trouble_list(struct sw_trouble ret[SW_TROUBLES_MAX])
 	return n;
 }
 
+bool sw_trouble_has_effect(enum sw_trouble_effect effect)
+{
+	bool has_it = false;
+
+	pthread_mutex_lock(&list.lock);
+	for (size_t i = 0; i < list.n_entries; i++)
+		has_it |= list.entries[i].trouble.effect == effect;
+	pthread_mutex_unlock(&list.lock);
+	return has_it;
+}
+
 uint64_t sw_trouble_version(void)
 {
 	uint64_t version;

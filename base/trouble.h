@@ -14,6 +14,7 @@
 
 #include "base/error.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -57,5 +58,7 @@ void sw_trouble_set_result(const char *phrase, int rc, const struct sw_error *er
 void sw_trouble_note(const char *phrase, const char *detail, uint64_t duration_ms);
 /** Copies the current troubles, oldest first, and returns their number. */
 size_t sw_trouble_list(struct sw_trouble ret[SW_TROUBLES_MAX]);
+/** Whether any current trouble has that effect. */
+bool sw_trouble_has_effect(enum sw_trouble_effect effect);
 /** Returns a number that changes whenever the result of sw_trouble_list does. */
 uint64_t sw_trouble_version(void);

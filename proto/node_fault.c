@@ -40,6 +40,15 @@ const char *node_fault(const Pb__NodeDescription *d, Pb__NodeFault fault)
 	return sw_is_empty(read_old_field(d, fault)) ? NULL : read_old_field(d, fault);
 }
 
+const char *node_fault_phrase(const Pb__NodeDescription *d, Pb__NodeFault fault,
+			      const char *fallback)
+{
+	for (size_t i = 0; d != NULL && i < d->n_troubles; i++)
+		if (d->troubles[i]->fault == fault)
+			return d->troubles[i]->phrase;
+	return fallback;
+}
+
 static void fill_old_field(const Pb__NodeDescription *d, Pb__NodeFault fault, char **field)
 {
 	if (**field == 0)

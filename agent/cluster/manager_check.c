@@ -134,16 +134,6 @@ void manager_check_begin(void *part, struct sw_check *c)
 	rpc_call_unary(k->channel, &method, &request.base, CALL_TIMEOUT_MS, check_on_reply, k);
 }
 
-static bool has_disk_failed(void)
-{
-	struct sw_trouble troubles[SW_TROUBLES_MAX];
-
-	for (size_t i = 0, n = sw_trouble_list(troubles); i < n; i++)
-		if (troubles[i].effect == SW_EFFECT_DISK_FAILED)
-			return true;
-	return false;
-}
-
 void manager_check_remedy(void *part)
 {
 	struct manager_check *k = part;
@@ -154,7 +144,7 @@ void manager_check_remedy(void *part)
 	    pid != k->process.pid)
 		return;
 	/* No new process could open the log, while this one may yet tell of the disk. */
-	if (has_disk_failed()) {
+	if (sw_trouble_has_effect(SW_EFFECT_DISK_FAILED)) {
 		kill(pid, SIGCONT);
 		return;
 	}

@@ -29,12 +29,20 @@ static void probe_in_thread(struct sw_job *job)
 	path_probe_run(&container_of(job, struct overlay_check, job)->probe);
 }
 
+static void finish_check(struct overlay_check *o)
+{
+	sw_autofree char *blocked = paths_judge(&o->probe.paths, o->check->now_s);
+	bool is_cut_off = paths_blame_this_node(&o->probe.paths, o->check->now_s);
+
+	/* Both ends of a path complain. This tells which of them the visitors should avoid. */
+	sw_trouble_set_fault(SW_EFFECT_NO_NETWORK, "is cut off from the containers on other nodes",
+			     is_cut_off ? blocked : NULL);
+	sw_check_finish(o->check, blocked);
+}
+
 static void overlay_check_on_probed(struct sw_job *job)
 {
-	struct overlay_check *o = container_of(job, struct overlay_check, job);
-	sw_autofree char *blocked = paths_judge(&o->probe.paths, o->check->now_s);
-
-	sw_check_finish(o->check, blocked);
+	finish_check(container_of(job, struct overlay_check, job));
 }
 
 void overlay_check_begin(void *part, struct sw_check *c)
@@ -49,7 +57,7 @@ void overlay_check_begin(void *part, struct sw_check *c)
 		net_plan_path_probe(*o->net, &o->probe);
 	paths_inherit(&o->probe.paths, &last);
 	if (o->probe.paths.n == 0)
-		sw_check_finish(c, NULL);
+		finish_check(o);
 	else
 		sw_job_start_on_own_thread(&o->job, o->loop, NULL, probe_in_thread,
 					   overlay_check_on_probed);

@@ -132,10 +132,12 @@ static void search_in_thread(struct sw_job *j)
 static void describe_consumer(const struct disk_monitor *d, const char *separator, int n_decimals,
 			      struct sw_buf *text)
 {
-	enum { FILES_WORTH_BLAME = 1000, BYTES_WORTH_BLAME = 128 << 10 };
 	bool counts_files = sw_disk_inodes_are_scarcer(&d->space);
+	uint64_t in_use =
+		counts_files ? d->space.total_inodes - d->space.free_inodes : d->space.used_bytes;
 
-	if (d->largest_amount < (counts_files ? FILES_WORTH_BLAME : BYTES_WORTH_BLAME))
+	/* What has under a fiftieth is not the cause, and somebody might delete it in vain. */
+	if (d->largest_consumer == NULL || d->largest_amount < in_use / 50)
 		return;
 	sw_buf_addf(text, "%s%s", separator, d->largest_consumer);
 	if (counts_files)

@@ -26,6 +26,7 @@ enum {
 	REPORT_PERIOD_MS = 5000,  /* a late report may have replaced the last one */
 	BITMAP_WAIT_MS = 20000,
 	SHUTDOWN_WAIT_MS = 30000,
+	EVICTION_WAIT_MS = 45000,
 };
 
 struct halves_waiter {
@@ -245,8 +246,10 @@ static void advance_device(struct half *h)
 	if (h->device.n_failures == 0 && step != SYNC_TALLY)
 		sw_info("synchronous disk", SW_ID("disk", h->node.disk_id),
 			SW_STR("step", steps[step].name));
-	if (step == SYNC_EVICT)
+	if (step == SYNC_EVICT) {
 		half_kill_users(h);
+		h->evicted_ms = h->evicted_ms ?: sw_mono_ms();
+	}
 	job = job_new(h, steps[step].saves_record ? sync_plan_record_for(&h->node, step)
 						  : msg_clone(&h->record->base));
 	job->step = step;
@@ -385,6 +388,8 @@ static bool look(struct half *h)
 	if (n->drbd.is_held || h->is_holding)
 		half_hold_users(h, n->drbd.is_held);
 	h->is_holding = n->drbd.is_held;
+	if (!n->drbd.is_primary)
+		h->evicted_ms = 0;
 	h->bitmap_ms = n->drbd.awaits_bitmap ? h->bitmap_ms ?: sw_mono_ms() : 0;
 	n->is_stuck = h->bitmap_ms != 0 && sw_mono_ms() - h->bitmap_ms > BITMAP_WAIT_MS;
 	n->now_ms = sw_wall_ms();
@@ -420,6 +425,19 @@ static char *describe_shortage(const struct half *h)
 		name, sw_disk_inodes_are_scarcer(&fs) ? "inodes" : "space");
 }
 
+/*
+ * After a disk has hung, DRBD 8.4 may never end a flush that was under way. Its sender then can't be
+ * killed, and whatever syncs all file systems hangs too, as an orderly shutdown does.
+ */
+static const char *describe_stuck_eviction(const struct half *h)
+{
+	if (h->evicted_ms == 0 || sw_mono_ms() - h->evicted_ms < EVICTION_WAIT_MS)
+		return NULL;
+	return "the kernel does not end a write from before the takeover. Drain this node, and "
+	       "then "
+	       "reset or power-cycle its host: an orderly reboot may hang";
+}
+
 static bool is_idle(const struct half *h)
 {
 	return h->device.worker == NULL && h->files.worker == NULL && !h->is_reporting;
@@ -439,6 +457,7 @@ static void halves_on_timer(struct sw_timer *timer)
 	struct ordered_map_iter it = ordered_map_begin(&halves->by_id);
 	struct half *unneeded = NULL;
 	sw_autofree char *shortage = NULL;
+	const char *stuck = NULL;
 	bool are_down = true;
 
 	if (ordered_map_count(&halves->by_id) > 0)
@@ -447,11 +466,13 @@ static void halves_on_timer(struct sw_timer *timer)
 		h->node.is_shutting_down = halves->shutdown_ms != 0;
 		advance(h);
 		shortage = shortage ?: describe_shortage(h);
+		stuck = stuck ?: describe_stuck_eviction(h);
 		are_down &= !h->node.drbd.exists && h->device.worker == NULL;
 		if (h->record == NULL && h->node.duty == NULL && is_idle(h))
 			unneeded = h;
 	}
 	sw_trouble_set("has a synchronous volume that is almost full", shortage);
+	sw_trouble_set("cannot release a synchronous disk", stuck);
 	if (unneeded != NULL)
 		half_free(unneeded);
 	while (halves->waiters != NULL &&

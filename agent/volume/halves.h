@@ -25,9 +25,10 @@ struct half {
 	Pb__SyncRecord *record; /* what node.record points to */
 	unsigned minor;
 	struct half_thread device, files;
-	bool is_closed;     /* containers must wait, because their files are changing places */
-	bool is_holding;    /* containers may be frozen */
-	uint64_t bitmap_ms; /* monotonic: since when DRBD has awaited a bitmap, or 0 */
+	bool is_closed;      /* containers must wait, because their files are changing places */
+	bool is_holding;     /* containers may be frozen */
+	uint64_t bitmap_ms;  /* monotonic: since when DRBD has awaited a bitmap, or 0 */
+	uint64_t evicted_ms; /* when the first SYNC_EVICT began; 0 once the device is no primary */
 	Pb__SyncReport *reported;
 	bool is_reporting;
 	uint64_t report_again_ms;

@@ -10,6 +10,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/node_fault.h"
 
 struct agent_channel {
 	struct rpc_channel *rpc;
@@ -21,7 +22,8 @@ static void agent_channel_close(void *arg)
 {
 	struct agent_channel *channel = arg;
 
-	rpc_channel_close(channel->rpc, NULL, NULL);
+	if (channel->rpc != NULL)
+		rpc_channel_close(channel->rpc, NULL, NULL);
 	free(channel->address);
 	free(channel->boot_id);
 	free(channel);
@@ -51,6 +53,24 @@ struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n
 	channel->boot_id = sw_strdup(n->description->boot_id);
 	sw_strmap_set(&c->agent_channels, sw_id_format(n->id).text, channel);
 	return channel->rpc;
+}
+
+void ctl_end_calls_to_failed_disk(struct control *c, const struct store_change *change)
+{
+	const Pb__Node *old = (const Pb__Node *)change->old, *n = (const Pb__Node *)change->new;
+	struct agent_channel *channel;
+	struct sw_error err;
+
+	if (change->kind != PB__KIND__KIND_NODE || old == NULL || n == NULL ||
+	    node_disk_fault(old->description) != NULL || node_disk_fault(n->description) == NULL)
+		return;
+	channel = sw_strmap_remove(&c->agent_channels, sw_id_format(n->id).text);
+	if (channel == NULL)
+		return;
+	sw_fail(&err, SW_EUNAVAIL, "the disk of node %s has failed (swarmctl status); try again",
+		n->description->hostname);
+	rpc_channel_close_with(take_ptr(&channel->rpc), &err, NULL, NULL);
+	agent_channel_close(channel);
 }
 
 void ctl_close_agent_channels(struct control *c)

@@ -13,6 +13,7 @@ static void control_on_store_change(void *arg, const struct store_change *change
 
 	ctl_watch_on_change(c, change, index);
 	ctl_writes_on_change(c, change->kind);
+	ctl_end_calls_to_failed_disk(c, change);
 	ctl_image_copies_on_change(c, change);
 	if (change->kind == PB__KIND__KIND_TASK || change->kind == PB__KIND__KIND_NODE)
 		ctl_logs_on_change(c);

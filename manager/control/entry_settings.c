@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "proto/entry.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <arpa/inet.h>
 
@@ -78,10 +79,18 @@ int entry_settings_check(const struct store *store, const Pb__EntrySettings *req
 			return err->code;
 	if (*requested->hook == 0)
 		return 0;
-	if (!sw_streq(requested->hook, old->hook) &&
-	    store_find_by_name(store, PB__KIND__KIND_SERVICE, requested->hook) == NULL)
+	const Pb__Service *hook = (const Pb__Service *)store_find_by_name(
+		store, PB__KIND__KIND_SERVICE, requested->hook);
+	bool is_new = !sw_streq(requested->hook, old->hook);
+
+	if (is_new && hook == NULL)
 		return sw_fail(err, SW_ENOTFOUND,
 			       "the entry hook, service %.100s, does not exist: deploy it first",
+			       requested->hook);
+	if (is_new && (hook->spec->replicas > 0 || service_is_global(hook)))
+		return sw_fail(err, SW_EINVAL,
+			       "service %.100s has tasks of its own: an entry hook needs \"deploy: "
+			       "{replicas: 0}\"",
 			       requested->hook);
 	if (requested->paused)
 		msg_add_str(&reply->warnings, &reply->n_warnings,

@@ -124,6 +124,13 @@ static void add_refusal_lines(Pb__ExplainReply *reply, const Pb__ExplainRefusal 
 
 /* ---- tasks ---- */
 
+static bool is_on_failed_disk(const struct store *store, const Pb__Task *t)
+{
+	const Pb__Node *n = store_node(store, t->node_id);
+
+	return task_counts_as_replica(t) && n != NULL && node_disk_fault(n->description) != NULL;
+}
+
 /* Returns text that completes "waiting for ...", or "" if the task is not waiting. */
 static const char *wait_reason(const struct store *store, const Pb__Task *t)
 {
@@ -140,6 +147,8 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 		return "a node that can take it";
 	if (n != NULL && n->state == PB__NODE_STATE__NODE_DOWN)
 		return "its node, which is down";
+	if (is_on_failed_disk(store, t))
+		return "its node, which cannot write to its disk (swarmctl status)";
 	if (t->desired == PB__TASK_STATE__TASK_READY && t->state <= PB__TASK_STATE__TASK_READY)
 		return task_reason(t) == PB__TASK_REASON__REASON_AWAITS_DEPENDENCY
 			       ? "the services that it depends on"
@@ -439,7 +448,8 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	ctl_explain_http(c, s->id, reply);
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
-		if (needs_explaining(s, t, ordered_map_get(&running_by_slot, task_slot_key(t))))
+		if (is_on_failed_disk(c->env.store, t) ||
+		    needs_explaining(s, t, ordered_map_get(&running_by_slot, task_slot_key(t))))
 			add_task(c, reply, t);
 	ordered_map_fini(&running_by_slot);
 }
@@ -484,7 +494,10 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 static void explain_troubles(Pb__ExplainReply *reply, const Pb__NodeDescription *d)
 {
 	if (node_network_fault(d) != NULL)
-		add_line(reply, "  it cannot set up its network: %s", node_network_fault(d));
+		add_line(reply, "  it %s: %s",
+			 node_fault_phrase(d, PB__NODE_FAULT__FAULT_NO_NETWORK,
+					   "cannot set up its network"),
+			 node_network_fault(d));
 	if (node_http_fault(d) != NULL)
 		add_line(reply, "  it does not answer HTTP: %s", node_http_fault(d));
 	for (size_t i = 0; i < d->n_troubles; i++) {

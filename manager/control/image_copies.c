@@ -22,8 +22,7 @@ static const struct rpc_method pull_method = {RPC_Peer_Pull};
 
 static bool is_up(const Pb__Node *n)
 {
-	return n != NULL && n->state == PB__NODE_STATE__NODE_READY && n->description != NULL &&
-	       n->description->platform != NULL;
+	return node_can_store(n) && n->description != NULL && n->description->platform != NULL;
 }
 
 static bool is_drained(const Pb__Node *n)

@@ -20,6 +20,7 @@
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/peer.pb-c.h"
 #include "proto/volume_group.h"
 
@@ -486,6 +487,15 @@ static void add_peer(struct control *c, Pb__ImageFindReply *reply, uint64_t node
 	msg_add(&reply->peers, &reply->n_peers, p);
 }
 
+static void add_peers(struct control *c, Pb__ImageFindReply *reply, const Pb__Image *image,
+		      uint64_t caller_id, bool with_good_disks)
+{
+	for (size_t i = 0; i < image->n_nodes && reply->n_peers < PEERS_PER_REPLY_MAX; i++)
+		if (image->nodes[i] != caller_id &&
+		    node_can_store(store_node(c->env.store, image->nodes[i])) == with_good_disks)
+			add_peer(c, reply, image->nodes[i]);
+}
+
 static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
@@ -502,10 +512,11 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 		reply->local = image->local;
 		reply->size = image->size;
 	}
-	for (size_t i = 0;
-	     image != NULL && i < image->n_nodes && reply->n_peers < PEERS_PER_REPLY_MAX; i++)
-		if (image->nodes[i] != caller_id)
-			add_peer(c, reply, image->nodes[i]);
+	/* A failed disk may keep the caller waiting, but may also have the only copy. */
+	if (image != NULL) {
+		add_peers(c, reply, image, caller_id, /* with_good_disks */ true);
+		add_peers(c, reply, image, caller_id, /* with_good_disks */ false);
+	}
 	rpc_stream_reply(s, &reply->base);
 	msg_free(&reply->base);
 }
@@ -617,7 +628,7 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 	for (size_t i = 0; i < image->n_nodes && image->nodes[i] != caller_id; i++) {
 		const Pb__Node *n = store_node(s, image->nodes[i]);
 
-		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY)
+		if (node_can_store(n))
 			return true;
 	}
 	return false;

@@ -101,6 +101,8 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
  * changed, or the node has rebooted, any calls on the node's previous channel are canceled.
  */
 struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n);
+/** Ends the calls to a node whose disk has just failed, since a build or a copy may never end. */
+void ctl_end_calls_to_failed_disk(struct control *c, const struct store_change *change);
 /** Closes all channels that ctl_get_or_open_channel has opened. */
 void ctl_close_agent_channels(struct control *c);
 

@@ -9,6 +9,7 @@
 #include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/pki/project_key.h"
 #include "proto/project.pb-c.h"
 #include "proto/project_mount.h"
@@ -20,8 +21,7 @@ enum { TREES_MAX = 50000, TREES_REQUEST_MAX_BYTES = 1 << 20 };
 
 static bool is_reachable(const Pb__Node *n)
 {
-	return n != NULL && n->state == PB__NODE_STATE__NODE_READY && n->description != NULL &&
-	       n->description->peer_port != 0;
+	return node_can_store(n) && n->description != NULL && n->description->peer_port != 0;
 }
 
 static bool ranks_before(const Pb__Node *a, const Pb__Node *b)

@@ -13,6 +13,7 @@
 #include "proto/image_name.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/peer.pb-c.h"
 #include "proto/registry_login.h"
 
@@ -252,7 +253,7 @@ static bool ask_holder_for_ports(struct resolve_call *call, size_t index)
 		if (image->local || image->nodes[i] == call->control->env.self_node_id)
 			channel =
 				control_get_agent_channel(call->control, image->nodes[i], &ignored);
-		if (channel == NULL)
+		if (channel == NULL || !node_can_store(store_node(store, image->nodes[i])))
 			continue;
 		struct lookup *l = sw_new(struct lookup);
 

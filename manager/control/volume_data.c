@@ -11,6 +11,7 @@
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
@@ -164,8 +165,7 @@ static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy
 	const Pb__Node *n = store_node(c->env.store, copy->node_id);
 
 	return n == NULL || (g != NULL && (*g->problem != 0 || g->newer != NULL)) ||
-	       n->state != PB__NODE_STATE__NODE_READY ||
-	       n->spec->availability != PB__AVAILABILITY__ACTIVE;
+	       !node_can_store(n) || n->spec->availability != PB__AVAILABILITY__ACTIVE;
 }
 
 static bool is_left_behind(const struct control *c, const Pb__VolumeCopy *copy)

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "proto/format_version.h"
 #include "proto/local_data.h"
+#include "proto/node_fault.h"
 #include "proto/project_mount.h"
 #include "proto/volume_group.h"
 
@@ -173,6 +174,9 @@ void claims_list_rivals(const struct store *s,
 	     claims_are_heeded(s) && (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__DataInventory *inventory = held_data_of((const Pb__Node *)o);
 
+		/* Such a node can't yet put aside what it has lost to a takeover. */
+		if (node_disk_fault(((const Pb__Node *)o)->description) != NULL)
+			continue;
 		for (size_t i = 0; !inventory->is_outdated && i < inventory->n_items; i++) {
 			const Pb__VolumeCopy *used =
 				find_rival_of(tx, (const Pb__Node *)o, inventory->items[i]);

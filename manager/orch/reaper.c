@@ -33,12 +33,14 @@ static int64_t history_limit_per_slot(const struct service_view *v)
  * is down or no longer exists. If the node comes back, it will see that the task is no longer
  * assigned to it, and will clean up.
  */
-static bool can_remove(const struct service_view *v, const Pb__Task *t)
+static bool can_remove(struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
 	if (task_has_ended(t) || t->node_id == 0 || t->state < PB__TASK_STATE__TASK_ASSIGNED)
 		return true;
+	if (t->may_stop && task_is_on_failed_disk(v, t) && !task_is_stopping(v, t))
+		return true; /* it has been killed, but can't end until the disk answers */
 	n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }

@@ -54,6 +54,17 @@ static bool has_destination(const struct service_view *v)
 	return false;
 }
 
+static bool may_move_started_tasks(struct service_view *v)
+{
+	if (v->orch->placement.is_tied(v->orch->store, v->service))
+		return false;
+	if (has_destination(v))
+		return true;
+	/* Rounded, so that repeated checks share one timer. */
+	service_view_wake_at(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
+	return false;
+}
+
 void sick_nodes_evacuate(struct service_view *v)
 {
 	size_t first = 0;
@@ -61,14 +72,13 @@ void sick_nodes_evacuate(struct service_view *v)
 	while (first < v->n_tasks && !should_leave(v, v->tasks[first]))
 		first++;
 	if (first == v->n_tasks || v->revision == NULL || service_is_global(v->service) ||
-	    v->service->one_off || v->orch->placement.is_tied(v->orch->store, v->service))
+	    v->service->one_off)
 		return;
-	if (!has_destination(v)) {
-		/* Rounded, so that repeated checks share one timer. */
-		service_view_wake_at(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
-		return;
-	}
+	bool moves_all = may_move_started_tasks(v);
+
+	/* A task that has not started is no loss, and its successor says what it is waiting for. */
 	for (size_t i = first; i < v->n_tasks && !service_view_tx_is_full(v); i++)
-		if (should_leave(v, v->tasks[i]))
+		if (should_leave(v, v->tasks[i]) &&
+		    (moves_all || v->tasks[i]->state < PB__TASK_STATE__TASK_STARTING))
 			service_view_edit_task(v, v->tasks[i])->moving = true;
 }

@@ -231,6 +231,14 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 	if (current != NULL && current->home_node_id != 0) {
 		if (current->created_ms > tally->latest_start_ms)
 			tally->latest_start_ms = current->created_ms;
+		if (old == NULL || !updating)
+			return;
+		/* While the old version serves, the update is not complete. Other slots may go on. */
+		tally->n_slots++;
+		if (is_stuck(v, s))
+			tally->n_failed++;
+		else
+			tally->n_old++;
 		return;
 	}
 	tally->n_slots++;

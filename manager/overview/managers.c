@@ -191,6 +191,11 @@ void reply_builder_add_managers(struct reply_builder *b)
 		problem_add_sentence(problem,
 				     manager_fault_advice(m->fault, /* can_commit */ true));
 		add_margin(problem, &c);
+		if (store_node(l.store, m->node_id) != NULL) {
+			free(problem->command);
+			problem->command =
+				problem_explain_node_command(b, store_node(l.store, m->node_id));
+		}
 	}
 	if (c.n_silent == 0)
 		return;

@@ -343,7 +343,7 @@ static const struct node_problem {
 	{"cannot write to its disk", "cannot write to their disks",
 	 PB__NODE_FAULT__FAULT_DISK_FAILED},
 	{"cannot run tasks", "cannot run tasks", PB__NODE_FAULT__FAULT_NO_TASKS},
-	{"cannot set up its network", "cannot set up their networks",
+	{"cannot set up its network", "cannot use their networks",
 	 PB__NODE_FAULT__FAULT_NO_NETWORK},
 	{"does not answer HTTP", "do not answer HTTP", PB__NODE_FAULT__FAULT_NO_HTTP},
 	{"has been cloned", "have been cloned", .is_seen_in = node_has_clone},
@@ -384,10 +384,14 @@ static void add_node_problem(struct reply_builder *b, const struct node_problem 
 	if (first == NULL)
 		return;
 	const Pb__Node *n = store_node(o->store, first->id);
+	const char *phrase = kind->singular;
+
+	if (kind->fault == PB__NODE_FAULT__FAULT_NO_NETWORK)
+		phrase = node_fault_phrase(n->description, kind->fault, phrase);
 	Pb__Problem *problem = problem_insert(
 		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
 		n_affected == 1
-			? sw_asprintf("%s %s", first->name, kind->singular)
+			? sw_asprintf("%s %.80s", first->name, phrase)
 			: sw_asprintf("%s nodes %s", format_number(n_affected).text, kind->plural));
 
 	problem->key = problem_key("nodes", kind->singular);

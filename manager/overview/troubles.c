@@ -112,6 +112,9 @@ const Pb__Service *overview_service_of_trouble(const struct store *s, const Pb__
 static void add_to_groups(struct ordered_map *groups, const struct store *s, const Pb__Node *n,
 			  const char *name)
 {
+	/* Whatever writes to a failed disk complains, which would bury the cause. `explain` has it all. */
+	if (node_disk_fault(n->description) != NULL)
+		return;
 	for (size_t i = 0; i < node_count_troubles(n); i++) {
 		const Pb__NodeTrouble *t = n->description->troubles[i];
 		const Pb__Service *service = overview_service_of_trouble(s, n, t);

@@ -8,6 +8,7 @@
 #include "proto/image_name.h"
 #include "proto/image_owner.h"
 #include "proto/msg.h"
+#include "proto/node_fault.h"
 
 /* Each outweighs all before it together. A node may lack any, so that a cluster of one can build. */
 enum merit {
@@ -41,8 +42,8 @@ static void search_fini(struct search *search)
 
 bool builders_can_reach(const Pb__Node *n)
 {
-	return n->state == PB__NODE_STATE__NODE_READY && n->description != NULL &&
-	       n->description->peer_port != 0 && *n->description->address != 0;
+	return node_can_store(n) && n->description != NULL && n->description->peer_port != 0 &&
+	       *n->description->address != 0;
 }
 
 static bool has_label(const Pb__Node *n, const char *value)

@@ -19,6 +19,7 @@
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/condition/legacy.h"
+#include "proto/node_fault.h"
 #include "proto/sync_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
@@ -588,6 +589,8 @@ static char *describe_node_problem(const struct node_info *n, int failed_filter_
 	if (n->node->state != PB__NODE_STATE__NODE_READY)
 		return sw_asprintf("has been down since %04lld-%02d-%02d %02d:%02d UTC",
 				   (long long)d.year, d.month, d.day, d.hour, d.minute);
+	if (node_disk_fault(n->node->description) != NULL)
+		return sw_strdup("cannot write to its disk");
 	if (n->node->spec->availability != PB__AVAILABILITY__ACTIVE)
 		return sw_asprintf("is %s and does not accept tasks",
 				   n->node->spec->availability == PB__AVAILABILITY__DRAIN
@@ -603,11 +606,10 @@ char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, failed_filter_index);
-	bool is_up = n->node->state == PB__NODE_STATE__NODE_READY;
 	sw_autofree char *advice = NULL;
 
 	/* Giving up the data is no advice for a node that lacks room: the data is not the obstacle. */
-	if (h->is_recorded && !is_up) {
+	if (h->is_recorded && !node_can_store(n->node)) {
 		advice = suggest_ways_out(s, h);
 	} else if (h->is_recorded) {
 		sw_autofree char *move = tie_command("move", h->volume),

@@ -119,7 +119,7 @@ static bool should_replace_standby(struct group_view *v)
 	if (n->state != PB__NODE_STATE__NODE_READY)
 		return group_view_has_reached(v, n->state_ms + STANDBY_PATIENCE_MS);
 	if (node_disk_fault(n->description) != NULL) /* each write would wait for it */
-		return !row_disk_has_failed(v->store, v->g->primary_id);
+		return true;
 	return n->spec->availability != PB__AVAILABILITY__PAUSE &&
 	       node_task_fault(n->description) == NULL &&
 	       members_check_node(v->tx, v->sched, v->g, &v->gathering, n, NULL) != 0 &&

@@ -249,6 +249,9 @@ static char *find_obstacle(struct group_view *v)
 		return sw_strdup(op->error);
 	if (!row_node_is_ready(v->store, op->target_id))
 		return sw_asprintf("%s went down", row_node_name(v->store, op->target_id));
+	if (row_disk_has_failed(v->store, op->target_id))
+		return sw_asprintf("the disk of %s has failed",
+				   row_node_name(v->store, op->target_id));
 	if (op->uses_disk && *find_disk_obstacle(g) != 0)
 		return sw_strdup(find_disk_obstacle(g));
 	/* The target has everything then, whatever has become of the source. */
@@ -256,8 +259,7 @@ static char *find_obstacle(struct group_view *v)
 		return NULL;
 	if (!row_node_is_ready(v->store, source_id))
 		return sw_asprintf("%s went down", row_node_name(v->store, source_id));
-	if (op->uses_disk &&
-	    row_disk_has_failed(v->store, source_id)) /* a takeover needs no source */
+	if (row_disk_has_failed(v->store, source_id))
 		return sw_asprintf("the disk of %s has failed", row_node_name(v->store, source_id));
 	if (!group_is_restoring(g) && !row_primary_can_serve(v->store, g))
 		return sw_asprintf("%s can't provide the data: %s",

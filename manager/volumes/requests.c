@@ -11,6 +11,7 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/sync.h"
 #include "proto/condition/legacy.h"
+#include "proto/node_fault.h"
 #include "proto/service_state.h"
 #include "proto/sync_state.h"
 
@@ -169,6 +170,11 @@ static int check_primary_can_serve(const struct store *s, const Pb__VolumeGroup 
 {
 	if (row_primary_can_serve(s, g))
 		return 0;
+	if (row_disk_has_failed(s, g->primary_id))
+		return sw_fail(err, SW_EPRECOND,
+			       "the disk of its node, %s, has failed: repair that, or go on with "
+			       "\"swarmctl volume promote\", \"restore\" or \"forget\"",
+			       row_node_name(s, g->primary_id));
 	return sw_fail(err, SW_EPRECOND, "its node, %s, %s%s", row_node_name(s, g->primary_id),
 		       g->newer != NULL   ? "may not have its newest data (swarmctl status)"
 		       : *g->problem != 0 ? "can't provide it: "
@@ -296,6 +302,8 @@ static char *ask_about_promotion(const struct store_tx *tx, const Pb__VolumeGrou
 	sw_time_rfc3339(m->instant_ms, instant);
 	if (g->ahead_id != 0 || group_primary_checks(g)->went_back)
 		sw_buf_addf(&b, "The disk of %s has gone back in time. ", primary);
+	else if (row_disk_has_failed(s, g->primary_id))
+		sw_buf_addf(&b, "The disk of %s has failed. ", primary);
 	else if (*g->problem != 0 || group_primary_report(g)->is_broken)
 		sw_buf_addf(&b, "%s has lost the data. ", primary);
 	else if (row_node_is_ready(s, g->primary_id))
@@ -438,14 +446,15 @@ int volumes_find_runner(const struct store *s, const Pb__BackupTargetSpec *targe
 	bool is_bound = is_manager(n) && *target->repository == '/';
 	struct store_iter it = {0};
 
-	while (!is_bound && !(is_manager(n) && n->state == PB__NODE_STATE__NODE_READY))
+	while (!is_bound && !(is_manager(n) && node_can_store(n)))
 		if ((n = (const Pb__Node *)store_next(s, PB__KIND__KIND_NODE, &it)) == NULL)
 			break;
 	*ret = n;
-	if (n != NULL && n->state == PB__NODE_STATE__NODE_READY)
+	if (node_can_store(n))
 		return 0;
-	sw_fail(err, SW_EPRECOND, "%s, which runs restic for the target %s, is down",
-		row_node_name(s, target->node_id), target->name);
+	sw_fail(err, SW_EPRECOND, "%s, which runs restic for the target %s, %s",
+		row_node_name(s, target->node_id), target->name,
+		row_disk_has_failed(s, target->node_id) ? "has a failed disk" : "is down");
 	return SW_EPRECOND;
 }
 

@@ -156,7 +156,7 @@ bool row_node_is_ready(const struct store *s, uint64_t node_id)
 
 bool row_primary_can_serve(const struct store *s, const Pb__VolumeGroup *g)
 {
-	return row_node_is_ready(s, g->primary_id) && *g->problem == 0 && g->newer == NULL;
+	return node_can_store(store_node(s, g->primary_id)) && *g->problem == 0 && g->newer == NULL;
 }
 
 bool row_disk_has_failed(const struct store *s, uint64_t node_id)

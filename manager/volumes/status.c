@@ -171,10 +171,10 @@ static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 			      ? "inspect"
 			      : "promote",
 		      g->updated_ms);
-	else if (*g->problem != 0)
+	else if (*g->problem != 0 || row_disk_has_failed(a->store, g->primary_id))
 		alert(a, name,
 		      sw_asprintf("is not usable on %s", row_node_name(a->store, g->primary_id)),
-		      g->problem,
+		      *g->problem != 0 ? g->problem : "the disk of that node has failed",
 		      group_find_standby(g) != NULL || group_has_complete_half(g) ? "promote"
 										  : "backups",
 		      g->updated_ms);

@@ -6,6 +6,7 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/sync.h"
 #include "proto/local_data.h"
+#include "proto/node_fault.h"
 #include "proto/sync_state.h"
 
 #include <sys/param.h>
@@ -174,8 +175,7 @@ static void add_why_no_takeover(const struct survey *v, struct sw_buf *b)
 static void alert_about_one_disk(const struct survey *v)
 {
 	const Pb__VolumeGroup *g = v->g;
-	bool is_lost =
-		!row_node_is_ready(v->store, g->primary_id) || group_primary_report(g)->is_broken;
+	bool is_lost = !node_can_store(v->primary) || group_primary_report(g)->is_broken;
 	sw_autofree char *reason = group_explain_one_disk(g, v->primary, v->standby);
 	struct sw_buf b = SW_BUF_INIT(8192);
 	const char *subcommand = "inspect";

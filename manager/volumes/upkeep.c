@@ -79,7 +79,7 @@ static bool should_replace(struct group_view *v, const Pb__GroupMirror *standby)
 	if (n->state != PB__NODE_STATE__NODE_READY)
 		return group_view_has_reached(v, n->state_ms + STANDBY_PATIENCE_MS);
 	if (node_disk_fault(n->description) != NULL)
-		return !row_disk_has_failed(v->store, v->g->primary_id);
+		return true;
 	return n->spec->availability != PB__AVAILABILITY__PAUSE &&
 	       node_task_fault(n->description) == NULL &&
 	       members_check_node(v->tx, NULL, v->g, &v->gathering, n, NULL) != 0;

@@ -3,6 +3,7 @@
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/trouble.h"
 #include "overlay/apply/sync.h"
 #include "overlay/kernel/listeners.h"
 
@@ -50,6 +51,9 @@ static void save(struct kept_ports *kept, const char *path)
 	size_t size = kept_pack(kept, &data);
 	struct sw_error err;
 
+	if (sw_trouble_has_effect(
+		    SW_EFFECT_DISK_FAILED)) /* all changes to the network would wait */
+		return;
 	kept->needs_saving = path != NULL && sw_write_file(path, data, size, 0600, &err) != 0;
 	if (kept->needs_saving)
 		sw_warn("failed to save which ports the host keeps", SW_ERR(&err));

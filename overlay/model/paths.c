@@ -99,6 +99,22 @@ void paths_inherit(struct paths *p, const struct paths *last)
 	}
 }
 
+static bool is_blocked(const struct path *path, uint64_t now_s)
+{
+	return path->n_misses >= MISSES_MIN && now_s - path->first_miss_s >= PATIENCE_S;
+}
+
+bool paths_blame_this_node(const struct paths *p, uint64_t now_s)
+{
+	size_t n_tried = 0, n_blocked = 0;
+
+	for (const struct path *path = p->items; path < p->items + p->n; path++) {
+		n_tried += path->kind == PATH_GATE;
+		n_blocked += path->kind == PATH_GATE && is_blocked(path, now_s);
+	}
+	return n_tried >= 2 && n_blocked == n_tried;
+}
+
 /* The peer's firewall may drop the probe after the tunnel has delivered it. */
 static bool judge_path(struct path *path, uint64_t now_s)
 {
@@ -107,7 +123,7 @@ static bool judge_path(struct path *path, uint64_t now_s)
 	if (path->n_misses == 0)
 		path->first_miss_s = now_s;
 	path->n_misses += path->is_silent;
-	return path->n_misses >= MISSES_MIN && now_s - path->first_miss_s >= PATIENCE_S;
+	return is_blocked(path, now_s);
 }
 
 static void append_port(struct sw_buf *text, const struct path *path)

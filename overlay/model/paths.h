@@ -41,3 +41,5 @@ void paths_add(struct paths *p, const struct view *ingress, const struct view *n
 void paths_inherit(struct paths *p, const struct paths *last);
 /** Counts the probes' results. Returns what is blocked and what to do, or NULL. The caller frees it. */
 char *paths_judge(struct paths *p, uint64_t now_s);
+/** After paths_judge: whether the paths to several gates were tested, and all are blocked. */
+bool paths_blame_this_node(const struct paths *p, uint64_t now_s);

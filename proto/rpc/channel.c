@@ -449,21 +449,27 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 	struct sw_error err;
 
+	sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
+	rpc_channel_close_with(c, &err, cb, arg);
+}
+
+void rpc_channel_close_with(struct rpc_channel *c, const struct sw_error *reason,
+			    void (*cb)(void *), void *arg)
+{
 	SW_ASSERT(!c->closing);
 	c->closing = true;
 	c->close_cb = cb;
 	c->close_arg = arg;
-	sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
 	while (!sw_list_is_empty(&c->waiting))
-		stream_abort(sw_list_entry(c->waiting.next, struct rpc_stream, link), &err,
+		stream_abort(sw_list_entry(c->waiting.next, struct rpc_stream, link), reason,
 			     NGHTTP2_NO_ERROR);
 	sw_list_each_safe (l, &c->conns) {
 		struct conn *conn = sw_list_entry(l, struct conn, link);
 
 		while (!sw_list_is_empty(&conn->streams))
 			stream_abort(sw_list_entry(conn->streams.next, struct rpc_stream, link),
-				     &err, NGHTTP2_NO_ERROR);
-		conn_fail(conn, &err);
+				     reason, NGHTTP2_NO_ERROR);
+		conn_fail(conn, reason);
 	}
 	sw_timer_stop(&c->retry_timer);
 	sw_refcount_call_when_zero(&c->refcount, channel_on_closed);

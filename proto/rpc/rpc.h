@@ -299,6 +299,9 @@ bool rpc_channel_is_up(const struct rpc_channel *c);
 const struct rpc_peer *rpc_channel_peer(const struct rpc_channel *c);
 /** Ends every call with SW_ECANCELED, then calls cb once and frees `c`. cb may be NULL. */
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg);
+/** Likewise, but the calls end with `reason`. */
+void rpc_channel_close_with(struct rpc_channel *c, const struct sw_error *reason,
+			    void (*cb)(void *), void *arg);
 
 /**
  * Starts a call. For a streaming call, `timeout_ms` may be 0, which means no deadline.

@@ -26,8 +26,8 @@ manager_back   ; only leader        ; -
 proxy_hangs    ; only leader        ; @ has .*proxy
 proxy_errors   ; only leader        ; -
 proxy_full     ; only leader        ; @ has .*proxy
-overlay_hangs  ; only leader        ; @.*4789
-overlay_errors ; only leader        ; @.*4789
+overlay_hangs  ; only leader        ; @ is cut off.*4789
+overlay_errors ; only leader        ; @ is cut off.*4789
 images_errors  ; worker leader      ; @ has found damage in an image.*serve
 images_index   ; worker leader      ; @ has .*index
 images_back    ; worker leader      ; -

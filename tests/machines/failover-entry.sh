@@ -54,6 +54,10 @@ lose_entry_node() { # COMMAND-OF-VMS
 	check "status names $victim" eventually output_matches "$victim (is down|cannot write to its disk)" ctl "$via" status
 }
 count_restarts() { on_node "$1" systemctl show -P NRestarts swarm-agentd; }
+is_released_or_named() {
+	output_lacks ro:Primary on_node "$victim" cat /proc/drbd ||
+		output_matches "$victim cannot release a synchronous disk" ctl "$via" status
+}
 
 run_dead() {
 	lose_entry_node power-off
@@ -67,6 +71,10 @@ run_hang() {
 	lose_entry_node hang-disk
 	end_entry_fault
 	check "the watchdog has left the agent alone" output_is "${restarts[$victim]}" count_restarts "$victim"
+	must "the old half is released, or status asks for a reset" eventually is_released_or_named
+	vms power-off "$victim"
+	repair
+	wait_for_managers
 }
 
 run_watchdog() {

@@ -36,6 +36,7 @@ int statvfs(const char *path, struct statvfs *s)
 	(void)path;
 	*s = (struct statvfs){.f_frsize = 1,
 			      .f_blocks = fake_disk.total_bytes,
+			      .f_bfree = fake_disk.total_bytes - 10 * MB,
 			      .f_bavail = fake_disk.free_bytes,
 			      .f_files = fake_disk.total_inodes,
 			      .f_favail = fake_disk.free_inodes};
