@@ -157,6 +157,10 @@ bool task_was_thwarted(const struct service_view *v, const Pb__Task *t);
 /** Marks the tasks on failed disks as moving, if they are free to go and have somewhere to go. */
 void sick_nodes_evacuate(struct service_view *v);
 
+/* node_return.c */
+/** After a promotion or a restore, even in place, the task's copy is not the one to write to. */
+bool task_has_lost_its_data(const struct service_view *v, const Pb__Task *t);
+
 /* stacks.c */
 /** Removes the stack's unused objects. Uses only the view's `orch` and `tx` members. */
 void stack_reconcile(struct service_view *v, uint64_t stack_id);

@@ -32,8 +32,7 @@ static bool may_have_started(const Pb__Task *t)
 	       (t->state != PB__TASK_STATE__TASK_REJECTED || t->running_ms != 0);
 }
 
-/* After a promotion or a restore, even in place, the task's copy is not the one to write to. */
-static bool has_lost_its_data(const struct service_view *v, const Pb__Task *t)
+bool task_has_lost_its_data(const struct service_view *v, const Pb__Task *t)
 {
 	sw_auto(ties) struct ties ties = ties_of_slot(v->service, t->slot);
 
@@ -59,7 +58,7 @@ static bool can_keep(const struct service_view *v, const struct slot *s, const P
 	bool has_waiting_successor = false;
 
 	if (v->service->removing || !service_view_task_is_current(v, t) ||
-	    task_was_interrupted(v, t) || has_lost_its_data(v, t))
+	    task_was_interrupted(v, t) || task_has_lost_its_data(v, t))
 		return false;
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *other = s->tasks[i];

@@ -84,6 +84,9 @@ bool task_is_stopping(struct service_view *v, const Pb__Task *t)
 	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_has_ended(t) || t->node_id == 0 ||
 	    service_view_is_node_lost(v, t))
 		return false;
+	/* A database's grace period may be minutes, and nothing that it writes there counts now. */
+	if (task_is_on_failed_disk(v, t) && task_has_lost_its_data(v, t))
+		return false;
 	/* A process that waits for a disk outlasts SIGKILL, but runs none of its code after that. */
 	int64_t margin_ms =
 		t->may_stop && task_is_on_failed_disk(v, t) ? KILL_MARGIN_MS : STOP_MARGIN_MS;

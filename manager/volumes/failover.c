@@ -118,8 +118,10 @@ static bool should_replace_standby(struct group_view *v)
 		return true;
 	if (n->state != PB__NODE_STATE__NODE_READY)
 		return group_view_has_reached(v, n->state_ms + STANDBY_PATIENCE_MS);
-	if (node_disk_fault(n->description) != NULL) /* each write would wait for it */
-		return true;
+	/* While it is connected, each write waits for it. After a takeover, a copy would slow the start. */
+	if (node_disk_fault(n->description) != NULL)
+		return group_primary_report(v->g)->is_connected ||
+		       group_view_has_reached(v, v->g->sync->state_ms + STANDBY_PATIENCE_MS);
 	return n->spec->availability != PB__AVAILABILITY__PAUSE &&
 	       node_task_fault(n->description) == NULL &&
 	       members_check_node(v->tx, v->sched, v->g, &v->gathering, n, NULL) != 0 &&

@@ -15,7 +15,7 @@ cat >compose.yml <<'YML'
 x-app: &app {stop_signal: SIGKILL, stop_grace_period: 1s, command: sleep 1d, environment: [RELEASE]}
 services:
   web: {<<: *app, build: ., volumes: [./conf:/conf:ro]}
-  db: {<<: *app, image: busybox, restart: always, volumes: [data:/data]}
+  db: {<<: *app, image: busybox, restart: always, stop_grace_period: 10m, volumes: [data:/data]}
   cache: {<<: *app, image: busybox, restart: always, volumes: [scraps:/data]}
   idle: {<<: *app, image: busybox, deploy: {mode: global}}
 volumes:

@@ -270,6 +270,13 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 		mock_loop_defer(cb, arg);
 }
 
+void rpc_channel_close_with(struct rpc_channel *c, const struct sw_error *reason,
+			    void (*cb)(void *), void *arg)
+{
+	mock_print("end the calls: %s", reason->msg);
+	rpc_channel_close(c, cb, arg);
+}
+
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
