@@ -473,6 +473,7 @@ static void halves_on_timer(struct sw_timer *timer)
 	}
 	sw_trouble_set("has a synchronous volume that is almost full", shortage);
 	sw_trouble_set("cannot release a synchronous disk", stuck);
+	halves->needs_reset = stuck != NULL;
 	if (unneeded != NULL)
 		half_free(unneeded);
 	while (halves->waiters != NULL &&

@@ -29,6 +29,7 @@ struct halves {
 	bool has_heard;       /* the duties are the managers' word, not just the saved ones */
 	uint64_t shutdown_ms; /* monotonic; 0 unless the host is going down */
 	struct halves_waiter *waiters;
+	bool needs_reset; /* of the host, because the kernel does not release a half */
 };
 
 enum job_kind { JOB_SETTLE, JOB_ABANDON, JOB_STEP, JOB_BACKUP, JOB_STANDBY, N_JOB_KINDS };

@@ -144,6 +144,8 @@ void duties_describe(const struct duties *d, Pb__NodeDescription *description)
 		return;
 	description->data = msg_clone_of(Pb__DataInventory, d->inventory.current);
 	description->sync = msg_clone_of(Pb__SyncSupport, d->inventory.support);
+	if (d->halves.needs_reset) /* so that another node becomes the standby */
+		msg_set_str(&description->sync->error, "DRBD is stuck until the host is reset");
 }
 
 static bool is_unchanged(const Pb__TaskData *data, size_t mount_index)
