@@ -17,8 +17,6 @@
 #include "base/strmap.h"
 #include "base/trouble.h"
 #include "runtime/image/layer_check.h"
-#include "runtime/image/mounted.h"
-#include "runtime/image/partial.h"
 #include "runtime/image/reference.h"
 #include "runtime/image/split.h"
 #include "runtime/image/store_db.h"
@@ -33,7 +31,7 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-static void lock_store(struct img_store *s)
+void img_store_lock(struct img_store *s)
 {
 	SW_WARN_IF_ON_LOOP_THREAD();
 	pthread_mutex_lock(&s->lock);
@@ -64,20 +62,10 @@ static int replace_index_if_damaged(struct img_store *s, struct sw_error *err)
 }
 
 /* Every use of the database ends here, so it does not matter which one meets the damage. */
-static void unlock_store(struct img_store *s)
+void img_store_unlock(struct img_store *s)
 {
 	(void)replace_index_if_damaged(s, &(struct sw_error){0});
 	pthread_mutex_unlock(&s->lock);
-}
-
-void img_store_lock(struct img_store *s)
-{
-	lock_store(s);
-}
-
-void img_store_unlock(struct img_store *s)
-{
-	unlock_store(s);
 }
 
 static void add_to_count(struct sw_strmap *counts, const char *key, intptr_t delta)
@@ -244,8 +232,8 @@ static int normalize_name(const char *name, char **ret, struct sw_error *err)
  * Resolves a name, a digest or an ID prefix to an image ID. *ret_full_name is set to the full
  * reference if `name` matched a stored name, and to NULL otherwise.
  */
-static int find_image_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
-			 struct sw_error *err)
+int img_store_find_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
+		      struct sw_error *err)
 {
 	const char *hex = sw_skip_prefix(name, "sha256:");
 	struct sw_error ignored;
@@ -286,13 +274,6 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 	return sw_fail(err, SW_ENOTFOUND, "no image named %s on this node", name);
 }
 
-int img_store_find_id(struct img_store *s, const char *name, char **ret_id, struct sw_error *err)
-{
-	sw_autofree char *full_name = NULL;
-
-	return find_image_id(s, name, ret_id, &full_name, err);
-}
-
 static int refuse_if_damaged(const struct img_store *s, const struct img_image *image,
 			     struct sw_error *err)
 {
@@ -313,8 +294,9 @@ static int get_image_locked(struct img_store *s, const char *name, enum get_mode
 			    struct img_image **ret, struct sw_error *err)
 {
 	sw_autofree char *id = NULL;
+	sw_autofree char *full_name = NULL;
 	struct img_image *image = NULL;
-	int rc = img_store_find_id(s, name, &id, err);
+	int rc = img_store_find_id(s, name, &id, &full_name, err);
 
 	if (rc == 0)
 		rc = img_db_load_image(s->db, s->dir, id, &image, err);
@@ -334,12 +316,12 @@ static int get_image(struct img_store *s, const char *name, enum get_mode mode,
 	struct sw_error why = {0};
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = get_image_locked(s, name, mode, ret, &why);
 	if (rc != 0 && img_db_damage(s->db) != NULL)
 		rc = replace_index_if_damaged(s, &why)
 			     ?: get_image_locked(s, name, mode, ret, &why);
-	unlock_store(s);
+	img_store_unlock(s);
 	if (rc != 0 && err != NULL)
 		*err = why;
 	return rc;
@@ -390,8 +372,8 @@ static int load_images(struct img_store *s, char *const *ids, struct img_image *
 	return 0;
 }
 
-static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret_n,
-		       struct sw_error *err)
+int img_store_list_locked(struct img_store *s, struct img_image ***ret, size_t *ret_n,
+			  struct sw_error *err)
 {
 	sw_autostrv char **ids = NULL;
 	int rc = img_db_list_image_ids(s->db, &ids, err);
@@ -403,9 +385,9 @@ uint64_t img_store_layer_bytes(struct img_store *s)
 {
 	uint64_t n;
 
-	lock_store(s);
+	img_store_lock(s);
 	n = img_db_total_layer_bytes(s->db);
-	unlock_store(s);
+	img_store_unlock(s);
 	return n;
 }
 
@@ -414,9 +396,9 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 {
 	int rc;
 
-	lock_store(s);
-	rc = list_locked(s, ret, ret_n, err);
-	unlock_store(s);
+	img_store_lock(s);
+	rc = img_store_list_locked(s, ret, ret_n, err);
+	img_store_unlock(s);
 	return rc;
 }
 
@@ -426,14 +408,14 @@ int img_store_list_changed(struct img_store *s, struct img_image ***ret, size_t 
 	sw_autostrv char **ids = NULL, **removed_ids = NULL;
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	ids = img_db_take_changed_ids(s->db);
 	if (s->has_lost_changes)
 		rc = sw_fail(err, SW_ECORRUPT, "the index of images has been replaced");
 	else
 		rc = load_images(s, ids, ret, ret_n, &removed_ids, err);
 	s->has_lost_changes = false;
-	unlock_store(s);
+	img_store_unlock(s);
 	if (rc == 0)
 		*ret_removed_ids = take_ptr(&removed_ids);
 	return rc;
@@ -446,255 +428,12 @@ int img_store_tag(struct img_store *s, const char *id, const char *name, struct 
 
 	if (rc < 0)
 		return rc;
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_set_name(s->db, full_name, id, err);
 	sw_strmap_remove(&s->copies, id);
-	unlock_store(s);
+	img_store_unlock(s);
 	atomic_fetch_add(&s->change_count, 1);
 	return rc;
-}
-
-static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const char *key)
-{
-	bool found;
-
-	pthread_mutex_lock(&s->use_counts_lock);
-	found = sw_strmap_has(counts, key);
-	pthread_mutex_unlock(&s->use_counts_lock);
-	return found;
-}
-
-/*
- * The directory's ctime shows when the layer was added. The ctime is set when the directory is
- * renamed into place, and does not change while the layer is unused.
- */
-static bool was_added_before(const char *path, int64_t cutoff_ms)
-{
-	struct stat st;
-
-	return stat(path, &st) != 0 || (int64_t)st.st_ctim.tv_sec * 1000 < cutoff_ms;
-}
-
-/*
- * Collects the diff IDs of layers that nothing uses. Such layers are left behind by unfinished
- * pulls and builds, and the next pull or build can reuse them.
- */
-static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
-{
-	char **dir_names = NULL, **diff_ids = NULL;
-	int rc = img_db_list_unused_layers(s->db, &dir_names, &diff_ids, err);
-
-	for (char **diff_id = diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
-		sw_strmap_set(ret, *diff_id, s);
-	sw_strv_free(dir_names);
-	sw_strv_free(diff_ids);
-	return rc;
-}
-
-/* An index that was replaced, or has gone back in time, does not know what some containers use. */
-static bool knows_all_pinned_images(struct img_store *s)
-{
-	sw_autostrv char **ids = NULL;
-
-	pthread_mutex_lock(&s->use_counts_lock);
-	for (size_t i = 0; i < s->pins.n_entries; i++)
-		ids = sw_strv_add(ids, s->pins.entries[i].key);
-	pthread_mutex_unlock(&s->use_counts_lock);
-	for (char **id = ids; id != NULL && *id != NULL; id++)
-		if (!img_db_has_image(s->db, *id))
-			return false;
-	return s->is_open;
-}
-
-static void trash_files(const struct img_store *s, const char *dir_name, char ***trash)
-{
-	sw_autofree char *path = sw_asprintf("%s/l/%s", s->dir, dir_name);
-	sw_autofree char *split_path = sw_asprintf("%s/s/%s", s->dir, dir_name);
-	sw_autofree char *trash_path = sw_asprintf("%s/tmp/old-%s", s->dir, dir_name);
-
-	unlink(split_path);
-	if (rename(path, trash_path) == 0)
-		*trash = sw_strv_add(*trash, trash_path);
-}
-
-/* Discards the directories that have no row, unless they are mounted. */
-static int trash_orphans(struct img_store *s, char ***trash, struct sw_error *err)
-{
-	sw_autofree char *layers_dir = sw_asprintf("%s/l", s->dir);
-	sw_autostrv char **orphans = NULL;
-	struct sw_strmap mounted = {0};
-	int rc = img_db_list_orphans(s->db, layers_dir, &orphans, err);
-
-	/* In doubt, they stay until the next time. */
-	if (rc == 0 && orphans != NULL && img_list_mounted_layers(layers_dir, &mounted, NULL) == 0)
-		for (char **name = orphans; *name != NULL; name++)
-			if (!sw_strmap_has(&mounted, *name))
-				trash_files(s, *name, trash);
-	sw_strmap_fini(&mounted, NULL);
-	return rc;
-}
-
-/*
- * Discards the given layers, which no image or build step uses: renames their directories, and adds
- * the new paths to *trash for empty_trash to delete. Only layers older than `cutoff_ms` are
- * discarded. Layers that have a hold or are listed in `keep` are skipped.
- *
- * A layer's database row is deleted before its directory is renamed. A crash between the two steps
- * leaves an orphaned directory, which trash_orphans removes. It also decides about a directory that
- * an unknown image may use.
- */
-static int trash_layers(struct img_store *s, char **dir_names, char **diff_ids, int64_t cutoff_ms,
-			const struct sw_strmap *keep, char ***trash, struct sw_error *err)
-{
-	bool are_surely_unused = dir_names != NULL && knows_all_pinned_images(s);
-	int rc = 0;
-
-	for (size_t i = 0; rc == 0 && dir_names != NULL && dir_names[i] != NULL; i++) {
-		sw_autofree char *path = sw_asprintf("%s/l/%s", s->dir, dir_names[i]);
-
-		if (is_in_use(s, &s->holds, diff_ids[i]) || sw_strmap_has(keep, diff_ids[i]) ||
-		    !was_added_before(path, cutoff_ms))
-			continue;
-		rc = img_db_drop_layer(s->db, dir_names[i], err);
-		if (rc == 0 && are_surely_unused)
-			trash_files(s, dir_names[i], trash);
-	}
-	return rc;
-}
-
-static int trash_unused_layers(struct img_store *s, int64_t cutoff_ms, const struct sw_strmap *keep,
-			       char ***trash, struct sw_error *err)
-{
-	sw_autostrv char **dir_names = NULL, **diff_ids = NULL;
-	int rc = img_db_list_unused_layers(s->db, &dir_names, &diff_ids, err);
-
-	return rc != 0 ? rc : trash_layers(s, dir_names, diff_ids, cutoff_ms, keep, trash, err);
-}
-
-/*
- * Deletes the directories in `trash`, and then restores the store's reserve of disk space
- * (reserve.h). The caller must not hold the lock. Whatever can't be deleted now is deleted when the
- * store is next opened.
- */
-static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
-{
-	int rc = 0;
-
-	for (char **path = trash; path != NULL && *path != NULL; path++) {
-		struct sw_error *remove_err = rc == 0 ? err : &(struct sw_error){0};
-		int remove_rc = sw_remove_tree(*path, remove_err);
-
-		rc = rc == 0 ? remove_rc : rc;
-	}
-	sw_strv_free(trash);
-	lock_store(s);
-	img_reserve_space(s->dir);
-	unlock_store(s);
-	return rc;
-}
-
-/*
- * Removes the image, and those of its layers that nothing else uses. Layers that were already
- * unused are kept, because an unfinished pull or build may need them when it is retried.
- */
-static int remove_image(struct img_store *s, const char *id, char ***trash, struct sw_error *err)
-{
-	const struct sw_strmap no_layers_to_keep = {0};
-	sw_autostrv char **dir_names = NULL, **diff_ids = NULL;
-	int rc;
-
-	if (is_in_use(s, &s->pins, id))
-		return sw_fail(err, SW_EPRECOND, "image %.19s is used by a container", id);
-	rc = img_db_list_own_layers(s->db, id, &dir_names, &diff_ids, err);
-	if (rc == 0)
-		rc = img_db_drop_image(s->db, id, err);
-	sw_strmap_remove(&s->copies, id);
-	atomic_fetch_add(&s->change_count, 1);
-	if (rc == 0)
-		rc = trash_layers(s, dir_names, diff_ids, INT64_MAX, &no_layers_to_keep, trash,
-				  err);
-	return rc;
-}
-
-int img_store_remove(struct img_store *s, const char *name, struct sw_error *err)
-{
-	sw_autofree char *id = NULL, *full_name = NULL;
-	char **trash = NULL;
-	size_t n_other_tags = 0;
-	int rc, trash_rc;
-
-	lock_store(s);
-	img_release_reserved_space(s->dir); /* so that removal works even on a full disk */
-	rc = find_image_id(s, name, &id, &full_name, err);
-	if (rc == 0 && full_name != NULL)
-		rc = img_db_count_other_tags(s->db, id, full_name, &n_other_tags, err);
-	if (rc == 0 && full_name != NULL && n_other_tags > 0) {
-		rc = img_db_drop_name(s->db, full_name, err);
-		atomic_fetch_add(&s->change_count, 1);
-	} else if (rc == 0) {
-		rc = remove_image(s, id, &trash, err);
-	}
-	unlock_store(s);
-	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
-	return rc != 0 ? rc : trash_rc;
-}
-
-static int prune_leftovers_locked(struct img_store *s, int64_t before_ms, char ***trash,
-				  struct sw_error *err)
-{
-	const struct sw_strmap no_layers_to_keep = {0};
-
-	img_partial_remove_old(s->dir, before_ms);
-	return trash_unused_layers(s, before_ms, &no_layers_to_keep, trash, err)
-		       ?: trash_orphans(s, trash, err);
-}
-
-int img_store_prune(struct img_store *s, bool all, size_t *ret_n_removed, uint64_t *ret_bytes,
-		    struct sw_error *err)
-{
-	struct img_image **images = NULL;
-	char **trash = NULL;
-	size_t n_images = 0, n_removed = 0;
-	uint64_t freed_bytes;
-	int rc, trash_rc;
-
-	lock_store(s);
-	img_release_reserved_space(s->dir);
-	freed_bytes = img_db_total_layer_bytes(s->db);
-	rc = list_locked(s, &images, &n_images, err);
-	for (size_t i = 0; rc == 0 && i < n_images; i++) {
-		if (is_in_use(s, &s->pins, images[i]->id) || (!all && images[i]->names != NULL))
-			continue;
-		rc = remove_image(s, images[i]->id, &trash, err);
-		n_removed += rc == 0;
-	}
-	if (rc == 0)
-		rc = prune_leftovers_locked(
-			s, all ? INT64_MAX : sw_wall_ms() - IMG_LEFTOVER_RETENTION_MS, &trash, err);
-	freed_bytes -= img_db_total_layer_bytes(s->db);
-	unlock_store(s);
-	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
-	rc = rc != 0 ? rc : trash_rc;
-	for (size_t i = 0; i < n_images; i++)
-		img_image_free(images[i]);
-	free(images);
-	if (rc == 0) {
-		*ret_n_removed = n_removed;
-		*ret_bytes = freed_bytes;
-	}
-	return rc;
-}
-
-int img_store_prune_leftovers(struct img_store *s, int64_t before_ms, struct sw_error *err)
-{
-	char **trash = NULL;
-	int rc, trash_rc;
-
-	lock_store(s);
-	rc = prune_leftovers_locked(s, before_ms, &trash, err);
-	unlock_store(s);
-	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
-	return rc != 0 ? rc : trash_rc;
 }
 
 static void adjust_use_count(struct img_store *s, struct sw_strmap *counts, const char *key,
@@ -751,9 +490,9 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 {
 	bool found;
 
-	lock_store(s);
+	img_store_lock(s);
 	found = img_db_has_layer(s->db, diff_id) && !sw_strmap_has(&s->damaged_layers, diff_id);
-	unlock_store(s);
+	img_store_unlock(s);
 	return found;
 }
 
@@ -801,9 +540,9 @@ static void note_if_odd(struct img_store *s, const char *diff_id, const char *tm
 	const struct img_layer_files copy = {diff_id, (char *)tmp_dir, split_path};
 	int rc;
 
-	unlock_store(s);
+	img_store_unlock(s);
 	rc = img_layer_check_all(&copy, NULL);
-	lock_store(s);
+	img_store_lock(s);
 	if (rc == SW_ECORRUPT)
 		sw_strmap_set(&s->odd_layers, diff_id, NULL);
 }
@@ -824,7 +563,7 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 	int rc;
 
 	restore_parent_dirs(s);
-	lock_store(s);
+	img_store_lock(s);
 	if (sw_strmap_has(&s->damaged_layers, diff_id))
 		note_if_odd(s, diff_id, tmp_dir);
 	if (!img_db_has_layer(s->db, diff_id))
@@ -836,7 +575,7 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 	if (rc == 0)
 		free(sw_strmap_remove(&s->damaged_layers, diff_id));
 	s->n_layers_written += rc != SW_EEXIST;
-	unlock_store(s);
+	img_store_unlock(s);
 	if (rc < 0)
 		img_store_remove_tmp_dir(tmp_dir);
 	return rc == SW_EEXIST ? 0 : rc;
@@ -849,9 +588,9 @@ int img_store_get_layer_info(struct img_store *s, const char *diff_id, char **re
 	uint64_t size;
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_layer_info(s->db, diff_id, &dir_name, &size, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	if (rc == 0 && ret_dir != NULL)
 		*ret_dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
 	if (rc == 0 && ret_size != NULL)
@@ -884,9 +623,9 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	int rc;
 
 	img_store_hold_layer(s, diff_id);
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_layer_info(s->db, diff_id, &dir_name, &size, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	if (rc == 0) {
 		dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
 		split_path = sw_asprintf("%s/s/%s", s->dir, dir_name);
@@ -900,10 +639,10 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 			"layer %.19s on this node is damaged: its content hashes to sha256:%.12s",
 			diff_id, hex);
 	if (rc == SW_ECORRUPT) { /* mark the layer, so that the next pull replaces it */
-		lock_store(s);
+		img_store_lock(s);
 		if (!sw_strmap_has(&s->damaged_layers, diff_id))
 			sw_strmap_set(&s->damaged_layers, diff_id, sw_new(struct img_damage));
-		unlock_store(s);
+		img_store_unlock(s);
 	}
 	return rc;
 }
@@ -918,19 +657,19 @@ static int sync_layers(struct img_store *s, int64_t *ret_last_layer, struct sw_e
 	uint64_t n_written;
 	bool is_due;
 
-	lock_store(s);
+	img_store_lock(s);
 	*ret_last_layer = img_db_last_layer_number(s->db);
 	n_written = s->n_layers_written;
 	is_due = n_written >= s->next_sync_at;
-	unlock_store(s);
+	img_store_unlock(s);
 	if (!is_due)
 		return 0;
 	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || syncfs(fd) < 0)
 		return sw_fail_sys(err, errno, "can't sync %s", s->dir);
-	lock_store(s);
+	img_store_lock(s);
 	s->next_sync_at = n_written + 1;
-	unlock_store(s);
+	img_store_unlock(s);
 	return 0;
 }
 
@@ -952,7 +691,7 @@ static int add_image(struct img_store *s, const void *config, size_t config_len,
 			 : sw_asprintf("sha256:%s", sw_sha256_hex(manifest, manifest_len, hex));
 	/* The layers' files must be on disk before the database refers to them. */
 	rc = sync_layers(s, &last_synced_layer, err);
-	lock_store(s);
+	img_store_lock(s);
 	if (rc == 0)
 		rc = img_db_add_image(s->db, id, digest, config, config_len, manifest, manifest_len,
 				      parsed.diff_ids, names, last_synced_layer, err);
@@ -960,7 +699,7 @@ static int add_image(struct img_store *s, const void *config, size_t config_len,
 		sw_strmap_set(&s->copies, id, s);
 	else if (rc == 0)
 		sw_strmap_remove(&s->copies, id);
-	unlock_store(s);
+	img_store_unlock(s);
 	img_config_fini(&parsed);
 	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0 && ret_id != NULL)
@@ -988,10 +727,10 @@ int img_store_get_config_and_manifest(struct img_store *s, const char *id, char 
 {
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_get_config_and_manifest(s->db, id, ret_config, ret_config_len, ret_manifest,
 					    ret_manifest_len, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	return rc;
 }
 
@@ -1003,9 +742,9 @@ int img_store_add_index(struct img_store *s, const char *id, const struct img_do
 		sw_asprintf("sha256:%s", sw_sha256_hex(d->index, d->index_len, hex));
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_add_index(s->db, id, digest, d, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	atomic_fetch_add(&s->change_count, 1);
 	return rc;
 }
@@ -1015,9 +754,9 @@ int img_store_get_index(struct img_store *s, const char *id, const char *digest,
 {
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_get_index(s->db, id, digest, d, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	return rc;
 }
 
@@ -1029,11 +768,11 @@ int img_store_find_similar(struct img_store *s, const char *repository, char *co
 	sw_autofree char *id = NULL;
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_find_similar(s->db, repository, diff_ids, &id, err);
 	if (rc == 0)
 		rc = img_db_load_image(s->db, s->dir, id, ret, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	return rc;
 }
 
@@ -1094,9 +833,9 @@ void img_blobs_fini(struct img_blobs *blobs)
 void img_store_remember_blob(struct img_store *s, const char *diff_id, const struct img_blob *blob,
 			     bool is_verified)
 {
-	lock_store(s);
+	img_store_lock(s);
 	img_db_add_blob(s->db, diff_id, blob, is_verified);
-	unlock_store(s);
+	img_store_unlock(s);
 }
 
 struct img_blobs img_store_list_blobs(struct img_store *s, const char *diff_id,
@@ -1104,9 +843,9 @@ struct img_blobs img_store_list_blobs(struct img_store *s, const char *diff_id,
 {
 	struct img_blobs blobs;
 
-	lock_store(s);
+	img_store_lock(s);
 	blobs = img_db_list_blobs(s->db, diff_id, repository);
-	unlock_store(s);
+	img_store_unlock(s);
 	return blobs;
 }
 
@@ -1117,7 +856,7 @@ int img_store_find_cached_step(struct img_store *s, const char *key, char **ret_
 {
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_find_step(s->db, key, ret_diff_id, err);
 	if (rc == 0 && *ret_diff_id != NULL && sw_strmap_has(&s->damaged_layers, *ret_diff_id)) {
 		free(take_ptr(ret_diff_id));
@@ -1125,7 +864,7 @@ int img_store_find_cached_step(struct img_store *s, const char *key, char **ret_
 	}
 	if (rc == 0 && *ret_diff_id != NULL)
 		adjust_use_count(s, &s->holds, *ret_diff_id, 1);
-	unlock_store(s);
+	img_store_unlock(s);
 	return rc;
 }
 
@@ -1134,32 +873,10 @@ int img_store_cache_step(struct img_store *s, const char *key, const char *diff_
 {
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_add_step(s->db, key, diff_id, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	return rc;
-}
-
-int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n_evicted, uint64_t *ret_bytes, struct sw_error *err)
-{
-	struct sw_strmap already_unused = {0};
-	char **trash = NULL;
-	int rc, trash_rc;
-
-	lock_store(s);
-	img_release_reserved_space(s->dir);
-	*ret_bytes = img_db_total_layer_bytes(s->db);
-	rc = collect_unused_layers(s, &already_unused, err);
-	if (rc == 0)
-		rc = img_db_prune_steps(s->db, before_ms, keep_bytes, ret_n_evicted, err);
-	if (rc == 0)
-		rc = trash_unused_layers(s, INT64_MAX, &already_unused, &trash, err);
-	*ret_bytes -= img_db_total_layer_bytes(s->db);
-	sw_strmap_fini(&already_unused, NULL);
-	unlock_store(s);
-	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
-	return rc != 0 ? rc : trash_rc;
 }
 
 /* ---- miscellaneous ---- */
@@ -1168,9 +885,9 @@ int img_store_mark_built_or_loaded(struct img_store *s, const char *id, struct s
 {
 	int rc;
 
-	lock_store(s);
+	img_store_lock(s);
 	rc = img_db_mark_built_or_loaded(s->db, id, err);
-	unlock_store(s);
+	img_store_unlock(s);
 	atomic_fetch_add(&s->change_count, 1);
 	return rc;
 }

@@ -1,4 +1,4 @@
-/* Shared by store.c and verify.c. */
+/* Shared by store.c, store_removal.c and verify.c. */
 #pragma once
 
 #include "base/strmap.h"
@@ -47,7 +47,10 @@ struct img_store {
 void img_store_lock(struct img_store *s);
 /** First replaces the database, if that has turned out to be damaged. */
 void img_store_unlock(struct img_store *s);
-/** Takes the same names as img_store_get. The caller holds the lock, and frees *ret_id. */
-int img_store_find_id(struct img_store *s, const char *name, char **ret_id,
+/** Takes the same names as img_store_get. The caller holds the lock, and frees the results. */
+int img_store_find_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
 		      struct sw_error *err) SW_MUST_CHECK;
+/** Like img_store_list, for a caller that holds the lock. */
+int img_store_list_locked(struct img_store *s, struct img_image ***ret, size_t *ret_n,
+			  struct sw_error *err) SW_MUST_CHECK;
 void img_store_forget_checks(struct img_store *s);

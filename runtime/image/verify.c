@@ -45,6 +45,7 @@ static void open_image(struct verification *v, const char *name, bool reads_whol
 {
 	struct img_store *s = v->store;
 	sw_autofree char *id = NULL;
+	sw_autofree char *full_name = NULL;
 	struct sw_error why = {0};
 	int rc;
 
@@ -53,7 +54,7 @@ static void open_image(struct verification *v, const char *name, bool reads_whol
 	img_db_drop_cache(s->db);
 	if (reads_whole_index)
 		img_db_check_pages(s->db);
-	rc = img_store_find_id(s, name, &id, &why);
+	rc = img_store_find_id(s, name, &id, &full_name, &why);
 	rc = rc ?: img_db_check_image(s->db, id, &why);
 	rc = rc ?: img_db_load_image(s->db, s->dir, id, &v->image, &why);
 	if (rc == 0)
