@@ -106,7 +106,7 @@ static void do_print_synced(char *args)
  */
 void sw_warn_if_on_loop_thread(const char *function)
 {
-	locks_taken += sw_streq(function, "lock_store");
+	locks_taken += sw_streq(function, "img_store_lock");
 }
 
 bool sw_set_loop_thread_flag(bool enable)
