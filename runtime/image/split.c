@@ -299,7 +299,9 @@ static void handle_file(struct img_split *s, int64_t size)
 		s->next_path != NULL ? take_ptr(&s->next_path) : path_from_header(s->header);
 	char normalized[PATH_MAX_LEN];
 
-	if (!tar_normalize_name(path, normalized) || !hash_set_add_path(&s->seen_paths, normalized))
+	/* Content without a name gets no record, because a reader would take that for damage. */
+	if (!tar_normalize_name(path, normalized) || (*normalized == 0 && size > 0) ||
+	    !hash_set_add_path(&s->seen_paths, normalized))
 		s->cannot_rebuild = true;
 	/* A sparse entry's payload is not the file's content, so the split file keeps it. */
 	if (size > 0 && !s->cannot_rebuild && !s->next_is_sparse && s->on_entry == NULL)
