@@ -13,6 +13,7 @@
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
+#include "agent/cluster/manager_check.h"
 #include "agent/cluster/overlay_check.h"
 #include "agent/cluster/renewer.h"
 #include "agent/cluster/restarter.h"
@@ -111,7 +112,6 @@ FAKE_THAT_RETURNS(NULL, struct log_keeper *log_keeper_new(const struct log_keepe
 FAKE_THAT_RETURNS(NULL, char *log_keeper_accept(struct log_keeper *k, const struct rt_container *c))
 FAKE_THAT_RETURNS(3, int log_keeper_files_per_container(uint64_t max_service_bytes))
 FAKE_THAT_RECORDS(log_keeper_forget_cluster, struct log_keeper *k)
-FAKE_THAT_RECORDS(duties_shut_down_host, struct duties *d, void (*cb)(void *arg), void *arg)
 FAKE_THAT_RECORDS(duties_forget_cluster, struct duties *d)
 FAKE_THAT_RECORDS(duties_on_assignments, struct duties *d, const Pb__Assignments *m)
 FAKE_THAT_RETURNS(NULL, char *duties_wait_reason(struct duties *d, const Pb__ContainerSpec *spec))
@@ -127,9 +127,8 @@ FAKE_THAT_RECORDS(event_history_add_image_event, struct event_history *h, const 
 		  const char *actor, const char *name)
 FAKE_THAT_RECORDS(event_history_add_network_changes, struct event_history *h, uint64_t task_id,
 		  const Pb__TaskSpec *before, const Pb__TaskSpec *after)
-FAKE_THAT_RECORDS(managerd_kill, struct managerd *m)
-FAKE_THAT_RETURNS((struct managerd_process){0},
-		  struct managerd_process managerd_get_process(const struct managerd *m))
+FAKE_THAT_RETURNS(NULL, struct manager_check *manager_check_new(uv_loop_t *loop, struct managerd *m,
+								const char *dir))
 FAKE_THAT_RECORDS(managerd_mark_outdated, const struct managerd *m)
 FAKE_THAT_RECORDS(managerd_reload, struct managerd *m)
 FAKE_THAT_RECORDS(managerd_restart, struct managerd *m)
@@ -399,6 +398,12 @@ void tasks_remove_all(struct tasks *t, void (*cb)(void *), void *arg)
 void tasks_shut_down_host(struct tasks *t, uint64_t managers_wait_ms, void (*cb)(void *), void *arg)
 {
 	script_print("tasks_shut_down_host wait=%d", (int)managers_wait_ms);
+	cb(arg);
+}
+
+void duties_shut_down_host(struct duties *d, void (*cb)(void *), void *arg)
+{
+	script_print("duties_shut_down_host");
 	cb(arg);
 }
 
