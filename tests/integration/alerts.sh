@@ -40,13 +40,20 @@ deploy() { # NAME KEYS [TOP-LEVEL-KEYS]: the defaults are merged in, so that KEY
 	printf 'services:\n  app: {<<: {image: busybox, init: true, restart: always, %s}, %s}\n%s\n' "$on_n1" "$2" "${3-}" >"$1/compose.yml"
 	(cd "$1" && laptop up -d)
 }
-fill() { # NODE FREE-KIB
+# The node may get room back, from the removed container or by cleaning up. So the volume grows until the alert begins.
+fill() { # NODE FREE-KIB FAULT
+	local excess_kib
 	laptop run --rm --constraint "node.hostname==$1" --mount "src=photos-$1,dst=/photos" busybox true || return
-	fallocate -l $(($(df -k --output=avail "$state_dir/$1" | tail -n 1) - $2))k "$state_dir/$1/volumes/photos-$1/_data/all"
+	until [ -e "$3.has_begun" ]; do
+		[ -d "$state_dir/$1" ] || return
+		excess_kib=$(($(df -k --output=avail "$state_dir/$1" | tail -n 1) - $2))
+		((excess_kib <= 0)) || head -c "${excess_kib}K" /dev/zero >>"$state_dir/$1/volumes/photos-$1/_data/all"
+		sleep 1
+	done
 }
-break_filling() { fill n4 9000; }
+break_filling() { fill n4 9000 filling; }
 repair_filling() { rm "$state_dir/n4/volumes/photos-n4/_data/all"; }
-break_full() { fill n5 1000; }
+break_full() { fill n5 1000 full; }
 repair_full() { rm "$state_dir/n5/volumes/photos-n5/_data/all"; }
 break_node() { "$lab_script" kill n3 all; }
 repair_node() { within 60 test -e metrics.seen && "$lab_script" reboot n3; }
