@@ -18,6 +18,7 @@ static void mark_dirty(struct agent_session *s)
 	session_wake(s);
 }
 
+/* Any node's view may hold the addresses, the hook's images and their registry logins. */
 static bool affects_all_nodes(const Pb__Cluster *cluster, const struct store_change *c)
 {
 	const Pb__Cluster *old = (const Pb__Cluster *)c->old;
@@ -29,6 +30,7 @@ static bool affects_all_nodes(const Pb__Cluster *cluster, const struct store_cha
 	return c->kind == PB__KIND__KIND_REGISTRY;
 }
 
+/* A move changes only who delays a shutdown, so the other nodes need not hear of it. */
 static void mark_entry_nodes_dirty(const struct assigner *a, const Pb__EntryState *state)
 {
 	mark_dirty(ordered_map_get(&a->sessions, ordered_map_id_key(state->confirmed_node)));
@@ -55,6 +57,7 @@ void entry_view_on_change(struct assigner *a, const struct store_change *c)
 	}
 }
 
+/* Nodes fetch the hook's images beforehand, so that a move does not wait for a registry. */
 static void add_image(const struct store *store, const char *name, Pb__EntryView *view)
 {
 	Pb__EntryImage *image = msg_new(&pb__entry_image__descriptor);
@@ -95,6 +98,7 @@ static Pb__EntryView *new_view(const struct store *store, uint64_t node_id)
 		msg_add_str(&view->addresses, &view->n_addresses, settings->addresses[i]);
 	if (*settings->hook == 0 || hook == NULL)
 		return view;
+	/* A shutdown waits for the address to move away, but only if it can move. */
 	view->delays_shutdown = !settings->paused && !state->lacks_candidate &&
 				(node_id == state->confirmed_node || node_id == state->wanted_node);
 	if (!may_come_to_run(hook->spec->task, store_node(store, node_id)))
