@@ -7,10 +7,42 @@
 #include <stdio.h>
 
 #ifdef __SANITIZE_THREAD__
+#include <dlfcn.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { MAX_SYSCALL_ARGUMENTS = 6 };
+
+static long (*libc_syscall)(long, ...);
+
+/* Other constructors make system calls too, so this one has the first priority that is ours to use. */
+__attribute__((constructor(101))) static void find_libc_syscall(void)
+{
+	*(void **)&libc_syscall = dlsym(RTLD_NEXT, "syscall");
+}
+
 /*
- * The thread sanitizer sees neither openat nor the raw system call with which libuv closes a
- * descriptor. So when a job's thread gets a number that the loop has had, it wrongly reports races
- * in the calls below. They only create, watch or close descriptors, and access no shared memory.
+ * libuv closes descriptors with a raw system call, which the thread sanitizer does not see. It would
+ * take the next file with that number for the old one, and report a race when a job's thread reads
+ * or writes it. This replaces the C library's function, so that the sanitizer sees every close.
+ */
+long syscall(long number, ...)
+{
+	long a[MAX_SYSCALL_ARGUMENTS];
+	va_list ap;
+
+	va_start(ap, number);
+	for (size_t i = 0; i < SW_COUNT(a); i++)
+		a[i] = va_arg(ap, long);
+	va_end(ap);
+	if (number == SYS_close)
+		return close((int)a[0]);
+	return libc_syscall(number, a[0], a[1], a[2], a[3], a[4], a[5]);
+}
+
+/*
+ * Nor does the sanitizer see every way to get a descriptor, such as openat. So it can wrongly report
+ * races in the calls below. They only create, watch or close descriptors, and access no shared memory.
  * Patterns are matched against the full symbol, although reports print it without the prefix.
  */
 const char *__tsan_default_suppressions(void);

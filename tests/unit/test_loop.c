@@ -6,6 +6,7 @@
 #include "tests/unit/loop_time.h"
 
 #include <stdatomic.h>
+#include <unistd.h>
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -162,24 +163,32 @@ static void a_resolver_error_is_not_mistaken_for_an_errno(void **state)
 
 static void *reuse_descriptor(void *closed)
 {
+	int fd;
+
 	while (!atomic_load_explicit((atomic_bool *)closed, memory_order_relaxed))
 		uv_sleep(1);
+	fd = openat(AT_FDCWD, "/dev/null", O_WRONLY);
+	assert_int_equal(write(fd, "x", 1), 1);
+	close(fd);
 	closedir(fdopendir(openat(AT_FDCWD, "/", O_RDONLY)));
 	return NULL;
 }
 
-/* Under the thread sanitizer, this fails unless the suppressions in base/loop.c take effect. */
+/* Under the thread sanitizer, this fails unless base/loop.c shows it the close. */
 static void a_thread_may_reuse_a_descriptor_that_the_loop_closed(void **state)
 {
 	atomic_bool closed = false;
 	pthread_t thread;
 	uv_loop_t loop;
 	uv_udp_t udp;
+	struct sockaddr_in peer;
 
 	(void)state;
 	uv_loop_init(&loop);
 	assert_int_equal(pthread_create(&thread, NULL, reuse_descriptor, &closed), 0);
 	assert_int_equal(uv_udp_init_ex(&loop, &udp, AF_INET), 0);
+	uv_ip4_addr("127.0.0.1", 9, &peer);
+	assert_int_equal(uv_udp_connect(&udp, (struct sockaddr *)&peer), 0); /* sends nothing */
 	uv_close((uv_handle_t *)&udp, NULL);
 	atomic_store_explicit(&closed, true, memory_order_relaxed);
 	assert_int_equal(pthread_join(thread, NULL), 0);
