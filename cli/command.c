@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/deploy/wait.h"
 #include "cli/in_project.h"
 #include "cli/output/guard.h"
@@ -195,6 +196,16 @@ static int run_line(int argc, char **argv, bool may_use_project)
 	return cli.exit_status != 0 ? cli.exit_status : exit_status_of(rc);
 }
 
+/* Under the name docker-compose, the arguments are those of `swarmctl compose`. */
+static int run_compose_line(int argc, char **argv)
+{
+	sw_autostrv char **line = sw_strv_add(NULL, "compose");
+
+	for (int i = 0; i < argc; i++)
+		line = sw_strv_add(line, argv[i]);
+	return run_line(argc + 1, line, /* may_use_project */ false);
+}
+
 int cli_main(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
@@ -203,7 +214,10 @@ int cli_main(int argc, char **argv)
 		int status;
 
 		guard_begin();
-		status = run_line(argc - 1, argv + 1, /* may_use_project */ true);
+		if (dialect_choose(argv[0]))
+			status = run_compose_line(argc - 1, argv + 1);
+		else
+			status = run_line(argc - 1, argv + 1, /* may_use_project */ true);
 		guard_end();
 		return status;
 	}
