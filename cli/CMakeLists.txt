@@ -25,3 +25,6 @@ if(NOT SW_CLIENT_ONLY)
 endif()
 set(SW_INSTALL_DIR bin) # users run swarmctl directly, so it goes in bin; other programs go under libexec
 sw_program(swarmctl main.c cli)
+# The link has a directory of its own, so that it hides the real Compose only from those who put it on their PATH.
+file(CREATE_LINK ../../bin/swarmctl ${CMAKE_CURRENT_BINARY_DIR}/docker-compose SYMBOLIC)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/docker-compose DESTINATION libexec/swarm-compose)

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/as_compose.h"
 #include "cli/client/dialect.h"
 #include "cli/deploy/wait.h"
 #include "cli/in_project.h"
@@ -116,7 +117,7 @@ static int report_usage_error(const struct sw_error *err, const struct command *
 		c != NULL ? c->name : "", c != NULL ? " " : "");
 	if (c != NULL)
 		fprintf(stderr, "\nUsage: swarmctl %s %s\n", c->name, c->usage);
-	return EXIT_USAGE;
+	return dialect()->has_one_error_status ? EXIT_FAILED : EXIT_USAGE;
 }
 
 static int show_help_or_reject_command(int argc, char **argv)
@@ -183,7 +184,10 @@ static int run_line(int argc, char **argv, bool may_use_project)
 	if (may_use_project && (other_line = in_project_before_command(&cli, argc, argv)) != NULL)
 		return run_line((int)sw_strv_len(other_line), other_line, false);
 	/* An invalid --timeout must be refused before the command changes anything. */
-	rc = wait_parse_timeout(&cli, &(uint64_t){0}, &err) ?: run_command(cli.command, &cli, &err);
+	rc = wait_parse_timeout(&cli, &(uint64_t){0}, &err);
+	if (rc == 0 && dialect()->heeds_docker_host)
+		rc = as_compose_check_target(&cli, &err);
+	rc = rc ?: run_command(cli.command, &cli, &err);
 	if (may_use_project && rc != 0)
 		other_line = in_project_after_failure(&cli, argc, argv, &err);
 	if (other_line != NULL)
@@ -193,17 +197,19 @@ static int run_line(int argc, char **argv, bool may_use_project)
 		rc = check_stdout(&err);
 	if (rc != 0)
 		cli_print_error(&cli, &err);
+	/* A higher status is a program's that could not be run, or Ctrl-C's. */
+	if (rc != 0 && dialect()->has_one_error_status && cli.exit_status <= EXIT_ROLLED_BACK)
+		return EXIT_FAILED;
 	return cli.exit_status != 0 ? cli.exit_status : exit_status_of(rc);
 }
 
-/* Under the name docker-compose, the arguments are those of `swarmctl compose`. */
 static int run_compose_line(int argc, char **argv)
 {
-	sw_autostrv char **line = sw_strv_add(NULL, "compose");
+	sw_autostrv char **line = as_compose_translate(argc, argv);
 
-	for (int i = 0; i < argc; i++)
-		line = sw_strv_add(line, argv[i]);
-	return run_line(argc + 1, line, /* may_use_project */ false);
+	if (as_compose_describe_plugin(argc, argv))
+		return 0;
+	return run_line((int)sw_strv_len(line), line, /* may_use_project */ false);
 }
 
 int cli_main(int argc, char **argv)

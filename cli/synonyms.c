@@ -52,21 +52,27 @@ static const char *const verb_synonyms[][2] = {{"list", "ls"}, {"remove", "rm"}}
 static const struct {
 	const char *command, *former_name, *name;
 } renamed_options[] = {
-	{"cluster recover", "look", "dry-run"},         {"compose exec", "no-TTY", "no-tty"},
-	{"compose restart", "timeout", "stop-timeout"}, {"compose run", "no-TTY", "no-tty"},
-	{"compose stop", "timeout", "stop-timeout"},    {"operator create", "look", "read-only"},
+	{"cluster recover", "look", "dry-run"},
+	{"compose exec", "no-TTY", "no-tty"},
+	{"compose restart", "timeout", "stop-timeout"},
+	{"compose run", "no-TTY", "no-tty"},
+	{"compose stop", "timeout", "stop-timeout"},
+	{"operator create", "look", "read-only"},
 	{"update", "level", "data-format-upgrade"},
+	{"compose run", "volumes", "volume"},
+	{"compose run", "labels", "label"},
+	{"compose down", "volume", "volumes"},
 };
 
 static const struct {
 	const char *command, *advice;
 } unsupported_commands[] = {
 	{"attach", "use \"swarmctl logs --follow\" or \"swarmctl exec\""},
-	{"compose attach", "use \"swarmctl compose logs --follow\" or \"swarmctl compose exec\""},
 	{"compose create", "use \"swarmctl compose up\""},
 	{"compose pause", "use \"swarmctl compose stop\""},
 	{"compose unpause", "use \"swarmctl compose start\""},
-	{"compose volumes", "use \"swarmctl volume ls\""},
+	{"compose commit", "put the change in a Dockerfile, and use \"swarmctl compose build\""},
+	{"compose export", "use \"swarmctl compose cp SERVICE:/ -\""},
 	{"compose watch", "run \"swarmctl compose up -d\" after each edit"},
 	{"container prune", "old tasks are removed automatically; for containers created by "
 			    "\"docker run\", use \"" DOCKER_CLI " container prune\""},
@@ -104,9 +110,6 @@ static const struct {
 	 "for a remote cluster, run \"swarmctl operator create\" on a manager, "
 	 "then \"swarmctl context import\" on this machine"},
 	{"init", "--force-new-cluster", "", "use \"swarmctl cluster recover\""},
-	{"up", "--attach", "", "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
-	{"up", "--no-attach", "",
-	 "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
 	{"up", "--no-start", "", "use \"swarmctl up -d\", then \"swarmctl compose stop\""},
 	{"up", "--watch", "-w", "run \"swarmctl up -d\" after each edit"},
 	{"compose events", "--since", "",

@@ -1,9 +1,7 @@
 /*
  * Serves the RPC methods Local.ContainerAttach and Control.Attach. They connect the caller to the
- * main process of a standalone container (one created by `docker run`), or of a one-off task that
- * awaits an attachment. The call lasts until that process exits. If the container is not running, the
- * call waits for it to start, so that no output is missed. The call uses the same messages as an exec
- * call.
+ * main process of a container, until that process exits. If the container is not running, the call
+ * waits for it to start, so that no output is missed. The call uses the same messages as an exec call.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -74,8 +72,9 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 		tasks_get_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
 	/* With Docker's StdinOnce option, stdin is closed when this caller's input ends. */
-	bool stdin_once = a->caller_sends_input && !spec->container->tty &&
-			  (spec->awaits_attach || spec->standalone->stdin_once);
+	bool stdin_once =
+		a->caller_sends_input && !spec->container->tty &&
+		(spec->awaits_attach || (spec->standalone != NULL && spec->standalone->stdin_once));
 	struct stdio_pipes pipes;
 	int rc;
 
@@ -120,11 +119,6 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 	if (tasks_describe(a->call.env->tasks, start->location->task_id, &container, err) != 0)
 		return err->code;
 	if (container.revision->task->standalone == NULL &&
-	    !container.revision->task->awaits_attach)
-		return sw_fail(err, SW_EUNSUPP,
-			       "attaching to a service task is not supported: "
-			       "use \"docker logs --follow\" or \"docker exec\"");
-	if (container.revision->task->awaits_attach &&
 	    container.state >= PB__CONTAINER_STATE__CONTAINER_EXITED)
 		return sw_fail(err, SW_EPRECOND, "the task has ended: %s",
 			       container.status->message);

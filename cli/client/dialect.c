@@ -21,6 +21,7 @@ static const struct dialect compose = {
 	.has_compose_streams = true,
 	.prints_compose_model = true,
 	.has_one_error_status = true,
+	.heeds_docker_host = true,
 };
 
 static const struct dialect *chosen = &own;

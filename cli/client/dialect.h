@@ -19,8 +19,9 @@ struct dialect {
 	bool fails_on_unhealthy;  /* an awaited container that turns unhealthy ends the command */
 	/* Progress goes to standard error, in Compose's words; a build's log to standard output. */
 	bool has_compose_streams;
-	bool prints_compose_model; /* `config` has Compose's layout and JSON types */
+	bool prints_compose_model; /* `config`, `ps` and `version` have Compose's layout and JSON types */
 	bool has_one_error_status; /* each failure of the command itself exits with 1 */
+	bool heeds_docker_host;    /* a command that DOCKER_HOST aims at another host is refused */
 };
 
 /** Chooses the dialect by the last part of argv[0]. Returns true if that is Compose's name. */

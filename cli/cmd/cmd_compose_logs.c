@@ -71,7 +71,6 @@ static char *name_of_writer(const struct compose_logs *l, const Pb__LogLine *lin
 	const struct compose_container *c = find_container(l->view, line->task);
 	const char *rest = sw_skip_prefix(line->task, l->view->name),
 		   *dot = strrchr(line->task, '.');
-	const struct cli *cli = l->printer.cli;
 	sw_autofree char *key = NULL, *name = NULL, *default_name = NULL;
 	uint64_t slot = 0;
 
@@ -80,7 +79,7 @@ static char *name_of_writer(const struct compose_logs *l, const Pb__LogLine *lin
 	if (dot == NULL || dot < rest || !sw_parse_u64(dot + 1, UINT32_MAX, &slot))
 		dot = rest + strlen(rest); /* a global service's task goes by its node */
 	key = sw_strndup(rest + 1, (size_t)(dot - rest - 1));
-	if ((cli->n_args > 0 && !sw_strv_has(cli->args, key)) ||
+	if ((l->keys != NULL && !sw_strv_has(l->keys, key)) ||
 	    (l->index != 0 && slot != l->index) || is_hidden(l, line->task_id, key, c != NULL))
 		return NULL;
 	if (slot == 0)
@@ -90,7 +89,7 @@ static char *name_of_writer(const struct compose_logs *l, const Pb__LogLine *lin
 	return c != NULL && !sw_streq(c->name, default_name) ? sw_strdup(c->name) : take_ptr(&name);
 }
 
-static bool is_repeated(struct compose_logs *l, uint64_t task_id)
+static struct line_count *count_of(struct compose_logs *l, uint64_t task_id)
 {
 	struct line_count *count = ordered_map_get(&l->counts, ordered_map_id_key(task_id));
 
@@ -98,6 +97,13 @@ static bool is_repeated(struct compose_logs *l, uint64_t task_id)
 		count = sw_new(struct line_count);
 		ordered_map_set(&l->counts, ordered_map_id_key(task_id), count);
 	}
+	return count;
+}
+
+static bool is_repeated(struct compose_logs *l, uint64_t task_id)
+{
+	struct line_count *count = count_of(l, task_id);
+
 	if (++count->n_read <= count->n_printed)
 		return true;
 	count->n_printed++;
@@ -122,14 +128,19 @@ static char *lead_with_container(struct log_printer *printer, const Pb__LogLine 
 	return sw_buf_take(&lead);
 }
 
-void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v)
+void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v,
+		       char *const *keys)
 {
 	l->printer =
 		(struct log_printer){.cli = cli, .lead = lead_with_container, .only_stdout = true};
 	l->view = v;
-	for (size_t i = 0; i < v->n_containers; i++)
-		if (strlen(v->containers[i].key) + strlen("-1") > l->width)
-			l->width = strlen(v->containers[i].key) + strlen("-1");
+	l->keys = keys;
+	for (size_t i = 0; i < (keys != NULL ? sw_strv_len(keys) : v->n_containers); i++) {
+		size_t width = strlen(keys != NULL ? keys[i] : v->containers[i].key) + strlen("-1");
+
+		if (width > l->width)
+			l->width = width;
+	}
 }
 
 /* Asks for one service if that is all there is to show, so that the others' logs don't travel. */
@@ -137,8 +148,8 @@ static Pb__LogsRequest make_request(const struct compose_logs *l)
 {
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 
-	request.is_stack = l->printer.cli->n_args != 1 || l->view->n_containers == 0 ||
-			   !sw_streq(l->view->containers[0].key, l->printer.cli->args[0]);
+	request.is_stack = sw_strv_len(l->keys) != 1 || l->view->n_containers == 0 ||
+			   !sw_streq(l->view->containers[0].key, l->keys[0]);
 	request.ref = request.is_stack ? (char *)l->view->name
 				       : l->view->containers[0].service->spec->name;
 	return request;
@@ -149,12 +160,11 @@ static Pb__LogSelection *make_selection(const struct compose_logs *l)
 {
 	Pb__LogSelection *selection = msg_new(&pb__log_selection__descriptor);
 	const struct compose_view *v = l->view;
-	const struct cli *cli = l->printer.cli;
 
 	selection->slot = l->index;
 	selection->skips_kept = !l->shows_history;
-	for (size_t i = 0; i < cli->n_args; i++) {
-		sw_autofree char *name = sw_asprintf("%s_%s", v->name, cli->args[i]);
+	for (size_t i = 0; i < sw_strv_len(l->keys); i++) {
+		sw_autofree char *name = sw_asprintf("%s_%s", v->name, l->keys[i]);
 
 		msg_add_str(&selection->services, &selection->n_services, name);
 	}
@@ -164,7 +174,7 @@ static Pb__LogSelection *make_selection(const struct compose_logs *l)
 		const Pb__Service *s = cli_find_by_id(&v->services, t->service_id);
 		sw_autofree char *key = s != NULL ? compose_key_of_service(s) : NULL;
 
-		if (s != NULL && is_hidden(l, t->id, key, cli->n_args > 0))
+		if (s != NULL && is_hidden(l, t->id, key, l->keys != NULL))
 			selection->skipped_task_ids[selection->n_skipped_task_ids++] = t->id;
 	}
 	return selection;
@@ -196,6 +206,7 @@ int compose_logs_follow_in_background(struct compose_logs *l, struct sw_error *e
 {
 	static const struct rpc_stream_ops ops = {.on_message = background_on_line,
 						  .on_end = background_on_end};
+	sw_automsg Pb__LogSelection *selection = make_selection(l);
 	Pb__LogsRequest request = make_request(l);
 	struct rpc_channel *channel;
 	uv_loop_t *unused_loop;
@@ -204,7 +215,8 @@ int compose_logs_follow_in_background(struct compose_logs *l, struct sw_error *e
 	if (rc != 0)
 		return rc;
 	rewind_counts(l);
-	request.follow = true;
+	request.selection = selection;
+	request.follow = request.merged = true;
 	request.tail = -1;
 	l->stream = rpc_call(channel, &cli_methods[METHOD_ServiceLogs], 0, &ops, l);
 	(void)!rpc_stream_send(l->stream, &request.base); /* the first message always fits */
@@ -240,6 +252,13 @@ int compose_logs_skip(struct compose_logs *l, struct sw_error *err)
 {
 	int rc;
 
+	/* A task that is history now would not be if the deploy brought its version back. */
+	for (size_t i = 0; i < l->view->tasks.n_items; i++) {
+		const Pb__Task *t = (const Pb__Task *)l->view->tasks.items[i];
+
+		if (task_has_ended(t))
+			count_of(l, t->id)->n_printed = SIZE_MAX;
+	}
 	l->is_skipping = true;
 	rc = l->view->n_containers > 0 ? compose_logs_print(l, err) : 0;
 	l->is_skipping = false;
@@ -297,7 +316,7 @@ int cmd_compose_logs(struct cli *cli, struct sw_error *err)
 		rc = select_with_history(cli, &v, err);
 	if (rc != 0 || (v.stack_id == 0 && !l.shows_history))
 		return rc;
-	compose_logs_init(&l, cli, &v);
+	compose_logs_init(&l, cli, &v, cli->args);
 	rc = cli_option_number(cli, "index", UINT32_MAX, &l.index, err)
 		     ?: compose_logs_print(&l, err);
 	return rc == SW_ENOTFOUND && v.stack_id == 0 ? 0 : rc;

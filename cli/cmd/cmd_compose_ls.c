@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_view.h"
 #include "cli/map/map.h"
 #include "cli/output/human.h"
@@ -238,9 +239,17 @@ int cmd_compose_ls(struct cli *cli, struct sw_error *err)
 
 int cmd_compose_version(struct cli *cli, struct sw_error *err)
 {
-	(void)err;
-	puts(cli_flag_is_on(cli, "short") ? COMPOSE_VERSION
-					  : "swarmctl " SW_VERSION
-					    ", for Docker Compose version v" COMPOSE_VERSION);
+	const char *format = cli_option_value(cli, "format") ?: "pretty";
+
+	if (cli_flag_is_on(cli, "short"))
+		puts(COMPOSE_VERSION);
+	else if (sw_streq(format, "json"))
+		puts("{\"version\":\"v" COMPOSE_VERSION "\"}");
+	else if (!sw_streq(format, "pretty"))
+		return sw_fail(err, SW_EINVAL, "--format %s: expected pretty or json", format);
+	else if (dialect()->prints_compose_model) /* scripts take the first number */
+		puts("Docker Compose version v" COMPOSE_VERSION);
+	else
+		puts("swarmctl " SW_VERSION ", for Docker Compose version v" COMPOSE_VERSION);
 	return 0;
 }

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_view.h"
 #include "cli/compose/spec.h"
 #include "cli/output/human.h"
@@ -102,8 +103,14 @@ static void add_ports(json_t *row, const struct compose_container *c)
 	for (char **port = exposed; c->state == CONTAINER_IS_RUNNING && port && *port; port++) {
 		sw_autofree char *target = sw_asprintf("->%s", *port);
 
-		if (strstr(sw_buf_str(&text), target) == NULL)
-			sw_buf_addf(&text, "%s%s", text.len > 0 ? ", " : "", *port);
+		if (strstr(sw_buf_str(&text), target) != NULL)
+			continue;
+		sw_buf_addf(&text, "%s%s", text.len > 0 ? ", " : "", *port);
+		if (dialect()->prints_compose_model)
+			json_array_append_new(
+				publishers, json_pack("{sssisiss}", "URL", "", "TargetPort",
+						      (int)strtol(*port, NULL, 10), "PublishedPort",
+						      0, "Protocol", strchr(*port, '/') + 1));
 	}
 	json_object_set_new(row, "Ports", json_string(sw_buf_str(&text)));
 	json_object_set_new(row, "Publishers", publishers);
@@ -210,7 +217,7 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 				   : !all && !compose_container_is_up(c))
 			continue;
 		if (!cli_flag_is_on(cli, "services")) {
-			has_restarts |= c->task->restarts > 0;
+			has_restarts |= c->task->restarts > 0 && !dialect()->prints_compose_model;
 			json_array_append_new(rows, container_row(cli, &v, c, &revisions));
 		} else if (!sw_strv_has(keys, c->key)) {
 			keys = sw_strv_add(keys, c->key);

@@ -7,6 +7,8 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
+#include "cli/cmd/compose_rerun.h"
 #include "cli/cmd/compose_view.h"
 #include "cli/cmd/session.h"
 #include "cli/compose/spec.h"
@@ -185,6 +187,29 @@ static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw
 	return 0;
 }
 
+static int deal_with_exited_containers(struct cli *cli, struct compose_result *project,
+				       struct sw_error *err)
+{
+	sw_auto(compose_view) struct compose_view v = {.name = project->name};
+
+	if (cli_flag_is_on(cli, "remove-orphans") &&
+	    compose_remove_exited_one_offs(cli, &v, err) != 0)
+		return err->code;
+	if (!dialect()->reruns_finished || project->spec->n_services == 0)
+		return 0;
+	return compose_view_refresh(cli, NULL, 0, &v, err)
+		       ?: compose_rerun_finished(cli, &v, project->spec, err);
+}
+
+/* Whether the task asks for more of the service than its start. */
+static bool needs_condition_of(const struct run *r, const Pb__Service *s)
+{
+	for (size_t i = 0; i < r->spec->n_depends_on; i++)
+		if (sw_streq(r->spec->depends_on[i]->service, s->spec->name))
+			return r->spec->depends_on[i]->condition != PB__CONDITION__SERVICE_STARTED;
+	return false;
+}
+
 /* The service has got its image and files by now. If it is deployed, it stays as it is. */
 static int take_service_out(void *arg, struct compose_result *project, struct sw_error *err)
 {
@@ -206,7 +231,8 @@ static int take_service_out(void *arg, struct compose_result *project, struct sw
 	project->omitted_services = sw_strv_add(project->omitted_services, name);
 	if (check_format(r->cli, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0)
 		return err->code;
-	return spare_running_services(r, stack, err);
+	return spare_running_services(r, stack, err)
+		       ?: deal_with_exited_containers(r->cli, project, err);
 }
 
 static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_error *err)
@@ -230,13 +256,18 @@ static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_erro
 					  &options.image_policy, err)
 			 ?: deploy_stack(cli, &options, &project, ret_stack_id, err);
 
+	if (rc == 0 && r->dependencies != NULL && dialect()->start_is_enough)
+		rc = wait_until_up(cli, *ret_stack_id, err);
 	if (rc == 0 && r->dependencies != NULL)
 		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, *ret_stack_id, 0, 0, &services,
 					err);
 	for (size_t i = 0; rc == 0 && cli->exit_status == 0 && i < services.n_items; i++) {
 		const Pb__Service *s = (const Pb__Service *)services.items[i];
 
-		if (sw_strv_has(r->dependencies, s->spec->name) &&
+		if (!sw_strv_has(r->dependencies, s->spec->name))
+			continue;
+		report_resource("Service", s->spec->name, "Started");
+		if ((!dialect()->start_is_enough || needs_condition_of(r, s)) &&
 		    (rc = wait_until_converged(cli, 0, s->id, /* rollback */ false, err)) != 0)
 			sw_wrap(err, "dependency %s", s->spec->name);
 	}

@@ -4,12 +4,15 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_state.h"
 #include "cli/image/project_images.h"
 #include "cli/project/project.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
+
+#include <unistd.h>
 
 /* ---- what goes ---- */
 
@@ -200,6 +203,21 @@ static int find_anonymous_volumes(struct cli *cli, const Pb__Service *const *ser
 	return rc;
 }
 
+/* Runs another command, all of whose output is progress to this one. */
+static int run_as_progress(struct cli *cli, char **words, struct sw_error *err)
+{
+	sw_autoclose int real_stdout = dup(STDOUT_FILENO);
+	int rc;
+
+	fflush(stdout);
+	if (dialect()->has_compose_streams)
+		(void)dup2(STDERR_FILENO, STDOUT_FILENO);
+	rc = cli_run_nested(cli, (const char *const *)words, err);
+	fflush(stdout);
+	(void)dup2(real_stdout, STDOUT_FILENO);
+	return rc;
+}
+
 int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *const *services,
 			   size_t n_services, struct sw_error *err)
 {
@@ -210,8 +228,8 @@ int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *co
 		return rc;
 	for (char **name = *names; *name != NULL; name++)
 		words = sw_strv_add(words, *name);
-	puts("Removing volumes:");
-	return cli_run_nested(cli, (const char *const *)words, err);
+	fputs("Removing volumes:\n", progress_stream());
+	return run_as_progress(cli, words, err);
 }
 
 int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct sw_error *err)
@@ -219,9 +237,14 @@ int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct s
 	sw_autostrv char **words =
 		sw_strv_add(cli_forward_options(cli, "stack rm", "timeout"), v->name);
 
-	if (v->stack_id != 0)
-		return cli_run_nested(cli, (const char *const *)words, err);
-	fprintf(stderr, "Nothing found in stack: %s\n", v->name);
+	if (v->stack_id == 0) {
+		fprintf(stderr, "Nothing found in stack: %s\n", v->name);
+		return 0;
+	}
+	if (run_as_progress(cli, words, err) != 0)
+		return err->code;
+	for (size_t i = 0; cli->exit_status == 0 && i < v->n_containers; i++)
+		report_resource("Container", v->containers[i].name, "Removed");
 	return 0;
 }
 

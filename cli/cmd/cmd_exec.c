@@ -44,9 +44,19 @@ static bool stdin_on_data(struct relay *r, const void *p, size_t n)
 {
 	struct exec *e = container_of(r, struct exec, input);
 	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
+	sw_autofree char *typed = NULL;
 
 	if (e->stream == NULL)
 		return true;
+	if (e->mode.detach_keys != NULL) {
+		typed = sw_alloc(n + DETACH_KEYS_MAX);
+		if (detach_keys_scan(e->mode.detach_keys, p, n, typed, &n)) {
+			e->cli->exit_status = EXIT_INTERRUPTED;
+			rpc_stream_cancel(e->stream);
+			return true;
+		}
+		p = typed;
+	}
 	m.part_case = PB__EXEC_REQUEST__PART_DATA;
 	m.data = (ProtobufCBinaryData){n, (uint8_t *)p};
 	return rpc_stream_send(e->stream, &m.base);

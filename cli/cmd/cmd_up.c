@@ -4,13 +4,11 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/cmd/compose_logs.h"
-#include "cli/cmd/compose_state.h"
-#include "cli/cmd/compose_watch.h"
+#include "cli/client/dialect.h"
+#include "cli/cmd/compose_rerun.h"
+#include "cli/cmd/up_follow.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
-#include "proto/service_state.h"
-#include "proto/task_state.h"
 
 #include <unistd.h>
 
@@ -23,146 +21,63 @@ static int read_options(struct cli *cli, struct deploy_options *o, struct sw_err
 	if (cli_flag_is_on(cli, "force-recreate") && cli_flag_is_on(cli, "no-recreate"))
 		return sw_fail(err, SW_EINVAL,
 			       "--force-recreate and --no-recreate are incompatible");
-	if (cli_option_value(cli, "stop-timeout") != NULL && o->before_apply == NULL)
+	if (cli_option_value(cli, "stop-timeout") != NULL && !up_aborts_on_exit(cli) &&
+	    (up_is_detached(cli) || !dialect()->attaches))
 		cli_warn("a container that is replaced gets its stop_grace_period, not --timeout");
 	o->build = no_build || o->dry_run ? BUILD_NONE : build ? BUILD_ALL : BUILD_MISSING;
 	return resolve_policy_from_pull(cli_option_value(cli, "pull") ?: "always", &o->image_policy,
 					err);
 }
 
-/* ---- running until a container exits ---- */
-
-struct attached_up {
-	struct compose_watch watch;
-	struct cli *cli;
-	struct compose_view view;
-	struct compose_logs logs;
-	const char *exit_code_key; /* --exit-code-from */
-	char *exited_key;          /* of the container that ended the run */
-	int exit_code;
-};
-
-static bool aborts_on_exit(const struct cli *cli)
+static bool asks_to_attach(const struct cli *cli)
 {
-	return cli_flag_is_on(cli, "abort-on-container-exit") ||
-	       cli_option_value(cli, "exit-code-from") != NULL ||
-	       cli_flag_is_on(cli, "abort-on-container-failure");
+	return up_aborts_on_exit(cli) || cli_option_value(cli, "attach") != NULL ||
+	       cli_flag_is_on(cli, "attach-dependencies");
 }
 
-static bool up_on_event(struct compose_watch *w, const struct compose_container *c,
-			const char *action)
+/* Otherwise, the command waits for the services to converge, as `stack deploy` does. */
+static bool goes_by_containers(const struct cli *cli)
 {
-	struct attached_up *up = container_of(w, struct attached_up, watch);
-	const Pb__Task *t = c->task;
-	bool has_failed = t->exit_code != 0 || task_state_info(t->state)->failed;
-
-	/* A task that is shut down makes way for another, and a one-off task is somebody else's. */
-	if (!sw_streq(action, "die") || c->service->one_off ||
-	    t->state == PB__TASK_STATE__TASK_SHUTDOWN || t->desired == PB__TASK_STATE__TASK_REMOVE)
-		return true;
-	/* Other services wait for a job to succeed, so that is not the end. */
-	if (!has_failed &&
-	    (cli_flag_is_on(up->cli, "abort-on-container-failure") ||
-	     (service_is_job(c->service) && !sw_streq(c->key, up->exit_code_key ?: ""))))
-		return true;
-	up->exited_key = sw_strdup(c->key);
-	up->exit_code = t->exit_code ?: has_failed;
-	if (t->exit_code == 0 && has_failed)
-		fprintf(stderr, "%s failed: %s\n", c->name, t->message);
-	else
-		fprintf(stderr, "%s exited with code %d\n", c->name, t->exit_code);
-	return false;
+	if (up_is_detached(cli))
+		return dialect()->start_is_enough;
+	return dialect()->attaches || asks_to_attach(cli);
 }
 
-/* A deploy leaves a finished service alone, but tests that have passed before must run again. */
-static void rerun_finished_services(const struct compose_view *v, const Pb__StackSpec *stack)
+static int prepare_deploy(void *arg, struct compose_result *project, struct sw_error *err)
 {
-	for (size_t i = 0; i < stack->n_services; i++) {
-		size_t n_finished = 0, n_containers = 0;
+	struct up_follower *f = arg;
+	struct cli *cli = f->cli;
+	int rc = 0;
 
-		for (size_t k = 0; k < v->n_containers; k++) {
-			if (!sw_streq(v->containers[k].service->spec->name,
-				      stack->services[i]->name))
-				continue;
-			n_containers++;
-			n_finished += task_has_ended(v->containers[k].task);
-		}
-		if (n_finished > 0 && n_finished == n_containers &&
-		    stack->services[i]->schedule == NULL)
-			stack->services[i]->task->force_update = 1;
-	}
-}
-
-/* Only what happens after this point counts, since the last run's containers have exited too. */
-static int note_state_before_deploy(void *arg, struct compose_result *project, struct sw_error *err)
-{
-	struct attached_up *up = arg;
-	int rc;
-
-	if (up->exit_code_key != NULL && !compose_has_service(project, up->exit_code_key))
-		return sw_fail(err, SW_EINVAL, "--exit-code-from: no such service: %s",
-			       up->exit_code_key);
-	up->view.name = project->name;
-	rc = compose_view_refresh(up->cli, NULL, 0, &up->view, err);
-	rerun_finished_services(&up->view, project->spec);
-	compose_watch_begin(&up->watch, up->cli, &up->view);
-	compose_logs_init(&up->logs, up->cli, &up->view);
-	return rc ?: compose_logs_skip(&up->logs, err);
-}
-
-/* If another container ended the run, the named one has been stopped, with a code of its own. */
-static int final_exit_code(const struct attached_up *up)
-{
-	if (up->exit_code_key == NULL || sw_streq(up->exit_code_key, up->exited_key))
-		return up->exit_code;
-	for (size_t i = 0; i < up->view.n_containers; i++)
-		if (sw_streq(up->view.containers[i].key, up->exit_code_key))
-			return up->view.containers[i].task->exit_code;
-	return up->exit_code ?: EXIT_FAILED; /* it never ran, so it has not passed */
-}
-
-static int run_until_exit(struct attached_up *up, struct sw_error *err)
-{
-	struct compose_view *v = &up->view;
-	struct cli *cli = up->cli;
-	int rc = compose_view_refresh(cli, cli->args, 0, v, err);
-
-	compose_logs_init(&up->logs, cli, v);
-	if (rc == 0)
-		rc = compose_logs_follow_in_background(&up->logs, err)
-			     ?: compose_watch_run(&up->watch, v->stack_id, err);
-	if (rc != 0 || cli->exit_status != 0)
+	f->view->name = project->name;
+	if (cli_flag_is_on(cli, "remove-orphans"))
+		rc = compose_remove_exited_one_offs(cli, f->view, err);
+	if (rc != 0 || !goes_by_containers(cli))
 		return rc;
-	fputs("Aborting on container exit...\n", stderr);
-	rc = compose_view_refresh(cli, NULL, VIEW_ACTIVE_ONLY, v, err)
-		     ?: compose_stop_selection(cli, v, err);
-	if (rc == 0)
-		rc = compose_view_refresh(cli, NULL, VIEW_ACTIVE_ONLY, v, err)
-			     ?: compose_logs_print(&up->logs, err);
-	if (rc == 0 && cli->exit_status == 0)
-		cli->exit_status = final_exit_code(up) & 255;
+	rc = compose_view_refresh(cli, NULL, 0, f->view, err) ?: up_follower_begin(f, project, err);
+	/* Tests that have passed before must run again. */
+	if (rc == 0 && (dialect()->reruns_finished || up_aborts_on_exit(cli)))
+		rc = compose_rerun_finished(cli, f->view, project->spec, err);
 	return rc;
 }
 
 /* ---- the usual end: waiting for the services ---- */
 
 /* Ctrl-C leaves the stack running: others use a cluster, and a closed laptop must not stop it. */
-static int show_logs(struct cli *cli, struct compose_view *v, int64_t began_ms,
+static int show_logs(struct cli *cli, const struct compose_view *v, int64_t began_ms,
 		     struct sw_error *err)
 {
-	sw_auto(compose_logs) struct compose_logs logs = {0};
-	int rc = compose_view_refresh(cli, cli->args, 0, v, err);
+	sw_autostrv char **keys = NULL;
+	sw_auto(compose_logs) struct compose_logs logs = {.since_ms = began_ms};
+	int rc = up_find_shown_keys(cli, &v->files, &keys, err);
 
-	for (size_t i = 0; i < v->n_containers; i++)
-		if (compose_container_is_up(&v->containers[i]))
-			cli_add_option(cli, "follow", "true");
-	if (cli_flag_is_on(cli, "follow"))
+	if (compose_view_has_running(v)) {
+		cli_add_option(cli, "follow", "true");
 		fprintf(stderr, "Following the logs. Ctrl-C leaves the stack running; \"swarmctl "
 				"down\" removes it.\n");
-	logs.since_ms = began_ms;
-	compose_logs_init(&logs, cli, v);
-	rc = rc ?: compose_logs_print(&logs, err);
-	return rc != 0 ? sw_wrap(err, "the stack is deployed, but its logs can't be read") : 0;
+	}
+	compose_logs_init(&logs, cli, v, keys);
+	return rc ?: compose_logs_print(&logs, err);
 }
 
 static int wait_and_report(struct cli *cli, struct compose_view *v, int64_t began_ms,
@@ -170,19 +85,25 @@ static int wait_and_report(struct cli *cli, struct compose_view *v, int64_t bega
 {
 	int rc = wait_until_up(cli, v->stack_id, err);
 
-	if (rc != 0 || cli->exit_status != 0 || cli_flag_is_on(cli, "quiet"))
+	if (rc != 0 || cli->exit_status != 0 || cli_flag_is_on(cli, "quiet") || up_is_detached(cli))
 		return rc;
+	rc = compose_view_refresh(cli, cli->args, 0, v, err);
 	/* In a script, nobody is there to press Ctrl-C. */
-	if (cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait") || !isatty(STDOUT_FILENO))
-		return rc;
-	return show_logs(cli, v, began_ms, err);
+	if (isatty(STDOUT_FILENO)) {
+		if (rc != 0 || show_logs(cli, v, began_ms, err) != 0)
+			return sw_wrap(err, "the stack is deployed, but its logs can't be read");
+	} else if (rc == 0 && compose_view_has_running(v)) {
+		fputs("The containers go on running. To wait for one to exit, add --attach "
+		      "SERVICE.\n",
+		      stderr);
+	}
+	return 0;
 }
 
 int cmd_up(struct cli *cli, struct sw_error *err)
 {
-	struct attached_up up = {.watch.on_event = up_on_event,
-				 .cli = cli,
-				 .exit_code_key = cli_option_value(cli, "exit-code-from")};
+	sw_auto(compose_view) struct compose_view view = {0};
+	sw_auto(up_follower) struct up_follower follower = {.cli = cli, .view = &view};
 	struct deploy_options options = {
 		.load = {.name = cli_option_value(cli, "project-name"),
 			 .compose_rules = true,
@@ -190,26 +111,21 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
 		.prune = cli_flag_is_on(cli, "remove-orphans"),
 		.dry_run = cli_flag_is_on(cli, "dry-run"),
-		.will_wait = !aborts_on_exit(cli),
-		.before_apply = aborts_on_exit(cli) ? note_state_before_deploy : NULL,
-		.arg = &up,
+		.will_wait = !up_aborts_on_exit(cli),
+		.before_apply = cli_flag_is_on(cli, "dry-run") ? NULL : prepare_deploy,
+		.arg = &follower,
 	};
 	int64_t began_ms = sw_wall_ms();
 	int rc = read_options(cli, &options, err);
 
-	if (rc == 0 && aborts_on_exit(cli) &&
-	    (cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait")))
+	if (rc == 0 && asks_to_attach(cli) && up_is_detached(cli))
 		rc = sw_fail(err, SW_EINVAL,
 			     "--detach and --wait don't stay to see a container exit");
 	if (rc == 0)
-		rc = deploy_stack(cli, &options, &up.view.files, &up.view.stack_id, err);
-	up.view.name = up.view.files.name;
-	if (rc == 0 && !options.dry_run)
-		rc = aborts_on_exit(cli) ? run_until_exit(&up, err)
-					 : wait_and_report(cli, &up.view, began_ms, err);
-	compose_logs_fini(&up.logs);
-	compose_watch_fini(&up.watch);
-	compose_view_fini(&up.view);
-	free(up.exited_key);
-	return rc;
+		rc = deploy_stack(cli, &options, &view.files, &view.stack_id, err);
+	if (rc != 0 || options.dry_run)
+		return rc;
+	if (goes_by_containers(cli))
+		return up_follower_run(&follower, err);
+	return wait_and_report(cli, &view, began_ms, err);
 }

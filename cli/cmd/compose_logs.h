@@ -8,6 +8,7 @@
 struct compose_logs {
 	struct log_printer printer;
 	const struct compose_view *view; /* its selection is shown, and so are later tasks */
+	char *const *keys;               /* the services to show, or NULL for all */
 	bool shows_history;              /* also of earlier releases and removed services */
 	int64_t since_ms;                /* if not 0, earlier lines are left out */
 	uint32_t index;                  /* the only replica to show, or 0 */
@@ -17,11 +18,9 @@ struct compose_logs {
 	struct rpc_stream *stream; /* while the logs are followed in the background */
 };
 
-/**
- * `l` is zeroed at first; call this again after a refresh of the view. The options no-log-prefix and
- * timestamps apply, and the arguments are the services' keys.
- */
-void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v);
+/** `l` is zeroed at first, and borrows `keys`. The options no-log-prefix and timestamps apply. */
+void compose_logs_init(struct compose_logs *l, struct cli *cli, const struct compose_view *v,
+		       char *const *keys);
 /** Runs as log_printer_run does, but leaves out what has been printed in the background. */
 int compose_logs_print(struct compose_logs *l, struct sw_error *err) SW_MUST_CHECK;
 /** Reads the logs without printing them, so that only later lines are printed. */

@@ -100,6 +100,11 @@ const struct cli_option up_options[] = {
 	{"dry-run", 0, NULL, "Only show what would change"},
 	SHOW_ENV,
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
+	{"attach", 0, "SERVICE",
+	 "Show only this service's output, and stay until it exits (can be repeated)"},
+	{"attach-dependencies", 0, NULL,
+	 "Stay until the services exit, and also show their dependencies' output"},
+	{"no-attach", 0, "SERVICE", "Do not show this service's output (can be repeated)"},
 	{"abort-on-container-exit", 0, NULL,
 	 "Follow the logs until a container exits, and then stop all"},
 	{"abort-on-container-failure", 0, NULL,
@@ -129,6 +134,14 @@ const struct cli_option down_options[] = {
 	{"rmi", 0, "WHICH", "Remove images too: local (those named after their service) or all"},
 	STOP_TIMEOUT,
 	TIMEOUT,
+	{0},
+};
+
+const struct cli_option compose_attach_options[] = {
+	{"detach-keys", 0, "KEYS", "The keys that detach from a terminal (default ctrl-p,ctrl-q)"},
+	INDEX,
+	{"no-stdin", 0, NULL, "Do not pass standard input on"},
+	{"sig-proxy", 0, NULL, "Only false is accepted: a signal ends the attachment"},
 	{0},
 };
 
@@ -310,6 +323,7 @@ const struct cli_option compose_stop_options[] = {
 };
 
 const struct cli_option compose_version_options[] = {
+	{"format", 'f', "FORMAT", "pretty (default) or json"},
 	{"short", 0, NULL, "Only print the number"},
 	{0},
 };

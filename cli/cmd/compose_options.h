@@ -47,6 +47,7 @@
 	}
 
 extern const struct cli_option up_options[], down_options[];
+extern const struct cli_option compose_attach_options[];
 extern const struct cli_option compose_build_options[];
 extern const struct cli_option compose_config_options[];
 extern const struct cli_option compose_cp_options[];

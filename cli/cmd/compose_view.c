@@ -191,11 +191,13 @@ void compose_view_select(struct compose_view *v, char *const *keys, unsigned fla
 
 static int check_key(const struct compose_view *v, const char *key, struct sw_error *err)
 {
-	sw_autofree char *name = sw_asprintf("%s_%s", v->name, key);
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		sw_autofree char *other =
+			compose_key_of_service((const Pb__Service *)v->services.items[i]);
 
-	for (size_t i = 0; i < v->services.n_items; i++)
-		if (sw_streq(((const Pb__Service *)v->services.items[i])->spec->name, name))
+		if (sw_streq(other, key))
 			return 0;
+	}
 	return compose_has_service(&v->files, key)
 		       ? 0
 		       : sw_fail(err, SW_EINVAL, "no such service: %.100s", key);
@@ -244,6 +246,14 @@ void compose_view_fini(struct compose_view *v)
 	compose_result_fini(&v->files);
 }
 
+bool compose_view_has_running(const struct compose_view *v)
+{
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (compose_container_is_up(&v->containers[i]))
+			return true;
+	return false;
+}
+
 int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struct compose_view *v,
 			  const struct compose_container **ret, struct sw_error *err)
 {
@@ -254,6 +264,9 @@ int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struc
 					      err);
 
 	*ret = NULL;
+	/* As in Compose, a container of `run` will do if the service has no other that runs. */
+	if (rc == 0 && must_run && index == 0 && !compose_view_has_running(v))
+		compose_view_select(v, (char *[]){(char *)key, NULL}, VIEW_ONE_OFFS);
 	for (size_t i = 0; rc == 0 && i < v->n_containers; i++) {
 		const struct compose_container *c = &v->containers[i];
 
@@ -269,7 +282,7 @@ int compose_view_open_one(struct cli *cli, const char *key, bool must_run, struc
 	}
 	if (rc != 0 || *ret != NULL)
 		return rc;
-	if (v->n_containers == 0)
+	if (v->n_containers == 0 && index == 0)
 		return sw_fail(err, SW_EPRECOND, "service \"%s\" has no container", key);
 	if (index != 0)
 		return sw_fail(err, SW_EPRECOND, "service \"%s\" is not running container #%u", key,

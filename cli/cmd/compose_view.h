@@ -55,6 +55,8 @@ int compose_view_refresh(struct cli *cli, char *const *keys, unsigned flags, str
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Makes a new selection from what has been read. Earlier containers become invalid. */
 void compose_view_select(struct compose_view *v, char *const *keys, unsigned flags);
+/** Whether a selected container runs, or is being restarted. */
+bool compose_view_has_running(const struct compose_view *v);
 void compose_view_fini(struct compose_view *v);
 /**
  * Opens the view for one service, and finds the container that --index names, or else its first one

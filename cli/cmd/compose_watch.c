@@ -27,7 +27,9 @@ static void compare(struct compose_watch *w, const Pb__Service *s, const Pb__Tas
 		before = compose_container_of(s, old);
 	was_running = before.state == CONTAINER_IS_RUNNING;
 	has_exited = new->restarts > (old != NULL ? old->restarts : 0) ||
-		     (now.state > CONTAINER_IS_RUNNING && before.state <= CONTAINER_IS_RUNNING);
+		     (now.state > CONTAINER_IS_RUNNING && before.state <= CONTAINER_IS_RUNNING) ||
+		     (old != NULL && !task_has_ended(old) && task_has_ended(new) &&
+		      new->state != PB__TASK_STATE__TASK_SHUTDOWN);
 	emit_if(old == NULL, w, &now, "create");
 	emit_if(has_exited && !was_running && (new->running_ms != 0 || new->restarts > 0), w, &now,
 		"start");
@@ -86,6 +88,7 @@ int compose_watch_run(struct compose_watch *w, uint64_t stack_id, struct sw_erro
 
 	if (w->until_ms != 0)
 		w->watch.deadline_ms = sw_mono_ms() + (left_ms > 0 ? (uint64_t)left_ms : 0);
+	w->watch.is_over = false;
 	rc = watch_run(&w->watch, w->cli->client, &request, err);
 	if (w->watch.was_interrupted)
 		w->cli->exit_status = EXIT_INTERRUPTED;

@@ -2,11 +2,13 @@
 #pragma once
 
 #include "cli/client/cli.h"
+#include "cli/output/detach_keys.h"
 #include "proto/task_access.pb-c.h"
 
 struct session_mode {
-	bool input; /* standard input is passed on */
-	bool tty;   /* the program gets a terminal */
+	bool input;                      /* standard input is passed on */
+	bool tty;                        /* the program gets a terminal */
+	struct detach_keys *detach_keys; /* if not NULL, they end the session as Ctrl-C does */
 };
 
 /**
@@ -15,7 +17,7 @@ struct session_mode {
  */
 struct session_mode session_mode_of_compose(const struct cli *cli);
 /**
- * Attaches to the main process of a task that awaits that, and returns when its output has ended.
+ * Attaches to the main process of a task, and returns when its output has ended.
  * Ctrl-C or SIGTERM ends the session, and sets the exit status.
  */
 int session_attach(struct cli *cli, Pb__TaskLocation *location, struct session_mode mode,

@@ -103,9 +103,11 @@ struct compose_result {
 	char **inactive_volumes; /* those of them that any other service mounts */
 	bool has_active_profile; /* by --profile or COMPOSE_PROFILES */
 	char **profiles;         /* those that any service names */
-	Pb__StackSpec *spec;     /* NULL after any error, or if skip_stack_spec is set */
-	char *config;            /* the merged file, if requested; NULL when there is any error */
-	char *diagnostics;       /* the formatted errors and warnings; never NULL */
+	char **unattached_keys;  /* of the services that have `attach: false` */
+	char **services_without_restart; /* full names of those that got our default policy */
+	Pb__StackSpec *spec;             /* NULL after any error, or if skip_stack_spec is set */
+	char *config;      /* the merged file, if requested; NULL when there is any error */
+	char *diagnostics; /* the formatted errors and warnings; never NULL */
 	size_t n_errors, n_warnings;
 	/* Unless options.build_images is set, only `service` and `image` are filled in. */
 	struct compose_build *builds;

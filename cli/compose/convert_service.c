@@ -337,7 +337,7 @@ static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
  * Compose has no templates, and does not restart a service unless asked to. A cluster must replace
  * tasks that are lost, so here a service without a policy ends only by succeeding.
  */
-static void apply_compose_rules(Pb__ServiceSpec *out)
+static void apply_compose_rules(struct compose_loader *l, Pb__ServiceSpec *out)
 {
 	escape_container_templates(out->task->container);
 	if (out->task->restart != NULL || out->mode == PB__SERVICE_MODE__REPLICATED_JOB ||
@@ -345,6 +345,7 @@ static void apply_compose_rules(Pb__ServiceSpec *out)
 		return;
 	out->task->restart = NEW_MESSAGE(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
 	out->task->restart->condition = PB__RESTART_CONDITION__RESTART_ON_FAILURE;
+	l->services_without_restart = sw_strv_add(l->services_without_restart, out->name);
 }
 
 void convert_service(struct converter *c, const char *service_key, const struct yaml_node *service)
@@ -378,6 +379,8 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	convert_depends_on(c, out, service_key, service, &path);
 	convert_hooks(c, out->task->container, service, &path);
 	if (c->loader->options->compose_rules)
-		apply_compose_rules(out);
+		apply_compose_rules(c->loader, out);
+	if (yaml_get(service, "attach") != NULL && !convert_bool(service, "attach"))
+		c->loader->unattached_keys = sw_strv_add(c->loader->unattached_keys, service_key);
 	msg_add(&c->spec->services, &c->spec->n_services, out);
 }

@@ -262,6 +262,8 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 		ret->spec = convert_stack(l, l->stack_name, root);
 		loader_collect_object_positions(l, l->stack_name, root, ret);
 		ret->project_paths = take_ptr(&l->project_paths);
+		ret->unattached_keys = take_ptr(&l->unattached_keys);
+		ret->services_without_restart = take_ptr(&l->services_without_restart);
 	} else if (!l->options->skip_stack_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
 			    "the stack has no name; "
@@ -381,6 +383,8 @@ void compose_result_fini(struct compose_result *r)
 	}
 	free(r->object_positions);
 	sw_strv_free(r->project_paths);
+	sw_strv_free(r->unattached_keys);
+	sw_strv_free(r->services_without_restart);
 	free(r->project_dir);
 	msg_free((ProtobufCMessage *)r->outline);
 	if (r->spec)

@@ -49,7 +49,8 @@ struct compose_loader {
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
 	const char *project_dir;
-	char **project_paths; /* for compose_result */
+	char **project_paths, **unattached_keys,
+		**services_without_restart; /* for compose_result */
 	/*
 	 * Set if the first file has version 3.x and options->compose_rules is off. The rules of
 	 * `docker stack deploy` then apply instead of Compose's.

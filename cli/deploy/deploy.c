@@ -2,10 +2,12 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/deploy/deploy_selection.h"
 #include "cli/deploy/docker_data.h"
 #include "cli/deploy/git_commit.h"
 #include "cli/deploy/grants_check.h"
+#include "cli/deploy/restart_default.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_disks.h"
 #include "cli/image/registry_share.h"
@@ -77,12 +79,33 @@ static void print_names(const char *verb, char *const *names, size_t n)
 		printf("%s %s\n", verb, names[i]);
 }
 
+/* Containers are reported later, as they appear. */
+static void report_as_compose(const Pb__StackApplyReply *r)
+{
+	const char *name;
+
+	for (size_t i = 0; i < r->n_created; i++) {
+		if ((name = sw_skip_prefix(r->created[i], "network ")) != NULL)
+			report_resource("Network", name, "Created");
+		if ((name = sw_skip_prefix(r->created[i], "volume ")) != NULL)
+			report_resource("Volume", name, "Created");
+	}
+	for (size_t i = 0; i < r->n_removed; i++)
+		fprintf(stderr, "Removing %s\n", r->removed[i]);
+	for (size_t i = 0; i < r->n_notes; i++)
+		fprintf(stderr, "%s\n", r->notes[i]);
+}
+
 void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
 	for (size_t i = 0; i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
 	if (cli_flag_is_on(cli, "quiet"))
 		return;
+	if (dialect()->has_compose_streams) {
+		report_as_compose(r);
+		return;
+	}
 	print_names("Creating", r->created, r->n_created);
 	print_names("Updating", r->updated, r->n_updated);
 	print_names("Removing", r->removed, r->n_removed);
@@ -310,6 +333,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 				   early_images, err);
 	if (rc == 0 && !options->dry_run && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, ret->spec, err);
+	if (rc == 0 && !dialect()->restarts_failures)
+		rc = restart_default_follow_compose(cli, ret, &deployed, err);
 	if (rc == 0 && options->before_apply != NULL)
 		rc = options->before_apply(options->arg, ret, err);
 	if (rc == 0)

@@ -8,6 +8,7 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/units.h"
+#include "cli/client/dialect.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_report.h"
 #include "cli/deploy/wait_scope.h"
@@ -24,7 +25,6 @@
 #include <unistd.h>
 
 enum {
-	DEFAULT_TIMEOUT_MS = 10 * 60 * 1000,
 	TABLE_MIN_LINES = 5, /* no footer leaves the table fewer lines than this */
 };
 
@@ -35,8 +35,6 @@ struct waiter {
 	struct cli *cli;
 	struct watch watch;
 	struct wait_scope scope;
-	uint64_t pending_id; /* a service that is known to be unfinished, or 0 */
-	bool has_begun;      /* the watch has had a snapshot */
 	bool needs_redraw;
 	bool stdout_is_terminal, quiet;
 	bool has_explained_watching; /* the output, if it is not a terminal, has WATCHING_TEXT */
@@ -46,14 +44,14 @@ struct waiter {
 /*
  * A new task without a health check counts as ready once it has stayed up for the monitor period
  * (--update-monitor). The environment variable SWARM_MONITOR overrides that period, for scripts and
- * tests that deploy often. If the variable is unset, *ret_ms is -1.
+ * tests that deploy often. If the variable is unset, *ret_ms is -1, or 0 for docker-compose.
  */
 static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 {
 	const char *text = getenv("SWARM_MONITOR");
 	int64_t ns;
 
-	*ret_ms = -1;
+	*ret_ms = dialect()->start_is_enough ? 0 : -1;
 	if (sw_is_empty(text))
 		return 0;
 	if (!unit_parse_duration(text, &ns) || ns < 0)
@@ -204,26 +202,9 @@ static void show_progress(struct waiter *w)
 static void waiter_on_tick(struct watch *watch)
 {
 	struct waiter *w = container_of(watch, struct waiter, watch);
-	struct wait_scope *scope = &w->scope;
-	bool is_first = !w->has_begun;
+	bool is_first = w->scope.terms.watch_start_ms == 0;
 
-	scope->now_ms = sw_wall_ms() + watch->clock_offset_ms;
-	if (is_first) {
-		w->has_begun = true;
-		scope->terms.watch_start_ms = scope->now_ms;
-		scope->terms.command_start_ms =
-			scope->now_ms - (int64_t)(sw_mono_ms() - w->cli->began_ms);
-		wait_scope_begin(scope);
-	}
-	w->pending_id = 0;
-	for (struct ordered_map_iter it = ordered_map_begin(&watch->services);
-	     ordered_map_next(&it) != NULL;)
-		if (wait_scope_is_pending(scope, it.key.first) && w->pending_id == 0)
-			w->pending_id = it.key.first;
-	watch->is_over =
-		scope->overtaken != NULL ||
-		(w->pending_id == 0 &&
-		 ordered_map_count(&scope->known) + ordered_map_count(&watch->services) > 0);
+	watch->is_over = wait_scope_look(&w->scope, w->cli->began_ms);
 	w->needs_redraw |= watch->is_over;
 	/* The first table waits for a tick, because most of its rows are about to change. */
 	if (watch->is_over || !is_first)
@@ -246,13 +227,13 @@ static void waiter_on_change(struct watch *watch, Pb__Kind kind, const void *old
 	bool is_pending = wait_scope_is_pending(&w->scope, id);
 
 	watch->is_over = w->scope.overtaken != NULL;
-	if (is_pending || id != w->pending_id || watch->is_over || !watch->is_complete)
+	if (is_pending || id != w->scope.pending_id || watch->is_over || !watch->is_complete)
 		return;
 	for (struct ordered_map_iter it =
 		     ordered_map_seek(&watch->services, ordered_map_id_key(id));
 	     ordered_map_next(&it) != NULL;) {
-		w->pending_id = it.key.first;
-		if (wait_scope_is_pending(&w->scope, w->pending_id))
+		w->scope.pending_id = it.key.first;
+		if (wait_scope_is_pending(&w->scope, w->scope.pending_id))
 			return;
 	}
 	waiter_on_tick(watch);
@@ -274,8 +255,23 @@ int wait_run_watch(struct cli *cli, struct watch *w, const Pb__WatchRequest *req
 	return rc;
 }
 
+int wait_conclude(struct cli *cli, const struct wait_scope *scope, uint64_t stack_id,
+		  bool prints_addresses, struct sw_error *err)
+{
+	project_print_notices(scope->watch);
+	if (scope->overtaken != NULL)
+		return sw_fail(err, SW_EPRECOND, "%s", scope->overtaken);
+	if (wait_report(cli, scope, err) != 0 ||
+	    ports_report(cli, scope->watch, prints_addresses, err) != 0)
+		return err->code;
+	/* A route does not answer yet when its program has only just started. */
+	if (scope->terms.start_is_enough)
+		return 0;
+	return wait_for_routes(cli, stack_id, scope->service_id, &scope->watch->services, err);
+}
+
 static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t service_id,
-			     bool rollback_requested, bool prints_addresses, struct sw_error *err)
+			     bool rollback_requested, bool is_up, struct sw_error *err)
 {
 	const Pb__WatchRequest request = watch_make_request(stack_id, service_id);
 	struct waiter w = {
@@ -284,24 +280,22 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 		/* A stack's rollback deploys an old spec, so each service gets an ordinary update. */
 		.scope = {.watch = &w.watch,
 			  .terms = {.wants_rollback = rollback_requested && stack_id == 0,
-				    .is_of_stack = stack_id != 0},
+				    .is_of_stack = stack_id != 0,
+				    .start_is_enough = is_up && dialect()->start_is_enough,
+				    .fails_on_unhealthy = dialect()->fails_on_unhealthy},
 			  .excuses_jobs = rollback_requested && stack_id != 0,
 			  .service_id = service_id,
 			  .names = cli->deployed_services},
 		.stdout_is_terminal = isatty(STDOUT_FILENO) == 1,
-		.quiet = cli_flag_is_on(cli, "quiet")};
+		.quiet = cli_flag_is_on(cli, "quiet") || dialect()->has_compose_streams};
 	int rc = read_monitor_override(&w.scope.terms.monitor_ms, err)
-			 ?: wait_run_watch(cli, &w.watch, &request, DEFAULT_TIMEOUT_MS, err);
+			 ?: wait_run_watch(cli, &w.watch, &request, WAIT_DEFAULT_TIMEOUT_MS, err);
 
-	project_print_notices(&w.watch);
 	if (rc == 0 && w.watch.was_interrupted)
 		fprintf(stderr, "Interrupted. The change continues in the background; "
 				"check its progress with: swarmctl service ls\n");
-	else if (rc == 0 && w.scope.overtaken != NULL)
-		rc = sw_fail(err, SW_EPRECOND, "%s", w.scope.overtaken);
-	else if (rc == 0 && (rc = wait_report(cli, &w.scope, err)) == 0)
-		rc = ports_report(cli, &w.watch, prints_addresses && !w.quiet, err)
-			     ?: wait_for_routes(cli, stack_id, service_id, &w.watch.services, err);
+	else if (rc == 0)
+		rc = wait_conclude(cli, &w.scope, stack_id, is_up && !w.quiet, err);
 	wait_scope_fini(&w.scope);
 	watch_fini(&w.watch);
 	free(w.last_printed);
@@ -312,14 +306,14 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 			 bool rollback_requested, struct sw_error *err)
 {
 	return wait_for_services(cli, stack_id, service_id, rollback_requested,
-				 /* prints_addresses */ false, err);
+				 /* is_up */ false, err);
 }
 
 int wait_until_up(struct cli *cli, uint64_t stack_id, struct sw_error *err)
 {
 	return wait_for_services(cli, stack_id, 0 /* all services */,
 				 /* rollback_requested */ false,
-				 /* prints_addresses */ true, err);
+				 /* is_up */ true, err);
 }
 
 /* ---- removals ---- */
@@ -358,7 +352,7 @@ int wait_until_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *
 	request.snapshot = true;
 	request.stack_id = is_stack ? id : 0;
 	request.service_id = is_stack ? 0 : id;
-	rc = wait_run_watch(cli, &r.watch, &request, DEFAULT_TIMEOUT_MS, err);
+	rc = wait_run_watch(cli, &r.watch, &request, WAIT_DEFAULT_TIMEOUT_MS, err);
 	if (rc == 0 && r.watch.has_timed_out)
 		rc = sw_fail(err, SW_ETIMEOUT, "%s is still being removed", name);
 	watch_fini(&r.watch);

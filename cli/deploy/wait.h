@@ -4,6 +4,10 @@
 #include "cli/client/watch.h"
 #include "cli/output/output.h"
 
+struct wait_scope;
+
+enum { WAIT_DEFAULT_TIMEOUT_MS = 10 * 60 * 1000 };
+
 /** Reads --timeout or --wait-timeout. Leaves *ret_ms unchanged if neither was given. */
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 /** Calls watch_run with that timeout, or else with `timeout_ms`. Ctrl-C sets the exit status. */
@@ -27,6 +31,9 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 			 bool rollback_requested, struct sw_error *err) SW_MUST_CHECK;
 /** Like wait_until_converged for a stack. Then prints its ports' addresses, unless --quiet. */
 int wait_until_up(struct cli *cli, uint64_t stack_id, struct sw_error *err) SW_MUST_CHECK;
+/** The last step of those two, for a caller that has run a watch of its own until the wait ended. */
+int wait_conclude(struct cli *cli, const struct wait_scope *scope, uint64_t stack_id,
+		  bool prints_addresses, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the node has no running tasks. Used by `node update --availability drain --wait`. */
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the stack or service no longer exists. `name` is used only in error messages. */

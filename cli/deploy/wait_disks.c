@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/deploy/wait.h"
 #include "proto/volume_group.h"
 
@@ -75,7 +76,7 @@ static int wait_for_disk(struct cli *cli, const Pb__VolumePolicy *p, uint64_t be
 				       "on (swarmctl volume ls)",
 				       name);
 		if (must_announce && is_busy) {
-			printf("Putting %s on its synchronous disk\n", name);
+			fprintf(progress_stream(), "Putting %s on its synchronous disk\n", name);
 			fflush(stdout);
 			must_announce = false;
 		}

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "proto/condition/legacy.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -77,13 +78,13 @@ static void print_addresses(const Pb__HttpListReply *list)
 		bool lacks_certificate =
 			a->secure && (a->certificate == NULL || a->certificate->not_after_ms == 0);
 
-		printf("%s: %s%s%s%s\n", a->service, a->url, *a->redirect != 0 ? " → " : "",
-		       a->redirect,
-		       lacks_certificate ? " (no certificate yet: see \"swarmctl http ls\")" : "");
+		fprintf(progress_stream(), "%s: %s%s%s%s\n", a->service, a->url,
+			*a->redirect != 0 ? " → " : "", a->redirect,
+			lacks_certificate ? " (no certificate yet: see \"swarmctl http ls\")" : "");
 	}
 	if (list->n_addresses > ADDRESSES_MAX)
-		printf("and %zu more: see \"swarmctl http ls\"\n",
-		       list->n_addresses - ADDRESSES_MAX);
+		fprintf(progress_stream(), "and %zu more: see \"swarmctl http ls\"\n",
+			list->n_addresses - ADDRESSES_MAX);
 	fflush(stdout);
 }
 

@@ -4,8 +4,10 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/compose_container.h"
 #include "proto/condition/findings.h"
 #include "proto/condition/task.h"
+#include "proto/container.h"
 
 #include <stdio.h>
 #include <sys/param.h>
@@ -70,11 +72,18 @@ static void print_log_line(const ProtobufCMessage *m, void *arg)
 static void print_last_output(const struct wait_scope *scope, const struct progress *p,
 			      uint64_t deadline_ms)
 {
-	if (p->culprit == NULL)
+	const Pb__Task *t = p->culprit;
+
+	/* A dependency that has started is not among the unfinished, so its dependent speaks for it. */
+	if (t == NULL && scope->terms.start_is_enough && p->condition.failure.task != NULL &&
+	    task_has_run(p->condition.failure.task))
+		t = p->condition.failure.task;
+	if (t == NULL)
 		return;
 	struct client_stream_ops ops = {.on_message = print_log_line};
-	sw_autofree char *task_name = task_short_name(p->culprit, p->condition.service);
-	struct sw_id_text id = sw_id_format(p->culprit->id);
+	sw_autofree char *task_name =
+		task_short_name(t, watch_service(scope->watch, t->service_id));
+	struct sw_id_text id = sw_id_format(t->id);
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	uint64_t now_ms = sw_mono_ms();
 	struct sw_error err;
@@ -82,7 +91,7 @@ static void print_last_output(const struct wait_scope *scope, const struct progr
 
 	request.ref = id.text;
 	request.tail = LOG_TAIL_LINES;
-	request.until_ms = task_failed_exit_ms(p->culprit);
+	request.until_ms = task_failed_exit_ms(t);
 	ops.timeout_ms = MAX(deadline_ms, now_ms + LOG_TIMEOUT_MIN_MS) - now_ms;
 	rc = client_call_streaming(scope->watch->client, METHOD_ServiceLogs, &request.base, &ops,
 				   &(struct log_tail){.task_name = task_name}, &err);
@@ -186,6 +195,26 @@ static int fail(struct cli *cli, const struct progress *unfinished, size_t n, st
 		       "it continues in the background");
 }
 
+/* Gives Compose's reason if a container has exited or is unhealthy. Returns 0 otherwise. */
+static int blame_container(const struct wait_scope *scope, const struct finding *failure,
+			   struct sw_error *err)
+{
+	const Pb__Task *t = failure->task;
+	const Pb__Service *s = t != NULL ? watch_service(scope->watch, t->service_id) : NULL;
+	const char *lead = failure->kind == FINDING_BLOCKED ? "dependency failed to start: " : "";
+
+	if (s == NULL || !task_has_run(t))
+		return 0;
+	const Pb__TaskAssignment a = assignment_of_task(s->spec, t);
+	sw_autofree char *name = compose_container_name(&a) ?: container_task_name(&a);
+
+	if (task_is_left_unhealthy(t))
+		return sw_fail(err, SW_EPRECOND, "%scontainer %s is unhealthy", lead, name);
+	if (t->exit_code == 0)
+		return 0;
+	return sw_fail(err, SW_EPRECOND, "%scontainer %s exited (%d)", lead, name, t->exit_code);
+}
+
 /* The command does not depend on this service, so it is judged as `status` would. */
 static void warn_about_bystander(const struct wait_scope *scope, const Pb__Service *s)
 {
@@ -239,6 +268,9 @@ int wait_report(struct cli *cli, const struct wait_scope *scope, struct sw_error
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
 		if (!wait_scope_includes(scope, s) || (n == 0 && !wait_scope_depends_on(scope, s)))
 			warn_about_bystander(scope, s);
+	for (size_t i = 0; scope->terms.fails_on_unhealthy && i < n; i++)
+		if (blame_container(scope, &unfinished[i].condition.failure, err) != 0)
+			return err->code;
 	/* Without a manager's answer, nothing is known to have converged. */
 	bool is_in_the_dark = scope->watch->has_timed_out &&
 			      (!scope->watch->is_complete || ordered_map_count(services) == 0);

@@ -1,5 +1,6 @@
 #include "cli/deploy/wait_scope.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
@@ -23,7 +24,7 @@ bool wait_scope_depends_on(const struct wait_scope *scope, const Pb__Service *s)
 	return wait_scope_includes(scope, s) && !(scope->excuses_jobs && service_is_job(s));
 }
 
-void wait_scope_begin(struct wait_scope *scope)
+static void note_services(struct wait_scope *scope)
 {
 	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
 
@@ -59,25 +60,28 @@ static const char *find_interference(struct known_service *known, const Pb__Serv
 	return s->revision_id != known->revision_id ? "changed" : NULL;
 }
 
-static struct progress judge_alone(const struct wait_scope *scope, const Pb__Service *s)
+static struct progress judge_alone(const struct wait_scope *scope, const Pb__Service *s,
+				   const struct deploy_terms *terms)
 {
 	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
 
-	return progress_of(s, &tasks, &scope->terms, scope->now_ms);
+	return progress_of(s, &tasks, terms, scope->now_ms);
 }
 
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s)
 {
 	enum { CHAIN_MAX = 100 };
-	struct progress p = judge_alone(scope, s);
+	struct progress p = judge_alone(scope, s, &scope->terms);
+	struct deploy_terms of_blocker = scope->terms;
 
+	of_blocker.start_is_enough = false; /* or else nothing would be waiting for it */
 	for (int i = 0; i < CHAIN_MAX && !p.condition.failure.is_present; i++) {
 		sw_autofree char *name = service_blocker_name(s);
 
 		s = name != NULL ? watch_service_named(scope->watch, name) : NULL;
 		if (s == NULL)
 			break;
-		struct progress blocker = judge_alone(scope, s);
+		struct progress blocker = judge_alone(scope, s, &of_blocker);
 
 		if (blocker.condition.failure.is_present) {
 			progress_inherit_failure(&p, &blocker);
@@ -111,6 +115,26 @@ bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
 	     s->block != PB__BLOCK__BLOCK_NONE))
 		return false;
 	return !p.condition.has_converged && !p.condition.failure.is_present;
+}
+
+bool wait_scope_look(struct wait_scope *scope, uint64_t began_ms)
+{
+	const struct ordered_map *services = &scope->watch->services;
+
+	scope->now_ms = sw_wall_ms() + scope->watch->clock_offset_ms;
+	if (scope->terms.watch_start_ms == 0) {
+		scope->terms.watch_start_ms = scope->now_ms;
+		scope->terms.command_start_ms = scope->now_ms - (int64_t)(sw_mono_ms() - began_ms);
+		note_services(scope);
+	}
+	scope->pending_id = 0;
+	for (struct ordered_map_iter it = ordered_map_begin(services);
+	     ordered_map_next(&it) != NULL;)
+		if (wait_scope_is_pending(scope, it.key.first) && scope->pending_id == 0)
+			scope->pending_id = it.key.first;
+	return scope->overtaken != NULL ||
+	       (scope->pending_id == 0 &&
+		ordered_map_count(&scope->known) + ordered_map_count(services) > 0);
 }
 
 void wait_scope_fini(struct wait_scope *scope)

@@ -21,10 +21,14 @@ struct wait_scope {
 	struct sw_strmap name_set; /* the same as `names` */
 	struct ordered_map known;  /* the command's own services in the first snapshot, by ID */
 	char *overtaken;           /* why the change will never converge, or NULL */
+	uint64_t pending_id;       /* a service that is known to be unfinished, or 0 */
 };
 
-/** Call this once, when the watch has its first snapshot. */
-void wait_scope_begin(struct wait_scope *scope);
+/**
+ * Judges every service, once the watch has had a snapshot. Returns true if the wait is over.
+ * `began_ms` is a time before the command's change, on the monotonic clock.
+ */
+bool wait_scope_look(struct wait_scope *scope, uint64_t began_ms);
 void wait_scope_fini(struct wait_scope *scope);
 
 /** Whether the service is one of the command's own. */

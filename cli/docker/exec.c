@@ -3,8 +3,8 @@
  * the connection carries the process's input and output.
  */
 #include "base/rand.h"
-#include "cli/docker/detach_keys.h"
 #include "cli/docker/find.h"
+#include "cli/output/detach_keys.h"
 #include "proto/container.h"
 
 enum { EXEC_MEMORY_LIMIT = 1 << 20 }; /* enough for a few thousand exec instances */

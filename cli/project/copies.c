@@ -5,6 +5,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
 #include "proto/volume_group.h"
@@ -180,10 +181,10 @@ static void report_leftovers(struct visit *v, const char *node, const Pb__Projec
 			 "has. To remove such files, deploy with --prune-files",
 			 v->name, node, files);
 	} else if (reply->is_written && !is_quiet(s)) {
-		printf("%s %s from %s on %s\n", s->dry_run ? "Would remove" : "Removing", files,
-		       v->name, node);
+		fprintf(progress_stream(), "%s %s from %s on %s\n",
+			s->dry_run ? "Would remove" : "Removing", files, v->name, node);
 	} else if (s->dry_run && !v->has_counted_removals) {
-		printf("Would remove %s from %s\n", files, v->name);
+		fprintf(progress_stream(), "Would remove %s from %s\n", files, v->name);
 		v->has_counted_removals =
 			true; /* the copies that nobody has written to are alike */
 	}
@@ -230,8 +231,9 @@ static void report_reset(struct visit *v, const char *node, const Pb__ProjectSou
 	if (!member_name_is_valid(reply->kept))
 		return;
 	kept = member_display_name(reply->kept);
-	printf("%s %s: what it holds on %s is kept as %s when a task next mounts it there\n",
-	       v->sending->dry_run ? "Would reset" : "Resetting", v->name, node, kept);
+	fprintf(progress_stream(),
+		"%s %s: what it holds on %s is kept as %s when a task next mounts it there\n",
+		v->sending->dry_run ? "Would reset" : "Resetting", v->name, node, kept);
 }
 
 static int visit_for_reset(struct sending *s, const struct source *source, struct sw_error *err)
@@ -250,8 +252,9 @@ static void report_owner(struct visit *v, const char *node, const Pb__ProjectSou
 	const Pb__ProjectEntry *folder = v->request.folder;
 
 	if (reply->has_new_owner && !is_quiet(v->sending))
-		printf("Giving the empty %s on %s the owner %u:%u and the mode %o\n", v->name, node,
-		       folder->uid, folder->gid, folder->mode & ALLPERMS);
+		fprintf(progress_stream(),
+			"Giving the empty %s on %s the owner %u:%u and the mode %o\n", v->name,
+			node, folder->uid, folder->gid, folder->mode & ALLPERMS);
 }
 
 static int visit_for_owner(struct sending *s, const struct source *source, struct sw_error *err)

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/output/human.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -231,8 +232,8 @@ static int send_sources(struct sending *s, struct sw_error *err)
 		s->n_bytes_sent = 0;
 		rc = source_has_content(&s->sources[i]) ? source_upload(s, &s->sources[i], err) : 0;
 		if (rc == 0 && s->n_bytes_sent > 0 && !cli_flag_is_on(s->cli, "quiet"))
-			printf("Sent %s (%s)\n", s->sources[i].shown_name,
-			       human_size(s->n_bytes_sent, size));
+			fprintf(progress_stream(), "Sent %s (%s)\n", s->sources[i].shown_name,
+				human_size(s->n_bytes_sent, size));
 	}
 	for (size_t i = 0; rc == 0 && i < s->stack->spec->n_services; i++)
 		rewrite_mounts(s, s->stack->spec->services[i]);

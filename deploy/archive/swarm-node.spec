@@ -43,6 +43,7 @@ fi
 /usr/bin/swarmctl
 /usr/lib/systemd/system/*
 /usr/lib/sysusers.d/*
+/usr/libexec/swarm-compose
 /usr/libexec/swarm-node
 /usr/share/bash-completion/completions/*
 /usr/share/fish/vendor_completions.d/*

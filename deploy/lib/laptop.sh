@@ -15,13 +15,19 @@ issue_laptop_context() {
 # laptop ARGS...: the laptop sees this host's files under /srv/laptop, and its working and home directories are there.
 # Each node has its own /srv, so the paths that ./data and ~/data expand to hold none of the laptop's files on a node.
 laptop() {
-	local dir=$run_dir/laptop
+	local dir=$run_dir/laptop program
 	local context=$dir/swarm/contexts/lab.ctx
 	[ -e "$run_dir/bin" ] || die "lab $LAB is not up"
 	mkdir -p "$dir/srv/laptop" "${context%/*}"
 	{
 		flock -w 300 9 || die "another command is still setting up the laptop"
 		[ -e "$context" ] || issue_laptop_context "$context"
+		program=/srv/laptop$(readlink -f "$(bin_dir laptop)/swarmctl")
+		if [ "$1" = docker-compose ]; then
+			ln -sfn "$program" "$dir/srv/docker-compose"
+			program=/srv/docker-compose
+			shift
+		fi
 	} 9<"$dir"
 	# shellcheck disable=SC2016 # the inner shell expands its own arguments
 	XDG_CONFIG_HOME=$dir SWARM_CONTEXT=lab HOME=/srv/laptop${HOME:-/root} \
@@ -30,5 +36,5 @@ laptop() {
 			mount --rbind "$1" /srv
 			cd "/srv/laptop$2"
 			shift 2
-			exec "$@"' laptop "$dir/srv" "$(pwd -P)" "/srv/laptop$(readlink -f "$(bin_dir laptop)/swarmctl")" "$@"
+			exec "$@"' laptop "$dir/srv" "$(pwd -P)" "$program" "$@"
 }

@@ -1,6 +1,7 @@
 #include "proto/condition/progress.h"
 
 #include "base/assert.h"
+#include "base/mem.h"
 
 #include <strings.h>
 #include <sys/param.h>
@@ -187,6 +188,80 @@ static void find_trial(struct progress *p, const struct task_list *tasks)
 		p->trial_state = n_listening == n_up ? "serving" : "running";
 }
 
+/* ---- Compose's terms ---- */
+
+/* Whether the command has replaced a running task. That update may yet be rolled back. */
+static bool replaces_running_task(const struct condition *c, const struct task_list *tasks)
+{
+	for (size_t i = 0; i < tasks->n; i++) {
+		const Pb__Task *t = tasks->items[i];
+
+		if (t->revision_id != c->service->revision_id && task_has_run(t) &&
+		    !task_is_stopped(t) && !task_has_start_request(t) &&
+		    (!task_has_ended(t) || t->state_ms >= c->deploy->command_start_ms))
+			return !service_is_job(c->service);
+	}
+	return false;
+}
+
+static bool have_all_started(const struct progress *p, const struct task_list *tasks)
+{
+	const Pb__Service *s = p->condition.service;
+	sw_auto(ordered_map) struct ordered_map newest = {0};
+	struct ordered_map_iter it;
+
+	if (s->must_start || *s->blocked_reason != 0 || replaces_running_task(&p->condition, tasks))
+		return false;
+	for (size_t i = 0; i < tasks->n; i++)
+		if (tasks->items[i]->desired != PB__TASK_STATE__TASK_REMOVE)
+			newest_tasks_add(&newest, tasks->items[i]);
+	it = ordered_map_begin(&newest);
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		if (t->revision_id != s->revision_id || !task_has_run(t) ||
+		    task_has_start_request(t) || (task_is_serving(t) && !t->reachable))
+			return false;
+		if (service_last_run(s) != NULL && t->job_run != service_last_run(s)->number)
+			return false;
+	}
+	return p->n_wanted > 0 && ordered_map_count(&newest) == p->n_wanted;
+}
+
+static void apply_compose_terms(struct progress *p, const struct task_list *tasks)
+{
+	struct condition *c = &p->condition;
+
+	if (c->deploy->start_is_enough && have_all_started(p, tasks)) {
+		c->has_converged = true;
+		c->failure = (struct finding){0};
+		return;
+	}
+	for (size_t i = 0; c->deploy->fails_on_unhealthy && i < tasks->n; i++) {
+		const Pb__Task *t = tasks->items[i];
+
+		if (!c->failure.is_present && task_is_left_unhealthy(t) &&
+		    t->revision_id == c->service->revision_id)
+			c->failure = (struct finding){
+				.is_present = true, .kind = FINDING_FAILING, .task = t};
+	}
+}
+
+bool progress_is_at_rest(const Pb__Service *s, const struct task_list *tasks, int64_t now_ms)
+{
+	struct condition c = {.service = s, .now_ms = now_ms};
+
+	for (size_t i = 0; i < tasks->n; i++)
+		if (task_container_phase(tasks->items[i]) != CONTAINER_IS_EXITED &&
+		    (task_counts_as_replica(tasks->items[i]) || task_is_stopped(tasks->items[i])))
+			return false;
+	if (s->removing || s->stopped)
+		return true;
+	if (service_is_job(s))
+		return s->spec->schedule == NULL &&
+		       !service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE);
+	condition_judge(&c, tasks);
+	return c.n_desired == 0 || c.findings[FINDING_GAVE_UP].is_present;
+}
+
 /* ---- the verdict ---- */
 
 /* The replicas that are still to start get their chance, so that the command reports on all. */
@@ -209,6 +284,7 @@ struct progress progress_of(const Pb__Service *s, const struct task_list *tasks,
 	c->has_converged |= s->removing;
 	if (c->failure.kind == FINDING_GAVE_UP && (c->has_converged || is_too_early_to_give_up(c)))
 		c->failure = (struct finding){0};
+	apply_compose_terms(&p, tasks);
 	choose_tasks_to_show(&p, tasks);
 	if (!service_is_job(s) && !c->has_converged && !c->failure.is_present)
 		find_trial(&p, tasks);
@@ -226,6 +302,8 @@ void progress_inherit_failure(struct progress *p, const struct progress *blocker
 		return;
 	/* In a stack, a service that keeps crashing gets until the timeout to recover. */
 	if (spec_follows_compose(s->spec) || blocker->condition.failure.kind != FINDING_CRASH_LOOP)
-		p->condition.failure =
-			(struct finding){.is_present = true, .kind = FINDING_BLOCKED};
+		p->condition.failure = (struct finding){.is_present = true,
+							.kind = FINDING_BLOCKED,
+							.task = blocker->condition.failure.task
+									?: blocker->culprit};
 }

@@ -33,3 +33,5 @@ struct progress progress_of(const Pb__Service *s, const struct task_list *tasks,
 void progress_inherit_failure(struct progress *p, const struct progress *blocker);
 /** Returns how long a new task without a health check must stay up. */
 int64_t deploy_monitor_ms(const struct deploy_terms *terms, const Pb__Service *s);
+/** Whether all of the service's containers have exited, and none will run again by itself. */
+bool progress_is_at_rest(const Pb__Service *s, const struct task_list *tasks, int64_t now_ms);

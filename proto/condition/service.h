@@ -41,9 +41,11 @@ struct finding {
 struct deploy_terms {
 	int64_t command_start_ms; /* a time before the change; earlier failures are not its own */
 	int64_t watch_start_ms;   /* when it began to wait */
-	int64_t monitor_ms;  /* overrides the service's monitor period, unless it is negative */
-	bool wants_rollback; /* a completed rollback is what it asked for */
-	bool is_of_stack;    /* it has deployed a stack */
+	int64_t monitor_ms;      /* overrides the service's monitor period, unless it is negative */
+	bool wants_rollback;     /* a completed rollback is what it asked for */
+	bool is_of_stack;        /* it has deployed a stack */
+	bool start_is_enough;    /* what a program does once it has started is no matter */
+	bool fails_on_unhealthy; /* it gives up on a container that has used up its check's retries */
 };
 
 /** The tasks of one service, in any order. The list owns only its array. */

@@ -71,6 +71,15 @@ const char *task_state_name(const Pb__Task *t)
 
 /* ---- reasons ---- */
 
+bool task_has_run(const Pb__Task *t)
+{
+	if (task_reason(t) == PB__TASK_REASON__REASON_START_FAILED ||
+	    task_reason(t) == PB__TASK_REASON__REASON_HOOK_FAILED)
+		return false;
+	return t->running_ms != 0 || t->exits > 0 || t->exit_code != 0 ||
+	       t->state == PB__TASK_STATE__TASK_COMPLETE || task_awaits_health(t);
+}
+
 bool task_was_ended_by_reboot(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_SHUTDOWN &&

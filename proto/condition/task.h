@@ -63,6 +63,8 @@ static inline void task_take_out_of_service(Pb__Task *t)
 	t->restarting = t->state == PB__TASK_STATE__TASK_RUNNING;
 }
 
+/** Whether its program has been started, whatever has become of it since. */
+bool task_has_run(const Pb__Task *t);
 bool task_was_ended_by_reboot(const Pb__Task *t);
 /** Whether the container runs, and has not passed its health check since it last started. */
 bool task_awaits_health(const Pb__Task *t);

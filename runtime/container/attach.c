@@ -16,6 +16,7 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
+#include <unistd.h>
 
 int rt_attach_open_input(const struct rt_container *c)
 {
@@ -52,6 +53,9 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 	snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" ATTACH_SOCKET,
 		 dir_fd);
 	memcpy(CMSG_DATA(&control.h), pipes, sizeof pipes);
+	if (faccessat(dir_fd, ATTACH_SOCKET, F_OK, 0) != 0 && errno == ENOENT)
+		return sw_fail(err, SW_EPRECOND,
+			       "a release before 0.4 started this container: restart it to attach");
 	if (fcntl(out_fd, F_SETFL, O_NONBLOCK) < 0 || fcntl(err_fd, F_SETFL, O_NONBLOCK) < 0 ||
 	    sendmsg(socket_fd, &message, 0) < 0)
 		return sw_fail_sys(err, errno, "can't attach to container %s", c->record.id);

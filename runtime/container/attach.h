@@ -1,7 +1,6 @@
 /**
  * Gives access to the input, output and terminal of a container's main process. Access goes through
- * the shim, a helper that is the parent of the main process. These functions never block. They work
- * only for standalone containers (`docker run`), and for tasks that await an attachment.
+ * the shim, a helper that is the parent of the main process. These functions never block.
  */
 #pragma once
 

@@ -121,8 +121,7 @@ static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_e
 		argv = sw_strv_add(argv, "tty=1");
 	if (op->spec.task->container->stdin_open)
 		argv = sw_strv_add(argv, "stdin=1");
-	if (op->spec.task->standalone != NULL || op->spec.task->awaits_attach)
-		argv = sw_strv_add(argv, "attach=1");
+	argv = sw_strv_add(argv, "attach=1");
 	rt_log_add_forwarding(&op->spec, op->image->id, &argv, &op->notice);
 	rc = rt_spawn_shim(argv, c->lock_fd, &op->pid, err);
 	sw_strv_free(argv);

@@ -124,7 +124,7 @@ class Life(Project):
 
     def __init__(self, name, directory):
         super().__init__(name, directory)
-        self.env.update({k: os.environ[k] for k in ("COMPOSE", "REBOOT", "LAB")})
+        self.env.update({k: os.environ[k] for k in ("COMPOSE", "SCRIPT", "REBOOT", "LAB")})
 
     def execute(self, _service, _options, script):
         prelude = pathlib.Path(__file__).parent / "base" / "life.sh"

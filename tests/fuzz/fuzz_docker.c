@@ -11,9 +11,9 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "cli/docker/detach_keys.h"
 #include "cli/docker/routes.h"
 #include "cli/map/map.h"
+#include "cli/output/detach_keys.h"
 #include "proto/msg.h"
 
 #include <string.h>

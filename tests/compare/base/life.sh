@@ -2,6 +2,7 @@
 # goes to a file. $COMPOSE is the command that stands for "docker compose".
 # shellcheck shell=sh
 compose() { $COMPOSE "$@" 2>>stderr.log; }
+script() { $SCRIPT "$@" 2>>stderr.log; } # swarmctl under the name docker-compose
 up() { compose up -d "$@" >/dev/null; }
 states() { compose ps -a --format '{{.Name}} {{.State}}' | sort; }
 inside() { compose exec "$1" sh -c "ready; $2"; } # SERVICE SCRIPT: runs it once the container has reached `idle`

@@ -1,4 +1,4 @@
-#include "cli/docker/detach_keys.h"
+#include "cli/output/detach_keys.h"
 
 #include "base/str.h"
 
