@@ -45,7 +45,8 @@ bool in_project_load(const struct cli *cli, struct compose_result *ret)
 	sw_autostrv char **files = NULL;
 	struct compose_options options = {.project_dir = cli_option_value(cli, "project-directory"),
 					  .compose_rules = true,
-					  .skip_stack_spec = true};
+					  .skip_stack_spec = true,
+					  .skip_env_files = true};
 
 	for (const char *file; (file = cli_option_nth_value(cli, "file", options.n_files)) != NULL;
 	     options.n_files++)

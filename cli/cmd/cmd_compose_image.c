@@ -3,6 +3,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/units.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_view.h"
 #include "cli/deploy/deploy.h"
 #include "cli/image/registry_auth.h"
@@ -19,6 +21,10 @@ static int load_project(struct cli *cli, const char *option, struct compose_resu
 	const struct compose_options options = {.name = cli_option_value(cli, "project-name"),
 						.compose_rules = true,
 						.build_images = true,
+						.skip_env_files = true,
+						.starts_nothing = true,
+						.skip_build_secrets =
+							cli->command->run != cmd_compose_build,
 						.services = cli->args,
 						.no_dependencies = !cli_flag_is_on(cli, option)};
 
@@ -117,32 +123,39 @@ int cmd_compose_push(struct cli *cli, struct sw_error *err)
 
 /* ---- build ---- */
 
-static void set_arg(char ***args, const char *arg)
+/* Removes the item that has the name of `arg`. Both are NAME or NAME=VALUE. */
+static void remove_arg(char ***args, const char *arg)
 {
 	sw_autostrv char **others = take_ptr(args);
-	size_t prefix_len = strcspn(arg, "=") + 1;
+	size_t name_len = strcspn(arg, "=");
 
-	*args = sw_strv_add(NULL, arg);
 	for (char **other = others; other != NULL && *other != NULL; other++)
-		if (strncmp(*other, arg, prefix_len) != 0)
+		if (strcspn(*other, "=") != name_len || strncmp(*other, arg, name_len) != 0)
 			*args = sw_strv_add(*args, *other);
 }
 
-static int apply_build_options(const struct cli *cli, struct compose_build *b, struct sw_error *err)
+static int apply_build_options(const struct cli *cli, char *const *args, struct compose_build *b,
+			       struct sw_error *err)
 {
-	const char *text;
+	const char *text = cli_option_value(cli, "memory");
+	int64_t bytes = 0;
 
+	if (text != NULL && !unit_parse_bytes(text, 1024, &bytes))
+		return sw_fail(err, SW_EINVAL, "--memory %s: expected a size, such as 512m", text);
+	b->memory = (uint64_t)bytes;
 	b->no_cache |= cli_flag_is_on(cli, "no-cache");
 	b->pull |= cli_flag_is_on(cli, "pull");
-	for (size_t i = 0; (text = cli_option_nth_value(cli, "ssh", i)) != NULL; i++)
-		set_arg(&b->ssh, *text != 0 ? text : "default");
-	for (size_t i = 0; (text = cli_option_nth_value(cli, "build-arg", i)) != NULL; i++) {
-		sw_autofree char *arg = NULL;
+	for (size_t i = 0; (text = cli_option_nth_value(cli, "ssh", i)) != NULL; i++) {
+		const char *agent = *text != 0 ? text : "default";
 
-		if (env_flag_parse(text, &arg, err) != 0)
-			return sw_wrap(err, "--build-arg");
-		if (strchr(arg, '=') != NULL)
-			set_arg(&b->args, arg);
+		remove_arg(&b->ssh, agent);
+		b->ssh = sw_strv_add(b->ssh, agent);
+	}
+	/* As in Compose, a name that has no value anywhere brings back the Dockerfile's default. */
+	for (; *args != NULL; args++) {
+		remove_arg(&b->args, *args);
+		if (strchr(*args, '=') != NULL)
+			b->args = sw_strv_add(b->args, *args);
 		b->has_extra_args = true;
 	}
 	return 0;
@@ -151,10 +164,13 @@ static int apply_build_options(const struct cli *cli, struct compose_build *b, s
 int cmd_compose_build(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_result) struct compose_result project = {0};
-	int rc = load_project(cli, "with-dependencies", &project, err);
+	sw_autostrv char **args = NULL;
+	int rc = load_project(cli, "with-dependencies", &project, err)
+			 ?: env_flags_read_for_compose(cli, "build-arg", project.variables, &args,
+						       err);
 
 	for (size_t i = 0; rc == 0 && i < project.n_builds; i++)
-		rc = apply_build_options(cli, &project.builds[i], err);
+		rc = apply_build_options(cli, args, &project.builds[i], err);
 	if (rc != 0)
 		return rc;
 	if (project.n_builds == 0) {
@@ -231,6 +247,31 @@ static const struct compose_build *find_build(const struct compose_result *proje
 	return NULL;
 }
 
+/* Returns what to report if the service's image is not to be pulled, or else NULL. */
+static const char *reason_to_skip(const struct cli *cli, const struct compose_result *project,
+				  const struct inventory *inventory, const Pb__ServiceSpec *s)
+{
+	const struct compose_build *build = find_build(project, s->name);
+	const Pb__ContainerSpec *c = s->task->container;
+	const char *policy = cli_option_value(cli, "policy");
+
+	if (build != NULL && !build->may_pull)
+		return "Skipped No image to be pulled";
+	if (build != NULL &&
+	    (cli_flag_is_on(cli, "ignore-buildable") || (build->always && policy == NULL)))
+		return "Skipped Image can be built";
+	if (policy == NULL)
+		policy = sw_strv_has(project->refreshed_services, s->name) ? "always"
+									   : c->pull_policy;
+	if (sw_streq(policy, "never"))
+		return "Skipped";
+	/* Compose expects this one tag to move. */
+	if (sw_streq(policy, "missing") && !sw_ends_with(c->image, ":latest") &&
+	    inventory_find_holder(inventory, inventory_find_image(inventory, c->image)) != NULL)
+		return "Skipped Image is already present locally";
+	return NULL;
+}
+
 int cmd_compose_pull(struct cli *cli, struct sw_error *err)
 {
 	const char *policy = cli_option_value(cli, "policy") ?: "always";
@@ -248,14 +289,11 @@ int cmd_compose_pull(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < v.files.spec->n_services; i++) {
 		const Pb__ServiceSpec *s = v.files.spec->services[i];
 		const struct compose_build *build = find_build(&v.files, s->name);
-		const Pb__Image *known =
-			inventory_find_image(&inventory, s->task->container->image);
+		const char *reason = reason_to_skip(cli, &v.files, &inventory, s);
 
-		if ((build != NULL &&
-		     (!build->may_pull || cli_flag_is_on(cli, "ignore-buildable"))) ||
-		    sw_streq(s->task->container->pull_policy, "never") ||
-		    (sw_streq(policy, "missing") &&
-		     inventory_find_holder(&inventory, known) != NULL))
+		if (reason != NULL && !cli_flag_is_on(cli, "quiet"))
+			report_resource("Image", s->task->container->image, reason);
+		if (reason != NULL)
 			continue;
 		rc = pull_image(cli, &v, &inventory.nodes, s, err);
 		if ((rc == SW_ENOTFOUND || rc == SW_EDENIED) && build != NULL) {

@@ -108,14 +108,28 @@ static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_
 	}
 }
 
-static char *read_platform(const struct yaml_node *service, const struct yaml_node *build)
+static char *read_platform(struct compose_loader *l, const struct yaml_node *service,
+			   const struct compose_path *path)
 {
-	const struct yaml_node *list = yaml_get(build, "platforms");
+	const struct yaml_node *list = yaml_get(yaml_get(service, "build"), "platforms");
+	size_t n_listed = list != NULL && list->kind == YAML_SEQ ? list->n_children : 0;
 	const char *text = yaml_get_text(service, "platform");
+	bool is_listed = n_listed == 0;
 
-	if (sw_is_empty(text) && list != NULL && list->kind == YAML_SEQ && list->n_children == 1)
-		text = list->items[0]->text;
-	return sw_strdup(text ?: "");
+	if (!sw_is_empty(text))
+		return sw_strdup(text);
+	if (l->options->compose_rules && l->options->build_images)
+		text = scope_get_var(l->project_scope, "DOCKER_DEFAULT_PLATFORM");
+	if (sw_is_empty(text))
+		return sw_strdup(n_listed == 1 ? list->items[0]->text : "");
+	for (size_t i = 0; i < n_listed; i++)
+		is_listed |= sw_streq(list->items[i]->text, text);
+	if (!is_listed)
+		diag_report(
+			l->diag, DIAG_ERROR, list, path,
+			"platforms does not support value set by DOCKER_DEFAULT_PLATFORM: %.60s",
+			text);
+	return sw_strdup(text);
 }
 
 static char **read_ssh(struct compose_loader *l, const struct yaml_node *build)
@@ -247,14 +261,15 @@ static void add_build(struct build_collector *bc, const struct yaml_pair *servic
 		return;
 	b.service = sw_asprintf("%s_%s", bc->converter.stack_name, key);
 	b.image = image_of(&bc->converter, service);
-	b.platform = read_platform(service->value, build);
+	b.platform = read_platform(l, service->value, &path);
 	b.always = sw_streq(policy, "build");
 	b.may_pull =
 		!sw_is_empty(yaml_get_text(service->value, "image")) && !sw_streq(policy, "never");
 	if (l->options->build_images) {
 		warn_about_ignored_keys(l, build, &path);
 		fill_build(l, build, &path, &b);
-		read_secrets(&bc->converter, build, &path, &b);
+		if (!l->options->skip_build_secrets)
+			read_secrets(&bc->converter, build, &path, &b);
 		bc->depth++;
 		read_contexts(bc, build, &path, &b);
 		bc->depth--;

@@ -49,6 +49,12 @@ static bool is_fractional_bytes(const char *s)
 	return strchr(s, '.') && s[strspn(s, "0123456789.")] == 0;
 }
 
+bool check_awaits_variable(const struct schema_checker *c, const struct yaml_node *n)
+{
+	return c->keeps_variables && n != NULL && n->kind == YAML_SCALAR &&
+	       strchr(n->text, '$') != NULL;
+}
+
 /* Checks a scalar of one of the simple types. Numbers and booleans are normalized. */
 static struct yaml_node *check_scalar(struct schema_checker *c, enum schema_type type,
 				      struct yaml_node *n, const struct compose_path *path)
@@ -60,6 +66,8 @@ static struct yaml_node *check_scalar(struct schema_checker *c, enum schema_type
 
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_describe_type(type));
+	if (check_awaits_variable(c, n))
+		return n;
 	if (type == TYPE_INT) {
 		valid = unit_parse_int(n->text, &integer);
 		if (valid)
@@ -119,6 +127,8 @@ static struct yaml_node *check_command(struct schema_checker *c, struct yaml_nod
 		return check_text_list(c, n, path);
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_describe_type(TYPE_COMMAND));
+	if (c->keeps_command_lines && check_awaits_variable(c, n))
+		return n;
 	words = c->compose_rules ? split_compose_words(n->text) : split_shell_words(n->text);
 	if (words == NULL) {
 		diag_report(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"",
@@ -252,7 +262,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 		struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path child_path = {path, pair->key->text, 0};
 
-		if (!is_valid_name(pair->key->text)) {
+		if (!is_valid_name(pair->key->text) && !check_awaits_variable(c, pair->key)) {
 			diag_report(c->diag, DIAG_ERROR, pair->key, &child_path,
 				    "a name may only contain letters, digits, '.', '_' and '-'");
 			continue;
@@ -292,6 +302,10 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path child_path = {path, NULL, n->items[i]->source_index};
 
+		if (check_awaits_variable(c, n->items[i])) {
+			n->items[n_kept++] = n->items[i];
+			continue;
+		}
 		if (n->items[i]->kind != YAML_MAP) {
 			report_wrong_type(c, n->items[i], &child_path, "a mapping");
 			continue;
@@ -352,7 +366,8 @@ static bool check_key(struct schema_checker *c, const struct schema_section *sec
 			    suggestion ? "\"?" : "");
 		return false;
 	}
-	if (k->support == SCHEMA_REFUSED && !sw_streq(pair->value->text, "false")) {
+	if (k->support == SCHEMA_REFUSED && !c->allows_refused_keys &&
+	    !sw_streq(pair->value->text, "false")) {
 		diag_report(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}

@@ -15,7 +15,13 @@ struct schema_checker {
 	bool compose_rules; /* as in compose_options */
 	/* Interpret the file as `docker stack deploy` does, not as `docker compose` does. */
 	bool uses_stack_deploy_rules;
+	bool keeps_variables; /* they are not expanded, so a value that has one has no type yet */
+	bool keeps_command_lines; /* nor is such a value split into words */
+	bool allows_refused_keys; /* nothing will be deployed */
 };
+
+/** Whether `n`, which may be NULL, is a scalar that must stay as it is until it is expanded. */
+bool check_awaits_variable(const struct schema_checker *c, const struct yaml_node *n);
 
 /** Checks and normalizes the mapping `root` in place. Reports errors and drops invalid values. */
 void check_file(struct schema_checker *c, struct yaml_node *root);

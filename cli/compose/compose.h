@@ -29,6 +29,20 @@ typedef const char *(*compose_getenv_fn)(void *arg, const char *name);
 typedef int (*compose_read_fn)(void *arg, const char *path, size_t max_bytes, char **ret,
 			       size_t *ret_len, struct sw_error *err);
 
+/** How `compose config` prints a project. For `stack config`, all of it is zero. */
+struct compose_config_style {
+	bool is_project;  /* add the name and the default network */
+	bool is_model;    /* use Compose's own types, defaults and order */
+	bool no_defaults; /* leave out the names, networks and dependencies that are implied */
+	bool keeps_paths; /* leave relative paths as they are */
+	bool only_images; /* leave out everything but the services' images */
+	/*
+	 * If set, returns an image's name with its digest, or NULL. The caller frees that. `arg` is
+	 * compose_options.arg, and `context` is as in compose_result.
+	 */
+	char *(*pin_image)(void *arg, const char *context, const char *image);
+};
+
 struct compose_options {
 	/*
 	 * The files to merge, in order; "-" is standard input. If there are none, Compose's default
@@ -66,6 +80,13 @@ struct compose_options {
 	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
 	bool skip_stack_spec;
 	bool check_as_deploy; /* despite skip_stack_spec, report all that a deploy would */
+	bool skip_env_files;  /* do not read the services' `env_file` and `label_file` */
+	bool starts_nothing;  /* so the spec needs no secrets, configs or names of containers */
+	bool skip_build_secrets;
+	bool all_profiles;
+	bool all_resources; /* keep the networks and volumes that no service uses */
+	bool compatibility; /* name containers as Compose 1 did */
+	struct compose_config_style style;
 	/* The format of the merged file (compose_result.config) that `stack config` prints. */
 	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
 };
@@ -82,6 +103,7 @@ struct compose_build { /* a service's `build:` */
 	char *platform;           /* empty if not specified */
 	Pb__SecretSpec **secrets; /* each is named by its ID in the Dockerfile */
 	size_t n_secrets;
+	uint64_t memory; /* the limit for each step, in bytes; 0 = none */
 	bool no_cache, pull;
 	bool has_extra_args; /* some of `args` are from the command line */
 	bool always;         /* `pull_policy: build` */
@@ -107,6 +129,7 @@ struct compose_result {
 	char *config;            /* the merged file, if requested; NULL when there is any error */
 	char *diagnostics;       /* the formatted errors and warnings; never NULL */
 	size_t n_errors, n_warnings;
+	bool has_no_files; /* none was named, and none was found */
 	/* Unless options.build_images is set, only `service` and `image` are filled in. */
 	struct compose_build *builds;
 	size_t n_builds;
@@ -117,6 +140,12 @@ struct compose_result {
 	/* Under Compose's rules: has `services`, with the inactive and unselected ones. */
 	Pb__ProjectIdentity *outline;
 	char **project_paths; /* the bind sources that are relative to the project, made absolute */
+	/* NAME=VALUE for what the project adds to the shell's variables; set even after an error. */
+	char **variables;
+	/* The full names of the services whose pull_policy asks for newer images. */
+	char **refreshed_services;
+	/* Under Compose's rules: KEY=HASH of each selected service's settings. */
+	char **hashes;
 };
 
 /**
@@ -125,6 +154,17 @@ struct compose_result {
  */
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
+/**
+ * Returns the variables of the project's env files, as in compose_result, and loads nothing else.
+ * Errors and pipes are left to compose_load. The caller frees the result.
+ */
+char **compose_peek_variables(const struct compose_options *options);
+/** Returns the value of the first NAME=VALUE in `pairs` that has this name, or NULL. */
+const char *compose_find_value(char *const *pairs, const char *name);
+/** Looks a name up in compose_result.variables, and then in the shell's variables. */
+const char *compose_get_variable(char *const *variables, const char *name);
+/** Whether Compose takes a variable's value, which may be NULL, for a yes. */
+bool compose_value_is_on(const char *value);
 /** Under Compose's rules: whether the files define the service, in any profile. */
 bool compose_has_service(const struct compose_result *files, const char *key);
 /** Returns a service for an outline, without aspects. `image` may be NULL. The caller frees it. */

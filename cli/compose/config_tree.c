@@ -43,15 +43,6 @@ static const struct key_ref omitted_if_zero[] = {
 	{"tmpfs", "size"},
 };
 
-/*
- * Keys that are omitted because the loader has already applied them. Printing them would make the
- * output depend on the current directory and on the --profile options.
- */
-static const struct key_ref omitted_once_resolved[] = {
-	{"services", "env_file"},
-	{"services", "profiles"},
-};
-
 #define IS_LISTED(table, section, key) is_key_listed(table, SW_COUNT(table), section, key)
 
 static bool is_key_listed(const struct key_ref *table, size_t n, const char *section,
@@ -100,11 +91,23 @@ static struct yaml_node *render_bytes(struct compose_loader *l, const char *sect
 	return sw_streq(section, "tmpfs") ? unquoted_node(l, text, n) : n;
 }
 
+static bool awaits_variable(const struct compose_loader *l, const struct yaml_node *n)
+{
+	return l->options->compose_rules && l->options->no_interpolation &&
+	       strchr(n->text, '$') != NULL;
+}
+
+bool config_keeps_path(const struct compose_loader *l, const struct yaml_node *n)
+{
+	return l->options->style.keeps_paths || (awaits_variable(l, n) && *n->text == '$');
+}
+
 /* Compose prints a build context as an absolute path; `docker stack config` keeps it as written. */
 static struct yaml_node *render_build_context(struct compose_loader *l, struct yaml_node *n)
 {
-	sw_autofree char *absolute_path =
-		l->uses_stack_deploy_rules ? NULL : loader_resolve_build_context(l, n);
+	sw_autofree char *absolute_path = l->uses_stack_deploy_rules || config_keeps_path(l, n)
+						  ? NULL
+						  : loader_resolve_build_context(l, n);
 
 	return absolute_path ? yaml_new_string(l->pool, absolute_path, n) : n;
 }
@@ -113,7 +116,7 @@ static struct yaml_node *render_path(struct compose_loader *l, const struct yaml
 {
 	sw_autofree char *absolute_path = scope_resolve_path(scope_of_yaml_node(l, n), n->text);
 
-	return yaml_new_string(l->pool, absolute_path, n);
+	return yaml_new_string(l->pool, config_keeps_path(l, n) ? n->text : absolute_path, n);
 }
 
 /* The schema does not describe x- keys, so YAML's rules decide the types of their values. */
@@ -146,13 +149,13 @@ static struct yaml_node *render_short_form(struct compose_loader *l,
 					   const struct schema_section *section,
 					   const struct yaml_node *map)
 {
-	const char *soft_limit = yaml_get_text(map, "soft");
-
+	if (map->kind == YAML_SCALAR) /* it has a variable, so it could not be taken apart */
+		return yaml_new_string(l->pool, map->text, map);
 	if (!map->from_short_form)
 		return NULL;
 	if (sw_streq(section->name, "ulimits.*"))
-		return unquoted_node(l, soft_limit, map);
-	if (sw_streq(section->name, "env_file[]"))
+		return yaml_get(map, "soft");
+	if (sw_streq(section->name, "env_file[]") && !l->options->style.is_project)
 		return yaml_get(map, "path");
 	if (sw_streq(section->name, "networks of a service") && map->n_children == 0) {
 		struct yaml_node *null_node = yaml_new_string(l->pool, "null", map);
@@ -175,7 +178,8 @@ static bool was_written_as_list(const struct yaml_node *depends_on)
 static struct yaml_node *render_named_objects(struct compose_loader *l, const struct schema_key *k,
 					      const struct yaml_node *map)
 {
-	bool as_list = sw_streq(k->name, "depends_on") && was_written_as_list(map);
+	bool as_list = sw_streq(k->name, "depends_on") && was_written_as_list(map) &&
+		       !l->options->style.is_model;
 	struct yaml_node *out = yaml_new(l->pool, as_list ? YAML_SEQ : YAML_MAP, map);
 
 	for (size_t i = 0; map->kind == YAML_MAP && i < map->n_children; i++) {
@@ -217,8 +221,20 @@ static struct yaml_node *render_list(struct compose_loader *l, const struct sche
 /* Whether the key can default to true, in which case an explicit false must be printed. */
 static bool may_default_to_true(const char *key)
 {
-	return sw_streq(key, "init") || sw_streq(key, "required") ||
+	return sw_streq(key, "init") || sw_streq(key, "attach") || sw_streq(key, "required") ||
 	       sw_streq(key, "create_host_path");
+}
+
+/*
+ * Whether a service's key is omitted because the loader has already applied it. Printing it would
+ * make the output depend on the current directory, or on the --profile options.
+ */
+static bool is_resolved(const struct compose_loader *l, const char *key)
+{
+	if (l->uses_stack_deploy_rules)
+		return false;
+	return (sw_streq(key, "env_file") && !l->options->skip_env_files) ||
+	       (sw_streq(key, "profiles") && !l->options->style.is_model);
 }
 
 /* Returns the node to print as a key's value, or NULL if the key is redundant. */
@@ -230,7 +246,7 @@ static struct yaml_node *render_value(struct compose_loader *l,
 	bool is_zero =
 		n->kind == YAML_SCALAR && (sw_streq(n->text, "0") || sw_streq(n->text, "0s"));
 
-	if (IS_LISTED(omitted_once_resolved, section->name, k->name) && !l->uses_stack_deploy_rules)
+	if (sw_streq(section->name, "services") && is_resolved(l, k->name))
 		return NULL;
 	if (k->type == TYPE_NAMED_OBJECTS)
 		return n->n_children == 0 ? NULL : render_named_objects(l, k, n);
@@ -243,9 +259,9 @@ static struct yaml_node *render_value(struct compose_loader *l,
 		return NULL;
 	if (is_zero && IS_LISTED(omitted_if_zero, section->name, k->name))
 		return NULL;
-	if (k->type == TYPE_DURATION)
+	if (k->type == TYPE_DURATION && !awaits_variable(l, n))
 		return render_duration(l, n);
-	if (k->type == TYPE_BYTES)
+	if (k->type == TYPE_BYTES && !awaits_variable(l, n))
 		return render_bytes(l, section->name, k->name, n);
 	if (sw_streq(section->name, "build") && sw_streq(k->name, "context"))
 		return render_build_context(l, n);
@@ -261,6 +277,7 @@ static struct yaml_node *render_mapping(struct compose_loader *l,
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
+	out->from_short_form = map->from_short_form;
 	for (size_t i = 0; i < map->n_children; i++) {
 		const struct yaml_pair *pair = &map->pairs[i];
 		const struct schema_key *k = schema_find(section, pair->key->text);
@@ -303,6 +320,7 @@ static struct yaml_node *escape_tree(struct compose_loader *l, struct yaml_node 
 	if (n->kind == YAML_SCALAR)
 		return escape_dollar_signs(l, n);
 	out = yaml_new(l->pool, n->kind, n);
+	out->keeps_order = n->keeps_order;
 	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n_children; i++)
 		yaml_append_item(l->pool, out, escape_tree(l, n->items[i]));
 	for (size_t i = 0; n->kind == YAML_MAP && i < n->n_children; i++)
@@ -337,6 +355,8 @@ struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml
 	}
 	if (yaml_get(out, "services") == NULL)
 		yaml_set(l->pool, out, "services", yaml_new(l->pool, YAML_MAP, root));
+	if (l->options->style.is_project)
+		apply_config_style(l, out);
 	return l->uses_stack_deploy_rules || l->options->no_interpolation ? out
 									  : escape_tree(l, out);
 }

@@ -13,8 +13,10 @@ struct converter {
 	const char *stack_name;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
+	/* The command is not about the current service, so what that one uses need not exist. */
+	bool is_unselected;
 	/* These maps are sets of names, as written in the stack file. The values are dummies. */
-	struct sw_strmap used_networks; /* the networks that some service uses */
+	struct sw_strmap used_networks; /* the networks that a selected service uses */
 	struct sw_strmap used_volumes, used_secrets, used_configs;
 	struct sw_strmap awaited_services; /* the services that must complete before others start */
 };

@@ -165,8 +165,9 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 						       kind, source, kind);
 			continue;
 		}
-		sw_strmap_set(used_names, source,
-			      (void *)c /* dummy value: the map is used as a set */);
+		if (!c->is_unselected)
+			sw_strmap_set(used_names, source,
+				      (void *)c /* dummy value: the map is used as a set */);
 		full_name = object_full_name(c, definition, source);
 		default_target = sw_asprintf("%s%s", target_prefix, source);
 		file = NEW_MESSAGE(Pb__FileRef, PB__FILE_REF__INIT);
@@ -260,8 +261,12 @@ void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct
 	int64_t oom_score_adj = convert_int(service, "oom_score_adj", 0);
 
 	copy_verbatim_values(out, service);
-	/* These flags distinguish an empty list from a missing key. */
-	out->command_set = command && command->kind == YAML_SEQ;
+	/*
+	 * Docker takes an empty command for an absent one. Beside an entrypoint the flag has no effect,
+	 * and stays set, because a change to it would replace the running tasks.
+	 */
+	out->command_set =
+		command && command->kind == YAML_SEQ && out->n_command + out->n_entrypoint > 0;
 	out->entrypoint_set = entrypoint && entrypoint->kind == YAML_SEQ;
 	convert_environment(out, service);
 	convert_key_values(service, "labels", &out->labels, &out->n_labels);
@@ -289,6 +294,7 @@ void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct
 	convert_file_refs(c, service, "configs", "/", &out->configs, &out->n_configs, path);
 	convert_ulimits(c, out, service, path);
 	convert_devices(c, out, service, path);
-	convert_options(c, out, service, path);
+	if (!c->is_unselected) /* this reads the file of a seccomp profile */
+		convert_options(c, out, service, path);
 	convert_pull_policy(c, out, service, path);
 }

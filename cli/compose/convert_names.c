@@ -28,6 +28,12 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 
 	if (owner == service)
 		return;
+	if (owner != NULL && sw_streq(yaml_get_text(owner->value, "container_name") ?: "", name)) {
+		converter_report_error(names->converter, origin, path, NULL,
+				       "container name \"%.60s\" is already in use by service %s",
+				       name, owner->key->text);
+		return;
+	}
 	if (owner != NULL) {
 		converter_report_error(names->converter, origin, path, NULL,
 				       "\"%.60s\" already refers to service %s on the same network",
@@ -54,7 +60,12 @@ static void add_container_name(struct name_table *names, size_t service_index,
 	const struct yaml_node *name = yaml_get(service->value, "container_name");
 	const Pb__ServiceSpec *s = names->converter->spec->services[service_index];
 	struct compose_path key_path = {path, "container_name", 0};
+	const struct compose_loader *l = names->converter->loader;
 
+	/* Two services may be alternatives with one name, as long as only one is started. */
+	if (!loader_selects_service(l, service->key->text) ||
+	    (l->options->starts_nothing && !l->options->check_as_deploy))
+		return;
 	for (size_t k = 0; name && *name->text && k < s->task->n_networks; k++)
 		claim_name(names, service, s->task->networks[k], name->text, name, &key_path);
 }

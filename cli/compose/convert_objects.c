@@ -1,11 +1,12 @@
 /* Converts the top-level networks, volumes, secrets and configs. */
-#include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+
+#include <unistd.h>
 
 /* Docker's size limits. The data must be strictly smaller than the limit. */
 enum {
@@ -217,30 +218,43 @@ static bool has_source(const struct converter *c, const struct yaml_node *object
 
 	if (variable)
 		return scope_get_var(scope_of_yaml_node(c->loader, variable), variable->text);
-	return path == NULL || sw_path_exists(path);
+	return path == NULL || access(path, R_OK) == 0;
+}
+
+static bool is_used_by_any(const struct yaml_node *services, const char *kind, const char *key)
+{
+	for (size_t i = 0; services && i < services->n_children; i++) {
+		const struct yaml_node *refs = yaml_get(services->pairs[i].value, kind);
+
+		for (size_t k = 0; refs && k < refs->n_children; k++)
+			if (sw_streq(yaml_get_text(refs->items[k], "source") ?: "", key))
+				return true;
+	}
+	return false;
 }
 
 /*
- * Compose ignores the secrets and configs that no container uses, such as a build's. A service of
- * an inactive profile may still be running, so it keeps those that can be read.
+ * Compose ignores the secrets and configs that no container uses, such as a build's. A service that
+ * is inactive or unselected may still be running, so it keeps those that can be read.
  */
 static bool is_needed(const struct converter *c, const char *kind, const struct yaml_pair *object)
 {
-	const struct yaml_node *inactive = c->loader->inactive_services;
+	const char *key = object->key->text;
 
+	if (c->loader->options->starts_nothing)
+		return false;
 	if (!c->loader->options->compose_rules ||
-	    sw_strmap_has(sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs,
-			  object->key->text))
+	    sw_strmap_has(sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs, key))
 		return true;
-	for (size_t i = 0; inactive && i < inactive->n_children; i++) {
-		const struct yaml_node *refs = yaml_get(inactive->pairs[i].value, kind);
+	return (is_used_by_any(c->loader->inactive_services, kind, key) ||
+		is_used_by_any(yaml_get(c->root, "services"), kind, key)) &&
+	       has_source(c, object->value);
+}
 
-		for (size_t k = 0; refs && k < refs->n_children; k++)
-			if (sw_streq(yaml_get_text(refs->items[k], "source") ?: "",
-				     object->key->text))
-				return has_source(c, object->value);
-	}
-	return false;
+static void add_all_keys(struct sw_strmap *set, const struct yaml_node *map)
+{
+	for (size_t i = 0; map && i < map->n_children; i++)
+		sw_strmap_set(set, map->pairs[i].key->text, set);
 }
 
 /* Converts every object of one kind, sorted by key. */
@@ -272,7 +286,11 @@ void convert_top_level_objects(struct converter *c)
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
 	struct compose_path networks_path = {NULL, "networks", 0};
 
-	/* Networks and volumes are created only if a service uses them. */
+	if (c->loader->options->all_resources) {
+		add_all_keys(&c->used_networks, networks);
+		add_all_keys(&c->used_volumes, volumes);
+	}
+	/* Otherwise, networks and volumes are created only if a service uses them. */
 	for (size_t i = 0; i < c->used_networks.n_entries; i++) {
 		const char *key = c->used_networks.entries[i].key;
 		struct compose_path key_path = {&networks_path, key, 0};

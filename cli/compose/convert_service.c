@@ -114,8 +114,9 @@ static void attach_network(struct converter *c, Pb__ServiceSpec *out, const char
 		msg_set_str(&out->task->network_mode, name);
 		return;
 	}
-	sw_strmap_set(&c->used_networks, network_key,
-		      (void *)c /* dummy value: the map is a set */);
+	if (!c->is_unselected)
+		sw_strmap_set(&c->used_networks, network_key,
+			      (void *)c /* dummy value: the map is a set */);
 	attachment = NEW_MESSAGE(Pb__NetworkAttachment, PB__NETWORK_ATTACHMENT__INIT);
 	msg_set_str(&attachment->name, name);
 	convert_strings(settings, "aliases", &attachment->aliases, &attachment->n_aliases);
@@ -319,6 +320,8 @@ static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
 
 	if (!sw_is_empty(name) && c->loader->options->compose_rules)
 		msg_kv_set(&out->labels, &out->n_labels, CONTAINER_NAME_LABEL, name);
+	if (c->loader->options->compatibility)
+		msg_kv_set(&out->labels, &out->n_labels, COMPATIBILITY_LABEL, "true");
 	for (size_t i = 0; expose != NULL && i < expose->n_children; i++) {
 		const char *item = expose->items[i]->text;
 		sw_autostrv char **ports = NULL;
@@ -354,6 +357,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	Pb__ServiceSpec *out = NEW_MESSAGE(Pb__ServiceSpec, PB__SERVICE_SPEC__INIT);
 	sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, service_key);
 
+	c->is_unselected = !loader_selects_service(c->loader, service_key);
 	out->task = NEW_MESSAGE(Pb__TaskSpec, PB__TASK_SPEC__INIT);
 	out->task->container = NEW_MESSAGE(Pb__ContainerSpec, PB__CONTAINER_SPEC__INIT);
 	msg_set_str(&out->name, name);
@@ -370,11 +374,13 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	sort_pairs_by_key(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);
 	convert_ports(c, out, service, &path);
-	convert_http(c, out, service, &path);
+	if (!c->is_unselected)
+		convert_http(c, out, service, &path);
 	convert_networks(c, out, service_key, service, &path);
 	convert_logging(out->task, service);
 	convert_platform(c, out->task, service, &path);
-	report_unsupported_service_settings(c, service, &path);
+	if (!c->is_unselected)
+		report_unsupported_service_settings(c, service, &path);
 	convert_depends_on(c, out, service_key, service, &path);
 	convert_hooks(c, out->task->container, service, &path);
 	if (c->loader->options->compose_rules)

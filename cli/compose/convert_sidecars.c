@@ -17,7 +17,9 @@ bool network_mode_is_shared(const char *mode)
 static bool has_container_name(const struct converter *c, const struct yaml_pair *service,
 			       const char *name)
 {
-	sw_autofree char *generated = sw_asprintf("%s-%s-1", c->stack_name, service->key->text);
+	const char *dash = c->loader->options->compatibility ? "_" : "-";
+	sw_autofree char *generated =
+		sw_asprintf("%s%s%s%s1", c->stack_name, dash, service->key->text, dash);
 
 	return sw_streq(yaml_get_text(service->value, "container_name") ?: generated, name);
 }

@@ -76,6 +76,9 @@ void resolve_all_service_environments(struct compose_loader *l, struct yaml_node
 	     i++) {
 		struct compose_path path = {&services_path, services->pairs[i].key->text, 0};
 
+		if (!loader_selects_service(l, path.key) ||
+		    (l->options->skip_env_files && l->options->no_interpolation))
+			continue;
 		resolve_service_environment(l, services->pairs[i].value, &path);
 		resolve_label_files(l, services->pairs[i].value, &path);
 	}
@@ -97,6 +100,9 @@ void document_normalize(struct compose_loader *l, struct yaml_node *root)
 					 .compose_rules = l->options->compose_rules,
 					 .uses_stack_deploy_rules = l->uses_stack_deploy_rules};
 
+	checker.keeps_variables = l->options->compose_rules && l->options->no_interpolation;
+	checker.keeps_command_lines = l->options->style.is_model;
+	checker.allows_refused_keys = l->options->compose_rules && l->options->skip_stack_spec;
 	check_file(&checker, root);
 	convert_external_names(l, root);
 	/*

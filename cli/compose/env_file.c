@@ -102,13 +102,16 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	size_t len = 0;
 	int rc;
 
-	if (file == NULL)
+	if (file == NULL || r->loader->options->skip_env_files)
 		return;
 	r->scope = scope_of_yaml_node(r->loader, item);
 	absolute_path = scope_resolve_path(r->scope, file);
 	rc = loader_read_text(r->loader, absolute_path, ENV_FILE_BYTES_MAX, &text, &len, &err);
 	if (rc == SW_ENOTFOUND && required_text && sw_streq(required_text, "false"))
 		return;
+	if (rc == SW_ENOTFOUND && r->loader->options->compose_rules)
+		sw_fail(&err, rc, "%s file %s not found", item->kind == YAML_MAP ? "env" : "label",
+			absolute_path);
 	if (rc == 0)
 		rc = r->is_raw || (format && sw_streq(format, "raw"))
 			     ? parse_raw(r, text, &error_pos, &err)
@@ -193,7 +196,7 @@ void resolve_label_files(struct compose_loader *l, struct yaml_node *service,
 	struct env_reader r = {.loader = l};
 	struct yaml_node *labels;
 
-	if (files == NULL || files->has_reset_tag)
+	if (files == NULL || files->has_reset_tag || l->options->skip_env_files)
 		return;
 	labels = yaml_new(l->pool, YAML_MAP, files);
 	for (size_t i = 0; i < files->n_children; i++)

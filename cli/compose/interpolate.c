@@ -55,6 +55,19 @@ static void record_unset(struct interpolation *state, const char *name, size_t n
 		*state->env->unset_names = sw_strv_add(*state->env->unset_names, name_copy);
 }
 
+/* The variable's name is followed by its operator and word, if any, which reach up to `end`. */
+static void report_use(const struct interpolate_env *env, const char *name, const char *end)
+{
+	if (env->on_variable == NULL)
+		return;
+	size_t name_len = name_length(name);
+	sw_autofree char *name_copy = sw_strndup(name, name_len);
+	sw_autofree char *rest = sw_strndup(name + name_len, (size_t)(end - name) - name_len);
+	const char *op = rest + (*rest == ':');
+
+	env->on_variable(env->arg, name_copy, *op, op + (*op != 0));
+}
+
 /*
  * Expands an expression such as ${NAME:-word}, with `*cursor` just past NAME. The operator
  * determines what is appended to `out`: the variable's value, the word, or nothing.
@@ -107,6 +120,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 		if (value == NULL && !state->in_unused_word)
 			record_unset(state, name, name_len);
 		sw_buf_add_str(out, value ? value : "");
+		report_use(state->env, name, *cursor);
 		*cursor += has_brace;
 		return 0;
 	}
@@ -116,9 +130,11 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	int rc = expand_operator(state, dollar_sign, cursor, name, name_len, out, err);
 
 	state->depth--;
-	if (rc == 0)
-		++*cursor;
-	return rc;
+	if (rc != 0)
+		return rc;
+	report_use(state->env, name, *cursor);
+	++*cursor;
+	return 0;
 }
 
 static bool is_plain_character(const struct interpolate_env *env, const char *p, bool inside_braces)

@@ -21,6 +21,8 @@ struct interpolate_env {
 	/* Inside ${…}, expand $NAME too, and let braces nest. Also selects dotenv_parse's dialect. */
 	bool compose_rules;
 	bool refuse_stray_dollars; /* fail if a $ starts no variable */
+	/* If set, this is told of each use. `op` is '-', '?', '+' or 0, and `word` is as written. */
+	void (*on_variable)(void *arg, const char *name, char op, const char *word);
 };
 
 /**

@@ -38,9 +38,12 @@ static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_e
 static int read_stream(struct compose_loader *l, const char *path, size_t max_bytes, char **ret,
 		       size_t *ret_len, struct sw_error *err)
 {
-	struct sw_buf *saved = sw_strmap_get(l->streams, path);
+	struct sw_buf *saved;
 	int rc;
 
+	if (l->streams == NULL)
+		return sw_fail(err, SW_EINVAL, "%s can be read only once", path);
+	saved = sw_strmap_get(l->streams, path);
 	if (saved != NULL) {
 		*ret = sw_memdup(sw_buf_str(saved), saved->len + 1);
 		*ret_len = saved->len;
@@ -196,14 +199,35 @@ static void warn_about_context_variable(struct compose_loader *l, const struct s
 		}
 }
 
+/* Returns whether any file is named to take the place of .env. */
+static bool read_named_env_files(struct scope *s)
+{
+	const struct compose_options *options = s->loader->options;
+	sw_autostrv char **paths = NULL;
+
+	for (size_t i = 0; i < options->n_env_files; i++)
+		paths = sw_strv_add(paths, options->env_files[i]);
+	if (paths == NULL && options->compose_rules) {
+		sw_autostrv char **listed =
+			sw_strv_split(scope_get_var(s, "COMPOSE_ENV_FILES") ?: "", ',');
+
+		for (char **path = listed; *path != NULL; path++)
+			if (**path != 0)
+				paths = sw_strv_add(paths, *path);
+	}
+	for (char **path = paths; path != NULL && *path != NULL; path++)
+		scope_read_env_file(s, *path, NULL, /* required */ true);
+	return paths != NULL;
+}
+
 /*
- * Finds, reads and merges the stack files. Also reads the project's .env file. If no stack file is
+ * Returns the stack files, or NULL. Reads the project's .env into l->project_scope. If no stack file is
  * specified, the .env of the current directory is read as well, because it may set COMPOSE_FILE.
  *
  * Reading .env is a deliberate difference from `docker stack deploy`, which ignores that file
  * (moby/moby#29133).
  */
-static struct yaml_node *load_project(struct compose_loader *l)
+static char **find_project(struct compose_loader *l)
 {
 	const struct compose_options *options = l->options;
 	sw_autofree char *cwd = getcwd(NULL, 0), *dir = NULL;
@@ -213,13 +237,12 @@ static struct yaml_node *load_project(struct compose_loader *l)
 								 : "/");
 	struct scope *project_scope;
 	char **paths = NULL;
-	struct yaml_node *root;
+	bool has_env_files = read_named_env_files(cwd_scope);
 
-	for (size_t i = 0; i < options->n_env_files; i++)
-		scope_read_env_file(cwd_scope, options->env_files[i], NULL, /* required */ true);
 	if (options->n_files == 0 && options->project_dir)
 		cwd_scope = scope_new(l, cwd_scope, options->project_dir);
-	if (options->n_files == 0 && options->n_env_files == 0)
+	l->project_scope = cwd_scope;
+	if (options->n_files == 0 && !has_env_files)
 		scope_read_default_env_file(cwd_scope, NULL);
 	for (size_t i = 0; i < options->n_files; i++)
 		paths = sw_strv_add(paths, options->files[i]);
@@ -238,11 +261,18 @@ static struct yaml_node *load_project(struct compose_loader *l)
 				     : project_dir(paths);
 	project_scope = scope_new(l, cwd_scope, dir);
 	l->project_dir = project_scope->dir;
-	if (options->n_env_files == 0 &&
-	    (options->n_files || !sw_streq(project_scope->dir, cwd_scope->dir)))
+	l->project_scope = project_scope;
+	if (!has_env_files && (options->n_files || !sw_streq(project_scope->dir, cwd_scope->dir)))
 		scope_read_default_env_file(project_scope, NULL);
-	root = load_files(l, project_scope, paths, NULL, NULL);
-	sw_strv_free(paths);
+	return paths;
+}
+
+static struct yaml_node *load_project(struct compose_loader *l)
+{
+	sw_autostrv char **paths = find_project(l);
+	const struct scope *project_scope = l->project_scope;
+	struct yaml_node *root = paths ? load_files(l, project_scope, paths, NULL, NULL) : NULL;
+
 	if (root == NULL)
 		return NULL;
 	warn_about_context_variable(l, project_scope, root);
@@ -257,6 +287,8 @@ static struct yaml_node *load_project(struct compose_loader *l)
 static void produce_result(struct compose_loader *l, const struct yaml_node *root,
 			   struct compose_result *ret)
 {
+	if (l->options->compose_rules)
+		loader_hash_services(l, root, ret);
 	if (!l->options->skip_stack_spec && l->stack_name) {
 		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
@@ -272,7 +304,8 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 		return;
 	loader_describe_project(l, root, ret);
 	if (l->options->config_format == COMPOSE_YAML)
-		ret->config = format_as_yaml(render_config_tree(l, root));
+		ret->config =
+			format_as_yaml(render_config_tree(l, root), l->options->style.is_model);
 	else if (l->options->config_format == COMPOSE_JSON)
 		ret->config = format_as_json(render_config_tree(l, root));
 }
@@ -324,6 +357,8 @@ static int load_once(const struct compose_options *options, struct sw_strmap *st
 		compare_with_compose(&l, root);
 	if (root)
 		produce_result(&l, root, ret);
+	ret->variables = scope_list_variables(l.project_scope);
+	ret->has_no_files = l.project_dir == NULL;
 	ret->n_errors = diag_error_count(l.diag);
 	ret->n_warnings = diag_warning_count(l.diag);
 	ret->diagnostics = diag_render(l.diag);
@@ -370,6 +405,17 @@ int compose_load(const struct compose_options *options, struct compose_result *r
 	return rc;
 }
 
+char **compose_peek_variables(const struct compose_options *options)
+{
+	struct compose_loader l = loader_new(options, NULL);
+	char **variables;
+
+	sw_strv_free(find_project(&l));
+	variables = scope_list_variables(l.project_scope);
+	loader_fini(&l);
+	return variables;
+}
+
 void compose_result_fini(struct compose_result *r)
 {
 	for (size_t i = 0; i < r->n_builds; i++)
@@ -392,6 +438,9 @@ void compose_result_fini(struct compose_result *r)
 	sw_strv_free(r->active_volumes);
 	sw_strv_free(r->inactive_volumes);
 	sw_strv_free(r->profiles);
+	sw_strv_free(r->variables);
+	sw_strv_free(r->refreshed_services);
+	sw_strv_free(r->hashes);
 	free(r->config);
 	free(r->diagnostics);
 	*r = (struct compose_result){0};

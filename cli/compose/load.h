@@ -35,7 +35,7 @@ struct compose_loader {
 	const char *stack_name; /* name of the stack; NULL while it is not known */
 	bool is_named_after_directory;
 	bool has_active_profile;
-	struct sw_strmap *streams;           /* what was read from pipes, by path: struct sw_buf */
+	struct sw_strmap *streams; /* from pipes, by path: struct sw_buf; NULL = read none */
 	struct yaml_node *inactive_services; /* those that apply_profiles removed */
 	char **selected_services;            /* the keys that options->services leads to */
 	char **unset_variables;              /* variables that we have already reported as unset */
@@ -48,6 +48,7 @@ struct compose_loader {
 	size_t n_values;              /* number of YAML values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
+	const struct scope *project_scope;
 	const char *project_dir;
 	char **project_paths; /* for compose_result */
 	/*
@@ -136,6 +137,9 @@ void loader_choose_stack_name(struct compose_loader *l, const struct scope *scop
 /** Sets l->selected_services. Call it after apply_profiles. */
 void loader_select_services(struct compose_loader *l, const struct yaml_node *root);
 bool loader_selects_service(const struct compose_loader *l, const char *key);
+/** Sets ret->hashes. Call it before loader_collect_builds, which changes the tree. */
+void loader_hash_services(struct compose_loader *l, const struct yaml_node *root,
+			  struct compose_result *ret);
 /** Fills in the lists of names in `ret`, and drops the unselected services from its spec. */
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret);
@@ -184,6 +188,13 @@ Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
  * forms are restored. Returns a new tree; `root` does not change.
  */
 struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml_node *root);
-/** These functions format a tree as text, which the caller frees. */
-char *format_as_yaml(const struct yaml_node *root);
+/** Whether `config` prints this path as it is written. */
+bool config_keeps_path(const struct compose_loader *l, const struct yaml_node *n);
+/** Applies l->options->style to a tree that render_config_tree is about to return. */
+void apply_config_style(struct compose_loader *l, struct yaml_node *root);
+/**
+ * These functions format a tree as text, which the caller frees. With `has_few_quotes`, texts are
+ * quoted only where YAML needs that.
+ */
+char *format_as_yaml(const struct yaml_node *root, bool has_few_quotes);
 char *format_as_json(const struct yaml_node *root);

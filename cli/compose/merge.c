@@ -425,7 +425,10 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 
 	for (size_t i = 0; i < list->n_children; i++) {
 		struct yaml_node *item = list->items[i], **slot;
-		sw_autofree char *identity = policy->identity(item);
+		bool is_unexpanded =
+			l->options->no_interpolation && strchr(item->text, '$') != NULL;
+		sw_autofree char *identity =
+			is_unexpanded ? sw_strdup(item->text) : policy->identity(item);
 
 		slot = sw_strmap_get(&slot_by_identity, identity);
 		if (slot == NULL) {

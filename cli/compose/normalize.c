@@ -142,9 +142,11 @@ struct yaml_node *normalize_ports(struct schema_checker *c, struct yaml_node *n,
 		struct yaml_node *item = n->items[i];
 		sw_autofree char *range = NULL;
 
-		if (is_non_null_scalar(item)) {
+		if (is_non_null_scalar(item) && !check_awaits_variable(c, item)) {
 			append_ports(c, list, item->text, item, &item_path);
-		} else if (is_range(item, "published")) {
+		} else if (is_range(item, "published") &&
+			   !check_awaits_variable(c, yaml_get(item, "published")) &&
+			   !check_awaits_variable(c, yaml_get(item, "target"))) {
 			const char *target = yaml_get_text(item, "target");
 
 			if (target == NULL) {
@@ -210,7 +212,7 @@ struct yaml_node *normalize_volumes(struct schema_checker *c, struct yaml_node *
 		struct sw_error err = {0};
 		Pb__Mount *m = NULL;
 
-		if (!is_non_null_scalar(n->items[i])) {
+		if (!is_non_null_scalar(n->items[i]) || check_awaits_variable(c, n->items[i])) {
 			check_bind_source(c, n->items[i], &item_path);
 			yaml_append_item(c->pool, list, n->items[i]);
 		} else if (spec_parse_short_mount(n->items[i]->text, &m, &err)) {

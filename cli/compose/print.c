@@ -2,6 +2,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/units.h"
 #include "cli/compose/load.h"
 
 #include <ctype.h>
@@ -45,17 +46,51 @@ char *format_as_json(const struct yaml_node *root)
 	return with_newline;
 }
 
-/* Whether every YAML parser would read the text as a string even without quotes. */
-static bool is_safe_unquoted(const char *s)
-{
-	static const char *const keywords[] = {"true", "false", "null", "yes", "no",
-					       "on",   "off",   "y",    "n",   "~"};
+struct printer {
+	struct sw_buf out;
+	bool has_few_quotes;
+};
 
+/* Whether some YAML parser would read the text as a boolean, a null, a number, a time or a date. */
+static bool may_have_type(const char *s)
+{
+	static const char *const keywords[] = {"true", "false", "null", "yes",  "no",   "on", "off",
+					       "y",    "n",     "~",    ".inf", ".nan", "<<", "="};
+	const char *unsigned_text = s + (*s == '-' || *s == '+');
+	size_t n_digits = strspn(unsigned_text, "0123456789");
+	double number;
+
+	for (size_t i = 0; i < SW_COUNT(keywords); i++)
+		if (strcasecmp(*unsigned_text == '.' ? unsigned_text : s, keywords[i]) == 0)
+			return true;
+	if (isalpha((unsigned char)*s) || sw_streq(s, "."))
+		return false;
+	if (unit_parse_float(s, &number) || (n_digits == 4 && unsigned_text[n_digits] == '-'))
+		return true;
+	return unsigned_text[strspn(unsigned_text, "0123456789_:.")] == 0 &&
+	       strchr(s, '.') == strrchr(s, '.');
+}
+
+/* Whether the text has nothing that YAML's syntax would take for its own, outside of [] and {}. */
+static bool is_plain(const char *s)
+{
+	for (const char *c = s; *c != 0; c++)
+		if (*c < ' ' || *c > '~')
+			return false;
+	return strchr(" ?:,[]{}#&*!|>'\"%@`", *s) == NULL && sw_skip_prefix(s, "- ") == NULL &&
+	       strstr(s, ": ") == NULL && strstr(s, " #") == NULL && !sw_ends_with(s, ":") &&
+	       !sw_ends_with(s, " ");
+}
+
+/* Whether every YAML parser would read the text as a string even without quotes. */
+static bool is_safe_unquoted(const struct printer *p, const char *s)
+{
+	if (may_have_type(s))
+		return false;
+	if (p->has_few_quotes)
+		return is_plain(s);
 	if (!isalpha((unsigned char)*s) && *s != '/')
 		return false;
-	for (size_t i = 0; i < SW_COUNT(keywords); i++)
-		if (strcasecmp(s, keywords[i]) == 0)
-			return false;
 	return s[strspn(s,
 			"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./@")] ==
 	       0;
@@ -65,23 +100,23 @@ static bool is_safe_unquoted(const char *s)
  * Appends a scalar, in quotes if necessary. `n` is the node that holds `text`, or NULL if `text` is
  * a key.
  */
-static void append_scalar(struct sw_buf *b, const struct yaml_node *n, const char *text)
+static void append_scalar(struct printer *p, const struct yaml_node *n, const char *text)
 {
 	json_t *json;
 	char *quoted;
 
 	if (n && yaml_is_null(n)) {
-		sw_buf_add_str(b, "null");
+		sw_buf_add_str(&p->out, "null");
 		return;
 	}
-	if ((n && n->print_unquoted) || is_safe_unquoted(text)) {
-		sw_buf_add_str(b, text);
+	if ((n && n->print_unquoted) || is_safe_unquoted(p, text)) {
+		sw_buf_add_str(&p->out, text);
 		return;
 	}
 	/* A JSON string is also a valid double-quoted YAML string. */
 	json = json_string(text);
 	quoted = json ? json_dumps(json, JSON_ENCODE_ANY) : NULL;
-	sw_buf_add_str(b, quoted ? quoted : "\"\"");
+	sw_buf_add_str(&p->out, quoted ? quoted : "\"\"");
 	free(quoted);
 	json_decref(json);
 }
@@ -93,20 +128,21 @@ static int compare_pair_keys(const void *pa, const void *pb)
 	return strcmp(a->key->text, b->key->text);
 }
 
-static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash);
+static void append_node(struct printer *p, const struct yaml_node *n, int indent, bool after_dash);
 
-static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
+static void append_pairs(struct printer *p, const struct yaml_node *n, int indent, bool after_dash)
 {
 	sw_autofree struct yaml_pair *sorted =
 		sw_memdup(n->pairs, n->n_children * sizeof *n->pairs);
 
-	qsort(sorted, n->n_children, sizeof *sorted, compare_pair_keys);
+	if (!n->keeps_order)
+		qsort(sorted, n->n_children, sizeof *sorted, compare_pair_keys);
 	for (size_t i = 0; i < n->n_children; i++) {
 		if (i > 0 || !after_dash)
-			sw_buf_addf(b, "%*s", indent, "");
-		append_scalar(b, NULL, sorted[i].key->text);
-		sw_buf_add_char(b, ':');
-		append_node(b, sorted[i].value, indent + 2, false);
+			sw_buf_addf(&p->out, "%*s", indent, "");
+		append_scalar(p, NULL, sorted[i].key->text);
+		sw_buf_add_char(&p->out, ':');
+		append_node(p, sorted[i].value, indent + 2, false);
 	}
 }
 
@@ -114,31 +150,31 @@ static void append_pairs(struct sw_buf *b, const struct yaml_node *n, int indent
  * Appends a value and a newline. The caller has already begun the line: with "-" if `after_dash` is
  * true, and with "key:" otherwise.
  */
-static void append_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
+static void append_node(struct printer *p, const struct yaml_node *n, int indent, bool after_dash)
 {
 	if (n->kind == YAML_SCALAR) {
-		sw_buf_add_char(b, ' ');
-		append_scalar(b, n, n->text);
-		sw_buf_add_char(b, '\n');
+		sw_buf_add_char(&p->out, ' ');
+		append_scalar(p, n, n->text);
+		sw_buf_add_char(&p->out, '\n');
 	} else if (n->n_children == 0) {
-		sw_buf_add_str(b, n->kind == YAML_SEQ ? " []\n" : " {}\n");
+		sw_buf_add_str(&p->out, n->kind == YAML_SEQ ? " []\n" : " {}\n");
 	} else if (n->kind == YAML_MAP) {
-		sw_buf_add_char(b, after_dash ? ' ' : '\n');
-		append_pairs(b, n, indent, after_dash);
+		sw_buf_add_char(&p->out, after_dash ? ' ' : '\n');
+		append_pairs(p, n, indent, after_dash);
 	} else {
-		sw_buf_add_char(b, '\n');
+		sw_buf_add_char(&p->out, '\n');
 		for (size_t i = 0; i < n->n_children; i++) {
-			sw_buf_addf(b, "%*s-", indent, "");
-			append_node(b, n->items[i], indent + 2, true);
+			sw_buf_addf(&p->out, "%*s-", indent, "");
+			append_node(p, n->items[i], indent + 2, true);
 		}
 	}
 }
 
-char *format_as_yaml(const struct yaml_node *root)
+char *format_as_yaml(const struct yaml_node *root, bool has_few_quotes)
 {
-	struct sw_buf b = SW_BUF_INIT(OUTPUT_BYTES_MAX);
+	struct printer p = {SW_BUF_INIT(OUTPUT_BYTES_MAX), has_few_quotes};
 
 	if (root->n_children > 0)
-		append_pairs(&b, root, 0, false);
-	return b.len ? sw_buf_take(&b) : sw_strdup("{}\n");
+		append_pairs(&p, root, 0, false);
+	return p.out.len ? sw_buf_take(&p.out) : sw_strdup("{}\n");
 }

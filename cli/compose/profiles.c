@@ -87,6 +87,8 @@ void apply_profiles(struct compose_loader *l, struct yaml_node *root,
 		active_profiles = split_profiles(scope_get_var(project_scope, "COMPOSE_PROFILES"));
 	for (char **name = active_profiles; *name != NULL; name++)
 		l->has_active_profile |= **name != 0;
+	if (l->options->all_profiles)
+		active_profiles = sw_strv_add(active_profiles, "*");
 	/* Naming a service activates its profiles. */
 	for (char *const *key = l->options->services; key && *key; key++) {
 		const struct yaml_node *own = yaml_get(yaml_get(services, *key), "profiles");

@@ -4,6 +4,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
+#include "cli/compose/port_ranges.h"
 #include "proto/msg.h"
 
 #include <ctype.h>
@@ -244,6 +245,62 @@ static char **list_mounted_volumes(struct converter *c, const struct yaml_node *
 	return names;
 }
 
+static char **list_refreshed_services(struct converter *c, const struct yaml_node *services)
+{
+	static const char *const policies[] = {"always", "daily", "refresh", "weekly", NULL};
+	char **names = NULL;
+
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
+		const char *policy = yaml_get_text(services->pairs[i].value, "pull_policy") ?: "";
+		sw_autofree char *name = object_full_name(c, NULL, services->pairs[i].key->text);
+
+		if (sw_strv_has((char *const *)policies, policy) ||
+		    sw_skip_prefix(policy, "every_") != NULL)
+			names = sw_strv_add(names, name);
+	}
+	return names;
+}
+
+/* Copies a service, or its `deploy`, without the keys whose change leaves a container as it is. */
+static struct yaml_node *copy_hashed_settings(struct yaml_pool *pool, const struct yaml_node *map)
+{
+	static const char *const ignored[] = {"build",       "depends_on", "env_file", "profiles",
+					      "pull_policy", "replicas",   "scale",    NULL};
+	struct yaml_node *copy = yaml_new(pool, YAML_MAP, map);
+
+	for (size_t i = 0; map->kind == YAML_MAP && i < map->n_children; i++) {
+		struct yaml_pair pair = map->pairs[i];
+
+		if (sw_streq(pair.key->text, "deploy"))
+			pair.value = copy_hashed_settings(pool, pair.value);
+		if (sw_streq(pair.key->text, "ports"))
+			pair.value = port_ranges_spell_out(pool, pair.value);
+		if (!sw_strv_has((char *const *)ignored, pair.key->text))
+			yaml_append_pair(pool, copy, pair.key, pair.value);
+	}
+	return copy;
+}
+
+void loader_hash_services(struct compose_loader *l, const struct yaml_node *root,
+			  struct compose_result *ret)
+{
+	const struct yaml_node *services = yaml_get(root, "services");
+
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
+		const struct yaml_pair *p = &services->pairs[i];
+
+		if (!loader_selects_service(l, p->key->text))
+			continue;
+		struct yaml_pool *pool = yaml_pool_new();
+		sw_autofree char *text = format_as_json(copy_hashed_settings(pool, p->value));
+		sw_autofree char *pair = sw_asprintf("%s=%016llx", p->key->text,
+						     (unsigned long long)sw_hash_str(text));
+
+		ret->hashes = sw_strv_add(ret->hashes, pair);
+		yaml_pool_free(pool);
+	}
+}
+
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret)
 {
@@ -261,6 +318,7 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 		outline_services(l, l->inactive_services, ret->outline);
 		collect_profiles(yaml_get(root, "services"), &ret->profiles);
 		collect_profiles(l->inactive_services, &ret->profiles);
+		ret->refreshed_services = list_refreshed_services(&c, yaml_get(root, "services"));
 		ret->has_active_profile = l->has_active_profile;
 		ret->active_volumes = list_mounted_volumes(&c, yaml_get(root, "services"), volumes);
 		ret->inactive_volumes = list_mounted_volumes(&c, l->inactive_services, volumes);

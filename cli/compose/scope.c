@@ -7,6 +7,7 @@
 #include "cli/compose/load.h"
 
 #include <ctype.h>
+#include <strings.h>
 #include <sys/stat.h>
 
 enum { DOTENV_BYTES_MAX = 1 << 20 };
@@ -24,6 +25,50 @@ const char *scope_get_var(const struct scope *s, const char *name)
 		value = l->options->getenv ? l->options->getenv(l->options->arg, name)
 					   : getenv(name);
 	return value ? value : sw_strmap_get(&s->vars, name);
+}
+
+char **scope_list_variables(const struct scope *s)
+{
+	struct sw_strmap names = {0};
+	char **pairs;
+
+	if (s->loader->stack_name != NULL)
+		sw_strmap_set(&names, "COMPOSE_PROJECT_NAME", NULL);
+	for (const struct scope *level = s; level != NULL; level = level->outer)
+		for (size_t i = 0; i < level->vars.n_entries; i++)
+			sw_strmap_set(&names, level->vars.entries[i].key, NULL);
+	pairs = sw_new_n(char *, names.n_entries + 1);
+	for (size_t i = 0; i < names.n_entries; i++)
+		pairs[i] = sw_asprintf("%s=%s", names.entries[i].key,
+				       scope_get_var(s, names.entries[i].key));
+	sw_strmap_fini(&names, NULL);
+	return pairs;
+}
+
+const char *compose_find_value(char *const *pairs, const char *name)
+{
+	for (; pairs != NULL && *pairs != NULL; pairs++) {
+		const char *rest = sw_skip_prefix(*pairs, name);
+
+		if (rest != NULL && *rest == '=')
+			return rest + 1;
+	}
+	return NULL;
+}
+
+const char *compose_get_variable(char *const *variables, const char *name)
+{
+	return compose_find_value(variables, name) ?: getenv(name);
+}
+
+bool compose_value_is_on(const char *value)
+{
+	static const char *const words[] = {"1", "t", "true", "y"};
+
+	for (size_t i = 0; value != NULL && i < SW_COUNT(words); i++)
+		if (strcasecmp(value, words[i]) == 0)
+			return true;
+	return false;
 }
 
 static const char *getenv_from_scope(void *arg, const char *name)
@@ -134,9 +179,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 
 void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer)
 {
-	const char *disabled = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
-
-	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
+	if (!compose_value_is_on(scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE")))
 		scope_read_env_file(s, ".env", referrer, /* required */ false);
 }
 

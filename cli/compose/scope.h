@@ -37,8 +37,7 @@ void scope_free_all(struct compose_loader *l);
 void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *referrer,
 			 bool required);
 /**
- * Calls scope_read_env_file for the optional file `.env`, unless COMPOSE_DISABLE_ENV_FILE is "1" or
- * "true".
+ * Calls scope_read_env_file for the optional file `.env`, unless COMPOSE_DISABLE_ENV_FILE is on.
  */
 void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer);
 
@@ -46,6 +45,8 @@ void scope_read_default_env_file(struct scope *s, const struct yaml_node *referr
 const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n);
 /** Returns the value of a variable, or NULL if it is not set. */
 const char *scope_get_var(const struct scope *s, const char *name);
+/** Returns what compose_result.variables holds. The caller frees it. */
+char **scope_list_variables(const struct scope *s);
 /** Resolves a path against the scope's directory, and expands "~". The caller frees the result. */
 char *scope_resolve_path(const struct scope *s, const char *path);
 /** Returns the directory part of an absolute path. The caller frees the result. */

@@ -291,6 +291,10 @@ int spec_normalize_image(const char *s, char **ret, struct sw_error *err)
 		   *tag_colon = NULL;
 	size_t host_len, name_len;
 
+	if (strlen(s) == 64 && strspn(s, "0123456789abcdef") == 64) { /* an ID, and never a name */
+		*ret = sw_asprintf("sha256:%s", s);
+		return 0;
+	}
 	for (const char *p = s; p < end; p++)
 		if (*p == '/')
 			tag_colon = NULL;

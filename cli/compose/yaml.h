@@ -44,6 +44,7 @@ struct yaml_node {
 	bool had_errors;            /* an invalid child was removed, so don't report missing keys */
 	bool print_unquoted;        /* scalar: a number or boolean, printed without quotes */
 	bool from_short_form;       /* mapping: generated from a short form, such as "80:80" */
+	bool keeps_order;           /* mapping: printed as YAML without sorting its keys */
 	bool has_reset_tag;         /* !reset: removes the value set by earlier files */
 	bool has_override_tag;      /* !override: replaces the value instead of merging */
 	bool single_target;         /* item of `ports`: as in PortConfig */

@@ -2,6 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
+#include "proto/compose_container.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -126,12 +128,75 @@ static void keep_deployed_spec(Pb__ServiceSpec *s, const Pb__ServiceSpec *deploy
 		s->replicas = from_files.replicas;
 }
 
+static const char *label_of(const Pb__ServiceSpec *s, const char *key)
+{
+	return msg_kv_get(s->labels, s->n_labels, key) ?: "";
+}
+
+static const Pb__ServiceSpec *find_deployed(const struct deployed *deployed, const char *name)
+{
+	for (size_t i = 0; i < deployed->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)deployed->services.items[i];
+
+		if (!s->removing && sw_streq(s->spec->name, name))
+			return s->spec;
+	}
+	return NULL;
+}
+
+/* Only docker-compose adds this label, since it shows in every plan. Any deploy keeps it true. */
+static void set_config_hash(const struct compose_result *project, const struct deployed *deployed,
+			    Pb__ServiceSpec *s)
+{
+	const char *hash =
+		compose_find_value(project->hashes, s->name + strlen(project->spec->name) + 1);
+	const Pb__ServiceSpec *old = find_deployed(deployed, s->name);
+
+	if (hash != NULL && (dialect()->prints_compose_model ||
+			     (old != NULL && *label_of(old, CONFIG_HASH_LABEL) != 0)))
+		msg_kv_set(&s->labels, &s->n_labels, CONFIG_HASH_LABEL, hash);
+}
+
+/* The loader has checked `s` only against the selected services. This adds the others. */
+static int check_against_omitted(const struct compose_result *project,
+				 const struct deployed *deployed, const Pb__ServiceSpec *s,
+				 struct sw_error *err)
+{
+	const char *name = label_of(s, CONTAINER_NAME_LABEL);
+	bool claims_name = *name != 0 && find_deployed(deployed, s->name) == NULL;
+
+	for (char **other = project->omitted_services; other != NULL && *other != NULL; other++) {
+		const Pb__ServiceSpec *old = find_deployed(deployed, *other);
+		const char *key = *other + strlen(project->spec->name) + 1;
+
+		if (claims_name && old != NULL &&
+		    sw_streq(label_of(old, CONTAINER_NAME_LABEL), name))
+			return sw_fail(err, SW_EEXIST,
+				       "container name \"%s\" is already in use by service %s: run "
+				       "\"swarmctl down %s\" first",
+				       name, key, key);
+		for (size_t i = 0; old == NULL && i < s->task->n_anchors; i++)
+			if (sw_streq(s->task->anchors[i]->service, *other))
+				return sw_fail(err, SW_EPRECOND,
+					       "cannot share %s with service %s: container missing",
+					       s->task->anchors[i]->network ? "network namespace"
+									    : "volume",
+					       key);
+	}
+	return 0;
+}
+
 static int merge_services(struct cli *cli, const struct compose_result *project,
 			  const struct deployed *deployed, bool prune, struct sw_error *err)
 {
 	Pb__StackSpec *spec = project->spec;
 	size_t n_selected = spec->n_services;
 
+	for (size_t i = 0; i < n_selected; i++) {
+		if (check_against_omitted(project, deployed, spec->services[i], err) != 0)
+			return err->code;
+		set_config_hash(project, deployed, spec->services[i]);
+	}
 	for (size_t i = 0; i < deployed->services.n_items; i++) {
 		const Pb__Service *old = (const Pb__Service *)deployed->services.items[i];
 		Pb__ServiceSpec *s = stack_spec_find_service(spec, old->spec->name);
@@ -149,7 +214,7 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 				old->spec->task->force_update + must_recreate(cli, spec, s);
 		else if (sw_strv_has(project->omitted_services, old->spec->name))
 			msg_add(&spec->services, &spec->n_services, msg_clone(&old->spec->base));
-		else if (!prune)
+		else if (!prune && !cli_flag_is_on(cli, "ignore-orphans"))
 			cli_warn("service %s is no longer in the project; to remove it, use "
 				 "\"swarmctl up --remove-orphans\"",
 				 old->spec->name);

@@ -11,6 +11,7 @@
 #include "cli/deploy/optional_settings.h"
 #include "cli/deploy/port_scope.h"
 #include "cli/image/build_stack.h"
+#include "cli/image/pull_policy.h"
 #include "cli/image/route_ports.h"
 #include "cli/output/output.h"
 #include "proto/msg.h"
@@ -48,8 +49,7 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
 	if (rc == 0)
 		rc = port_scope_enforce(cli, spec, deployed_services, err);
 	if (rc == 0)
-		rc = resolve_remaining_images(cli, spec->services, spec->n_services,
-					      deployed_services, policy, early, err);
+		rc = pull_policy_resolve(cli, loaded_stack, deployed_services, policy, early, err);
 	if (rc == 0)
 		build_stack_warn_about_unbuilt_images(loaded_stack);
 	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)

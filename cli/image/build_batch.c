@@ -151,7 +151,7 @@ static int read_limit(const struct cli *cli, size_t *ret, struct sw_error *err)
 
 	/* `compose build` has a flag of that name, which takes no number. */
 	if (sw_is_empty(text) || sw_streq(text, "true") || sw_streq(text, "false"))
-		text = getenv("COMPOSE_PARALLEL_LIMIT");
+		text = cli_option_value(cli, "parallel-limit") ?: getenv("COMPOSE_PARALLEL_LIMIT");
 	if (!sw_is_empty(text) && !sw_parse_i64(text, -1, INT64_MAX, &limit))
 		return sw_fail(
 			err, SW_EINVAL,

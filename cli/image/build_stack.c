@@ -6,7 +6,7 @@
 #include "cli/image/build.h"
 #include "cli/image/build_batch.h"
 #include "cli/image/build_order.h"
-#include "cli/image/resolve.h"
+#include "cli/image/pull_policy.h"
 #include "proto/format_version.h"
 #include "proto/image_name.h"
 #include "proto/image_owner.h"
@@ -82,6 +82,7 @@ static void fill_request(struct build_request *request, const struct compose_bui
 	msg_set_str(&s->platform, section->platform);
 	s->no_cache = section->no_cache;
 	s->pull = section->pull;
+	s->memory = section->memory;
 }
 
 static int add_secrets_and_contexts(struct build_request *request,
@@ -292,7 +293,7 @@ static int decide(const struct project *p, struct service_image *image, struct s
 	if (p->policy == BUILD_MISSING && !section->always) {
 		will_do = found != NULL && inventory_find_holder(&p->inventory, found) != NULL &&
 			  (!found->local || section->no_cache || has_extra_args);
-		if (!will_do && section->may_pull && owner == NULL &&
+		if (!will_do && section->may_pull && !pull_is_forbidden(p->cli) && owner == NULL &&
 		    (tagged == NULL || !tagged->local) &&
 		    resolve_ask_registry(p->cli, section->image, &will_do, err) != 0)
 			return err->code;

@@ -12,10 +12,11 @@
 
 int resolve_policy_from_pull(const char *text, enum resolve_policy *ret, struct sw_error *err)
 {
-	if (!sw_streq(text, "always") && !sw_streq(text, "missing") && !sw_streq(text, "policy"))
-		return sw_fail(err, SW_EINVAL,
-			       "--pull %s: expected always or missing; to forbid pulling, set "
-			       "\"pull_policy: never\"",
+	static const char *const values[] = {"always",         "missing", "never",
+					     "if_not_present", "policy",  NULL};
+
+	if (!sw_strv_has((char *const *)values, text))
+		return sw_fail(err, SW_EINVAL, "--pull %s: expected always, missing or never",
 			       text);
 	*ret = sw_streq(text, "always") ? RESOLVE_ALWAYS : RESOLVE_IF_CHANGED;
 	return 0;
@@ -138,6 +139,21 @@ static Pb__ImageResolveRequest *make_request(const struct sw_strmap *image_names
 	return req;
 }
 
+/*
+ * Whether the image must be looked up. An image may already be pinned, for example because it was
+ * just built. If its digest differs from that of `deployed_image`, a lookup shows whether the two
+ * digests refer to the same image. For a new image, the lookup finds its platforms.
+ */
+static bool needs_lookup(const char *image, const char *deployed_image, enum resolve_policy policy)
+{
+	if (sw_skip_prefix(image, "sha256:") != NULL) /* no registry knows an image by its ID */
+		return false;
+	if (image_is_pinned(image))
+		return deployed_image != NULL ? !sw_streq(deployed_image, image)
+					      : policy != RESOLVE_NEVER;
+	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_IF_CHANGED && deployed_image == NULL);
+}
+
 /* A service may run the image that another one builds. */
 static bool may_be_built(const struct compose_result *stack, const char *image)
 {
@@ -161,7 +177,9 @@ Pb__ImageResolveRequest *resolve_make_early_request(const struct compose_result 
 	for (size_t i = 0; i < stack->spec->n_services; i++) {
 		const char *image = stack->spec->services[i]->task->container->image;
 
-		if (!image_is_pinned(image) && !may_be_built(stack, image))
+		if (!image_is_pinned(image) && !may_be_built(stack, image) &&
+		    needs_lookup(image, NULL, RESOLVE_ALWAYS) &&
+		    !sw_streq(stack->spec->services[i]->task->container->pull_policy, "never"))
 			sw_strmap_set(&names, image, NULL);
 	}
 	request = names.n_entries > 0 ? make_request(&names) : NULL;
@@ -193,15 +211,37 @@ static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
 	return send_request(cli, req, ret, err);
 }
 
-int resolve_ask_registry(struct cli *cli, const char *image, bool *ret_exists, struct sw_error *err)
+static int request_digest(struct cli *cli, const char *image, Pb__ImageResolveReply **ret,
+			  struct sw_error *err)
 {
-	sw_automsg Pb__ImageResolveReply *reply = NULL;
 	struct sw_strmap names = {0};
 	int rc;
 
 	sw_strmap_set(&names, image, cli);
-	rc = request_digests(cli, &names, &reply, err);
+	rc = request_digests(cli, &names, ret, err);
 	sw_strmap_fini(&names, NULL);
+	return rc;
+}
+
+int resolve_one_image(struct cli *cli, const char *image, char **ret, struct sw_error *err)
+{
+	sw_automsg Pb__ImageResolveReply *reply = NULL;
+	int rc = request_digest(cli, image, &reply, err);
+
+	if (rc != 0)
+		return rc;
+	if (*reply->images[0]->pinned_name == 0 || reply->images[0]->unverified)
+		return sw_fail(err, SW_ENOTFOUND, "failed to resolve digest for %s: %s", image,
+			       reply->images[0]->error);
+	*ret = sw_strdup(reply->images[0]->pinned_name);
+	return 0;
+}
+
+int resolve_ask_registry(struct cli *cli, const char *image, bool *ret_exists, struct sw_error *err)
+{
+	sw_automsg Pb__ImageResolveReply *reply = NULL;
+	int rc = request_digest(cli, image, &reply, err);
+
 	*ret_exists =
 		rc == 0 && *reply->images[0]->pinned_name != 0 && !reply->images[0]->unverified;
 	return rc;
@@ -231,19 +271,6 @@ static void pin_image(char **image, const Pb__ResolvedImage *resolved, const cha
 		msg_set_str(image, resolved->pinned_name);
 }
 
-/*
- * Whether the image must be looked up. An image may already be pinned, for example because it was
- * just built. If its digest differs from that of `deployed_image`, a lookup shows whether the two
- * digests refer to the same image. For a new image, the lookup finds its platforms.
- */
-static bool needs_lookup(const char *image, const char *deployed_image, enum resolve_policy policy)
-{
-	if (image_is_pinned(image))
-		return deployed_image != NULL ? !sw_streq(deployed_image, image)
-					      : policy != RESOLVE_NEVER;
-	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_IF_CHANGED && deployed_image == NULL);
-}
-
 /* Like find_deployed_image, for an image that the service mounts. `deployed` may be NULL. */
 static const char *find_mounted_image(const Pb__TaskSpec *deployed, const char *wanted)
 {
@@ -256,6 +283,14 @@ static const char *find_mounted_image(const Pb__TaskSpec *deployed, const char *
 	return NULL;
 }
 
+const char *resolve_find_deployed(const struct object_list *deployed_services,
+				  const Pb__ServiceSpec *spec, const char *image)
+{
+	if (image == spec->task->container->image)
+		return find_deployed_image(deployed_services, spec);
+	return find_mounted_image(find_deployed_task(deployed_services, spec), image);
+}
+
 static int pin_mounted_images(struct cli *cli, Pb__ServiceSpec *spec,
 			      const struct object_list *deployed_services,
 			      enum resolve_policy policy, struct sw_error *err)
@@ -266,7 +301,6 @@ static int pin_mounted_images(struct cli *cli, Pb__ServiceSpec *spec,
 	for (size_t i = 0; rc == 0 && i < c->n_mounts; i++) {
 		sw_automsg Pb__ImageResolveReply *reply = NULL;
 		char **image = &c->mounts[i]->image;
-		struct sw_strmap names = {0};
 		const char *deployed_image;
 
 		if (**image == 0 || image_is_pinned(*image))
@@ -274,9 +308,7 @@ static int pin_mounted_images(struct cli *cli, Pb__ServiceSpec *spec,
 		deployed_image =
 			find_mounted_image(find_deployed_task(deployed_services, spec), *image);
 		if (needs_lookup(*image, deployed_image, policy)) {
-			sw_strmap_set(&names, *image, cli);
-			rc = request_digests(cli, &names, &reply, err);
-			sw_strmap_fini(&names, NULL);
+			rc = request_digest(cli, *image, &reply, err);
 			if (rc == 0)
 				pin_image(image, reply->images[0], deployed_image);
 		} else if (deployed_image != NULL) {

@@ -18,7 +18,7 @@ enum resolve_policy {
 /** Parses "always", "changed" or "never"; NULL means always. */
 int resolve_policy_from_text(const char *text, enum resolve_policy *ret,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** Parses the value of Compose's --pull. */
+/** Parses the value of Compose's --pull. What "never" adds is up to pull_policy_resolve. */
 int resolve_policy_from_pull(const char *text, enum resolve_policy *ret,
 			     struct sw_error *err) SW_MUST_CHECK;
 
@@ -47,13 +47,19 @@ int resolve_remaining_images(struct cli *cli, Pb__ServiceSpec *const *specs, siz
 			     const struct object_list *deployed_services,
 			     enum resolve_policy policy, const Pb__ImageResolveRequest *early,
 			     struct sw_error *err) SW_MUST_CHECK;
+/** Returns the pinned name that is deployed for `image`, which points into `spec`, or NULL. */
+const char *resolve_find_deployed(const struct object_list *deployed_services,
+				  const Pb__ServiceSpec *spec, const char *image);
+/** Returns the name with its current digest, or fails. The caller frees *ret. */
+int resolve_one_image(struct cli *cli, const char *image, char **ret,
+		      struct sw_error *err) SW_MUST_CHECK;
 /** Finds out whether the image can be pulled. A registry that does not answer counts as a no. */
 int resolve_ask_registry(struct cli *cli, const char *image, bool *ret_exists,
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Adds a digest to the image of a single service, unless `--no-resolve-image` was given. */
 int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
 			  struct sw_error *err) SW_MUST_CHECK;
-/** Calls resolve_remaining_images for the services in `loaded_stack`, and fits them to the cluster. */
+/** Calls pull_policy_resolve for the services in `loaded_stack`, and fits them to the cluster. */
 int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
 		  const struct object_list *deployed_services, enum resolve_policy policy,
 		  const Pb__ImageResolveRequest *early, struct sw_error *err) SW_MUST_CHECK;

@@ -347,6 +347,21 @@ static int check_dependencies(const Pb__StackSpec *spec, struct sw_error *err)
 
 /* ---- pruning ---- */
 
+static bool service_uses(const Pb__ServiceSpec *s, Pb__Kind kind, const char *name)
+{
+	const Pb__ContainerSpec *c = s->task->container;
+	bool found = false;
+
+	for (size_t i = 0; kind == PB__KIND__KIND_SECRET && i < s->n_http; i++)
+		found |= sw_streq(s->http[i]->secret, name) ||
+			 sw_streq(s->http[i]->password_secret, name);
+	for (size_t i = 0; kind == PB__KIND__KIND_SECRET && i < c->n_secrets; i++)
+		found |= sw_streq(c->secrets[i]->name, name);
+	for (size_t i = 0; kind == PB__KIND__KIND_CONFIG && i < c->n_configs; i++)
+		found |= sw_streq(c->configs[i]->name, name);
+	return found;
+}
+
 static bool spec_declares(const Pb__StackSpec *s, Pb__Kind kind, const char *name)
 {
 	bool found = false;
@@ -357,6 +372,9 @@ static bool spec_declares(const Pb__StackSpec *s, Pb__Kind kind, const char *nam
 		found |= sw_streq(s->secrets[i]->name, name);
 	for (size_t i = 0; kind == PB__KIND__KIND_CONFIG && i < s->n_configs; i++)
 		found |= sw_streq(s->configs[i]->name, name);
+	/* A deploy of other services may come from somebody who lacks this one's files. */
+	for (size_t i = 0; !found && i < s->n_services; i++)
+		found = service_uses(s->services[i], kind, name);
 	return found;
 }
 
