@@ -81,7 +81,7 @@ struct compose_options {
 	bool skip_stack_spec;
 	bool check_as_deploy; /* despite skip_stack_spec, report all that a deploy would */
 	bool skip_env_files;  /* do not read the services' `env_file` and `label_file` */
-	bool starts_nothing;  /* so the spec needs no secrets, configs or names of containers */
+	bool starts_nothing;  /* so the spec needs no secrets or configs */
 	bool skip_build_secrets;
 	bool all_profiles;
 	bool all_resources; /* keep the networks and volumes that no service uses */

@@ -369,7 +369,8 @@ static const struct rule order_rules[] = {
 	 "name file environment content driver driver_opts ipam external internal"},
 	{"services.*", put_first, "profiles annotations attach build cap_add cap_drop cpus"},
 	{"services.*.build", put_first,
-	 "context dockerfile dockerfile_inline args ssh labels no_cache"},
+	 "context dockerfile dockerfile_inline args ssh labels no_cache additional_contexts "
+	 "network target"},
 	{"services.*.depends_on.*", put_first, "condition restart"},
 	{"services.*.deploy", put_first,
 	 "mode replicas labels update_config rollback_config resources restart_policy"},

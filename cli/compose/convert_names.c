@@ -64,7 +64,7 @@ static void add_container_name(struct name_table *names, size_t service_index,
 
 	/* Two services may be alternatives with one name, as long as only one is started. */
 	if (!loader_selects_service(l, service->key->text) ||
-	    (l->options->starts_nothing && !l->options->check_as_deploy))
+	    (l->options->starts_nothing && l->options->skip_env_files))
 		return;
 	for (size_t k = 0; name && *name->text && k < s->task->n_networks; k++)
 		claim_name(names, service, s->task->networks[k], name->text, name, &key_path);
@@ -105,6 +105,8 @@ void convert_aliases(struct converter *c)
 		const struct yaml_pair *service = &names.services->pairs[i];
 		const Pb__ServiceSpec *s = c->spec->services[i];
 
+		if (!loader_selects_service(c->loader, service->key->text))
+			continue;
 		for (size_t k = 0; k < s->task->n_networks; k++)
 			claim_name(&names, service, s->task->networks[k], service->key->text, NULL,
 				   NULL);

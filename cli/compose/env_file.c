@@ -154,7 +154,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	size_t n_values = 0;
 	bool is_within_limit;
 
-	if ((files == NULL || files->has_reset_tag) &&
+	if ((files == NULL || files->has_reset_tag || l->options->skip_env_files) &&
 	    (environment == NULL || environment_is_reset))
 		return;
 	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n_children; i++) {

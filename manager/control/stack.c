@@ -267,10 +267,11 @@ static int check_external_objects(struct deployment *d, struct sw_error *err)
 			    (sw_streq(name, "host") || sw_streq(name, "none")))
 				continue;
 			if (ctl_find_by_name(d->tx, lists[k].kind, name, &id) != 0)
-				return sw_fail(err, SW_ENOTFOUND,
-					       "%s %s is declared external, but it does not exist: "
-					       "create it with \"swarmctl %s create\"",
-					       kind_name, name, kind_name);
+				return sw_fail(
+					err, SW_ENOTFOUND,
+					"%s %s declared as external, but could not be found: "
+					"create it with \"swarmctl %s create\"",
+					kind_name, name, kind_name);
 		}
 	}
 	return 0;

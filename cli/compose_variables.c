@@ -1,4 +1,4 @@
-#include "cli/cmd/compose_variables.h"
+#include "cli/compose_variables.h"
 
 #include "base/mem.h"
 #include "base/str.h"
