@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/image/build_progress.h"
 
 #include <pthread.h>
@@ -161,6 +162,22 @@ static int read_limit(const struct cli *cli, size_t *ret, struct sw_error *err)
 	return 0;
 }
 
+static struct build_progress *make_progress(const struct cli *cli)
+{
+	const char *mode = cli_option_value(cli, "progress") ?: "";
+	bool is_plain = sw_streq(mode, "plain") ||
+			sw_streq(cli_option_value(cli, "ansi") ?: "", "never") ||
+			(dialect()->has_compose_streams && !isatty(STDOUT_FILENO));
+
+	return build_progress_new(isatty(STDERR_FILENO) && !is_plain, build_batch_is_quiet(cli));
+}
+
+bool build_batch_is_quiet(const struct cli *cli)
+{
+	return cli_flag_is_on(cli, "quiet") || cli_flag_is_on(cli, "quiet-build") ||
+	       sw_streq(cli_option_value(cli, "progress") ?: "", "quiet");
+}
+
 int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, build_job_fn *run,
 		    struct sw_error *err)
 {
@@ -173,7 +190,7 @@ int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, bui
 
 	if (rc != 0 || n == 0)
 		return rc;
-	b.progress = build_progress_new(isatty(STDERR_FILENO), cli_flag_is_on(cli, "quiet"));
+	b.progress = make_progress(cli);
 	for (; n_workers < limit && n_workers < n; n_workers++) {
 		workers[n_workers].batch = &b;
 		if (!worker_start(&workers[n_workers], &cli->client_options))

@@ -16,3 +16,5 @@ typedef int build_job_fn(void *arg, struct client *client, const struct build_ob
 /** Returns once no job is running. The first failure cancels the others, and is the result. */
 int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, build_job_fn *run,
 		    struct sw_error *err) SW_MUST_CHECK;
+/** Whether any of the command's options asks for builds without a log. */
+bool build_batch_is_quiet(const struct cli *cli);

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/output/board.h"
 #include "cli/output/guard.h"
 
@@ -85,11 +86,15 @@ char *build_progress_format_event(const Pb__BuildStepEvent *event)
 static void print_plain(const struct build_progress *p, const Pb__BuildStepEvent *event)
 {
 	sw_autofree char *text = build_progress_format_event(event);
+	FILE *log = dialect()->has_compose_streams ? stdout : stderr;
 
-	if (!p->quiet && event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_LINE)
-		guard_put_raw(stderr, text); /* like a log */
-	else if (!p->quiet || event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
+	if (event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
 		fputs(text, stderr);
+	else if (!p->quiet && event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_LINE)
+		guard_put_raw(log, text); /* like a container's log */
+	else if (!p->quiet)
+		fputs(text, log);
+	fflush(log);
 }
 
 /* ---- the live display ---- */

@@ -3,6 +3,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/image/build.h"
 #include "cli/image/build_batch.h"
 #include "cli/image/build_order.h"
@@ -292,12 +293,13 @@ static int decide(const struct project *p, struct service_image *image, struct s
 
 	if (p->policy == BUILD_MISSING && !section->always) {
 		will_do = found != NULL && inventory_find_holder(&p->inventory, found) != NULL &&
-			  (!found->local || section->no_cache || has_extra_args);
+			  (!found->local || section->no_cache || has_extra_args ||
+			   !dialect()->rebuilds);
 		if (!will_do && section->may_pull && !pull_is_forbidden(p->cli) && owner == NULL &&
 		    (tagged == NULL || !tagged->local) &&
 		    resolve_ask_registry(p->cli, section->image, &will_do, err) != 0)
 			return err->code;
-		if (will_do && !cli_flag_is_on(p->cli, "quiet"))
+		if (will_do && dialect()->rebuilds && !cli_flag_is_on(p->cli, "quiet"))
 			printf("Using the existing image %s; --build rebuilds it\n",
 			       section->image);
 	}
@@ -361,6 +363,19 @@ static void pin_service(const struct project *p, const Pb__ServiceSpec *s)
 	msg_set_str(&container->image, pinned);
 }
 
+static void report_built(const struct service_image *image)
+{
+	sw_autofree char *full_name = image_full_name(image->section->image);
+
+	/* Scripts take the ID and the name from these lines of BuildKit's log. */
+	if (dialect()->has_compose_streams)
+		printf("#0 writing image %s done\n#0 naming to %s done\n", image->built->id,
+		       full_name);
+	else
+		printf("Built %s: %.19s\n", image->section->image, image->built->id);
+	report_resource("Image", image->section->image, "Built");
+}
+
 void build_stack_read_ahead(struct client *c, const struct compose_result *stack)
 {
 	if (stack->n_builds == 0)
@@ -384,9 +399,9 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 	}
 	if (rc == 0)
 		rc = run_builds(&p, err);
-	for (size_t i = 0; i < stack->n_builds && !cli_flag_is_on(cli, "quiet"); i++)
+	for (size_t i = 0; i < stack->n_builds && !build_batch_is_quiet(cli); i++)
 		if (p.images[i].built != NULL)
-			printf("Built %s: %.19s\n", stack->builds[i].image, p.images[i].built->id);
+			report_built(&p.images[i]);
 	fflush(stdout);
 	for (size_t i = 0; rc == 0 && i < stack->spec->n_services; i++)
 		pin_service(&p, stack->spec->services[i]);
