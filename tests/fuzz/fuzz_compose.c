@@ -97,5 +97,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	else
 		SW_ASSERT(result.spec == NULL && result.n_errors > 0 && *result.diagnostics);
 	compose_result_fini(&result);
+	/* `compose config` can print what no conversion has checked. */
+	options.compose_rules = true;
+	options.skip_stack_spec = true;
+	options.no_interpolation = (n & 2) != 0;
+	options.skip_env_files = (n & 4) != 0;
+	options.style = (struct compose_config_style){.is_project = true, .is_model = true};
+	if (compose_load(&options, &result) == 0)
+		SW_ASSERT(result.config != NULL);
+	compose_result_fini(&result);
 	return 0;
 }

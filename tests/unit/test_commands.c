@@ -433,7 +433,8 @@ static void run_command_line(struct transcript *t, const char *line, char prompt
 {
 	sw_autofree char *setup_lines =
 		sw_asprintf("%s%s", sw_buf_str(&script.answers), sw_buf_str(&script.objects));
-	sw_autofree char *command_line = sw_asprintf("swarmctl %s", line);
+	sw_autofree char *command_line = sw_asprintf(
+		"%s%s", sw_skip_prefix(line, "docker-compose ") ? "" : "swarmctl ", line);
 	const char *input = script.input != NULL ? script.input : "";
 	char **words = split_shell_words(command_line);
 	struct result r;

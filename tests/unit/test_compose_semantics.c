@@ -335,7 +335,8 @@ static void container_names_and_links_become_aliases(void **state)
 	fixture_expect_text_refused(
 		"services:\n  a: {image: x, container_name: n}\n  b: {image: x, container_name: "
 		"n}\n",
-		"a.yml:3:33: services.b.container_name: \"n\" already refers to service a");
+		"a.yml:3:33: services.b.container_name: container name \"n\" is already in use by "
+		"service a");
 	fixture_expect_text_refused(
 		"services:\n  a: {image: x, links: [\"b:c\"]}\n  b: {image: x}\n  c: {image: x}\n",
 		"a.yml:2:25: services.a.links[0]: \"c\" already refers to service c");
