@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
+#include "cli/compose_variables.h"
 #include "cli/deploy/wait.h"
 #include "cli/in_project.h"
 #include "cli/output/guard.h"
@@ -162,13 +163,15 @@ static int show_help_or_reject_command(int argc, char **argv)
 static int run_line(int argc, char **argv, bool may_use_project)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
-	sw_autostrv char **words = NULL, **other_line = NULL;
+	sw_autostrv char **words = NULL, **other_line = NULL, **variables = NULL;
 	sw_auto(cli) struct cli cli = {0};
 	struct sw_error err = {0};
 	int rc = cli_parse_line(&cli, argc, argv, &words, &err);
 
 	if (may_use_project && (rc != 0 || cli.command == NULL))
 		other_line = in_project_after_usage_error(&cli, argc, argv);
+	if (rc == 0 && cli.command != NULL)
+		rc = compose_variables_apply(&cli, &variables, &err);
 	if (other_line != NULL)
 		return run_line((int)sw_strv_len(other_line), other_line, false);
 	if (rc != 0)

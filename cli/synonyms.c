@@ -103,6 +103,11 @@ static const struct {
 	{"", "--host", "-H",
 	 "for a remote cluster, run \"swarmctl operator create\" on a manager, "
 	 "then \"swarmctl context import\" on this machine"},
+	{"compose build", "--builder", "", "the cluster's nodes build"},
+	{"compose build", "--check", "", "the builder has no linter"},
+	{"compose build", "--print", "", "use \"swarmctl compose config\"; there is no bake file"},
+	{"compose build", "--provenance", "", "images get no attestations"},
+	{"compose build", "--sbom", "", "images get no attestations"},
 	{"init", "--force-new-cluster", "", "use \"swarmctl cluster recover\""},
 	{"up", "--attach", "", "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
 	{"up", "--no-attach", "",

@@ -62,6 +62,7 @@ char *compose_container_name(const Pb__TaskAssignment *a)
 {
 	const char *project = service_label(a, STACK_LABEL),
 		   *own_name = service_label(a, CONTAINER_NAME_LABEL);
+	const char *dash = *service_label(a, COMPATIBILITY_LABEL) != 0 ? "_" : "-";
 	sw_autofree char *key = NULL;
 
 	if (!is_compose_container(a))
@@ -70,9 +71,12 @@ char *compose_container_name(const Pb__TaskAssignment *a)
 	if (*own_name != 0 && a->task->slot <= 1)
 		return sw_strdup(own_name);
 	if (is_one_off(a))
-		return sw_asprintf("%s-%s-run-%.12s", project, key, container_id(a->task->id).text);
+		return sw_asprintf("%s%s%s%srun%s%.12s", project, dash, key, dash, dash,
+				   container_id(a->task->id).text);
 	/* The tasks of a global service have no numbers. */
-	return a->task->slot > 0 ? sw_asprintf("%s-%s-%u", project, key, a->task->slot) : NULL;
+	if (a->task->slot == 0)
+		return NULL;
+	return sw_asprintf("%s%s%s%s%u", project, dash, key, dash, a->task->slot);
 }
 
 void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n)
@@ -88,7 +92,8 @@ void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***l
 	msg_kv_set(labels, n, "com.docker.compose.container-number", number);
 	msg_kv_set(labels, n, COMPOSE_ONE_OFF_LABEL, is_one_off(a) ? "True" : "False");
 	/* Compose overlooks a container without the first of these, and warns without the second. */
-	msg_kv_set(labels, n, "com.docker.compose.config-hash", "");
+	msg_kv_set(labels, n, "com.docker.compose.config-hash",
+		   service_label(a, CONFIG_HASH_LABEL));
 	msg_kv_set(labels, n, "com.docker.compose.project.config_files", "");
 }
 

@@ -10,6 +10,10 @@
 
 /** A service label: the file's `container_name`. */
 #define CONTAINER_NAME_LABEL "swarm.container_name"
+/** A service label: the containers' names have "_" for "-", as under Compose 1. */
+#define COMPATIBILITY_LABEL "swarm.compatibility"
+/** A service label: what `compose config --hash` prints for the service. */
+#define CONFIG_HASH_LABEL "swarm.config_hash"
 /** A service label: the items of the file's `expose`, as in "80,5000-5002/udp". */
 #define EXPOSE_LABEL "swarm.expose"
 /** A service label, set by the managers: the service holds one task of `run`. */

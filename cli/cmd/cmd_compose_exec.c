@@ -8,20 +8,16 @@
 #include "cli/cmd/session.h"
 #include "cli/service/env_flags.h"
 
-/* As in Compose, "-e NAME" passes the variable on if it is set here. */
-static int add_variables(const struct cli *cli, char ***words, struct sw_error *err)
+static int add_variables(const struct cli *cli, const struct compose_result *project, char ***words,
+			 struct sw_error *err)
 {
-	const char *text;
+	sw_autostrv char **variables = NULL;
+	int rc = env_flags_read_for_compose(cli, "env", project->variables, &variables, err);
 
-	for (size_t i = 0; (text = cli_option_nth_value(cli, "env", i)) != NULL; i++) {
-		sw_autofree char *variable = NULL;
-
-		if (env_flag_parse(text, &variable, err) != 0)
-			return sw_wrap(err, "--env");
-		if (strchr(variable, '=') != NULL)
-			*words = sw_strv_add(sw_strv_add(*words, "--env"), variable);
-	}
-	return 0;
+	for (char **variable = variables; *variable != NULL; variable++)
+		if (strchr(*variable, '=') != NULL)
+			*words = sw_strv_add(sw_strv_add(*words, "--env"), *variable);
+	return rc;
 }
 
 int cmd_compose_exec(struct cli *cli, struct sw_error *err)
@@ -30,9 +26,8 @@ int cmd_compose_exec(struct cli *cli, struct sw_error *err)
 	struct session_mode mode = session_mode_of_compose(cli);
 	sw_auto(compose_view) struct compose_view v = {0};
 	const struct compose_container *c;
-	int rc = add_variables(cli, &words, err)
-			 ?: compose_view_open_one(cli, cli->args[0], /* must_run */ true, &v, &c,
-						  err);
+	int rc = compose_view_open_one(cli, cli->args[0], /* must_run */ true, &v, &c, err)
+			 ?: add_variables(cli, &v.files, &words, err);
 
 	if (rc != 0)
 		return rc;

@@ -12,6 +12,7 @@
 #include "cli/compose/spec.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
+#include "cli/service/compose_run_flags.h"
 #include "cli/service/service_flags.h"
 #include "proto/compose_container.h"
 #include "proto/format_version.h"
@@ -61,27 +62,6 @@ static int add_mount(struct cli *cli, const struct compose_result *project, cons
 	return 0;
 }
 
-/* Applies the options that `service create` has too, some under other names. */
-static int apply_service_flags(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
-{
-	static const char *const names[][2] = {
-		{"cap-add", "cap-add"},        {"cap-drop", "cap-drop"},
-		{"entrypoint", "entrypoint"},  {"env", "env"},
-		{"env-from-file", "env-file"}, {"label", "container-label"},
-		{"publish", "publish"},        {"user", "user"},
-		{"workdir", "workdir"}};
-	struct cli flags = {.command = cli->command};
-	int rc;
-
-	for (size_t i = 0; i < cli->n_options; i++)
-		for (size_t k = 0; k < SW_COUNT(names); k++)
-			if (sw_streq(cli->options[i].name, names[k][0]))
-				cli_add_option(&flags, names[k][1], cli->options[i].value);
-	rc = service_flags_apply(&flags, spec, err);
-	cli_fini(&flags);
-	return rc;
-}
-
 static int apply_options(struct cli *cli, const struct compose_result *project,
 			 Pb__ServiceSpec *spec, struct sw_error *err)
 {
@@ -98,13 +78,12 @@ static int apply_options(struct cli *cli, const struct compose_result *project,
 				     ->aliases[--spec->task->networks[i]->n_aliases]);
 	msg_kv_set(&spec->labels, &spec->n_labels, CONTAINER_NAME_LABEL,
 		   cli_option_value(cli, "name") ?: "");
-	rc = apply_service_flags(cli, spec, err);
+	rc = compose_run_flags_apply(cli, project->variables, spec, err);
 	for (size_t i = 0; rc == 0 && (mount = cli_option_nth_value(cli, "volume", i)) != NULL; i++)
 		rc = add_mount(cli, project, mount, c, err);
 	/* As in Compose, the service's command was meant for its own entrypoint. */
 	if (cli->n_args > 1 || cli_option_value(cli, "entrypoint") != NULL)
 		service_flags_set_command(spec, cli->args + 1, cli->n_args - 1);
-	c->entrypoint_set |= cli_option_value(cli, "entrypoint") != NULL;
 	if (cli_flag_is_on(cli, "detach"))
 		return rc;
 	spec->task->awaits_attach = true;

@@ -204,7 +204,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = deploy_stack(cli, &options, &up.view.files, &up.view.stack_id, err);
 	up.view.name = up.view.files.name;
-	if (rc == 0 && !options.dry_run)
+	if (rc == 0 && !options.dry_run && cli->deployed_services != NULL)
 		rc = aborts_on_exit(cli) ? run_until_exit(&up, err)
 					 : wait_and_report(cli, &up.view, began_ms, err);
 	compose_logs_fini(&up.logs);

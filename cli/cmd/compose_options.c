@@ -47,7 +47,7 @@
 #define QUIET_STEPS                                                                    \
 	{"quiet-pull", 0, NULL, "Accepted for compatibility; pulls show no progress"}, \
 	{                                                                              \
-		"quiet-build", 0, NULL, "Accepted for compatibility; use --quiet"      \
+		"quiet-build", 0, NULL, "Suppress the log of builds"                   \
 	}
 #define SESSION_OPTIONS                                                                        \
 	{"detach", 'd', NULL, "Run the command in the background"},                            \
@@ -69,9 +69,10 @@ static const struct cli_option project_options[] = {
 	PROFILE,
 	{"dry-run", 0, NULL, "For \"up\": only show what would change"},
 	{"ansi", 0, "WHEN", "Accepted for compatibility; output follows the terminal"},
-	{"progress", 0, "TYPE", "Accepted for compatibility; output follows the terminal"},
+	{"progress", 0, "TYPE", "For builds: plain, quiet, or else as suits the terminal"},
 	{"parallel", 0, "N", "Build at most N images at once (default 8)"},
-	{"compatibility", 0, NULL, "Accepted for compatibility; the deploy keys always apply"},
+	{"compatibility", 0, NULL, "Name containers as Compose 1 did, such as shop_web_1"},
+	{"all-resources", 0, NULL, "Include the networks and volumes that no service uses"},
 	{0},
 };
 
@@ -88,7 +89,7 @@ const struct cli_option up_options[] = {
 	{"wait", 0, NULL, "Same as --detach"},
 	{"build", 0, NULL, "Build images even if a registry has them"},
 	{"no-build", 0, NULL, "Do not build images, even if they are missing"},
-	{"pull", 0, "WHEN", "Look for newer images: always (default) or missing"},
+	{"pull", 0, "WHEN", "Look for newer images: always (default), missing or never"},
 	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
 	WRITABLE_SOURCE_OPTIONS,
 	BESIDE_DOCKER,
@@ -136,6 +137,7 @@ const struct cli_option compose_build_options[] = {
 	{"compress", 0, NULL, "Accepted for compatibility; only missing files are sent"},
 	{"no-rm", 0, NULL, "Accepted for compatibility; steps are cached anyway"},
 	{"build-arg", 0, "NAME[=VALUE]", "Set a build-time variable (can be repeated)"},
+	{"memory", 'm', "BYTES", "Memory limit for each step"},
 	{"no-cache", 0, NULL, "Do not use the cache"},
 	{"pull", 0, NULL, "Always attempt to pull newer base images"},
 	{"push", 0, NULL, "Push the images after the build"},
@@ -151,13 +153,23 @@ const struct cli_option compose_build_options[] = {
 
 const struct cli_option compose_config_options[] = {
 	{"format", 0, "FORMAT", "Format output as yaml (default) or json"},
+	{"environment", 0, NULL, "List the variables that are set, with their values"},
+	{"hash", 0, "SERVICES", "List a hash of these services' settings; * means all"},
 	{"images", 0, NULL, "List the images"},
+	{"lock-image-digests", 0, NULL, "Print an override file that pins the images to digests"},
+	{"models", 0, NULL, "List the models; a file that has any needs --no-consistency"},
 	{"networks", 0, NULL, "List the networks"},
+	{"no-consistency", 0, NULL, "Do not check whether the project could be deployed"},
+	{"no-env-resolution", 0, NULL, "Do not read the services' env files"},
 	{"no-interpolate", 0, NULL, "Do not interpolate variables"},
+	{"no-normalize", 0, NULL, "Do not add what is implied, such as the default network"},
+	{"no-path-resolution", 0, NULL, "Do not make paths absolute"},
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
 	{"profiles", 0, NULL, "List the profiles"},
 	{"quiet", 'q', NULL, "Only check the files"},
+	{"resolve-image-digests", 0, NULL, "Pin the images to digests"},
 	{"services", 0, NULL, "List the services"},
+	{"variables", 0, NULL, "List the variables that the files use, with their defaults"},
 	{"volumes", 0, NULL, "List the volumes"},
 	{0},
 };
@@ -275,7 +287,7 @@ const struct cli_option compose_run_options[] = {
 	{"name", 0, "NAME", "Name of the container"},
 	{"no-deps", 0, NULL, "Do not start the service's dependencies"},
 	{"publish", 'p', "PORT", "Publish a port (can be repeated)"},
-	{"pull", 0, "WHEN", "Look for newer images: missing (default) or always"},
+	{"pull", 0, "WHEN", "Look for newer images: missing (default), always or never"},
 	QUIET_NO_PROGRESS,
 	QUIET_STEPS,
 	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/deploy.h"
-#include "cli/in_project.h"
 #include "cli/output/human.h"
 #include "cli/project/project.h"
 #include "proto/compose_container.h"
@@ -19,23 +18,34 @@ int compose_find_project(struct cli *cli, struct compose_result *ret, const char
 			 struct sw_error *err)
 {
 	const char *name = cli_option_value(cli, "project-name");
-	const struct compose_options options = {
-		.name = name, .compose_rules = true, .skip_stack_spec = true};
+	bool has_file = cli_option_value(cli, "file") != NULL;
+	const struct compose_options options = {.name = name,
+						.compose_rules = true,
+						.skip_stack_spec = true,
+						.skip_env_files = true,
+						.is_silent = true};
+	int rc = deploy_load_files(cli, &options, ret, err);
+	const char *variable = compose_get_variable(ret->variables, "COMPOSE_PROJECT_NAME");
 
+	/* Files that are there but broken may pin a context, or keep volumes from `down -v`. */
+	if (name == NULL && ret->has_no_files && !sw_is_empty(variable))
+		name = variable;
 	*ret_name = name;
-	if (name != NULL && cli_option_value(cli, "file") == NULL) {
-		sw_auto(compose_result) struct compose_result nearby = {0};
+	if (name != NULL && !has_file) {
+		sw_auto(compose_result) struct compose_result nearby = *ret;
 
+		*ret = (struct compose_result){.variables = take_ptr(&nearby.variables)};
 		/* `up -p` goes to the pinned cluster, so the other commands must too. */
-		return in_project_load(cli, &nearby) ? cli_pin_context(cli, nearby.context, err)
-						     : 0;
+		return cli_pin_context(cli, nearby.context, err);
 	}
-	if (deploy_load_files(cli, &options, ret, err) != 0)
+	if (rc != 0) {
+		fputs(ret->diagnostics, stderr);
 		return sw_fail(err, SW_EINVAL,
 			       "can't read the project; to go without its files, use \"swarmctl "
 			       "compose -p NAME %s\"",
 			       sw_skip_prefix(cli->command->name, "compose ")
 				       ?: cli->command->name);
+	}
 	*ret_name = ret->name;
 	return cli_pin_context(cli, ret->context, err);
 }

@@ -44,6 +44,8 @@ int deploy_load_files(struct cli *cli, const struct compose_options *base,
 	options.env_files = env_files;
 	options.profiles = profiles;
 	options.project_dir = cli_option_value(cli, "project-directory");
+	options.all_resources = cli_flag_is_on(cli, "all-resources");
+	options.compatibility = cli_flag_is_on(cli, "compatibility");
 	rc = compose_load(&options, ret);
 	/* Warnings are about deploying, so they don't concern a caller that wants only names. */
 	if (!base->is_silent && (rc != 0 || ret->spec != NULL || ret->config != NULL))
@@ -279,7 +281,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 
 	load.build_images = options->build != BUILD_NONE;
 	rc = deploy_load_files(cli, &load, ret, err) ?: cli_pin_context(cli, ret->context, err);
-	if (rc == 0 && load.compose_rules && !options->dry_run && ret->spec->n_services == 0)
+	if (rc == 0 && load.compose_rules && !options->dry_run && ret->spec->n_services == 0 &&
+	    !cli_flag_is_on(cli, "all-resources"))
 		rc = sw_fail(err, SW_EINVAL, "no service selected%s",
 			     ret->omitted_services ? ": enable one with --profile" : "");
 	if (rc == 0)

@@ -54,7 +54,7 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *spec,
 	if (!spec->entrypoint_set)
 		json_object_set(config, "Entrypoint",
 				json_at_path(image_config, "Entrypoint") ?: json_null());
-	if (!spec->entrypoint_set && !spec->command_set)
+	if (spec->n_entrypoint == 0 && !spec->command_set)
 		json_object_set(config, "Cmd", json_at_path(image_config, "Cmd") ?: json_null());
 	for (size_t i = 0; i < json_array_size(env); i++)
 		if (!has_env_variable(spec, json_string_value(json_array_get(env, i)) ?: ""))

@@ -198,7 +198,7 @@ static void extend_array(json_t *array, json_t *owned_items)
 
 /*
  * Combines the entrypoint and the command. If the spec sets an entrypoint, the image's command is
- * ignored.
+ * ignored, unless that entrypoint is an empty list.
  */
 static int build_process_args(const struct config_draft *d, json_t **ret, struct sw_error *err)
 {
@@ -225,7 +225,7 @@ static int build_process_args(const struct config_draft *d, json_t **ret, struct
 		json_array_remove(args, n_init_args);
 	if (sets_command)
 		extend_array(args, sw_json_strings((const char *const *)c->command, c->n_command));
-	else if (!sets_entrypoint)
+	else if (c->n_entrypoint == 0)
 		extend_array(args, sw_json_strings((const char *const *)d->input->image_config->cmd,
 						   sw_strv_len(d->input->image_config->cmd)));
 	if (json_array_size(args) == n_init_args) {
