@@ -25,7 +25,7 @@ static int read_options(struct cli *cli, struct deploy_options *o, struct sw_err
 	    (up_is_detached(cli) || !dialect()->attaches))
 		cli_warn("a container that is replaced gets its stop_grace_period, not --timeout");
 	o->build = no_build || o->dry_run ? BUILD_NONE : build ? BUILD_ALL : BUILD_MISSING;
-	return resolve_policy_from_pull(cli_option_value(cli, "pull") ?: "always", &o->image_policy,
+	return resolve_policy_from_pull(cli_option_value(cli, "pull") ?: dialect()->default_pull, &o->image_policy,
 					err);
 }
 
@@ -123,7 +123,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 			     "--detach and --wait don't stay to see a container exit");
 	if (rc == 0)
 		rc = deploy_stack(cli, &options, &view.files, &view.stack_id, err);
-	if (rc != 0 || options.dry_run)
+	if (rc != 0 || options.dry_run || cli->deployed_services == NULL)
 		return rc;
 	if (goes_by_containers(cli))
 		return up_follower_run(&follower, err);
