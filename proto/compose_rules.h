@@ -17,5 +17,12 @@
 /** On a service that another waits for to complete: its file says that it is not a job. */
 #define NOT_A_JOB_LABEL "swarm.not-a-job"
 
+/**
+ * On the job that runs a `pre_start` hook: the name of the service that has the hook. The job's own
+ * name is that name, PRE_START_INFIX, and the hook's index.
+ */
+#define PRE_START_LABEL "swarm.pre-start-of"
+#define PRE_START_INFIX "-pre-start-"
+
 /** On a secret or config: it is empty on purpose, as Compose allows, and has not lost its data. */
 #define EMPTY_FILE_LABEL "swarm.empty"

@@ -22,6 +22,16 @@ bool spec_follows_compose(const Pb__ServiceSpec *spec)
 	return sw_streq(msg_kv_get(spec->labels, spec->n_labels, RULES_LABEL) ?: "", RULES_COMPOSE);
 }
 
+const char *spec_pre_start_owner(const Pb__ServiceSpec *spec)
+{
+	return msg_kv_get(spec->labels, spec->n_labels, PRE_START_LABEL);
+}
+
+const char *spec_declared_name(const Pb__ServiceSpec *spec)
+{
+	return spec_pre_start_owner(spec) ?: spec->name;
+}
+
 bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d)
 {
 	return spec->schedule == NULL && (d->restart || spec_follows_compose(spec) ||

@@ -10,6 +10,10 @@ bool service_is_global(const Pb__Service *s);
 bool service_is_job(const Pb__Service *s);
 /** Whether the service was deployed by `up`, or with `--rules compose`. */
 bool spec_follows_compose(const Pb__ServiceSpec *spec);
+/** If this is the job of a `pre_start` hook, returns the name of the hook's service, else NULL. */
+const char *spec_pre_start_owner(const Pb__ServiceSpec *spec);
+/** Returns the name of the service in the files that this one comes from: usually its own. */
+const char *spec_declared_name(const Pb__ServiceSpec *spec);
 /** Whether a deploy updates the service only after the dependency. */
 bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d);
 /** Whether the service depends on the named one with `service_completed_successfully`. */

@@ -48,6 +48,8 @@ static const struct row {
 				 "does not answer", "explain"},
 	[FINDING_ROUTE_UNSERVED] = {KIND(OUTAGE), DEPLOY_GOES_ON, 0,
 				    "has a route, but has finished", "explain"},
+	[FINDING_CONTAINER_PAUSED] = {KIND(NOTICE), DEPLOY_GOES_ON, 0, "has a paused container",
+				      "service ps"},
 	[FINDING_OUT_OF_MEMORY] = {KIND(NOTICE), DEPLOY_GOES_ON, 0, "ran out of memory",
 				   "service ps"},
 	[FINDING_ROLLED_BACK] = {KIND(NOTICE), DEPLOY_FAILS_IF_NEW, 0, "was rolled back",
@@ -72,6 +74,8 @@ static bool needs_attention(const struct condition *c, const struct finding *f)
 
 	if (!f->is_present || (row->grace_ms > 0 && age_ms < row->grace_ms))
 		return false;
+	if (f->kind == FINDING_CONTAINER_PAUSED) /* the other notices are about the past */
+		return true;
 	return row->severity != KIND(NOTICE) || (f->since_ms != 0 && age_ms < NOTICE_TTL_MS);
 }
 
@@ -132,12 +136,17 @@ static const char *stack_of(const Pb__Service *s)
 	return msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL);
 }
 
-char *job_kill_command(const Pb__Service *s)
+static char *compose_command(const Pb__Service *s, const char *verb)
 {
 	const char *stack = stack_of(s) ?: "", *key = sw_skip_prefix(s->spec->name, stack);
 
-	return sw_asprintf("swarmctl compose -p %s kill %s", stack,
+	return sw_asprintf("swarmctl compose -p %s %s %s", stack, verb,
 			   key != NULL && *key == '_' ? key + 1 : s->spec->name);
+}
+
+char *job_kill_command(const Pb__Service *s)
+{
+	return compose_command(s, "kill");
 }
 
 /* To take back one service of a release would leave the others on the new code. */
@@ -164,6 +173,8 @@ char *finding_next_step(const struct condition *c, const struct finding *f)
 
 	if (f->kind == FINDING_LOST_RUN)
 		return job_kill_command(s);
+	if (f->kind == FINDING_CONTAINER_PAUSED && spec_follows_compose(s->spec))
+		return compose_command(s, "unpause");
 	if (f->kind == FINDING_UPDATE_PAUSED && is_update_of_stack(c))
 		return sw_asprintf("swarmctl stack rollback %s", stack_of(s));
 	if (f->kind == FINDING_UPDATE_PAUSED && s->prev_spec != NULL)
@@ -258,6 +269,9 @@ static void describe_cause(Pb__Problem *p, const struct condition *c, const stru
 	case FINDING_ROUTE_UNSERVED:
 		problem_add_sentence(p, "no task is left to answer: give the route to a service "
 					"that keeps running");
+		break;
+	case FINDING_CONTAINER_PAUSED:
+		problem_add_sentence(p, "it does no work, and connections to it get no answer");
 		break;
 	case FINDING_OUT_OF_MEMORY:
 		problem_add_detail(

@@ -172,3 +172,11 @@ bool event_is_of_scaling(const Pb__Event *e)
 {
 	return sw_skip_prefix(e->message, "replicas ") != NULL;
 }
+
+int hook_exit_status(const char *message)
+{
+	static const char words[] = ") exited with ";
+	const char *found = strstr(message, words);
+
+	return found != NULL ? (int)(strtoul(found + strlen(words), NULL, 10) & 255) : 0;
+}

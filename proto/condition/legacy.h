@@ -51,6 +51,8 @@ char *service_blocker_name(const Pb__Service *s);
 
 /** Returns why the update is paused or being rolled back, without those words, or NULL. */
 const char *update_failure_text(const Pb__UpdateStatus *u);
+/** If the message says that a hook has exited with a status, returns that status, else 0. */
+int hook_exit_status(const char *message);
 /** Whether the task's node has rejected it because of this path. */
 bool task_was_rejected_for_path(const Pb__Task *t, const char *path);
 /** Returns the part of a container's status that names options that were not applied, or NULL. */

@@ -46,8 +46,10 @@ static void measure_service(struct progress *p, const struct task_list *tasks)
 		if (service_is_updating(s) && t->revision_id != s->revision_id) {
 			n_outdated += task_phase(t) < PHASE_STOPPING;
 		} else if (task_phase(t) == PHASE_SERVING) {
+			bool is_thawing = task_is_paused(t) && task_has_request(t);
+
 			p->n_reached++;
-			n_ready += t->reachable && !is_yet_to_listen(c, t) &&
+			n_ready += t->reachable && !is_thawing && !is_yet_to_listen(c, t) &&
 				   (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
 				    c->now_ms - task_up_since_ms(t) >= uptime_ms);
 		}

@@ -105,6 +105,8 @@ bool condition_examine(struct condition *c, const Pb__Task *t, bool is_supersede
 	/* A container from `docker create` may never be started. */
 	if (task_awaits_its_node(t) && (s->spec->task == NULL || s->spec->task->standalone == NULL))
 		note(c, FINDING_STALLED, t, t->updated_ms);
+	if (task_is_paused(t))
+		note(c, FINDING_CONTAINER_PAUSED, t, t->updated_ms);
 	if (task_closed_port(t) != NULL)
 		note(c, FINDING_PORT_CLOSED, t, task_up_since_ms(t));
 	if (task_is_crash_looping(t) && !task_has_recovered(t, c->now_ms))
@@ -174,7 +176,7 @@ void condition_conclude(struct condition *c)
 		c->has_converged = service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED);
 	else
 		c->has_converged = c->n_running == c->n_desired && !service_is_updating(s);
-	c->has_converged &= !s->must_start;
+	c->has_converged &= !s->must_start && !s->must_create;
 }
 
 static void count_completions(struct condition *c, const struct task_list *tasks)
@@ -281,6 +283,8 @@ const char *condition_label(const struct condition *c)
 		return "paused";
 	if (c->failure.is_present)
 		return "failed";
+	if (c->findings[FINDING_CONTAINER_PAUSED].is_present)
+		return "container paused";
 	if (service_is_job(s) && s->spec->schedule != NULL)
 		return s->spec->schedule->suspend ? "suspended" : "scheduled";
 	if (c->has_converged)

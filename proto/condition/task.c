@@ -53,7 +53,7 @@ enum task_phase task_phase(const Pb__Task *t)
 
 enum container_phase task_container_phase(const Pb__Task *t)
 {
-	if (task_has_ended(t) || t->stopped)
+	if (task_has_ended(t) || (t->stopped && t->state >= PB__TASK_STATE__TASK_STARTING))
 		return CONTAINER_IS_EXITED;
 	/* One that a user is stopping runs until its node says otherwise. */
 	if (is_between_runs(t) && !task_is_stopped(t))
@@ -62,10 +62,23 @@ enum container_phase task_container_phase(const Pb__Task *t)
 							 : CONTAINER_IS_CREATED;
 }
 
+bool task_is_paused(const Pb__Task *t)
+{
+	return t->paused && task_container_phase(t) == CONTAINER_IS_RUNNING;
+}
+
+bool task_has_passed_hooks(const Pb__Task *t)
+{
+	return task_is_up(t) || task_awaits_health(t) ||
+	       task_reason(t) == PB__TASK_REASON__REASON_PORT_CLOSED;
+}
+
 const char *task_state_name(const Pb__Task *t)
 {
 	if (task_is_stopped(t))
 		return "stopped";
+	if (task_is_paused(t))
+		return "paused";
 	return t->restarting ? "restarting" : task_state_info(t->state)->name;
 }
 
@@ -125,7 +138,8 @@ int64_t task_up_since_ms(const Pb__Task *t)
 
 int64_t task_started_ms(const Pb__Task *t)
 {
-	bool has_restarted = t->restarts > 0 || t->request != NULL || t->state_ms > t->running_ms;
+	bool was_asked = t->request != NULL && !task_action_uses_freezer(t->request->action);
+	bool has_restarted = t->restarts > 0 || was_asked || t->state_ms > t->running_ms;
 
 	if (t->up_again_ms != 0 && task_is_up(t))
 		return t->up_again_ms;
@@ -201,7 +215,7 @@ bool task_is_troubled(const Pb__Task *t)
 	if (task_phase(t) >= PHASE_STOPPING)
 		return task_is_failing(t);
 	return task_is_failing(t) || task_is_crash_looping(t) || task_closed_port(t) != NULL ||
-	       task_out_of_memory_ms(t) != 0;
+	       task_out_of_memory_ms(t) != 0 || task_is_paused(t);
 }
 
 bool task_awaits_its_node(const Pb__Task *t)

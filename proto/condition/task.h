@@ -36,8 +36,18 @@ enum container_phase task_container_phase(const Pb__Task *t);
 
 /** What the task's message is about, whichever release wrote it. Never REASON_UNKNOWN. */
 Pb__TaskReason task_reason(const Pb__Task *t);
-/** Returns "stopped", "restarting", or else the name of the task's state. */
+/** Whether a user has frozen the container. As in Docker, it still counts as running. */
+bool task_is_paused(const Pb__Task *t);
+/** Whether the program runs, and its post_start hooks have succeeded. */
+bool task_has_passed_hooks(const Pb__Task *t);
+/** Returns "stopped", "paused", "restarting", or else the name of the task's state. */
 const char *task_state_name(const Pb__Task *t);
+
+static inline bool task_action_uses_freezer(Pb__TaskAction action)
+{
+	return action == PB__TASK_ACTION__TASK_ACTION_PAUSE ||
+	       action == PB__TASK_ACTION__TASK_ACTION_UNPAUSE;
+}
 
 /** Whether the program runs and was found ready, even if it has since been told to stop. */
 static inline bool task_is_up(const Pb__Task *t)
