@@ -227,7 +227,7 @@ static int set_paused(const struct call_env *env, const Pb__Container *c, bool p
 			       !paused     ? "not paused"
 			       : c->paused ? "already paused"
 					   : "not running");
-	if (rt_set_frozen(container, paused, err) != 0)
+	if (tasks_pause_container(env->tasks, task_id, paused, err) != 0)
 		return err->code;
 	event_history_add(env->event_history, task_id,
 			  paused ? TASK_EVENT_PAUSE : TASK_EVENT_UNPAUSE);

@@ -8,6 +8,7 @@
 
 #include "agent/task/data.h"
 #include "agent/task/hooks.h"
+#include "agent/task/paused.h"
 #include "agent/task/project.h"
 #include "agent/task/sidecars.h"
 #include "agent/task/stopped.h"
@@ -334,6 +335,7 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error
 void task_prepare_manual_stop(struct task *t)
 {
 	t->stop.is_manual = true;
+	paused_end(t);
 	sidecars_suspend(t);
 	if (!task_can_stay_stopped(t) || t->step == STEP_STOPPING)
 		return;
@@ -388,13 +390,26 @@ void tasks_remount(struct tasks *tasks, uint64_t task_id)
 
 int task_kill(struct task *t, int signal, struct sw_error *err)
 {
-	if (signal == SIGKILL || signal == rt_stop_signal(t->container)) {
+	bool is_lasting = signal == SIGKILL || signal == rt_stop_signal(t->container);
+
+	if (is_lasting) {
 		if (check_stop_would_last(t, err) != 0)
 			return err->code;
 		set_desired_running(t, false);
 	}
 	task_emit_event(t, TASK_EVENT_KILL);
-	return rt_kill(t->container, signal, err);
+	int rc = rt_kill(t->container, signal, err);
+
+	if (rc == 0 && is_lasting)
+		paused_end(t);
+	return rc;
+}
+
+int tasks_pause_container(struct tasks *tasks, uint64_t task_id, bool paused, struct sw_error *err)
+{
+	struct task *t = lookup_task(tasks, task_id, err);
+
+	return t != NULL ? paused_set(t, paused, err) : SW_ENOTFOUND;
 }
 
 void tasks_note_attachment(struct tasks *tasks, uint64_t task_id)

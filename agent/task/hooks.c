@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/compose_rules.h"
 #include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -73,6 +74,15 @@ void hooks_cancel(struct task *t)
 {
 	if (t->hooks.exec != NULL)
 		rt_exec_cancel(take_ptr(&t->hooks.exec));
+}
+
+const char *hooks_pre_start_index(const struct task *t)
+{
+	const Pb__TaskAssignment *a = t->assignment;
+	const char *owner = msg_kv_get(a->service_labels, a->n_service_labels, PRE_START_LABEL);
+	const char *rest = owner != NULL ? sw_skip_prefix(a->service_name, owner) : NULL;
+
+	return rest != NULL ? sw_skip_prefix(rest, PRE_START_INFIX) : NULL;
 }
 
 /* ---- post_start ---- */
@@ -155,6 +165,8 @@ static void pre_stop_on_done(const struct rt_exec_result *r, void *ctx)
 	if (t->hooks.pre_stop_error != NULL)
 		sw_warn("a hook failed", SW_ID("task", t->id),
 			SW_STR("text", t->hooks.pre_stop_error));
+	if (t->hooks.pre_stop_error != NULL && t->request.serial > t->status.request_done)
+		msg_set_str(&t->status.request_error, t->hooks.pre_stop_error);
 	hooks_stop_container(t);
 }
 
@@ -162,6 +174,7 @@ void hooks_forget_pre_stop(struct task *t)
 {
 	t->hooks.n_pre_stop_done = 0;
 	t->hooks.grace_ends_ms = 0;
+	t->hooks.ends_with_kill = false;
 	free(take_ptr(&t->hooks.pre_stop_error));
 }
 
@@ -182,7 +195,9 @@ void hooks_stop_container(struct task *t)
 			 pre_stop_on_done);
 		return;
 	}
-	if (left_ms < LAST_GRACE_MS)
+	if (t->hooks.ends_with_kill)
+		left_ms = 0;
+	else if (left_ms < LAST_GRACE_MS)
 		left_ms = LAST_GRACE_MS;
 	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, 0, spec->n_pre_stop > 0 ? (int64_t)left_ms : -1);

@@ -18,3 +18,5 @@ void hooks_stop_container(struct task *t);
 void hooks_cancel(struct task *t);
 /** Makes the next stop run the pre_stop hooks anew. */
 void hooks_forget_pre_stop(struct task *t);
+/** If the task itself is another service's pre_start hook, returns its index as text, else NULL. */
+const char *hooks_pre_start_index(const struct task *t);

@@ -1,9 +1,11 @@
 #include "agent/task/stopped.h"
 
 #include "agent/task/hooks.h"
+#include "agent/task/paused.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "proto/condition/task.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 
@@ -99,9 +101,10 @@ void task_continue_request(struct task *t, enum task_event event)
 static void stop_program(struct task *t, const Pb__TaskRequest *r)
 {
 	task_prepare_manual_stop(t);
-	if (r->signal == 0 && r->grace_ms != 0 && t->step == STEP_RUNNING &&
+	if (r->signal == 0 && t->step == STEP_RUNNING &&
 	    t->revision->task->container->n_pre_stop > 0) {
 		t->hooks.grace_ends_ms = r->grace_ms > 0 ? sw_mono_ms() + (uint64_t)r->grace_ms : 0;
+		t->hooks.ends_with_kill = r->grace_ms == 0;
 		hooks_stop_container(t);
 		return;
 	}
@@ -162,6 +165,7 @@ void task_begin_request(struct task *t)
 {
 	const Pb__TaskRequest *r = t->assignment->task->request;
 
+	t->request.must_retry = false;
 	if (r == NULL || r->serial <= t->request.serial || r->serial <= t->status.request_done ||
 	    t->step >= STEP_ENDED || tasks_is_host_shutting_down(t->tasks))
 		return;
@@ -169,6 +173,12 @@ void task_begin_request(struct task *t)
 	if (task_should_stop(t) &&
 	    (r->action != PB__TASK_ACTION__TASK_ACTION_KILL || !task_has_program(t)))
 		return;
+	msg_set_str(&t->status.request_error, "");
+	if (task_action_uses_freezer(r->action) &&
+	    !paused_try_request(t, r->action == PB__TASK_ACTION__TASK_ACTION_PAUSE)) {
+		t->request.must_retry = true;
+		return;
+	}
 	t->request.serial = r->serial;
 	if (!carry_out(t, r))
 		task_finish_request(t);

@@ -28,6 +28,7 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 	task_restore_step(t, STEP_RUNNING);
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
 	t->status.pid = (uint32_t)rt_container_pid(c);
+	t->status.paused = rt_data_of(c) != NULL && rt_data_of(c)->is_frozen;
 	if (hooks_are_pending(t)) {
 		hooks_take_over(t, record);
 		return;

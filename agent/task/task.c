@@ -27,6 +27,7 @@
 #include "agent/task/hooks.h"
 #include "agent/task/inherit.h"
 #include "agent/task/listening.h"
+#include "agent/task/paused.h"
 #include "agent/task/project.h"
 #include "agent/task/sidecars.h"
 #include "agent/task/stopped.h"
@@ -76,6 +77,7 @@ void task_free(struct task *t)
 	msg_free(t->revision != NULL ? &t->revision->base : NULL);
 	task_set_status_message(t, PB__TASK_REASON__REASON_OTHER, "");
 	msg_set_str(&t->status.last_exit, "");
+	msg_set_str(&t->status.request_error, "");
 	msg_free((ProtobufCMessage *)t->status.data);
 	free(t->netns);
 	free(t->probe.error);
@@ -133,8 +135,9 @@ void report_reason(struct task *t, Pb__TaskState state, Pb__TaskReason reason, c
 		message = notice = listening_add_notice(t, task_data_notice(t));
 		if (t->listening.problem != NULL && !t->status.restarting) {
 			reason = PB__TASK_REASON__REASON_PORT_CLOSED;
-			message = with_port = sw_asprintf(
-				"%s%s%s", notice, *notice != 0 ? "; " : "", t->listening.problem);
+			with_port = sw_asprintf("%s%s%s", notice, *notice != 0 ? "; " : "",
+						t->listening.problem);
+			message = with_port;
 		}
 	}
 	task_data_learn(t);
@@ -702,11 +705,13 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	bool unhealthy = t->probe.error != NULL || hook_failed;
 	const char *culprit = hook_failed ? "failed post_start hook" : "failed health check";
 	struct rt_exit effective_exit = *e;
+	const char *hook_index = hooks_pre_start_index(t);
 
 	if (task_is_between_runs(t) || (task_is_standalone(t) && t->step < STEP_CREATED))
 		return; /* it was taken over, and has had no process */
 	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	hooks_cancel(t);
+	t->status.paused = false;
 	t->status.exit_code = e->code;
 	emit_exit_events(t, e);
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
@@ -718,6 +723,9 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 		snprintf(reason, sizeof reason,
 			 "task: non-zero exit (%d): out of memory (the container reached "
 			 "its memory limit)",
+			 e->code);
+	else if (e->code != 0 && e->reason[0] == 0 && hook_index != NULL)
+		snprintf(reason, sizeof reason, "pre_start[%s] exited with code %d", hook_index,
 			 e->code);
 	else if (e->code != 0)
 		snprintf(reason, sizeof reason, "task: non-zero exit (%d)%s%s", e->code,
@@ -866,6 +874,7 @@ static void advance_shutdown(struct task *t)
 	case STEP_RUNNING:
 		task_set_step(t, STEP_STOPPING);
 		t->stop.is_requested = true;
+		paused_end(t);
 		hooks_cancel(t);
 		probes_stop_for_task(tasks_get_probes(t->tasks), t);
 		task_stop_when_idle(t);

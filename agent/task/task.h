@@ -96,6 +96,7 @@ struct task {
 	struct {                               /* stopped.c */
 		uint64_t serial;               /* of the last request that was begun */
 		enum task_event awaited_event; /* the event that completes it */
+		bool must_retry;               /* a newer one could not be begun yet */
 	} request;
 
 	struct {                /* restart.c; the times are monotonic */
@@ -160,6 +161,7 @@ struct task {
 			grace_ends_ms; /* monotonic time; set when the first pre_stop hook begins */
 		char *post_start_error; /* the task is being stopped because of this */
 		char *pre_stop_error;
+		bool ends_with_kill; /* the program gets no time after the pre_stop hooks */
 	} hooks;
 
 	struct {                         /* sidecars.c */

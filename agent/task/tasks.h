@@ -213,6 +213,9 @@ int tasks_start_container(struct tasks *tasks, uint64_t task_id,
  */
 int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
 			 bool restart, struct sw_error *err) SW_MUST_CHECK;
+/** Freezes or thaws a container, which must be running. */
+int tasks_pause_container(struct tasks *tasks, uint64_t task_id, bool paused,
+			  struct sw_error *err) SW_MUST_CHECK;
 /** Lets a task start that awaits an attachment. Its events may be emitted before this returns. */
 void tasks_note_attachment(struct tasks *tasks, uint64_t task_id);
 int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal,

@@ -147,7 +147,7 @@ bool task_check_for_stall(struct task *t)
 	sidecar_claim_project_files(t);
 	if (task_data_learn(t))
 		t->env->on_status(t->env->arg, &t->status);
-	if (task_is_woken_by(t, WAKE_BY_POLL))
+	if (task_is_woken_by(t, WAKE_BY_POLL) || t->request.must_retry)
 		return true;
 	t->wait.n_stall_checks =
 		t->step == t->wait.last_checked_step ? t->wait.n_stall_checks + 1 : 0;

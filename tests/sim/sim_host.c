@@ -654,6 +654,18 @@ bool rt_was_paused_since(const struct rt_container *c, uint64_t since_ms)
 	return false;
 }
 
+int rt_set_frozen(struct rt_container *c, bool frozen, struct sw_error *err)
+{
+	(void)err;
+	c->data.is_frozen = frozen;
+	return 0;
+}
+
+void rt_thaw(struct rt_container *c)
+{
+	c->data.is_frozen = false;
+}
+
 const struct rt_data *rt_data_of(const struct rt_container *c)
 {
 	return rt_state_of(c) != RT_CREATING ? &c->data : NULL;

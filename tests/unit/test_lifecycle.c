@@ -51,7 +51,7 @@ enum {
  * health check.
  */
 struct rt_container {
-	bool exists, has_health_check, has_start_period, has_sandbox;
+	bool exists, has_health_check, has_start_period, has_sandbox, is_frozen;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
@@ -85,7 +85,7 @@ static struct {
 	unsigned n_connections; /* how many connections each container has had */
 	unsigned n_queued;      /* the length of each container's accept queue */
 	uint64_t last_output_ms;
-	bool compose_rules, has_format_3;
+	bool compose_rules, has_format_3, is_in_backup;
 } host;
 
 /*
@@ -371,6 +371,21 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 		sw_buf_addf(&line_results, "(%d, %d ms)", signal, (int)grace_ms);
 }
 
+int rt_set_frozen(struct rt_container *c, bool frozen, struct sw_error *err)
+{
+	if (host.is_in_backup)
+		return sw_fail(err, SW_EPRECOND, "its volumes are read");
+	print_result(c, frozen ? "freeze" : "thaw");
+	c->is_frozen = frozen;
+	return 0;
+}
+
+void rt_thaw(struct rt_container *c)
+{
+	print_result(c, "thaw");
+	c->is_frozen = false;
+}
+
 int rt_stop_signal(const struct rt_container *c)
 {
 	(void)c;
@@ -470,8 +485,8 @@ const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 
 bool rt_was_paused_since(const struct rt_container *c, uint64_t since_ms)
 {
-	(void)c, (void)since_ms;
-	return false;
+	(void)since_ms;
+	return c->is_frozen;
 }
 
 const char *rt_container_id(const struct rt_container *c)
@@ -492,8 +507,11 @@ pid_t rt_container_pid(const struct rt_container *c)
 
 const struct rt_data *rt_data_of(const struct rt_container *c)
 {
-	static const struct rt_data all_local = {.surveyed = true};
+	static const struct rt_data all_local = {.surveyed = true},
+				    frozen = {.surveyed = true, .is_frozen = true};
 
+	if (c->is_frozen)
+		return &frozen;
 	return rt_state_of(c) != RT_CREATING ? &all_local : NULL;
 }
 
@@ -589,9 +607,19 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 
 static void tasks_on_event(void *arg, uint64_t task_id, enum task_event event)
 {
-	static const char *const event_names[] = {"!create",  "!starting",  "!start",  "!fail",
-						  "!healthy", "!unhealthy", "!kill",   "!stop",
-						  "!oom",     "!die",       "!destroy"};
+	static const char *const event_names[] = {"!create",
+						  "!starting",
+						  "!start",
+						  "!fail",
+						  "!healthy",
+						  "!unhealthy",
+						  "!kill",
+						  "!stop",
+						  "!oom",
+						  "!die",
+						  "!destroy",
+						  [TASK_EVENT_PAUSE] = "!pause",
+						  [TASK_EVENT_UNPAUSE] = "!unpause"};
 
 	(void)arg;
 	print_result(&host.containers[task_id], event_names[event]);
@@ -880,6 +908,7 @@ static void do_set_flag(char *args)
 {
 	host.compose_rules |= sw_streq(args, "compose");
 	host.has_format_3 |= sw_streq(args, "format-3");
+	host.is_in_backup ^= sw_streq(args, "backup");
 	host.no_image |= sw_streq(args, "no-image");
 	host.no_network |= sw_streq(args, "no-network");
 	host.verbose |= sw_streq(args, "verbose");
@@ -906,7 +935,7 @@ static const struct transcript_command commands[] = {
 	/*
 	 * FLAG: "no-image" removes the image, "verbose" shows the container specs, "published"
 	 * publishes a port, "compose" selects its rules, "format-3" that format version,
-	 * and "no-network" starts the next agent without networking
+	 * "backup" begins or ends one, and "no-network" starts the next agent without networking
 	 */
 	{"set", do_set_flag},
 	{"spec", do_edit_spec},    /* FIELDS: edits the TaskSpec of new tasks */

@@ -102,9 +102,9 @@ struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint
 	return tasks_get_created_or_running_container(tasks, task_id, err);
 }
 
-int rt_set_frozen(struct rt_container *c, bool frozen, struct sw_error *err)
+int tasks_pause_container(struct tasks *tasks, uint64_t task_id, bool frozen, struct sw_error *err)
 {
-	(void)c, (void)err;
+	(void)tasks, (void)task_id, (void)err;
 	sw_buf_addf(&trace, "freeze %d;", frozen);
 	return 0;
 }

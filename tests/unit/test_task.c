@@ -225,6 +225,19 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	record_request("stop");
 }
 
+int rt_set_frozen(struct rt_container *c, bool frozen, struct sw_error *err)
+{
+	(void)c, (void)err;
+	record_request(frozen ? "freeze" : "thaw");
+	return 0;
+}
+
+void rt_thaw(struct rt_container *c)
+{
+	(void)c;
+	record_request("thaw");
+}
+
 int rt_stop_signal(const struct rt_container *c)
 {
 	(void)c;
