@@ -138,6 +138,8 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 
 	if (task_is_stopped(t))
 		return "a start (swarmctl compose start)";
+	if (task_is_paused(t))
+		return "the end of its pause (swarmctl compose unpause)";
 	/* A task counts as a replica if it is meant to run and has not ended. */
 	if (!task_counts_as_replica(t))
 		return "";

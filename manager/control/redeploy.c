@@ -33,7 +33,10 @@ static bool has_given_up(const struct store *store, const Pb__Service *s)
 void redeploy_set_force_update(const struct store *store, const Pb__Service *old,
 			       Pb__ServiceSpec *new_spec)
 {
-	if (new_spec->task->force_update == 0)
+	/* A pre_start hook runs again along with its service, and not because it has finished. */
+	if (spec_pre_start_owner(new_spec) != NULL)
+		new_spec->task->force_update = old->spec->task->force_update;
+	else if (new_spec->task->force_update == 0)
 		new_spec->task->force_update =
 			old->spec->task->force_update +
 			(spec_follows_compose(new_spec) && has_given_up(store, old));
@@ -88,21 +91,54 @@ static const Pb__Service *find_existing(const struct store_tx *tx, const char *n
 	return old != NULL ? store_tx_get(tx, PB__KIND__KIND_SERVICE, old->id) : NULL;
 }
 
-static bool gets_new_tasks(const struct store_tx *tx, const Pb__Service *s)
+bool redeploy_gives_new_tasks(const struct store_tx *tx, const Pb__Service *s)
 {
 	return s != NULL &&
 	       family_of(tx, s) != family_of(tx, store_service(store_tx_get_store(tx), s->id));
 }
 
+/* Like find_existing, but also finds a service that `tx` creates. */
+static const Pb__Service *find_deployed(const struct store_tx *tx, const char *name)
+{
+	uint64_t id;
+
+	if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, name, &id) != 0)
+		return NULL;
+	return store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
+}
+
+/* A pre_start hook runs whenever its service gets new tasks, and a new hook gives it new tasks. */
+static bool is_restarted_for_hook(const struct store_tx *tx, const Pb__Service *s)
+{
+	const Pb__Service *old = store_service(store_tx_get_store(tx), s->id);
+	const char *owner = spec_pre_start_owner(s->spec);
+
+	if (owner != NULL && find_existing(tx, owner) != NULL)
+		return redeploy_gives_new_tasks(tx, find_existing(tx, owner));
+	if (owner != NULL) /* the job has outlived an earlier service of that name */
+		return find_deployed(tx, owner) != NULL;
+	for (size_t i = 0; i < s->spec->n_depends_on; i++) {
+		const Pb__Service *job = find_deployed(tx, s->spec->depends_on[i]->service);
+
+		if (job != NULL && spec_pre_start_owner(job->spec) != NULL &&
+		    !spec_awaits_completion_of(old->spec, job->spec->name))
+			return true;
+	}
+	return false;
+}
+
 static bool must_restart(const struct store_tx *tx, const Pb__Service *s)
 {
+	if (s != NULL && is_restarted_for_hook(tx, s))
+		return !redeploy_gives_new_tasks(tx, s);
 	/* The copy stops its tasks in any case. As an update, that is something a client can wait for. */
 	if (s != NULL && carry_begins_for(tx, s))
-		return !gets_new_tasks(tx, s);
+		return !redeploy_gives_new_tasks(tx, s);
 	for (size_t i = 0; s != NULL && i < s->spec->n_depends_on; i++)
 		if (s->spec->depends_on[i]->restart &&
-		    gets_new_tasks(tx, find_existing(tx, s->spec->depends_on[i]->service)))
-			return !gets_new_tasks(tx, s);
+		    redeploy_gives_new_tasks(tx,
+					     find_existing(tx, s->spec->depends_on[i]->service)))
+			return !redeploy_gives_new_tasks(tx, s);
 	return false;
 }
 
@@ -127,9 +163,47 @@ static bool is_ordered(const Pb__ServiceSpec *spec)
 	return false;
 }
 
+/* The job of a hook is a part of its service, so it goes without --remove-orphans. */
+static void remove_dropped_hooks(struct store_tx *tx, const Pb__StackSpec *spec,
+				 Pb__StackApplyReply *reply)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const struct store_object *stack =
+		store_find_by_name(store, PB__KIND__KIND_STACK, spec->name);
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s;
+	     stack != NULL && (s = store_next_stack_service(store, stack->id, &it)) != NULL;) {
+		const char *owner = spec_pre_start_owner(s->spec);
+
+		if (owner == NULL || s->one_off || stack_spec_find_service(spec, owner) == NULL ||
+		    stack_spec_find_service(spec, s->spec->name) != NULL)
+			continue;
+		Pb__Service *job = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+
+		if (!job->removing)
+			msg_add(&reply->removed, &reply->n_removed,
+				sw_asprintf("service %s", s->spec->name));
+		job->removing = reply->changed = true;
+	}
+}
+
+/* As in Compose, `up` undoes `compose scale`, even if the files give no number. */
+static void note_scaling(const Pb__Service *old, const Pb__ServiceSpec *spec,
+			 Pb__StackApplyReply *reply)
+{
+	if (spec_follows_compose(spec) && !service_is_global(old) &&
+	    old->spec->replicas != spec->replicas)
+		msg_add(&reply->notes, &reply->n_notes,
+			sw_asprintf("Scaling service %s from %llu to %llu", spec->name,
+				    (unsigned long long)old->spec->replicas,
+				    (unsigned long long)spec->replicas));
+}
+
 void redeploy_order_updates(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
 			    bool is_rollback, Pb__StackApplyReply *reply)
 {
+	remove_dropped_hooks(tx, spec, reply);
 	for (bool changed = true; changed;) {
 		changed = false;
 		for (size_t i = 0; i < spec->n_services; i++) {
@@ -144,12 +218,15 @@ void redeploy_order_updates(struct control *c, struct store_tx *tx, const Pb__St
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__Service *s = find_existing(tx, spec->services[i]->name);
 
-		if (s != NULL && s->update != NULL && s->update->started_ms == store_tx_now(tx) &&
+		if (s == NULL)
+			continue;
+		note_scaling(store_service(c->env.store, s->id), s->spec, reply);
+		if (s->update != NULL && s->update->started_ms == store_tx_now(tx) &&
 		    store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, s->id) &&
 		    store_keeps_reasons(c->env.store))
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->update->is_of_stack = true;
-		if (gets_new_tasks(tx, s) && is_ordered(s->spec) &&
+		if (redeploy_gives_new_tasks(tx, s) && is_ordered(s->spec) &&
 		    store_next_service_task(c->env.store, s->id, &(struct store_iter){0}) != NULL)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->dependencies_met = is_rollback && !service_is_job(s);

@@ -23,3 +23,5 @@ void redeploy_order_updates(struct control *c, struct store_tx *tx, const Pb__St
 int redeploy_choose_mode(const struct store *store, const Pb__StackSpec *stack,
 			 const Pb__Service *old, Pb__ServiceSpec *spec,
 			 struct sw_error *err) SW_MUST_CHECK;
+/** Whether `tx` replaces the tasks of `s`: a stored service as `tx` leaves it, or NULL. */
+bool redeploy_gives_new_tasks(const struct store_tx *tx, const Pb__Service *s);

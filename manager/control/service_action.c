@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/control/job_action.h"
+#include "manager/control/redeploy.h"
 #include "manager/store/completion.h"
 #include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
@@ -21,7 +22,7 @@ static int parse_request(const Pb__ServiceActionRequest *r, Pb__TaskRequest *ret
 	pb__task_request__init(ret);
 	ret->action = r->action;
 	ret->grace_ms = r->grace_ms < GRACE_MAX_MS ? r->grace_ms : GRACE_MAX_MS;
-	if ((unsigned)r->action > PB__TASK_ACTION__TASK_ACTION_KILL)
+	if ((unsigned)r->action > PB__TASK_ACTION__TASK_ACTION_UNPAUSE)
 		return sw_fail(err, SW_EUNSUPP, "unknown action %d", r->action);
 	if (*r->signal != 0 && (ret->signal = (uint32_t)sw_signal_number(r->signal)) == 0)
 		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", r->signal);
@@ -36,12 +37,29 @@ static void mark_service(struct store_tx *tx, const Pb__Service *s, bool stopped
 
 	edited->stopped = stopped;
 	edited->must_start &= !stopped;
+	edited->must_create &= stopped;
 }
 
 /* The service's containers are its live tasks, and the last task of each slot. */
 static bool is_container(const struct ordered_map *newest, const Pb__Task *t)
 {
 	return task_counts_as_replica(t) || newest_tasks_has(newest, t);
+}
+
+/* A pause or a signal leaves nothing to start again, so the containers of jobs can have them too. */
+static int check_action(const struct store *store, const Pb__Service *s, Pb__TaskAction action,
+			struct sw_error *err)
+{
+	bool uses_freezer = task_action_uses_freezer(action);
+
+	if (store_keeps_reasons(store) &&
+	    (uses_freezer || (s->one_off && action == PB__TASK_ACTION__TASK_ACTION_KILL)))
+		return 0;
+	if (uses_freezer)
+		return sw_fail(err, SW_EPRECOND,
+			       "pausing a service needs release 0.4 on all nodes; see "
+			       "\"swarmctl cluster inspect\"");
+	return task_requests_check_service(store, s, err);
 }
 
 int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -55,9 +73,10 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 	const Pb__Service *s;
 	int rc = parse_request(r, &request, err) ?: ctl_find_service(c, r->ref, &s, err);
 
-	if (rc == 0 && service_is_job(s) && !s->one_off && r->task_id == 0)
+	if (rc == 0 && service_is_job(s) && !s->one_off && r->task_id == 0 &&
+	    !task_action_uses_freezer(r->action))
 		return job_action_apply(tx, s, &request, reply, err);
-	if (rc != 0 || (rc = task_requests_check_service(c->env.store, s, err)) != 0)
+	if (rc != 0 || (rc = check_action(c->env.store, s, r->action, err)) != 0)
 		return rc;
 	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(c->env.store, s);
 
@@ -71,7 +90,8 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 		    task_requests_put(tx, s, t, &request))
 			msg_add(&reply->tasks, &reply->n_tasks,
 				msg_clone(store_tx_get(tx, PB__KIND__KIND_TASK, t->id)));
-	if (named == NULL && r->action != PB__TASK_ACTION__TASK_ACTION_KILL)
+	if (named == NULL && r->action != PB__TASK_ACTION__TASK_ACTION_KILL &&
+	    !task_action_uses_freezer(r->action))
 		mark_service(tx, s, r->action == PB__TASK_ACTION__TASK_ACTION_STOP);
 	return 0;
 }
@@ -123,27 +143,112 @@ static bool retry_failing_tasks(struct store_tx *tx, const Pb__Service *s)
 	return has_asked;
 }
 
+static bool unpause_tasks(struct store_tx *tx, const Pb__Service *s)
+{
+	struct store_iter it = {0};
+	bool has_asked = false;
+
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;) {
+		if (!task_is_paused(t) || !task_counts_as_replica(t))
+			continue;
+		task_requests_put_action(tx, s, t, PB__TASK_ACTION__TASK_ACTION_UNPAUSE);
+		has_asked = true;
+	}
+	return has_asked;
+}
+
+/* As in Compose, a pre_start hook runs again if its service starts while no replica runs. */
+static bool is_hook_due(const struct store *store, const Pb__Service *s)
+{
+	const char *name = spec_pre_start_owner(s->spec);
+	const Pb__Service *owner = NULL;
+	struct store_iter it = {0};
+
+	if (name != NULL)
+		owner = (const Pb__Service *)store_find_by_name(store, PB__KIND__KIND_SERVICE,
+								name);
+	if (owner == NULL || !(owner->stopped || has_stopped_container(store, owner)))
+		return false;
+	for (const Pb__Task *t; (t = store_next_service_task(store, owner->id, &it)) != NULL;)
+		if (task_counts_as_replica(t) && !task_is_stopped(t))
+			return false;
+	return true;
+}
+
+static bool needs_start(const struct store_tx *tx, const Pb__Service *s)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__Service *deployed = store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id);
+
+	if (s->stopped || s->must_create || service_run_was_stopped(s) ||
+	    has_stopped_container(store, s))
+		return true;
+	if (!store_keeps_reasons(store) || !spec_follows_compose(s->spec) ||
+	    s->spec->schedule != NULL)
+		return false;
+	return service_last_run_has_state(deployed, PB__JOB_STATE__JOB_FAILED) ||
+	       is_hook_due(store, s);
+}
+
+/* Returns true if there was something to start. */
+static bool start_service(struct store_tx *tx, const Pb__Service *s)
+{
+	bool has_unpaused = spec_follows_compose(s->spec) && unpause_tasks(tx, s);
+
+	if (!needs_start(tx, s))
+		return retry_failing_tasks(tx, s) || has_unpaused;
+	Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+
+	edited->stopped = edited->must_create = edited->dependencies_met = false;
+	edited->must_start = true;
+	return true;
+}
+
+/* Containers that the deploy does not replace stay as they are. A job has none before its run. */
+static void create_without_start(struct store_tx *tx, uint64_t service_id, bool is_new)
+{
+	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, service_id);
+
+	s->must_create = !service_is_job(s);
+	if (is_new || redeploy_gives_new_tasks(tx, s)) {
+		s->stopped = true;
+		s->must_start = false;
+	}
+}
+
+int service_action_check_deploy(const struct store *store, const Pb__StackApplyRequest *r,
+				struct sw_error *err)
+{
+	for (size_t i = 0; r->no_start && i < r->spec->n_services; i++) {
+		const Pb__ServiceSpec *spec = r->spec->services[i];
+
+		if (is_selected(r, spec_declared_name(spec)) &&
+		    (!spec_follows_compose(spec) || !store_keeps_reasons(store)))
+			return sw_fail(err, SW_EPRECOND,
+				       "service %s: creating it without a start needs Compose's "
+				       "rules, and release 0.4 on all nodes",
+				       spec->name);
+	}
+	return 0;
+}
+
 void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequest *r,
 				   Pb__StackApplyReply *reply)
 {
-	const Pb__StackSpec *spec = r->spec;
-	const struct store *store = store_tx_get_store(tx);
+	for (size_t i = 0; i < r->spec->n_services; i++) {
+		const Pb__ServiceSpec *spec = r->spec->services[i];
+		uint64_t id;
 
-	for (size_t i = 0; i < spec->n_services; i++) {
-		const Pb__Service *s = (const Pb__Service *)store_find_by_name(
-			store, PB__KIND__KIND_SERVICE, spec->services[i]->name);
-
-		if (s == NULL || !is_selected(r, s->spec->name))
+		if (!is_selected(r, spec_declared_name(spec)) ||
+		    ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
 			continue;
-		if (s->stopped || service_run_was_stopped(s) || has_stopped_container(store, s)) {
-			Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+		const Pb__Service *old = store_service(store_tx_get_store(tx), id);
 
-			edited->stopped = edited->dependencies_met = false;
-			edited->must_start = true;
-		} else if (!retry_failing_tasks(tx, s)) {
-			continue;
-		}
-		msg_add(&reply->started, &reply->n_started,
-			sw_asprintf("service %s", s->spec->name));
+		if (r->no_start)
+			create_without_start(tx, id, old == NULL);
+		else if (old != NULL && start_service(tx, old))
+			msg_add(&reply->started, &reply->n_started,
+				sw_asprintf("service %s", spec->name));
 	}
 }

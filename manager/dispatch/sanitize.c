@@ -23,6 +23,8 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	sw_autofree char *last_exit = sw_shorten(escaped_exit, LAST_EXIT_TEXT_MAX);
 	sw_autofree char *escaped_notice = sw_escape_controls(reported->notice);
 	sw_autofree char *notice = sw_shorten(escaped_notice, AGENT_STATUS_TEXT_MAX);
+	sw_autofree char *escaped_error = sw_escape_controls(reported->request_error);
+	sw_autofree char *request_error = sw_shorten(escaped_error, AGENT_STATUS_TEXT_MAX);
 	Pb__TaskStatus copy = *reported;
 	Pb__TaskData data;
 
@@ -31,6 +33,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	copy.message = text;
 	copy.last_exit = last_exit;
 	copy.notice = notice;
+	copy.request_error = request_error;
 	if (copy.data != NULL) {
 		data = *copy.data;
 		if (data.n_unbound_mounts > UNBOUND_MOUNTS_MAX)

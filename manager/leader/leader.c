@@ -260,7 +260,7 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 	const Pb__Service *service = store_service(l->store, t->service_id);
 	uint64_t ms;
 
-	if (s->stopped != t->stopped || task_has_request(t))
+	if (s->stopped != t->stopped || s->paused != t->paused || task_has_request(t))
 		return 0;
 	if (s->state == t->state && s->state == PB__TASK_STATE__TASK_RUNNING)
 		return MAX_BATCH_DELAY_MS;

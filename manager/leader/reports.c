@@ -154,7 +154,16 @@ static void apply_stop(struct store_tx *tx, const Pb__Task *old, const Pb__TaskS
 	if (stopped != t->stopped)
 		t->state_ms = store_tx_now(tx);
 	t->stopped = stopped;
+	if (done > t->request_done && store_keeps_reasons(store_tx_get_store(tx)))
+		msg_set_str(&t->request_error, s->request_error);
 	t->request_done = done;
+}
+
+static void apply_pause(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	if (s->paused != old->paused && s->request_done >= old->request_done &&
+	    store_keeps_reasons(store_tx_get_store(tx)))
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, old->id))->paused = s->paused;
 }
 
 static void apply_run_again(struct store_tx *tx, const struct report *report)
@@ -228,6 +237,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 		s->restarts > old->restarts || (old->running_ms != 0 && !task_is_up(old));
 
 	apply_stop(tx, old, s);
+	apply_pause(tx, old, s);
 	apply_exits(tx, old, s);
 	apply_memory_kill(tx, old, s);
 	if (s->state < old->state)

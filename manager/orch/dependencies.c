@@ -88,6 +88,8 @@ static bool job_meets_condition(const struct service_view *v, const Pb__Service 
 {
 	uint64_t n_satisfied, n_live;
 
+	if (s->must_start && needs_newest_version(v, s, d)) /* another run is about to begin */
+		return false;
 	for (size_t i = 0; s->job != NULL && i < s->job->n_history; i++)
 		if (s->job->history[i]->state == PB__JOB_STATE__JOB_SUCCEEDED &&
 		    (s->job->history[i] == service_last_run(s) || !needs_newest_version(v, s, d)))

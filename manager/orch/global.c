@@ -29,7 +29,7 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 
 	if (s != NULL && !is_being_removed(s)) {
 		/* A paused node gets no new task, but keeps any live task that it has. */
-		if (slot_is_stopped(s))
+		if (slot_is_stopped(s) && !(v->service->must_create && accepts_new_task))
 			slot_retire_dead_tasks(v, s);
 		else if (task_may_stay &&
 			 (accepts_new_task || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
@@ -43,7 +43,8 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 						    PB__SUCCESSOR__SUCCESSOR_UNWANTED);
 			}
 	}
-	if (accepts_new_task && !v->service->stopped && (s == NULL || is_being_removed(s)))
+	if (accepts_new_task && (!v->service->stopped || v->service->must_create) &&
+	    (s == NULL || is_being_removed(s)))
 		service_view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
 					 /* wait_for_predecessor */ false);
 }

@@ -247,6 +247,26 @@ static void keep_service_stopped(struct service_view *v)
 						 PB__TASK_ACTION__TASK_ACTION_STOP);
 }
 
+static void reconcile_slots(struct service_view *v)
+{
+	if (service_is_global(v->service))
+		global_reconcile(v);
+	else
+		replicated_reconcile(v);
+}
+
+/* Nothing starts, so the dependencies don't matter. Whoever starts the tasks keeps the order. */
+static void create_stopped_tasks(struct service_view *v)
+{
+	reconcile_slots(v);
+	if (service_view_tx_is_full(v))
+		return;
+	Pb__Service *s = service_view_edit_service(v);
+
+	s->must_create = false;
+	s->dependencies_met |= !s->must_start;
+}
+
 static void store_why_blocked(struct service_view *v)
 {
 	const char *text = v->blocked.text ?: "";
@@ -271,13 +291,15 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		return;
 	service_view_init(&v, o, tx, rng, s);
 	future_times_correct(&v);
-	if (s->stopped && !s->removing && !service_is_job(s))
+	if (s->stopped && !s->must_create && !s->removing && !service_is_job(s))
 		keep_service_stopped(&v);
 	if (s->removing) {
 		dependencies_set_watch(&v, false);
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
 		standalone_reconcile(&v);
+	} else if (s->must_create) {
+		create_stopped_tasks(&v);
 	} else if (!dependencies_check_if_met(&v)) {
 		for (size_t i = 0;
 		     !service_is_job(s) && i < v.n_slots && !service_view_tx_is_full(&v); i++)
@@ -290,10 +312,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		if (s->must_start)
 			start_stopped_tasks(&v);
 		sick_nodes_evacuate(&v);
-		if (service_is_global(s))
-			global_reconcile(&v);
-		else
-			replicated_reconcile(&v);
+		reconcile_slots(&v);
 		rolling_update_reconcile(&v);
 		rebalancer_reconcile(&v);
 		reaper_reconcile(&v);

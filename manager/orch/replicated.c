@@ -89,7 +89,9 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 		candidates[n_candidates++] =
 			(struct candidate){.slot = s, .live_task = task_to_rank_by(v, s)};
 	}
-	rank_by_node(candidates, n_candidates);
+	/* Compose removes the highest numbers, and scripts rely on a name such as shop-web-1. */
+	if (!spec_follows_compose(v->service->spec))
+		rank_by_node(candidates, n_candidates);
 	qsort(candidates, n_candidates, sizeof *candidates, compare_for_removal);
 	for (size_t i = 0; i < n_excess && i < n_candidates && !service_view_tx_is_full(v); i++)
 		for (size_t k = 0; k < candidates[i].slot->n_tasks; k++)
@@ -132,6 +134,6 @@ void replicated_reconcile(struct service_view *v)
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
-	if (n_active_slots < n_desired && !v->service->stopped)
+	if (n_active_slots < n_desired && (!v->service->stopped || v->service->must_create))
 		add_slots(v, n_desired - n_active_slots);
 }

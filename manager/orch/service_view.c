@@ -286,6 +286,11 @@ Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t
 			     : PB__TASK_STATE__TASK_RUNNING;
 	if (not_before_ms > v->now_ms)
 		service_view_wake_at(v, not_before_ms);
+	if (v->service->must_create) {
+		t->request = msg_new(&pb__task_request__descriptor);
+		t->request->serial = 1;
+		t->request->action = PB__TASK_ACTION__TASK_ACTION_STOP;
+	}
 	return store_tx_create(v->tx, PB__KIND__KIND_TASK, t);
 }
 

@@ -226,6 +226,21 @@ void task_note_successor(struct service_view *v, const Pb__Task *t, Pb__Successo
 		service_view_edit_task(v, t)->successor = successor;
 }
 
+/* For `compose create`, which replaces outdated containers all at once, by ones that are stopped. */
+static void recreate_if_outdated(struct service_view *v, const struct slot *s)
+{
+	const Pb__Task *newest = s->tasks[s->n_tasks - 1];
+
+	if (slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
+	    (service_view_task_in_current_family(v, newest) &&
+	     newest->state != PB__TASK_STATE__TASK_REJECTED))
+		return;
+	for (size_t i = 0; i < s->n_tasks; i++)
+		service_view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
+	service_view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0,
+				 /* wait_for_predecessor */ true);
+}
+
 void slot_reconcile(struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *current, *outdated, *last_dead;
@@ -233,6 +248,10 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	uint32_t attempt = 0;
 
 	slot_retire_dead_tasks(v, s);
+	if (v->service->must_create) {
+		recreate_if_outdated(v, s);
+		return;
+	}
 	if (slot_is_stopped(s))
 		return;
 	current = slot_live_task(v, s, WANT_CURRENT_TASK);

@@ -71,6 +71,9 @@ static bool is_needed(const Pb__Service *s, const Pb__Task *t, Pb__TaskAction ac
 			return task_has_start_request(t);
 		/* One that was stopped on its node gets a request too; see keep_service_stopped. */
 		return !task_is_stopped(t) || task_has_request(t) || t->request == NULL;
+	case PB__TASK_ACTION__TASK_ACTION_PAUSE:
+	case PB__TASK_ACTION__TASK_ACTION_UNPAUSE:
+		return !is_down && has_started && !task_has_start_request(t);
 	default:
 		return !is_down && has_started;
 	}
@@ -96,7 +99,8 @@ bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task
 	/* This takes it out of load balancing, even if its node never answers. */
 	if (task_is_stopped(edited))
 		task_take_out_of_service(edited);
-	if (request->action != PB__TASK_ACTION__TASK_ACTION_KILL)
+	if (request->action != PB__TASK_ACTION__TASK_ACTION_KILL &&
+	    !task_action_uses_freezer(request->action))
 		task_forgive_restarts(tx, edited);
 	if (was_stopped && !task_is_stopped(edited) && !can_start_in_place(tx, s, edited)) {
 		edited->desired = PB__TASK_STATE__TASK_SHUTDOWN;
