@@ -1,17 +1,31 @@
-/* The commands of `compose` that change what runs: stop, start, restart, kill, rm and scale. */
+/* The commands of `compose` that change what runs: stop, start, restart, kill, pause, rm and scale. */
 #include "cli/cmd/cmd.h"
 
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_state.h"
 #include "cli/deploy/action.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_containers.h"
 #include "cli/project/project.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
+
+/* What the commands say about each action. */
+static const struct {
+	const char *under_way, *done, *done_in_compose;
+} verbs[] = {
+	[PB__TASK_ACTION__TASK_ACTION_START] = {"Starting", "Started", "Started"},
+	[PB__TASK_ACTION__TASK_ACTION_STOP] = {"Stopping", "Stopped", "Stopped"},
+	[PB__TASK_ACTION__TASK_ACTION_RESTART] = {"Restarting", "Restarted", "Started"},
+	[PB__TASK_ACTION__TASK_ACTION_KILL] = {"Killing", "Killed", "Killed"},
+	[PB__TASK_ACTION__TASK_ACTION_PAUSE] = {"Pausing", "Paused", "Paused"},
+	[PB__TASK_ACTION__TASK_ACTION_UNPAUSE] = {"Unpausing", "Unpaused", "Unpaused"},
+};
 
 /* The deployed services that a command acts on. */
 struct batch {
@@ -45,18 +59,83 @@ static struct batch batch_of_selection(const struct compose_view *v)
 	struct batch b = {0};
 
 	for (size_t i = 0; i < v->n_containers; i++)
-		batch_add(&b, v->containers[i].service);
+		if (spec_pre_start_owner(v->containers[i].service->spec) == NULL)
+			batch_add(&b, v->containers[i].service);
 	return b;
 }
 
-/* A job may have no container: it has not been due yet, or its run is on a lost node. */
-static void batch_add_named_jobs(struct batch *b, const struct compose_view *v, char *const *keys)
+/* One that `create` has made counts as stopped. */
+static bool is_at_rest(const struct compose_container *c)
+{
+	return c->state == CONTAINER_IS_EXITED ||
+	       (c->state == CONTAINER_IS_CREATED && task_is_stopped(c->task));
+}
+
+static bool is_active(const struct compose_view *v, const Pb__Service *s)
+{
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (v->containers[i].service == s && !is_at_rest(&v->containers[i]))
+			return true;
+	return false;
+}
+
+/* A job may have no container: it was only created, has not been due yet, or is on a lost node. */
+static void batch_add_jobs(struct batch *b, const struct compose_view *v, char *const *keys,
+			   bool is_start)
 {
 	for (size_t i = 0; i < v->services.n_items; i++) {
 		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
 		sw_autofree char *key = compose_key_of_service(s);
+		bool is_enabled = v->files.name == NULL ||
+				  (compose_has_service(&v->files, key) &&
+				   !sw_strv_has(v->files.omitted_services, s->spec->name));
 
-		if (service_is_job(s) && !s->one_off && !s->removing && sw_strv_has(keys, key))
+		if (!service_is_job(s) || s->one_off || s->removing ||
+		    spec_pre_start_owner(s->spec) != NULL)
+			continue;
+		if (keys != NULL ? sw_strv_has(keys, key) : is_start && s->stopped && is_enabled)
+			batch_add(b, s);
+	}
+}
+
+static bool is_named(const struct cli *cli, const struct compose_view *v, const Pb__Service *s)
+{
+	const char *rest = sw_skip_prefix(s->spec->name, v->name);
+
+	return rest != NULL && *rest == '_' && sw_strv_has(cli->args, rest + 1);
+}
+
+/* Whether the action on the batch is also for `hook`, the job of a pre_start hook. */
+static bool reaches_hook(const struct cli *cli, const struct compose_view *v, const struct batch *b,
+			 const Pb__Service *hook, Pb__TaskAction action)
+{
+	sw_autofree char *key = compose_key_of_service(hook);
+	bool is_start = action == PB__TASK_ACTION__TASK_ACTION_START;
+
+	/* Like a migration, it is interrupted only on purpose. */
+	if (action == PB__TASK_ACTION__TASK_ACTION_STOP ||
+	    action == PB__TASK_ACTION__TASK_ACTION_KILL)
+		return (sw_strv_has(cli->args, key) || is_named(cli, v, hook)) &&
+		       service_last_run_has_state(hook, PB__JOB_STATE__JOB_ACTIVE);
+	/* As in Compose, it runs before a start while no replica runs, but not for a restart. */
+	for (size_t i = 0; i < b->n; i++) {
+		const Pb__Service *s = b->services[i];
+
+		if (sw_streq(s->spec->name, spec_declared_name(hook->spec)))
+			return !is_active(v, s) &&
+			       (hook->stopped || (is_start && !service_is_job(s)));
+	}
+	return false;
+}
+
+static void batch_add_hooks(struct batch *b, const struct cli *cli, const struct compose_view *v,
+			    Pb__TaskAction action)
+{
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
+
+		if (spec_pre_start_owner(s->spec) != NULL && !s->removing &&
+		    reaches_hook(cli, v, b, s, action))
 			batch_add(b, s);
 	}
 }
@@ -80,7 +159,8 @@ static void batch_add_related(struct batch *b, const struct compose_view *v, boo
 							  ? find_dependency(other, b->services[i])
 							  : find_dependency(b->services[i], other);
 
-			if (d != NULL && (!is_restart || d->restart) && !other->removing)
+			if (d != NULL && (!is_restart || d->restart) && !other->removing &&
+			    spec_pre_start_owner(other->spec) == NULL)
 				batch_add(b, other);
 		}
 }
@@ -111,32 +191,73 @@ static struct batch take_next_level(struct batch *rest, bool dependents_first)
 	return level;
 }
 
-/* The view is from before the action. */
-static void report(const struct compose_view *v, const Pb__Service *s, const char *outcome)
+/* ---- reporting; the view is from before the action ---- */
+
+/* Returns NULL if the action applies to the container. */
+static const char *why_passed_over(const struct compose_container *c, Pb__TaskAction action)
 {
-	if (sw_streq(outcome, "Killed") && s->block == PB__BLOCK__BLOCK_LOST_RUN) {
+	if (action == PB__TASK_ACTION__TASK_ACTION_START)
+		return compose_container_is_up(c) ? "was not stopped" : NULL;
+	if (action == PB__TASK_ACTION__TASK_ACTION_UNPAUSE)
+		return task_is_paused(c->task) ? NULL : "was not paused";
+	if (action == PB__TASK_ACTION__TASK_ACTION_PAUSE && task_is_paused(c->task))
+		return "was paused before";
+	if (action == PB__TASK_ACTION__TASK_ACTION_KILL ||
+	    action == PB__TASK_ACTION__TASK_ACTION_PAUSE)
+		return compose_container_is_up(c) ? NULL : "was not running";
+	return NULL;
+}
+
+static void announce(const struct compose_view *v, const Pb__Service *s, Pb__TaskAction action)
+{
+	for (size_t i = 0; i < v->n_containers && !task_action_uses_freezer(action); i++)
+		if (v->containers[i].service == s &&
+		    why_passed_over(&v->containers[i], action) == NULL)
+			report_resource("Container", v->containers[i].name,
+					verbs[action].under_way);
+}
+
+static void report_step(const struct compose_view *v, const Pb__Service *s, const char *step)
+{
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (v->containers[i].service == s)
+			report_resource("Container", v->containers[i].name, step);
+}
+
+static void report_container(const struct compose_view *v, const struct compose_container *c,
+			     const char *outcome)
+{
+	const Pb__Node *node = cli_find_by_id(&v->nodes, c->task->node_id);
+
+	if (c->service->spec->mode == PB__SERVICE_MODE__GLOBAL && node != NULL &&
+	    node->state != PB__NODE_STATE__NODE_READY)
+		outcome = "is on a node that is down";
+	fprintf(stderr, " Container %s %s\n", c->name, outcome);
+}
+
+static void report(const struct compose_view *v, const Pb__Service *s, Pb__TaskAction action)
+{
+	bool is_compose = dialect()->has_compose_streams;
+
+	if (action == PB__TASK_ACTION__TASK_ACTION_KILL && s->block == PB__BLOCK__BLOCK_LOST_RUN) {
 		fprintf(stderr, " The lost run of %s was given up\n", s->spec->name);
 		return;
 	}
-	if (sw_streq(outcome, "Started") && s->spec->schedule != NULL &&
+	if (action == PB__TASK_ACTION__TASK_ACTION_START && s->spec->schedule != NULL &&
 	    s->spec->schedule->suspend) {
 		cli_warn("%s does not run while its schedule has \"suspend: true\"", s->spec->name);
 		return;
 	}
 	for (size_t i = 0; i < v->n_containers; i++) {
 		const struct compose_container *c = &v->containers[i];
-		const Pb__Node *node = cli_find_by_id(&v->nodes, c->task->node_id);
-		const char *text = outcome;
+		const char *reason = why_passed_over(c, action);
 
-		if (sw_streq(outcome, "Started") && compose_container_is_up(c))
-			text = "was not stopped";
-		else if (sw_streq(outcome, "Killed") && c->state == CONTAINER_IS_EXITED)
-			text = "was not running";
-		else if (s->spec->mode == PB__SERVICE_MODE__GLOBAL && node != NULL &&
-			 node->state != PB__NODE_STATE__NODE_READY)
-			text = "is on a node that is down";
-		if (c->service == s)
-			fprintf(stderr, " Container %s %s\n", c->name, text);
+		if (c->service == s && reason == NULL)
+			report_container(v, c,
+					 is_compose ? verbs[action].done_in_compose
+						    : verbs[action].done);
+		else if (c->service == s && !is_compose)
+			report_container(v, c, reason);
 	}
 }
 
@@ -158,22 +279,17 @@ static int read_request(const struct cli *cli, Pb__TaskAction action, Pb__Servic
 	return 0;
 }
 
-static bool is_active(const struct compose_view *v, const Pb__Service *s)
-{
-	for (size_t i = 0; i < v->n_containers; i++)
-		if (v->containers[i].service == s && v->containers[i].state != CONTAINER_IS_EXITED)
-			return true;
-	return false;
-}
-
 /* A job runs when it is deployed or due, so a command for the whole project leaves it alone. */
 static bool is_left_out(const struct cli *cli, const struct compose_view *v, const Pb__Service *s,
-			bool is_stop)
+			Pb__TaskAction action)
 {
+	bool is_stop = action == PB__TASK_ACTION__TASK_ACTION_STOP ||
+		       action == PB__TASK_ACTION__TASK_ACTION_KILL;
 	const char *rest = sw_skip_prefix(s->spec->name, v->name);
 	const char *key = rest != NULL && *rest == '_' ? rest + 1 : s->spec->name;
 
-	if (!service_is_job(s))
+	if (!service_is_job(s) || spec_pre_start_owner(s->spec) != NULL ||
+	    (s->one_off && action == PB__TASK_ACTION__TASK_ACTION_KILL))
 		return false;
 	if (is_stop && !is_active(v, s) && s->spec->schedule == NULL && *s->blocked_reason == 0 &&
 	    !service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE))
@@ -194,12 +310,7 @@ static bool is_left_out(const struct cli *cli, const struct compose_view *v, con
 static int act_on_level(struct cli *cli, const struct compose_view *v, const struct batch *level,
 			const Pb__ServiceActionRequest *model, struct sw_error *err)
 {
-	static const char *const outcomes[] = {[PB__TASK_ACTION__TASK_ACTION_START] = "Started",
-					       [PB__TASK_ACTION__TASK_ACTION_STOP] = "Stopped",
-					       [PB__TASK_ACTION__TASK_ACTION_RESTART] = "Restarted",
-					       [PB__TASK_ACTION__TASK_ACTION_KILL] = "Killed"};
-	bool is_stop = model->action == PB__TASK_ACTION__TASK_ACTION_STOP ||
-		       model->action == PB__TASK_ACTION__TASK_ACTION_KILL;
+	Pb__TaskAction action = model->action;
 	sw_autofree Pb__ServiceActionRequest *requests =
 		sw_new_n(Pb__ServiceActionRequest, level->n);
 	sw_autofree Pb__ServiceActionRequest **list =
@@ -208,21 +319,32 @@ static int act_on_level(struct cli *cli, const struct compose_view *v, const str
 	int rc;
 
 	for (size_t i = 0; i < level->n; i++) {
-		if (is_left_out(cli, v, level->services[i], is_stop))
+		if (!task_action_uses_freezer(action) &&
+		    is_left_out(cli, v, level->services[i], action))
 			continue;
 		requests[i] = *model;
 		requests[i].ref = level->services[i]->spec->name;
 		list[asked.n] = &requests[i];
 		batch_add(&asked, level->services[i]);
+		announce(v, level->services[i], action);
 	}
 	rc = action_run(cli, list, asked.n, err);
-	for (size_t i = 0; rc == 0 && i < asked.n; i++)
-		report(v, asked.services[i], outcomes[model->action]);
+	for (size_t i = 0; rc == 0 && i < asked.n; i++) {
+		const Pb__Service *s = asked.services[i];
+
+		if ((action == PB__TASK_ACTION__TASK_ACTION_START ||
+		     action == PB__TASK_ACTION__TASK_ACTION_RESTART) &&
+		    s->spec->task->container->n_post_start > 0)
+			rc = wait_for_post_start(cli, s->id, &v->tasks, err);
+		if (rc == 0)
+			report(v, s, action);
+	}
 	return rc;
 }
 
 /* Before its dependents start, a service must be what they ask for, such as healthy. */
-static int await_conditions(struct cli *cli, const struct batch *level, const struct batch *rest,
+static int await_conditions(struct cli *cli, const struct compose_view *v,
+			    const struct batch *level, const struct batch *rest,
 			    struct sw_error *err)
 {
 	int rc = 0;
@@ -236,8 +358,14 @@ static int await_conditions(struct cli *cli, const struct batch *level, const st
 
 			is_awaited |= d != NULL && d->condition != PB__CONDITION__SERVICE_STARTED;
 		}
-		if (is_awaited)
-			rc = wait_until_converged(cli, 0, level->services[i]->id, false, err);
+		if (!is_awaited)
+			continue;
+		const Pb__Service *s = level->services[i];
+
+		report_step(v, s, "Waiting");
+		rc = wait_until_converged(cli, 0, s->id, false, err);
+		if (rc == 0 && cli->exit_status == 0)
+			report_step(v, s, service_is_job(s) ? "Exited" : "Healthy");
 	}
 	return rc;
 }
@@ -249,7 +377,8 @@ static int act_in_order(struct cli *cli, const struct compose_view *v, struct ba
 	Pb__ServiceActionRequest model = PB__SERVICE_ACTION_REQUEST__INIT;
 	int rc = read_request(cli, action, &model, err);
 
-	if (rc == 0 && rest->n > 0 && action == PB__TASK_ACTION__TASK_ACTION_KILL)
+	if (rc == 0 && rest->n > 0 &&
+	    (action == PB__TASK_ACTION__TASK_ACTION_KILL || task_action_uses_freezer(action)))
 		return act_on_level(cli, v, rest, &model, err);
 	while (rc == 0 && cli->exit_status == 0 && rest->n > 0) {
 		sw_auto(batch) struct batch level =
@@ -257,7 +386,7 @@ static int act_in_order(struct cli *cli, const struct compose_view *v, struct ba
 
 		rc = act_on_level(cli, v, &level, &model, err);
 		if (rc == 0 && action != PB__TASK_ACTION__TASK_ACTION_STOP)
-			rc = await_conditions(cli, &level, rest, err);
+			rc = await_conditions(cli, v, &level, rest, err);
 	}
 	return rc;
 }
@@ -284,31 +413,47 @@ static void warn_about_edits(struct cli *cli, const struct compose_view *v)
 		project_warn_about_unsent_files(cli, &project);
 }
 
-static int act(struct cli *cli, Pb__TaskAction action, const char *verb, struct sw_error *err)
+static int check_none_is_paused(const struct compose_view *v, const struct batch *b,
+				struct sw_error *err)
+{
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (task_is_paused(v->containers[i].task) &&
+		    batch_has(b, v->containers[i].service->spec->name))
+			return sw_fail(err, SW_EPRECOND,
+				       "%s: cannot start a paused container, try unpause instead",
+				       v->containers[i].name);
+	return 0;
+}
+
+static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 {
 	bool is_start = action == PB__TASK_ACTION__TASK_ACTION_START,
 	     is_restart = action == PB__TASK_ACTION__TASK_ACTION_RESTART;
+	unsigned flags = cli_flag_is_on(cli, "remove-orphans") ? 0 : VIEW_ACTIVE_ONLY;
 	sw_auto(compose_view) struct compose_view v = {0};
 	sw_auto(batch) struct batch b = {0};
-	int rc = compose_view_open(cli, cli->args,
-				   cli_flag_is_on(cli, "remove-orphans") ? 0 : VIEW_ACTIVE_ONLY, &v,
-				   err);
+	int rc;
 
-	if (rc != 0)
+	if (action == PB__TASK_ACTION__TASK_ACTION_KILL && dialect()->kills_one_offs)
+		flags |= VIEW_ONE_OFFS;
+	if ((rc = compose_view_open(cli, cli->args, flags, &v, err)) != 0)
 		return rc;
 	b = batch_of_selection(&v);
-	batch_add_named_jobs(&b, &v, cli->args);
+	batch_add_jobs(&b, &v, cli->args, is_start);
 	if (b.n == 0 && is_start)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"there is no container to start: \"swarmctl compose up\" creates them");
-	cli_name_context(cli, verb, v.name);
-	if (b.n == 0)
-		cli_warn("project %s has no such container here", v.name);
-	cli_add_option(cli, "quiet", "true"); /* waiting for a dependency shows no progress */
+	cli_name_context(cli, verbs[action].under_way, v.name);
 	if (is_start || (is_restart && !cli_flag_is_on(cli, "no-deps")))
 		batch_add_related(&b, &v, is_restart);
-	compose_view_select(&v, NULL, 0); /* the batch may have grown */
+	compose_view_select(&v, NULL, VIEW_ONE_OFFS); /* the batch may have grown */
+	batch_add_hooks(&b, cli, &v, action);
+	if (b.n == 0)
+		cli_warn("project %s has no such container here", v.name);
+	if (is_start && check_none_is_paused(&v, &b, err) != 0)
+		return err->code;
+	cli_add_option(cli, "quiet", "true"); /* waiting for a dependency shows no progress */
 	rc = act_in_order(cli, &v, &b, action, err);
 	if (rc == 0 && (is_start || is_restart))
 		warn_about_edits(cli, &v);
@@ -317,22 +462,69 @@ static int act(struct cli *cli, Pb__TaskAction action, const char *verb, struct 
 
 int cmd_compose_stop(struct cli *cli, struct sw_error *err)
 {
-	return act(cli, PB__TASK_ACTION__TASK_ACTION_STOP, "Stopping", err);
+	return act(cli, PB__TASK_ACTION__TASK_ACTION_STOP, err);
 }
 
 int cmd_compose_start(struct cli *cli, struct sw_error *err)
 {
-	return act(cli, PB__TASK_ACTION__TASK_ACTION_START, "Starting", err);
+	return act(cli, PB__TASK_ACTION__TASK_ACTION_START, err);
 }
 
 int cmd_compose_restart(struct cli *cli, struct sw_error *err)
 {
-	return act(cli, PB__TASK_ACTION__TASK_ACTION_RESTART, "Restarting", err);
+	return act(cli, PB__TASK_ACTION__TASK_ACTION_RESTART, err);
 }
 
 int cmd_compose_kill(struct cli *cli, struct sw_error *err)
 {
-	return act(cli, PB__TASK_ACTION__TASK_ACTION_KILL, "Killing", err);
+	return act(cli, PB__TASK_ACTION__TASK_ACTION_KILL, err);
+}
+
+/* ---- pausing ---- */
+
+/* As in Compose, a container that is in that state already is an error, but the others are served. */
+static int set_paused(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
+{
+	bool is_pause = action == PB__TASK_ACTION__TASK_ACTION_PAUSE;
+	/* Compose then goes by the containers alone, so an unknown service merely has none. */
+	bool has_name = !sw_is_empty(getenv("COMPOSE_PROJECT_NAME"));
+	sw_auto(compose_view) struct compose_view v = {0};
+	sw_auto(batch) struct batch b = {0};
+	const char *unchanged = NULL;
+	int rc = compose_view_open(cli, has_name ? NULL : cli->args, 0, &v, err);
+
+	if (rc != 0)
+		return rc;
+	cli_name_context(cli, verbs[action].under_way, v.name);
+	compose_view_select(&v, cli->args, VIEW_ACTIVE_ONLY);
+	for (size_t i = 0; i < v.n_containers; i++) {
+		const struct compose_container *c = &v.containers[i];
+
+		if (!compose_container_is_up(c))
+			continue;
+		/* The opposite request may still be on its way to the node. */
+		if (task_is_paused(c->task) != is_pause || task_has_request(c->task))
+			batch_add(&b, c->service);
+		else
+			unchanged = c->name;
+	}
+	if (b.n == 0 && unchanged == NULL)
+		cli_warn("project %s has no such container running here", v.name);
+	rc = act_in_order(cli, &v, &b, action, err);
+	if (rc != 0 || unchanged == NULL)
+		return rc;
+	return sw_fail(err, SW_EPRECOND, "container %s is %s", unchanged,
+		       is_pause ? "already paused" : "not paused");
+}
+
+int cmd_compose_pause(struct cli *cli, struct sw_error *err)
+{
+	return set_paused(cli, PB__TASK_ACTION__TASK_ACTION_PAUSE, err);
+}
+
+int cmd_compose_unpause(struct cli *cli, struct sw_error *err)
+{
+	return set_paused(cli, PB__TASK_ACTION__TASK_ACTION_UNPAUSE, err);
 }
 
 /* ---- removing ---- */
@@ -348,6 +540,7 @@ int compose_remove_services(struct cli *cli, const struct compose_view *v,
 		sw_automsg Pb__IdReply *reply = NULL;
 		struct sw_id_text id = sw_id_format(services[i]->id);
 
+		report_step(v, services[i], "Removing");
 		request.ref = id.text;
 		rc = cli_call_rpc(cli, METHOD_ServiceRemove, &request.base, &reply, err);
 	}
@@ -357,17 +550,27 @@ int compose_remove_services(struct cli *cli, const struct compose_view *v,
 		rc = wait_until_removed(cli, PB__KIND__KIND_SERVICE, s->id, s->spec->name, err);
 		if (rc != 0 || cli->exit_status != 0)
 			return rc;
-		report(v, s, "Removed");
+		for (size_t k = 0; k < v->n_containers; k++)
+			if (v->containers[k].service == s)
+				report_container(v, &v->containers[k], "Removed");
 	}
 	return rc;
 }
 
-static int remove_batch(struct cli *cli, const struct compose_view *v, const struct batch *b,
+static int remove_batch(struct cli *cli, const struct compose_view *v, struct batch *b,
 			struct sw_error *err)
 {
 	sw_autostrv char **volumes = NULL;
-	int rc = compose_remove_services(cli, v, b->services, b->n, err);
+	int rc;
 
+	/* The jobs of pre_start hooks go with their services. */
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
+
+		if (!s->removing && batch_has(b, spec_declared_name(s->spec)))
+			batch_add(b, s);
+	}
+	rc = compose_remove_services(cli, v, b->services, b->n, err);
 	if (rc != 0 || cli->exit_status != 0 || !cli_flag_is_on(cli, "volumes"))
 		return rc;
 	return compose_remove_volumes(cli, &volumes, b->services, b->n, err);
@@ -381,6 +584,11 @@ static bool confirm_removal(struct cli *cli, const struct compose_view *v, const
 		if (batch_has(b, v->containers[i].service->spec->name))
 			sw_buf_addf(&question, "%s%s", question.len > 0 ? ", " : "Going to remove ",
 				    v->containers[i].name);
+	if (cli_flag_is_on(cli, "force")) {
+		if (dialect()->has_compose_streams)
+			puts(sw_buf_str(&question));
+		return true;
+	}
 	sw_buf_add_str(&question, ". Are you sure?");
 	return cli_confirm(cli, sw_buf_str(&question));
 }
@@ -389,7 +597,9 @@ int cmd_compose_rm(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
 	sw_auto(batch) struct batch b = {0};
-	int rc = compose_view_open(cli, cli->args, VIEW_ACTIVE_ONLY | VIEW_ONE_OFFS, &v, err);
+	int rc = compose_view_open(
+		cli, cli->args,
+		VIEW_ACTIVE_ONLY | (dialect()->removes_one_offs ? VIEW_ONE_OFFS : 0), &v, err);
 
 	if (rc != 0)
 		return rc;
@@ -398,23 +608,60 @@ int cmd_compose_rm(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; i < v.n_containers; i++) {
 		const Pb__Service *s = v.containers[i].service;
 
+		if (spec_pre_start_owner(s->spec) != NULL)
+			continue;
 		if (cli_flag_is_on(cli, "stop") || (!is_active(&v, s) && s->spec->schedule == NULL))
 			batch_add(&b, s);
-		else if (v.containers[i].state == CONTAINER_IS_EXITED)
+		else if (is_at_rest(&v.containers[i]))
 			cli_warn("%s stays, because its service is still active",
 				 v.containers[i].name);
 	}
 	if (b.n == 0) {
-		puts("No stopped containers");
+		fputs("No stopped containers\n", progress_stream());
 		return 0;
 	}
-	if (!cli_flag_is_on(cli, "force") && !confirm_removal(cli, &v, &b))
+	if (!confirm_removal(cli, &v, &b))
 		return sw_fail(err, SW_ECANCELED,
 			       "nothing was removed; to skip the question, use -f");
+	if (cli_flag_is_on(cli, "stop") && dialect()->stops_before_removal &&
+	    compose_stop_selection(cli, &v, err) != 0)
+		return err->code;
 	return remove_batch(cli, &v, &b, err);
 }
 
 /* ---- scale ---- */
+
+/* Compose's `scale` is an `up` of the named services. */
+static int scale_by_deploy(struct cli *cli, char *const *keys, struct sw_error *err)
+{
+	char **pairs = cli->args;
+	int rc;
+
+	for (size_t i = 0; i < cli->n_args; i++)
+		cli_add_option(cli, "scale", pairs[i]);
+	cli_add_option(cli, "detach", "true");
+	if (!dialect()->scale_deploys)
+		cli_add_option(cli, "no-recreate", "true");
+	cli->args = (char **)keys;
+	rc = cmd_up(cli, err);
+	cli->args = pairs;
+	return rc;
+}
+
+static bool are_all_deployed(const struct compose_view *v, char *const *keys)
+{
+	for (; keys != NULL && *keys != NULL; keys++) {
+		sw_autofree char *name = sw_asprintf("%s_%s", v->name, *keys);
+		bool is_deployed = false;
+
+		for (size_t i = 0; i < v->services.n_items; i++)
+			is_deployed |= sw_streq(
+				((const Pb__Service *)v->services.items[i])->spec->name, name);
+		if (!is_deployed)
+			return false;
+	}
+	return true;
+}
 
 int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 {
@@ -430,9 +677,13 @@ int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", key);
 		keys = sw_strv_add(keys, key);
 	}
+	if (dialect()->scale_deploys)
+		return scale_by_deploy(cli, keys, err);
 	if ((rc = compose_view_open(cli, keys, 0, &v, err)) != 0)
 		return rc;
 	cli_name_context(cli, "Scaling", v.name);
+	if (!are_all_deployed(&v, keys))
+		return scale_by_deploy(cli, keys, err);
 	for (size_t i = 0; i < cli->n_args; i++) {
 		sw_autofree char *word = sw_asprintf("%s_%s", v.name, cli->args[i]);
 
@@ -445,7 +696,7 @@ int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 		if (task_is_stopped(v.containers[i].task) && !sw_strv_has(cli->args, to_zero))
 			batch_add(&stopped, v.containers[i].service);
 	}
-	rc = act_in_order(cli, &v, &stopped, PB__TASK_ACTION__TASK_ACTION_START, err)
-		     ?: cli_run_nested(cli, (const char *const *)words, err);
-	return rc == SW_ENOTFOUND ? sw_wrap(err, "to deploy a service, use \"up --scale\"") : rc;
+	batch_add_hooks(&stopped, cli, &v, PB__TASK_ACTION__TASK_ACTION_START);
+	return act_in_order(cli, &v, &stopped, PB__TASK_ACTION__TASK_ACTION_START, err)
+		       ?: cli_run_nested(cli, (const char *const *)words, err);
 }

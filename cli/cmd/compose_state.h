@@ -16,3 +16,7 @@ int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *co
 /** Removes the stack, as `down` does. */
 int compose_remove_stack(struct cli *cli, const struct compose_view *v,
 			 struct sw_error *err) SW_MUST_CHECK;
+
+struct deploy_options;
+/** Checks the options that `up` and `create` share, and sets the policies for builds and pulls. */
+int up_read_options(struct cli *cli, struct deploy_options *o, struct sw_error *err) SW_MUST_CHECK;

@@ -4,6 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/deploy/task_error.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
 
@@ -62,6 +63,19 @@ int action_check(const char *service, const Pb__Task *asked, const struct object
 	return 0;
 }
 
+static int check_request_errors(const char *service, const Pb__ServiceActionReply *reply,
+				const struct object_list *tasks, struct sw_error *err)
+{
+	for (size_t i = 0; i < reply->n_tasks; i++) {
+		const Pb__Task *asked = reply->tasks[i], *t = cli_find_by_id(tasks, asked->id);
+
+		if (t != NULL && *t->request_error != 0 && task_has_request(asked) &&
+		    t->request_done == task_request_serial(asked))
+			return task_error_set(service, t->request_error, err);
+	}
+	return 0;
+}
+
 /* Says once why a task waits. Fails if its node is down and nothing can take its place. */
 static int explain_delay(struct cli *cli, const char *service, const Pb__Task *t,
 			 uint64_t *told_hash, struct sw_error *err)
@@ -106,14 +120,16 @@ static int await_reply(struct cli *cli, const Pb__ServiceActionRequest *request,
 			if (action_check(request->ref, reply->tasks[n_done], &tasks, &has_ended,
 					 err) != 0)
 				return err->code;
-		if (n_done < reply->n_tasks && sw_mono_ms() >= explain_at_ms) {
+		if (n_done == reply->n_tasks)
+			return check_request_errors(request->ref, reply, &tasks, err);
+		if (sw_mono_ms() >= explain_at_ms) {
 			explain_at_ms = sw_mono_ms() + EXPLAIN_INTERVAL_MS;
 			if (explain_delay(cli, request->ref,
 					  find_current(&tasks, reply->tasks[n_done]), &told_hash,
 					  err) != 0)
 				return err->code;
 		}
-		if (n_done < reply->n_tasks && sw_mono_ms() >= deadline_ms)
+		if (sw_mono_ms() >= deadline_ms)
 			return sw_fail(
 				err, SW_ETIMEOUT,
 				"timed out waiting for service %s, but the request stands: see "
@@ -131,7 +147,9 @@ int action_run(struct cli *cli, Pb__ServiceActionRequest *const *requests, size_
 
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = cli_call_rpc(cli, METHOD_ServiceAction, &requests[i]->base, &replies[i], err);
-	if (rc == SW_EUNSUPP)
+	if (rc == SW_EUNSUPP && task_action_uses_freezer(requests[0]->action))
+		rc = sw_fail(err, SW_EUNSUPP, "pausing a service needs release 0.4 on all nodes");
+	else if (rc == SW_EUNSUPP)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "stopping and starting a service needs release 0.3 on all nodes");
 	for (size_t i = 0; rc == 0 && i < n; i++)

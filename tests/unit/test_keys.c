@@ -25,6 +25,7 @@
 static const struct {
 	const char *path, *reason;
 } not_stored[] = {
+	{"services.*.pre_start[].per_replica", "only its default is accepted"},
 	{"version", "it selects the rules that apply"},
 	{"name", "the command line supplies the name"},
 	{"x-context", "it selects the cluster (see data/commands/pinned.txt)"},
@@ -71,6 +72,7 @@ static const struct {
 	{"services.*.x-http[].redirect", "{\"x-http\": [{\"host\": \"a\"}]}"},
 	{"services.*.network_mode", "{\"networks\": null}"},
 	{"services.*.post_start", "{\"post_start\": [{\"command\": \"x\"}]}"},
+	{"services.*.pre_start", "{\"pre_start\": [{\"command\": \"x\"}]}"},
 	{"services.*.pre_stop", "{\"pre_stop\": [{\"command\": \"x\"}]}"},
 	{"services.*.ports[]", "{\"ports\": [{\"target\": 80}]}"},
 	{"services.*.volumes[]",
@@ -554,6 +556,7 @@ static const char *const not_in_bundle[][2] = {
 	{"network_mode", "test_lifecycle"},
 	{"volumes_from", "test_lifecycle"},
 	{"post_start*", "test_lifecycle"},
+	{"pre_start*", "test_lifecycle"},
 	{"pre_stop*", "test_lifecycle"},
 	{"secrets[].*", "test_lifecycle"},
 	{"configs[].*", "test_lifecycle"},
@@ -660,7 +663,7 @@ static void search_for_refused_key(void *arg, const char *path, const struct sch
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {
 	sw_autostrv char **names =
-		sw_strv_split("use_api_socket volume_driver pre_start models provider", ' ');
+		sw_strv_split("use_api_socket volume_driver models provider", ' ');
 
 	(void)state;
 	for (char **name = names; *name != NULL; name++) {
