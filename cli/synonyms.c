@@ -63,9 +63,6 @@ static const struct {
 } unsupported_commands[] = {
 	{"attach", "use \"swarmctl logs --follow\" or \"swarmctl exec\""},
 	{"compose attach", "use \"swarmctl compose logs --follow\" or \"swarmctl compose exec\""},
-	{"compose create", "use \"swarmctl compose up\""},
-	{"compose pause", "use \"swarmctl compose stop\""},
-	{"compose unpause", "use \"swarmctl compose start\""},
 	{"compose volumes", "use \"swarmctl volume ls\""},
 	{"compose watch", "run \"swarmctl compose up -d\" after each edit"},
 	{"container prune", "old tasks are removed automatically; for containers created by "
@@ -107,7 +104,6 @@ static const struct {
 	{"up", "--attach", "", "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
 	{"up", "--no-attach", "",
 	 "use \"swarmctl up -d\", then \"swarmctl compose logs -f SERVICE\""},
-	{"up", "--no-start", "", "use \"swarmctl up -d\", then \"swarmctl compose stop\""},
 	{"up", "--watch", "-w", "run \"swarmctl up -d\" after each edit"},
 	{"compose events", "--since", "",
 	 "use \"swarmctl events --since\", which has the cluster's events"},

@@ -9,6 +9,7 @@ static const struct dialect own = {
 	.default_pull = "always",
 	.rebuilds = true,
 	.restarts_failures = true,
+	.removes_one_offs = true,
 };
 
 static const struct dialect compose = {
@@ -18,6 +19,10 @@ static const struct dialect compose = {
 	.attaches = true,
 	.start_is_enough = true,
 	.fails_on_unhealthy = true,
+	.scale_deploys = true,
+	.needs_start_period = true,
+	.kills_one_offs = true,
+	.stops_before_removal = true,
 	.has_compose_streams = true,
 	.prints_compose_model = true,
 	.has_one_error_status = true,

@@ -10,13 +10,18 @@
 
 struct dialect {
 	const char *program;
-	const char *default_pull; /* the value of `up --pull` */
-	bool rebuilds;            /* `up` builds an image again although it exists */
-	bool restarts_failures;   /* a service without `restart` is restarted when it fails */
-	bool reruns_finished;     /* `up` runs a finished service again although it is unchanged */
-	bool attaches;            /* `up` stays until the containers exit, and Ctrl-C stops them */
-	bool start_is_enough;     /* `up -d` awaits neither health nor the monitor period */
-	bool fails_on_unhealthy;  /* an awaited container that turns unhealthy ends the command */
+	const char *default_pull;  /* the value of `up --pull` */
+	bool rebuilds;             /* `up` builds an image again although it exists */
+	bool restarts_failures;    /* a service without `restart` is restarted when it fails */
+	bool reruns_finished;      /* `up` runs a finished service again although it is unchanged */
+	bool attaches;             /* `up` stays until the containers exit, and Ctrl-C stops them */
+	bool start_is_enough;      /* `up -d` awaits neither health nor the monitor period */
+	bool fails_on_unhealthy;   /* an awaited container that turns unhealthy ends the command */
+	bool scale_deploys;        /* `scale` applies the files, to the dependencies too */
+	bool kills_one_offs;       /* `kill` and `wait` include the containers of `run` */
+	bool removes_one_offs;     /* `rm` includes them */
+	bool stops_before_removal; /* so `down` and `rm -s` fail with a pre_stop hook */
+	bool needs_start_period;   /* a health check may have start_interval only along with it */
 	/* Progress goes to standard error, in Compose's words; a build's log to standard output. */
 	bool has_compose_streams;
 	bool prints_compose_model; /* `config` has Compose's layout and JSON types */

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_state.h"
 #include "cli/cmd/compose_watch.h"
 #include "cli/output/human.h"
@@ -88,7 +89,8 @@ int cmd_compose_wait(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
 	struct exit_wait e = {.watch.on_event = wait_on_event};
-	int rc = compose_view_open(cli, cli->args, 0, &v, err);
+	int rc = compose_view_open(cli, cli->args, dialect()->kills_one_offs ? VIEW_ONE_OFFS : 0,
+				   &v, err);
 
 	if (rc == 0 && v.n_containers == 0)
 		rc = sw_fail(err, SW_EPRECOND, "no containers for project \"%s\"", v.name);
@@ -96,6 +98,9 @@ int cmd_compose_wait(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < v.n_containers; i++)
 		if (v.containers[i].state > CONTAINER_IS_RUNNING)
 			note_exit(&e, &v.containers[i]);
+		else if (v.containers[i].task->stopped)
+			rc = sw_fail(err, SW_EPRECOND, "container %s has not been started",
+				     v.containers[i].name);
 		else
 			ordered_map_set(&e.awaited, ordered_map_id_key(v.containers[i].task->id),
 					&e);

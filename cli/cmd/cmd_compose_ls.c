@@ -192,19 +192,20 @@ int cmd_compose_stats(struct cli *cli, struct sw_error *err)
 /* Returns NULL for a stack that is not to be listed. */
 static json_t *project_row(const struct cli *cli, const struct compose_view *v)
 {
-	static const enum container_phase order[] = {CONTAINER_IS_CREATED, CONTAINER_IS_EXITED,
-						     CONTAINER_IS_RESTARTING, CONTAINER_IS_RUNNING};
+	static const char *const order[] = {"created", "exited", "paused", "restarting", "running"};
 	sw_auto(sw_buf) struct sw_buf status = SW_BUF_INIT(256);
 	size_t counts[SW_COUNT(order)] = {0};
 
 	for (size_t i = 0; i < v->n_containers; i++)
 		if (spec_follows_compose(v->containers[i].service->spec) &&
 		    (cli_flag_is_on(cli, "all") || compose_container_is_up(&v->containers[i])))
-			counts[v->containers[i].state]++;
+			for (size_t k = 0; k < SW_COUNT(order); k++)
+				counts[k] +=
+					sw_streq(compose_state_name(&v->containers[i]), order[k]);
 	for (size_t i = 0; i < SW_COUNT(order); i++)
-		if (counts[order[i]] > 0)
-			sw_buf_addf(&status, "%s%s(%zu)", status.len > 0 ? ", " : "",
-				    compose_state_name(order[i]), counts[order[i]]);
+		if (counts[i] > 0)
+			sw_buf_addf(&status, "%s%s(%zu)", status.len > 0 ? ", " : "", order[i],
+				    counts[i]);
 	return status.len > 0 ? json_pack("{ssss}", "Name", v->name, "Status", sw_buf_str(&status))
 			      : NULL;
 }

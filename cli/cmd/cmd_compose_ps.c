@@ -45,6 +45,8 @@ static json_t *status_text(const struct compose_container *c, const Pb__Node *no
 		return *t->message != 0 ? json_sprintf("Created (%s)", t->message)
 					: json_string("Created");
 	human_duration((sw_wall_ms() - task_started_ms(t)) / 1000, age);
+	if (task_is_paused(t))
+		return json_sprintf("Up %s (Paused)", age);
 	if (*health == 0)
 		return json_sprintf("Up %s", age);
 	return json_sprintf("Up %s (%s%s)", age, sw_streq(health, "starting") ? "health: " : "",
@@ -138,9 +140,8 @@ static json_t *container_row(const struct cli *cli, const struct compose_view *v
 		image, "Command", command_text(cli, spec), "CreatedAt",
 		sw_time_rfc3339(c->task->created_ms, created), "RunningFor",
 		human_time_ago(c->task->created_ms, sw_wall_ms(), ago), "State",
-		compose_state_name(c->state), "Status", status_text(c, node), "Health",
-		health_of(c), "ExitCode", c->state == CONTAINER_IS_RUNNING ? 0 : c->task->exit_code,
-		"Node",
+		compose_state_name(c), "Status", status_text(c, node), "Health", health_of(c),
+		"ExitCode", c->state == CONTAINER_IS_RUNNING ? 0 : c->task->exit_code, "Node",
 		node != NULL && node->description != NULL ? node->description->hostname : "");
 
 	sw_autofree char *exits = task_describe_exits(
@@ -206,7 +207,7 @@ int cmd_compose_ps(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < v.n_containers; i++) {
 		const struct compose_container *c = &v.containers[i];
 
-		if (states != NULL ? !sw_strv_has(states, compose_state_name(c->state))
+		if (states != NULL ? !sw_strv_has(states, compose_state_name(c))
 				   : !all && !compose_container_is_up(c))
 			continue;
 		if (!cli_flag_is_on(cli, "services")) {

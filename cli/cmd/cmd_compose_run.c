@@ -16,6 +16,7 @@
 #include "proto/compose_container.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <assert.h>
 #include <unistd.h>
@@ -196,6 +197,10 @@ static int take_service_out(void *arg, struct compose_result *project, struct sw
 	for (size_t i = 0; i < stack->n_services; i++) {
 		if (sw_streq(stack->services[i]->name, name)) {
 			r->spec = stack->services[i];
+			continue;
+		}
+		if (sw_streq(spec_declared_name(stack->services[i]), name)) { /* a pre_start hook */
+			msg_free(&stack->services[i]->base);
 			continue;
 		}
 		r->dependencies = sw_strv_add(r->dependencies, stack->services[i]->name);

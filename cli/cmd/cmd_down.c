@@ -4,6 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/cmd/compose_state.h"
 #include "cli/image/project_images.h"
 #include "cli/project/project.h"
@@ -337,7 +338,7 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	plan_services(&p);
-	if (cli_option_value(cli, "stop-timeout") != NULL)
+	if (cli_option_value(cli, "stop-timeout") != NULL || dialect()->stops_before_removal)
 		rc = stop_removed_containers(cli, &p, err);
 	if (rc == 0 && p.keeps_stack)
 		rc = compose_remove_services(cli, &v, p.removed, p.n_removed, err);

@@ -14,7 +14,7 @@
 
 #include <unistd.h>
 
-static int read_options(struct cli *cli, struct deploy_options *o, struct sw_error *err)
+int up_read_options(struct cli *cli, struct deploy_options *o, struct sw_error *err)
 {
 	bool build = cli_flag_is_on(cli, "build"), no_build = cli_flag_is_on(cli, "no-build");
 
@@ -180,6 +180,8 @@ static int wait_and_report(struct cli *cli, struct compose_view *v, int64_t bega
 
 int cmd_up(struct cli *cli, struct sw_error *err)
 {
+	if (cli_flag_is_on(cli, "no-start"))
+		return cmd_compose_create(cli, err);
 	struct attached_up up = {.watch.on_event = up_on_event,
 				 .cli = cli,
 				 .exit_code_key = cli_option_value(cli, "exit-code-from")};
@@ -195,7 +197,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 		.arg = &up,
 	};
 	int64_t began_ms = sw_wall_ms();
-	int rc = read_options(cli, &options, err);
+	int rc = up_read_options(cli, &options, err);
 
 	if (rc == 0 && aborts_on_exit(cli) &&
 	    (cli_flag_is_on(cli, "detach") || cli_flag_is_on(cli, "wait")))

@@ -95,6 +95,7 @@ const struct cli_option up_options[] = {
 	{"no-deps", 0, NULL, "Leave the dependencies of the named services as they are"},
 	{"force-recreate", 0, NULL, "Replace the tasks even if nothing has changed"},
 	{"no-recreate", 0, NULL, "Leave deployed services as they are, even if they have changed"},
+	{"no-start", 0, NULL, "Only create the containers"},
 	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
 	{"scale", 0, "SERVICE=N", "Override a service's number of replicas (can be repeated)"},
 	{"dry-run", 0, NULL, "Only show what would change"},
@@ -167,6 +168,20 @@ const struct cli_option compose_cp_options[] = {
 	{"archive", 'a', NULL, "Preserve owner and group (requires root)"},
 	{"follow-link", 'L', NULL, "Follow a symbolic link in the source path"},
 	INDEX,
+	{0},
+};
+
+const struct cli_option compose_create_options[] = {
+	{"build", 0, NULL, "Build images even if a registry has them"},
+	{"no-build", 0, NULL, "Do not build images, even if they are missing"},
+	{"pull", 0, "WHEN", "Look for newer images, as \"up\" does"},
+	{"remove-orphans", 0, NULL, "Remove services that the project no longer defines"},
+	{"force-recreate", 0, NULL, "Replace the tasks even if nothing has changed"},
+	{"no-recreate", 0, NULL, "Leave deployed services as they are, even if they have changed"},
+	{"scale", 0, "SERVICE=N", "Override a service's number of replicas (can be repeated)"},
+	{"dry-run", 0, NULL, "Only show what would change"},
+	{"quiet-pull", 0, NULL, "Accepted for compatibility; pulls show no progress"},
+	{"yes", 'y', NULL, "Accepted for compatibility; there is no prompt"},
 	{0},
 };
 
@@ -287,7 +302,7 @@ const struct cli_option compose_run_options[] = {
 };
 
 const struct cli_option compose_scale_options[] = {
-	{"no-deps", 0, NULL, "Accepted for compatibility; dependencies stay as they are"},
+	{"no-deps", 0, NULL, "Do not deploy the services' dependencies"},
 	{0},
 };
 

@@ -49,7 +49,7 @@
 extern const struct cli_option up_options[], down_options[];
 extern const struct cli_option compose_build_options[];
 extern const struct cli_option compose_config_options[];
-extern const struct cli_option compose_cp_options[];
+extern const struct cli_option compose_cp_options[], compose_create_options[];
 extern const struct cli_option compose_events_options[];
 extern const struct cli_option compose_exec_options[];
 extern const struct cli_option compose_images_options[];

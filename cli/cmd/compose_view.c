@@ -10,6 +10,7 @@
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <assert.h>
 
@@ -55,12 +56,12 @@ int compose_find_stack(struct cli *cli, const char *name, uint64_t *ret_id, stru
 
 /* ---- one container ---- */
 
-const char *compose_state_name(enum container_phase state)
+const char *compose_state_name(const struct compose_container *c)
 {
 	static const char *const names[] = {"created", "running", "restarting", "exited"};
 
-	assert((size_t)state < SW_COUNT(names));
-	return names[state];
+	assert((size_t)c->state < SW_COUNT(names));
+	return task_is_paused(c->task) ? "paused" : names[c->state];
 }
 
 /* A stack that does not follow Compose's rules has no label for this. */
@@ -80,8 +81,9 @@ static char *key_of(const Pb__TaskAssignment *a)
 char *compose_key_of_service(const Pb__Service *s)
 {
 	const Pb__Task any_task = PB__TASK__INIT;
-	const Pb__TaskAssignment a = assignment_of_task(s->spec, &any_task);
+	Pb__TaskAssignment a = assignment_of_task(s->spec, &any_task);
 
+	a.service_name = (char *)spec_declared_name(s->spec);
 	return key_of(&a);
 }
 

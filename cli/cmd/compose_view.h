@@ -72,7 +72,7 @@ void compose_container_fini(struct compose_container *c);
 const Pb__ContainerSpec *compose_container_settings(const struct compose_container *c,
 						    const struct object_list *revisions);
 /** Returns Docker's word for the state, such as "exited". */
-const char *compose_state_name(enum container_phase state);
+const char *compose_state_name(const struct compose_container *c);
 
 static inline bool compose_container_is_up(const struct compose_container *c)
 {

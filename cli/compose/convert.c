@@ -194,6 +194,7 @@ Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
 		convert_aliases(&c);
 	convert_sidecars(&c);
 	convert_default_backup(&c);
+	convert_pre_start_hooks(&c);
 	/* Sort the services by name, so that reordering the file does not change the stack. */
 	if (c.spec->n_services > 1)
 		qsort(c.spec->services, c.spec->n_services, sizeof *c.spec->services,

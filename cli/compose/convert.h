@@ -88,6 +88,8 @@ void convert_secret_data(struct converter *c, const struct yaml_node *object,
 /** Converts `post_start` and `pre_stop`. */
 void convert_hooks(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		   const struct compose_path *path);
+/** Adds a job for each `pre_start` hook. Call it just before the services are sorted. */
+void convert_pre_start_hooks(struct converter *c);
 /** Converts the keys for backups and standbys in `owner`, for the mounts of `source`. */
 void convert_volume_policy(struct converter *c, const struct yaml_node *owner, const char *source,
 			   const struct compose_path *path);

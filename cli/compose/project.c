@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <ctype.h>
 
@@ -127,7 +128,7 @@ static void drop_unselected_services(struct compose_loader *l, struct compose_re
 	for (size_t i = 0; i < ret->spec->n_services; i++) {
 		Pb__ServiceSpec *s = ret->spec->services[i];
 
-		if (loader_selects_service(l, s->name + strlen(l->stack_name) + 1)) {
+		if (loader_selects_service(l, spec_declared_name(s) + strlen(l->stack_name) + 1)) {
 			ret->spec->services[n_kept++] = s;
 		} else {
 			ret->omitted_services = sw_strv_add(ret->omitted_services, s->name);

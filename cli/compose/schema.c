@@ -192,6 +192,11 @@ SECTION(hook, "post_start[] and pre_stop[]", {"command", TYPE_COMMAND}, {"user",
 	{"privileged", TYPE_BOOL, WARN("a hook has the capabilities of its container")},
 	{"x-timeout", TYPE_DURATION, NOTE("extension: the hook fails after this time")});
 
+SECTION(pre_start, "pre_start[]", {"command", TYPE_COMMAND}, {"image", TYPE_TEXT},
+	{"user", TYPE_TEXT}, {"working_dir", TYPE_TEXT}, {"environment", TYPE_KEY_VALUES},
+	{"privileged", TYPE_BOOL},
+	{"per_replica", TYPE_BOOL, NOTE("must be false, as in Compose")});
+
 /* Any key is accepted here. At build time, builds.c warns about the keys that it ignores. */
 SECTION_WITH_POLICY(SECTION_ALLOWS_ANY_KEY, build, "build", {"context", TYPE_TEXT},
 		    {"dockerfile", TYPE_TEXT}, {"dockerfile_inline", TYPE_TEXT},
@@ -280,8 +285,7 @@ SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, 
 	{"oom_kill_disable", TYPE_ANY, WARN("the OOM killer can't be disabled")},
 	{"post_start", TYPE_OBJECT_LIST, SUBSECTION(hook)},
 	{"pre_stop", TYPE_OBJECT_LIST, SUBSECTION(hook)},
-	{"pre_start", TYPE_ANY,
-	 REFUSE("make it a service, and depend on that with service_completed_successfully")},
+	{"pre_start", TYPE_OBJECT_LIST, SUBSECTION(pre_start)},
 	{"profiles", TYPE_TEXT_LIST,
 	 NOTE("the service is deployed only if one of these profiles is active")},
 	{"storage_opt", TYPE_ANY, WARN("the node's own settings apply")},

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/client/dialect.h"
 #include "cli/deploy/deploy_selection.h"
 #include "cli/deploy/docker_data.h"
 #include "cli/deploy/git_commit.h"
@@ -174,6 +175,20 @@ static void warn_about_unbuilt_images(const struct compose_result *stack_file)
 			 stack_file->builds[i].service);
 }
 
+static int check_start_intervals(const Pb__StackSpec *spec, struct sw_error *err)
+{
+	for (size_t i = 0; dialect()->needs_start_period && i < spec->n_services; i++) {
+		const Pb__Healthcheck *h = spec->services[i]->task->container->healthcheck;
+
+		if (h != NULL && h->start_interval_ms != 0 && h->start_period_ms == 0)
+			return sw_fail(err, SW_EINVAL,
+				       "service %s: healthcheck.start_interval requires "
+				       "healthcheck.start_period to be set",
+				       spec->services[i]->name);
+	}
+	return 0;
+}
+
 static void free_project(struct sending **project)
 {
 	project_free(*project);
@@ -283,7 +298,7 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		rc = sw_fail(err, SW_EINVAL, "no service selected%s",
 			     ret->omitted_services ? ": enable one with --profile" : "");
 	if (rc == 0)
-		rc = selection_scale(cli, ret->spec, err);
+		rc = selection_scale(cli, ret->spec, err) ?: check_start_intervals(ret->spec, err);
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
 	if (rc == 0 && !options->dry_run)
@@ -326,6 +341,7 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	request.n_unselected = sw_strv_len(ret->omitted_services);
 	request.prune = options->prune;
 	request.dry_run = options->dry_run;
+	request.no_start = options->no_start;
 	request.carry_data = cli_flag_is_on(cli, "carry-data");
 	/* This is about the whole stack. Named services have got new volumes in their specs. */
 	request.renew_anonymous_volumes =

@@ -10,6 +10,7 @@ struct deploy_options {
 	enum resolve_policy image_policy;
 	bool prune;
 	bool dry_run;
+	bool no_start;
 	bool is_for_one_off; /* so a stack that needs no change is not worth a word */
 	bool will_wait;      /* the caller waits for the whole stack next */
 	/* If set, this may change the project once its images and files are ready. */

@@ -147,9 +147,9 @@ static int merge_services(struct cli *cli, const struct compose_result *project,
 		else if (s != NULL)
 			s->task->force_update =
 				old->spec->task->force_update + must_recreate(cli, spec, s);
-		else if (sw_strv_has(project->omitted_services, old->spec->name))
+		else if (sw_strv_has(project->omitted_services, spec_declared_name(old->spec)))
 			msg_add(&spec->services, &spec->n_services, msg_clone(&old->spec->base));
-		else if (!prune)
+		else if (!prune && spec_pre_start_owner(old->spec) == NULL)
 			cli_warn("service %s is no longer in the project; to remove it, use "
 				 "\"swarmctl up --remove-orphans\"",
 				 old->spec->name);

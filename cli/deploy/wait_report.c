@@ -4,6 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/deploy/task_error.h"
 #include "proto/condition/findings.h"
 #include "proto/condition/task.h"
 
@@ -178,6 +179,15 @@ static int fail(struct cli *cli, const struct progress *unfinished, size_t n, st
 	if ((s = by_kind[FINDING_RUN_STOPPED]) != NULL)
 		return sw_fail(err, SW_EPRECOND, "job %s was stopped before it had completed",
 			       s->spec->name);
+	for (size_t i = 0; i < n; i++) {
+		const struct condition *c = &unfinished[i].condition;
+		const Pb__Task *t = c->failure.task;
+
+		if (t != NULL && (task_reason(t) == PB__TASK_REASON__REASON_HOOK_FAILED ||
+				  spec_pre_start_owner(c->service->spec) != NULL))
+			return task_error_set(spec_declared_name(c->service->spec), t->message,
+					      err);
+	}
 	if (has_failure)
 		return sw_fail(err, SW_EPRECOND,
 			       "the service did not converge: its tasks keep failing");

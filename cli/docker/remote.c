@@ -42,6 +42,7 @@ static void remote_container_init(struct remote_container *c, const Pb__Service 
 	c->info.status = &c->status;
 	c->info.hostname_is_id = true; /* only its node knows of an earlier release's name */
 	c->info.state = state_from_task(t);
+	c->info.paused = task_is_paused(t);
 	c->info.started_ms = state_from_task(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING
 				     ? task_started_ms(t)
 				     : t->running_ms;

@@ -690,6 +690,8 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 		return sw_fail(
 			err, SW_EINVAL,
 			"commit: expected 40 or 64 hexadecimal digits, and optionally -dirty");
+	if (service_action_check_deploy(c->env.store, r, err) != 0)
+		return err->code;
 	sw_automsg Pb__StackSpec *fresh =
 		r->n_unselected > 0 ? unselected_refresh(c->env.store, r) : NULL;
 	Pb__StackApplyRequest request = *r;

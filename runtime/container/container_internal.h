@@ -76,6 +76,7 @@ struct rt_container {
 	bool is_mounting;            /* the container's volumes are being mounted */
 	Pb__ContainerSpec *mounted;  /* see mounted.h; NULL until the container is created */
 	char *pause_lock;            /* NULL unless it is frozen */
+	bool is_thaw_due;            /* rt_thaw was called while `pause_lock` was set */
 	uint64_t thawed_at_ms;       /* monotonic, or 0 */
 	struct rt_data data;         /* its volumes point into `mounted` */
 	bool is_held;                /* by rt_set_held */

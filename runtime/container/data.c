@@ -49,6 +49,8 @@ void rt_set_paused(struct rt_container *c, const char *lock_path)
 	free(c->pause_lock);
 	c->pause_lock = sw_strdup(lock_path);
 	c->thawed_at_ms = sw_mono_ms();
+	if (c->is_thaw_due)
+		rt_thaw(c);
 }
 
 bool rt_was_paused_since(const struct rt_container *c, uint64_t since_ms)

@@ -95,7 +95,9 @@ int rt_begin_brief_freeze(struct rt_container *c, struct sw_error *err)
 
 void rt_thaw(struct rt_container *c)
 {
-	if (c->data.is_frozen)
+	/* A backup relies on a freeze that it has found, so rt_set_paused thaws it afterward. */
+	c->is_thaw_due = c->data.is_frozen && c->pause_lock != NULL;
+	if (c->data.is_frozen && !c->is_thaw_due)
 		(void)set_frozen(c, false, "", NULL);
 }
 
