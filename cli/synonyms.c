@@ -68,9 +68,6 @@ static const struct {
 	const char *command, *advice;
 } unsupported_commands[] = {
 	{"attach", "use \"swarmctl logs --follow\" or \"swarmctl exec\""},
-	{"compose create", "use \"swarmctl compose up\""},
-	{"compose pause", "use \"swarmctl compose stop\""},
-	{"compose unpause", "use \"swarmctl compose start\""},
 	{"compose commit", "put the change in a Dockerfile, and use \"swarmctl compose build\""},
 	{"compose export", "use \"swarmctl compose cp SERVICE:/ -\""},
 	{"compose watch", "run \"swarmctl compose up -d\" after each edit"},
@@ -115,7 +112,6 @@ static const struct {
 	{"compose build", "--provenance", "", "images get no attestations"},
 	{"compose build", "--sbom", "", "images get no attestations"},
 	{"init", "--force-new-cluster", "", "use \"swarmctl cluster recover\""},
-	{"up", "--no-start", "", "use \"swarmctl up -d\", then \"swarmctl compose stop\""},
 	{"up", "--watch", "-w", "run \"swarmctl up -d\" after each edit"},
 	{"compose events", "--since", "",
 	 "use \"swarmctl events --since\", which has the cluster's events"},

@@ -8,7 +8,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
-#include "cli/cmd/compose_rerun.h"
+#include "cli/cmd/compose_state.h"
 #include "cli/cmd/compose_view.h"
 #include "cli/cmd/session.h"
 #include "cli/compose/spec.h"
@@ -19,6 +19,7 @@
 #include "proto/compose_container.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <assert.h>
 #include <unistd.h>
@@ -166,18 +167,12 @@ static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw
 	return 0;
 }
 
-static int deal_with_exited_containers(struct cli *cli, struct compose_result *project,
-				       struct sw_error *err)
+static int remove_earlier_runs(struct cli *cli, const char *project, struct sw_error *err)
 {
-	sw_auto(compose_view) struct compose_view v = {.name = project->name};
+	sw_auto(compose_view) struct compose_view v = {.name = project};
 
-	if (cli_flag_is_on(cli, "remove-orphans") &&
-	    compose_remove_exited_one_offs(cli, &v, err) != 0)
-		return err->code;
-	if (!dialect()->reruns_finished || project->spec->n_services == 0)
-		return 0;
-	return compose_view_refresh(cli, NULL, 0, &v, err)
-		       ?: compose_rerun_finished(cli, &v, project->spec, err);
+	return cli_flag_is_on(cli, "remove-orphans") ? compose_remove_exited_one_offs(cli, &v, err)
+						     : 0;
 }
 
 /* Whether the task asks for more of the service than its start. */
@@ -202,6 +197,10 @@ static int take_service_out(void *arg, struct compose_result *project, struct sw
 			r->spec = stack->services[i];
 			continue;
 		}
+		if (sw_streq(spec_declared_name(stack->services[i]), name)) { /* a pre_start hook */
+			msg_free(&stack->services[i]->base);
+			continue;
+		}
 		r->dependencies = sw_strv_add(r->dependencies, stack->services[i]->name);
 		stack->services[n_kept++] = stack->services[i];
 	}
@@ -211,7 +210,7 @@ static int take_service_out(void *arg, struct compose_result *project, struct sw
 	if (check_format(r->cli, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0)
 		return err->code;
 	return spare_running_services(r, stack, err)
-		       ?: deal_with_exited_containers(r->cli, project, err);
+		       ?: remove_earlier_runs(r->cli, project->name, err);
 }
 
 static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_error *err)
@@ -226,6 +225,7 @@ static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_erro
 		.prune = cli_flag_is_on(cli, "remove-orphans"),
 		.before_apply = take_service_out,
 		.arg = r,
+		.reruns_finished = dialect()->reruns_finished,
 		.is_for_one_off = true,
 	};
 	sw_auto(compose_result) struct compose_result project = {0};
@@ -279,7 +279,8 @@ int cmd_compose_run(struct cli *cli, struct sw_error *err)
 	if (cli_flag_is_on(cli, "service-ports") && cli_option_value(cli, "publish") != NULL)
 		return sw_fail(err, SW_EINVAL, "--service-ports and --publish are incompatible");
 	/* Standard output belongs to the command, which may write a database's dump there. */
-	(void)dup2(STDERR_FILENO, STDOUT_FILENO);
+	if (!dialect()->has_compose_streams)
+		(void)dup2(STDERR_FILENO, STDOUT_FILENO);
 	rc = prepare_project(&r, &request.stack_id, err);
 	fflush(stdout);
 	(void)dup2(real_stdout, STDOUT_FILENO);

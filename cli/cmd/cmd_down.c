@@ -232,6 +232,18 @@ int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *co
 	return run_as_progress(cli, words, err);
 }
 
+int compose_remove_exited_one_offs(struct cli *cli, struct compose_view *v, struct sw_error *err)
+{
+	int rc = compose_view_refresh(cli, NULL, VIEW_ONE_OFFS, v, err);
+	sw_autofree const Pb__Service **exited = sw_new_n(const Pb__Service *, v->n_containers + 1);
+	size_t n = 0;
+
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (v->containers[i].service->one_off && task_has_ended(v->containers[i].task))
+			exited[n++] = v->containers[i].service;
+	return rc ?: compose_remove_services(cli, v, exited, n, err);
+}
+
 int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct sw_error *err)
 {
 	sw_autostrv char **words =
@@ -360,7 +372,7 @@ int cmd_down(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	plan_services(&p);
-	if (cli_option_value(cli, "stop-timeout") != NULL)
+	if (cli_option_value(cli, "stop-timeout") != NULL || dialect()->stops_before_removal)
 		rc = stop_removed_containers(cli, &p, err);
 	if (rc == 0 && p.keeps_stack)
 		rc = compose_remove_services(cli, &v, p.removed, p.n_removed, err);

@@ -5,14 +5,14 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
-#include "cli/cmd/compose_rerun.h"
+#include "cli/cmd/compose_state.h"
 #include "cli/cmd/up_follow.h"
 #include "cli/deploy/deploy.h"
 #include "cli/deploy/wait.h"
 
 #include <unistd.h>
 
-static int read_options(struct cli *cli, struct deploy_options *o, struct sw_error *err)
+int up_read_options(struct cli *cli, struct deploy_options *o, struct sw_error *err)
 {
 	bool build = cli_flag_is_on(cli, "build"), no_build = cli_flag_is_on(cli, "no-build");
 
@@ -25,8 +25,8 @@ static int read_options(struct cli *cli, struct deploy_options *o, struct sw_err
 	    (up_is_detached(cli) || !dialect()->attaches))
 		cli_warn("a container that is replaced gets its stop_grace_period, not --timeout");
 	o->build = no_build || o->dry_run ? BUILD_NONE : build ? BUILD_ALL : BUILD_MISSING;
-	return resolve_policy_from_pull(cli_option_value(cli, "pull") ?: dialect()->default_pull, &o->image_policy,
-					err);
+	return resolve_policy_from_pull(cli_option_value(cli, "pull") ?: dialect()->default_pull,
+					&o->image_policy, err);
 }
 
 static bool asks_to_attach(const struct cli *cli)
@@ -54,11 +54,8 @@ static int prepare_deploy(void *arg, struct compose_result *project, struct sw_e
 		rc = compose_remove_exited_one_offs(cli, f->view, err);
 	if (rc != 0 || !goes_by_containers(cli))
 		return rc;
-	rc = compose_view_refresh(cli, NULL, 0, f->view, err) ?: up_follower_begin(f, project, err);
-	/* Tests that have passed before must run again. */
-	if (rc == 0 && (dialect()->reruns_finished || up_aborts_on_exit(cli)))
-		rc = compose_rerun_finished(cli, f->view, project->spec, err);
-	return rc;
+	return compose_view_refresh(cli, NULL, 0, f->view, err)
+		       ?: up_follower_begin(f, project, err);
 }
 
 /* ---- the usual end: waiting for the services ---- */
@@ -111,13 +108,18 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
 		.prune = cli_flag_is_on(cli, "remove-orphans"),
 		.dry_run = cli_flag_is_on(cli, "dry-run"),
+		/* Tests that have passed before must run again. */
+		.reruns_finished = dialect()->reruns_finished || up_aborts_on_exit(cli),
 		.will_wait = !up_aborts_on_exit(cli),
 		.before_apply = cli_flag_is_on(cli, "dry-run") ? NULL : prepare_deploy,
 		.arg = &follower,
 	};
 	int64_t began_ms = sw_wall_ms();
-	int rc = read_options(cli, &options, err);
+	int rc;
 
+	if (cli_flag_is_on(cli, "no-start"))
+		return cmd_compose_create(cli, err);
+	rc = up_read_options(cli, &options, err);
 	if (rc == 0 && asks_to_attach(cli) && up_is_detached(cli))
 		rc = sw_fail(err, SW_EINVAL,
 			     "--detach and --wait don't stay to see a container exit");

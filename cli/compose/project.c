@@ -6,6 +6,7 @@
 #include "cli/compose/convert.h"
 #include "cli/compose/port_ranges.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <ctype.h>
 
@@ -128,7 +129,7 @@ static void drop_unselected_services(struct compose_loader *l, struct compose_re
 	for (size_t i = 0; i < ret->spec->n_services; i++) {
 		Pb__ServiceSpec *s = ret->spec->services[i];
 
-		if (loader_selects_service(l, s->name + strlen(l->stack_name) + 1)) {
+		if (loader_selects_service(l, spec_declared_name(s) + strlen(l->stack_name) + 1)) {
 			ret->spec->services[n_kept++] = s;
 		} else {
 			ret->omitted_services = sw_strv_add(ret->omitted_services, s->name);

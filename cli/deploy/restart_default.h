@@ -1,4 +1,4 @@
-/** What a missing `restart` key means to docker-compose (cli/client/dialect.h). */
+/** When a container that has exited runs again, under Compose's defaults (cli/client/dialect.h). */
 #pragma once
 
 #include "cli/compose/compose.h"
@@ -12,3 +12,10 @@
 int restart_default_follow_compose(struct cli *cli, struct compose_result *project,
 				   const struct deployed *deployed,
 				   struct sw_error *err) SW_MUST_CHECK;
+/**
+ * A cluster before format 0.4 can't be asked to run finished services again. There, this marks them
+ * for replacement instead, which also adds a generation to the stack's history.
+ */
+int restart_finished_in_old_cluster(struct cli *cli, Pb__StackSpec *spec,
+				    const struct deployed *deployed,
+				    struct sw_error *err) SW_MUST_CHECK;
