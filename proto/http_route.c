@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/compose_container.h"
+#include "proto/http_cookie.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 
@@ -66,7 +67,7 @@ static int check_redirect(const Pb__HttpRoute *route, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "%s: it would redirect to itself", own.text);
 	if (route->port != 0 || route->protocol != PB__HTTP_PROTOCOL__HTTP_PLAIN || route->strip ||
 	    route->no_wait || *route->password_secret != 0 || route->n_allow > 0 ||
-	    route->rate != NULL)
+	    route->rate != NULL || route->sticky != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "%s: a redirect takes only a host, a path and a certificate",
 			       own.text);
@@ -86,6 +87,13 @@ int http_route_check(const Pb__HttpRoute *route, struct sw_error *err)
 		return sw_wrap(err, "%s: allow", route->host);
 	if (route->rate != NULL && !http_rate_is_valid(route->rate))
 		return sw_fail(err, SW_EINVAL, "%s: expected a rate such as 100/m", route->host);
+	if (route->sticky != NULL && http_cookie_check(route->sticky, err) != 0)
+		return sw_wrap(err, "%s: cookie", route->host);
+	if (route->sticky != NULL && sw_streq(route->sticky->same_site, "none") &&
+	    !route->sticky->secure)
+		return sw_fail(err, SW_EINVAL,
+			       "%s: browsers drop a cookie with samesite none unless it is secure",
+			       route->host);
 	if ((route->port == 0 && *route->redirect == 0) || route->port > UINT16_MAX)
 		return sw_fail(err, SW_EINVAL, "%s: expected a port from 1 to 65535", route->host);
 	if ((unsigned)route->protocol > PB__HTTP_PROTOCOL__HTTP_TLS)

@@ -12,6 +12,7 @@
 #include "base/str.h"
 #include "base/trouble.h"
 #include "overlay/apply/entry_addresses.h"
+#include "overlay/net_ingress.h"
 #include "proto/msg.h"
 
 #include <fcntl.h>
@@ -26,7 +27,7 @@ enum {
 
 /* What one run of the job applies. A version of 0 needs no acknowledgment. */
 struct work {
-	bool view_changed;
+	bool view_changed, tasks_changed;
 	bool is_proxy_suspect, begins_shutdown;
 	uint64_t view_version, ingress_version;
 	void (*on_stopped)(void *arg);
@@ -52,12 +53,15 @@ struct http_entry {
 	struct sw_job check_job;
 	struct sw_error check_result; /* belongs to that job while it runs */
 	struct work next;
+	struct route_map tasks; /* of sticky services, as of the last change to the gate */
+	bool has_new_tasks;     /* the proxy has yet to be given them */
 	bool is_busy, is_due;
 	/* The job's thread uses these while `is_busy` is set. */
 	struct sw_job job;
 	struct work current;
 	Pb__HttpView *view_copy;
 	uint64_t epoch;
+	struct route_map tasks_copy;
 	struct proxy *proxy;
 	Pb__EntryView *entry_view_copy;
 	bool is_ready, has_balancer;
@@ -87,6 +91,8 @@ static void run_job(struct sw_job *job)
 		e->proxy = proxy_open(e->dir, e->epoll_fd, e->env.access_log);
 	if (e->view_copy != NULL)
 		proxy_set_view(e->proxy, take_ptr(&e->view_copy));
+	if (e->current.tasks_changed)
+		proxy_set_tasks(e->proxy, &e->tasks_copy);
 	if (e->current.is_proxy_suspect)
 		proxy_kill_if_sick(e->proxy);
 	if (proxy_reconcile(e->proxy, e->epoch, e->is_ready, &e->result) == 0)
@@ -189,6 +195,10 @@ static void schedule(struct http_entry *e)
 		e->view_copy = msg_clone(&e->view->base);
 	if (e->entry_view != NULL)
 		e->entry_view_copy = msg_clone(&e->entry_view->base);
+	if (e->has_new_tasks)
+		route_map_copy(&e->tasks_copy, &e->tasks);
+	e->current.tasks_changed = e->has_new_tasks;
+	e->has_new_tasks = false;
 	e->is_ready = !e->is_cut_off && !farewell_has_begun(&e->farewell);
 	e->epoch += e->current.ingress_version != 0;
 	e->is_busy = true;
@@ -284,6 +294,14 @@ void http_entry_on_assignments(struct http_entry *e, const Pb__Assignments *assi
 
 void http_entry_ack_ingress(struct http_entry *e, uint64_t version)
 {
+	uint64_t node_id;
+	const struct view *ingress =
+		*e->env.net != NULL ? net_ingress_view(*e->env.net, &node_id) : NULL;
+
+	if (ingress != NULL) {
+		route_map_build_tasks(&e->tasks, ingress);
+		e->has_new_tasks = true;
+	}
 	e->next.ingress_version = version;
 	schedule(e);
 }

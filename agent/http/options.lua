@@ -1,8 +1,9 @@
--- What HAProxy's own rules can't do without a reload: a rule's headers, passwords, addresses, prefix and redirects.
+-- What HAProxy's own rules can't do without a reload: a rule's headers, passwords, addresses, prefix, redirects and cookie.
 -- Most requests never get here. The options are lines of "KIND NAME VALUE", separated by tabs (agent/http/route_map.c).
 
 local CACHE_MAX = 1000
 local URL_MAX = 4096 -- for a regex, whose time may grow with the square of that
+local COOKIE_SIZE, TASK_SIZE = 16, 26 -- see route_map_build_tasks
 
 -- Returns a function that remembers the results of `compute`, unless they are false or nil.
 local function cached(compute)
@@ -141,6 +142,21 @@ local function find_redirect(txn, options)
 	end
 end
 
+-- Chooses the task that the cookie names, if it is ready. Otherwise the visitor gets any task, and its cookie.
+local function choose_task(txn, setting)
+	local tasks = txn:get_var("req.tasks")
+
+	if not tasks then return end
+	local cookie = txn.sf:req_cook(setting.cookie)
+	local first = #cookie == COOKIE_SIZE and tasks:find(cookie .. "=", 1, true)
+
+	if not first then
+		first = txn.f:rand(#tasks // TASK_SIZE) * TASK_SIZE + 1
+		txn:set_var("txn.cookie", setting.cookie .. "=" .. tasks:sub(first, first + COOKIE_SIZE - 1) .. setting.attributes)
+	end
+	txn:set_var("req.task", tonumber(tasks:match("=(%x+)", first), 16))
+end
+
 core.register_action("apply_options", { "http-req" }, function(txn)
 	local options = options_of(txn)
 
@@ -161,6 +177,7 @@ core.register_action("apply_options", { "http-req" }, function(txn)
 		txn:set_var("req.realm", options.setting.realm)
 	end
 	if options.setting.strip and not strip_prefix(txn, options.setting.strip) then status = 403 end
+	if options.setting.cookie then choose_task(txn, options.setting) end
 	for name, value in pairs(options.request) do
 		if value == "" then txn.http:req_del_header(name) else txn.http:req_set_header(name, value) end
 	end

@@ -33,8 +33,8 @@ enum {
 	FIRST_SOCKET_FD = 3,
 };
 
-enum { ROUTES, TRUSTED, N_TABLES };
-static const char *const table_names[N_TABLES] = {"routes", "trusted"};
+enum { ROUTES, TRUSTED, TASKS, N_TABLES };
+static const char *const table_names[N_TABLES] = {"routes", "trusted", "tasks"};
 
 struct proxy {
 	char *dir;
@@ -50,7 +50,7 @@ struct proxy {
 	struct table {
 		struct route_map wanted, loaded;
 	} tables[N_TABLES];
-	bool view_is_saved, knows_loaded, certificates_are_loaded;
+	bool view_is_saved, knows_loaded, knows_tasks, certificates_are_loaded;
 };
 
 static char *path_of(const struct proxy *p, const char *name)
@@ -78,6 +78,12 @@ void proxy_set_view(struct proxy *p, Pb__HttpView *owned_view)
 	route_map_build_trusted(&p->tables[TRUSTED].wanted, p->view);
 	access_log_set_mode(p->log, p->view->log);
 	p->view_is_saved = p->certificates_are_loaded = false;
+}
+
+void proxy_set_tasks(struct proxy *p, const struct route_map *tasks)
+{
+	route_map_copy(&p->tables[TASKS].wanted, tasks);
+	p->knows_tasks = true;
 }
 
 bool proxy_is_needed(const struct proxy *p)
@@ -346,6 +352,8 @@ static int sync_table(struct proxy *p, struct table *t, const char *name, struct
 
 	if (listing != NULL)
 		route_map_parse(&t->loaded, listing);
+	if (t == &p->tables[TASKS] && !p->knows_tasks)
+		route_map_copy(&t->wanted, &t->loaded);
 	route_map_append_changes(name, &t->loaded, &t->wanted, &commands);
 	for (const char *line = sw_buf_str(&commands); rc == 0 && *line != 0;) {
 		int n = (int)strcspn(line, "\n") + 1;

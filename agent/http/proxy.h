@@ -6,6 +6,7 @@
 #pragma once
 
 #include "agent/http/access_log.h"
+#include "agent/http/route_map.h"
 #include "base/error.h"
 #include "proto/routing.pb-c.h"
 
@@ -15,6 +16,8 @@ struct proxy;
 struct proxy *proxy_open(const char *dir, int epoll_fd, struct access_log *log);
 /** `view` is complete. The proxy takes it over. */
 void proxy_set_view(struct proxy *p, Pb__HttpView *owned_view);
+/** Copies the result of route_map_build_tasks. Until then, a running proxy keeps what it has. */
+void proxy_set_tasks(struct proxy *p, const struct route_map *tasks);
 /** Starts, replaces, updates or stops the processes. For `epoch`, see route_map_set_epoch. */
 int proxy_reconcile(struct proxy *p, uint64_t epoch, bool is_ready,
 		    struct sw_error *err) SW_MUST_CHECK;

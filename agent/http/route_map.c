@@ -1,7 +1,11 @@
 #include "agent/http/route_map.h"
 
+#include "base/digest.h"
+#include "base/id.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
+#include "overlay/model/sticky.h"
+#include "proto/http_cookie.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -9,6 +13,7 @@
 #include <stdio.h>
 
 enum { OPTIONS_MAX = 16 * 1024 }; /* in base64, they must fit into one command */
+enum { TASK_LIST_MAX = 32 * STICKY_TASKS_MAX };
 
 void route_map_fini(struct route_map *map)
 {
@@ -49,6 +54,12 @@ static void add_options(struct sw_buf *out, const Pb__HttpRule *r)
 		add_option(out, "setting", "realm", r->realm);
 	if (*r->strip_prefix != 0)
 		add_option(out, "setting", "strip", r->strip_prefix);
+	if (r->sticky != NULL) {
+		sw_autofree char *attributes = http_cookie_attributes(r->sticky);
+
+		add_option(out, "setting", "cookie", r->sticky->name);
+		add_option(out, "setting", "attributes", attributes);
+	}
 	if (r->adds_slash)
 		add_option(out, "setting", "slash", r->path);
 	if (r->action == PB__HTTP_ACTION__ACTION_MOVED)
@@ -122,10 +133,45 @@ void route_map_build_trusted(struct route_map *map, const Pb__HttpView *view)
 				  sw_strdup(view->proxy_protocol ? "protocol" : "headers"));
 }
 
+/* A cookie is a hash of the task's ID, so it tells a visitor nothing, and needs no shared state. */
+static void add_tasks(struct route_map *map, const struct view *ingress,
+		      const Pb__ServiceView *service)
+{
+	sw_autofree struct sticky_task *tasks = NULL;
+	size_t n = sticky_list_tasks(ingress, service, &tasks);
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(TASK_LIST_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		const Pb__Endpoint *e = tasks[i].endpoint;
+		sw_autofree char *seed = sw_asprintf("cookie %s", sw_id_format(e->task_id).text);
+		char hex[SW_SHA256_HEX_SIZE];
+
+		if (view_endpoint_accepts_connections(e) && !view_node_is_down(ingress, e->node_id))
+			sw_buf_addf(&list, "%.16s=%08x,", sw_sha256_hex(seed, strlen(seed), hex),
+				    tasks[i].address);
+	}
+	for (size_t i = 0; list.len > 0 && i < service->n_ports; i++) {
+		sw_autofree char *port = sw_asprintf("%u", service->ports[i]->published);
+
+		if (service->ports[i]->lane == PORT_LANE_HTTP)
+			set_entry(map, port, sw_strdup(sw_buf_str(&list)));
+	}
+}
+
+void route_map_build_tasks(struct route_map *map, const struct view *ingress)
+{
+	struct ordered_map_iter it = ordered_map_begin(&ingress->services);
+
+	route_map_fini(map);
+	for (const Pb__ServiceView *service; (service = ordered_map_next(&it)) != NULL;)
+		if (service->is_sticky)
+			add_tasks(map, ingress, service);
+}
+
 void route_map_set_epoch(struct route_map *map, uint64_t epoch)
 {
 	/* The lane's first addresses are for connections that are not kept. */
-	uint32_t slot = 1 + (uint32_t)(epoch % (UINT16_MAX / ROUTE_MAP_POOLS - 1));
+	uint32_t slot = 1 + (uint32_t)(epoch % (STICKY_FIRST_OFFSET / ROUTE_MAP_POOLS - 1));
 
 	set_entry(map, "@pool", sw_asprintf("%u", HTTP_LANE_ADDRESS + slot * ROUTE_MAP_POOLS));
 }

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/strmap.h"
+#include "overlay/model/view.h"
 #include "proto/routing.pb-c.h"
 
 /** Kept connections to a service are spread over this many addresses, and so over its tasks. */
@@ -20,6 +21,11 @@ void route_map_fini(struct route_map *map);
 void route_map_build(struct route_map *map, const Pb__HttpView *view);
 /** Builds the second table, which says of each trusted range whether it sends the PROXY protocol. */
 void route_map_build_trusted(struct route_map *map, const Pb__HttpView *view);
+/**
+ * Builds the third table, which lists the ready tasks behind each inside port of a sticky service.
+ * Each is "COOKIE=ADDRESS,", with 16 and 8 hexadecimal digits.
+ */
+void route_map_build_tasks(struct route_map *map, const struct view *ingress);
 /** After `epoch` has changed, no connection that was kept before is used again. */
 void route_map_set_epoch(struct route_map *map, uint64_t epoch);
 /** Sets what the proxy tells balancers. */

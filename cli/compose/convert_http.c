@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
+#include "proto/http_cookie.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -59,6 +60,32 @@ static void convert_guards(struct converter *c, Pb__HttpRoute *route, const stru
 		converter_report_error(c, rate, path, "rate", "%s", err.msg);
 }
 
+static void convert_sticky(struct converter *c, Pb__HttpRoute *route, const struct yaml_node *entry,
+			   const struct compose_path *path)
+{
+	const struct yaml_node *cookie = yaml_get(entry, "cookie");
+	struct sw_error err;
+
+	if (cookie != NULL && yaml_get(entry, "sticky") == NULL)
+		converter_report_error(c, cookie, path, "cookie", "needs \"sticky: true\"");
+	if (!convert_bool(entry, "sticky"))
+		return;
+	route->sticky = http_cookie_new(route);
+	for (size_t i = 0; cookie != NULL && cookie->kind == YAML_MAP && i < cookie->n_children;
+	     i++) {
+		const char *option = cookie->pairs[i].key->text;
+
+		if (http_cookie_set(route->sticky, option, yaml_get_text(cookie, option) ?: "",
+				    &err) != 0) {
+			converter_report_error(c, cookie->pairs[i].value, path, "cookie", "%s",
+					       err.msg);
+			msg_free(&take_ptr(&route->sticky)
+					  ->base); /* or each host would report it again */
+			return;
+		}
+	}
+}
+
 /* `model` has the entry's other keys. Its port is 0 unless the entry names one. */
 static int add_route(Pb__ServiceSpec *out, const Pb__HttpRoute *model, const char *address,
 		     uint32_t default_port, struct sw_error *err)
@@ -106,6 +133,7 @@ static void convert_entry(struct converter *c, Pb__ServiceSpec *out, const struc
 	model->no_wait = yaml_get(entry, "wait") != NULL && !convert_bool(entry, "wait");
 	convert_certificate(c, model, entry, path);
 	convert_guards(c, model, entry, path);
+	convert_sticky(c, model, entry, path);
 	if (yaml_get(entry, "redirect") != NULL)
 		http_route_set_redirect(model, yaml_get_text(entry, "redirect") ?: "");
 	if (hosts != NULL && hosts->n_children == 0)

@@ -2,6 +2,7 @@
 #include "cli/service/service_flags_internal.h"
 
 #include "base/str.h"
+#include "proto/http_cookie.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -35,7 +36,7 @@ static int apply_route_option(Pb__HttpRoute *route, const char *option, struct s
 		route->no_wait = true;
 	else if (!sw_streq(option, "strip=false") && !sw_streq(option, "wait=true"))
 		return invalid_flag_value_error(
-			"protocol=http|h2c|https, strip, wait=false, "
+			"protocol=http|h2c|https, strip, sticky, wait=false, "
 			"certificate=auto|internal|none|SECRET, redirect=URL, "
 			"password=SECRET, allow=RANGE or rate=100/m",
 			option, err);
@@ -72,9 +73,15 @@ int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 	sw_autostrv char **parts = sw_strv_split(value, ',');
 	int rc = http_route_parse(parts[0], route, err);
 	size_t i = find_route(s, route);
+	bool is_sticky = false;
 
 	for (char **option = parts + 1; rc == 0 && *option != NULL; option++)
-		rc = apply_route_option(route, *option, err);
+		if (sw_streq(*option, "sticky") || sw_streq(*option, "sticky=true"))
+			is_sticky = true;
+		else
+			rc = apply_route_option(route, *option, err);
+	if (is_sticky) /* last, because its defaults depend on the certificate */
+		route->sticky = http_cookie_new(route);
 	if (rc != 0 || http_route_check_draft(route, err) != 0)
 		return SW_EINVAL;
 	if (i == s->n_http)

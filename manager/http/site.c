@@ -180,6 +180,8 @@ static void add_route(const struct store_tx *tx, Pb__HttpSite *site, const Pb__H
 		msg_add_str(&rule->sources, &rule->n_sources, route->allow[i]);
 	if (route->rate != NULL)
 		rule->rate = msg_clone(&route->rate->base);
+	if (route->sticky != NULL)
+		rule->sticky = msg_clone(&route->sticky->base);
 	if (*route->password_secret != 0)
 		add_users(tx, site, rule, route->password_secret);
 	if (*route->redirect != 0)
@@ -253,17 +255,32 @@ static void complete_rules(Pb__HttpSite *site)
 /* Labels are not checked when they are stored, so they may ask for more than the format allows. */
 static void refuse_newer_rules(const Pb__Cluster *cluster, Pb__HttpSite *site)
 {
-	if (format_version_of_cluster(cluster) >= FORMAT_VERSION(0, 3))
-		return;
+	uint32_t format = format_version_of_cluster(cluster);
+
 	for (size_t i = 0; i < site->n_rules; i++) {
-		if (site->rules[i]->n_redirects == 0)
+		const char *reason;
+
+		if (site->rules[i]->n_redirects > 0 && format < FORMAT_VERSION(0, 3))
+			reason = "redirectregex needs format version 0.3";
+		else if (site->rules[i]->sticky != NULL && format < FORMAT_VERSION(0, 4))
+			reason = "a sticky cookie needs format version 0.4";
+		else
 			continue;
 		sw_automsg Pb__HttpRule *old = site->rules[i];
 
 		site->rules[i] = new_stand_in(old, old->secure, PB__HTTP_ACTION__ACTION_REFUSE);
-		site_add_problem(site, "%s%s is not served: redirectregex needs format version 0.3",
-				 old->host, old->path);
+		site_add_problem(site, "%s%s is not served: %s", old->host, old->path, reason);
 	}
+}
+
+/* Services that share a host must not overwrite each other's cookies. */
+static void name_cookies(Pb__HttpSite *site, const char *service)
+{
+	sw_autofree char *name = sw_asprintf("swarm_%08x", (unsigned)sw_hash_str(service));
+
+	for (size_t i = 0; i < site->n_rules; i++)
+		if (site->rules[i]->sticky != NULL && *site->rules[i]->sticky->name == 0)
+			msg_set_str(&site->rules[i]->sticky->name, name);
 }
 
 Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec *spec)
@@ -293,6 +310,7 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 	else if (reads_labels)
 		site_add_problem(site, "x-http replaces its Traefik labels, passwords included");
 	refuse_newer_rules(context->cluster, site);
+	name_cookies(site, spec->name);
 	if (site_find_obstacle(context->tx, spec) != NULL) {
 		site_refuse_all(site);
 		site_add_problem(site, "%s", site_find_obstacle(context->tx, spec));

@@ -5,9 +5,12 @@
 #include "manager/http/site.h"
 #include "manager/http/traefik_middleware.h"
 #include "manager/http/traefik_rule.h"
+#include "proto/http_cookie.h"
 #include "proto/msg.h"
 
 #include <strings.h>
+
+#define STICKY "loadbalancer.sticky"
 
 enum {
 	EFFECTS_MAX_BYTES = 6 * 1024, /* one rule must fit into one command to the proxy */
@@ -27,12 +30,13 @@ static void router_fini(struct router *r)
 	traefik_effects_fini(&r->effects);
 }
 
-static const char *find_unknown_option(const struct traefik_section *s, char *const *known)
+static const char *find_unknown_option(const struct traefik_section *s, char *const *known,
+				       const char *known_prefix)
 {
 	for (size_t i = 0; i < s->n; i++) {
 		const char *name = s->entries[i].key + s->prefix_len;
 
-		if (!sw_strv_has(known, name) && sw_skip_prefix(name, "tls.domains[") == NULL)
+		if (!sw_strv_has(known, name) && sw_skip_prefix(name, known_prefix) == NULL)
 			return name;
 	}
 	return NULL;
@@ -43,7 +47,7 @@ static const char *find_unknown_router_option(const struct router *r)
 	static char *const known[] = {"entrypoints", "middlewares",      "rule", "service",
 				      "tls",         "tls.certresolver", NULL};
 
-	return find_unknown_option(&r->options, known);
+	return find_unknown_option(&r->options, known, "tls.domains[");
 }
 
 static bool asks_for_tls(const struct traefik_section *s)
@@ -74,12 +78,32 @@ static int read_entry_points(struct router *r, struct sw_error *err)
 	return rc;
 }
 
+/* Any of the cookie's options turns it on. */
+static int read_sticky(const struct traefik_section *s, Pb__HttpRule *rule, struct sw_error *err)
+{
+	if (traefik_is_false(traefik_option(s, STICKY)) ||
+	    traefik_is_false(traefik_option(s, STICKY ".cookie")))
+		return 0;
+	for (size_t i = 0; i < s->n; i++) {
+		const char *name = s->entries[i].key + s->prefix_len;
+		const char *option = sw_skip_prefix(name, STICKY ".cookie.");
+
+		if (rule->sticky == NULL && sw_skip_prefix(name, STICKY) != NULL)
+			rule->sticky = msg_new(&pb__http_cookie__descriptor);
+		if (option != NULL &&
+		    http_cookie_set(rule->sticky, option, s->entries[i].value, err) != 0)
+			return sw_wrap(err, STICKY ".cookie");
+	}
+	return 0;
+}
+
 static int read_backend(const struct traefik_section *s, const Pb__ServiceSpec *spec,
 			Pb__HttpRule *rule, struct sw_error *err)
 {
-	static char *const known[] = {"loadbalancer.server.port", "loadbalancer.server.scheme",
-				      "loadbalancer.passhostheader", NULL};
-	const char *unknown = find_unknown_option(s, known);
+	static char *const known[] = {"loadbalancer.server.port",    "loadbalancer.server.scheme",
+				      "loadbalancer.passhostheader", "loadbalancer.sticky",
+				      "loadbalancer.sticky.cookie",  NULL};
+	const char *unknown = find_unknown_option(s, known, STICKY ".cookie.");
 	const char *port = traefik_option(s, known[0]);
 	const char *scheme = traefik_option(s, known[1]) ?: "http";
 	uint64_t number = http_only_target_port(spec) ?: http_default_port(spec);
@@ -97,7 +121,7 @@ static int read_backend(const struct traefik_section *s, const Pb__ServiceSpec *
 		rule->protocol = PB__HTTP_PROTOCOL__HTTP_H2C;
 	else if (!sw_streq(scheme, "http"))
 		return sw_fail(err, SW_EINVAL, "%s: expected http, https or h2c", known[1]);
-	return 0;
+	return read_sticky(s, rule, err);
 }
 
 static int find_backend(struct router *r, const struct traefik_labels *labels,

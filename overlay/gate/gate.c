@@ -8,6 +8,7 @@
 #include "overlay/gate/gate_internal.h"
 
 #include "base/mem.h"
+#include "overlay/model/sticky.h"
 #include "proto/ports.h"
 
 #include <stdlib.h>
@@ -30,6 +31,7 @@ static void gate_service_free(struct gate_service *s)
 	free(s->ready_task_marks);
 	free(s->backends);
 	free(s->local_addresses);
+	free(s->sticky_tasks);
 	free(s);
 }
 
@@ -392,6 +394,40 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 	return best;
 }
 
+static void add_sticky_tasks(const struct gate *g, const struct view *v, struct gate_service *s,
+			     uint64_t self_id)
+{
+	sw_autofree struct sticky_task *tasks = NULL;
+
+	s->n_sticky_tasks = sticky_list_tasks(v, view_get_service(v, s->id), &tasks);
+	if (s->n_sticky_tasks > 0)
+		s->sticky_tasks = sw_new_n(struct gate_sticky_task, s->n_sticky_tasks);
+	for (size_t i = 0; i < s->n_sticky_tasks; i++) {
+		const Pb__Endpoint *e = tasks[i].endpoint;
+		uint32_t local_address =
+			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
+		struct gate_sticky_task *t = &s->sticky_tasks[i];
+
+		t->address = tasks[i].address;
+		if (contains_u32(s->backends, s->n_backends, local_address))
+			t->backend = local_address;
+		if (!view_endpoint_accepts_connections(e))
+			continue;
+		if (e->node_id != self_id)
+			t->mark = live_node_number(v, e->node_id);
+		else if (local_address != 0)
+			t->mark = GATE_MARK_TO_LOCAL;
+	}
+}
+
+static bool same_sticky_tasks(const struct gate_service *a, const struct gate_service *b)
+{
+	size_t n = a->n_sticky_tasks;
+
+	return n == b->n_sticky_tasks && (n == 0 || memcmp(a->sticky_tasks, b->sticky_tasks,
+							   n * sizeof *a->sticky_tasks) == 0);
+}
+
 /*
  * Works out which nodes and local tasks get the service's connections. Other nodes may learn of a
  * task's readiness earlier or later than this node does, so they may send connections here while no
@@ -441,6 +477,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 		      compare_u32);
 	if (s->n_backends > 0)
 		qsort(s->backends, s->n_backends, sizeof *s->backends, compare_u32);
+	add_sticky_tasks(g, v, s, self_id);
 	return s;
 }
 
@@ -487,6 +524,7 @@ static enum change_level classify_change(const struct gate_service *old,
 		return LAYOUT_CHANGED;
 	if (same_u32_array(old->ready_task_marks, old->n_ready_task_marks, new->ready_task_marks,
 			   new->n_ready_task_marks) &&
+	    same_sticky_tasks(old, new) &&
 	    same_u32_array(old->backends, old->n_backends, new->backends, new->n_backends) &&
 	    same_u32_array(old->local_addresses, old->n_local_addresses, new->local_addresses,
 			   new->n_local_addresses))

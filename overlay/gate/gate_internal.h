@@ -21,6 +21,13 @@ struct gate_port_mapping {
 	bool single_target;
 };
 
+/* Where a task's own address leads (overlay/model/sticky.h). A 0 leaves the choice to round robin. */
+struct gate_sticky_task {
+	uint32_t address;
+	uint32_t mark;    /* one of ready_task_marks */
+	uint32_t backend; /* one of backends */
+};
+
 struct gate_service {
 	uint64_t id;
 	uint64_t last_change_generation;
@@ -38,6 +45,8 @@ struct gate_service {
 	uint32_t *local_addresses; /* addresses of all local tasks, ready or not; sorted */
 	size_t n_ready_task_marks, n_backends, n_local_addresses;
 	size_t round_robin_offset;
+	struct gate_sticky_task *sticky_tasks;
+	size_t n_sticky_tasks;
 };
 
 /* Connections that must be ended once the rules of `generation` have been applied. */

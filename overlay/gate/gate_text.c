@@ -65,6 +65,16 @@ static void append_node_choice(const struct gate_service *s, const struct gate_p
 	sw_buf_addf(out, "flush chain inet gate pick_node_%s\n", name_of(port).text);
 	if (s->n_ready_task_marks == 0)
 		return; /* the forward chain rejects unmarked connections */
+	for (size_t i = 0; port->lane == PORT_LANE_HTTP && i < s->n_sticky_tasks; i++) {
+		const struct gate_sticky_task *t = &s->sticky_tasks[i];
+
+		if (t->mark != 0)
+			sw_buf_addf(out,
+				    "add rule inet gate pick_node_%s ip daddr %s ct mark set 0x%x "
+				    "return\n",
+				    name_of(port).text, addr_format(ADDR_IPV4, t->address).text,
+				    t->mark);
+	}
 	if (s->n_ready_task_marks == 1) {
 		sw_buf_addf(out, "%s set 0x%x\n", prefix, s->ready_task_marks[0]);
 		return;
@@ -117,6 +127,16 @@ static void append_task_choice(const struct gate_service *s, const struct gate_p
 			       struct sw_buf *out)
 {
 	sw_buf_addf(out, "flush chain inet gate pick_task_%s\n", name_of(port).text);
+	for (size_t i = 0; port->lane == PORT_LANE_HTTP && i < s->n_sticky_tasks; i++) {
+		const struct gate_sticky_task *t = &s->sticky_tasks[i];
+
+		if (t->backend != 0)
+			sw_buf_addf(out,
+				    "add rule inet gate pick_task_%s ip daddr %s meta l4proto tcp "
+				    "dnat ip to %s:%u\n",
+				    name_of(port).text, addr_format(ADDR_IPV4, t->address).text,
+				    addr_format(ADDR_IPV4, t->backend).text, port->target);
+	}
 	for (enum addr_family family = 0; family < ADDR_N_FAMILIES && s->n_backends > 0; family++)
 		append_dnat_rules(s, port, family, out);
 }

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/site.h"
+#include "proto/http_cookie.h"
 #include "proto/http_log.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -64,6 +65,22 @@ static void read_guards(const uint8_t *data, size_t n, char *text)
 			  (*http_log_reason(&e) == 0) == e.is_by_task);
 }
 
+static void read_cookie(const Pb__HttpRoute *route, const char *text)
+{
+	static const char *const options[] = {"name", "secure", "httponly", "samesite", "maxage"};
+
+	for (size_t i = 0; i < SW_COUNT(options); i++) {
+		sw_automsg Pb__HttpCookie *cookie = http_cookie_new(route);
+
+		if (http_cookie_set(cookie, options[i], text, NULL) != 0)
+			continue;
+		sw_autofree char *attributes = http_cookie_attributes(cookie);
+
+		SW_ASSERT(strpbrk(cookie->name, "\t\r\n ;=") == NULL &&
+			  strpbrk(attributes, "\t\r\n") == NULL);
+	}
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	sw_autofree char *text = sw_strndup((const char *)data, n);
@@ -74,6 +91,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_auto(site_context) struct site_context context = {.cluster = &cluster};
 
 	read_guards(data, n, text);
+	read_cookie(route, text);
 	route->port = 80;
 	SW_ASSERT(http_route_parse(text, route, NULL) != 0 || http_route_check(route, NULL) == 0);
 	msg_kv_set(&spec->labels, &spec->n_labels, "traefik.enable", "true");
