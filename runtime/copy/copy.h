@@ -16,8 +16,9 @@
 /**
  * Writes the file or directory at `path` to `fd` as a tar stream. All names in the stream begin
  * with the last component of the path. A path that ends in "/." selects only the directory's
- * contents, and the names then begin with ".". If `follow_link` is set, a symbolic link at the end
- * of the path is followed. If `path` is NULL, the stream holds the root's contents, without a prefix.
+ * contents, and the names then begin with ".". A symbolic link at the end of the path is followed
+ * if `follow_link` is set, or if "/" or "/." comes after it.
+ * If `path` is NULL, the stream holds the root's contents, without a prefix.
  */
 int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 

@@ -100,6 +100,12 @@ static int choose_destination(struct unpacker *u, const char *dest, struct archi
 		return sw_fail(err, SW_EDENIED,
 			       "\"%.200s\" points outside the destination directory", source_name);
 	u->dest_chosen = true;
+	/* A directory that is copied to "new/" becomes "new". */
+	if (source_is_dir && !dest_exists && !contents_only && sw_ends_with(dest, "/")) {
+		sw_autofree char *without_slash = sw_strndup(dest, strlen(dest) - 1);
+
+		return enter_parent(u, without_slash, err);
+	}
 	if (contents_only && !dest_exists && mkdir(dest, 0755) != 0)
 		return sw_fail_sys(err, errno, "%s", dest);
 	if (contents_only || (dest_exists && S_ISDIR(st.st_mode))) {

@@ -183,7 +183,9 @@ int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err
 	int rc = 0;
 
 	split_path(path, &packer);
-	if ((follow_link ? stat : lstat)(packer.path, &st) != 0)
+	/* Such an ending asks for a directory, even if a link leads to it. */
+	follow_link |= path != NULL && (sw_ends_with(path, "/") || sw_ends_with(path, "/."));
+	if ((follow_link ? stat : lstat)(sw_is_empty(path) ? packer.path : path, &st) != 0)
 		rc = sw_fail_sys(err, errno, "%s", path ?: "/");
 	archive_read_disk_set_behavior(packer.disk_reader, ARCHIVE_READDISK_NO_ACL |
 								   ARCHIVE_READDISK_NO_FFLAGS |
