@@ -25,15 +25,24 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[kind].name, name);
 }
 
-/*
- * Returns the first service whose current or previous spec refers to the object, or NULL.
- * A service that is being removed is returned only if no other service uses the object.
- */
-static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t object_id)
+/* How a service needs an object, from the weakest to the strongest. */
+enum use { UNUSED, USED_UNTIL_REMOVAL, USED_BY_HISTORY, USED_NOW };
+
+static enum use use_by(const Pb__Service *service, const Pb__Revision *r)
+{
+	if (service->removing)
+		return USED_UNTIL_REMOVAL;
+	return r->id == service->revision_id ? USED_NOW : USED_BY_HISTORY;
+}
+
+/* Returns the first of the services that need the object most, or NULL. */
+static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t object_id,
+						 enum use *ret_use)
 {
 	struct store_iter it = {0};
-	const Pb__Service *service, *being_removed = NULL;
+	const Pb__Service *service, *found = NULL;
 
+	*ret_use = UNUSED;
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
 		const Pb__Revision *r = (const Pb__Revision *)object;
@@ -47,28 +56,39 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
 		for (size_t i = 0; t != NULL && i < t->container->n_configs; i++)
 			used |= t->container->configs[i]->object_id == object_id;
 		service = used ? store_service(s, r->service_id) : NULL;
-		if (service != NULL && !service->removing)
-			return service;
-		being_removed = service != NULL ? service : being_removed;
+		if (service != NULL && use_by(service, r) > *ret_use) {
+			*ret_use = use_by(service, r);
+			found = service;
+		}
 	}
-	return being_removed;
+	return found;
 }
 
 /*
  * Removes an object that no service uses. If the object is still used by tasks that are shutting
- * down, it is only retired. orch/stacks.c then removes it once those tasks have stopped.
+ * down, or by an earlier version of a service, it is only retired. orch/stacks.c then removes it
+ * along with those. A retired network keeps its name, so it must not wait for a service's history.
  */
 int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				const char *ref, ProtobufCMessage *reply, struct sw_error *err)
 {
 	const struct store_object *object;
 	const Pb__Service *service;
+	enum use use;
 	int rc = store_find_by_id_or_name(c->env.store, kind, ref, &object, err);
 
 	if (rc != 0)
 		return rc;
-	service = find_service_that_uses(c->env.store, object->id);
-	if (service != NULL && !service->removing) {
+	service = find_service_that_uses(c->env.store, object->id, &use);
+	if (use == USED_BY_HISTORY &&
+	    (kind == PB__KIND__KIND_NETWORK || store_object_is_retired(kind, object)))
+		return sw_fail(
+			err, SW_EPRECOND,
+			"%s %s is in use by an earlier version of service %s, which goes with the "
+			"service, or once later updates have pushed it out of the task history",
+			store_kinds[kind].name, store_object_name(kind, object),
+			service->spec->name);
+	if (use == USED_NOW) {
 		const Pb__StandaloneContainer *container = service->spec->task->standalone;
 
 		return sw_fail(err, SW_EPRECOND, "%s %s is in use by %s %s", store_kinds[kind].name,
