@@ -175,3 +175,14 @@ const char *container_nth_image(const Pb__ContainerSpec *c, size_t n)
 			return c->mounts[i]->image;
 	return NULL;
 }
+
+const char *container_docker_logs_warning(const Pb__ContainerSpec *c)
+{
+	for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
+		if (sw_path_is_within(mount_host_path(c->mounts[i]) ?: "",
+				      "/var/lib/docker/containers"))
+			return "/var/lib/docker/containers has no logs of this cluster: read them "
+			       "through the Docker socket, or use the log driver syslog or "
+			       "journald";
+	return NULL;
+}

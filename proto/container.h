@@ -87,3 +87,5 @@ void mount_set_host_path(Pb__Mount *m, const char *path);
 
 /** The limit on a volume's driver options, counted as lines of the form "key=value". */
 enum { VOLUME_OPTIONS_MAX_BYTES = 16384 };
+/** Returns a warning if the container mounts the directory of Docker's logs, or else NULL. */
+const char *container_docker_logs_warning(const Pb__ContainerSpec *c);

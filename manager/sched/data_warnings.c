@@ -5,6 +5,7 @@
 #include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/replacement.h"
 #include "proto/service_state.h"
@@ -242,6 +243,14 @@ static void check_companions(struct review *r, const Pb__Service *service)
 	}
 }
 
+static void check_docker_logs(struct review *r, const Pb__Service *service)
+{
+	const char *text = container_docker_logs_warning(service->spec->task->container);
+
+	if (text != NULL)
+		warn(r, service, sw_strdup(text));
+}
+
 void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
 			     const uint64_t *service_ids, size_t n_services, char ***warnings,
 			     size_t *n_warnings)
@@ -261,6 +270,7 @@ void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
 		task_group_fini(&g);
 		check_stop_first(&r, service);
 		check_start_first(&r, service);
+		check_docker_logs(&r, service);
 		if (!ordered_map_has(&r.grouped, ordered_map_id_key(service->id)))
 			check_companions(&r, service);
 	}
