@@ -7,7 +7,9 @@
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
-#define ONE_OFF_INFIX "_run_"
+#define ONE_OFF_INFIX      "_run_"
+#define WORKING_DIR_LABEL  "com.docker.compose.project.working_dir"
+#define CONFIG_FILES_LABEL "com.docker.compose.project.config_files"
 
 /* A range costs an entry per port in every list of containers, so the rest is left out. */
 enum { EXPOSED_PORTS_MAX = 1024 };
@@ -75,6 +77,19 @@ char *compose_container_name(const Pb__TaskAssignment *a)
 	return a->task->slot > 0 ? sw_asprintf("%s-%s-%u", project, key, a->task->slot) : NULL;
 }
 
+void assignment_add_checkout(Pb__TaskAssignment *a, const Pb__Project *project)
+{
+	const Pb__ProjectIdentity *identity = project != NULL ? project->identity : NULL;
+
+	if (identity == NULL || identity->n_checkouts == 0)
+		return;
+	const Pb__ProjectCheckout *newest = identity->checkouts[identity->n_checkouts - 1];
+
+	msg_kv_set(&a->service_labels, &a->n_service_labels, WORKING_DIR_LABEL, newest->directory);
+	msg_kv_set(&a->service_labels, &a->n_service_labels, CONFIG_FILES_LABEL,
+		   newest->config_files);
+}
+
 void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n)
 {
 	sw_autofree char *key = NULL, *number = NULL;
@@ -87,9 +102,11 @@ void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***l
 	msg_kv_set(labels, n, COMPOSE_SERVICE_LABEL, key);
 	msg_kv_set(labels, n, "com.docker.compose.container-number", number);
 	msg_kv_set(labels, n, COMPOSE_ONE_OFF_LABEL, is_one_off(a) ? "True" : "False");
-	/* Compose overlooks a container without the first of these, and warns without the second. */
+	msg_kv_set(labels, n, COMPOSE_VERSION_LABEL, COMPOSE_VERSION);
+	msg_kv_set(labels, n, WORKING_DIR_LABEL, service_label(a, WORKING_DIR_LABEL));
+	msg_kv_set(labels, n, CONFIG_FILES_LABEL, service_label(a, CONFIG_FILES_LABEL));
+	/* Compose overlooks a container without this one. */
 	msg_kv_set(labels, n, "com.docker.compose.config-hash", "");
-	msg_kv_set(labels, n, "com.docker.compose.project.config_files", "");
 }
 
 bool expose_item_parse(const char *item, char ***ports)

@@ -18,6 +18,9 @@
 #define COMPOSE_PROJECT_LABEL "com.docker.compose.project"
 #define COMPOSE_SERVICE_LABEL "com.docker.compose.service"
 #define COMPOSE_ONE_OFF_LABEL "com.docker.compose.oneoff"
+#define COMPOSE_VERSION_LABEL "com.docker.compose.version"
+/** The release of Compose whose behavior we follow. */
+#define COMPOSE_VERSION "5.5.1"
 
 /** The arguments are a container's name, and the names of two services that both claim it. */
 #define AMBIGUOUS_NAME_FORMAT \
@@ -39,6 +42,11 @@ bool is_compose_container(const Pb__TaskAssignment *a);
  * Returns NULL if Compose has no name for the container. The caller frees the result.
  */
 char *compose_container_name(const Pb__TaskAssignment *a);
+/**
+ * Tells the task's node where its project was deployed from. That is in no spec, so a deploy from
+ * another checkout changes nothing. `project` may be NULL.
+ */
+void assignment_add_checkout(Pb__TaskAssignment *a, const Pb__Project *project);
 /** Adds the com.docker.compose.* labels, if is_compose_container. */
 void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n);
 /** Returns one string such as "80/tcp" for each port in `expose`, or NULL. The caller frees it. */
