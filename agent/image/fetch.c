@@ -9,7 +9,9 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/image_name.h"
 #include "proto/msg.h"
+#include "runtime/builder/front/platform.h"
 #include "runtime/image/archive.h"
 #include "runtime/image/verify.h"
 
@@ -27,10 +29,12 @@ struct fetch { /* the state of one pull or load call */
 	struct sw_job job;
 	struct sw_timer progress_timer; /* sends a pull's progress at intervals */
 	struct sw_refcount refcount;    /* delays freeing this struct until the timer has closed */
-	char *import_as;  /* if set, the archive is a root file system to import under this name */
-	char *reference;  /* what is pulled; NULL for a load */
-	char *auth;       /* for the pull, or NULL */
-	int64_t began_ms; /* wall-clock time */
+	char *import_as; /* if set, the archive is a root file system to import under this name */
+	struct bld_platform platform;    /* of that file system; empty for this host's */
+	char *reference;                 /* what is pulled; NULL for a load */
+	char *digest_name;               /* see img_pull_digest_name */
+	char *auth;                      /* for the pull, or NULL */
+	int64_t began_ms;                /* wall-clock time */
 	bool needs_repair, is_repairing; /* a second pull replaces what has turned out damaged */
 	int archive_fd;            /* an unnamed temporary file for the archive being loaded */
 	bool receiving;            /* the archive is still arriving */
@@ -58,6 +62,7 @@ static void fetch_free(struct fetch *f)
 	free(f->images);
 	free(f->import_as);
 	free(f->reference);
+	free(f->digest_name);
 	free(f->auth);
 	sw_strv_free(f->image_ids);
 	sw_refcount_call_when_zero(&f->refcount, fetch_on_closed);
@@ -110,10 +115,40 @@ static void summarize_images(struct fetch *f)
 	}
 }
 
+/* The store may have had the image before, under other names. */
+static void keep_only_names(Pb__ImageSummary *image, char *const *names)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < image->n_names; i++)
+		if (sw_strv_has(names, image->names[i]))
+			image->names[n++] = image->names[i];
+		else
+			free(image->names[i]);
+	image->n_names = n;
+}
+
 /* ---- pull ---- */
 
 static void pull_on_done(struct img_pull *p, const char *image_id, const struct sw_error *err,
 			 void *ctx);
+
+/*
+ * Stores the name that `inspect` shows in RepoDigests. The reply has it only as its digest, because
+ * `pull --quiet` prints the names.
+ */
+static void add_digest_name(struct fetch *f, Pb__ImageSummary *image)
+{
+	sw_autostrv char **others = NULL;
+
+	if (img_store_tag(f->env->store, image->id, f->digest_name, &f->err) != 0)
+		return;
+	msg_set_str(&image->digest, strchr(f->digest_name, '@') + 1);
+	for (size_t i = 0; i < image->n_names; i++)
+		if (!sw_streq(image->names[i], f->digest_name) || image_is_pinned(f->reference))
+			others = sw_strv_add(others, image->names[i]);
+	keep_only_names(image, others);
+}
 
 /* A pull skips the layers that the store has, so those are read here. */
 static void verify_in_thread(struct sw_job *j)
@@ -131,6 +166,8 @@ static void verify_in_thread(struct sw_job *j)
 		sw_fail(&f->err, rc, "can't verify %s: %s", f->reference, why.msg);
 	if (!f->needs_repair)
 		summarize_images(f);
+	if (f->n_images > 0 && f->digest_name != NULL)
+		add_digest_name(f, f->images[0]);
 }
 
 static void pull_on_verified(struct sw_job *j)
@@ -153,7 +190,8 @@ static void pull_on_done(struct img_pull *p, const char *image_id, const struct 
 {
 	struct fetch *f = ctx;
 
-	(void)p;
+	free(f->digest_name);
+	f->digest_name = sw_strdup(img_pull_digest_name(p));
 	image_gc_run_now(f->env->gc);
 	if (err != NULL)
 		f->err = *err;
@@ -198,29 +236,19 @@ void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 /* ---- load ---- */
 
-/* The store may have had the image before, under other names. */
-static void keep_only_names(Pb__ImageSummary *image, char *const *names)
-{
-	size_t n = 0;
-
-	for (size_t i = 0; i < image->n_names; i++)
-		if (sw_strv_has(names, image->names[i]))
-			image->names[n++] = image->names[i];
-		else
-			free(image->names[i]);
-	image->n_names = n;
-}
-
 static void load_in_thread(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
 	sw_autostrv char **names = NULL;
+	const struct img_platform platform = {
+		.os = "linux", .arch = f->platform.arch, .variant = f->platform.variant};
 	char *id = NULL;
 
 	lseek(f->archive_fd, 0, SEEK_SET);
 	if (f->import_as == NULL) {
 		(void)!img_load(f->env->store, f->archive_fd, &f->image_ids, &names, &f->err);
-	} else if (img_import(f->env->store, f->archive_fd, f->import_as, &id, &f->err) == 0) {
+	} else if (img_import(f->env->store, f->archive_fd, f->import_as,
+			      *platform.arch != 0 ? &platform : NULL, &id, &f->err) == 0) {
 		f->image_ids = sw_strv_add(NULL, id);
 		free(id);
 	}
@@ -251,9 +279,13 @@ static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	if (request->import_as[0] != 0 && f->import_as == NULL)
 		f->import_as = sw_strdup(request->import_as);
 	rc = sw_write_all(f->archive_fd, request->data.data, request->data.len);
+	if (rc != 0)
+		sw_fail_sys(&f->err, -rc, "can't store the archive");
+	else if (*request->platform != 0)
+		rc = bld_platform_parse(request->platform, &(struct bld_platform){0}, &f->platform,
+					&f->err);
 	if (rc == 0)
 		return;
-	sw_fail_sys(&f->err, -rc, "can't store the archive");
 	f->receiving = false;
 	fetch_finish(f);
 }

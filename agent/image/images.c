@@ -19,13 +19,30 @@
 #include "runtime/image/push.h"
 #include "runtime/image/save.h"
 
+#include <time.h>
+
+/* A build is reproducible, so the date in its configuration says nothing about its age. */
+static int64_t created_ms_of(const struct img_image *image)
+{
+	struct tm tm = {0};
+	const char *rest = strptime(image->config.created ?: "", "%Y-%m-%dT%H:%M:%S", &tm);
+
+	if (image->built_or_loaded || rest == NULL ||
+	    strptime(rest + strspn(rest, ".0123456789"), "%z", &tm) == NULL)
+		return image->added_ms;
+	int64_t offset_s = tm.tm_gmtoff; /* timegm resets it */
+	int64_t created_s = timegm(&tm) - offset_s;
+
+	return created_s > 0 ? created_s * 1000 : image->added_ms;
+}
+
 static Pb__ImageSummary *summary_of(const struct img_image *image)
 {
 	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT;
 
 	summary.id = image->id;
 	summary.digest = image->digest;
-	summary.created_ms = image->added_ms;
+	summary.created_ms = created_ms_of(image);
 	summary.size = image->size;
 	summary.labels = image->config.labels;
 	summary.n_labels = sw_strv_len(image->config.labels);

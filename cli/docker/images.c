@@ -299,6 +299,7 @@ void images_load(struct request *r)
 		return;
 	}
 	req.import_as = name;
+	req.platform = *source != 0 ? request_param(r, "platform") : "";
 	stream_open(r, &callbacks, METHOD_ImageLoad, &req);
 	http_stream_body(r->http);
 }

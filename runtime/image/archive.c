@@ -406,21 +406,25 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, char ***ret_names, st
 	return 0;
 }
 
-static char *make_imported_image_config(const char *diff_id)
+static char *make_imported_image_config(const char *diff_id, const struct img_platform *platform)
 {
-	struct img_platform p = img_platform_host();
+	struct img_platform p = platform != NULL ? *platform : img_platform_host();
 	json_t *config =
 		json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[s]}}", "os", p.os, "architecture",
 			  p.arch, "config", "Env",
 			  "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 			  "rootfs", "type", "layers", "diff_ids", diff_id);
+
+	if (platform != NULL && !sw_is_empty(p.variant))
+		json_object_set_new(config, "variant", json_string(p.variant));
 	char *text = json_dumps(config, JSON_COMPACT);
 
 	json_decref(config);
 	return text;
 }
 
-int img_import(struct img_store *s, int fd, const char *name, char **ret_id, struct sw_error *err)
+int img_import(struct img_store *s, int fd, const char *name, const struct img_platform *platform,
+	       char **ret_id, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
 	sw_autofree char *tmp_dir = NULL, *config = NULL, *full_name = normalize_name(name);
@@ -442,7 +446,7 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "image import");
 	}
-	config = make_imported_image_config(unpacked.diff_id);
+	config = make_imported_image_config(unpacked.diff_id, platform);
 	img_store_hold_layer(s, unpacked.diff_id);
 	rc = img_store_add_layer(s, unpacked.diff_id, tmp_dir, unpacked.size, err);
 	if (rc == 0)

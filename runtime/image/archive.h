@@ -17,7 +17,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, char ***ret_names,
 
 /**
  * Reads a tarball of a root file system from `fd`, and turns it into an image with one layer.
- * `name` is the new image's name, and may be NULL.
+ * `name` is the new image's name, and may be NULL. So may `platform`, which is then this machine's.
  */
-int img_import(struct img_store *s, int fd, const char *name, char **ret_id,
-	       struct sw_error *err) SW_MUST_CHECK;
+int img_import(struct img_store *s, int fd, const char *name, const struct img_platform *platform,
+	       char **ret_id, struct sw_error *err) SW_MUST_CHECK;

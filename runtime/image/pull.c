@@ -218,6 +218,14 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 	docs.config = sw_buf_take(&config);
 	if (rc == 0)
 		rc = fetch_layers_and_add_image(pull, &docs, err);
+	if (rc == 0) {
+		char hex[SW_SHA256_HEX_SIZE];
+
+		sw_sha256_hex(docs.index ?: docs.manifest,
+			      docs.index != NULL ? docs.index_len : docs.manifest_len, hex);
+		pull->digest_name =
+			sw_asprintf("%s/%s@sha256:%s", pull->ref.domain, pull->ref.path, hex);
+	}
 	img_documents_fini(&docs);
 	return rc;
 }
@@ -355,6 +363,7 @@ static void free_pull(struct img_pull *pull)
 	pthread_mutex_destroy(&pull->lock);
 	free(pull->name);
 	free(pull->tagged_name);
+	free(pull->digest_name);
 	free(pull->auth);
 	free(pull->image_id);
 	free(pull);
@@ -585,4 +594,9 @@ bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *re
 		}
 	}
 	return false;
+}
+
+const char *img_pull_digest_name(const struct img_pull *pull)
+{
+	return pull->digest_name;
 }

@@ -107,3 +107,8 @@ void img_pull_cancel(struct img_puller *p, const void *ctx);
  */
 bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_finished_layers,
 		       unsigned *ret_total_layers);
+/**
+ * For use in `done`: returns "REPOSITORY@DIGEST", with the digest of the index if there is one.
+ * Returns NULL unless the image came from a registry.
+ */
+const char *img_pull_digest_name(const struct img_pull *pull);

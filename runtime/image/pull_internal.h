@@ -45,7 +45,8 @@ struct img_pull {
 	pthread_mutex_t lock;
 	struct sw_error err;
 	int rc;
-	char *image_id; /* the result: the ID of the stored image */
+	char *image_id;    /* the result: the ID of the stored image */
+	char *digest_name; /* see img_pull_digest_name */
 };
 
 /**

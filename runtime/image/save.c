@@ -220,6 +220,48 @@ static int put_json(struct archive_writer *writer, const char *path, json_t *jso
 	return put_file(writer, path, text, strlen(text));
 }
 
+/* If `ref` is a repository without a tag, appends the names of all its tags. */
+static int add_all_tags(struct img_store *s, const char *ref, char ***names, struct sw_error *err)
+{
+	sw_auto(img_ref) struct img_ref parsed = {0};
+	sw_autofree struct img_image **images = NULL;
+	struct sw_error ignored;
+	size_t n = 0;
+
+	if (img_ref_parse(ref, &parsed, &ignored) != 0 || parsed.tag != NULL ||
+	    parsed.digest != NULL)
+		return 0;
+	sw_autofree char *prefix = sw_asprintf("%s/%s:", parsed.domain, parsed.path);
+	int rc = img_store_list(s, &images, &n, err);
+
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		for (char **name = images[i]->names; name != NULL && *name != NULL; name++)
+			if (sw_skip_prefix(*name, prefix) != NULL)
+				*names = sw_strv_add(*names, *name);
+		img_image_free(images[i]);
+	}
+	return rc;
+}
+
+/* Runs before the first byte is written, because HTTP can't report an error after that. */
+static int find_images(struct img_store *s, char *const *refs, char ***ret, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (; rc == 0 && refs != NULL && *refs != NULL; refs++) {
+		size_t n_before = sw_strv_len(*ret);
+		struct img_image *image = NULL;
+
+		rc = add_all_tags(s, *refs, ret, err);
+		if (rc != 0 || sw_strv_len(*ret) > n_before)
+			continue;
+		rc = img_store_get(s, *refs, &image, err);
+		img_image_free(image);
+		*ret = sw_strv_add(*ret, *refs);
+	}
+	return rc;
+}
+
 int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sink, void *ctx,
 	     struct sw_error *err)
 {
@@ -230,10 +272,12 @@ int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sin
 					.docker_entries = json_array(),
 					.err = err};
 	json_t *index;
-	int rc = put_file(&writer, "oci-layout", layout, strlen(layout));
+	sw_autostrv char **names = NULL;
+	int rc = find_images(s, refs, &names, err)
+			 ?: put_file(&writer, "oci-layout", layout, strlen(layout));
 
-	for (; rc == 0 && refs != NULL && *refs != NULL; refs++)
-		rc = save_image(&writer, *refs);
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++)
+		rc = save_image(&writer, *name);
 	index = json_pack("{s:i, s:s, s:O}", "schemaVersion", 2, "mediaType",
 			  IMG_MEDIA_TYPE_OCI_INDEX, "manifests", writer.index_entries);
 	if (rc == 0)

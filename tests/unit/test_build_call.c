@@ -166,11 +166,18 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, char ***ret_names, st
 	return script_injected_error("load", err);
 }
 
-int img_import(struct img_store *s, int fd, const char *name, char **ret_id, struct sw_error *err)
+int img_import(struct img_store *s, int fd, const char *name, const struct img_platform *platform,
+	       char **ret_id, struct sw_error *err)
 {
-	(void)s, (void)fd, (void)err;
+	(void)s, (void)fd, (void)platform, (void)err;
 	*ret_id = sw_asprintf("imported as %s", name);
 	return 0;
+}
+
+const char *img_pull_digest_name(const struct img_pull *pull)
+{
+	(void)pull;
+	return NULL;
 }
 
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,

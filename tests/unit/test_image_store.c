@@ -375,7 +375,7 @@ static void do_import(char *args)
 	sw_autoclose int fd = open(transcript_next_word(&args), O_RDONLY);
 	sw_autofree char *id = NULL;
 
-	succeeded(img_import(store, fd, null_if_empty(args), &id, &error));
+	succeeded(img_import(store, fd, null_if_empty(args), NULL, &id, &error));
 }
 
 /* "save oci|docker|root NAME…" saves images; "root" saves only the root file system. */

@@ -315,7 +315,7 @@ static void import_image(const char *tmp_dir, struct img_store *s)
 	assert_int_equal(sw_write_file_nosync(path, "one", 3, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, write_to_fd, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	assert_int_equal(img_import(s, fd, "app:1", &fixture.image_id, &err), 0);
+	assert_int_equal(img_import(s, fd, "app:1", NULL, &fixture.image_id, &err), 0);
 }
 
 static void image_pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err,

@@ -58,8 +58,9 @@ static void import_image(void)
 	assert_int_equal(sw_write_file_nosync(path, random_bytes, FILE_SIZE, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	assert_int_equal(img_import(fixture.store, fd, fixture.image_name, &fixture.image_id, &err),
-			 0);
+	assert_int_equal(
+		img_import(fixture.store, fd, fixture.image_name, NULL, &fixture.image_id, &err),
+		0);
 }
 
 static int setup(void **state)
