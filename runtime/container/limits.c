@@ -206,6 +206,12 @@ void rt_limits_lift_pids(const char *cgroup)
 	(void)write_setting(cgroup, "pids.max", sw_strdup("max\n"));
 }
 
+void rt_limits_lift_cpu(const char *cgroup, bool is_v2)
+{
+	(void)write_setting(cgroup, is_v2 ? "cpu.max" : "cpu.cfs_quota_us",
+			    sw_strdup(is_v2 ? "max\n" : "-1\n"));
+}
+
 bool rt_host_has_swap(void)
 {
 	sw_autofree char *text = NULL;

@@ -30,4 +30,5 @@ int rt_limits_write(const Pb__Resources *limits, const struct rt_cgroups *cgroup
  */
 void rt_limits_lift_swap(const struct rt_cgroups *cgroups);
 void rt_limits_lift_pids(const char *cgroup);
+void rt_limits_lift_cpu(const char *cgroup, bool is_v2);
 bool rt_host_has_swap(void);

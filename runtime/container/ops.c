@@ -154,6 +154,7 @@ static int update_limits(struct rt_op *op)
 	sw_autofree char *memory = rt_own_cgroup(op->spec.id, op->pid, "memory"),
 			 *io = rt_own_cgroup(op->spec.id, op->pid, "blkio");
 	sw_autofree char *pids = rt_own_cgroup(op->spec.id, op->pid, "pids");
+	sw_autofree char *cpu = rt_own_cgroup(op->spec.id, op->pid, "cpu");
 	sw_autofree char *path = rt_container_path(op->container, "limits.json");
 	sw_autofree char *option = sw_asprintf("--resources=%s", path);
 	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(NOTICE_MAX_BYTES);
@@ -165,6 +166,8 @@ static int update_limits(struct rt_op *op)
 		return 0;
 	if (limits->pids == 0) /* the OCI runtimes disagree on how to say this */
 		rt_limits_lift_pids(pids);
+	if (limits->nano_cpus == 0)
+		rt_limits_lift_cpu(cpu, cgroups.is_v2);
 	if (json_dump_file(resources, path, JSON_COMPACT) != 0)
 		return sw_fail_sys(&op->err, errno, "can't write %s", path);
 	rt_limits_lift_swap(&cgroups);

@@ -388,10 +388,10 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	}
 	if (rc == 0)
 		rc = acquire_volume(args->volumes, m, name, args->spec->id, &path, err);
-	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_dir_is_empty(path))
-		rc = populate_volume(args, overlay_options, path, target, err);
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);
+	if (rc == 0 && !m->no_copy && vol_dir_is_empty(path))
+		rc = populate_volume(args, overlay_options, path, target, err);
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);
 
@@ -417,6 +417,39 @@ static int add_image_mount(const struct rt_bundle_args *args, const Pb__Mount *m
 	if (rc == 0)
 		add_bind(binds, take_ptr(&path), m->target, true, NULL);
 	return rc;
+}
+
+/* Whether the image has a file at the mount's target, which no other mount hides. */
+static bool covers_file(const struct rt_bundle_args *args, const Pb__Mount *m)
+{
+	const Pb__ContainerSpec *c = args->spec->task->container;
+
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (c->mounts[i] != m && sw_path_is_within(m->target, c->mounts[i]->target))
+			return false;
+	sw_autofree char *text =
+		rt_layers_read_file(args->image->layer_dirs, m->target, PASSWD_FILE_MAX_BYTES);
+
+	return text != NULL;
+}
+
+/* A directory can't be mounted on a file, and would stay on the host in the missing file's place. */
+static int prepare_bind_source(const struct rt_bundle_args *args, const Pb__Mount *m,
+			       struct sw_error *err)
+{
+	if (sw_path_exists(m->source)) {
+		if (covers_file(args, m) && vol_dir_is_empty(m->source))
+			return sw_fail(
+				err, SW_EINVAL,
+				"the image has a file at %s, but bind mount source %s is an empty "
+				"directory, as is made for a source that is missing",
+				m->target, m->source);
+		return 0;
+	}
+	if (m->create_host_path && !covers_file(args, m))
+		return sw_mkdir_p(m->source, 0755, err);
+	return sw_fail(err, SW_EINVAL, "bind mount source %s does not exist on this node",
+		       m->source);
 }
 
 static bool is_anonymous(const Pb__Mount *m)
@@ -469,12 +502,7 @@ static int prepare_mounts(const struct rt_bundle_args *args, const char *overlay
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
 			rc = add_volume_mount(args, overlay_options, m, i, binds, err);
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND) {
-			if (m->create_host_path && !sw_path_exists(m->source))
-				rc = sw_mkdir_p(m->source, 0755, err);
-			if (rc == 0 && !sw_path_exists(m->source))
-				rc = sw_fail(err, SW_EINVAL,
-					     "bind mount source %s does not exist on this node",
-					     m->source);
+			rc = prepare_bind_source(args, m, err);
 			if (rc == 0)
 				add_bind(binds, sw_strdup(m->source), m->target, m->read_only,
 					 *m->propagation != 0 ? m->propagation : NULL);

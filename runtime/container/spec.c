@@ -329,6 +329,11 @@ static int build_process(const struct config_draft *d, const json_t *caps, json_
 			    "noNewPrivileges",
 			    has_security_opt(d, "no-new-privileges") ||
 				    has_security_opt(d, "no-new-privileges=true"));
+	if (d->spec->tty && d->spec->n_console_size == 2)
+		json_object_set_new(process, "consoleSize",
+				    json_pack("{s:I, s:I}", "height",
+					      (json_int_t)d->spec->console_size[0], "width",
+					      (json_int_t)d->spec->console_size[1]));
 	/*
 	 * A non-root user starts with no capabilities. Only the bounding set is filled in; it
 	 * limits the capabilities that the user can gain by running a setuid program.
@@ -458,7 +463,7 @@ static void build_mounts(const struct config_draft *d)
 	}
 	if (sw_streq(d->spec->ipc_mode, "host")) {
 		add_bind(d, "/dev/shm", "/dev/shm", false, NULL);
-	} else {
+	} else if (!sw_streq(d->spec->ipc_mode, "none")) {
 		snprintf(shm_options, sizeof shm_options, "nosuid,noexec,nodev,mode=1777,size=%llu",
 			 (unsigned long long)shm_size);
 		add_mount(d, "/dev/shm", "tmpfs", "shm", split_options(shm_options));

@@ -122,13 +122,32 @@ static int resolve_host(const char *host, size_t host_len, struct sw_buf *out, s
 	return 0;
 }
 
+/* In a CIFS password, two commas stand for one, and the kernel must see both. */
+static char **split_mount_options(const char *text, bool is_cifs)
+{
+	char **parts = NULL;
+
+	while (*text != 0) {
+		bool has_escapes = is_cifs && sw_skip_prefix(text, "pass") != NULL;
+		size_t n = strcspn(text, ",");
+
+		while (has_escapes && text[n] == ',' && text[n + 1] == ',')
+			n += 2 + strcspn(text + n + 2, ",");
+		sw_autofree char *part = sw_strndup(text, n);
+
+		parts = sw_strv_add(parts, part);
+		text += n + (text[n] != 0);
+	}
+	return parts;
+}
+
 static int parse_mount_options(struct mount_args *args, const char *mount_options,
 			       struct sw_error *err)
 {
 	bool is_cifs = sw_streq(args->type, "cifs") || sw_streq(args->type, "smb3"),
 	     has_server = false;
 	bool is_nfs = sw_streq(args->type, "nfs") || sw_streq(args->type, "nfs4");
-	char **parts = sw_strv_split(mount_options, ',');
+	char **parts = split_mount_options(mount_options, is_cifs);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && parts != NULL && parts[i] != NULL; i++) {

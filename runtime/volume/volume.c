@@ -306,6 +306,24 @@ int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 	return rc;
 }
 
+int vol_create(struct vol_store *s, const char *name, struct sw_error *err)
+{
+	sw_autofree char *dir = sw_asprintf("%s/%s", s->dir, name), *stored_options = NULL;
+	int rc;
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	if (!vol_name_is_valid(name))
+		return sw_fail(err, SW_EINVAL, "volume name \"%s\" is not valid", name);
+	pthread_mutex_lock(&s->lock);
+	claim_volume(s, name);
+	pthread_mutex_unlock(&s->lock);
+	rc = sw_path_exists(dir) ? 0 : ensure_volume(dir, name, NULL, &stored_options, err);
+	pthread_mutex_lock(&s->lock);
+	release_claim(s, name);
+	pthread_mutex_unlock(&s->lock);
+	return rc;
+}
+
 void vol_mark_used(struct vol_store *s, const char *name, const char *container_id)
 {
 	sw_autofree char *key = sw_asprintf("%s\t%s", container_id, name);

@@ -27,6 +27,8 @@ bool vol_name_is_valid(const char *name);
  */
 int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 		const char *container_id, char **ret_path, struct sw_error *err) SW_MUST_CHECK;
+/** Creates a volume without options, unless one with that name exists. */
+int vol_create(struct vol_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Marks the volume as used by the container, without creating or mounting it. A restarted agent
  * calls this for the containers that already exist. Never blocks.

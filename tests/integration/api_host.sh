@@ -88,6 +88,17 @@ check "'pull' downloads the image" output_matches "Downloaded newer image for ng
 check "pulling a missing image gives 404" \
 	output_is 404 http_status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
 check "'pull' shows its progress" output_matches "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
+index=sha256:$(skopeo inspect --raw "oci:$repo_dir/build/lab-images:nginx" | sha256sum | cut -c-64)
+check "'pull' prints the digest that the tag has in the registry" output_matches "^Digest: $index" docker_cli pull nginx
+check "RepoDigests has that digest" output_is "[nginx@$index]" docker_cli image inspect -f '{{.RepoDigests}}' nginx
+check "a missing file is named, and no directory is made for it" \
+	fails_with "source $work_dir/none does not exist" docker_cli run --rm -v "$work_dir/none:/etc/group" nginx true
+mkdir "$work_dir/none"
+check "such a directory is explained" \
+	fails_with "none is an empty directory" docker_cli run --rm -v "$work_dir/none:/etc/group" nginx true
+created=$(date +%s -d "$(docker_cli image inspect -f '{{.Created}}' nginx)")
+check "a pulled image is as old as it says" \
+	output_matches '^nginx$' docker_cli images -f "until=$((created + 1))" --format '{{.Repository}}'
 check "'docker tag' succeeds" docker_cli tag nginx mine:1
 check "'docker images' lists the new tag" output_is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
 check "'save' succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1

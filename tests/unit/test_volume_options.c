@@ -74,6 +74,8 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 		{"type=smb3 device=//10.1/a o=ip=10.0.0.2", "//10.1/a smb3 ip=10.0.0.2"},
 		{"type=nfs device=:/a o=addr=10.1", ":/a nfs addr=10.0.0.1"},
 		{"type=smb3 device=//server/a o=addr=10.1", "//server/a smb3 addr=10.0.0.1"},
+		{"type=cifs device=share o=password=a,,b", "share cifs password=a,,b"},
+		{"type=cifs device=share o=pass=a,,ro,,,,,x,,y", "share cifs pass=a,,ro,,,,,x,y"},
 		{"type=cifs device=share", "share cifs "},
 		{"type=other device=//10.1/a", "//10.1/a other "},
 		{"type=cifs device=//10.1/a", "//10.1/a cifs ip=10.0.0.1"},
