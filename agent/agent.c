@@ -999,6 +999,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	};
 	a->local_env = (struct local_env){
 		.loop = a->loop,
+		.state_dir = a->options.state_dir,
 		.identity = &a->identity,
 		.session = a->session,
 		.tasks = a->tasks,

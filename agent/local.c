@@ -205,6 +205,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		r.managers = env->identity->managers;
 		r.n_managers = sw_strv_len(env->identity->managers);
 		r.containers = (uint32_t)tasks_count(env->tasks);
+		r.state_dir = (char *)env->state_dir;
 	}
 	r.in_cluster = identity_in_cluster(env->identity);
 	r.node_id = env->identity->node_id;

@@ -9,6 +9,7 @@
 /** Everything referenced here must outlive the local RPC server. */
 struct local_env {
 	uv_loop_t *loop;
+	const char *state_dir;
 	const struct identity *identity;
 	const struct session *session;
 	const struct tasks *tasks;

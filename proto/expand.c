@@ -2,6 +2,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
 #include "base/template.h"
@@ -220,6 +221,10 @@ static int lookup_secret_or_config(const struct template_sources *sources, bool 
 
 	for (size_t i = n_refs; i-- > 0;)
 		if (sw_streq(refs[i]->name, key))
+			found = refs[i];
+	/* Clients store a config's relative target as an absolute one. */
+	for (size_t i = n_refs; i-- > 0;)
+		if (!is_secret && sw_path_equal(refs[i]->target, key))
 			found = refs[i];
 	for (size_t i = n_refs; i-- > 0;)
 		if (sw_streq(refs[i]->target, key))

@@ -58,11 +58,11 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 	return request_can_continue(r) ? t : NULL;
 }
 
-bool await_new_format(struct request *r)
+static uint32_t await_format_version(struct request *r)
 {
 	const Pb__ClusterReply *reply = await_cluster(r);
 
-	return reply != NULL && format_version_of_cluster(reply->cluster) >= FORMAT_VERSION(0, 2);
+	return reply != NULL ? format_version_of_cluster(reply->cluster) : 0;
 }
 
 static void drop_unsupported_settings(struct request *r, Pb__TaskSpec *task, bool has_new_format,
@@ -200,6 +200,53 @@ static void choose_ports_from_ranges(struct request *r, const Pb__ServiceSpec *s
 	}
 }
 
+/* The managers accept these, because stored services may have them and must stay updatable. */
+static int check_new_container(const Pb__ContainerSpec *c, struct sw_error *err)
+{
+	const struct {
+		const char *name, *value;
+		char *valid[5];
+	} modes[] = {
+		{"IPC", c->ipc_mode, {"host", "private", "shareable", "none"}},
+		{"PID", c->pid_mode, {"host", "private"}},
+		{"cgroup namespace", c->cgroupns_mode, {"host", "private"}},
+	};
+
+	for (size_t i = 0; i < SW_COUNT(modes); i++)
+		if (*modes[i].value != 0 && !sw_strv_has(modes[i].valid, modes[i].value))
+			return sw_fail(err, SW_EINVAL, "invalid %s mode: %.60s", modes[i].name,
+				       modes[i].value);
+	for (size_t i = 0; i < c->n_env; i++)
+		if (strcspn(c->env[i], "=") == 0)
+			return sw_fail(err, SW_EINVAL,
+				       "invalid environment variable: it has no name");
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (*c->mounts[i]->target == '/' && sw_path_equal(c->mounts[i]->target, "/"))
+			return sw_fail(err, SW_EINVAL,
+				       "invalid specification: destination can't be '/'");
+	if (*c->workdir != 0 && *c->workdir != '/')
+		return sw_fail(err, SW_EINVAL,
+			       "the working directory '%.100s' is invalid, it needs to be an "
+			       "absolute path",
+			       c->workdir);
+	return 0;
+}
+
+/* The client also resizes the terminal, but only after the program has started. */
+static void read_console_size(const json_t *body, Pb__ContainerSpec *c)
+{
+	int rows, columns;
+
+	if (!c->tty ||
+	    json_unpack(json_at_path(body, "HostConfig.ConsoleSize"), "[ii]", &rows, &columns) !=
+		    0 ||
+	    rows <= 0 || columns <= 0)
+		return;
+	c->console_size = sw_new_n(uint32_t, 2);
+	c->console_size[c->n_console_size++] = (uint32_t)rows;
+	c->console_size[c->n_console_size++] = (uint32_t)columns;
+}
+
 void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
@@ -218,7 +265,8 @@ void containers_create(struct request *r)
 			"config cannot be empty in order to create a container");
 	check_requested_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
-	bool has_new_format = await_new_format(r);
+	uint32_t format = await_format_version(r);
+	bool has_new_format = format >= FORMAT_VERSION(0, 2);
 
 	/*
 	 * To replace a container, Compose creates a new one, removes the old one, and then renames
@@ -233,11 +281,18 @@ void containers_create(struct request *r)
 	    docker_parse_container(r->body,
 				   &(struct docker_create_context){name, image, host->node_id,
 								   warnings, has_new_format},
-				   &req->spec, &r->err) != 0)
+				   &req->spec, &r->err) != 0 ||
+	    check_new_container(req->spec->task->container, &r->err) != 0)
 		return;
+	if (format >= FORMAT_VERSION(0, 4))
+		read_console_size(r->body, req->spec->task->container);
 	add_volumes_from(r, req->spec->task->container);
 	add_network_anchor(r, req->spec);
 	choose_ports_from_ranges(r, req->spec);
+	const char *logs_warning = container_docker_logs_warning(req->spec->task->container);
+
+	if (logs_warning != NULL)
+		json_array_append_new(warnings, json_string(logs_warning));
 	if (optional_settings_present(req->spec->task))
 		drop_unsupported_settings(r, req->spec->task, has_new_format, warnings);
 	run_reply = await_rpc(r, METHOD_ServiceRun, req);

@@ -168,7 +168,6 @@ void exec_create(struct request *r)
 	start->location = msg_clone(&found.location.base);
 	e = sw_new(struct exec);
 	e->start = take_ptr(&start);
-	e->memory_bytes = sizeof *e + msg_heap_size(&e->start->base);
 	e->is_local = found.is_local;
 	e->detach_keys = detach_keys;
 	e->attach_stdout = is_set_at_path(r->body, "AttachStdout");
@@ -176,6 +175,8 @@ void exec_create(struct request *r)
 	e->exit_code = EXIT_CANNOT_RUN; /* until the real exit code arrives */
 	sw_rand_secure_bytes(id_bytes, sizeof id_bytes);
 	sw_hex(id_bytes, sizeof id_bytes, e->id);
+	msg_set_str(&e->start->id, e->id);
+	e->memory_bytes = sizeof *e + msg_heap_size(&e->start->base);
 	sw_list_append(&r->dockerd->execs, &e->link);
 	r->dockerd->exec_bytes += e->memory_bytes;
 	reply_json(r, 201, json_pack("{ss}", "Id", e->id));

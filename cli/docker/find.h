@@ -63,8 +63,6 @@ json_t *find_network(struct request *r);
 
 /** Fails the request, in the words from which Docker's CLI derives its exit status. */
 void report_container_failure(struct request *r, const char *original);
-/** Whether the cluster can store what needs format version 0.2. */
-bool await_new_format(struct request *r);
 
 /* ---- images.c ---- */
 

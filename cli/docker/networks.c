@@ -58,6 +58,10 @@ json_t *find_network(struct request *r)
 
 	if (!request_can_continue(r))
 		return NULL;
+	/* A full ID wins over a name, which wins over the beginning of an ID. */
+	json_object_foreach (networks, name, network)
+		if (sw_streq(json_text_at_path(network, "Id"), r->name_from_url))
+			found = network;
 	if (found != NULL)
 		return json_incref(found);
 	json_object_foreach (networks, name, network) {

@@ -158,8 +158,16 @@ void volumes_create(struct request *r)
 				    json_string(""));
 	}
 	req->spec = msg_new(&pb__volume_spec__descriptor);
-	if (docker_parse_object_spec(r->body, &req->spec->base, &r->err) == 0)
-		await_rpc(r, METHOD_VolumeCreate, req);
+	if (docker_parse_object_spec(r->body, &req->spec->base, &r->err) == 0 &&
+	    await_rpc(r, METHOD_VolumeCreate, req) != NULL && req->spec->n_driver_opts == 0) {
+		/* Scripts fill a new volume through its Mountpoint. An older one may be on another node. */
+		Pb__VolumesRequest local = PB__VOLUMES_REQUEST__INIT;
+		const Pb__NodeUsage *node;
+
+		local.create = req->spec->name;
+		if ((node = await_rpc(r, METHOD_NodeVolumes, &local)) != NULL && *node->error != 0)
+			sw_fail(&r->err, SW_EIO, "create %s: %s", local.create, node->error);
+	}
 	request_ignore_error(r, SW_EEXIST);
 	reply_json(r, 201, find_volume(r, req->spec->name));
 }

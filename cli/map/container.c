@@ -117,6 +117,10 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 	json_object_update_new(host_config,
 			       map_to_json(&container_limits_map, spec->limits ?: &unlimited,
 					   &(struct docker_json_context){0}));
+	/* A template of Docker's CLI fails on a key that is left out. */
+	json_object_update_missing_new(host_config, json_pack("{sisisisiss}", "CpuQuota", 0,
+							      "CpuPeriod", 0, "CpuShares", 0,
+							      "MemorySwap", 0, "CpusetCpus", ""));
 	set_json_text_at_path(host_config, "NetworkMode",
 			      *spec->network_mode != 0 ? spec->network_mode
 			      : spec->n_networks > 0   ? spec->networks[0]->name

@@ -336,6 +336,8 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 		sw_id_format(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).text);
 	set_json_text_at_path(j, "Name", desc->hostname);
 	set_json_at_path(j, "Labels", labels);
+	if (*host->state_dir != 0)
+		set_json_text_at_path(j, "DockerRootDir", host->state_dir);
 	set_json_at_path(j, "Containers", json_integer(host->containers));
 	set_json_at_path(j, "ContainersRunning", json_integer(host->running_tasks));
 	set_json_at_path(j, "ContainersPaused", json_integer(0));

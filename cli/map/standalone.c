@@ -491,6 +491,13 @@ int docker_parse_container_update(const json_t *j, const Pb__TaskSpec *spec,
 					   : msg_new(&pb__resources__descriptor);
 	if (json_is_integer(json_at_path(j, "PidsLimit"))) /* except here, where it means "none" */
 		ret->limits->pids = 0;
+	if (json_integer_value(json_at_path(j, "CpuQuota")) < 0)
+		ret->limits->nano_cpus = 0;
+	if (*spec->standalone->written != 0)
+		ret->written = written_after_update(spec->standalone->written, request);
+	if (written_cpu_quota(ret->written) > 0) /* it outlasts a change of the period */
+		json_object_set_new(changes, "CpuQuota",
+				    json_integer(written_cpu_quota(ret->written)));
 	if (map_from_json(&container_limits_map, changes, ret->limits, err) != 0)
 		return err->code;
 	if (*policy == 0)
@@ -499,7 +506,5 @@ int docker_parse_container_update(const json_t *j, const Pb__TaskSpec *spec,
 		return sw_fail(err, SW_EPRECOND,
 			       "Restart policy cannot be updated because AutoRemove is enabled for "
 			       "the container");
-	if (*spec->standalone->written != 0)
-		ret->written = written_with_restart_policy(spec->standalone->written, policy);
 	return read_restart_policy(request, &ret->restart, err);
 }

@@ -367,6 +367,10 @@ static void write_task_spec(json_t *j, const void *message,
 		set_json_at_path(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
 	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
+	/* Likewise after they have removed the last limit. Only swarmctl asks for the extensions. */
+	if (!json_context->include_extensions)
+		json_object_update_missing_new(json_object_get(j, "Resources"),
+					       json_pack("{s{}s{}}", "Limits", "Reservations"));
 	set_json_text_at_path(j, "Runtime", "container");
 	/* "OciRuntime" is our extension to Docker's API. */
 	if (json_context->include_extensions && (json_context->include_unset || *t->runtime != 0))

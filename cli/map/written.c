@@ -24,6 +24,8 @@ static const char *const kept_paths[] = {
 	"HostConfig.Runtime",
 	"HostConfig.Isolation",
 	"HostConfig.ContainerIDFile",
+	"HostConfig.CpuQuota",
+	"HostConfig.CpuPeriod",
 };
 
 /* The spec's mounts begin with those of HostConfig.Mounts. This key holds their number. */
@@ -78,12 +80,23 @@ char *written_from_request(const json_t *request, char *const *unread_paths)
 	return json_dumps(written, JSON_COMPACT | JSON_SORT_KEYS);
 }
 
-char *written_with_restart_policy(const char *written, const char *policy)
+char *written_after_update(const char *written, const json_t *request)
 {
 	sw_autojson json_t *j = json_loads(written, 0, NULL) ?: json_object();
 
-	set_json_text_at_path(j, "HostConfig.RestartPolicy.Name", policy);
+	if (is_set_at_path(request, "HostConfig.NanoCpus"))
+		json_object_del(json_object_get(j, "HostConfig"), "CpuQuota");
+	keep(j, request, "HostConfig.CpuQuota");
+	keep(j, request, "HostConfig.CpuPeriod");
+	keep(j, request, "HostConfig.RestartPolicy.Name");
 	return json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS);
+}
+
+json_int_t written_cpu_quota(const char *written)
+{
+	sw_autojson json_t *j = json_loads(written, 0, NULL);
+
+	return json_integer_value(json_at_path(j, "HostConfig.CpuQuota"));
 }
 
 void written_restore(json_t *container, const char *written)
@@ -107,6 +120,9 @@ void written_restore(json_t *container, const char *written)
 	json_object_update_new(host_config, json_pack("{sns{}sb}", "Binds", "PortBindings",
 						      "PublishAllPorts", false));
 	json_object_update_recursive(host_config, json_object_get(j, "HostConfig"));
+	/* The spec has a quota as a number of CPUs, and Docker refuses a request with both. */
+	if (json_integer_value(json_at_path(j, "HostConfig.CpuQuota")) > 0)
+		json_object_set_new(host_config, "NanoCpus", json_integer(0));
 	json_object_del(j, "HostConfig");
 	json_object_del(j, MOUNT_COUNT);
 	json_object_del(j, ENDPOINTS);

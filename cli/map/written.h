@@ -9,8 +9,10 @@
 
 /** `unread_paths` are the settings that have no effect. The caller frees the result. */
 char *written_from_request(const json_t *request, char *const *unread_paths);
-/** Returns a copy of `written` with another restart policy. The caller frees it. */
-char *written_with_restart_policy(const char *written, const char *policy);
+/** Returns a copy of `written` with the changes in the request's HostConfig. The caller frees it. */
+char *written_after_update(const char *written, const json_t *request);
+/** Returns 0 if the client gave no quota, and a negative number if it has lifted the quota. */
+json_int_t written_cpu_quota(const char *written);
 /** Corrects the result of `inspect`. `written` may be empty. */
 void written_restore(json_t *container, const char *written);
 /** Adds the settings of endpoints that have no effect to NetworkSettings.Networks. */

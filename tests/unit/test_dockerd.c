@@ -227,7 +227,9 @@ static void run_request(struct transcript *t, const char *line)
 	assert_non_null(sw_skip_prefix(response, "HTTP/1.1 "));
 	if (sw_ends_with(path, "/exec"))
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
-	record_lines(t, "> ", fake_manager->canned.requests, lookups, false);
+	sw_autofree char *calls = replace_first(fake_manager->canned.requests, exec_id, "$ID");
+
+	record_lines(t, "> ", calls, lookups, false);
 	record_response(t, response, fields);
 	/*
 	 * Repeat the request with injected failures, where that is useful. For example, skip exec
