@@ -170,7 +170,7 @@ static void action_succeed(struct action *a, const Pb__Container *c)
 	Pb__ContainerActionReply reply = PB__CONTAINER_ACTION_REPLY__INIT;
 
 	if (a->is_restart)
-		event_history_record(a->call.env->event_history, c, TASK_EVENT_RESTART, NULL);
+		event_history_record(a->call.env->event_history, c, TASK_EVENT_RESTART);
 	reply.done = true;
 	reply.exit_code = c->status->exit_code;
 	call_reply(&a->call, &reply.base);

@@ -191,26 +191,37 @@ void event_history_add_network_changes(struct event_history *history, uint64_t t
 /* ---- containers ---- */
 
 void event_history_record(struct event_history *history, const Pb__Container *c,
-			  enum task_event event, const char *detail)
+			  enum task_event event)
 {
 	sw_automsg Pb__Event *e = container_event_new(c, sw_wall_ms());
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 
-	e->action = detail != NULL && event != TASK_EVENT_EXEC_DIE
-			    ? sw_asprintf("%s: %.200s", docker_event_names[event], detail)
-			    : sw_strdup(docker_event_names[event]);
-	if (event == TASK_EVENT_DIE || event == TASK_EVENT_EXEC_DIE)
-		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", detail ?: exit_code);
+	e->action = sw_strdup(docker_event_names[event]);
+	if (event == TASK_EVENT_DIE)
+		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", exit_code);
+	publish(history, e);
+}
+
+void event_history_add_exec(struct event_history *history, uint64_t task_id, enum task_event event,
+			    const char *exec_id, const char *detail)
+{
+	Pb__Container c;
+
+	if (tasks_describe(history->tasks, task_id, &c, NULL) != 0)
+		return;
+	sw_automsg Pb__Event *e = container_event_new(&c, sw_wall_ms());
+
+	msg_kv_set(&e->attributes, &e->n_attributes, "execID", exec_id);
+	if (event == TASK_EVENT_EXEC_DIE) {
+		e->action = sw_strdup(docker_event_names[event]);
+		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", detail);
+	} else {
+		e->action = sw_asprintf("%s: %.200s", docker_event_names[event], detail);
+	}
 	publish(history, e);
 }
 
 void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event)
-{
-	event_history_add_detailed(history, task_id, event, NULL);
-}
-
-void event_history_add_detailed(struct event_history *history, uint64_t task_id,
-				enum task_event event, const char *detail)
 {
 	Pb__Container c;
 
@@ -219,7 +230,7 @@ void event_history_add_detailed(struct event_history *history, uint64_t task_id,
 	if (event == TASK_EVENT_START)
 		event_history_add_network_changes(history, task_id, NULL, c.revision->task);
 	if (docker_event_names[event] != NULL)
-		event_history_record(history, &c, event, detail);
+		event_history_record(history, &c, event);
 	if (event == TASK_EVENT_DIE)
 		event_history_add_network_changes(history, task_id, c.revision->task, NULL);
 	sw_list_each_safe (l, &history->watches) {

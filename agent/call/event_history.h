@@ -23,12 +23,12 @@ struct event_history_watch {
 			 enum task_event event);
 };
 void event_history_add_watch(struct event_history *history, struct event_history_watch *w);
-/** Like event_history_add. `detail` is an exec's program, or its exit code for TASK_EVENT_EXEC_DIE. */
-void event_history_add_detailed(struct event_history *history, uint64_t task_id,
-				enum task_event event, const char *detail);
+/** Records an exec's event. `detail` is its program, or its exit code for TASK_EVENT_EXEC_DIE. */
+void event_history_add_exec(struct event_history *history, uint64_t task_id, enum task_event event,
+			    const char *exec_id, const char *detail);
 /** Records an event that Docker has a name for, without telling the watches. So they may call it. */
 void event_history_record(struct event_history *history, const Pb__Container *c,
-			  enum task_event event, const char *detail);
+			  enum task_event event);
 
 /** Records the networks that a running container has left and joined. NULL stands for none. */
 void event_history_add_network_changes(struct event_history *history, uint64_t task_id,

@@ -14,6 +14,8 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/rand.h"
+#include "base/str.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
 #include "runtime/container/access.h"
@@ -38,7 +40,8 @@ struct exec {
 	struct rt_process *process; /* NULL unless the command is running */
 	uint64_t task_id;           /* 0 until the start message has arrived */
 	bool tty, detach;
-	bool ended; /* the command has exited, or failed to start */
+	char id[65]; /* 32 bytes, in hex */
+	bool ended;  /* the command has exited, or failed to start */
 	struct stdio io;
 	struct sw_timer drain_timer;
 	Pb__TerminalSize terminal_size;
@@ -164,7 +167,8 @@ static bool task_has_stopped(const struct exec *e)
 static void add_event(const struct exec *e, enum task_event event, const char *detail)
 {
 	if (e->call.env->event_history != NULL)
-		event_history_add_detailed(e->call.env->event_history, e->task_id, event, detail);
+		event_history_add_exec(e->call.env->event_history, e->task_id, event, e->id,
+				       detail);
 }
 
 static void command_on_end(const struct rt_process_result *result, void *ctx)
@@ -257,6 +261,12 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 	int rc = check_exec_start(e, start, &err);
 
 	if (rc == 0) {
+		uint8_t id[32];
+
+		sw_rand_secure_bytes(id, sizeof id);
+		sw_hex(id, sizeof id, e->id);
+		if (*start->id != 0)
+			snprintf(e->id, sizeof e->id, "%s", start->id);
 		e->task_id = start->location->task_id;
 		e->tty = start->tty;
 		e->detach = start->detach;

@@ -149,6 +149,9 @@ static void remove_and_list_in_thread(struct sw_job *job)
 		else if (rc != SW_ENOTFOUND)
 			free(sw_strmap_set(&errors, name, sw_strdup(err.msg)));
 	}
+	if (*call->request->create != 0 &&
+	    vol_create(call->env->volumes, call->request->create, &err) != 0)
+		msg_set_str(&call->reply->error, err.msg);
 	if (vol_list(call->env->volumes, &names, &err) != 0)
 		msg_set_str(&call->reply->error, err.msg);
 	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {

@@ -8,12 +8,10 @@
 #include "cli/cmd/compose_view.h"
 #include "cli/map/map.h"
 #include "cli/output/human.h"
+#include "proto/compose_container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-
-/* The release whose commands these are. Scripts compare it with 2, so our own number would not do. */
-#define COMPOSE_VERSION "5.5.1"
 
 enum { SHORT_ID_LEN = 12 };
 

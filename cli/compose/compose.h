@@ -112,6 +112,7 @@ struct compose_result {
 	size_t n_builds;
 	struct compose_object_position *object_positions; /* one for each object in the spec */
 	size_t n_object_positions;
+	char *config_files; /* the files' absolute paths, with commas between them */
 	char *project_dir;
 	bool is_named_after_directory;
 	/* Under Compose's rules: has `services`, with the inactive and unselected ones. */

@@ -242,6 +242,13 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	    (options->n_files || !sw_streq(project_scope->dir, cwd_scope->dir)))
 		scope_read_default_env_file(project_scope, NULL);
 	root = load_files(l, project_scope, paths, NULL, NULL);
+	for (char **path = paths; *path != NULL; path++) {
+		sw_autofree char *earlier = l->config_files,
+				 *absolute = scope_resolve_path(l->scopes[0], *path);
+
+		l->config_files = sw_asprintf("%s%s%s", earlier ?: "", earlier ? "," : "",
+					      sw_streq(*path, "-") ? "-" : absolute);
+	}
 	sw_strv_free(paths);
 	if (root == NULL)
 		return NULL;
@@ -271,6 +278,7 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 	if (diag_error_count(l->diag) > 0)
 		return;
 	loader_describe_project(l, root, ret);
+	ret->config_files = take_ptr(&l->config_files);
 	if (l->options->config_format == COMPOSE_YAML)
 		ret->config = format_as_yaml(render_config_tree(l, root));
 	else if (l->options->config_format == COMPOSE_JSON)
@@ -289,6 +297,7 @@ static struct compose_loader loader_new(const struct compose_options *options,
 
 static void loader_fini(struct compose_loader *l)
 {
+	free(l->config_files);
 	loader_free_extends_cache(l);
 	diag_free(l->diag);
 	yaml_pool_free(l->pool);
@@ -382,6 +391,7 @@ void compose_result_fini(struct compose_result *r)
 	free(r->object_positions);
 	sw_strv_free(r->project_paths);
 	free(r->project_dir);
+	free(r->config_files);
 	msg_free((ProtobufCMessage *)r->outline);
 	if (r->spec)
 		msg_free(&r->spec->base);

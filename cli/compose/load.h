@@ -50,6 +50,7 @@ struct compose_loader {
 	size_t bytes_read;            /* total size of the files read */
 	const char *project_dir;
 	char **project_paths; /* for compose_result */
+	char *config_files;   /* as in compose_result */
 	/*
 	 * Set if the first file has version 3.x and options->compose_rules is off. The rules of
 	 * `docker stack deploy` then apply instead of Compose's.

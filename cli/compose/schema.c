@@ -201,13 +201,18 @@ SECTION_WITH_POLICY(SECTION_ALLOWS_ANY_KEY, build, "build", {"context", TYPE_TEX
 		    {"ssh", TYPE_KEY_VALUES, NOTE("default, or ID=PATH of a key or an agent")},
 		    {"no_cache", TYPE_BOOL}, {"pull", TYPE_BOOL});
 
+SECTION(cookie, "x-http[].cookie", {"name", TYPE_TEXT}, {"secure", TYPE_BOOL},
+	{"httponly", TYPE_BOOL}, {"samesite", TYPE_TEXT, NOTE("lax, strict or none")},
+	{"maxage", TYPE_INT, NOTE("in seconds")});
+
 SECTION(http, "x-http[]", {"host", TYPE_TEXT_LIST, REQUIRED, NOTE("HOST[/PATH][:PORT]")},
 	{"path", TYPE_TEXT}, {"port", TYPE_INT},
 	{"protocol", TYPE_TEXT, NOTE("http, h2c or https")}, {"strip", TYPE_BOOL},
 	{"certificate", TYPE_TEXT, NOTE("auto, internal, none or a secret")}, {"wait", TYPE_BOOL},
 	{"redirect", TYPE_TEXT, NOTE("a host or a URL")}, {"password", TYPE_TEXT, NOTE("a secret")},
 	{"allow", TYPE_TEXT_LIST, NOTE("addresses and ranges")},
-	{"rate", TYPE_TEXT, NOTE("such as 100/m")});
+	{"rate", TYPE_TEXT, NOTE("such as 100/m")}, {"sticky", TYPE_BOOL},
+	{"cookie", TYPE_OBJECT, SUBSECTION(cookie)});
 
 SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, NULLABLE},
 	{"command", TYPE_COMMAND, NULLABLE}, {"environment", TYPE_KEY_VALUES},

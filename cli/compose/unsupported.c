@@ -26,7 +26,7 @@ static const struct {
 	{"isolation", {"default", ""}, DIAG_WARNING, "ignored, because it applies only to Windows"},
 	{"pid", {"host", "private", ""}, DIAG_ERROR, "expected \"host\" or an empty value"},
 	{"ipc",
-	 {"host", "private", "shareable", ""},
+	 {"host", "private", "shareable", "none", ""},
 	 DIAG_ERROR,
 	 "expected \"host\" or an empty value; "
 	 "containers can't share an IPC namespace with each other"},

@@ -124,6 +124,29 @@ static int fetch_support(struct cli *cli, struct optional_support *ret, struct s
 	return rc;
 }
 
+static int require_format(struct cli *cli, const char *feature, uint32_t version,
+			  struct sw_error *err)
+{
+	bool unused;
+
+	if (fetch_has_new_format(cli, &unused, err) != 0)
+		return err->code;
+	if (cli->cluster_format < version)
+		return sw_fail(err, SW_EPRECOND,
+			       "%s needs format version %s: see \"swarmctl cluster inspect\"",
+			       feature, format_version_text(version).text);
+	return 0;
+}
+
+/* A manager of an earlier release would serve the route without its cookie. */
+static int check_sticky_routes(struct cli *cli, const Pb__ServiceSpec *s, struct sw_error *err)
+{
+	for (size_t i = 0; i < s->n_http; i++)
+		if (s->http[i]->sticky != NULL)
+			return require_format(cli, "a sticky route", FORMAT_VERSION(0, 4), err);
+	return 0;
+}
+
 int optional_settings_check_routes(struct cli *cli, const Pb__ServiceSpec *s, struct sw_error *err)
 {
 	bool new_format = true;
@@ -131,7 +154,7 @@ int optional_settings_check_routes(struct cli *cli, const Pb__ServiceSpec *s, st
 	if (s->n_http > 0 && fetch_has_new_format(cli, &new_format, err) != 0)
 		return err->code;
 	if (new_format)
-		return 0;
+		return check_sticky_routes(cli, s, err);
 	return sw_fail(
 		err, SW_EPRECOND,
 		"service %s: routes need format version 0.2: see \"swarmctl cluster inspect\"",
@@ -159,20 +182,6 @@ static int warn_about_default_route(struct cli *cli, const Pb__StackSpec *spec,
 	if (!new_format)
 		cli_warn("a container's default route is on eth0, as under Compose, only if it is "
 			 "created in format version 0.2: see \"swarmctl cluster inspect\"");
-	return 0;
-}
-
-static int require_format(struct cli *cli, const char *feature, uint32_t version,
-			  struct sw_error *err)
-{
-	bool unused;
-
-	if (fetch_has_new_format(cli, &unused, err) != 0)
-		return err->code;
-	if (cli->cluster_format < version)
-		return sw_fail(err, SW_EPRECOND,
-			       "%s needs format version %s: see \"swarmctl cluster inspect\"",
-			       feature, format_version_text(version).text);
 	return 0;
 }
 
@@ -207,6 +216,8 @@ int optional_settings_fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struc
 						     restarts_with_dependency(s) || s->n_http > 0);
 
 		if (!may_drop && optional_settings_check_routes(cli, s, err) != 0)
+			return err->code;
+		if (may_drop && check_sticky_routes(cli, s, err) != 0)
 			return err->code;
 		if (!may_drop && s->task->n_anchors == 0)
 			continue;

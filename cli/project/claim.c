@@ -178,6 +178,8 @@ int claim_stack(struct sending *s, struct sw_error *err)
 	if (project == NULL || s->stack->outline == NULL)
 		return 0;
 	s->here = describe_here(s->stack);
+	if (s->cluster->format_version >= FORMAT_VERSION(0, 4))
+		msg_set_str(&s->here->checkouts[0]->config_files, s->stack->config_files ?: "");
 	if (is_guess && project->identity == NULL)
 		rc = infer_identity(s, &inferred, err);
 	known = project->identity ?: inferred;

@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "manager/certs/requests.h"
 #include "manager/control/compose_checks.h"
+#include "manager/control/compose_labels.h"
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/service_action.h"
@@ -74,7 +75,7 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 		old = store_tx_get(d->tx, PB__KIND__KIND_NETWORK, id);
 		rc = check_owner(d, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
 		bool was_retired = old->retired;
-		bool has_changed = rc == 0 && !msg_equal(&old->spec->base, &spec->base);
+		bool has_changed = rc == 0 && !compose_labels_match_networks(old->spec, spec);
 
 		/* An earlier generation may hold a definition that was never applied. */
 		if (has_changed && d->follows_compose && !d->is_rollback) {
@@ -589,6 +590,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	free(d.replacements);
 	/* A deploy from another checkout is recorded, but is no change to the stack. */
 	reply->changed = old == NULL || !store_tx_is_empty(tx);
+	if (rc == 0 && d.follows_compose && !r->dry_run)
+		compose_labels_apply(tx, spec);
 	if (rc == 0 && r->project != NULL)
 		rc = ctl_put_project(c, tx, spec, r->project, err);
 	if (rc == 0)

@@ -10,7 +10,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/reasons.h"
+#include "proto/compose_container.h"
 #include "proto/condition/task.h"
+#include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/local_data.h"
@@ -647,6 +649,13 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 		for (size_t i = 0; i < service->spec->n_labels; i++)
 			msg_kv_set(&assignment->service_labels, &assignment->n_service_labels,
 				   service->spec->labels[i]->key, service->spec->labels[i]->value);
+	}
+	if (is_compose_container(assignment)) {
+		const char *stack = msg_kv_get(assignment->service_labels,
+					       assignment->n_service_labels, STACK_LABEL);
+
+		assignment_add_checkout(assignment, (const Pb__Project *)store_find_by_name(
+							    store, PB__KIND__KIND_PROJECT, stack));
 	}
 	if (node != NULL && node->description != NULL)
 		msg_set_str(&assignment->node_hostname, node->description->hostname);

@@ -148,6 +148,7 @@ static void add_inside_ports(Pb__ServiceView *view, const Pb__HttpSite *site)
 	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
 		Pb__PortConfig p = PB__PORT_CONFIG__INIT;
 
+		view->is_sticky |= site->rules[i]->sticky != NULL;
 		p.lane = PORT_LANE_HTTP;
 		p.published = site->rules[i]->inside_port;
 		p.target = site->rules[i]->port;

@@ -170,6 +170,12 @@ char **vol_list_containers(struct vol_store *s, const char *name)
 	return sw_streq(name, "data") ? sw_strv_add(sw_strv_add(NULL, "c1"), "build") : NULL;
 }
 
+int vol_create(struct vol_store *s, const char *name, struct sw_error *err)
+{
+	(void)s;
+	return sw_fail(err, SW_EFULL, "no room for %s", name);
+}
+
 int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 {
 	(void)s;

@@ -33,10 +33,10 @@ struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint
 	return (struct rt_container *)&process;
 }
 
-void event_history_add_detailed(struct event_history *history, uint64_t task_id,
-				enum task_event event, const char *detail)
+void event_history_add_exec(struct event_history *history, uint64_t task_id, enum task_event event,
+			    const char *exec_id, const char *detail)
 {
-	(void)history, (void)task_id, (void)event, (void)detail;
+	(void)history, (void)task_id, (void)event, (void)exec_id, (void)detail;
 }
 
 int rt_container_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
