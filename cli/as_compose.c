@@ -5,7 +5,6 @@
 #include "proto/compose_container.h"
 
 #include <stdlib.h>
-#define COMPOSE_VERSION "5.5.1"
 
 bool as_compose_describe_plugin(int argc, char **argv)
 {

@@ -132,6 +132,9 @@ static bool follower_on_event(struct compose_watch *w, const struct compose_cont
 	struct up_follower *f = container_of(w, struct up_follower, watch);
 	const Pb__Task *t = c->task;
 
+	if (!f->all_have_started && t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
+	    sw_streq(action, "die"))
+		report_resource("Container", c->name, "Stopped");
 	/* A one-off task is somebody else's, and one that is shut down makes way for another. */
 	if (c->service->one_off || t->state == PB__TASK_STATE__TASK_SHUTDOWN ||
 	    t->desired == PB__TASK_STATE__TASK_REMOVE)

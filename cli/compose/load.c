@@ -275,6 +275,13 @@ static struct yaml_node *load_project(struct compose_loader *l)
 
 	if (root == NULL)
 		return NULL;
+	for (char **path = paths; *path != NULL; path++) {
+		sw_autofree char *earlier = l->config_files,
+				 *absolute = scope_resolve_path(l->scopes[0], *path);
+
+		l->config_files = sw_asprintf("%s%s%s", earlier ?: "", earlier ? "," : "",
+					      sw_streq(*path, "-") ? "-" : absolute);
+	}
 	warn_about_context_variable(l, project_scope, root);
 	apply_profiles(l, root, project_scope);
 	loader_select_services(l, root);
@@ -305,6 +312,7 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 	if (diag_error_count(l->diag) > 0)
 		return;
 	loader_describe_project(l, root, ret);
+	ret->config_files = take_ptr(&l->config_files);
 	if (l->options->config_format == COMPOSE_YAML)
 		ret->config =
 			format_as_yaml(render_config_tree(l, root), l->options->style.is_model);
@@ -324,6 +332,7 @@ static struct compose_loader loader_new(const struct compose_options *options,
 
 static void loader_fini(struct compose_loader *l)
 {
+	free(l->config_files);
 	loader_free_extends_cache(l);
 	diag_free(l->diag);
 	yaml_pool_free(l->pool);
@@ -432,6 +441,7 @@ void compose_result_fini(struct compose_result *r)
 	sw_strv_free(r->unattached_keys);
 	sw_strv_free(r->services_without_restart);
 	free(r->project_dir);
+	free(r->config_files);
 	msg_free((ProtobufCMessage *)r->outline);
 	if (r->spec)
 		msg_free(&r->spec->base);

@@ -50,8 +50,9 @@ struct compose_loader {
 	size_t bytes_read;            /* total size of the files read */
 	const struct scope *project_scope;
 	const char *project_dir;
-	char **project_paths, **unattached_keys,
-		**services_without_restart; /* for compose_result */
+	/* These four are for compose_result. */
+	char **project_paths, **unattached_keys, **services_without_restart;
+	char *config_files;
 	/*
 	 * Set if the first file has version 3.x and options->compose_rules is off. The rules of
 	 * `docker stack deploy` then apply instead of Compose's.

@@ -169,7 +169,7 @@ static bool has_live_task(const struct store *store, const Pb__Service *s)
 }
 
 /* As in Compose, a pre_start hook runs again if its service starts while no replica runs. */
-static bool is_hook_due(const struct store *store, const Pb__Service *s)
+static bool is_hook_due(const struct store *store, const Pb__Service *s, bool reruns)
 {
 	const char *name = spec_pre_start_owner(s->spec);
 	const Pb__Service *owner = NULL;
@@ -177,15 +177,11 @@ static bool is_hook_due(const struct store *store, const Pb__Service *s)
 	if (name != NULL)
 		owner = (const Pb__Service *)store_find_by_name(store, PB__KIND__KIND_SERVICE,
 								name);
-	if (owner == NULL || !(owner->stopped || has_stopped_container(store, owner)))
-		return false;
-	for (const Pb__Task *t; (t = store_next_service_task(store, owner->id, &it)) != NULL;)
-		if (task_counts_as_replica(t) && !task_is_stopped(t))
-			return false;
-	return true;
+	return owner != NULL && (reruns || owner->stopped || has_stopped_container(store, owner)) &&
+	       !has_live_task(store, owner);
 }
 
-static bool needs_start(const struct store_tx *tx, const Pb__Service *s)
+static bool needs_start(const struct store_tx *tx, const Pb__Service *s, bool reruns)
 {
 	const struct store *store = store_tx_get_store(tx);
 	const Pb__Service *deployed = store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id);
@@ -197,7 +193,7 @@ static bool needs_start(const struct store_tx *tx, const Pb__Service *s)
 	    s->spec->schedule != NULL)
 		return false;
 	return service_last_run_has_state(deployed, PB__JOB_STATE__JOB_FAILED) ||
-	       is_hook_due(store, s);
+	       is_hook_due(store, s, reruns);
 }
 
 /*
@@ -234,11 +230,12 @@ static bool mark_finished_as_stopped(struct store_tx *tx, const Pb__Service *s)
 }
 
 /* Returns true if there was something to start. */
-static bool start_service(struct store_tx *tx, const Pb__Service *s)
+static bool start_service(struct store_tx *tx, const Pb__Service *s, bool reruns)
 {
 	bool has_unpaused = spec_follows_compose(s->spec) && unpause_tasks(tx, s);
+	bool has_finished = reruns && mark_finished_as_stopped(tx, s);
 
-	if (!needs_start(tx, s))
+	if (!has_finished && !needs_start(tx, s, reruns))
 		return retry_failing_tasks(tx, s) || has_unpaused;
 	Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
 
@@ -289,7 +286,7 @@ void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequ
 
 		if (r->no_start)
 			create_without_start(tx, id, old == NULL);
-		else if (old != NULL && start_service(tx, old))
+		else if (old != NULL && start_service(tx, old, r->rerun_finished))
 			msg_add(&reply->started, &reply->n_started,
 				sw_asprintf("service %s", spec->name));
 	}

@@ -219,8 +219,8 @@ static bool have_all_started(const struct progress *p, const struct task_list *t
 			newest_tasks_add(&newest, tasks->items[i]);
 	it = ordered_map_begin(&newest);
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
-		if (t->revision_id != s->revision_id || !task_has_run(t) ||
-		    task_has_start_request(t) || (task_is_serving(t) && !t->reachable))
+		if (t->revision_id != s->revision_id || !task_has_run(t) || task_has_request(t) ||
+		    (task_is_serving(t) && !t->reachable))
 			return false;
 		if (service_last_run(s) != NULL && t->job_run != service_last_run(s)->number)
 			return false;
@@ -252,8 +252,7 @@ bool progress_is_at_rest(const Pb__Service *s, const struct task_list *tasks, in
 	struct condition c = {.service = s, .now_ms = now_ms};
 
 	for (size_t i = 0; i < tasks->n; i++)
-		if (task_container_phase(tasks->items[i]) != CONTAINER_IS_EXITED &&
-		    (task_counts_as_replica(tasks->items[i]) || task_is_stopped(tasks->items[i])))
+		if (task_counts_as_replica(tasks->items[i]) && !tasks->items[i]->stopped)
 			return false;
 	if (s->removing || s->stopped)
 		return true;
