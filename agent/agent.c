@@ -935,7 +935,7 @@ static void create_server(struct agent *a)
 		.local_address = &a->identity.local_address,
 		.duties = a->duties,
 		.serve_directories = duties_serve_volumes,
-		.on_volumes_removed = duties_survey_soon,
+		.on_volumes_changed = duties_survey_soon,
 	};
 	a->server = server_new(&env);
 }

@@ -195,7 +195,7 @@ static void adopt_on_acted(struct sw_job *job)
 			      a->request->action == PB__ADOPT_ACTION__ADOPT_RETURN_VOLUME;
 
 	if (has_moved_data && calls->duties != NULL)
-		calls->on_volumes_removed(calls->duties);
+		calls->on_volumes_changed(calls->duties);
 	if (*a->reply->image_id != 0)
 		peers_report_images(a->env->images->peers, finish, a);
 	else

@@ -27,7 +27,7 @@ struct call_env {
 	struct duties *duties;
 	void (*serve_directories)(const struct duties *d, const Pb__VolumesRequest *request,
 				  char *const *in_use, Pb__NodeUsage *reply);
-	void (*on_volumes_removed)(struct duties *d);
+	void (*on_volumes_changed)(struct duties *d);
 };
 
 /*

@@ -176,8 +176,9 @@ static void volumes_on_listed(struct sw_job *job)
 		rpc_stream_set_ops(call->stream, NULL, NULL);
 		rpc_stream_reply(call->stream, &call->reply->base);
 	}
-	if (call->env->duties != NULL && call->request->n_remove > 0)
-		call->env->on_volumes_removed(call->env->duties);
+	if (call->env->duties != NULL &&
+	    (call->request->n_remove > 0 || *call->request->create != 0))
+		call->env->on_volumes_changed(call->env->duties);
 	msg_free(&call->reply->base);
 	msg_free(&call->request->base);
 	sw_strmap_fini(&call->task_names, free);

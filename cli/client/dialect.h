@@ -24,7 +24,7 @@ struct dialect {
 	bool needs_start_period;   /* a health check may have start_interval only along with it */
 	/* Progress goes to standard error, in Compose's words; a build's log to standard output. */
 	bool has_compose_streams;
-	bool prints_compose_model; /* `config`, `ps` and `version` have Compose's layout and JSON types */
+	bool prints_compose_model; /* `config` and the lists have Compose's layout and JSON types */
 	bool has_one_error_status; /* each failure of the command itself exits with 1 */
 	bool has_old_names;        /* --compatibility gives containers names such as shop_web_1 */
 	bool heeds_docker_host;    /* a command that DOCKER_HOST aims at another host is refused */

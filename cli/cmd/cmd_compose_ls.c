@@ -1,6 +1,7 @@
 /* The commands of `compose` that list images, processes, usage and projects. */
 #include "cli/cmd/cmd.h"
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/json.h"
 #include "base/mem.h"
@@ -108,6 +109,27 @@ int cmd_compose_images(struct cli *cli, struct sw_error *err)
 
 /* ---- top and stats ---- */
 
+/* As in `ps -f`: the share of a processor over its life, its start, and its terminal. */
+static void add_columns_of_ps(json_t *row, const Pb__TaskProcess *p)
+{
+	enum { DAY_MS = 24 * 3600 * 1000, MINOR_MASK = 0xff };
+	int64_t age_ms = p->started_ms > 0 ? sw_wall_ms() - p->started_ms : 0;
+	time_t started = p->started_ms / 1000;
+	char start[16] = "?";
+	struct tm tm;
+
+	if (p->started_ms > 0 && localtime_r(&started, &tm) != NULL)
+		strftime(start, sizeof start, age_ms < DAY_MS ? "%H:%M" : "%b%d", &tm);
+	json_object_set_new(row, "C",
+			    json_integer(age_ms > 0 ? (json_int_t)(p->cpu_seconds * 1000 * 100 /
+								   (uint64_t)age_ms)
+						    : 0));
+	json_object_set_new(row, "Stime", json_string(start));
+	json_object_set_new(row, "TTY",
+			    p->terminal != 0 ? json_sprintf("pts/%u", p->terminal & MINOR_MASK)
+					     : json_string("?"));
+}
+
 static int add_process_rows(struct cli *cli, const struct compose_container *c, json_t *rows,
 			    struct sw_error *err)
 {
@@ -143,6 +165,7 @@ static int add_process_rows(struct cli *cli, const struct compose_container *c, 
 						      "PPID", (json_int_t)p->parent_pid, "Time",
 						      human_clock_time(p->cpu_seconds, cpu_time),
 						      "Cmd", sanitized_json_string(command)));
+		add_columns_of_ps(json_array_get(rows, json_array_size(rows) - 1), p);
 	}
 	return 0;
 }
@@ -159,11 +182,12 @@ int cmd_compose_top(struct cli *cli, struct sw_error *err)
 			rc = add_process_rows(cli, &v.containers[i], rows, err);
 	if (rc != 0 || json_array_size(rows) == 0)
 		return rc;
-	return cli_print_rows(
-		cli, rows,
-		"table {{.Service}}\t{{.Replica}}\t{{.UID}}\t{{.PID}}\t{{.PPID}}\t{{.Time}}\t"
-		"{{.Cmd}}",
-		headers, err);
+	sw_autofree char *table = sw_asprintf(
+		"table "
+		"{{.Service}}\t{{.Replica}}\t{{.UID}}\t{{.PID}}\t{{.PPID}}\t%s{{.Time}}\t{{.Cmd}}",
+		dialect()->prints_compose_model ? "{{.C}}\t{{.Stime}}\t{{.TTY}}\t" : "");
+
+	return cli_print_rows(cli, rows, table, headers, err);
 }
 
 int cmd_compose_stats(struct cli *cli, struct sw_error *err)

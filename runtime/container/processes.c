@@ -1,5 +1,6 @@
 #include "runtime/container/processes.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
@@ -7,12 +8,19 @@
 #include <dirent.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 /* A container can make its process list arbitrarily large, and the list must fit in one message. */
 enum { PROC_FILE_BYTES_MAX = 16 << 10, LIST_BYTES_MAX = 3 << 20, BYTES_PER_ENTRY = 32 };
 /* Positions in /proc/PID/stat, counted from the end of the name. */
-enum { STAT_PARENT = 2, STAT_USER_TICKS = 12, STAT_SYSTEM_TICKS = 13 };
+enum {
+	STAT_PARENT = 2,
+	STAT_TERMINAL = 5,
+	STAT_USER_TICKS = 12,
+	STAT_SYSTEM_TICKS = 13,
+	STAT_START_TICKS = 20,
+};
 
 /*
  * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to
@@ -46,11 +54,14 @@ static Pb__TaskProcess *describe_process(uint64_t pid)
 			 *dir = sw_asprintf("/proc/%u", (unsigned)pid);
 	/* The process's name, which may hold anything, ends with the last ")". */
 	sw_autostrv char **fields = sw_strv_split(strrchr(stat_line ?: "", ')') ?: "", ' ');
-	uint64_t parent_pid, user_ticks, system_ticks;
+	uint64_t parent_pid, terminal, user_ticks, system_ticks, start_ticks;
+	struct timespec uptime = {0};
 	Pb__TaskProcess *p;
 	struct stat st;
 
-	if (command == NULL || stat(dir, &st) != 0 || sw_strv_len(fields) <= STAT_SYSTEM_TICKS ||
+	if (command == NULL || stat(dir, &st) != 0 || sw_strv_len(fields) <= STAT_START_TICKS ||
+	    !sw_parse_u64(fields[STAT_TERMINAL], UINT32_MAX, &terminal) ||
+	    !sw_parse_u64(fields[STAT_START_TICKS], INT64_MAX / 1000, &start_ticks) ||
 	    !sw_parse_u64(fields[STAT_PARENT], INT32_MAX, &parent_pid) ||
 	    !sw_parse_u64(fields[STAT_USER_TICKS], INT64_MAX, &user_ticks) ||
 	    !sw_parse_u64(fields[STAT_SYSTEM_TICKS], INT64_MAX, &system_ticks))
@@ -60,6 +71,10 @@ static Pb__TaskProcess *describe_process(uint64_t pid)
 	p->pid = (uint32_t)pid;
 	p->parent_pid = (uint32_t)parent_pid;
 	p->cpu_seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
+	p->terminal = (uint32_t)terminal;
+	clock_gettime(CLOCK_BOOTTIME, &uptime);
+	p->started_ms = sw_wall_ms() - uptime.tv_sec * 1000 - uptime.tv_nsec / 1000000 +
+			(int64_t)start_ticks * 1000 / sysconf(_SC_CLK_TCK);
 	p->command = (ProtobufCBinaryData){strlen(command), (uint8_t *)sw_strdup(command)};
 	return p;
 }
