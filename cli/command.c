@@ -218,19 +218,26 @@ static int run_compose_line(int argc, char **argv)
 int cli_main(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
+	bool is_compose = dialect_choose(argv[0]);
+	sw_autostrv char **line = NULL;
 
 	if (argc < 2 || !sw_streq(argv[1], "__complete")) {
 		int status;
 
 		guard_begin();
-		if (dialect_choose(argv[0]))
+		if (is_compose)
 			status = run_compose_line(argc - 1, argv + 1);
 		else
 			status = run_line(argc - 1, argv + 1, /* may_use_project */ true);
 		guard_end();
 		return status;
 	}
-	cli_complete(argc - 2, argv + 2, &out);
+	if (is_compose) {
+		line = as_compose_translate(argc - 2, argv + 2);
+		cli_complete((int)sw_strv_len(line), line, &out);
+	} else {
+		cli_complete(argc - 2, argv + 2, &out);
+	}
 	write_and_free(&out, stdout);
 	return 0;
 }

@@ -70,6 +70,8 @@ static const struct {
 	{"attach", "use \"swarmctl logs --follow\" or \"swarmctl exec\""},
 	{"compose commit", "put the change in a Dockerfile, and use \"swarmctl compose build\""},
 	{"compose export", "use \"swarmctl compose cp SERVICE:/ -\""},
+	{"compose publish",
+	 "share the files through git, and the images with \"swarmctl compose push\""},
 	{"compose watch", "run \"swarmctl compose up -d\" after each edit"},
 	{"container prune", "old tasks are removed automatically; for containers created by "
 			    "\"docker run\", use \"" DOCKER_CLI " container prune\""},

@@ -87,8 +87,12 @@ static int apply_options(struct cli *cli, const struct compose_result *project,
 	/* As in Compose, the service's command was meant for its own entrypoint. */
 	if (cli->n_args > 1 || cli_option_value(cli, "entrypoint") != NULL)
 		service_flags_set_command(spec, cli->args + 1, cli->n_args - 1);
-	if (cli_flag_is_on(cli, "detach"))
+	if (cli_flag_is_on(cli, "detach")) {
+		/* Compose keeps the input open, so that a shell stays for `exec` or `attach`. */
+		c->stdin_open |= dialect()->attaches &&
+				 !sw_streq(cli_option_value(cli, "interactive") ?: "", "false");
 		return rc;
+	}
 	spec->task->awaits_attach = true;
 	c->tty = mode.tty;
 	c->stdin_open = mode.input;

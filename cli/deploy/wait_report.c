@@ -215,6 +215,8 @@ static int blame_container(const struct wait_scope *scope, const struct finding 
 
 	if (s == NULL || !task_has_run(t))
 		return 0;
+	if (spec_pre_start_owner(s->spec) != NULL)
+		return task_error_set(spec_declared_name(s->spec), t->message, err);
 	const Pb__TaskAssignment a = assignment_of_task(s->spec, t);
 	sw_autofree char *name = compose_container_name(&a) ?: container_task_name(&a);
 

@@ -68,12 +68,42 @@ static struct progress judge_alone(const struct wait_scope *scope, const Pb__Ser
 	return progress_of(s, &tasks, terms, scope->now_ms);
 }
 
+/*
+ * To the managers, a dependency without a health check is healthy as soon as it runs. If it then
+ * exits at once, its dependent has started on a false promise.
+ */
+static void await_healthy_dependencies(const struct wait_scope *scope, struct progress *p)
+{
+	enum { TRIAL_MS = 500 };
+	const Pb__ServiceSpec *spec = p->condition.service->spec;
+	struct deploy_terms terms = scope->terms;
+
+	terms.start_is_enough = false;
+	terms.monitor_ms = TRIAL_MS;
+	for (size_t i = 0; i < spec->n_depends_on; i++) {
+		const Pb__Service *s =
+			watch_service_named(scope->watch, spec->depends_on[i]->service);
+
+		if (spec->depends_on[i]->condition != PB__CONDITION__SERVICE_HEALTHY || s == NULL ||
+		    !wait_scope_includes(scope, s))
+			continue;
+		struct progress dependency = judge_alone(scope, s, &terms);
+
+		if (dependency.condition.failure.is_present)
+			progress_inherit_failure(p, &dependency);
+		else
+			p->condition.has_converged &= dependency.condition.has_converged;
+	}
+}
+
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s)
 {
 	enum { CHAIN_MAX = 100 };
 	struct progress p = judge_alone(scope, s, &scope->terms);
 	struct deploy_terms of_blocker = scope->terms;
 
+	if (scope->terms.start_is_enough && p.condition.has_converged)
+		await_healthy_dependencies(scope, &p);
 	of_blocker.start_is_enough = false; /* or else nothing would be waiting for it */
 	for (int i = 0; i < CHAIN_MAX && !p.condition.failure.is_present; i++) {
 		sw_autofree char *name = service_blocker_name(s);
