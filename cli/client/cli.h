@@ -60,6 +60,7 @@ struct cli {
 	uint64_t began_ms;        /* the first use of the cluster, on the monotonic clock */
 	uint32_t cluster_format;  /* the cluster's format version, or 0 if it has not been read */
 	bool has_named_context;   /* cli_name_context has printed its line */
+	bool has_running_tasks;   /* when the last wait for services ended */
 	int exit_status;          /* if not 0, overrides the default exit status */
 };
 

@@ -12,7 +12,7 @@
 
 /* ---- the printer ---- */
 
-static void end_partial_line(struct log_printer *l)
+void log_printer_end_line(struct log_printer *l)
 {
 	if (l->partial_line_file != NULL)
 		fputc('\n', l->partial_line_file);
@@ -29,7 +29,7 @@ bool log_printer_print(struct log_printer *l, const Pb__LogLine *line)
 	if (lead == NULL)
 		return true;
 	if (!is_continuation)
-		end_partial_line(l);
+		log_printer_end_line(l);
 	fflush(stdout);
 	if (line->notice[0] != 0) {
 		fprintf(stderr, "%s\n", line->notice);
@@ -41,7 +41,7 @@ bool log_printer_print(struct log_printer *l, const Pb__LogLine *line)
 	l->partial_line_file = out;
 	l->partial_line_task_id = line->task_id;
 	if (!line->partial)
-		end_partial_line(l);
+		log_printer_end_line(l);
 	fflush(out);
 	return !ferror(stdout);
 }
@@ -139,7 +139,7 @@ int log_printer_run(struct log_printer *l, Pb__LogsRequest *request, struct sw_e
 		rc = client_call_streaming(client, METHOD_ServiceLogs, &request->base, &ops, l,
 					   err);
 	l->request = NULL;
-	end_partial_line(l);
+	log_printer_end_line(l);
 	return rc;
 }
 

@@ -84,12 +84,12 @@ static int wait_and_report(struct cli *cli, struct compose_view *v, int64_t bega
 
 	if (rc != 0 || cli->exit_status != 0 || cli_flag_is_on(cli, "quiet") || up_is_detached(cli))
 		return rc;
-	rc = compose_view_refresh(cli, cli->args, 0, v, err);
 	/* In a script, nobody is there to press Ctrl-C. */
 	if (isatty(STDOUT_FILENO)) {
-		if (rc != 0 || show_logs(cli, v, began_ms, err) != 0)
+		if (compose_view_refresh(cli, cli->args, 0, v, err) != 0 ||
+		    show_logs(cli, v, began_ms, err) != 0)
 			return sw_wrap(err, "the stack is deployed, but its logs can't be read");
-	} else if (rc == 0 && compose_view_has_running(v)) {
+	} else if (cli->has_running_tasks) {
 		fputs("The containers go on running. To wait for one to exit, add --attach "
 		      "SERVICE.\n",
 		      stderr);

@@ -31,6 +31,8 @@ struct log_printer {
 	bool has_warned;
 };
 
+/** Ends a partly printed line, if there is one. */
+void log_printer_end_line(struct log_printer *l);
 /** Returns false once standard output has failed. */
 bool log_printer_print(struct log_printer *l, const Pb__LogLine *line);
 /**

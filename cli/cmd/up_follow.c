@@ -79,6 +79,7 @@ static const char *short_name(const struct up_follower *f, const struct compose_
 
 static void print_exit_lines(struct up_follower *f)
 {
+	log_printer_end_line(&f->logs.printer);
 	fputs(sw_buf_str(&f->exit_lines), stdout);
 	fflush(stdout);
 	sw_buf_fini(&f->exit_lines);
@@ -135,6 +136,9 @@ static bool follower_on_event(struct compose_watch *w, const struct compose_cont
 	if (!f->all_have_started && t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
 	    sw_streq(action, "die"))
 		report_resource("Container", c->name, "Stopped");
+	if (t->desired != PB__TASK_STATE__TASK_REMOVE &&
+	    (sw_streq(action, "start") || sw_streq(action, "die")))
+		ordered_map_remove(&f->idle_tasks, ordered_map_id_key(t->id));
 	/* A one-off task is somebody else's, and one that is shut down makes way for another. */
 	if (c->service->one_off || t->state == PB__TASK_STATE__TASK_SHUTDOWN ||
 	    t->desired == PB__TASK_STATE__TASK_REMOVE)
@@ -236,6 +240,10 @@ int up_follower_begin(struct up_follower *f, const struct compose_result *projec
 		sw_strmap_set(&f->replicas, v->containers[i].name,
 			      v->containers[i].state == CONTAINER_IS_RUNNING ? was_running
 									     : was_idle);
+	for (size_t i = 0; i < v->n_containers; i++)
+		if (v->containers[i].state == CONTAINER_IS_EXITED)
+			ordered_map_set(&f->idle_tasks,
+					ordered_map_id_key(v->containers[i].task->id), f);
 	f->exit_lines = (struct sw_buf)SW_BUF_INIT(EXIT_LINES_MAX_BYTES);
 	f->watch.on_event = follower_on_event;
 	compose_watch_begin(&f->watch, f->cli, v);
@@ -343,14 +351,15 @@ static int final_exit_code(const struct up_follower *f)
 		return f->exit_code;
 	for (size_t i = 0; i < f->view->n_containers; i++) {
 		const struct compose_container *c = &f->view->containers[i];
+		bool is_of_earlier_run =
+			ordered_map_has(&f->idle_tasks, ordered_map_id_key(c->task->id));
 
 		if (sw_streq(c->key, key) && c->state == CONTAINER_IS_EXITED &&
-		    task_has_run(c->task) &&
-		    c->task->updated_ms >= f->scope.terms.command_start_ms &&
-		    (c->task->exit_code != 0 || sw_strmap_get(&f->replicas, c->name) != was_idle))
+		    task_has_run(c->task) && !is_of_earlier_run)
 			return c->task->exit_code;
 	}
-	return f->exit_code ?: EXIT_FAILED; /* it never ran, so it has not passed */
+	fprintf(stderr, "%s has not run, so it has not passed\n", key);
+	return f->exit_code ?: EXIT_FAILED;
 }
 
 int up_follower_run(struct up_follower *f, struct sw_error *err)
@@ -386,6 +395,7 @@ void up_follower_fini(struct up_follower *f)
 	sw_strv_free(f->shown_keys);
 	sw_strv_free(f->awaited_keys);
 	sw_strmap_fini(&f->replicas, NULL);
+	ordered_map_fini(&f->idle_tasks);
 	sw_strmap_fini(&f->told, NULL);
 	sw_buf_fini(&f->exit_lines);
 	free(f->aborting_key);

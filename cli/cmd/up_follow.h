@@ -19,8 +19,9 @@ struct up_follower {
 	char **shown_keys;         /* the services whose output is shown */
 	char **awaited_keys;       /* those whose exits end the command */
 	struct sw_strmap replicas; /* a container's name -> what has become of it, as static text */
-	struct sw_strmap told;     /* a set: the reasons for waiting that have been printed */
-	struct sw_buf exit_lines;  /* held back, so that a container's last output comes first */
+	struct ordered_map idle_tasks; /* a set: those that had exited, and have not run since */
+	struct sw_strmap told;         /* a set: the reasons for waiting that have been printed */
+	struct sw_buf exit_lines; /* held back, so that a container's last output comes first */
 	uint64_t exit_lines_due_ms, logs_retry_ms;
 	bool all_have_started, all_have_exited;
 	char *aborting_key; /* of the container whose exit has ended the run, or NULL */

@@ -89,6 +89,9 @@ static void report_as_compose(const Pb__StackApplyReply *r)
 	for (size_t i = 0; i < r->n_created; i++)
 		if ((name = sw_skip_prefix(r->created[i], "network ")) != NULL)
 			report_resource("Network", name, "Created");
+	for (size_t i = 0; i < r->n_updated; i++)
+		if (sw_skip_prefix(r->updated[i], "service ") == NULL)
+			fprintf(stderr, "Updating %s\n", r->updated[i]);
 	for (size_t i = 0; i < r->n_removed; i++)
 		fprintf(stderr, "Removing %s\n", r->removed[i]);
 	for (size_t i = 0; i < r->n_notes; i++)

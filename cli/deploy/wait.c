@@ -258,6 +258,11 @@ int wait_run_watch(struct cli *cli, struct watch *w, const Pb__WatchRequest *req
 int wait_conclude(struct cli *cli, const struct wait_scope *scope, uint64_t stack_id,
 		  bool prints_addresses, struct sw_error *err)
 {
+	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
+
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
+		cli->has_running_tasks |= wait_scope_includes(scope, s) &&
+					  wait_scope_judge(scope, s).condition.n_live > 0;
 	project_print_notices(scope->watch);
 	if (scope->overtaken != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s", scope->overtaken);

@@ -30,7 +30,7 @@ static bool has_given_up(const struct store *store, const Pb__Service *s)
 	return has_tasks && store_count_completed_slots(store, s) == 0;
 }
 
-void redeploy_set_force_update(const struct store *store, const Pb__Service *old,
+void redeploy_set_force_update(const struct store *store, const Pb__Service *old, bool reruns,
 			       Pb__ServiceSpec *new_spec)
 {
 	/* A pre_start hook runs again along with its service, and not because it has finished. */
@@ -39,7 +39,7 @@ void redeploy_set_force_update(const struct store *store, const Pb__Service *old
 	else if (new_spec->task->force_update == 0)
 		new_spec->task->force_update =
 			old->spec->task->force_update +
-			(spec_follows_compose(new_spec) && has_given_up(store, old));
+			(!reruns && spec_follows_compose(new_spec) && has_given_up(store, old));
 }
 
 /* Whether the spec's tasks end for good when they succeed, as those of a job do. */

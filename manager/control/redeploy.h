@@ -6,8 +6,9 @@
 /**
  * Carries `force_update` over to the new spec. Under Compose's rules, increases it if the service
  * has failed or stopped for good, so that it runs again.
+ * With `reruns`, the deploy starts such a service again as it is.
  */
-void redeploy_set_force_update(const struct store *store, const Pb__Service *old,
+void redeploy_set_force_update(const struct store *store, const Pb__Service *old, bool reruns,
 			       Pb__ServiceSpec *new_spec);
 /**
  * Applies `depends_on` to the updates in `tx`: replaces the tasks of dependents that have `restart`

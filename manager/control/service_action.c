@@ -215,7 +215,8 @@ static bool mark_finished_as_stopped(struct store_tx *tx, const Pb__Service *s)
 	struct ordered_map_iter it = ordered_map_begin(&newest);
 
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
-		if (!task_has_ended(t) || t->state == PB__TASK_STATE__TASK_SHUTDOWN ||
+		if (!task_has_ended(t) ||
+		    (t->state == PB__TASK_STATE__TASK_SHUTDOWN && service_is_global(s)) ||
 		    t->desired == PB__TASK_STATE__TASK_REMOVE)
 			continue;
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->stopped = true;
@@ -223,9 +224,12 @@ static bool mark_finished_as_stopped(struct store_tx *tx, const Pb__Service *s)
 	}
 	/* The last run's failure has paused its update, but no older version is left to protect. */
 	if (n_marked > 0 && !has_live_task(store, s) &&
-	    service_update_is_paused(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id)))
-		msg_cleanup(
-			&((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))->update);
+	    service_update_is_paused(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id))) {
+		Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id);
+
+		msg_free(&edited->update->base);
+		edited->update = NULL;
+	}
 	return n_marked > 0;
 }
 

@@ -16,6 +16,7 @@
 #include "manager/control/service_action.h"
 #include "manager/control/take_over.h"
 #include "manager/control/unselected.h"
+#include "manager/store/reasons.h"
 #include "manager/volumes/remounts.h"
 #include "proto/container.h"
 #include "proto/msg.h"
@@ -30,6 +31,7 @@ struct deployment {
 	Pb__StackApplyReply *reply;
 	uint64_t stack_id;
 	bool renew_anonymous_volumes;
+	bool reruns;
 	bool follows_compose;
 	bool is_rollback;
 	int64_t keep_before_ms; /* what was created earlier is not pruned */
@@ -215,7 +217,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	}
 	if (old != NULL) {
 		ctl_keep_anonymous_volumes(old->spec, copy);
-		redeploy_set_force_update(d->control->env.store, old, copy);
+		redeploy_set_force_update(d->control->env.store, old, d->reruns, copy);
 	}
 	/* That two versions can share the files is as true of the way back. */
 	if (old != NULL && d->is_rollback && copy->update == NULL &&
@@ -600,6 +602,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	    compose_check_new_stack(c->env.store, spec, err) != 0)
 		return err->code;
 	d.stack_id = old != NULL ? old->id : ctl_new_id(c);
+	d.reruns = r->rerun_finished && store_keeps_reasons(c->env.store);
 	d.prune = r->prune && old != NULL;
 	d.renew_anonymous_volumes = r->renew_anonymous_volumes;
 	take_over_redirect_stack(tx, spec);
