@@ -66,11 +66,10 @@ static const struct rpc_method task_methods[] = {
 	{RPC_Peer_Volumes, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, volumes_on_call},
 	{RPC_Peer_Probe, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, probe_on_call},
 	/* Managers forward these calls on behalf of an operator (a user of the cluster). */
-	{RPC_Control_Exec, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},
-	{RPC_Control_Attach, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, attach_on_call},
-	{RPC_Control_Forward, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 port_forward_on_call},
-	{RPC_Control_Copy, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, copy_on_call},
+	{RPC_Control_Exec, CALLERS_OF_Exec, RPC_NOT_ROUTED, exec_on_call},
+	{RPC_Control_Attach, CALLERS_OF_Attach, RPC_NOT_ROUTED, attach_on_call},
+	{RPC_Control_Forward, CALLERS_OF_Forward, RPC_NOT_ROUTED, port_forward_on_call},
+	{RPC_Control_Copy, CALLERS_OF_Copy, RPC_NOT_ROUTED, copy_on_call},
 	{0},
 };
 
@@ -80,14 +79,10 @@ static const struct rpc_method image_methods[] = {
 	{RPC_Peer_Pull, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, image_pull_on_call},
 	{RPC_Peer_ImageList, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, images_on_list},
 	{RPC_Peer_ImagePrune, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, images_on_prune},
-	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 build_on_forwarded_call},
-	{RPC_Control_NodePull, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 image_pull_on_call},
-	{RPC_Control_NodePush, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 images_on_forwarded_push},
-	{RPC_Control_TaskImage, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 images_on_task_image},
+	{RPC_Control_NodeBuild, CALLERS_OF_NodeBuild, RPC_NOT_ROUTED, build_on_forwarded_call},
+	{RPC_Control_NodePull, CALLERS_OF_NodePull, RPC_NOT_ROUTED, image_pull_on_call},
+	{RPC_Control_NodePush, CALLERS_OF_NodePush, RPC_NOT_ROUTED, images_on_forwarded_push},
+	{RPC_Control_TaskImage, CALLERS_OF_TaskImage, RPC_NOT_ROUTED, images_on_task_image},
 	{0},
 };
 

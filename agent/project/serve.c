@@ -134,6 +134,6 @@ static void serve_on_put(struct rpc_stream *s, const ProtobufCMessage *m, void *
 const struct rpc_method project_methods[] = {
 	{RPC_Projects_Blobs, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, serve_on_blobs,
 	 BLOBS_REQUEST_MAX_BYTES},
-	{RPC_Control_ProjectPut, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, serve_on_put},
+	{RPC_Control_ProjectPut, CALLERS_OF_ProjectPut, RPC_NOT_ROUTED, serve_on_put},
 	{0},
 };

@@ -7,7 +7,8 @@
 #include "proto/project.pb-c.h"
 
 const struct rpc_method cli_methods[METHOD_COUNT] = {
-#define X(name, snake_name, routing_) [METHOD_##name] = {RPC_Control_##name, .routing = (routing_)},
+#define X(name, snake_name, routing_, callers) \
+	[METHOD_##name] = {RPC_Control_##name, .routing = (routing_)},
 	CONTROL_METHODS(X)
 #undef X
 #define X(name) [METHOD_##name] = {RPC_Local_##name},

@@ -8,7 +8,6 @@
 #include "proto/rpc/rpc.h"
 
 /* All methods of the Control service. */
-#define CONTROL_METHODS(X) CONTROL_WRITES(X) CONTROL_READS(X) CONTROL_CALLS_TO_NODES(X)
 
 /* The methods of the Local service. */
 #define LOCAL_METHODS(X)    \

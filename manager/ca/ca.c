@@ -202,7 +202,7 @@ static int check_old_cert(const struct ca *c, const Pb__IssueRequest *req, uint6
 	if ((rc = pki_cert_info_from_pem(cert, &cert_info, err)) != 0 ||
 	    (rc = pki_check_csr_matches_cert(csr, cert, err)) != 0)
 		return rc;
-	if (sw_streq(cert_info.ou, PKI_OU_OPERATOR) || sw_streq(cert_info.ou, PKI_OU_VIEWER) ||
+	if ((!sw_streq(cert_info.ou, PKI_OU_WORKER) && !sw_streq(cert_info.ou, PKI_OU_MANAGER)) ||
 	    !sw_id_parse(cert_info.cn, ret_node_id))
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of %s is not a node certificate",

@@ -399,8 +399,7 @@ const struct rpc_method control_image_methods[] = {
 	 images_on_list_required},
 	{RPC_Images_CheckAccess, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
 	 images_on_check_access},
-	{RPC_Control_NodeBuild, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
-	 images_on_build},
+	{RPC_Control_NodeBuild, CALLERS_OF_NodeBuild, RPC_NOT_ROUTED, images_on_build},
 	{0},
 };
 

@@ -63,15 +63,15 @@ void ctl_writes_on_change(struct control *c, Pb__Kind kind);
 void ctl_writes_close(struct control *c);
 uint64_t ctl_new_id(struct control *c);
 
+/* task_calls.c */
+void ctl_on_relayed_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+
 /* viewer.c */
-/** Refuses any write but a dry run. Edits `request` so that the plan shows nothing of secrets. */
-int ctl_prepare_viewer_plan(const struct store *store, const char *viewer,
-			    ProtobufCMessage *request, ProtobufCMessage *reply,
-			    struct sw_error *err) SW_MUST_CHECK;
-/** Whether some service already has an image from this registry. */
+/** Takes out of a read-only caller's request for a plan what would reveal a secret. */
+void ctl_prepare_viewer_plan(const struct store *store, ProtobufCMessage *request,
+			     ProtobufCMessage *reply);
+/** Whether some service already uses an image from this registry. */
 bool ctl_viewer_may_ask_registry(const struct store *store, const char *host);
-/** Whether the request only lists or measures. */
-bool ctl_viewer_may_ask_volumes(const Pb__VolumesRequest *request);
 
 /* logs.c */
 void ctl_logs_init(struct control *c);

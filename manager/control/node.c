@@ -284,6 +284,8 @@ static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *
 int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
+	static const char *const units[2][2] = {{PKI_OU_OPERATOR, PKI_OU_VIEWER},
+						{PKI_OU_PROJECT, PKI_OU_PROJECT_VIEWER}};
 	const Pb__OperatorIssueRequest *r = (const Pb__OperatorIssueRequest *)m;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	Pb__OperatorIssueReply *issue_reply = (Pb__OperatorIssueReply *)reply;
@@ -308,7 +310,7 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
-	rc = pki_sign(ca_cert, ca_key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
+	rc = pki_sign(ca_cert, ca_key, csr, r->name, units[r->n_projects > 0][r->read_only != 0],
 		      sw_id_format(cluster->id).text, (int64_t)r->lifetime_ms ?: OPERATOR_CERT_MS,
 		      &cert, err);
 	pki_free_secret(ca_key);
@@ -328,6 +330,10 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 	record->ca_version = cluster->ca_version;
 	record->expires_ms = r->lifetime_ms != 0 ? cert_info.not_after_ms : 0;
 	issue_reply->read_only = record->read_only = r->read_only;
+	for (size_t i = 0; i < r->n_projects; i++) {
+		msg_add_str(&record->projects, &record->n_projects, r->projects[i]);
+		msg_add_str(&issue_reply->projects, &issue_reply->n_projects, r->projects[i]);
+	}
 	store_tx_create(tx, PB__KIND__KIND_OPERATOR, record);
 	issue_reply->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	issue_reply->ca_cert =

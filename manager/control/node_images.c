@@ -119,13 +119,7 @@ void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct control *c = arg;
 	struct ctl_fanout *fanout;
 	Pb__NodeImagesReply *reply;
-	struct sw_error err;
 
-	if (request->prune != NULL && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER) {
-		sw_fail(&err, SW_EDENIED, "a read-only context may list images, but not prune");
-		rpc_stream_finish(s, &err);
-		return;
-	}
 	if (request->prune != NULL) {
 		prune = msg_clone(&request->prune->base);
 		keep_needed_images(c->env.store, prune);

@@ -6,6 +6,7 @@
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
+#include "manager/control/rights.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 
@@ -126,7 +127,7 @@ static void reader_send_summary(struct reader *r, Pb__OverviewReply *owned_summa
 	r->last_summary = owned_summary;
 	if (previous_summary != NULL)
 		overview_drop_unchanged(changes, previous_summary);
-	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;
+	changes->read_only = rights_of_call(r->control->env.store, r->stream).is_read_only;
 	if (!rpc_stream_send(r->stream, &changes->base) || r->send_once)
 		reader_finish(r, NULL);
 }

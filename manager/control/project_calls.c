@@ -6,6 +6,7 @@
 
 #include "base/portable.h"
 #include "base/str.h"
+#include "manager/control/rights.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -99,7 +100,7 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		reply->project = msg_new(&pb__project__descriptor);
 		reply->project->key = derive_key(&cluster->ca_key, r->stack);
 	}
-	if (reply->project != NULL && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER) {
+	if (reply->project != NULL && rights_of_call(store, s).is_read_only) {
 		sw_wipe(reply->project->key.data, reply->project->key.len);
 		reply->project->key.len = 0;
 	}
@@ -219,11 +220,10 @@ static void on_trees(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	rpc_stream_reply(s, &reply->base);
 }
 
-#define OPERATORS (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
-#define NODES     (RPC_ROLE_WORKER | RPC_ROLE_MANAGER)
+#define NODES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER)
 
 const struct rpc_method control_project_methods[] = {
-	{RPC_Control_ProjectGet, OPERATORS | RPC_ROLE_VIEWER, RPC_TO_LEADER_WITH_RETRY, on_get},
+	{RPC_Control_ProjectGet, CALLERS_OF_ProjectGet, RPC_TO_LEADER_WITH_RETRY, on_get},
 	{RPC_Projects_Locate, NODES, RPC_NOT_ROUTED, on_locate, 1024},
 	{RPC_Projects_Trees, NODES, RPC_TO_LEADER_WITH_RETRY, on_trees, TREES_REQUEST_MAX_BYTES},
 	{0},

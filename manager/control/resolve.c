@@ -10,6 +10,7 @@
 #include "manager/control/internal.h"
 
 #include "base/str.h"
+#include "manager/control/rights.h"
 #include "proto/image_name.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -370,7 +371,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	call = sw_new(struct resolve_call);
 	call->control = arg;
 	call->stream = s;
-	call->is_for_viewer = rpc_stream_peer(s)->role == RPC_ROLE_VIEWER;
+	call->is_for_viewer = rights_of_call(call->control->env.store, s).is_read_only;
 	call->request = msg_clone_of(Pb__ImageResolveRequest, request);
 	call->reply = sw_new(Pb__ImageResolveReply);
 	pb__image_resolve_reply__init(call->reply);

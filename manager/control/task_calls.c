@@ -3,48 +3,12 @@
  * which names the task and its node. From then on, messages are passed between the operator and
  * that node's agent. This file checks only that the node can be reached. The agent checks that the
  * task is running.
- *
- * The method table below also lists the calls that query many agents (usage.c, net_check.c).
  */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
-#include "proto/adopt.pb-c.h"
 #include "proto/local.pb-c.h"
-#include "proto/methods.h"
-#include "proto/project.pb-c.h"
 #include "proto/task_access.pb-c.h"
-
-static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-
-#define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
-
-const struct rpc_method control_task_methods[] = {
-	{RPC_Control_Exec, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{RPC_Control_Attach, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{RPC_Control_Usage, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_usage},
-	{RPC_Control_Volumes, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_volumes},
-	{RPC_Control_NodeImages, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED,
-	 ctl_on_node_images},
-	{RPC_Control_HttpLogs, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_http_logs},
-	{RPC_Control_History, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_history},
-	{RPC_Control_Adopt, OPERATOR_ROLES, RPC_NOT_ROUTED, ctl_on_adopt},
-	{RPC_Control_NetCheck, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_NOT_ROUTED, ctl_on_net_check},
-	{RPC_Control_Forward, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{RPC_Control_Copy, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	/* Calls with a single request, which are relayed like streams. */
-	{"/swarm.v1.Control/TaskImage", &pb__task_image_request__descriptor,
-	 &pb__image_inspect_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,
-	 relay_on_call},
-	{"/swarm.v1.Control/ProjectPut", &pb__project_put_request__descriptor,
-	 &pb__project_put_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED,
-	 relay_on_call},
-	{"/swarm.v1.Control/NodePull", &pb__image_pull_request__descriptor,
-	 &pb__image_progress__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{"/swarm.v1.Control/NodePush", &pb__image_push_request__descriptor,
-	 &pb__image_progress__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_NOT_ROUTED, relay_on_call},
-	{0},
-};
 
 /* Returns the location (task and node) given in a start message, or NULL for any other message. */
 static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
@@ -148,7 +112,7 @@ static void relay_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 	(void)arg;
 }
 
-static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void ctl_on_relayed_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_message = relay_on_first_message,
 						  .on_half_close = relay_on_half_close,

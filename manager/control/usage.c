@@ -72,15 +72,6 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct sw_error err;
-
-	/* Like the variables that are hidden from viewers, a command line may hold a password. */
-	if (((const Pb__UsageRequest *)m)->list_processes &&
-	    rpc_stream_peer(s)->role == RPC_ROLE_VIEWER) {
-		sw_fail(&err, SW_EDENIED, "a read-only context may not list a task's processes");
-		rpc_stream_finish(s, &err);
-		return;
-	}
 	query_nodes(arg, s, &usage_method, m, QUERY_TIMEOUT_MS);
 }
 
@@ -93,13 +84,7 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		       *request->remove_logs_of_stack != 0;
 	int rc = 0;
 
-	if (rpc_stream_peer(s)->role == RPC_ROLE_VIEWER && !ctl_viewer_may_ask_volumes(request))
-		rc = sw_fail(&err, SW_EDENIED,
-			     "operator \"%s\" is read-only: it can list volumes, but not remove "
-			     "anything",
-			     rpc_stream_peer(s)->name);
-	else if (request->n_remove_on_node > 0 &&
-		 store_node(c->env.store, request->node_id) == NULL)
+	if (request->n_remove_on_node > 0 && store_node(c->env.store, request->node_id) == NULL)
 		rc = sw_fail(&err, SW_ENOTFOUND, "no such node");
 	/* `request->remove` lists the volumes to be removed. */
 	for (size_t i = 0; rc == 0 && i < request->n_remove; i++)

@@ -8,13 +8,6 @@
 #include "proto/image_name.h"
 #include "proto/msg.h"
 
-static Pb__StackApplyRequest *as_apply_request(ProtobufCMessage *request)
-{
-	return request->descriptor == &pb__stack_apply_request__descriptor
-		       ? (Pb__StackApplyRequest *)request
-		       : NULL;
-}
-
 /* Whether a secret would be replaced tells if a guess at its content is right. */
 static void use_stored_secrets(const struct store *store, const Pb__StackSpec *spec,
 			       Pb__StackApplyReply *reply)
@@ -34,22 +27,12 @@ static void use_stored_secrets(const struct store *store, const Pb__StackSpec *s
 	}
 }
 
-int ctl_prepare_viewer_plan(const struct store *store, const char *viewer,
-			    ProtobufCMessage *request, ProtobufCMessage *reply,
-			    struct sw_error *err)
+void ctl_prepare_viewer_plan(const struct store *store, ProtobufCMessage *request,
+			     ProtobufCMessage *reply)
 {
-	const Pb__StackApplyRequest *apply = as_apply_request(request);
-
-	if (apply != NULL && apply->dry_run) {
-		use_stored_secrets(store, apply->spec, (Pb__StackApplyReply *)reply);
-		return 0;
-	}
-	if (request->descriptor == &pb__stack_rollback_request__descriptor &&
-	    ((const Pb__StackRollbackRequest *)request)->dry_run)
-		return 0;
-	return sw_fail(err, SW_EDENIED,
-		       "operator \"%s\" is read-only: it can plan a change, but not make it",
-		       viewer);
+	if (request->descriptor == &pb__stack_apply_request__descriptor)
+		use_stored_secrets(store, ((Pb__StackApplyRequest *)request)->spec,
+				   (Pb__StackApplyReply *)reply);
 }
 
 bool ctl_viewer_may_ask_registry(const struct store *store, const char *host)
@@ -65,14 +48,4 @@ bool ctl_viewer_may_ask_registry(const struct store *store, const char *host)
 			return true;
 	}
 	return false;
-}
-
-/* The request is passed on to agents, which may know fields that this manager does not. */
-bool ctl_viewer_may_ask_volumes(const Pb__VolumesRequest *request)
-{
-	Pb__VolumesRequest rest = *request;
-
-	rest.n_measure = 0;
-	rest.node_id = 0;
-	return protobuf_c_message_get_packed_size(&rest.base) == 0;
 }

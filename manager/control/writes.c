@@ -11,6 +11,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "manager/control/rights.h"
 #include "manager/store/events.h"
 #include "proto/msg.h"
 
@@ -34,8 +35,8 @@ struct write_op {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write_method *write_method;
 	ProtobufCMessage *request, *reply;
-	char *actor;    /* the caller's name, recorded in events */
-	bool is_viewer; /* the caller may only plan */
+	char *actor; /* the caller's name, recorded in events */
+	enum rpc_role role;
 	unsigned n_attempts;
 	bool in_flight; /* its transaction has been proposed, and the result is pending */
 	struct sw_error wait_reason;
@@ -139,6 +140,7 @@ static int fail_with_outage(const struct control *c, struct sw_error *err)
 static void op_attempt(struct write_op *op)
 {
 	struct control *c = op->control;
+	const struct rights rights = rights_of(c->env.store, op->role, op->actor);
 	struct store_tx *tx;
 	struct sw_error err = {0};
 	bool is_exclusive;
@@ -155,8 +157,8 @@ static void op_attempt(struct write_op *op)
 	msg_free(op->reply);
 	op->reply = msg_new(op->write_method->method->reply_type);
 	rc = ctl_check_disk_space(c->env.store, op->write_method->method, &err);
-	if (rc == 0 && op->is_viewer)
-		rc = ctl_prepare_viewer_plan(c->env.store, op->actor, op->request, op->reply, &err);
+	if (rights.is_read_only)
+		ctl_prepare_viewer_plan(c->env.store, op->request, op->reply);
 	if (rc == 0)
 		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
@@ -208,10 +210,9 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op->control = c;
 	op->stream = s;
 	op->write_method = w;
-	op->is_viewer = rpc_stream_peer(s)->role == RPC_ROLE_VIEWER;
+	op->role = rpc_stream_peer(s)->role;
 	op->request = msg_clone(request);
-	op->actor = sw_strdup(
-		rpc_stream_peer(s)->role == RPC_ROLE_LOCAL ? "root" : rpc_stream_peer(s)->name);
+	op->actor = sw_strdup(rights_of_call(c->env.store, s).name);
 	sw_refcount_acquire(&c->refcount);
 	rpc_stream_set_ops(s, &op_stream_ops, op);
 	op_attempt(op);

@@ -17,11 +17,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PKI_OU_WORKER   "swarm-worker"
-#define PKI_OU_MANAGER  "swarm-manager"
-#define PKI_OU_OPERATOR "swarm-operator"
-#define PKI_OU_VIEWER   "swarm-viewer"
-#define PKI_OU_CA       "swarm-ca"
+#define PKI_OU_WORKER         "swarm-worker"
+#define PKI_OU_MANAGER        "swarm-manager"
+#define PKI_OU_OPERATOR       "swarm-operator"
+#define PKI_OU_VIEWER         "swarm-viewer"
+#define PKI_OU_PROJECT        "swarm-project"
+#define PKI_OU_PROJECT_VIEWER "swarm-project-viewer"
+#define PKI_OU_CA             "swarm-ca"
 
 /** A certificate's subject (CN, OU and O), and its other identifying details. */
 struct pki_cert_info {

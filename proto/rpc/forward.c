@@ -24,8 +24,10 @@ static const struct {
 	enum rpc_role role;
 	const char *name;
 } role_names[] = {
-	{RPC_ROLE_NONE, "none"},         {RPC_ROLE_WORKER, "worker"}, {RPC_ROLE_MANAGER, "manager"},
-	{RPC_ROLE_OPERATOR, "operator"}, {RPC_ROLE_LOCAL, "local"},   {RPC_ROLE_VIEWER, "viewer"},
+	{RPC_ROLE_NONE, "none"},       {RPC_ROLE_WORKER, "worker"},
+	{RPC_ROLE_MANAGER, "manager"}, {RPC_ROLE_OPERATOR, "operator"},
+	{RPC_ROLE_LOCAL, "local"},     {RPC_ROLE_VIEWER, "viewer"},
+	{RPC_ROLE_PROJECT, "project"}, {RPC_ROLE_PROJECT_VIEWER, "project-viewer"},
 };
 
 const char *role_name(enum rpc_role r)

@@ -102,7 +102,7 @@ void rpc_server_set_serving(struct rpc_server *server, bool serving)
 
 #define ALL_ROLES                                                                 \
 	(RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | \
-	 RPC_ROLE_VIEWER | RPC_ROLE_LOCAL)
+	 RPC_ROLE_VIEWER | RPC_ROLE_PROJECT | RPC_ROLE_PROJECT_VIEWER | RPC_ROLE_LOCAL)
 
 const struct rpc_method health_methods[] = {
 	{

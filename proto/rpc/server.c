@@ -443,7 +443,13 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 
 	if ((m->roles & (unsigned)peer->role) != 0)
 		return 0;
-	if (peer->role == RPC_ROLE_VIEWER)
+	if ((peer->role & (RPC_ROLE_PROJECT | RPC_ROLE_PROJECT_VIEWER)) != 0 &&
+	    (m->roles & RPC_ROLE_PROJECT) == 0)
+		return sw_fail(err, SW_EDENIED,
+			       "operator \"%s\" is limited to its projects: "
+			       "%s requires a context file issued without --project",
+			       peer->name, strrchr(m->path, '/') + 1);
+	if ((peer->role & (RPC_ROLE_VIEWER | RPC_ROLE_PROJECT_VIEWER)) != 0)
 		return sw_fail(err, SW_EDENIED,
 			       "operator \"%s\" is read-only: "
 			       "%s requires a context file issued without --read-only",

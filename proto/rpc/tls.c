@@ -208,10 +208,9 @@ static const struct {
 	const char *ou;
 	enum rpc_role role;
 } roles_by_ou[] = {
-	{PKI_OU_WORKER, RPC_ROLE_WORKER},
-	{PKI_OU_MANAGER, RPC_ROLE_MANAGER},
-	{PKI_OU_OPERATOR, RPC_ROLE_OPERATOR},
-	{PKI_OU_VIEWER, RPC_ROLE_VIEWER},
+	{PKI_OU_WORKER, RPC_ROLE_WORKER},     {PKI_OU_MANAGER, RPC_ROLE_MANAGER},
+	{PKI_OU_OPERATOR, RPC_ROLE_OPERATOR}, {PKI_OU_VIEWER, RPC_ROLE_VIEWER},
+	{PKI_OU_PROJECT, RPC_ROLE_PROJECT},   {PKI_OU_PROJECT_VIEWER, RPC_ROLE_PROJECT_VIEWER},
 };
 
 /* Checks that the certificate names the expected cluster and node, and has an acceptable role. */

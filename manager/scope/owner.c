@@ -1,0 +1,106 @@
+#include "manager/scope/owner.h"
+
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/container.h"
+#include "proto/msg.h"
+#include "proto/project_mount.h"
+
+static char *owner_by_id(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
+{
+	const void *object = store_tx_get(tx, kind, id);
+
+	return owner_of_object(tx, kind, object ?: store_get(store_tx_get_store(tx), kind, id));
+}
+
+const void *owner_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name)
+{
+	const struct store_object *stored = store_find_by_name(store_tx_get_store(tx), kind, name);
+	struct store_iter it = {0};
+	struct store_change change;
+
+	while (store_tx_next_change(tx, kind, &it, &change))
+		if (change.new != NULL && sw_streq(store_object_name(kind, change.new), name))
+			return change.new;
+	return stored != NULL && store_tx_get(tx, kind, stored->id) == stored ? stored : NULL;
+}
+
+char *owner_of_data(const struct store_tx *tx, const char *name)
+{
+	const char *in_projects = sw_skip_prefix(name, PROJECTS_DIR "/");
+	const char *anonymous = sw_skip_prefix(name, "anon-");
+	sw_autofree char *id_text =
+		anonymous != NULL ? sw_strndup(anonymous, strcspn(anonymous, "-")) : NULL;
+	const void *record;
+	uint64_t id;
+
+	if (*name == '/') {
+		sw_autofree char *ended = sw_asprintf("%s/", name);
+
+		if (in_projects == NULL || strstr(ended, "/../") != NULL)
+			return NULL;
+		return sw_strndup(in_projects, strcspn(in_projects, "/"));
+	}
+	if (id_text != NULL && sw_id_parse(id_text, &id))
+		return owner_by_id(tx, PB__KIND__KIND_SERVICE, id)
+			       ?: owner_by_id(tx, PB__KIND__KIND_TASK, id);
+	record = store_find_by_name(store_tx_get_store(tx), PB__KIND__KIND_VOLUME, name);
+	return owner_of_object(tx, PB__KIND__KIND_VOLUME,
+			       record ?: owner_find_named(tx, PB__KIND__KIND_VOLUME, name));
+}
+
+/* A group that holds the data of several projects belongs to none. */
+static char *owner_of_group(const struct store_tx *tx, const Pb__VolumeGroup *g)
+{
+	sw_autofree char *owner = g->n_members > 0 ? owner_of_data(tx, g->members[0]->name) : NULL;
+
+	for (size_t i = 1; owner != NULL && i < g->n_members; i++) {
+		sw_autofree char *other = owner_of_data(tx, g->members[i]->name);
+
+		if (other == NULL || !sw_streq(other, owner))
+			return NULL;
+	}
+	return take_ptr(&owner);
+}
+
+char *owner_of_object(const struct store_tx *tx, Pb__Kind kind, const void *object)
+{
+	const Pb__Volume *volume = object;
+
+	if (object == NULL)
+		return NULL;
+	switch (kind) {
+	case PB__KIND__KIND_STACK:
+	case PB__KIND__KIND_PROJECT:
+		return sw_strdup(store_object_name(kind, object));
+	case PB__KIND__KIND_SERVICE:
+		return owner_by_id(tx, PB__KIND__KIND_STACK,
+				   ((const Pb__Service *)object)->stack_id);
+	case PB__KIND__KIND_STACK_GENERATION:
+		return owner_by_id(tx, PB__KIND__KIND_STACK,
+				   ((const Pb__StackGeneration *)object)->stack_id);
+	case PB__KIND__KIND_NETWORK:
+	case PB__KIND__KIND_SECRET:
+	case PB__KIND__KIND_CONFIG:
+		return owner_by_id(tx, PB__KIND__KIND_STACK, store_stack_id_of(kind, object));
+	case PB__KIND__KIND_REVISION:
+		return owner_by_id(tx, PB__KIND__KIND_SERVICE,
+				   ((const Pb__Revision *)object)->service_id);
+	case PB__KIND__KIND_TASK:
+		return owner_by_id(tx, PB__KIND__KIND_SERVICE,
+				   ((const Pb__Task *)object)->service_id);
+	case PB__KIND__KIND_HTTP_SITE:
+		return owner_by_id(tx, PB__KIND__KIND_SERVICE, ((const Pb__HttpSite *)object)->id);
+	case PB__KIND__KIND_VOLUME:
+		/* It outlives its stack. A limited operator can't label it for another project. */
+		return sw_strdup(
+			msg_kv_get(volume->spec->labels, volume->spec->n_labels, STACK_LABEL));
+	case PB__KIND__KIND_VOLUME_COPY:
+		return owner_of_data(tx, ((const Pb__VolumeCopy *)object)->name);
+	case PB__KIND__KIND_VOLUME_GROUP:
+		return owner_of_group(tx, object);
+	default:
+		return NULL;
+	}
+}
