@@ -68,7 +68,7 @@ enum {
 	X(VolumeAdopt, volume_adopt, RPC_TO_LEADER, FOR_FULL)                            \
 	X(VolumeTakeOver, volume_take_over, RPC_TO_LEADER, FOR_FULL)                     \
 	X(VolumeBackup, volume_backup, RPC_TO_LEADER, FOR_PROJECT_WRITERS)               \
-	X(VolumeRestore, volume_restore, RPC_TO_LEADER, FOR_PROJECT_WRITERS)             \
+	X(VolumeRestore, volume_restore, RPC_TO_LEADER, FOR_FULL)                        \
 	X(BackupTargetSet, backup_target_set, RPC_TO_LEADER, FOR_FULL)                   \
 	X(BackupTargetRemove, backup_target_remove, RPC_TO_LEADER, FOR_FULL)             \
 	X(JoinTokenGet, join_token_get, RPC_TO_LEADER, FOR_FULL)                         \

@@ -19,10 +19,10 @@ static bool outlives(const ProtobufCBinaryData *certificate, uint64_t lifetime_m
 	       info.not_after_ms - info.not_before_ms > (int64_t)lifetime_ms + BACKDATED_MS;
 }
 
-int operator_issue_certificate(struct client *c, const char *name, bool read_only,
-			       uint64_t lifetime_ms, struct context *ret, struct sw_error *err)
+int operator_issue_certificate(struct client *c, const Pb__OperatorIssueRequest *wanted,
+			       struct context *ret, struct sw_error *err)
 {
-	Pb__OperatorIssueRequest req = PB__OPERATOR_ISSUE_REQUEST__INIT;
+	Pb__OperatorIssueRequest req = *wanted;
 	sw_automsg Pb__OperatorIssueReply *reply = NULL;
 	sw_autofree char *csr = NULL;
 	struct context context = {0};
@@ -31,20 +31,19 @@ int operator_issue_certificate(struct client *c, const char *name, bool read_onl
 
 	if (rc != 0)
 		return rc;
-	req.name = (char *)name;
-	req.read_only = read_only;
-	req.lifetime_ms = lifetime_ms;
 	req.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	rc = client_call(c, METHOD_OperatorIssue, &req.base, &reply, err);
-	if (rc == 0 && read_only && !reply->read_only)
+	if (rc == 0 && reply->n_projects < req.n_projects)
+		ignored_option = "--project";
+	else if (rc == 0 && req.read_only && !reply->read_only)
 		ignored_option = "--read-only";
-	else if (rc == 0 && lifetime_ms != 0 && outlives(&reply->certificate, lifetime_ms))
+	else if (rc == 0 && req.lifetime_ms != 0 && outlives(&reply->certificate, req.lifetime_ms))
 		ignored_option = "--lifetime";
 	if (ignored_option != NULL)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "the managers are too old to support %s: "
 			     "upgrade them, run \"swarmctl operator rm %s\", and try again",
-			     ignored_option, name);
+			     ignored_option, req.name);
 	if (rc != 0) {
 		context_fini(&context);
 		return rc;

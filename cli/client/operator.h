@@ -6,9 +6,8 @@
 
 /**
  * Generates a key locally, and gets a certificate for it from the managers. On success, *ret holds
- * the credentials and the managers' addresses. The caller frees *ret with context_fini. A
- * `lifetime_ms` of 0 selects the default.
+ * the credentials and the managers' addresses. The caller frees *ret with context_fini.
+ * `wanted` needs no CSR. If the managers have ignored a limit in it, the key is thrown away.
  */
-int operator_issue_certificate(struct client *c, const char *name, bool read_only,
-			       uint64_t lifetime_ms, struct context *ret,
-			       struct sw_error *err) SW_MUST_CHECK;
+int operator_issue_certificate(struct client *c, const Pb__OperatorIssueRequest *wanted,
+			       struct context *ret, struct sw_error *err) SW_MUST_CHECK;

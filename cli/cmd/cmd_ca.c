@@ -156,10 +156,13 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	}
 	if (rc == 0)
 		rc = pki_cert_info_from_pem(old_context.cert, &cert_info, err);
-	if (rc == 0)
-		rc = operator_issue_certificate(c, cert_info.cn, /* read_only */ false,
-						remaining_lifetime_ms(c, cert_info.cn),
-						&new_context, err);
+	if (rc == 0) {
+		Pb__OperatorIssueRequest wanted = PB__OPERATOR_ISSUE_REQUEST__INIT;
+
+		wanted.name = cert_info.cn;
+		wanted.lifetime_ms = remaining_lifetime_ms(c, cert_info.cn);
+		rc = operator_issue_certificate(c, &wanted, &new_context, err);
+	}
 	if (rc == 0 && old_context.keep_addresses) {
 		sw_strv_free(new_context.addresses);
 		new_context.addresses = take_ptr(&old_context.addresses);

@@ -16,6 +16,7 @@
 #include "cli/ssh/remote.h"
 #include "cli/tunnel/saved.h"
 #include "cli/tunnel/tunnels.h"
+#include "proto/msg.h"
 #include "proto/pki/pki.h"
 
 #include <errno.h>
@@ -76,14 +77,19 @@ int cmd_operator_create(struct cli *cli, struct sw_error *err)
 {
 	struct context context = {0};
 	struct client *c;
-	bool read_only = cli_flag_is_on(cli, "read-only");
+	sw_automsg Pb__OperatorIssueRequest *wanted =
+		msg_new(&pb__operator_issue_request__descriptor);
 	sw_autostrv char **addresses = NULL;
-	uint64_t lifetime_ms = 0;
-	int rc = read_addresses(cli, &addresses, err) ?: read_lifetime(cli, &lifetime_ms, err) ?: cli_get_client(cli, &c, err);
+	const char *project;
+	int rc = read_addresses(cli, &addresses, err) ?: read_lifetime(cli, &wanted->lifetime_ms, err) ?: cli_get_client(cli, &c, err);
 
+	msg_set_str(&wanted->name, cli->args[0]);
+	wanted->read_only = cli_flag_is_on(cli, "read-only");
+	wanted->force = cli_flag_is_on(cli, "force");
+	while ((project = cli_option_nth_value(cli, "project", wanted->n_projects)) != NULL)
+		msg_add_str(&wanted->projects, &wanted->n_projects, project);
 	if (rc == 0)
-		rc = operator_issue_certificate(c, cli->args[0], read_only, lifetime_ms, &context,
-						err);
+		rc = operator_issue_certificate(c, wanted, &context, err);
 	if (rc == 0 && addresses != NULL) {
 		sw_strv_free(context.addresses);
 		context.addresses = take_ptr(&addresses);

@@ -472,6 +472,8 @@ static const struct cli_option dashboard_options[] = {
 };
 
 static const struct cli_option operator_create_options[] = {
+	{"project", 0, "NAME", "Limit the context to this project (can be repeated)"},
+	{"force", 0, NULL, "With --project, accept a project that has root on the nodes"},
 	{"read-only", 0, NULL, "Give the operator read-only access"},
 	{"lifetime", 0, "DURATION",
 	 "How long the context is valid, such as 12h or 30d (default 365d)"},

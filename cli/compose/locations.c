@@ -14,6 +14,11 @@ static const struct {
 	{"secrets", "secret"},   {"configs", "config"},
 };
 
+static size_t count_pairs(const struct yaml_node *map)
+{
+	return map != NULL && map->kind == YAML_MAP ? map->n_children : 0;
+}
+
 static void record_position(struct compose_loader *l, const char *section_key, const char *kind,
 			    const char *name, const struct yaml_node *key_node,
 			    struct compose_object_position *ret)
@@ -27,18 +32,21 @@ static void record_position(struct compose_loader *l, const char *section_key, c
 	};
 }
 
-static void record_routes(struct compose_loader *l, const char *name,
-			  const struct yaml_pair *service, struct compose_result *ret)
+/* A message such as "service web: x-http ..." points at that key. */
+static void record_keys(struct compose_loader *l, const char *name, const struct yaml_pair *service,
+			struct compose_result *ret)
 {
-	const struct yaml_pair *routes = yaml_get_pair(service->value, "x-http");
 	struct compose_path services_path = {NULL, "services", 0},
 			    path = {&services_path, service->key->text, 0};
 
-	if (routes != NULL)
+	for (size_t i = 0; i < count_pairs(service->value); i++) {
+		const struct yaml_node *key = service->value->pairs[i].key;
+
 		ret->object_positions[ret->n_object_positions++] = (struct compose_object_position){
-			.kind_and_name = sw_asprintf("service %s: x-http", name),
-			.position = diag_format_position(l->diag, routes->key, &path),
+			.kind_and_name = sw_asprintf("service %s: %s", name, key->text),
+			.position = diag_format_position(l->diag, key, &path),
 		};
+	}
 }
 
 void loader_collect_object_positions(struct compose_loader *l, const char *stack_name,
@@ -50,9 +58,10 @@ void loader_collect_object_positions(struct compose_loader *l, const char *stack
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
-		n_objects += map && map->kind == YAML_MAP ? map->n_children : 0;
+		for (size_t i = 0; i < count_pairs(map); i++)
+			n_objects += 1 + count_pairs(map->pairs[i].value);
 	}
-	ret->object_positions = sw_new_n(struct compose_object_position, 2 * n_objects + 1);
+	ret->object_positions = sw_new_n(struct compose_object_position, n_objects + 1);
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
@@ -66,7 +75,7 @@ void loader_collect_object_positions(struct compose_loader *l, const char *stack
 			record_position(l, sections[k].key, sections[k].kind, name, pair->key,
 					&ret->object_positions[ret->n_object_positions++]);
 			if (is_service)
-				record_routes(l, name, pair, ret);
+				record_keys(l, name, pair, ret);
 		}
 	}
 }

@@ -10,6 +10,7 @@
 
 struct control {
 	struct control_env env;
+	const struct rights *writer; /* the caller whose transaction is being built, or NULL */
 	struct store_watcher store_watcher;
 	struct sw_refcount refcount;             /* delays freeing this struct */
 	struct sw_deferred deferred_write_retry; /* retries the waiting writes */

@@ -13,6 +13,7 @@
 #include "manager/control/compose_labels.h"
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
+#include "manager/control/scoped_writes.h"
 #include "manager/control/service_action.h"
 #include "manager/control/take_over.h"
 #include "manager/control/unselected.h"
@@ -685,8 +686,7 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 		return apply_stack(c, tx, r, target_ms, reply, err);
 	reply->stack_digest = stack_digest(c->env.store, spec->name);
 	draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
-	rc = apply_stack(c, draft_tx, r, target_ms, reply, err)
-		     ?: http_check_tx(draft_tx, err) ?: store_tx_check_format_version(draft_tx, err);
+	rc = apply_stack(c, draft_tx, r, target_ms, reply, err) ?: ctl_check_tx(c, draft_tx, err);
 	if (rc == 0)
 		ctl_describe_changes(draft_tx, reply);
 	store_tx_free(draft_tx);

@@ -12,6 +12,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "manager/control/rights.h"
+#include "manager/control/scoped_writes.h"
 #include "manager/store/events.h"
 #include "proto/msg.h"
 
@@ -157,12 +158,9 @@ static void op_attempt(struct write_op *op)
 	msg_free(op->reply);
 	op->reply = msg_new(op->write_method->method->reply_type);
 	rc = ctl_check_disk_space(c->env.store, op->write_method->method, &err);
-	if (rights.is_read_only)
-		ctl_prepare_viewer_plan(c->env.store, op->request, op->reply);
 	if (rc == 0)
-		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
-	if (rc == 0)
-		rc = http_check_tx(tx, &err) ?: store_tx_check_format_version(tx, &err);
+		rc = ctl_build_write(c, &rights, op->write_method, tx, op->request, op->reply,
+				     &err);
 	if (*c->outage != 0 && (rc == SW_EUNAVAIL || (rc == 0 && !store_tx_is_empty(tx))))
 		rc = fail_with_outage(c, &err);
 	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);

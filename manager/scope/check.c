@@ -1,0 +1,178 @@
+#include "manager/scope/check.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "manager/scope/gifts.h"
+#include "manager/scope/owner.h"
+#include "proto/container.h"
+#include "proto/held_data.h"
+#include "proto/msg.h"
+#include "proto/service_state.h"
+
+/* ---- paths on the client ---- */
+
+static const Pb__ProjectSource *find_source(const Pb__Project *project, const char *name)
+{
+	for (size_t i = 0; project != NULL && i < project->n_sources; i++)
+		if (sw_streq(project->sources[i]->name, name))
+			return project->sources[i];
+	return NULL;
+}
+
+static void drop_paths_of_service(const struct store *store, const Pb__ServiceSpec *s)
+{
+	const Pb__ContainerSpec *c = s != NULL && s->task != NULL ? s->task->container : NULL;
+
+	for (size_t i = 0; c != NULL && i < c->n_mounts; i++) {
+		const Pb__Mount *m = c->mounts[i];
+		sw_autofree char *phrase =
+			m->project != NULL ? outside_phrase_of_own_copy(m) : NULL;
+
+		/* Written data may be at that path, and the service must not start without it. */
+		if (phrase != NULL &&
+		    store_next_volume_copy(store, m->project->host_path, &(struct store_iter){0}) ==
+			    NULL &&
+		    !gifts_allow(
+			    gifts_of(store, msg_kv_get(s->labels, s->n_labels, STACK_LABEL) ?: ""),
+			    phrase))
+			msg_set_str(&m->project->host_path, "");
+	}
+}
+
+void scope_drop_client_paths(const struct store *store, ProtobufCMessage *request)
+{
+	const Pb__StackApplyRequest *r = (const Pb__StackApplyRequest *)request;
+
+	if (request->descriptor == &pb__service_run_request__descriptor)
+		drop_paths_of_service(store, ((Pb__ServiceRunRequest *)request)->spec);
+	if (request->descriptor != &pb__stack_apply_request__descriptor || r->spec == NULL)
+		return;
+	const Pb__Project *stored = (const Pb__Project *)store_find_by_name(
+		store, PB__KIND__KIND_PROJECT, r->spec->name);
+
+	for (size_t i = 0; i < r->spec->n_services; i++)
+		drop_paths_of_service(store, r->spec->services[i]);
+	for (size_t i = 0; r->project != NULL && i < r->project->n_sources; i++) {
+		Pb__ProjectSource *source = r->project->sources[i];
+		const Pb__ProjectSource *old = find_source(stored, source->name);
+
+		if (source->kind != PB__PROJECT_SOURCE_KIND__SOURCE_HOST)
+			msg_set_str(&source->host_path, old != NULL ? old->host_path : "");
+	}
+}
+
+/* ---- what a change uses ---- */
+
+/* The next full operator's `up` would follow these records, and mount what they name. */
+static void add_new_sources(struct outside *o, const Pb__Project *old, const Pb__Project *new)
+{
+	static const Pb__ProjectSource none = PB__PROJECT_SOURCE__INIT;
+
+	for (size_t i = 0; i < new->n_sources; i++) {
+		const Pb__ProjectSource *s = new->sources[i],
+					*before = find_source(old, s->name) ?: &none;
+
+		if (!sw_streq(s->host_path, before->host_path) || s->node_id != before->node_id ||
+		    (s->kind == PB__PROJECT_SOURCE_KIND__SOURCE_HOST && s->kind != before->kind))
+			outside_add(o, "", false, "host path %s", s->host_path);
+		if (!sw_streq(s->taken_from, before->taken_from))
+			outside_add(o, "", false, "host path %s", s->taken_from);
+	}
+}
+
+/* A new record would make the project the owner of whatever data has that name. */
+static bool has_unowned_data(const struct outside *o, const char *name)
+{
+	const struct store *store = store_tx_get_store(o->tx);
+	const Pb__ProjectGifts *gifts = gifts_of(store, o->project);
+	struct store_iter it = {0};
+
+	if (store_next_volume_copy(store, name, &(struct store_iter){0}) != NULL)
+		return true;
+	for (size_t i = 0; gifts != NULL && i < gifts->n_removed_volumes; i++)
+		if (sw_streq(gifts->removed_volumes[i], name))
+			return false;
+	for (const Pb__Node *n;
+	     (n = (const Pb__Node *)store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (held_data_has_files(held_data_find(n, name)) ||
+		    held_data_has_spare(held_data_find(n, name)))
+			return true;
+	return false;
+}
+
+static void add_uses_of_service(struct outside *o, const Pb__Service *old, const Pb__Service *new)
+{
+	/* Stopping or removing a service must work even if it has more than is given by now. */
+	if (old != NULL && msg_equal(&old->spec->base, &new->spec->base))
+		return;
+	outside_add_object(o, PB__KIND__KIND_SERVICE, new,
+			   old == NULL || !sw_streq(old->spec->name, new->spec->name));
+	/* A failed update goes back by itself, and must not bring back what was withdrawn. */
+	if (new->prev_spec != NULL && service_is_updating(new) &&
+	    (old == NULL || !msg_equal(&new->prev_spec->base, &old->spec->base)))
+		outside_add_spec(o, &new->prev_spec->base);
+}
+
+static void add_uses(struct outside *o, const struct store_change *c)
+{
+	if (c->kind == PB__KIND__KIND_SERVICE)
+		add_uses_of_service(o, (const Pb__Service *)c->old, (const Pb__Service *)c->new);
+	else if (c->kind == PB__KIND__KIND_PROJECT)
+		add_new_sources(o, (const Pb__Project *)c->old, (const Pb__Project *)c->new);
+	else if (c->kind != PB__KIND__KIND_STACK || !((const Pb__Stack *)c->new)->removing)
+		outside_add_object(o, c->kind, c->new, /* with_name */ c->old == NULL);
+	if (c->kind == PB__KIND__KIND_VOLUME && c->old == NULL &&
+	    has_unowned_data(o, store_object_name(c->kind, c->new)))
+		outside_add(o, "", false, "the data that is already in %s",
+			    store_object_name(c->kind, c->new));
+}
+
+/* ---- the check ---- */
+
+static int check_change(const struct store_tx *tx, const struct store_change *c,
+			char *const *projects, size_t n_projects, struct sw_error *err)
+{
+	sw_autofree char *before = owner_of_object(tx, c->kind, c->old ?: c->new),
+			 *after = owner_of_object(tx, c->kind, c->new ?: c->old);
+	sw_auto(outside) struct outside o = {.tx = tx};
+	const char *kind = store_kinds[c->kind].name;
+	const struct outside_use *missing;
+
+	for (size_t i = 0; before != NULL && after != NULL && i < n_projects; i++)
+		if (sw_streq(projects[i], before) && sw_streq(projects[i], after))
+			o.project = projects[i];
+	if (o.project == NULL)
+		return sw_fail(
+			err, SW_EDENIED, "this would %s a %s outside the context's project: %s",
+			c->old == NULL ? "create" : "change", kind,
+			c->old == NULL ? "declare it in the project's file, or ask a full operator"
+				       : "ask a full operator");
+	if (c->new != NULL)
+		add_uses(&o, c);
+	if ((missing = gifts_find_missing(&o)) == NULL)
+		return 0;
+	/* The client finds the line in the file by the words before the second colon. */
+	return sw_fail(err, SW_EDENIED,
+		       "%s %s: %s%s%s has not been given %s. Have a full operator deploy this once",
+		       kind,
+		       store_kinds[c->kind].name_of != NULL ? store_object_name(c->kind, c->new)
+							    : o.project,
+		       missing->key, *missing->key != 0 ? ": " : "", o.project, missing->phrase);
+}
+
+int scope_check_tx(const struct store_tx *tx, char *const *projects, size_t n_projects,
+		   struct sw_error *err)
+{
+	for (Pb__Kind kind = PB__KIND__KIND_CLUSTER; kind < STORE_KIND_COUNT; kind++) {
+		struct store_iter it = {0};
+
+		/* A deploy only asks for another try at the certificates of its own routes. */
+		if (kind == PB__KIND__KIND_IMAGE || kind == PB__KIND__KIND_CERTIFICATE)
+			continue;
+		for (struct store_change c; store_tx_next_change(tx, kind, &it, &c);)
+			if (check_change(tx, &c, projects, n_projects, err) != 0)
+				return err->code;
+	}
+	return 0;
+}

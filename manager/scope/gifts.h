@@ -1,0 +1,27 @@
+/**
+ * A project's "gifts" are what it uses outside itself after a full operator's last deploy. An operator
+ * who is limited to the project may keep those, and reach no further. Only projects that have had such
+ * an operator keep the list, in Project.given.
+ */
+#pragma once
+
+#include "manager/scope/outside.h"
+
+/** Returns the project's committed list, or NULL if it keeps none. */
+const Pb__ProjectGifts *gifts_of(const struct store *store, const char *project);
+/** Whether the list, which may be NULL, allows the use. What may be written may also be read. */
+bool gifts_allow(const Pb__ProjectGifts *gifts, const char *phrase);
+/** Returns the first use that the project has not been given, or NULL. */
+const struct outside_use *gifts_find_missing(const struct outside *o);
+/** Returns a list of all that the project uses after `tx`. The caller frees it. */
+Pb__ProjectGifts *gifts_survey(const struct store_tx *tx, const char *project);
+/**
+ * Brings the project's list up to date after a full operator's change, if it keeps one. Returns a
+ * phrase that newly gives root, which lasts as long as `tx`, or NULL.
+ */
+const char *gifts_renew(struct store_tx *tx, const char *project, bool keeps_earlier);
+/** Notes the volumes that `tx` removes from projects that keep a list; see ProjectGifts. */
+void gifts_note_removed_volumes(struct store_tx *tx);
+/** Fails if the task has more than its project was given, as a full operator's `run` may. */
+int gifts_check_task(const struct store *store, const Pb__Task *t,
+		     struct sw_error *err) SW_MUST_CHECK;
