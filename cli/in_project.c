@@ -24,6 +24,7 @@ static const struct {
 	{"service scale", TAKES_SERVICE_FIRST},
 	{"service update", TAKES_SERVICE_FIRST},
 	{"stack history", TAKES_STACK},
+	{"stack inspect", TAKES_STACK},
 	{"stack logs", TAKES_STACK},
 	{"stack ps", TAKES_STACK},
 	{"stack rollback", TAKES_STACK},

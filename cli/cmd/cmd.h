@@ -43,6 +43,7 @@ cmd_handler cmd_service_scale;
 cmd_handler cmd_service_update;
 cmd_handler cmd_service_rollback;
 cmd_handler cmd_service_logs;
+cmd_handler cmd_stack_inspect;
 cmd_handler cmd_stack_ls;
 cmd_handler cmd_stack_ps;
 cmd_handler cmd_stack_services;

@@ -693,6 +693,8 @@ const struct command cli_commands[] = {
 	 OPTIONS({"env", 'e', "NAME=VALUE", "Set an environment variable (can be repeated)"},
 		 {"keep", 0, NULL, "Keep the task for an hour after it has ended"}, DETACH),
 	 cmd_stack_run, 1, NO_LIMIT, true},
+	{"stack inspect", "[OPTIONS] STACK", "List what a project has been given outside itself",
+	 OPTIONS(FORMAT), cmd_stack_inspect, 1, 1, false},
 	{"stack ls", "[OPTIONS]", "List stacks", LS_OPTIONS, cmd_stack_ls, 0, 0, false},
 	{"stack data", "[OPTIONS] STACK", "List a stack's data, and what protects it",
 	 OPTIONS(FORMAT), cmd_stack_data, 1, 1, false},

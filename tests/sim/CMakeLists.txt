@@ -25,6 +25,8 @@ add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c fa
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(entry_sim entry_sim.c volume_managers.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(entry_sim PRIVATE sw_flags sw_leader sw_dispatch)
+add_executable(scope_sim scope_sim.c sim_seeds.c ../lib/msg_text.c)
+target_link_libraries(scope_sim PRIVATE sw_flags sw_control PkgConfig::CMOCKA)
 
 set(n_quick 5)
 if(SW_SANITIZE) # there, one seed of the cluster takes half a minute
@@ -48,6 +50,7 @@ sw_simulation(jobs 1 40 cluster_sim --scenario jobs)
 sw_simulation(agent 1 100 agent_sim)
 sw_simulation(http 10 30 http_sim)
 sw_simulation(entry 1 30 entry_sim)
+sw_simulation(scope 1 500 scope_sim)
 sw_simulation(volume 1 30 volume_sim)
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
