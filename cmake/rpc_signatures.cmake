@@ -28,8 +28,12 @@ function(sw_rpc_signatures HEADER)
 				string(REPLACE "." "_" name ${method})
 				string(REPLACE "." "/" path ${method})
 				string(APPEND text "#define RPC_${name} \"/swarm.v1.${path}\", ${types}, ${kind}\n")
+				if(method MATCHES "^Control\\.(.*)")
+					string(APPEND control_methods " X(${CMAKE_MATCH_1},)")
+				endif()
 			endif()
 		endforeach()
 	endforeach()
+	string(APPEND text "#define RPC_METHODS_OF_Control(X)${control_methods}\n") # a test compares proto/methods.h with it
 	file(CONFIGURE OUTPUT ${HEADER} CONTENT "${text}" @ONLY) # leaves an unchanged header alone
 endfunction()

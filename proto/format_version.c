@@ -121,11 +121,13 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__task__descriptor, "successor"},
 	{FORMAT_VERSION(0, 4), &pb__task__descriptor, "awaits_ports"},
 	{FORMAT_VERSION(0, 4), &pb__task__descriptor, "paused"},
+	{FORMAT_VERSION(0, 4), &pb__operator__descriptor, "former"},
 	{FORMAT_VERSION(0, 4), &pb__operator__descriptor, "projects"},
 	{FORMAT_VERSION(0, 4), &pb__project__descriptor, "given"},
 	{FORMAT_VERSION(0, 4), &pb__task__descriptor, "request_error"},
 	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "must_create"},
 	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "blocked_by"},
+	{FORMAT_VERSION(0, 4), &pb__event__descriptor, "project"},
 	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "block"},
 	{FORMAT_VERSION(0, 4), &pb__update_status__descriptor, "is_of_stack"},
 	{FORMAT_VERSION(0, 4), &pb__problem__descriptor, "rollback_stack"},
@@ -147,6 +149,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__volume_policy__descriptor, "is_default"},
 	{FORMAT_VERSION(0, 4), &pb__project_source__descriptor, "taken_from"},
 	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "owners"},
+	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "project"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "placement"},
 #endif

@@ -1,4 +1,4 @@
-/* `stack inspect`: lists what a project may use outside itself (docs/operate/ci.md). */
+/* `stack inspect`: lists what a project may use outside itself (docs/guides/ci.md). */
 #include "cli/cmd/cmd.h"
 
 #include "base/json.h"

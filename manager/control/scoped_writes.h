@@ -1,4 +1,4 @@
-/** Applies the caller's rights to a write (docs/operate/ci.md). */
+/** Applies the caller's rights to a write (docs/guides/ci.md). */
 #pragma once
 
 #include "manager/control/internal.h"
