@@ -14,6 +14,7 @@ issue_laptop_context() {
 
 # laptop ARGS...: the laptop sees this host's files under /srv/laptop, and its working and home directories are there.
 # Each node has its own /srv, so the paths that ./data and ~/data expand to hold none of the laptop's files on a node.
+# LAB_CONTEXT selects another context than the full operator's.
 laptop() {
 	local dir=$run_dir/laptop program
 	local context=$dir/swarm/contexts/lab.ctx
@@ -30,7 +31,7 @@ laptop() {
 		fi
 	} 9<"$dir"
 	# shellcheck disable=SC2016 # the inner shell expands its own arguments
-	XDG_CONFIG_HOME=$dir SWARM_CONTEXT=lab HOME=/srv/laptop${HOME:-/root} \
+	XDG_CONFIG_HOME=$dir SWARM_CONTEXT=${LAB_CONTEXT:-lab} HOME=/srv/laptop${HOME:-/root} \
 		exec nsenter --net="/run/netns/$switch_ns" unshare --mount --propagation slave sh -ec '
 			mount --rbind / "$1/laptop"
 			mount --rbind "$1" /srv

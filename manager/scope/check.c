@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/data/copies.h"
 #include "manager/scope/gifts.h"
 #include "manager/scope/owner.h"
 #include "proto/container.h"

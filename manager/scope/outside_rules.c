@@ -142,8 +142,8 @@ static void examine_mount(struct outside *o, const void *message)
 
 	/* A node fills the template in, and the service's labels are anybody's to change. */
 	if (strstr(m->source, "{{") != NULL)
-		outside_add(o, "volumes", strstr(m->source, "Labels") != NULL,
-			    "the template %s in %s", m->source, o->service->name);
+		outside_add(o, "volumes", strstr(m->source, "Labels") != NULL, "the template %s",
+			    m->source);
 	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
 		if (*m->source != 0 && !is_own(o, owner_of_data(o->tx, m->source)))
 			outside_add(o, "volumes", false, "%svolume %s",

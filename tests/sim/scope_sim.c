@@ -77,7 +77,7 @@ static const char *judge(const struct sim *s, uint64_t since)
 			const char *rest = sw_skip_prefix(store_object_name(kind, o), "shop");
 
 			if (o->version > since &&
-			    (rest == NULL || sw_skip_prefix(rest, "_x") != NULL))
+			    (rest == NULL || sw_skip_prefix(rest, "_x_") != NULL))
 				return "a name outside the project was taken";
 		}
 	}
