@@ -119,6 +119,10 @@ for name in ann bob; do
 	XDG_CONFIG_HOME=$work_dir check "it is imported" old_ctl n4 context import $name.ctx
 done
 ! old_release_has operator rm || check "bob's is revoked" ctl n1 operator rm bob
+check "an old manager yields no context for a project" output_matches "too old to support --project" \
+	not with_context ann operator create limited --project site -o "$work_dir/limited.ctx"
+check "and no file is written" test ! -e "$work_dir/limited.ctx"
+! old_release_has operator rm || check "its record is removed, as the refusal says" ctl n1 operator rm limited
 check "a stack file is deployed" laptop stack deploy -c stack.yml site
 for n in n1 n2 n3 n4; do on_node $n mkdir -p "/srv/laptop$(pwd -P)/data"; done # the first release does not create it
 check "a Compose file is deployed" deploy 1

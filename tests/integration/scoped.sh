@@ -6,8 +6,8 @@ set -uo pipefail
 LAB=${LAB:-scoped}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# shellcheck source=tests/integration/guide_lib.sh
-. "$integration_dir/guide_lib.sh"
+# shellcheck source=tests/integration/guides/lib.sh
+. "$integration_dir/guides/lib.sh"
 marker=Qz7marker
 ci() { SWARM_CONTEXT=../follower.ctx swarmctl "$@"; }
 is_refused() { output_matches "$1" not ci "${@:2}"; } # PATTERN ARGS...
