@@ -7,7 +7,7 @@ sw_library(groups DIR volumes DEPS store sched)
 sw_library(alloc DIR alloc DEPS store)
 sw_library(sites DIR http DEPS store certs)
 sw_library(certs DIR certs DEPS store pki)
-sw_library(leader DIR leader DEPS store sched orch alloc sites groups)
+sw_library(leader DIR leader DEPS store sched orch alloc sites groups scope)
 sw_library(consensus DIR consensus DEPS base store pki
 	PACKAGES PkgConfig::RAFT PkgConfig::SQLITE PkgConfig::OPENSSL)
 sw_library(history DIR history DEPS store)

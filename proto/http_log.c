@@ -66,6 +66,16 @@ bool http_log_has_host(const struct http_log_entry *e, const char *host)
 	       begins_with_host(e->fields[HTTP_LOG_ROUTE], host, '/');
 }
 
+bool http_log_has_route(const struct http_log_entry *e, char *const *routes, size_t n_routes)
+{
+	const struct http_log_text route = e->fields[HTTP_LOG_ROUTE];
+
+	for (size_t i = 0; i < n_routes; i++)
+		if (strlen(routes[i]) == route.len && memcmp(routes[i], route.text, route.len) == 0)
+			return true;
+	return false;
+}
+
 const char *http_log_reason(const struct http_log_entry *e)
 {
 	static const struct {

@@ -44,5 +44,7 @@ struct http_log_entry {
 bool http_log_parse(const char *line, size_t len, struct http_log_entry *ret);
 /** Whether the request was for that host, or matched a route with that host. */
 bool http_log_has_host(const struct http_log_entry *e, const char *host);
+/** Whether the request matched one of these routes, each of which is a host and a path. */
+bool http_log_has_route(const struct http_log_entry *e, char *const *routes, size_t n_routes);
 /** Says why the proxy itself has answered, or returns "" if a task has. */
 const char *http_log_reason(const struct http_log_entry *e);

@@ -372,6 +372,20 @@ void msg_add(void *field, size_t *n, void *m)
 	(*array)[(*n)++] = m;
 }
 
+void msg_filter(void *items, size_t *n, bool (*keep)(void *m, const void *arg), const void *arg)
+{
+	void **list = items;
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < *n; i++) {
+		if (keep(list[i], arg))
+			list[n_kept++] = list[i];
+		else
+			msg_free(list[i]);
+	}
+	*n = n_kept;
+}
+
 const char *msg_kv_get(Pb__KeyValue *const *kv, size_t n, const char *key)
 {
 	for (size_t i = n; i-- > 0;)

@@ -70,6 +70,8 @@ void msg_set_str(char **field, const char *s);
 void msg_add_str(char ***field, size_t *n, const char *s);
 /** Appends a message to a repeated field, which then owns it. Pass the field by address. */
 void msg_add(void *field, size_t *n, void *m);
+/** Frees and removes the messages of a repeated field for which `keep` returns false. */
+void msg_filter(void *items, size_t *n, bool (*keep)(void *m, const void *arg), const void *arg);
 
 struct Pb__KeyValue;
 /** Looks up a key in a KeyValue list (the last entry wins); returns NULL if it is absent. */

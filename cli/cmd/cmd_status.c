@@ -2,6 +2,7 @@
 #include "base/id.h"
 #include "base/json.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "cli/cmd/cmd.h"
 #include "cli/output/board.h"
 #include "cli/output/human.h"
@@ -96,6 +97,18 @@ static int print_formatted(struct cli *cli, const Pb__OverviewReply *overview, s
 	return cli_print_rows(cli, rows, "table {{.Headline}}\t{{.Summary}}", NULL, err);
 }
 
+static int suggest_project_commands(struct sw_error *err)
+{
+	sw_autofree char *refusal = sw_strdup(err->msg);
+
+	if (strstr(refusal, "is limited to") == NULL) /* a socket or a certificate was refused */
+		return SW_EDENIED;
+	return sw_fail(
+		err, SW_EDENIED,
+		"%s. For one project, use \"swarmctl compose ps\" or \"swarmctl explain SERVICE\"",
+		refusal);
+}
+
 int cmd_status(struct cli *cli, struct sw_error *err)
 {
 	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
@@ -104,10 +117,11 @@ int cmd_status(struct cli *cli, struct sw_error *err)
 	int rc = cli_get_client(cli, &c, err);
 
 	request.once = true; /* ask for a single reply, not a stream of updates */
-	if (rc == 0)
-		rc = client_call(c, METHOD_Overview, &request.base, &overview, err);
 	if (rc != 0)
 		return rc;
+	rc = client_call(c, METHOD_Overview, &request.base, &overview, err);
+	if (rc != 0)
+		return rc == SW_EDENIED ? suggest_project_commands(err) : rc;
 	if (cli_option_value(cli, "format") != NULL)
 		rc = print_formatted(cli, overview, err);
 	else

@@ -77,6 +77,15 @@ static void fanout_on_stream_end(struct rpc_stream *s, const struct sw_error *st
 	((struct ctl_fanout *)arg)->stream = NULL;
 }
 
+struct rights ctl_fanout_rights(const struct ctl_fanout *fanout)
+{
+	const struct store *store = fanout->control->env.store;
+
+	if (fanout->stream == NULL)
+		return rights_of(store, RPC_ROLE_NONE, "");
+	return rights_of_call(store, fanout->stream);
+}
+
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *fanout)
 {
 	static const struct rpc_stream_ops ops = {.on_end = fanout_on_stream_end};

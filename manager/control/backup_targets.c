@@ -89,12 +89,36 @@ struct restic_call {
 	ProtobufCMessage *reply;
 	bool wants_all_origins;
 	char *node;
+	const struct store *store;
 };
 
 static void restic_on_caller_gone(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)status;
 	((struct restic_call *)arg)->stream = NULL;
+}
+
+/*
+ * A repository knows data only by its name. That may have been another project's before the volume was
+ * created, or be so in another cluster. So a scoped caller gets only the snapshots that leave no doubt.
+ */
+static bool is_snapshot_visible(void *item, const void *arg)
+{
+	const struct restic_call *call = arg;
+	const struct rights rights = rights_of_call(call->store, call->stream);
+	const Pb__VolumeBackupsReply *reply = (const Pb__VolumeBackupsReply *)call->reply;
+	const struct store_object *volume =
+		store_find_by_name(call->store, PB__KIND__KIND_VOLUME, reply->member);
+	const Pb__BackupSnapshot *snapshot = item;
+
+	if (!rights.is_scoped)
+		return true;
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (!rights_cover_data(&rights, snapshot->members[i]))
+			return false;
+	/* A snapshot's time is in whole seconds. */
+	return sw_streq(snapshot->host, reply->origin) &&
+	       (volume == NULL || snapshot->time_ms / 1000 >= volume->created_ms / 1000);
 }
 
 /*
@@ -113,6 +137,7 @@ static void copy_snapshots(const struct restic_call *call, const Pb__ResticReply
 		    sw_streq(from->snapshots[i]->host, to->origin))
 			msg_add(&to->snapshots, &to->n_snapshots,
 				msg_clone(&from->snapshots[i]->base));
+	msg_filter(to->snapshots, &to->n_snapshots, is_snapshot_visible, call);
 }
 
 static void restic_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
@@ -120,7 +145,8 @@ static void restic_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 	sw_autofree struct restic_call *call = arg;
 	struct sw_error err;
 
-	if (m != NULL && call->reply->descriptor == &pb__volume_backups_reply__descriptor)
+	if (m != NULL && call->stream != NULL &&
+	    call->reply->descriptor == &pb__volume_backups_reply__descriptor)
 		copy_snapshots(call, (const Pb__ResticReply *)m);
 	if (call->stream != NULL) {
 		rpc_stream_set_ops(call->stream, NULL, NULL);
@@ -143,7 +169,7 @@ static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *
 	struct restic_call *call = sw_new(struct restic_call);
 
 	*call = (struct restic_call){s, owned_reply, wants_all_origins,
-				     sw_strdup(runner->description->hostname)};
+				     sw_strdup(runner->description->hostname), c->env.store};
 	rpc_stream_set_ops(s, &ops, call);
 	rpc_call_unary(ctl_get_or_open_channel(c, runner), &method, &request->base,
 		       RESTIC_TIMEOUT_MS, restic_on_reply, call);
@@ -203,6 +229,7 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 {
 	const Pb__VolumeBackupRequest *r = (const Pb__VolumeBackupRequest *)m;
 	struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
 	struct store_tx *tx = store_tx_new(c->env.store, 0);
 	sw_autofree char *member = member_parse_name(r->volume);
 	Pb__ResticRequest request = PB__RESTIC_REQUEST__INIT;
@@ -210,9 +237,13 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	const Pb__Node *runner = NULL;
 	Pb__VolumeBackupsReply *reply;
 	struct sw_error err;
-	int rc = volumes_find_target(tx, r->volume, r->target, &target, &err)
-			 ?: volumes_find_runner(c->env.store, target->spec, &runner, &err);
+	int rc = rights_cover_data(&rights, member)
+			 ? 0
+			 : rights_require(&rights, NULL, r->volume, &err);
 
+	if (rc == 0)
+		rc = volumes_find_target(tx, r->volume, r->target, &target, &err)
+			     ?: volumes_find_runner(c->env.store, target->spec, &runner, &err);
 	store_tx_free(tx);
 	if (rc == 0 && !member_name_is_valid(member))
 		rc = sw_fail(&err, SW_EINVAL,
@@ -227,6 +258,15 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	msg_set_str(&reply->damage, target->damage);
 	reply->origin = origin_of_cluster(c->env.store);
 	restore_scope_describe(c->env.store, member, reply);
+	for (size_t i = 0; rc == 0 && i < reply->n_members; i++)
+		if (!rights_cover_data(&rights, reply->members[i]))
+			rc = rights_require(&rights, NULL, "other data in this volume's backups",
+					    &err);
+	if (rc != 0) {
+		msg_free(&reply->base);
+		rpc_stream_finish(s, &err);
+		return;
+	}
 	request.target = target->spec;
 	request.member = member;
 	run_restic(c, s, runner, &request, r->all_origins, &reply->base);

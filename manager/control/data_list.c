@@ -232,12 +232,24 @@ static int list_node(const struct control *c, const Pb__DataListRequest *r,
 	return 0;
 }
 
-static int list_stack(const struct store *s, const char *name, Pb__DataListReply *reply,
+/* Data that the stack neither mounts nor owns is listed only on the strength of a name. */
+static bool is_item_visible(void *item, const void *rights)
+{
+	const Pb__DataItem *data = item;
+
+	return data->n_users > 0 || rights_cover_data(rights, data->name);
+}
+
+static int list_stack(const struct rights *rights, const char *name, Pb__DataListReply *reply,
 		      struct sw_error *err)
 {
-	if (*name != 0)
-		listing_add_stack(s, name, reply);
-	if (reply->n_items == 0 && store_find_by_name(s, PB__KIND__KIND_STACK, name) == NULL)
+	const struct store_object *stack =
+		store_find_by_name(rights->store, PB__KIND__KIND_STACK, name);
+
+	if (*name != 0 && rights_cover(rights, name))
+		listing_add_stack(rights->store, name, reply);
+	msg_filter(reply->items, &reply->n_items, is_item_visible, rights);
+	if (reply->n_items == 0 && (stack == NULL || !rights_cover(rights, name)))
 		return sw_fail(err, SW_ENOTFOUND, "no such stack: %.100s", name);
 	return 0;
 }
@@ -248,9 +260,14 @@ void ctl_on_data_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	const Pb__DataListRequest *r = (const Pb__DataListRequest *)m;
 	sw_automsg Pb__DataListReply *reply = msg_new(&pb__data_list_reply__descriptor);
 	struct sw_error err;
-	int rc = *r->node != 0 ? list_node(c, r, reply, &err)
-			       : list_stack(c->env.store, r->stack, reply, &err);
+	const struct rights rights = rights_of_call(c->env.store, s);
+	int rc;
 
+	if (*r->node != 0)
+		rc = rights_require(&rights, NULL, "a node's data", &err)
+			     ?: list_node(c, r, reply, &err);
+	else
+		rc = list_stack(&rights, r->stack, reply, &err);
 	if (reply->n_items > 0)
 		qsort(reply->items, reply->n_items, sizeof *reply->items, compare_items);
 	if (rc == 0)

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/str.h"
+#include "manager/control/visible.h"
 #include "manager/data/copies.h"
 #include "manager/overview/overview.h"
 #include "manager/sched/holders.h"
@@ -419,7 +420,8 @@ static void add_finding_lines(const struct store *store, Pb__ExplainReply *reply
 		add_line(reply, "  next step: %s", p->command);
 }
 
-static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
+static void explain_service(struct control *c, const struct rights *rights, Pb__ExplainReply *reply,
+			    const Pb__Service *s)
 {
 	struct store_iter it = {0};
 	struct ordered_map running_by_slot = {0}; /* task_slot_key -> its running task */
@@ -447,7 +449,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	volumes_explain(c->env.store, leader_get_scheduler(c->env.leader), s, sw_wall_ms(),
 			&reply->lines, &reply->n_lines);
 	list_disputed_data(c, reply, s);
-	ctl_explain_http(c, s->id, reply);
+	ctl_explain_http(c, rights, s->id, reply);
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
 		if (is_on_failed_disk(c->env.store, t) ||
@@ -537,21 +539,23 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	sw_automsg Pb__ExplainReply *reply = msg_new(&pb__explain_reply__descriptor);
 	const struct store_object *object;
 	struct latest_exits latest = {0};
 	struct sw_error err;
 
-	if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, NULL) ==
-	    0) {
-		explain_service(c, reply, (const Pb__Service *)object);
-	} else if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_TASK, ref, &object,
-					    NULL) == 0) {
+	if (visible_find(&rights, PB__KIND__KIND_SERVICE, ref, &object, NULL) == 0) {
+		explain_service(c, &rights, reply, (const Pb__Service *)object);
+	} else if (visible_find(&rights, PB__KIND__KIND_TASK, ref, &object, NULL) == 0) {
 		add_task(c, reply, (const Pb__Task *)object);
 		note_exits(&latest, (const Pb__Task *)object);
-	} else if (store_find_by_id_or_name(c->env.store, PB__KIND__KIND_NODE, ref, &object,
-					    NULL) == 0) {
+	} else if (visible_find(&rights, PB__KIND__KIND_NODE, ref, &object, NULL) == 0) {
+		if (rights_require(&rights, NULL, "what happens on a node", &err) != 0) {
+			rpc_stream_finish(s, &err);
+			return;
+		}
 		explain_node(c->env.store, reply, (const Pb__Node *)object);
 	} else {
 		sw_fail(&err, SW_ENOTFOUND, "no such task, service or node: %s", ref);

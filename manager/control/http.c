@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/http_answers.h"
+#include "manager/control/visible.h"
 #include "proto/entry.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
@@ -94,7 +95,8 @@ static const Pb__Service *next_selected(const struct store *store, const Pb__Htt
 		       : (const Pb__Service *)store_next(store, PB__KIND__KIND_SERVICE, it);
 }
 
-static Pb__HttpListReply *new_list(const struct control *c, const Pb__HttpListRequest *r)
+static Pb__HttpListReply *new_list(const struct control *c, const struct rights *rights,
+				   const Pb__HttpListRequest *r)
 {
 	Pb__HttpListReply *list = msg_new(&pb__http_list_reply__descriptor);
 	struct store_iter it = {0};
@@ -103,6 +105,8 @@ static Pb__HttpListReply *new_list(const struct control *c, const Pb__HttpListRe
 	for (const Pb__Service *s; (s = next_selected(c->env.store, r, &it)) != NULL;) {
 		const Pb__HttpSite *site = store_http_site(c->env.store, s->id);
 
+		if (!visible_to(rights, PB__KIND__KIND_SERVICE, s))
+			continue;
 		list->pending |= leader_site_is_pending(c->env.leader, s->id);
 		if (site == NULL)
 			continue;
@@ -124,8 +128,9 @@ static Pb__HttpListReply *new_list(const struct control *c, const Pb__HttpListRe
 void ctl_on_http_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
 	const Pb__HttpAccount *account = store_http_account(c->env.store, HTTP_ACCOUNT_ID);
-	sw_automsg Pb__HttpListReply *list = new_list(c, (const Pb__HttpListRequest *)m);
+	sw_automsg Pb__HttpListReply *list = new_list(c, &rights, (const Pb__HttpListRequest *)m);
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	const struct store_object *entry_node =
 		store_get(c->env.store, PB__KIND__KIND_NODE, entry_state(cluster)->confirmed_node);
@@ -144,14 +149,15 @@ static void add_line(Pb__ExplainReply *reply, char *owned_line)
 	msg_add(&reply->http, &reply->n_http, owned_line);
 }
 
-void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainReply *reply)
+void ctl_explain_http(const struct control *c, const struct rights *rights, uint64_t service_id,
+		      Pb__ExplainReply *reply)
 {
 	const Pb__HttpSite *site = store_http_site(c->env.store, service_id);
 
 	if (site == NULL)
 		return;
 	sw_automsg Pb__HttpListReply *list =
-		new_list(c, &(Pb__HttpListRequest){.service_id = service_id});
+		new_list(c, rights, &(Pb__HttpListRequest){.service_id = service_id});
 
 	for (size_t i = 0; i < list->n_addresses && i < EXPLAINED_MAX; i++) {
 		const Pb__HttpAddress *a = list->addresses[i];

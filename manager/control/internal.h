@@ -5,6 +5,7 @@
 #include "base/loop.h"
 #include "base/strmap.h"
 #include "manager/control/control.h"
+#include "manager/control/rights.h"
 #include "manager/http/check.h"
 #include "proto/cluster.h"
 
@@ -182,6 +183,8 @@ struct ctl_fanout {
 };
 /** Sends the requests. This function takes ownership of `owned_fanout`. */
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *owned_fanout);
+/** For the callbacks: the caller's rights as they are now, or the least if it has gone. */
+struct rights ctl_fanout_rights(const struct ctl_fanout *fanout);
 
 /* history.c */
 void ctl_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -268,12 +271,6 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
  * to read them back.
  */
 struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object *object);
-/**
- * Like ctl_redacted_copy, but also hides the webhooks' URLs from viewers (read-only operators),
- * because such URLs often contain a token.
- */
-struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
-					 const struct store_object *object);
 
 /* explain.c */
 void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -281,7 +278,8 @@ void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /* http.c */
 void ctl_on_http_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Adds the service's addresses, where they answer, and the state of their certificates. */
-void ctl_explain_http(const struct control *c, uint64_t service_id, Pb__ExplainReply *reply);
+void ctl_explain_http(const struct control *c, const struct rights *rights, uint64_t service_id,
+		      Pb__ExplainReply *reply);
 
 /* overview.c */
 void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

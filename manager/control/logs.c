@@ -20,6 +20,7 @@
 #include "base/search.h"
 #include "base/str.h"
 #include "manager/control/log_order.h"
+#include "manager/control/visible.h"
 #include "proto/format_version.h"
 #include "proto/log_selection.h"
 #include "proto/methods.h"
@@ -60,6 +61,7 @@ struct log_reader {
 	struct sw_list backlog; /* struct queued_line: lines that the reader can't accept yet */
 	/* the rest is for merged requests */
 	char *name;    /* of the service or stack, if nodes are to select tasks by name */
+	char *project; /* for a scoped reader: the only stack in which `name` selects a service */
 	bool is_known; /* the store or a node knows the target */
 	struct sw_search search;
 	struct log_order order;
@@ -300,6 +302,7 @@ static void reader_free(struct log_reader *r)
 	}
 	log_order_fini(&r->order);
 	free(r->name);
+	free(r->project);
 	msg_free(&r->request->base);
 	free(r);
 }
@@ -519,7 +522,7 @@ static void source_on_end(struct rpc_stream *s, const struct sw_error *status, v
 static void add_merge_options(const struct source *src, Pb__TaskLogsRequest *request,
 			      Pb__LogSelection *selection)
 {
-	const struct log_reader *r = src->log_reader;
+	struct log_reader *r = src->log_reader;
 	const Pb__LogsRequest *asked = r->request;
 
 	if (src->input.is_unsorted) {
@@ -533,13 +536,19 @@ static void add_merge_options(const struct source *src, Pb__TaskLogsRequest *req
 	request->search = asked->search;
 	request->ignore_case = asked->ignore_case;
 	request->selection = asked->selection;
-	if (r->name != NULL)
+	if (asked->selection != NULL)
+		*selection = *asked->selection;
+	if (r->name != NULL && r->project == NULL) {
 		*(asked->is_stack ? &request->stack_name : &request->service_name) = r->name;
+	} else if (r->name != NULL && log_selection_has_service(selection, r->name)) {
+		request->stack_name = r->project;
+		selection->services = &r->name;
+		selection->n_services = 1;
+		request->selection = selection;
+	}
 	/* A node without tasks is asked again when it gets one. */
 	request->follow &= src->n_tasks > 0;
 	if (r->initialized) { /* removed tasks have no positions, so their lines would repeat */
-		if (asked->selection != NULL)
-			*selection = *asked->selection;
 		selection->skips_kept = true;
 		request->selection = selection;
 	}
@@ -719,7 +728,7 @@ static void source_tick(struct source *src)
 }
 
 /* Finds the service of a name such as "web.2", and narrows the request to that slot. */
-static bool select_replica(const struct store *store, Pb__LogsRequest *request,
+static bool select_replica(const struct rights *rights, Pb__LogsRequest *request,
 			   const struct store_object **ret)
 {
 	const char *dot = strrchr(request->ref, '.');
@@ -730,8 +739,8 @@ static bool select_replica(const struct store *store, Pb__LogsRequest *request,
 		return false;
 	sw_autofree char *name = sw_strndup(request->ref, (size_t)(dot - request->ref));
 
-	*ret = store_find_by_name(store, PB__KIND__KIND_SERVICE, name);
-	if (*ret == NULL)
+	*ret = store_find_by_name(rights->store, PB__KIND__KIND_SERVICE, name);
+	if (*ret == NULL || !visible_to(rights, PB__KIND__KIND_SERVICE, *ret))
 		return false;
 	request->selection = msg_new(&pb__log_selection__descriptor);
 	request->selection->slot = (uint32_t)slot;
@@ -752,17 +761,37 @@ static void report_disabled_logging(struct log_reader *r, const Pb__Service *s)
 	forward_message(r, &line.base);
 }
 
+/*
+ * Chooses the reader's project in which to look for a service's kept logs. For a service that is gone,
+ * it goes by the name. A wrong guess finds nothing, because nodes record the stack of each log.
+ */
+static const char *choose_project(const struct rights *rights, const struct log_reader *r)
+{
+	const Pb__Service *s = store_service(rights->store, r->service_id);
+	const Pb__Stack *stack = s != NULL ? store_stack(rights->store, s->stack_id) : NULL;
+	const char *longest = "";
+
+	if (stack != NULL)
+		return stack->name;
+	for (size_t i = 0; i < rights->n_projects; i++)
+		if (*(sw_skip_prefix(r->name, rights->projects[i]) ?: "") == '_' &&
+		    strlen(rights->projects[i]) > strlen(longest))
+			longest = rights->projects[i];
+	return longest;
+}
+
 static int resolve_target(struct log_reader *r, struct sw_error *err)
 {
 	const struct store *store = r->control->env.store;
+	const struct rights rights = rights_of_call(store, r->stream);
 	Pb__LogsRequest *request = r->request;
 	Pb__Kind kind = request->is_stack ? PB__KIND__KIND_STACK : PB__KIND__KIND_SERVICE;
 	bool reads_kept = request->merged && !skips_kept(request);
 	const struct store_object *object;
-	int rc = store_find_by_id_or_name(store, kind, request->ref, &object, err);
+	int rc = visible_find(&rights, kind, request->ref, &object, err);
 
 	r->is_known = true;
-	if (rc == 0 || select_replica(store, request, &object)) {
+	if (rc == 0 || select_replica(&rights, request, &object)) {
 		*(request->is_stack ? &r->stack_id : &r->service_id) = object->id;
 		/* Only a name also selects the services that are created later. */
 		if (reads_kept || (request->merged && request->follow))
@@ -770,25 +799,28 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 		if (reads_kept && !request->is_stack)
 			report_disabled_logging(r, store_service(store, object->id));
 	} else if (!request->is_stack &&
-		   store_find_by_id_or_name(store, PB__KIND__KIND_TASK, request->ref, &object,
-					    NULL) == 0) {
+		   visible_find(&rights, PB__KIND__KIND_TASK, request->ref, &object, NULL) == 0) {
 		r->task_id = object->id;
-	} else if (reads_kept && rc == SW_ENOTFOUND && *request->ref != 0) {
+	} else if (reads_kept && rc == SW_ENOTFOUND && *request->ref != 0 &&
+		   (!request->is_stack || rights_cover(&rights, request->ref))) {
 		r->name = sw_strdup(request->ref);
 		r->is_known = false;
 	} else {
 		return request->is_stack ? rc : fail_not_found(r, err);
 	}
+	if (rights.is_scoped && r->name != NULL && !request->is_stack)
+		r->project = sw_strdup(choose_project(&rights, r));
 	return 0;
 }
 
 /* A service or stack that is created again under its name continues the log. */
 static void follow_name(struct log_reader *r)
 {
+	const struct rights rights = rights_of_call(r->control->env.store, r->stream);
 	Pb__Kind kind = r->request->is_stack ? PB__KIND__KIND_STACK : PB__KIND__KIND_SERVICE;
 	const struct store_object *object;
 
-	if (store_find_by_id_or_name(r->control->env.store, kind, r->name, &object, NULL) == 0 &&
+	if (visible_find(&rights, kind, r->name, &object, NULL) == 0 &&
 	    sw_streq(store_object_name(kind, object), r->name))
 		*(r->request->is_stack ? &r->stack_id : &r->service_id) = object->id;
 }

@@ -7,6 +7,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/visible.h"
 #include "manager/leader/upgrade.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
@@ -87,22 +88,6 @@ struct store_object *ctl_redacted_copy(Pb__Kind kind, const struct store_object 
 	return copy;
 }
 
-struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
-					 const struct store_object *object)
-{
-	struct store_object *copy = ctl_redacted_copy(kind, object);
-	Pb__Cluster *cluster = (Pb__Cluster *)copy;
-
-	if (kind == PB__KIND__KIND_CLUSTER && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER)
-		for (size_t i = 0; i < cluster->n_webhooks; i++) {
-			msg_set_str(&cluster->webhooks[i]->url, "(hidden)");
-			if (*cluster->webhooks[i]->body_template !=
-			    0) /* it may hold a pager's key */
-				msg_set_str(&cluster->webhooks[i]->body_template, "(hidden)");
-		}
-	return copy;
-}
-
 /* ---- ClusterGet ---- */
 
 /*
@@ -132,6 +117,7 @@ static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *repl
 void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
 	Pb__ClusterReply reply = PB__CLUSTER_REPLY__INIT;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	Pb__ManagerStatus statuses[CLUSTER_MANAGERS_MAX], *managers[CLUSTER_MANAGERS_MAX];
@@ -144,7 +130,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		fail_call(s, &err);
 		return;
 	}
-	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_object *)cluster);
+	copy = visible_copy(&rights, PB__KIND__KIND_CLUSTER, (const struct store_object *)cluster);
 	reply.cluster = (Pb__Cluster *)copy;
 	reply.self_id = c->env.self_node_id;
 	reply.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
@@ -247,6 +233,7 @@ static const struct store_object *next_object(struct list_call *l, struct store_
 
 static void fill_page(struct list_call *l, Pb__ListReply *page)
 {
+	const struct rights rights = rights_of_call(l->control->env.store, l->stream);
 	struct store_iter it = {.after_id = l->last_id};
 	size_t n_bytes = 0;
 
@@ -256,10 +243,10 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 			l->done = true;
 			return;
 		}
-		if (!matches_filters(l->control->env.store, l->request, object))
+		if (!matches_filters(l->control->env.store, l->request, object) ||
+		    !visible_to(&rights, l->request->kind, object))
 			continue;
-		struct store_object *copy =
-			ctl_copy_for_caller(l->stream, l->request->kind, object);
+		struct store_object *copy = visible_copy(&rights, l->request->kind, object);
 		ProtobufCBinaryData packed = {0};
 
 		if (!l->request->port_ranges)
@@ -322,17 +309,18 @@ static const struct rpc_stream_ops list_ops = {.on_writable = list_on_writable,
 /* Replies with a list that contains only the object named by r->ref. */
 static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
 {
+	const struct rights rights = rights_of_call(c->env.store, s);
 	const struct store_object *object;
 	struct sw_error err = {0};
 	Pb__ListReply page = PB__LIST_REPLY__INIT;
 	ProtobufCBinaryData packed = {0};
 	struct store_object *copy;
 
-	if (store_find_by_id_or_name(c->env.store, r->kind, r->ref, &object, &err) != 0) {
+	if (visible_find(&rights, r->kind, r->ref, &object, &err) != 0) {
 		fail_call(s, &err);
 		return;
 	}
-	copy = ctl_copy_for_caller(s, r->kind, object);
+	copy = visible_copy(&rights, r->kind, object);
 	if (!r->port_ranges)
 		ports_expand_all(&copy->base);
 	packed.len = msg_pack(&copy->base, &packed.data);

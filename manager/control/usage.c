@@ -6,6 +6,9 @@
  */
 #include "manager/control/internal.h"
 
+#include "base/str.h"
+#include "manager/control/visible.h"
+#include "manager/scope/event_owners.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
@@ -15,6 +18,44 @@ enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 static const struct rpc_method usage_method = {RPC_Peer_Usage};
 
 static const struct rpc_method volumes_method = {RPC_Peer_Volumes};
+
+struct usage_query {
+	struct ctl_fanout fanout;
+	struct sw_strmap removed; /* the names that the caller was allowed to remove */
+	struct rights rights;     /* valid only in hide_other_projects */
+};
+
+static bool is_task_visible(void *item, const void *arg)
+{
+	const struct rights *r = arg;
+
+	return visible_to(r, PB__KIND__KIND_SERVICE,
+			  store_service(r->store, ((const Pb__TaskUsage *)item)->service_id));
+}
+
+static bool is_volume_visible(void *item, const void *arg)
+{
+	const struct usage_query *query = arg;
+	const char *name = ((const Pb__VolumeUsage *)item)->name;
+
+	return rights_cover_data(&query->rights, name) || sw_strmap_has(&query->removed, name);
+}
+
+static void hide_other_projects(struct ctl_fanout *fanout)
+{
+	struct usage_query *query = container_of(fanout, struct usage_query, fanout);
+	const Pb__UsageReply *reply = (const Pb__UsageReply *)fanout->reply;
+
+	query->rights = ctl_fanout_rights(fanout);
+	for (size_t i = 0; query->rights.is_scoped && i < reply->n_nodes; i++) {
+		Pb__NodeUsage *n = reply->nodes[i];
+
+		msg_filter(n->tasks, &n->n_tasks, is_task_visible, &query->rights);
+		msg_filter(n->volumes, &n->n_volumes, is_volume_visible, query);
+		msg_filter(n->directories, &n->n_directories, is_volume_visible, query);
+	}
+	sw_strmap_fini(&query->removed, NULL);
+}
 
 static void add_node_entry(struct ctl_fanout *fanout, const Pb__Node *n)
 {
@@ -49,7 +90,8 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 			const ProtobufCMessage *request, uint64_t timeout_ms)
 {
 	Pb__UsageReply *reply = sw_new(Pb__UsageReply);
-	struct ctl_fanout *fanout = sw_new(struct ctl_fanout);
+	struct usage_query *query = sw_new(struct usage_query);
+	struct ctl_fanout *fanout = &query->fanout;
 
 	pb__usage_reply__init(reply);
 	reply->has_groups = method == &volumes_method &&
@@ -59,13 +101,18 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 				      .reply = &reply->base,
 				      .request = request,
 				      .on_ask = add_node_entry,
+				      .on_complete = hide_other_projects,
 				      .on_reply = record_node_reply};
 	if (method == &usage_method) {
 		fanout->node_ids = ((const Pb__UsageRequest *)request)->nodes;
 		fanout->n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
-	} else if (((const Pb__VolumesRequest *)request)->node_id != 0) {
-		fanout->node_ids = &((const Pb__VolumesRequest *)request)->node_id;
-		fanout->n_node_ids = 1;
+	} else {
+		const Pb__VolumesRequest *r = (const Pb__VolumesRequest *)request;
+
+		fanout->node_ids = &r->node_id;
+		fanout->n_node_ids = r->node_id != 0;
+		for (size_t i = 0; i < r->n_remove; i++)
+			sw_strmap_set(&query->removed, r->remove[i], query);
 	}
 	ctl_ask_nodes(c, s, fanout);
 }
@@ -75,6 +122,33 @@ void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	query_nodes(arg, s, &usage_method, m, QUERY_TIMEOUT_MS);
 }
 
+static int check_within_scope(const struct rights *rights, const Pb__VolumesRequest *r,
+			      int64_t now_ms, struct sw_error *err)
+{
+	Pb__VolumesRequest rest = *r;
+	int rc = 0;
+
+	/* The request is passed on to agents, which may know fields that this manager does not. */
+	rest.n_remove = rest.n_remove_on_node = rest.n_measure = rest.n_remove_logs_of_services = 0;
+	rest.node_id = 0;
+	rest.remove_logs_of_stack = (char *)"";
+	if (protobuf_c_message_get_packed_size(&rest.base) > 0)
+		rc = rights_require(rights, NULL, "a part of this request", err);
+	if (rc == 0 && *r->remove_logs_of_stack != 0)
+		rc = rights_require(rights, r->remove_logs_of_stack, r->remove_logs_of_stack, err);
+	for (size_t i = 0; rc == 0 && i < r->n_remove_on_node; i++)
+		if (!rights_cover_data(rights, r->remove_on_node[i]))
+			rc = rights_require(rights, NULL, r->remove_on_node[i], err);
+	/* `volume rm` removes a volume's record first. */
+	for (size_t i = 0; rc == 0 && i < r->n_remove; i++)
+		if (!rights_cover_data(rights, r->remove[i]))
+			rc = rights_require(
+				rights,
+				event_owners_find_volume(rights->store, r->remove[i], now_ms),
+				r->remove[i], err);
+	return rc;
+}
+
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__VolumesRequest *request = (const Pb__VolumesRequest *)m;
@@ -82,9 +156,12 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct sw_error err;
 	bool removes = request->n_remove + request->n_remove_on_node > 0 ||
 		       *request->remove_logs_of_stack != 0;
-	int rc = 0;
+	const struct rights rights = rights_of_call(c->env.store, s);
+	int rc = check_within_scope(&rights, request, c->env.proposer.wall_ms(c->env.proposer.arg),
+				    &err);
 
-	if (request->n_remove_on_node > 0 && store_node(c->env.store, request->node_id) == NULL)
+	if (rc == 0 && request->n_remove_on_node > 0 &&
+	    store_node(c->env.store, request->node_id) == NULL)
 		rc = sw_fail(&err, SW_ENOTFOUND, "no such node");
 	/* `request->remove` lists the volumes to be removed. */
 	for (size_t i = 0; rc == 0 && i < request->n_remove; i++)

@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/control/take_over.h"
+#include "manager/control/visible.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/methods.h"
@@ -96,28 +97,29 @@ static const Pb__VolumeGroup *find_followed_group(const struct store *s,
 }
 
 /* A group that was made for a restore goes when the restore fails, and takes the error with it. */
-static const char *find_last_failure(const struct store *s, uint64_t group_id)
+static const char *find_last_failure(const struct rights *rights, uint64_t group_id)
 {
 	const char *message = "";
 	struct store_iter it = {0};
 
-	for (const struct store_object *o;
-	     (o = store_next(s, PB__KIND__KIND_EVENT, &it)) != NULL;) {
-		const Pb__Event *e = (const Pb__Event *)o;
-
-		if (e->object_id == group_id && sw_ends_with(e->action, "_failed"))
+	for (const Pb__Event *e;
+	     (e = store_next_event_about(rights->store, group_id, &it)) != NULL;)
+		if (sw_ends_with(e->action, "_failed") &&
+		    visible_to(rights, PB__KIND__KIND_EVENT, e))
 			message = e->message;
-	}
 	return message;
 }
 
 void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
 	const Pb__VolumeStatusRequest *r = (const Pb__VolumeStatusRequest *)m;
 	const Pb__VolumeGroup *g = find_followed_group(c->env.store, r);
 	sw_automsg Pb__VolumeStatusReply *reply = msg_new(&pb__volume_status_reply__descriptor);
 
+	if (!visible_to(&rights, PB__KIND__KIND_VOLUME_GROUP, g))
+		g = NULL;
 	if (g != NULL) {
 		const struct progress *p =
 			ordered_map_get(&c->volume_progress, ordered_map_id_key(g->id));
@@ -126,7 +128,7 @@ void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		reply->n_bytes = p != NULL && p->transition == g->transition ? p->n_bytes : 0;
 	}
 	if (g == NULL || g->n_members == 0)
-		msg_set_str(&reply->last_event, find_last_failure(c->env.store, r->group_id));
+		msg_set_str(&reply->last_event, find_last_failure(&rights, r->group_id));
 	rpc_stream_reply(s, &reply->base);
 }
 

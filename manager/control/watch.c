@@ -11,6 +11,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
+#include "manager/control/visible.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 
@@ -103,19 +104,23 @@ static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_
 	return service != NULL && service->stack_id == r->stack_id;
 }
 
+/* Returns false if the queue is full. An object that the caller may not see is passed over. */
 static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action action,
 		       const struct store_object *object, uint64_t log_index)
 {
+	const struct rights rights = rights_of_call(w->control->env.store, w->stream);
 	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
 	bool sent;
 
+	if (object != NULL && !visible_to(&rights, kind, object))
+		return true;
 	e.kind = kind;
 	e.action = action;
 	e.index = log_index;
 	if (action == PB__WATCH_EVENT__ACTION__SYNC)
 		e.time_ms = w->control->env.proposer.wall_ms(w->control->env.proposer.arg);
 	if (object != NULL) {
-		struct store_object *copy = ctl_copy_for_caller(w->stream, kind, object);
+		struct store_object *copy = visible_copy(&rights, kind, object);
 
 		if (!w->request->port_ranges)
 			ports_expand_all(&copy->base);

@@ -16,6 +16,7 @@
 #include "manager/leader/rotation.h"
 #include "manager/leader/upgrade.h"
 #include "manager/orch/orch.h"
+#include "manager/scope/event_owners.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
 #include "manager/volumes/groups.h"
@@ -505,6 +506,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 		return NULL;
 	}
 	events_record_changes(tx, &l->rand);
+	event_owners_record(tx);
 	events_trim(tx);
 	l->pass_in_flight = true;
 	if (violates_invariant(l, tx)) {

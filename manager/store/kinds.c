@@ -80,6 +80,11 @@ static uint64_t service_stack_id(const struct store_object *object)
 	return ((const Pb__Service *)object)->stack_id;
 }
 
+static uint64_t event_object_id(const struct store_object *object)
+{
+	return ((const Pb__Event *)object)->object_id;
+}
+
 static uint64_t volume_copy_name_hash(const struct store_object *object)
 {
 	return sw_hash_str(((const Pb__VolumeCopy *)object)->name);
@@ -123,7 +128,7 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_JOIN_TOKEN] = {"join token", &pb__join_token__descriptor, NULL},
 	[PB__KIND__KIND_OPERATOR] = {"operator", &pb__operator__descriptor, operator_name},
 	[PB__KIND__KIND_REVOCATION] = {"revocation", &pb__revocation__descriptor, NULL},
-	[PB__KIND__KIND_EVENT] = {"event", &pb__event__descriptor, NULL},
+	[PB__KIND__KIND_EVENT] = {"event", &pb__event__descriptor, NULL, {{event_object_id}}},
 	[PB__KIND__KIND_STACK_GENERATION] = {"stack generation",
 					     &pb__stack_generation__descriptor,
 					     NULL,

@@ -555,6 +555,12 @@ const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t
 							stack_id, it);
 }
 
+const Pb__Event *store_next_event_about(const struct store *s, uint64_t object_id,
+					struct store_iter *it)
+{
+	return (const Pb__Event *)next_by_key(s, PB__KIND__KIND_EVENT, 0, object_id, it);
+}
+
 const Pb__Cluster *store_cluster(const struct store *s)
 {
 	struct store_iter it = {0};

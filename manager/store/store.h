@@ -201,6 +201,10 @@ const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stac
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it);
 
+/** Iterates over the events that have this `object_id`, oldest first. */
+const Pb__Event *store_next_event_about(const struct store *s, uint64_t object_id,
+					struct store_iter *it);
+
 /** The one Cluster object, or NULL until the cluster has been created. */
 const Pb__Cluster *store_cluster(const struct store *s);
 
