@@ -472,6 +472,8 @@ static const struct cli_option dashboard_options[] = {
 };
 
 static const struct cli_option operator_create_options[] = {
+	{"project", 0, "NAME", "Limit the context to this project (can be repeated)"},
+	{"force", 0, NULL, "With --project, accept a project that has root on the nodes"},
 	{"read-only", 0, NULL, "Give the operator read-only access"},
 	{"lifetime", 0, "DURATION",
 	 "How long the context is valid, such as 12h or 30d (default 365d)"},
@@ -691,6 +693,8 @@ const struct command cli_commands[] = {
 	 OPTIONS({"env", 'e', "NAME=VALUE", "Set an environment variable (can be repeated)"},
 		 {"keep", 0, NULL, "Keep the task for an hour after it has ended"}, DETACH),
 	 cmd_stack_run, 1, NO_LIMIT, true},
+	{"stack inspect", "[OPTIONS] STACK", "List what a project has been given outside itself",
+	 OPTIONS(FORMAT), cmd_stack_inspect, 1, 1, false},
 	{"stack ls", "[OPTIONS]", "List stacks", LS_OPTIONS, cmd_stack_ls, 0, 0, false},
 	{"stack data", "[OPTIONS] STACK", "List a stack's data, and what protects it",
 	 OPTIONS(FORMAT), cmd_stack_data, 1, 1, false},
