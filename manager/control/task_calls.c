@@ -2,7 +2,7 @@
  * Relays exec, copy and port-forwarding calls to a task. Each call begins with a start message,
  * which names the task and its node. From then on, messages are passed between the operator and
  * that node's agent. This file checks that the task is within the caller's projects, and that the node
- * can be reached. The agent checks that the task is running, and refuses a second start message.
+ * can be reached. The agent checks that the task is running, and heeds no second start message.
  */
 #include "manager/control/internal.h"
 
@@ -124,7 +124,7 @@ static void relay_or_refuse(struct control *c, struct rpc_stream *s, const Proto
 	const ProtobufCFieldDescriptor *node_field =
 		protobuf_c_message_descriptor_get_field_by_name(m->descriptor, "node_id");
 	struct rpc_channel *channel = NULL;
-	struct sw_error err;
+	struct sw_error err = {0};
 
 	if (rights.is_scoped && check_within_scope(&rights, m, &err) != 0) {
 		refuse_task_call(s, &err);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/scope/gifts.h"
 #include "proto/adopt_record.h"
 #include "proto/msg.h"
 
@@ -14,14 +15,9 @@ static bool is_given_network(const struct rights *r, const Pb__Network *n)
 {
 	sw_autofree char *item = sw_asprintf("network %s", n->spec->name);
 
-	for (size_t i = 0; i < r->n_projects; i++) {
-		const Pb__Project *p = (const Pb__Project *)store_find_by_name(
-			r->store, PB__KIND__KIND_PROJECT, r->projects[i]);
-
-		for (size_t k = 0; p != NULL && p->given != NULL && k < p->given->n_items; k++)
-			if (sw_streq(p->given->items[k], item))
-				return true;
-	}
+	for (size_t i = 0; i < r->n_projects; i++)
+		if (gifts_allow(gifts_of(r->store, r->projects[i]), item))
+			return true;
 	return false;
 }
 

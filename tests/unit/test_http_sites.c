@@ -261,7 +261,8 @@ static void do_explain(char *args)
 {
 	sw_automsg Pb__ExplainReply *reply = msg_new(&pb__explain_reply__descriptor);
 
-	ctl_explain_http(&world->control, find_service(world, args)->id, reply);
+	ctl_explain_http(&world->control, &(struct rights){.is_scoped = false},
+			 find_service(world, args)->id, reply);
 	for (size_t i = 0; i < reply->n_http; i++)
 		say(sw_strdup(reply->http[i]));
 }

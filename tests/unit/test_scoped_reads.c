@@ -5,6 +5,7 @@
  * carries the word "theirs", which no reply to ci may have. Each call is also made by a full operator,
  * who must get that word: this shows that there was something to hide.
  */
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -91,39 +92,38 @@ static const char *const objects[] = {
 	"1\\t-\\t-\\t200\\t1\\t1\\t--\\t1\\t" route "\\thttp\\tGET\\tours.test\\n"
 #define FIGURES(cpu, stack_length)                                                                \
 	" values: " cpu " values: 0 values: 0 values: 0 values: 0 values: 0 values: 0 values: 0 " \
-			"values: 0 values: 0 values: " stack_length
+	"values: 0 values: 0 values: " stack_length
 
 /* The agent ignores all filters. */
-static const char answers
-	[] = "answer Usage tasks { service_id: 1svca00000000 name: ours } tasks { service_id: "
-	     "1svcbtheirs00 } tasks { name: shop_theirs }\n"
-	     "answer Volumes volumes { name: shop_ours } volumes { name: shop_x_db users: theirs } "
-	     "volumes { name: shop_theirs } "
-	     "volumes { name: shop_unused } volumes { name: \"" OUR_ANONYMOUS
-	     "\" } volumes { name: \"anon-1svcbtheirs00-1\" } "
-	     "directories { name: \"" PROJECTS_DIR
-	     "/shop/files/d\" } directories { name: \"" PROJECTS_DIR "/shop_x/files/theirs\" }\n"
-	     "answer HttpLog lines: \"" REQUEST_FOR("ours.test/theirs") REQUEST_FOR(
-		     "ours.test") "theirs\"\n"
-				  "answer History rows { name: shop_x_gone steps: 0 steps: "
-				  "1" FIGURES("66", "6") FIGURES(
-					  "44",
-					  "4") " } "
-					       "rows { name: shop_x_theirs_gone steps: 0" FIGURES(
-						       "1",
-						       "6") " } "
-							    "marks { subject: shop_x_ours mark { "
-							    "kind: deploy time_ms: 5 text: theirs "
-							    "} }\n"
-							    "answer Restic snapshots { id: ours "
-							    "host: here time_ms: 9000000000000 "
-							    "members: shop_ours } "
-							    "snapshots { id: theirs host: here "
-							    "time_ms: 5 } snapshots { id: theirs "
-							    "host: other time_ms: 9000000000000 } "
-							    "snapshots { id: theirs host: here "
-							    "time_ms: 9000000000000 members: "
-							    "shop_x_db }\n";
+static const char answers[] =
+	"answer Usage tasks { service_id: 1svca00000000 name: ours } tasks { service_id: "
+	"1svcbtheirs00 } tasks { name: shop_theirs }\n"
+	"answer Volumes volumes { name: shop_ours } volumes { name: shop_x_db users: theirs } "
+	"volumes { name: shop_theirs } "
+	"volumes { name: shop_unused } volumes { name: \"" OUR_ANONYMOUS
+	"\" } volumes { name: \"anon-1svcbtheirs00-1\" } "
+	"directories { name: \"" PROJECTS_DIR
+	"/shop/files/d\" } directories { name: \"" PROJECTS_DIR "/shop_x/files/theirs\" }\n"
+	"answer HttpLog lines: \"" REQUEST_FOR("ours.test/theirs") REQUEST_FOR(
+		"ours.test") "theirs\"\n"
+			     "answer History rows { name: shop_x_gone steps: 0 steps: "
+			     "1" FIGURES("66", "6") FIGURES(
+				     "44", "4") " } "
+						"rows { name: shop_x_theirs_gone steps: 0" FIGURES(
+							"1",
+							"6") " } "
+							     "marks { subject: shop_x_ours mark { "
+							     "kind: deploy time_ms: 5 text: theirs "
+							     "} }\n"
+							     "answer Restic snapshots { id: ours "
+							     "host: here time_ms: 9000000000000 "
+							     "members: shop_ours } "
+							     "snapshots { id: theirs host: here "
+							     "time_ms: 5 } snapshots { id: theirs "
+							     "host: other time_ms: 9000000000000 } "
+							     "snapshots { id: theirs host: here "
+							     "time_ms: 9000000000000 members: "
+							     "shop_x_db }\n";
 
 static struct {
 	uv_loop_t loop;
@@ -244,6 +244,7 @@ static void begin_call(struct call *c, struct rpc_channel *caller, const char *l
 		find_method(control_methods, line) ?: find_method(control_task_methods, line);
 	struct rpc_stream *s = rpc_call(caller, m, 60000, &ops, c);
 
+	SW_ASSERT(m != NULL);
 	*c = (struct call){msg_text_read(m->request_type, strchrnul(line, ' ')),
 			   SW_BUF_INIT(CANNED_TEXT_MAX)};
 	f.canned.requests[0] = 0;
