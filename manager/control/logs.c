@@ -444,7 +444,8 @@ static void source_on_line(struct source *src, Pb__LogLine line)
 	    is_unwanted_past(src, t, position, line.time_ms) ||
 	    (position != NULL && !position_advance(position, line.time_ms)))
 		return;
-	line.task = task_name = name_task(r, t, s, &line);
+	task_name = name_task(r, t, s, &line);
+	line.task = task_name;
 	line.node_id = src->node_id;
 	line.node = (char *)store_object_name(PB__KIND__KIND_NODE, node);
 	line.notice = (char *)""; /* only managers send notices */
