@@ -105,7 +105,8 @@ static bool is_selected(const Pb__HttpLogRequest *r, const char *line, size_t le
 
 	return http_log_parse(line, len, &e) && e.time_ms >= r->since_ms &&
 	       (r->until_ms == 0 || e.time_ms <= r->until_ms) &&
-	       (*r->host == 0 || http_log_has_host(&e, r->host));
+	       (*r->host == 0 || http_log_has_host(&e, r->host)) &&
+	       (r->n_routes == 0 || http_log_has_route(&e, r->routes, r->n_routes));
 }
 
 static int open_file(const char *dir, uint64_t number)

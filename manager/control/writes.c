@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "manager/control/rights.h"
 #include "manager/control/scoped_writes.h"
+#include "manager/scope/event_owners.h"
 #include "manager/store/events.h"
 #include "proto/msg.h"
 
@@ -181,6 +182,7 @@ static void op_attempt(struct write_op *op)
 		sw_list_append(&c->proposed_writes, &op->link);
 		c->n_writes_in_flight++;
 		events_record_changes(tx, c->env.proposer.rand);
+		event_owners_record(tx);
 		events_set_actor(tx, op->actor);
 		c->env.proposer.propose(c->env.proposer.arg, tx, op_on_proposal_result, op);
 	}

@@ -161,6 +161,18 @@ static int check_change(const struct store_tx *tx, const struct store_change *c,
 		       missing->key, *missing->key != 0 ? ": " : "", o.project, missing->phrase);
 }
 
+/* Removing a volume notes on its nodes that no task is to wait for it. Its owner was checked first. */
+static bool only_forgets_data(const struct store_change *c)
+{
+	if (c->kind != PB__KIND__KIND_NODE || c->old == NULL || c->new == NULL)
+		return false;
+	Pb__Node before = *(const Pb__Node *)c->old, after = *(const Pb__Node *)c->new;
+
+	before.n_forgotten_data = after.n_forgotten_data = 0;
+	before.updated_ms = after.updated_ms;
+	return msg_equal(&before.base, &after.base);
+}
+
 int scope_check_tx(const struct store_tx *tx, char *const *projects, size_t n_projects,
 		   struct sw_error *err)
 {
@@ -171,7 +183,8 @@ int scope_check_tx(const struct store_tx *tx, char *const *projects, size_t n_pr
 		if (kind == PB__KIND__KIND_IMAGE || kind == PB__KIND__KIND_CERTIFICATE)
 			continue;
 		for (struct store_change c; store_tx_next_change(tx, kind, &it, &c);)
-			if (check_change(tx, &c, projects, n_projects, err) != 0)
+			if (!only_forgets_data(&c) &&
+			    check_change(tx, &c, projects, n_projects, err) != 0)
 				return err->code;
 	}
 	return 0;

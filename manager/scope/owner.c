@@ -3,6 +3,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/scope/event_owners.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
@@ -11,7 +12,10 @@ static char *owner_by_id(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	const void *object = store_tx_get(tx, kind, id);
 
-	return owner_of_object(tx, kind, object ?: store_get(store_tx_get_store(tx), kind, id));
+	object = object ?: store_get(store_tx_get_store(tx), kind, id);
+	if (object == NULL)
+		return sw_strdup(event_owners_find(store_tx_get_store(tx), kind, id));
+	return owner_of_object(tx, kind, object);
 }
 
 const void *owner_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name)
