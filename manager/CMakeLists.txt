@@ -13,7 +13,7 @@ sw_library(consensus DIR consensus DEPS base store pki
 sw_library(history DIR history DEPS store)
 sw_library(scope DIR scope DEPS store data sites)
 sw_library(control DIR control DEPS scope history overview store rpc leader pki)
-sw_library(dispatch DIR dispatch DEPS store rpc groups)
+sw_library(dispatch DIR dispatch DEPS store rpc groups scope)
 sw_library(ca DIR ca DEPS store rpc pki)
 sw_library(monitor DIR monitor DEPS store sched groups)
 sw_library(issuer DIR issuer DEPS certs control)

@@ -420,6 +420,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	sw_autofree char *resolv_conf = task_resolv_conf(t);
 	char **labels = task_labels(t), **env = task_resource_env_vars(t);
 	sw_autostrv char **devices = task_cdi_devices(t);
+	sw_autostrv char **exposed_dirs = NULL;
 	uint64_t predecessor = task_data_predecessor(t);
 	struct sw_id_text predecessor_id = sw_id_format(predecessor);
 	uint64_t donor = task_inherits_files_from(t);
@@ -450,6 +451,9 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 		.reset_files = t->restart.reset_files,
 	};
 
+	for (size_t i = 0; i < t->assignment->n_exposed_dirs; i++)
+		exposed_dirs = sw_strv_add(exposed_dirs, t->assignment->exposed_dirs[i]);
+	spec.exposed_dirs = exposed_dirs;
 	sidecar_share_network(t, &shared, &spec);
 	sidecar_add_mounts(t, container_spec);
 	if (rc == 0)

@@ -95,6 +95,7 @@ struct rt_spec {
 	char *const *env;                /* extra NAME=value pairs, NULL-terminated; may be NULL */
 	char *const *labels;             /* stored with the container: "key=value" */
 	char *const *devices;            /* a string vector of CDI names: KIND=NAME */
+	char *const *exposed_dirs;       /* a string vector for vol_expose, or NULL */
 	const struct rt_file *files;     /* the secrets and configs */
 	size_t n_files;
 	struct volume_slot slot; /* owns the anonymous volumes, unless its service_id is 0 */

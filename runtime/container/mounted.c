@@ -51,6 +51,12 @@ Pb__ContainerSpec *rt_mounted_load(const struct vol_store *volumes, const char *
 				&propagation, &access) != 0 ||
 		    !sw_streq(type, "bind"))
 			continue;
+		sw_autofree char *note = sw_asprintf("%s" RT_SOURCE_SUFFIX, source),
+				 *original = NULL;
+
+		if (sw_path_is_within(source, dir) &&
+		    sw_read_file(note, PATH_MAX, &original, NULL, NULL) == 0)
+			source = original;
 		sw_autofree char *name = volume_at(volumes, dir, source);
 		Pb__Mount *m = msg_new(&pb__mount__descriptor);
 

@@ -6,6 +6,9 @@
 
 #include "runtime/container/container.h"
 
+/** A temporary mount point in `dir` may have a file with this suffix, which names its source. */
+#define RT_SOURCE_SUFFIX ".source"
+
 /**
  * Returns a spec with only `mounts` set: the volumes, by their current names, and the bind mounts,
  * in the order of mounting and with clean targets. There are none if the container was never

@@ -547,6 +547,7 @@ static void free_spec(struct rt_spec *s)
 	free((char *)s->resolv_conf);
 	sw_strv_free((char **)s->env);
 	sw_strv_free((char **)s->devices);
+	sw_strv_free((char **)s->exposed_dirs);
 	sw_strv_free((char **)s->labels);
 	for (size_t i = 0; i < s->n_files; i++) {
 		free((char *)s->files[i].path);
@@ -588,6 +589,8 @@ static void copy_spec(struct rt_spec *to, const struct rt_spec *from)
 		to->labels = sw_strv_add((char **)to->labels, *label);
 	for (char *const *name = from->devices; name != NULL && *name != NULL; name++)
 		to->devices = sw_strv_add((char **)to->devices, *name);
+	for (char *const *dir = from->exposed_dirs; dir != NULL && *dir != NULL; dir++)
+		to->exposed_dirs = sw_strv_add((char **)to->exposed_dirs, *dir);
 }
 
 /* Named volumes and bind mounts are the only mounts that may be on a file server. */

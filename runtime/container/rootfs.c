@@ -24,6 +24,7 @@
 #include "runtime/container/limits.h"
 #include "runtime/container/mounted.h"
 #include "runtime/container/spec.h"
+#include "runtime/volume/exposed.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -31,12 +32,13 @@
 #include <linux/magic.h>
 #include <linux/openat2.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 
-/* Holds the temporary mount points that mount_subpath creates. */
+/* Holds the temporary mount points that mount_descriptor creates. */
 #define SUBPATHS_DIR "subpaths"
 
 enum { PASSWD_FILE_MAX_BYTES = 4 << 20 }; /* also applies to /etc/group */
@@ -286,7 +288,7 @@ static int acquire_volume(struct vol_store *volumes, const Pb__Mount *m, const c
 int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = s->task->container;
-	int rc = 0;
+	int rc = vol_expose(volumes, s->exposed_dirs, err);
 
 	for (size_t i = 0; rc == 0 && i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
@@ -305,6 +307,24 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 	return rc;
 }
 
+static int mount_descriptor(int fd, const char *name, const char *mount_point, struct sw_error *err)
+{
+	sw_autofree char *dir = sw_path_resolve(mount_point, "..");
+	sw_autofree char *fd_path = sw_asprintf("/proc/self/fd/%d", fd);
+	struct stat st;
+	int rc;
+
+	if (fstat(fd, &st) < 0)
+		return sw_fail_sys(err, errno, "can't mount %s", name);
+	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
+	if (rc == 0 && !S_ISDIR(st.st_mode) && mknod(mount_point, S_IFREG | 0600, 0) < 0 &&
+	    errno != EEXIST)
+		rc = sw_fail_sys(err, errno, "can't create %s", mount_point);
+	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
+		rc = sw_fail_sys(err, errno, "can't mount %s", name);
+	return rc;
+}
+
 /*
  * Mounts a subdirectory of a volume. *path is the volume's directory on entry, and the new mount
  * point on return.
@@ -320,25 +340,13 @@ static int mount_subpath(const struct rt_bundle_args *args, const char *volume_n
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
 	sw_autoclose int root_fd = open(*path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int fd = sw_openat2(root_fd, subpath, &how);
-	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS_DIR, args->dir);
-	sw_autofree char *mount_point = sw_asprintf("%s/%zu", dir, mount_index);
-	char fd_path[48];
-	struct stat st;
-	int rc;
 
-	if (fd < 0 || fstat(fd, &st) < 0)
+	if (fd < 0)
 		return sw_fail(err, SW_ENOTFOUND, "volume \"%s\" has no directory named \"%s\"",
 			       volume_name, subpath);
-	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
-	if (rc == 0 && !S_ISDIR(st.st_mode))
-		rc = sw_write_file_nosync(mount_point, "", 0, 0600, err);
-	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
-	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
-		rc = sw_fail_sys(err, errno, "can't mount directory %s of volume %s", subpath,
-				 volume_name);
 	free(*path);
-	*path = take_ptr(&mount_point);
-	return rc;
+	*path = sw_asprintf("%s/" SUBPATHS_DIR "/%zu", args->dir, mount_index);
+	return mount_descriptor(fd, subpath, *path, err);
 }
 
 void rt_unmount_subpaths(const char *dir)
@@ -349,8 +357,15 @@ void rt_unmount_subpaths(const char *dir)
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *mount_point = sw_asprintf("%s/%s", subpaths_dir, e->d_name);
 
-		while (*e->d_name != '.' && umount2(mount_point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
-			;
+		if (*e->d_name == '.' || sw_ends_with(e->d_name, RT_SOURCE_SUFFIX))
+			continue;
+		/* While the copy is shared, the mounts below the original would go with it. */
+		do
+			(void)mount(NULL, mount_point, NULL, MS_REC | MS_SLAVE, NULL);
+		while (umount2(mount_point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0);
+		/* This also releases the copies in the namespaces of shims. */
+		if (sw_skip_prefix(e->d_name, "bind-") != NULL)
+			(void)remove(mount_point);
 	}
 	if (d != NULL)
 		closedir(d);
@@ -434,8 +449,8 @@ static bool covers_file(const struct rt_bundle_args *args, const Pb__Mount *m)
 }
 
 /* A directory can't be mounted on a file, and would stay on the host in the missing file's place. */
-static int prepare_bind_source(const struct rt_bundle_args *args, const Pb__Mount *m,
-			       struct sw_error *err)
+static int check_bind_source(const struct rt_bundle_args *args, const Pb__Mount *m,
+			     struct sw_error *err)
 {
 	if (sw_path_exists(m->source)) {
 		if (covers_file(args, m) && vol_dir_is_empty(m->source))
@@ -447,9 +462,33 @@ static int prepare_bind_source(const struct rt_bundle_args *args, const Pb__Moun
 		return 0;
 	}
 	if (m->create_host_path && !covers_file(args, m))
-		return sw_mkdir_p(m->source, 0755, err);
+		return 0;
 	return sw_fail(err, SW_EINVAL, "bind mount source %s does not exist on this node",
 		       m->source);
+}
+
+/* A source that a container could swap for a link is mounted by way of SUBPATHS_DIR, like a subpath. */
+static int add_bind_mount(const struct rt_bundle_args *args, const Pb__Mount *m, size_t mount_index,
+			  struct binds *binds, struct sw_error *err)
+{
+	sw_autofree char *mount_point =
+		sw_asprintf("%s/" SUBPATHS_DIR "/bind-%zu", args->dir, mount_index);
+	sw_autofree char *note = sw_asprintf("%s" RT_SOURCE_SUFFIX, mount_point);
+	sw_autoclose int fd = -1;
+	int rc = check_bind_source(args, m, err);
+
+	if (rc == 0 && args->volumes != NULL)
+		rc = vol_open_exposed(args->volumes, m->source, m->create_host_path, &fd, err);
+	if (rc != 0)
+		return rc;
+	add_bind(binds, sw_strdup(fd >= 0 ? mount_point : m->source), m->target, m->read_only,
+		 *m->propagation != 0 ? m->propagation : NULL);
+	if (fd >= 0)
+		return mount_descriptor(fd, m->source, mount_point, err)
+			       ?: sw_write_file_nosync(note, m->source, strlen(m->source), 0600,
+						       err);
+	return m->create_host_path && !sw_path_exists(m->source) ? sw_mkdir_p(m->source, 0755, err)
+								 : 0;
 }
 
 static bool is_anonymous(const Pb__Mount *m)
@@ -502,10 +541,7 @@ static int prepare_mounts(const struct rt_bundle_args *args, const char *overlay
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
 			rc = add_volume_mount(args, overlay_options, m, i, binds, err);
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND) {
-			rc = prepare_bind_source(args, m, err);
-			if (rc == 0)
-				add_bind(binds, sw_strdup(m->source), m->target, m->read_only,
-					 *m->propagation != 0 ? m->propagation : NULL);
+			rc = add_bind_mount(args, m, i, binds, err);
 		}
 	}
 	/*
@@ -686,7 +722,11 @@ int rt_visit_mounts(const struct rt_bundle_args *args, rt_mount_fn *visit, void 
 	static const char *const etc_files[] = {"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"};
 	struct binds binds = {0};
 	int rc = make_dirs(args, err) ?: build_overlay_options(args, ret_overlay_options, err);
+	sw_autoclose int dir_fd = open(args->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
+	/* Two visits at once would unmount each other's sources. */
+	if (rc == 0 && (dir_fd < 0 || flock(dir_fd, LOCK_EX) != 0))
+		return sw_fail_sys(err, errno, "can't lock %s", args->dir);
 	for (size_t i = 0; i < SW_COUNT(etc_files); i++) {
 		sw_autofree char *path = sw_asprintf("%s%s", args->dir, etc_files[i]);
 

@@ -40,7 +40,7 @@ typedef int rt_mount_fn(void *arg, const char *source, const char *target, bool 
 int rt_visit_mounts(const struct rt_bundle_args *args, rt_mount_fn *visit, void *arg,
 		    char **ret_overlay_options, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the temporary mounts that rt_prepare_bundle made for subdirectories of volumes. Call this
+ * Removes the temporary mounts that rt_prepare_bundle made for subpaths and bind sources. Call this
  * after the OCI runtime has created the container. `dir` is the container's directory.
  */
 void rt_unmount_subpaths(const char *dir);

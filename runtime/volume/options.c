@@ -57,6 +57,11 @@ static const char *get_option(char *const *options, const char *key)
 	return value != NULL ? value : "";
 }
 
+const char *vol_options_device(char *const *options)
+{
+	return get_option(options, "device");
+}
+
 /* Returns false if `option` is not a mount flag. */
 static bool apply_flag(struct mount_args *args, const char *option)
 {

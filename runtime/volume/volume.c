@@ -9,6 +9,7 @@
 #include "base/strmap.h"
 #include "proto/container.h"
 #include "proto/volume_name.h"
+#include "runtime/volume/exposed.h"
 #include "runtime/volume/options.h"
 
 #include <dirent.h>
@@ -202,9 +203,10 @@ static bool is_mounted(const char *path)
 	return found;
 }
 
-static int mount_with_options(const char *name, const char *stored_options, const char *path,
-			      struct sw_error *err)
+static int mount_with_options(const struct vol_store *s, const char *name,
+			      const char *stored_options, const char *path, struct sw_error *err)
 {
+	sw_autoclose int device_fd = -1;
 	char **options;
 	struct sw_error reason;
 	int rc;
@@ -216,7 +218,15 @@ static int mount_with_options(const char *name, const char *stored_options, cons
 		free(options[n - 1]);
 		options[n - 1] = NULL;
 	}
-	rc = vol_mount_with_options(options, path, &reason);
+	rc = vol_open_exposed(s, vol_options_device(options), /* create */ false, &device_fd,
+			      &reason);
+	if (device_fd >= 0) {
+		sw_autofree char *device = sw_asprintf("device=/proc/self/fd/%d", device_fd);
+
+		options = sw_strv_add(options, device); /* the last one counts */
+	}
+	if (rc == 0)
+		rc = vol_mount_with_options(options, path, &reason);
 	sw_strv_free(options);
 	return rc != 0 ? sw_fail(err, reason.code, "volume %s: %s", name, reason.msg) : 0;
 }
@@ -297,7 +307,7 @@ int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 	if (rc == 0)
 		vol_mark_used(s, name, container_id);
 	if (rc == 0 && *stored_options != 0)
-		rc = mount_with_options(name, stored_options, path, err);
+		rc = mount_with_options(s, name, stored_options, path, err);
 	pthread_mutex_lock(&s->lock);
 	release_claim(s, name);
 	pthread_mutex_unlock(&s->lock);
