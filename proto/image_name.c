@@ -61,6 +61,15 @@ char *image_pin_to_digest(const char *image, const char *digest)
 	return sw_asprintf("%s@%s", name, digest);
 }
 
+char *image_without_ignored_tag(const char *image)
+{
+	if (!image_is_pinned(image))
+		return sw_strdup(image);
+	sw_autofree char *name = name_with_tag(image);
+
+	return sw_asprintf("%.*s%s", (int)(strrchr(name, ':') - name), name, strchr(image, '@'));
+}
+
 bool image_is_pinned(const char *image)
 {
 	return strchr(image, '@') != NULL;

@@ -24,6 +24,8 @@ char *image_familiar_name(const char *full_name);
  * Any digest already in the name is replaced. The caller frees the result.
  */
 char *image_pin_to_digest(const char *image, const char *digest);
+/** Turns "app:1@sha256:…" into "app@sha256:…", and copies other names. The caller frees the result. */
+char *image_without_ignored_tag(const char *image);
 /** Whether the name includes a digest. */
 bool image_is_pinned(const char *image);
 /**

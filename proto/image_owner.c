@@ -27,3 +27,15 @@ bool image_name_is_owned(const Pb__Image *image, const char *full_name)
 			return true;
 	return false;
 }
+
+const char *image_project_in_labels(char *const *labels)
+{
+	for (; labels != NULL && *labels != NULL; labels++) {
+		const char *project = sw_skip_prefix(*labels, IMAGE_PROJECT_LABEL "=");
+
+		/* With another "=", the label's key only begins like ours. */
+		if (project != NULL && strchr(project, '=') == NULL)
+			return project;
+	}
+	return "";
+}

@@ -136,6 +136,8 @@ static int provide_image_for(void *ctx, const char *name, const struct bld_platf
 				      .bridge = &call->thread.bridge,
 				      .scope = call->name_scope,
 				      .name = name,
+				      .project = call->start_message->project,
+				      .cancel = &call->thread.is_canceled,
 				      .auth = find_registry_auth(call->start_message, name),
 				      .pull = force_pull ? LOOKUP_ALWAYS_PULL
 							 : LOOKUP_PULL_IF_MISSING};
@@ -313,7 +315,8 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .target = start->target,
 				      .build_args = args,
 				      .labels = labels,
-				      .tags = tags,
+				      .tags = *start->project == 0 ? tags : NULL,
+				      .project = start->project,
 				      .no_cache = start->no_cache,
 				      .pull = start->pull,
 				      .git_context = start->contexts[0]->git,
@@ -582,8 +585,9 @@ static void build_on_contexts_received(void *arg, const struct sw_error *err)
 
 static void start_receiver(struct build_call *call)
 {
-	call->receiver = receiver_new(call->env->loop, call->env->store, call->stream,
-				      call->n_contexts, build_on_contexts_received, call);
+	call->receiver =
+		receiver_new(call->env->loop, call->env->store, call->start_message->project,
+			     call->stream, call->n_contexts, build_on_contexts_received, call);
 }
 
 static void send_paths(struct build_call *call)

@@ -30,6 +30,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "base/trouble.h"
+#include "proto/image_owner.h"
 #include "proto/methods.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/builder/caches.h"
@@ -108,7 +109,8 @@ static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 			return true;
 	}
 	return sw_strmap_has(&gc->needed_images, image->id) ||
-	       (image->built_or_loaded && image->names != NULL &&
+	       (image->built_or_loaded &&
+		(image->names != NULL || *image_project_in_labels(image->config.labels) != 0) &&
 		!sw_strmap_has(&gc->kept_elsewhere, image->id));
 }
 

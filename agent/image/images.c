@@ -383,6 +383,8 @@ struct push_job {
 	const struct images_env *env;
 	enum name_scope name_scope;
 	char *ref, *auth, *digest;
+	char *image_id; /* empty if `ref` decides */
+	bool without_node_logins;
 };
 
 static void push_on_progress_line(void *ctx, const char *line)
@@ -405,7 +407,8 @@ static void report_images_after_push(void *arg, void *errand)
 static int push_image(struct rpc_thread *thread, struct sw_error *err)
 {
 	struct push_job *job = container_of(thread, struct push_job, thread);
-	struct img_push_options options = {.registries = job->env->registries,
+	struct img_registry_config registries = *job->env->registries;
+	struct img_push_options options = {.registries = &registries,
 					   .auth = job->auth,
 					   .on_progress = push_on_progress_line,
 					   .ctx = &thread->call,
@@ -415,8 +418,16 @@ static int push_image(struct rpc_thread *thread, struct sw_error *err)
 	const struct lookup lookup = {job->env, &thread->bridge, job->name_scope,
 				      job->ref, job->auth,       LOOKUP_NEVER_PULL};
 	struct img_image *image = NULL;
-	int rc = lookup_get_image(&lookup, &image, err);
+	int rc;
 
+	if (job->without_node_logins) {
+		registries.credential_helpers = NULL;
+		options.auth = job->auth ?: "";
+	}
+	if (*job->image_id != 0)
+		rc = img_store_get(job->env->store, job->image_id, &image, err);
+	else
+		rc = lookup_get_image(&lookup, &image, err);
 	if (rc != 0)
 		return rc;
 	options.image_id = image->id;
@@ -437,6 +448,7 @@ static void push_job_free(struct rpc_thread *thread)
 	struct push_job *job = container_of(thread, struct push_job, thread);
 
 	free(job->ref);
+	free(job->image_id);
 	if (job->auth != NULL)
 		explicit_bzero(job->auth, strlen(job->auth));
 	free(job->auth);
@@ -453,6 +465,8 @@ static void start_push(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	job->env = arg;
 	job->name_scope = lookup_choose_scope(job->env, is_forwarded);
 	job->ref = sw_strdup(request->reference);
+	job->image_id = sw_strdup(request->image_id);
+	job->without_node_logins = request->without_node_logins;
 	job->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
 	job->thread = (struct rpc_thread){push_image, push_job_free};
 	rpc_thread_start(&job->thread, job->env->loop, s);

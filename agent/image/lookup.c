@@ -6,6 +6,9 @@
 #include "proto/image_name.h"
 #include "proto/msg.h"
 
+/* A built image is fetched under this name. Under its own, it would seem to have been pushed. */
+#define BASE_REPOSITORY "swarm.invalid/base"
+
 /* Lives on the stack of the thread that waits for it. */
 struct awaited_pull {
 	const struct lookup *lookup;
@@ -73,7 +76,7 @@ static int find_moved_tag(const struct lookup *l, const struct img_image *own,
 	/* The managers keep a tag that this node's user has removed, as long as the image exists. */
 	if (own == NULL && l->scope != NAMES_OF_CLUSTER)
 		return 0;
-	if (peers_find_image(l->env->peers, tag, &found, err) != 0) {
+	if (peers_find_image(l->env->peers, tag, "", &found, err) != 0) {
 		if (is_built && l->scope == NAMES_OF_CLUSTER)
 			return sw_wrap(err, "can't ask the managers for the newest build of %s",
 				       l->name);
@@ -97,6 +100,58 @@ static int get_moved_image(const struct lookup *l, const Pb__ImageFindReply *mov
 	return sw_wrap(err, "the newest %s is on another node", l->name);
 }
 
+/* A node's copy may have been pulled with the cluster's login, so it proves no right to the image. */
+static int check_own_login(const struct lookup *l, struct sw_error *err)
+{
+	sw_autofree char *text = NULL, *media_type = NULL;
+	sw_auto(img_ref) struct img_ref ref = {0};
+	size_t len = 0;
+	int rc = img_ref_parse_canonical(l->name, &ref, err);
+
+	if (rc != 0)
+		return rc;
+	struct img_registry *registry =
+		img_registry_new(&ref, l->env->registries, l->auth, l->cancel);
+
+	rc = img_registry_get_manifest(registry, ref.digest ?: ref.tag, &text, &len, &media_type,
+				       err);
+	img_registry_free(registry);
+	if (rc != 0)
+		sw_wrap(err, "%s has not been given the cluster's login for %s", l->project,
+			l->name);
+	return rc;
+}
+
+/* Nothing is pulled as NAME:TAG@DIGEST here, because that would move the node's tag. */
+static int get_image_for_project(const struct lookup *l, struct img_image **ret,
+				 struct sw_error *err)
+{
+	sw_autofree char *name = image_without_ignored_tag(l->name);
+	sw_automsg Pb__ImageFindReply *found = NULL;
+	struct lookup plain = *l;
+	int rc = peers_find_image(l->env->peers, name, l->project, &found, err);
+
+	if (rc != 0)
+		return rc;
+	if (*found->image_id != 0) {
+		sw_autofree char *by_id = sw_asprintf(BASE_REPOSITORY "@%s", found->image_id);
+
+		if (img_store_get(l->env->store, found->image_id, ret, NULL) == 0)
+			return 0;
+		return pull_and_get(l, by_id, ret, err);
+	}
+	if (found->needs_own_login && (rc = check_own_login(l, err)) != 0)
+		return rc;
+	plain.name = name;
+	plain.project = NULL;
+	rc = lookup_get_image(&plain, ret, err);
+	if (rc != 0 || !(*ret)->built_or_loaded)
+		return rc;
+	img_image_free(take_ptr(ret));
+	return sw_fail(err, SW_EDENIED, "%s has not been given this node's own image %s",
+		       l->project, l->name);
+}
+
 int lookup_get_image(const struct lookup *l, struct img_image **ret, struct sw_error *err)
 {
 	sw_automsg Pb__ImageFindReply *moved = NULL;
@@ -105,6 +160,8 @@ int lookup_get_image(const struct lookup *l, struct img_image **ret, struct sw_e
 	int rc;
 
 	SW_WARN_IF_ON_LOOP_THREAD();
+	if (!sw_is_empty(l->project))
+		return get_image_for_project(l, ret, err);
 	if (l->pull == LOOKUP_ALWAYS_PULL && !image_is_pinned(l->name))
 		return pull_and_get(l, l->name, ret, err);
 	(void)!img_store_get(l->env->store, l->name, &own, &why_missing);

@@ -26,9 +26,10 @@ const struct img_peer_ops *peers_get_puller_ops(const struct peers *p);
 /**
  * Asks the managers about a full name or an ID. The reply's `image_id` is empty if they know no such
  * image. The caller frees the reply. This function blocks, for three seconds at most.
+ * `project` is as in ImageFindRequest.
  */
-int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
-		     struct sw_error *err) SW_MUST_CHECK;
+int peers_find_image(struct peers *p, const char *name, const char *project,
+		     Pb__ImageFindReply **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Asks the managers which images this node must keep. It blocks like peers_find_image. */
 int peers_list_required(struct peers *p, Pb__RequiredImagesReply **ret,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -91,8 +91,8 @@ static int submit_and_wait(struct peer_request *req, struct sw_error *err)
 	return req->err.code;
 }
 
-int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
-		     struct sw_error *err)
+int peers_find_image(struct peers *p, const char *name, const char *project,
+		     Pb__ImageFindReply **ret, struct sw_error *err)
 {
 	static const struct rpc_method method = {RPC_Images_Find};
 	Pb__ImageFindRequest message = PB__IMAGE_FIND_REQUEST__INIT;
@@ -100,6 +100,7 @@ int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret
 	int rc;
 
 	message.name = (char *)name;
+	message.project = (char *)project;
 	rc = submit_and_wait(&req, err);
 	*ret = (Pb__ImageFindReply *)req.reply;
 	return rc;
@@ -120,10 +121,10 @@ static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 		      struct img_location *ret, struct sw_error *err)
 {
 	sw_automsg Pb__ImageFindReply *r = NULL;
-	int rc = peers_find_image(ctx, name, &r, err);
+	int rc = peers_find_image(ctx, name, "", &r, err);
 
 	(void)cancel; /* the call's deadline is short */
-	*ret = (struct img_location){0};
+	*ret = (struct img_location){.omits_tag = rc == 0 && r->omits_tag};
 	if (rc == 0 && *r->image_id != 0 && r->n_peers > 0) {
 		/* Start the list at a random node, to spread the load. */
 		size_t first_peer = (size_t)sw_rand_new_seed() % r->n_peers;

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/image_owner.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 
@@ -65,6 +66,8 @@ static Pb__ImageChange *new_image_change(const struct img_image *image)
 	pb__image_change__init(change);
 	msg_set_str(&change->image_id, image->id);
 	msg_set_str(&change->digest, image->digest);
+	/* The label of a pulled image may be of any length. */
+	change->project = sw_asprintf("%.255s", image_project_in_labels(image->config.labels));
 	change->size = image->size;
 	change->local = image->built_or_loaded;
 	msg_set_str(&change->platform, platform != NULL ? platform : "");

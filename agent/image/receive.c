@@ -4,6 +4,7 @@
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "runtime/builder/pool.h"
 
 #include <errno.h>
 #include <stdatomic.h>
@@ -51,12 +52,12 @@ struct receiver {
 	struct sw_error err;
 };
 
-struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct rpc_stream *s,
-			      size_t n_contexts,
+struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, const char *project,
+			      struct rpc_stream *s, size_t n_contexts,
 			      void (*on_done)(void *arg, const struct sw_error *err), void *arg)
 {
 	/* The pool is a cache of the files that were received for earlier builds. */
-	sw_autofree char *pool_dir = sw_asprintf("%s/pool", img_store_dir(store));
+	sw_autofree char *pool_dir = bld_pool_dir(img_store_dir(store), project);
 	struct receiver *r = sw_new(struct receiver);
 
 	r->loop = loop;

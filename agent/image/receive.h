@@ -19,9 +19,10 @@ struct receiver;
 /**
  * Starts receiving `n_contexts` contexts from the stream. `on_done` is called exactly once: with
  * NULL when all files have arrived, or with an error. The caller still owns the stream.
+ * `project` is as in struct bld_options.
  */
-struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct rpc_stream *s,
-			      size_t n_contexts,
+struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, const char *project,
+			      struct rpc_stream *s, size_t n_contexts,
 			      void (*on_done)(void *arg, const struct sw_error *err), void *arg);
 /** Stops all callbacks. If a job is running, `r` is freed when that job ends. */
 void receiver_free(struct receiver *r);

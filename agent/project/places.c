@@ -108,6 +108,9 @@ static int prepare_version(struct places *p, const struct place_request *r,
 
 	ret->path = entry_path_join(dir, "content");
 	if (sw_path_exists(ret->path)) {
+		/* Another project may have unpacked it. Only its own key opens the tree. */
+		if (open_tree(p, r, &tree, NULL) == SW_ECORRUPT)
+			return sw_fail(err, SW_ECORRUPT, "its content can't be decrypted");
 		utimensat(AT_FDCWD, dir, NULL, 0);
 		return 0;
 	}

@@ -64,11 +64,13 @@ static bool is_ready(const Pb__Node *n)
 
 /* ---- push ---- */
 
-static int push_image(struct cli *cli, const struct inventory *inventory, const char *name,
-		      struct sw_error *err)
+static int push_image(struct cli *cli, const struct inventory *inventory, const char *project,
+		      const char *service, const char *name, struct sw_error *err)
 {
-	const Pb__Node *node =
-		inventory_find_holder(inventory, inventory_find_image(inventory, name));
+	const Pb__Image *own = inventory_find_for_project(inventory, name, project, service);
+	bool is_untagged = own != NULL && *own->project != 0;
+	const Pb__Node *node = inventory_find_holder(
+		inventory, is_untagged ? own : inventory_find_image(inventory, name));
 	Pb__ImagePushRequest request = PB__IMAGE_PUSH_REQUEST__INIT;
 	sw_autofree char *auth = registry_auth_for_image(name);
 
@@ -79,6 +81,8 @@ static int push_image(struct cli *cli, const struct inventory *inventory, const 
 			name);
 	request.node_id = node->id;
 	request.reference = (char *)name;
+	if (is_untagged)
+		request.image_id = own->image_id;
 	request.auth = auth ?: "";
 	if (transfer(cli, METHOD_NodePush, &request.base, err) != 0)
 		return sw_wrap(err, "failed to push %s", name);
@@ -103,10 +107,14 @@ static int push_built_images(struct cli *cli, const struct compose_result *proje
 			cli_warn("service %s is not pushed, because it has no \"image\"", key);
 		else
 			rc = forgive(cli, "ignore-push-failures",
-				     push_image(cli, &inventory, b->image, err), err);
+				     push_image(cli, &inventory, project->name, b->service,
+						b->image, err),
+				     err);
 		for (char **tag = b->tags; rc == 0 && tag != NULL && *tag != NULL; tag++)
-			rc = forgive(cli, "ignore-push-failures",
-				     push_image(cli, &inventory, *tag, err), err);
+			rc = forgive(
+				cli, "ignore-push-failures",
+				push_image(cli, &inventory, project->name, b->service, *tag, err),
+				err);
 	}
 	return rc;
 }

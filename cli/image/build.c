@@ -9,6 +9,7 @@
 #include "cli/image/build_progress.h"
 #include "proto/format_version.h"
 #include "proto/image_name.h"
+#include "proto/image_owner.h"
 #include "proto/msg.h"
 #include "runtime/builder/front/dockerfile.h"
 #include "runtime/builder/front/url.h"
@@ -189,9 +190,12 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
 	size_t n_kept = 0;
+	bool is_limited = false; /* then any tag is from a pull, and not ours to register */
 
+	for (size_t k = 0; k < image->n_labels; k++)
+		is_limited |= *image_project_in_labels((char *[]){image->labels[k], NULL}) != 0;
 	for (size_t k = 0; k < image->n_names; k++) {
-		if (is_requested_tag(s, image->names[k]))
+		if (!is_limited && is_requested_tag(s, image->names[k]))
 			image->names[n_kept++] = image->names[k];
 		else
 			free(image->names[k]);
@@ -290,7 +294,8 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 		keep_requested_tags(b->start, image);
 	if (!is_registered(b->known_image, image))
 		b->known_image = NULL;
-	if (b->via_manager && image->n_names > 0 && b->known_image == NULL)
+	if (b->via_manager && (image->n_names > 0 || b->start->owner != NULL) &&
+	    b->known_image == NULL)
 		rc = register_tags(client, image, b->start->owner, err);
 	if (rc == 0 && ret != NULL)
 		*ret = take_ptr(&image);

@@ -50,6 +50,15 @@ const Pb__Image *inventory_find_for_project(const struct inventory *inventory, c
 	sw_autofree char *full_name = image_full_name(name);
 	int64_t latest_ms = 0;
 
+	/* A limited operator's build takes no tag, so an older image may still have it. */
+	for (size_t i = 0; i < inventory->images.n_items; i++) {
+		const Pb__Image *image = (const Pb__Image *)inventory->images.items[i];
+		const Pb__ImageOwner *owner = image_find_owner(image, project, service);
+
+		if (*image->project != 0 && owner != NULL && owner->n_later_builds == 0 &&
+		    image_owner_gave_name(owner, full_name))
+			return image;
+	}
 	if (tagged != NULL && (!image_name_is_owned(tagged, full_name) ||
 			       image_find_owner(tagged, project, NULL) != NULL))
 		return tagged;

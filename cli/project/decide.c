@@ -314,12 +314,31 @@ static int find_readers_node(struct sending *s, struct source *source, struct sw
 	return rc;
 }
 
+/* A limited context may name no new path on the nodes, and can't see where the old ones are. */
+static void keep_within_scope(const struct sending *s, struct source *source)
+{
+	const Pb__ProjectSource *record = source_find_record(s, source->name);
+	bool keeps_deployed = source->deployed != NULL && source->deployed->project != NULL &&
+			      source_is_shared(s, source);
+
+	if (source->kind == HOST && record != NULL && !source->is_written &&
+	    source->readers_node_id == 0)
+		source->readers_node_id = record->node_id;
+	if (source->kind == HOST || record != NULL || !sw_streq(source->host_path, source->path))
+		return;
+	free(source->host_path);
+	source->host_path = sw_strdup(keeps_deployed ? source->deployed->project->host_path : "");
+}
+
 int sources_decide(struct sending *s, struct sw_error *err)
 {
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < s->n_sources; i++)
+	for (size_t i = 0; rc == 0 && i < s->n_sources; i++) {
 		rc = decide(s, &s->sources[i], err) ?: find_readers_node(s, &s->sources[i], err);
+		if (rc == 0 && s->cluster->is_scoped)
+			keep_within_scope(s, &s->sources[i]);
+	}
 	for (size_t i = 0; rc == 0 && i < s->n_sources; i++)
 		if (s->sources[i].kind == DATA && !s->sources[i].is_recorded &&
 		    !source_is_shared(s, &s->sources[i]))

@@ -12,7 +12,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/image_owners.h"
+#include "manager/control/image_rights.h"
 #include "manager/sched/builders.h"
+#include "manager/scope/gifts.h"
+#include "manager/scope/images.h"
 #include "manager/store/access.h"
 #include "proto/container.h"
 #include "proto/format_version.h"
@@ -142,8 +145,8 @@ bool ctl_stores_image_details(const struct store *s)
 }
 
 /*
- * Records the platform and the indexes of a reported image. The platform affects placement, so only
- * a manager or the image's first node may set it.
+ * Records the platform, the project and the indexes of a reported image. The first two affect placement
+ * and rights, so only a manager or the image's first node may set them.
  */
 static void apply_image_details(struct store_tx *tx, const Pb__ImageChange *change,
 				uint64_t node_id, bool trusted)
@@ -158,6 +161,12 @@ static void apply_image_details(struct store_tx *tx, const Pb__ImageChange *chan
 	    (trusted || (*image->platform == 0 && image->nodes[0] == node_id))) {
 		image = edited = store_tx_edit(tx, PB__KIND__KIND_IMAGE, id);
 		msg_set_str(&edited->platform, change->platform);
+	}
+	if (*change->project != 0 && *image->project == 0 &&
+	    (trusted || image->nodes[0] == node_id) &&
+	    gifts_of(store_tx_get_store(tx), change->project) != NULL) {
+		image = edited = store_tx_edit(tx, PB__KIND__KIND_IMAGE, id);
+		msg_set_str(&edited->project, change->project);
 	}
 	for (size_t i = 0; i < change->n_index_digests; i++) {
 		if (has_name(image->index_digests, image->n_index_digests,
@@ -224,12 +233,14 @@ static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *chang
 int ctl_tx_for_image_add_names(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			       ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__ImageAddNamesRequest *request = (const Pb__ImageAddNamesRequest *)m;
+	sw_automsg Pb__ImageAddNamesRequest *request = msg_clone(m);
 	uint64_t id = image_row_id(request->image_id);
 	const Pb__Image *image = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
 	struct image_name_batch *batch;
 
-	(void)c;
+	if (c != NULL && c->writer != NULL &&
+	    rights_narrow_request(c->writer, &request->base, err) != 0)
+		return err->code;
 	if (request->n_names > NAMES_PER_IMAGE_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "too many names for one image (%zu): the limit is %d",
@@ -499,12 +510,23 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
-	const Pb__Image *image =
-		find_image_for_node(c->env.store, ((const Pb__ImageFindRequest *)m)->name,
-				    store_node(c->env.store, caller_id));
-	Pb__ImageFindReply *reply = sw_new(Pb__ImageFindReply);
+	const Pb__ImageFindRequest *request = (const Pb__ImageFindRequest *)m;
+	const struct store *store = c->env.store;
+	const Pb__Image *image = NULL;
+	struct sw_error err;
 
-	pb__image_find_reply__init(reply);
+	if (*request->project == 0) {
+		image = find_image_for_node(store, request->name, store_node(store, caller_id));
+	} else if (scope_find_image(store, request->project, request->name, &image, &err) != 0) {
+		rpc_stream_finish(s, &err);
+		return;
+	}
+	Pb__ImageFindReply *reply = msg_new(&pb__image_find_reply__descriptor);
+
+	reply->omits_tag =
+		(image != NULL && *image->project != 0) || scope_has_pinned(store, request->name);
+	reply->needs_own_login =
+		*request->project != 0 && scope_lacks_login(store, request->project, request->name);
 	if (image != NULL) {
 		msg_set_str(&reply->image_id, image->image_id);
 		msg_set_str(&reply->digest, image->digest);
@@ -665,8 +687,9 @@ static void images_on_list_required(struct rpc_stream *s, const ProtobufCMessage
  */
 static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__BuildRequest *request = (const Pb__BuildRequest *)m;
+	sw_automsg Pb__BuildRequest *request = msg_clone(m);
 	struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
 	const Pb__Node *n = NULL;
 	struct sw_error err;
 
@@ -674,12 +697,12 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
 	else if (request->part_case != PB__BUILD_REQUEST__PART_START)
 		sw_fail(&err, SW_EINVAL, "a build must begin with a start message");
-	else
+	else if (rights_narrow_request(&rights, &request->start->base, &err) == 0)
 		n = builders_choose(
 			c->env.store, request->start,
 			rpc_stream_peer(s)->role == RPC_ROLE_LOCAL ? c->env.self_node_id : 0, &err);
 	if (n != NULL) {
-		rpc_forward(s, ctl_get_or_open_channel(c, n), m);
+		rpc_forward(s, ctl_get_or_open_channel(c, n), &request->base);
 		return;
 	}
 	rpc_stream_set_ops(s, NULL, NULL);

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/control/image_owners.h"
+#include "manager/control/image_rights.h"
 #include "manager/sched/builders.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
@@ -24,6 +25,30 @@ static void add_node_entry(struct ctl_fanout *fanout, const Pb__Node *n)
 	pb__node_images__init(entry);
 	msg_set_str(&entry->node, n->description != NULL ? n->description->hostname : "?");
 	msg_add(&reply->nodes, &reply->n_nodes, entry);
+}
+
+static void hide_foreign_images(struct ctl_fanout *fanout)
+{
+	const Pb__NodeImagesReply *reply = (const Pb__NodeImagesReply *)fanout->reply;
+
+	if (fanout->stream == NULL)
+		return;
+	const struct rights r = rights_of_call(fanout->control->env.store, fanout->stream);
+
+	for (size_t i = 0; r.is_scoped && i < reply->n_nodes; i++) {
+		Pb__ImageListReply *list = reply->nodes[i]->list;
+		size_t n_kept = 0;
+
+		if (list == NULL)
+			continue;
+		for (size_t k = 0; k < list->n_images; k++)
+			if (rights_see_image(&r, ctl_find_image(r.store, list->images[k]->id)))
+				list->images[n_kept++] = list->images[k];
+			else
+				msg_free(&list->images[k]->base);
+		list->n_images = n_kept;
+		list->layer_bytes = 0;
+	}
 }
 
 static void record_node_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
@@ -121,7 +146,14 @@ void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	Pb__NodeImagesReply *reply;
 
 	if (request->prune != NULL) {
+		const struct rights rights = rights_of_call(c->env.store, s);
+		struct sw_error err;
+
 		prune = msg_clone(&request->prune->base);
+		if (rights_narrow_request(&rights, &prune->base, &err) != 0) {
+			rpc_stream_finish(s, &err);
+			return;
+		}
 		keep_needed_images(c->env.store, prune);
 	}
 	reply = sw_new(Pb__NodeImagesReply);
@@ -136,6 +168,7 @@ void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		.request = prune != NULL ? &prune->base : &list.base,
 		.on_ask = add_node_entry,
 		.on_reply = record_node_reply,
+		.on_complete = hide_foreign_images,
 	};
 	ctl_ask_nodes(c, s, fanout);
 }

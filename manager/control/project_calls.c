@@ -7,6 +7,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "manager/control/rights.h"
+#include "manager/scope/gifts.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -81,6 +82,17 @@ static ProtobufCBinaryData derive_key(const ProtobufCBinaryData *secret, const c
 
 /* ---- operators ---- */
 
+static Pb__ProjectGifts *list_gifts(const struct store *store, const char *project)
+{
+	if (gifts_of(store, project) != NULL)
+		return msg_clone(&gifts_of(store, project)->base);
+	struct store_tx *unchanged = store_tx_new(store, 0);
+	Pb__ProjectGifts *gifts = gifts_survey(unchanged, project);
+
+	store_tx_free(unchanged);
+	return gifts;
+}
+
 static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ProjectGetRequest *r = (const Pb__ProjectGetRequest *)m;
@@ -91,7 +103,17 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const Pb__Node *ranked[RANKED_MAX + 1];
 	size_t n = rank_nodes(store, ranked);
 	struct store_iter it = {0};
+	const struct rights rights = rights_of_call(store, s);
+	sw_autofree char *what = sw_asprintf("stack %s", r->stack);
+	struct sw_error err;
 
+	if (rights_require(&rights, r->stack, what, &err) != 0) {
+		rpc_stream_finish(s, &err);
+		return;
+	}
+	reply->is_scoped = rights.is_scoped;
+	if (r->wants_given)
+		reply->given = list_gifts(store, r->stack);
 	reply->format_version = format_version_of_cluster(cluster);
 	if (project != NULL) {
 		reply->project = msg_clone_of(Pb__Project, project);
@@ -100,7 +122,7 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		reply->project = msg_new(&pb__project__descriptor);
 		reply->project->key = derive_key(&cluster->ca_key, r->stack);
 	}
-	if (reply->project != NULL && rights_of_call(store, s).is_read_only) {
+	if (reply->project != NULL && rights.is_read_only) {
 		sw_wipe(reply->project->key.data, reply->project->key.len);
 		reply->project->key.len = 0;
 	}
@@ -108,7 +130,7 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		add_node(&reply->keepers, &reply->n_keepers, ranked[i]);
 	for (const Pb__Node *node;
 	     (node = (const Pb__Node *)store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (is_reachable(node) && *r->boot_id != 0 &&
+		if (!rights.is_scoped && is_reachable(node) && *r->boot_id != 0 &&
 		    sw_streq(node->description->boot_id, r->boot_id))
 			add_node(&reply->local_nodes, &reply->n_local_nodes, node);
 	rpc_stream_reply(s, &reply->base);

@@ -11,6 +11,7 @@
 
 #include "base/str.h"
 #include "manager/control/rights.h"
+#include "manager/scope/images.h"
 #include "proto/image_name.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -37,7 +38,8 @@ struct resolve_call {
 	size_t next_index;                   /* the next image to look up */
 	size_t n_pending;                    /* lookups in flight */
 	struct sw_strmap unresponsive_hosts; /* registries that did not answer */
-	bool is_for_viewer;
+	bool is_for_viewer, is_scoped;
+	char **projects; /* a scoped caller's */
 };
 
 struct lookup {
@@ -80,17 +82,42 @@ void ctl_pin_built_image(const struct store *s, Pb__ContainerSpec *container)
 	msg_set_str(&container->image, pinned);
 }
 
+static bool may_use_logins(const struct resolve_call *call, const char *name)
+{
+	for (char **p = call->projects; p != NULL && *p != NULL; p++)
+		if (!scope_lacks_login(call->control->env.store, *p, name))
+			return true;
+	return !call->is_scoped;
+}
+
+/* Like ctl_find_image, but to a scoped caller, other projects' images don't exist. */
+static const Pb__Image *find_image(const struct resolve_call *call, const char *name)
+{
+	const struct store *store = call->control->env.store;
+	const Pb__Image *image = ctl_find_image(store, name);
+
+	/* With several projects, the request does not say whose name is meant. */
+	if (call->projects != NULL && call->projects[1] == NULL)
+		image = scope_find_own_build(store, call->projects[0], name) ?: image;
+	if (image == NULL || !call->is_scoped)
+		return image;
+	for (char **p = call->projects; p != NULL && *p != NULL; p++)
+		if (scope_may_use_image(store, *p, image))
+			return image;
+	return !scope_image_is_built(image) && may_use_logins(call, name) ? image : NULL;
+}
+
 /* Returns the logins to try, or "". The caller frees the result. */
-static char *credentials_for(struct control *c, const Pb__ImageToResolve *image)
+static char *credentials_for(const struct resolve_call *call, const Pb__ImageToResolve *image)
 {
 	sw_autostrv char **names = registry_login_names(image->name);
 	char *logins = NULL;
 
 	for (char **name = names; *image->auth == 0 && *name != NULL; name++) {
 		const Pb__Registry *r = (const Pb__Registry *)store_find_by_name(
-			c->env.store, PB__KIND__KIND_REGISTRY, *name);
+			call->control->env.store, PB__KIND__KIND_REGISTRY, *name);
 
-		if (r != NULL)
+		if (r != NULL && may_use_logins(call, image->name))
 			registry_logins_append(&logins, r->spec->auth);
 	}
 	return logins != NULL ? logins : sw_strdup(image->auth);
@@ -121,8 +148,7 @@ static void set_result(struct resolve_call *call, size_t index, const char *dige
 	const char *name = call->request->images[index]->name;
 	sw_autofree char *full_name = image_full_name(name), *pinned_name = NULL,
 			 *repo_digest = NULL;
-	const Pb__Image *known_image = ctl_find_image(call->control->env.store, full_name),
-			*pinned_image;
+	const Pb__Image *known_image = find_image(call, full_name), *pinned_image;
 	Pb__ResolvedImage *result = call->reply->images[index];
 
 	if (image_is_pinned(name)) {
@@ -149,7 +175,7 @@ static void set_result(struct resolve_call *call, size_t index, const char *dige
 	msg_set_str(&result->pinned_name, pinned_name);
 	repo_digest = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
 				  digest);
-	pinned_image = ctl_find_image(call->control->env.store, repo_digest);
+	pinned_image = find_image(call, repo_digest);
 	if (pinned_image != NULL)
 		add_digests(result, pinned_image);
 }
@@ -158,10 +184,10 @@ static void set_result(struct resolve_call *call, size_t index, const char *dige
  * Finds the image whose ID or confirmed manifest has the name's digest. An image that only a worker
  * vouches for is not returned.
  */
-static const Pb__Image *find_exact_image(const struct store *s, const char *pinned_name)
+static const Pb__Image *find_exact_image(const struct resolve_call *call, const char *pinned_name)
 {
 	const char *at_sign = strchr(pinned_name, '@');
-	const Pb__Image *image = at_sign != NULL ? ctl_find_image(s, at_sign) : NULL;
+	const Pb__Image *image = at_sign != NULL ? find_image(call, at_sign) : NULL;
 
 	return image != NULL && !image->digest_unconfirmed && (image->local || image->n_names > 0)
 		       ? image
@@ -173,7 +199,7 @@ static void set_platforms(struct resolve_call *call, size_t index, const Pb__Res
 {
 	const struct store *store = call->control->env.store;
 	Pb__ResolvedImage *result = call->reply->images[index];
-	const Pb__Image *image = find_exact_image(store, result->pinned_name);
+	const Pb__Image *image = find_exact_image(call, result->pinned_name);
 	const char *at_sign = strchr(result->pinned_name, '@');
 	bool from_registry =
 		reply != NULL && at_sign != NULL && sw_streq(reply->digest, at_sign + 1);
@@ -244,7 +270,7 @@ static bool ask_holder_for_ports(struct resolve_call *call, size_t index)
 	const struct store *store = call->control->env.store;
 	const char *name = call->request->images[index]->name;
 	sw_autofree char *full_name = image_full_name(name);
-	const Pb__Image *image = ctl_find_image(store, strchr(name, '@') ?: full_name);
+	const Pb__Image *image = find_image(call, strchr(name, '@') ?: full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 
 	for (size_t i = 0; image != NULL && i < image->n_nodes; i++) {
@@ -274,7 +300,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	const Pb__ImageToResolve *image = call->request->images[index];
 	sw_autofree char *host = image_registry_host(image->name),
 			 *full_name = image_full_name(image->name);
-	const Pb__Image *known_image = ctl_find_image(call->control->env.store, full_name);
+	const Pb__Image *known_image = find_image(call, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
 	struct sw_error err = {0};
@@ -286,7 +312,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	/* For a pinned name, the registry could add only the platforms. */
 	if (!image->wants_ports && image_is_pinned(image->name) &&
 	    (!ctl_stores_image_details(call->control->env.store) ||
-	     find_exact_image(call->control->env.store, image->name) != NULL)) {
+	     find_exact_image(call, image->name) != NULL)) {
 		set_result(call, index, NULL, &err);
 		set_platforms(call, index, NULL);
 		return;
@@ -317,7 +343,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	l = sw_new(struct lookup);
 	*l = (struct lookup){call, index};
 	request.name = image->name;
-	sw_autofree char *logins = credentials_for(call->control, image);
+	sw_autofree char *logins = credentials_for(call, image);
 	request.auth = logins;
 	request.wants_ports = image->wants_ports;
 	call->n_pending++;
@@ -342,6 +368,7 @@ static void start_lookups_or_reply(struct resolve_call *call)
 		rpc_stream_reply(call->stream, &call->reply->base);
 	}
 	sw_strmap_fini(&call->unresponsive_hosts, NULL);
+	sw_strv_free(call->projects);
 	msg_free(&call->request->base);
 	msg_free(&call->reply->base);
 	free(call);
@@ -359,6 +386,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 {
 	static const struct rpc_stream_ops ops = {.on_end = resolve_on_end};
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
+	const struct rights rights = rights_of_call(((struct control *)arg)->env.store, s);
 	struct resolve_call *call;
 	struct sw_error err;
 
@@ -371,7 +399,10 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	call = sw_new(struct resolve_call);
 	call->control = arg;
 	call->stream = s;
-	call->is_for_viewer = rights_of_call(call->control->env.store, s).is_read_only;
+	call->is_for_viewer = rights.is_read_only;
+	call->is_scoped = rights.is_scoped;
+	for (size_t i = 0; i < rights.n_projects; i++)
+		call->projects = sw_strv_add(call->projects, rights.projects[i]);
 	call->request = msg_clone_of(Pb__ImageResolveRequest, request);
 	call->reply = sw_new(Pb__ImageResolveReply);
 	pb__image_resolve_reply__init(call->reply);

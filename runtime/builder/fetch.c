@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -69,6 +70,31 @@ static size_t transfer_on_body(char *p, size_t size, size_t n, void *ctx)
 	return len;
 }
 
+static bool is_hosts_own(const struct curl_sockaddr *to)
+{
+	const uint8_t *raw = (const uint8_t *)to + offsetof(struct curl_sockaddr, addr);
+	const uint8_t *v4 = raw + offsetof(struct sockaddr_in, sin_addr);
+	struct in6_addr v6;
+
+	if (to->family == AF_INET)
+		return v4[0] == 0 || v4[0] == IN_LOOPBACKNET || (v4[0] == 169 && v4[1] == 254);
+	memcpy(&v6, raw + offsetof(struct sockaddr_in6, sin6_addr), sizeof v6);
+	return IN6_IS_ADDR_UNSPECIFIED(&v6) || IN6_IS_ADDR_LOOPBACK(&v6) ||
+	       IN6_IS_ADDR_LINKLOCAL(&v6) || IN6_IS_ADDR_V4MAPPED(&v6);
+}
+
+static curl_socket_t transfer_on_connect(void *ctx, curlsocktype purpose, struct curl_sockaddr *to)
+{
+	struct transfer *t = ctx;
+
+	(void)purpose;
+	if (!is_hosts_own(to))
+		return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+	sw_fail(&t->err, SW_EDENIED, "%s is on the host's network, which this context may not use",
+		t->shown_url);
+	return CURL_SOCKET_BAD;
+}
+
 static struct curl_slist *add_header(const struct curl_lib *lib, struct curl_slist *headers,
 				     const char *name, const char *value)
 {
@@ -101,6 +127,10 @@ static int perform(struct transfer *t, const char *etag, struct sw_error *err)
 	lib->easy_setopt(handle, CURLOPT_HEADERDATA, t);
 	lib->easy_setopt(handle, CURLOPT_WRITEFUNCTION, transfer_on_body);
 	lib->easy_setopt(handle, CURLOPT_WRITEDATA, t);
+	if (t->request->avoids_host) {
+		lib->easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, transfer_on_connect);
+		lib->easy_setopt(handle, CURLOPT_OPENSOCKETDATA, t);
+	}
 	result = lib->easy_perform(handle);
 	lib->easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &t->status);
 	lib->easy_getinfo(handle, CURLINFO_FILETIME_T, &mtime);

@@ -13,6 +13,7 @@ struct bld_fetch_request {
 	const char *pool_dir;
 	uint64_t max_bytes;
 	bool no_cache;
+	bool avoids_host; /* refuse loopback and link-local addresses, also after a redirect */
 	const atomic_bool *cancel;
 };
 

@@ -36,6 +36,16 @@ void bld_pool_leave(struct bld_pool_user *user)
 	pthread_mutex_unlock(&lock);
 }
 
+char *bld_pool_dir(const char *store_dir, const char *project)
+{
+	char hex[SW_SHA256_HEX_SIZE];
+
+	if (sw_is_empty(project))
+		return sw_asprintf("%s/pool", store_dir);
+	return sw_asprintf("%s/pool/%.32s", store_dir,
+			   sw_sha256_hex(project, strlen(project), hex));
+}
+
 char *bld_pool_path(const char *pool_dir, const char *hex, const char *kind)
 {
 	return sw_asprintf("%s/%.2s/%s-%s", pool_dir, hex, hex, kind);
@@ -104,7 +114,7 @@ static int compare_most_recent_first(const void *a, const void *b)
 }
 
 /*
- * Appends the pool's files to *files, descending one level into its subdirectories.
+ * Appends the pool's files to *files, including those of the projects' pools.
  */
 static void list_pool(const char *dir, struct pool_file **files, size_t *n_files, size_t *cap,
 		      int depth)
@@ -118,8 +128,8 @@ static void list_pool(const char *dir, struct pool_file **files, size_t *n_files
 		if (*e->d_name == '.' || lstat(path, &st) < 0) {
 			free(path);
 		} else if (S_ISDIR(st.st_mode)) {
-			if (depth == 0)
-				list_pool(path, files, n_files, cap, 1);
+			if (depth < 2)
+				list_pool(path, files, n_files, cap, depth + 1);
 			free(path);
 		} else {
 			sw_grow(*files, *cap, *n_files + 1);

@@ -19,6 +19,11 @@ struct bld_pool_user {
 void bld_pool_enter(struct bld_pool_user *user);
 void bld_pool_leave(struct bld_pool_user *user);
 
+/**
+ * Whoever knows a file's digest can use it, so a limited project has a pool of its own, inside the
+ * common one. `project` may be empty or NULL. The caller frees the result.
+ */
+char *bld_pool_dir(const char *store_dir, const char *project);
 /** The path of the file with the digest `hex`. The caller frees it. */
 char *bld_pool_path(const char *pool_dir, const char *hex, const char *kind);
 /** Whether the file exists and has this size. If so, it counts as just used. */

@@ -481,10 +481,14 @@ static int compare_cache_mounts(const void *a, const void *b)
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;
+	const char *project = s->build->options->project;
+	sw_autofree char *id = sw_is_empty(project)
+				       ? sw_strdup(m->id)
+				       : sw_asprintf("%s (of project %s)", m->id, project);
 	bool wait_reported = false;
 	int rc;
 
-	while ((rc = bld_cache_open(s->build->host->cache_dir, m->id, m->sharing, &ret->dir,
+	while ((rc = bld_cache_open(s->build->host->cache_dir, id, m->sharing, &ret->dir,
 				    &ret->lock_fd, s->err)) == 1) {
 		if (step_is_canceled(s))
 			return sw_fail(s->err, SW_ECANCELED, "canceled");

@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "base/utf8.h"
 #include "proto/image_name.h"
+#include "proto/image_owner.h"
 #include "runtime/builder/build.h"
 #include "runtime/builder/front/check.h"
 #include "runtime/builder/pool.h"
@@ -119,6 +120,17 @@ static int format_manifest(struct build *b, const struct bld_image *image, const
 	return rc;
 }
 
+static void set_label(struct bld_image *image, const char *key, const char *value)
+{
+	json_t *labels = json_object_get(bld_image_get_run_config(image), "Labels");
+
+	if (!json_is_object(labels)) {
+		labels = json_object();
+		json_object_set_new(bld_image_get_run_config(image), "Labels", labels);
+	}
+	json_object_set_new(labels, key, json_string(value));
+}
+
 static int store_image(struct build *b, struct stage *stage, char **ret_id, struct sw_error *err)
 {
 	struct bld_image *image = &stage->image;
@@ -126,19 +138,18 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 	int rc;
 
 	for (char *const *label = b->options->labels; label != NULL && *label != NULL; label++) {
-		json_t *labels = json_object_get(bld_image_get_run_config(image), "Labels");
 		sw_autofree char *key = sw_strndup(*label, strcspn(*label, "="));
 		const char *eq = strchr(*label, '=');
 
 		rc = sw_utf8_check(*label, "a label", err);
 		if (rc < 0)
 			return rc;
-		if (!json_is_object(labels)) {
-			labels = json_object();
-			json_object_set_new(bld_image_get_run_config(image), "Labels", labels);
-		}
-		json_object_set_new(labels, key, json_string(eq != NULL ? eq + 1 : ""));
+		set_label(image, key, eq != NULL ? eq + 1 : "");
 	}
+	json_object_del(json_object_get(json_object_get(image->oci_config, "config"), "Labels"),
+			IMAGE_PROJECT_LABEL);
+	if (!sw_is_empty(b->options->project))
+		set_label(image, IMAGE_PROJECT_LABEL, b->options->project);
 	if (b->source_date_rfc3339[0] != 0)
 		json_object_set_new(image->oci_config, "created",
 				    json_string(b->source_date_rfc3339));
@@ -320,7 +331,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 			  .options = options,
 			  .dockerfile_text = options->dockerfile_text,
 			  .dockerfile_len = options->dockerfile_len,
-			  .pool_dir = sw_asprintf("%s/pool", img_store_dir(host->store)),
+			  .pool_dir = bld_pool_dir(img_store_dir(host->store), options->project),
 			  .host_platform = bld_platform_of(platform.arch, platform.variant),
 			  .target.is_explicit = *options->platform != 0,
 			  .wanted_paths = sw_new_n(struct sw_strmap, options->n_named_contexts + 1),

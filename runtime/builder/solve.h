@@ -95,6 +95,8 @@ struct bld_options {
 	char *const *build_args;     /* --build-arg, as NAME=value */
 	char *const *labels;         /* --label, as NAME=value */
 	char *const *tags;           /* NULL-terminated, or NULL */
+	/* Unless empty or NULL, the build shares no cache with other projects', and is labeled. */
+	const char *project;
 	bool no_cache;               /* ignore cached steps */
 	bool pull;                   /* pull base images even if they are already in the store */
 	struct bld_context *context; /* the main build context */

@@ -275,6 +275,8 @@ int step_add_layers(struct step *s, bool is_independent, const char *created_by,
 	step_cache_key_add(s, "epoch", epoch);
 	if (!is_independent)
 		step_cache_key_add_list(s, "layers", s->image->layers);
+	if (!sw_is_empty(s->build->options->project))
+		step_cache_key_add(s, "project", s->build->options->project);
 	sw_sha256_hex(s->cache_key_input.data, s->cache_key_input.len, turn);
 	if (takes_turn && !step_turn_take(s, turn))
 		return sw_fail(s->err, SW_ECANCELED, "canceled");

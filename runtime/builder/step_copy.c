@@ -275,6 +275,7 @@ static int read_url(struct step *s, const struct copy_instr *c, struct input *in
 		.url = in->text,
 		.checksum = c->checksum != NULL ? c->checksum + strlen("sha256:") : NULL,
 		.authorization = authorization,
+		.avoids_host = !sw_is_empty(s->build->options->project),
 		.pool_dir = s->build->pool_dir,
 		.max_bytes = (uint64_t)BLD_CONTEXT_GIB_MAX << 30,
 		.no_cache = s->build->options->no_cache,

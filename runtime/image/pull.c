@@ -183,7 +183,7 @@ static int fetch_layers_and_add_image(struct img_pull *pull, const struct img_do
 				      struct sw_error *err)
 {
 	sw_autofree char *full_name = img_ref_format_full(&pull->ref);
-	char *names[] = {full_name, pull->tagged_name, NULL};
+	char *names[] = {full_name, pull->omits_tag ? NULL : pull->tagged_name, NULL};
 	size_t first_name = needs_no_digest_name(pull);
 	bool is_copy = pull->peers_only && pull->location.built_or_loaded;
 	int rc;

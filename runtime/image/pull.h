@@ -13,6 +13,7 @@ struct img_location {         /* which other nodes have an image */
 	bool built_or_loaded; /* the image originated on a node, not in a registry */
 	char **peers;         /* the nodes' addresses, in order of preference; NULL-terminated */
 	uint64_t size;        /* bytes in all layers, uncompressed; 0 if unknown */
+	bool omits_tag; /* the TAG of NAME:TAG@DIGEST is not to be trusted; set even without `id` */
 };
 
 void img_location_fini(struct img_location *l);

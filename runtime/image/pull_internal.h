@@ -24,8 +24,9 @@ struct img_pull {
 	struct sw_list link;
 	struct sw_list waiters; /* the callers that are waiting for the result */
 	struct img_puller *puller;
-	char *name; /* the full reference */
-	char *auth; /* registry credentials, or NULL */
+	char *name;     /* the full reference */
+	char *auth;     /* registry credentials, or NULL */
+	bool omits_tag; /* as in struct img_location */
 	struct img_ref ref;
 	char *tagged_name; /* "repository:tag"; NULL unless the reference has a tag and a digest */
 	pthread_t thread;

@@ -54,6 +54,7 @@ bool img_pull_find_peers(struct img_pull *pull)
 				     &pull->should_stop, &found, &ignored) != 0)
 		return false;
 	pthread_mutex_lock(&pull->lock);
+	pull->omits_tag |= found.omits_tag;
 	has_peers = found.id != NULL && found.peers != NULL;
 	if (has_peers && pull->location.id == NULL) {
 		pull->location = found;

@@ -222,10 +222,11 @@ void image_gc_run_now(struct image_gc *gc)
 	script_print("collect unused images");
 }
 
-int peers_find_image(struct peers *p, const char *name, Pb__ImageFindReply **ret,
-		     struct sw_error *err)
+int peers_find_image(struct peers *p, const char *name, const char *project,
+		     Pb__ImageFindReply **ret, struct sw_error *err)
 {
 	(void)p;
+	(void)project;
 	(void)ret;
 	return sw_fail(err, SW_EUNAVAIL, "there is no manager to ask about %s", name);
 }

@@ -82,7 +82,7 @@ static int setup(void **state)
 	if (mkdtemp(f->dir) == NULL || uv_loop_init(&f->loop) != 0 ||
 	    img_store_open(f->dir, &f->store, &f->err) != 0)
 		return -1;
-	f->receiver = receiver_new(&f->loop, f->store, NULL, 1, receiver_on_done, f);
+	f->receiver = receiver_new(&f->loop, f->store, "", NULL, 1, receiver_on_done, f);
 	return 0;
 }
 
@@ -225,7 +225,7 @@ static void each_context_gets_its_own_files(void **state)
 	struct fixture *f = *state;
 
 	receiver_free(f->receiver);
-	f->receiver = receiver_new(&f->loop, f->store, NULL, 2, receiver_on_done, f);
+	f->receiver = receiver_new(&f->loop, f->store, "", NULL, 2, receiver_on_done, f);
 	assert_int_equal(send_entry(f, 2, first_data, first_data.len, false), SW_EINVAL);
 	assert_int_equal(send_entry(f, 0, first_data, first_data.len, false), 0);
 	assert_int_equal(send_entry(f, 1, second_data, second_data.len, true), 0);
