@@ -271,9 +271,10 @@ static int acquire_volume(struct vol_store *volumes, const Pb__Mount *m, const c
 	char **options = NULL;
 	int rc;
 
-	if (*m->driver != 0 && !sw_streq(m->driver, "local"))
-		return sw_fail(err, SW_EUNSUPP, "volume %s: driver %s is not supported", name,
-			       m->driver);
+	if (*m->driver != 0 && !sw_streq(m->driver, "local")) {
+		sw_fail(err, SW_EUNSUPP, "volume %s: driver %s is not supported", name, m->driver);
+		return SW_EUNSUPP;
+	}
 	for (size_t k = 0; k < m->n_driver_opts; k++) {
 		sw_autofree char *option =
 			sw_asprintf("%s=%s", m->driver_opts[k]->key, m->driver_opts[k]->value);

@@ -3,6 +3,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
+#include "base/portable.h"
 #include "base/str.h"
 
 #include <errno.h>

@@ -539,6 +539,9 @@ static void a_download_has_a_size_limit_and_can_be_canceled(void **state)
 	request.url = private_url;
 	assert_int_equal(bld_fetch(&request, &download, &fd, &err), SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "error: 401"));
+	request.url = url;
+	request.avoids_host = true;
+	assert_int_equal(bld_fetch(&request, &download, &fd, &err), SW_EDENIED);
 }
 
 static void add_context_file(const char *path, const char *text)

@@ -3,12 +3,16 @@
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/portable.h"
 #include "base/str.h"
+#include "proto/msg.h"
 #include "proto/volume_name.h"
+#include "runtime/container/mounted.h"
 #include "runtime/container/record.h"
 #include "runtime/container/rootfs.h"
 #include "runtime/image/pack.h"
 #include "runtime/image/store.h"
+#include "runtime/volume/exposed.h"
 #include "runtime/volume/volume.h"
 
 #include <jansson.h>
@@ -285,6 +289,68 @@ static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 	free(layers[0]);
 }
 
+static void check_swap_has_no_effect(const struct rt_bundle_args *args, const char *outer)
+{
+	sw_autofree char *source = sw_asprintf("%s/inner", outer),
+			 *moved = sw_asprintf("%s/moved", outer);
+	sw_autofree char *below = sw_asprintf("%s/new", source),
+			 *device = sw_asprintf("device=%s", source);
+	sw_autofree char *pinned = sw_asprintf("%s/subpaths/bind-0", args->dir), *text = NULL;
+	Pb__Mount *m = args->spec->task->container->mounts[0];
+	struct stat wanted = {0}, found = {0};
+	struct sw_error err;
+
+	m->source = source;
+	assert_int_equal(rt_prepare_bundle(args, &text, &err), 0);
+	free(take_ptr(&text));
+	assert_int_equal(rename(source, moved) ?: symlink(tmp_dir, source), 0);
+	assert_int_equal(stat(moved, &wanted) ?: stat(pinned, &found), 0);
+	rt_unmount_subpaths(args->dir);
+	assert_int_equal(found.st_ino, wanted.st_ino);
+	sw_automsg Pb__ContainerSpec *mounted = rt_mounted_load(args->volumes, args->dir);
+
+	assert_string_equal(rt_mounted_at(mounted, m->target)->source, source);
+	assert_int_equal(rt_prepare_bundle(args, &text, &err), SW_EDENIED);
+	m->source = below;
+	assert_int_equal(rt_prepare_bundle(args, &text, &err), SW_EDENIED);
+	assert_true(sw_path_is_absent(below));
+	assert_int_equal(vol_acquire(args->volumes, sw_basename(outer),
+				     (char *[]){"o=bind", device, NULL}, "task", &text, &err),
+			 SW_EDENIED);
+}
+
+static void a_nested_bind_source_cannot_be_swapped_for_a_link(void **state)
+{
+	sw_autofree char *dir = sw_asprintf("%s/nested", tmp_dir),
+			 *volumes_dir = sw_asprintf("%s/node/volumes", tmp_dir);
+	sw_autofree char *given = sw_asprintf("%s/given", tmp_dir),
+			 *files = sw_asprintf("%s/node/projects/shop/files", tmp_dir);
+	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
+	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
+	struct rt_bundle_args args = {.spec = &spec,
+				      .dir = dir,
+				      .secrets_dir = dir,
+				      .shim = "/shim",
+				      .cgroup_parent = "/swarm",
+				      .images = image_store,
+				      .image = image};
+
+	(void)state;
+	assert_int_equal(vol_store_open(volumes_dir, &args.volumes, NULL), 0);
+	assert_int_equal(vol_expose(args.volumes, (char *[]){given, NULL}, NULL), 0);
+	task.container = &container;
+	container.mounts = mounts;
+	container.n_mounts = 1;
+	m.type = PB__MOUNT_TYPE__MOUNT_BIND;
+	m.target = "/data";
+	m.create_host_path = true;
+	check_swap_has_no_effect(&args, files);
+	check_swap_has_no_effect(&args, given);
+	vol_store_close(args.volumes);
+}
+
 static void a_volume_gets_the_owner_and_mode_of_its_source_directory(void **state)
 {
 	sw_autofree char *from = sw_asprintf("%s/from", tmp_dir),
@@ -505,6 +571,7 @@ int main(void)
 		cmocka_unit_test(the_image_supplies_the_default_stop_signal),
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
 		cmocka_unit_test(a_new_volume_is_populated_unless_nocopy_is_set),
+		cmocka_unit_test(a_nested_bind_source_cannot_be_swapped_for_a_link),
 		cmocka_unit_test(a_volume_gets_the_owner_and_mode_of_its_source_directory),
 		cmocka_unit_test(secrets_are_read_only_and_have_the_requested_owner_and_mode),
 		cmocka_unit_test(the_layer_paths_must_fit_in_the_overlay_mount_options),

@@ -440,6 +440,18 @@ static void the_nodes_own_path_counts_only_if_it_has_files_and_came_first(void *
 	assert_int_equal(run_step(PROJECT_LOOK), SW_EDENIED);
 }
 
+static void an_unpacked_version_needs_its_key(void **state)
+{
+	static const uint8_t other_key[PROJECT_KEY_SIZE] = {1};
+	const struct place_request request = {&f.mount, PROJECT_PREPARE, other_key};
+
+	(void)state;
+	f.project.shared = false;
+	deploy("mkdir p && echo 1 >p/a");
+	free(take_ptr(&f.place.path));
+	assert_int_equal(places_prepare(f.places, &request, &f.place, &f.err), SW_ECORRUPT);
+}
+
 static void unused_and_damaged_blobs_are_dropped(void **state)
 {
 	sw_autofree char *old = NULL;
@@ -494,6 +506,8 @@ static void sources_are_named_alike_everywhere_and_stay_in_their_stack(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(an_unpacked_version_needs_its_key, set_up,
+						tear_down),
 		TEST(content_modes_and_links_arrive_and_only_changes_are_sent),
 		TEST(a_directory_on_another_disk_is_updated_too),
 		TEST(a_file_that_changes_while_it_is_sent_is_refused),
