@@ -8,6 +8,7 @@
 
 #include "base/id.h"
 #include "base/str.h"
+#include "manager/control/image_rights.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
@@ -94,13 +95,12 @@ static bool has_private_loopback(const struct rights *r, const Pb__Task *t)
 }
 
 /* Decides on the first message of every call that is relayed for a scoped caller. */
-static int check_within_scope(const struct rights *r, const ProtobufCMessage *m,
-			      struct sw_error *err)
+static int check_within_scope(const struct rights *r, ProtobufCMessage *m, struct sw_error *err)
 {
 	const Pb__TaskLocation *location = task_location_of(m);
 
 	if (location == NULL)
-		return rights_require(r, NULL, "a request that names no task", err);
+		return rights_narrow_request(r, m, err);
 	const Pb__Task *t = store_task(r->store, location->task_id);
 	const Pb__Revision *revision = t != NULL ? store_revision(r->store, t->revision_id) : NULL;
 
@@ -123,10 +123,11 @@ static void relay_or_refuse(struct control *c, struct rpc_stream *s, const Proto
 	/* A request that is about no task names its node. */
 	const ProtobufCFieldDescriptor *node_field =
 		protobuf_c_message_descriptor_get_field_by_name(m->descriptor, "node_id");
+	sw_automsg ProtobufCMessage *narrowed = rights.is_scoped ? msg_clone(m) : NULL;
 	struct rpc_channel *channel = NULL;
 	struct sw_error err;
 
-	if (rights.is_scoped && check_within_scope(&rights, m, &err) != 0) {
+	if (narrowed != NULL && check_within_scope(&rights, narrowed, &err) != 0) {
 		refuse_task_call(s, &err);
 		return;
 	}
@@ -138,7 +139,7 @@ static void relay_or_refuse(struct control *c, struct rpc_stream *s, const Proto
 	else if ((channel = control_get_agent_channel(c, location->node_id, &err)) == NULL)
 		err = make_unreachable_task_error(c, location, &err);
 	if (channel != NULL)
-		rpc_forward(s, channel, m);
+		rpc_forward(s, channel, narrowed ?: m);
 	else
 		refuse_task_call(s, &err);
 }

@@ -4,6 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/image_rights.h"
 #include "manager/control/internal.h"
 #include "proto/adopt_record.h"
 #include "proto/msg.h"
@@ -49,6 +50,8 @@ bool visible_to(const struct rights *r, Pb__Kind kind, const void *object)
 		return rights_cover(r, ((const Pb__Event *)object)->project);
 	case PB__KIND__KIND_NETWORK:
 		return is_given_network(r, object);
+	case PB__KIND__KIND_IMAGE:
+		return rights_see_image(r, object);
 	case PB__KIND__KIND_CONFIG:
 		return is_record_of_move(r, object);
 	default:

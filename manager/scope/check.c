@@ -57,7 +57,8 @@ void scope_drop_client_paths(const struct store *store, ProtobufCMessage *reques
 		Pb__ProjectSource *source = r->project->sources[i];
 		const Pb__ProjectSource *old = find_source(stored, source->name);
 
-		if (source->kind != PB__PROJECT_SOURCE_KIND__SOURCE_HOST)
+		/* A reset gives the path up. */
+		if (source->kind != PB__PROJECT_SOURCE_KIND__SOURCE_HOST && *source->host_path != 0)
 			msg_set_str(&source->host_path, old != NULL ? old->host_path : "");
 	}
 }
@@ -73,10 +74,11 @@ static void add_new_sources(struct outside *o, const Pb__Project *old, const Pb_
 		const Pb__ProjectSource *s = new->sources[i],
 					*before = find_source(old, s->name) ?: &none;
 
-		if (!sw_streq(s->host_path, before->host_path) || s->node_id != before->node_id ||
+		if ((*s->host_path != 0 && !sw_streq(s->host_path, before->host_path)) ||
+		    (s->node_id != 0 && s->node_id != before->node_id) ||
 		    (s->kind == PB__PROJECT_SOURCE_KIND__SOURCE_HOST && s->kind != before->kind))
 			outside_add(o, "", false, "host path %s", s->host_path);
-		if (!sw_streq(s->taken_from, before->taken_from))
+		if (*s->taken_from != 0 && !sw_streq(s->taken_from, before->taken_from))
 			outside_add(o, "", false, "host path %s", s->taken_from);
 	}
 }

@@ -57,10 +57,10 @@ static void add_image(struct outside *o, const char *image)
 	sw_autofree char *repository = registry_login_repository(image);
 
 	if (scope_image_is_foreign(store, o->project, image))
-		outside_add(o, "image", false, "built image %s", image);
+		outside_add(o, "image", false, BUILT_IMAGE_USE "%s", image);
 	for (char **login = logins; login != NULL && *login != NULL; login++)
 		if (store_find_by_name(store, PB__KIND__KIND_REGISTRY, *login) != NULL)
-			outside_add(o, "image", false, "the cluster's login for %s", repository);
+			outside_add(o, "image", false, LOGIN_USE "%s", repository);
 }
 
 /* ---- mounts ---- */
