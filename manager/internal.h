@@ -10,6 +10,7 @@
 #include "base/loop.h"
 #include "base/metrics.h"
 #include "base/strmap.h"
+#include "manager/audit/calls.h"
 #include "manager/ca/ca.h"
 #include "manager/consensus/consensus.h"
 #include "manager/control/control.h"
@@ -95,6 +96,7 @@ struct manager {
 	struct rpc_server *server;
 	struct webhooks *webhooks;
 	struct issuer *issuer;
+	struct audit_env audit;
 	struct cluster_metrics cluster_metrics; /* leader only: task counters for the metrics */
 	struct sw_histogram proposal_latency;   /* covers only our own proposals */
 	struct {
@@ -282,6 +284,9 @@ extern const struct rpc_method restart_methods[]; /* the handlers take a struct 
 
 /* metrics.c */
 extern const struct rpc_method metrics_methods[]; /* the handlers take a struct manager */
+
+/* audit_pages.c */
+extern const struct rpc_method audit_methods[]; /* the handlers take a struct manager */
 
 /* zones.c */
 /**

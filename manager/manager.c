@@ -541,7 +541,17 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 
 static int admit_caller(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
-	return ca_admit(((struct manager *)arg)->ca, peer, err);
+	const struct manager *m = arg;
+	int rc = ca_admit(m->ca, peer, err);
+
+	/* A restarted manager has only its snapshot, which may be older than the operator. */
+	if (rc == SW_EAUTH && peer->node_id == 0 && m->leaderless_since_ms != 0)
+		return sw_fail(
+			err, SW_EUNAVAIL,
+			"the certificate of operator %s was revoked, or this manager is out of "
+			"date: it knows no leader",
+			peer->name);
+	return rc;
 }
 
 /* A read barrier in progress: `cb` is called once the store is up to date, or on failure. */
@@ -610,6 +620,8 @@ static void create_components(struct manager *m)
 	m->control = control_new(&control_env);
 	m->dispatcher = dispatcher_new(&dispatcher_env);
 	m->ca = ca_new(&ca_env);
+	m->audit.store = m->store;
+	m->audit.trail = trail_new(m->loop, &m->refcount, m->options.state_dir);
 	m->webhooks = webhooks_new(m->loop, &m->refcount, m->store, &proposer, start_read_barrier);
 	m->issuer = issuer_new(&(struct issuer_env){
 		.loop = m->loop,
@@ -632,6 +644,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		{raft_methods, m},
 		{restart_methods, m},
 		{metrics_methods, m},
+		{audit_methods, m},
 		{control_task_methods, m->control},
 		{control_project_methods, m->control},
 		{control_volume_methods, m->control},
@@ -647,6 +660,8 @@ static int open_server(struct manager *m, struct sw_error *err)
 		.leader_channel = links_leader_channel,
 		.divert = outage_divert_call,
 		.admit_peer = admit_caller,
+		.observer = &audit_observer,
+		.observer_arg = &m->audit,
 	};
 	int rc;
 
@@ -721,6 +736,7 @@ static void manager_on_all_closed(struct sw_refcount *refcount)
 	ordered_map_fini(&m->links);
 	forget_diverged_managers(m);
 	ca_free(m->ca);
+	trail_free(m->audit.trail);
 	webhooks_free(m->webhooks);
 	bulletins_free(m->outage.bulletins);
 	issuer_free(m->issuer);
@@ -769,6 +785,7 @@ static void server_on_closed(void *arg)
 	struct manager *m = arg;
 
 	m->server = NULL;
+	trail_close(m->audit.trail);
 	dispatcher_close(m->dispatcher, dispatcher_on_closed, m);
 }
 

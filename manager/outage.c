@@ -34,7 +34,7 @@ bool outage_is_sidelined(void *arg)
 struct rpc_channel *outage_divert_call(void *arg, const struct rpc_method *method,
 				       struct sw_error *ret_err)
 {
-	static char *const about_this_manager[] = {"Quorum", "Recover", NULL};
+	static char *const about_this_manager[] = {"Quorum", "Recover", "Audit", NULL};
 	/* These are not transactions, but would wait for one, or for the disk that has failed. */
 	static char *const needing_commits[] = {"Backup", "ProjectPut", "NodeBuild", NULL};
 	const char *name = sw_skip_prefix(method->path, CONTROL_PATH);

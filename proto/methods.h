@@ -22,6 +22,15 @@ enum {
 	FOR_ALL = FOR_CLUSTER_READERS | FOR_PROJECT_WRITERS | RPC_ROLE_PROJECT_VIEWER,
 };
 
+/**
+ * A method is in the audit trail unless it is open to read-only operators. Of those that are, the trail
+ * has the refusals, and the requests that such an operator could not make.
+ */
+static inline bool control_method_is_audited(unsigned callers)
+{
+	return (callers & RPC_ROLE_VIEWER) == 0;
+}
+
 /*
  * These calls may change the cluster's stored state. Each change is a single transaction.
  *
@@ -122,8 +131,9 @@ enum {
 	X(TaskImage, task_image, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS) \
 	X(ProjectPut, project_put, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS)
 
-/* These have handlers among the nodes' methods for images and for projects' files. */
+/* These have handlers in other tables: for images, for projects' files and for the audit trail. */
 #define CONTROL_OTHERS(X)                                             \
+	X(Audit, audit, RPC_NOT_ROUTED, FOR_FULL)                     \
 	X(NodeBuild, node_build, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS) \
 	X(ProjectGet, project_get, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)
 

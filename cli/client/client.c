@@ -21,6 +21,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -43,6 +44,7 @@ struct client {
 	struct rpc_tls *tls;
 	struct rpc_channel *manager_channel, *agent_channel;
 	struct ahead ahead;
+	struct sw_error refusal; /* why a manager does not accept the context, if one has said so */
 	/* The call in progress. */
 	enum cli_method method;
 	struct rpc_channel *call_channel;
@@ -59,6 +61,16 @@ struct client {
 	char quorum_warning[512]; /* what the last manager that knows no leader has said, or "" */
 	uv_signal_t sigint, sigterm;
 };
+
+/* A command may have several clients, on several threads. */
+static void warn_once_of_expiry(const struct context *context)
+{
+	static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+	sw_autofree char *warning = context_expiry_warning(context, sw_wall_ms());
+
+	if (warning != NULL && !atomic_flag_test_and_set(&has_warned))
+		cli_warn("%s", warning);
+}
 
 int client_new(const struct client_options *o, struct client **ret, struct sw_error *err)
 {
@@ -77,6 +89,7 @@ int client_new(const struct client_options *o, struct client **ret, struct sw_er
 		free(c);
 		return rc;
 	}
+	warn_once_of_expiry(&c->context);
 	c->run_dir = sw_strdup(o->run_dir);
 	c->context_name = sw_strdup(o->context);
 	uv_loop_init(&c->loop);
@@ -173,12 +186,31 @@ static int connect_agent_over_ssh(struct client *c, struct sw_error *err)
 	return SW_EUNAVAIL;
 }
 
+/* A manager that has never accepted the context may only be late to hear of it, and gets time. */
+static bool client_on_refused(struct rpc_channel *channel, const struct sw_error *reason, void *arg)
+{
+	struct client *c = arg;
+
+	if (c->refusal.code == 0)
+		sw_fail(&c->refusal, SW_EAUTH, "%s", reason->msg);
+	return channel == c->manager_channel;
+}
+
+int client_check_admitted(const struct client *c, struct sw_error *err)
+{
+	if (c == NULL || c->refusal.code == 0)
+		return 0;
+	*err = c->refusal;
+	return err->code;
+}
+
 static struct rpc_channel *open_channel(struct client *c, const char *address)
 {
 	const struct rpc_channel_options o = {
 		.address = address,
 		.tls = c->tls,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
+		.on_refused = client_on_refused,
 		.dial = context_uses_ssh(&c->context) ? dial_manager : NULL,
 		.arg = c,
 	};
@@ -534,6 +566,8 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	close_handle(&c->sigint);
 	close_handle(&c->sigterm);
 	uv_run(&c->loop, UV_RUN_NOWAIT);
+	if (c->status.code != 0 && c->refusal.code != 0 && ch == c->manager_channel)
+		c->status = c->refusal;
 	if (c->status.code != 0)
 		*err = c->status;
 	return c->status.code;
@@ -594,6 +628,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		/* Even an error reply shows that the manager is up. */
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
 			c->manager_channel = ch;
+			c->refusal.code = 0;
 			if (uses_ssh)
 				prefer_address(c, (size_t)(address - c->context.addresses));
 			else if (reply != NULL)
@@ -605,6 +640,8 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		rpc_channel_close(ch, NULL, NULL);
 	}
 	warn_about_quorum(c);
+	if (client_check_admitted(c, err) != 0)
+		return err->code;
 	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s%s",
 		       first_err.msg,
 		       uses_ssh ? ""

@@ -5,6 +5,7 @@
 #include "cli/client/context.h"
 
 #include "base/buf.h"
+#include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -12,6 +13,7 @@
 #include "base/str.h"
 #include "cli/tunnel/destination.h"
 #include "cli/tunnel/saved.h"
+#include "proto/operator.h"
 #include "proto/pki/pki.h"
 
 #include <ctype.h>
@@ -63,15 +65,43 @@ static int check_ssh_addresses(char *const *addresses, struct sw_error *err)
 	return rc;
 }
 
+char *context_expiry_warning(const struct context *c, int64_t now_ms)
+{
+	const int64_t notice_max_ms = (int64_t)30 * 24 * 3600 * 1000;
+	struct pki_cert_info info;
+	char end[32];
+
+	if (c->cert == NULL || pki_cert_info_from_pem(c->cert, &info, NULL) != 0)
+		return NULL;
+	int64_t left_ms = info.not_after_ms - now_ms;
+
+	if (left_ms > notice_max_ms || left_ms > (info.not_after_ms - info.issued_ms) / 4)
+		return NULL;
+	return sw_asprintf("this context expires at %.19sZ: " OPERATOR_RENEWAL_ADVICE,
+			   sw_time_rfc3339(info.not_after_ms, end), info.cn);
+}
+
 static int check_context(const struct context *c, struct sw_error *err)
 {
+	struct pki_cert_info info;
+	char end[32], now[32];
+
 	if (context_uses_ssh(c))
 		return check_ssh_addresses(c->addresses, err);
 	if (c->ca == NULL || c->cert == NULL || c->key == NULL || sw_strv_len(c->addresses) == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "not a context file: expected \"address HOST:PORT\" lines, "
 			       "the CA certificate, the operator's certificate and a key");
-	return pki_check_cert(c->cert, c->key, c->ca, err);
+	int rc = pki_check_cert(c->cert, c->key, c->ca, err);
+
+	if (rc == 0 || pki_cert_info_from_pem(c->cert, &info, NULL) != 0 ||
+	    info.not_after_ms > sw_wall_ms())
+		return rc;
+	return sw_fail(
+		err, SW_EAUTH,
+		"it expired at %.19sZ, and the time here is %.19sZ: " OPERATOR_RENEWAL_ADVICE,
+		sw_time_rfc3339(info.not_after_ms, end), sw_time_rfc3339(sw_wall_ms(), now),
+		info.cn);
 }
 
 int context_parse(const char *text, struct context *ret, struct sw_error *err)

@@ -10,6 +10,7 @@
 #include "base/error.h"
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct context {
 	char **addresses;      /* host:port of managers */
@@ -45,6 +46,11 @@ int context_store(const char *name, const struct context *c, struct sw_error *er
 /** Fails if a context can't be given this name. */
 int context_check_new_name(const char *name, struct sw_error *err) SW_MUST_CHECK;
 bool context_uses_ssh(const struct context *c);
+/**
+ * Returns a warning in the last quarter of the context's life, but for at most 30 days, and NULL
+ * before that. The caller frees it.
+ */
+char *context_expiry_warning(const struct context *c, int64_t now_ms);
 
 enum context_edit { CONTEXT_PUT_FIRST, CONTEXT_PUT_LAST, CONTEXT_REMOVE };
 /**

@@ -238,8 +238,10 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 	watch_signal(f, &f->sigterm, SIGTERM);
 	for (size_t i = 0; rc == 0 && i < f->n_listeners; i++)
 		rc = open_listener(&f->listeners[i], err);
-	while (rc == 0 && !f->stopping)
+	while (rc == 0 && !f->stopping) {
 		uv_run(f->loop, UV_RUN_ONCE);
+		rc = client_check_admitted(f->cli->client, err);
+	}
 	for (size_t i = 0, n_open = f->n_open_listeners; i < n_open; i++)
 		uv_close((uv_handle_t *)&f->listeners[i].poll, listener_on_closed);
 	sw_list_each_safe (item, &f->conns) {

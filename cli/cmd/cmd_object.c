@@ -55,7 +55,8 @@ static const struct object_kind kinds[] = {
 	{"registry", PB__KIND__KIND_REGISTRY, NO_METHOD, METHOD_RegistryRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", registry_headers},
 	{"operator", PB__KIND__KIND_OPERATOR, NO_METHOD, METHOD_OperatorRemove,
-	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}\t{{.Expires}}", timestamp_headers},
+	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}\t{{.Expires}}\t{{.Projects}}",
+	 timestamp_headers},
 	{"service", PB__KIND__KIND_SERVICE, NO_METHOD, METHOD_ServiceRemove, NULL, NULL},
 };
 
@@ -75,10 +76,15 @@ static const struct object_kind *command_kind(const struct cli *cli)
 
 static void add_operator_columns(json_t *row, const Pb__Operator *o)
 {
-	int64_t left_s = (operator_expires_ms(o) - sw_wall_ms()) / 1000;
+	int64_t left_s = (operator_access_ends_ms(o) - sw_wall_ms()) / 1000;
+	const char *write_access = o->n_projects > 0 ? "read-write" : "full";
+	sw_auto(sw_buf) struct sw_buf projects = SW_BUF_INIT(1 << 16);
 	char left[32];
 
-	json_object_set_new(row, "Access", json_string(o->read_only ? "read-only" : "full"));
+	for (size_t i = 0; i < o->n_projects; i++)
+		sw_buf_addf(&projects, "%s%s", i > 0 ? "," : "", o->projects[i]);
+	json_object_set_new(row, "Projects", json_string(projects.data ?: "(all)"));
+	json_object_set_new(row, "Access", json_string(o->read_only ? "read-only" : write_access));
 	human_duration(left_s, left);
 	left[0] = (char)tolower((unsigned char)left[0]);
 	json_object_set_new(row, "Expires",

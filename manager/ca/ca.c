@@ -35,8 +35,16 @@ void ca_free(struct ca *c)
 	free(c);
 }
 
+static bool has_serial(const Pb__Operator *op, const char *serial)
+{
+	for (size_t i = 0; i < op->n_former; i++)
+		if (sw_streq(op->former[i]->serial, serial))
+			return true;
+	return sw_streq(op->serial, serial);
+}
+
 /*
- * Admits an operator (a person who manages the cluster) only if their certificate has the serial
+ * Admits an operator (a person who manages the cluster) only if their certificate has a serial
  * number that the store records for them.
  */
 static int admit_operator(const struct store *store, const struct rpc_peer *peer,
@@ -48,7 +56,7 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 	if (store_cluster(store) == NULL)
 		return sw_fail(err, SW_EUNAVAIL,
 			       "this manager is not up to date yet: ask another one");
-	if (op == NULL || !sw_streq(op->serial, peer->serial))
+	if (op == NULL || !has_serial(op, peer->serial))
 		return sw_fail(err, SW_EAUTH,
 			       "the certificate of operator %s was revoked: ask for a new one "
 			       "(swarmctl operator create %s)",

@@ -209,6 +209,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
 					size_t node_index);
 
+/* node.c */
+void ctl_add_manager_addresses(struct control *c, char ***addresses, size_t *n_addresses);
+
 /* cluster.c */
 /**
  * Returns the greater of two values: the configured lifetime of node certificates, and the longest

@@ -1,6 +1,6 @@
 /*
- * Updates and removes nodes, hands out join tokens, and adds and removes operators (the users who
- * may manage the cluster). Each ctl_tx_for_* function builds the transaction for one RPC method.
+ * Updates and removes nodes, and hands out join tokens. Each ctl_tx_for_* function builds the
+ * transaction for one RPC method.
  */
 #include "manager/control/internal.h"
 
@@ -12,7 +12,6 @@
 #include "manager/volumes/row.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/operator.h"
 #include "proto/pki/pki.h"
 #include "proto/volume_group.h"
 
@@ -223,7 +222,7 @@ static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole 
 	return NULL;
 }
 
-static void add_manager_addresses(struct control *c, char ***addresses, size_t *n_addresses)
+void ctl_add_manager_addresses(struct control *c, char ***addresses, size_t *n_addresses)
 {
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
 	size_t n_managers = c->env.list_managers(c->env.arg, managers, SW_COUNT(managers));
@@ -257,105 +256,6 @@ int ctl_tx_for_join_token_get(struct control *c, struct store_tx *tx, const Prot
 	if (token == NULL)
 		return err != NULL ? err->code : SW_EINTERNAL;
 	msg_set_str(&token_reply->token, token);
-	add_manager_addresses(c, &token_reply->addresses, &token_reply->n_addresses);
-	return 0;
-}
-
-/*
- * Removes an operator's record if the operator's certificate has expired, or predates the last CA
- * rotation. A new certificate can then be issued under the same name. Returns true if the record
- * was removed.
- */
-static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *cluster,
-					uint64_t id)
-{
-	const Pb__Operator *record =
-		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
-
-	/* `ca_version` counts the CA rotations. */
-	if (record->ca_version == cluster->ca_version &&
-	    operator_expires_ms(record) > store_tx_now(tx))
-		return false;
-	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, id);
-	return true;
-}
-
-/* Adds an operator, and issues a certificate to that operator. */
-int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			      ProtobufCMessage *reply, struct sw_error *err)
-{
-	static const char *const units[2][2] = {{PKI_OU_OPERATOR, PKI_OU_VIEWER},
-						{PKI_OU_PROJECT, PKI_OU_PROJECT_VIEWER}};
-	const Pb__OperatorIssueRequest *r = (const Pb__OperatorIssueRequest *)m;
-	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	Pb__OperatorIssueReply *issue_reply = (Pb__OperatorIssueReply *)reply;
-	sw_autofree char *csr = sw_strndup((const char *)r->csr.data, r->csr.len);
-	char *cert = NULL;
-	uint64_t existing_id;
-	int rc = ctl_check_name("operator", r->name, err);
-
-	if (rc != 0)
-		return rc;
-	if (cluster == NULL)
-		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (r->lifetime_ms > (uint64_t)OPERATOR_CERT_MS)
-		return sw_fail(err, SW_EINVAL, "an operator's lifetime is at most %d days",
-			       OPERATOR_CERT_DAYS);
-	if (ctl_find_by_name(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
-	    !remove_operator_if_outdated(tx, cluster, existing_id))
-		return sw_fail(err, SW_EEXIST,
-			       "operator %s already exists: choose another name, or run \"swarmctl "
-			       "operator rm\" first",
-			       r->name);
-
-	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
-	rc = pki_sign(ca_cert, ca_key, csr, r->name, units[r->n_projects > 0][r->read_only != 0],
-		      sw_id_format(cluster->id).text, (int64_t)r->lifetime_ms ?: OPERATOR_CERT_MS,
-		      &cert, err);
-	pki_free_secret(ca_key);
-	if (rc != 0)
-		return rc;
-	struct pki_cert_info cert_info = {0};
-	rc = pki_cert_info_from_pem(cert, &cert_info, err);
-	if (rc != 0) {
-		free(cert);
-		return rc;
-	}
-	Pb__Operator *record = sw_new(Pb__Operator);
-	pb__operator__init(record);
-	record->id = ctl_new_id(c);
-	msg_set_str(&record->name, r->name);
-	msg_set_str(&record->serial, cert_info.serial);
-	record->ca_version = cluster->ca_version;
-	record->expires_ms = r->lifetime_ms != 0 ? cert_info.not_after_ms : 0;
-	issue_reply->read_only = record->read_only = r->read_only;
-	for (size_t i = 0; i < r->n_projects; i++) {
-		msg_add_str(&record->projects, &record->n_projects, r->projects[i]);
-		msg_add_str(&issue_reply->projects, &issue_reply->n_projects, r->projects[i]);
-	}
-	store_tx_create(tx, PB__KIND__KIND_OPERATOR, record);
-	issue_reply->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	issue_reply->ca_cert =
-		(ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)sw_strdup(ca_cert)};
-	add_manager_addresses(c, &issue_reply->addresses, &issue_reply->n_addresses);
-	return 0;
-}
-
-/*
- * Removing the operator's record revokes the certificate, because managers refuse any operator who
- * has no record (see manager/ca/ca.c).
- */
-int ctl_tx_for_operator_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
-{
-	const struct store_object *object;
-	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_OPERATOR,
-					  ((const Pb__Ref *)m)->ref, &object, err);
-
-	if (rc != 0)
-		return rc;
-	((Pb__IdReply *)reply)->id = object->id;
-	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, object->id);
+	ctl_add_manager_addresses(c, &token_reply->addresses, &token_reply->n_addresses);
 	return 0;
 }

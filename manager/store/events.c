@@ -6,6 +6,7 @@
 #include "manager/store/event_attributes.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/msg_diff.h"
 #include "proto/task_state.h"
 
 #include <inttypes.h>
@@ -112,12 +113,40 @@ static void draft_task_update(const struct store_object *old, const struct store
 	draft->message = after->message;
 }
 
-/* Reports an upgrade of the cluster's data format. */
+/* A renewal is the only change that an operator can have. */
+static void draft_operator_update(const struct store_object *old, const struct store_object *new,
+				  struct draft *draft)
+{
+	if (!sw_streq(((const Pb__Operator *)old)->serial, ((const Pb__Operator *)new)->serial))
+		draft->action = "renew";
+}
+
+/* Takes only the setting's name, because a value may be a secret. */
+static void draft_on_changed_setting(void *arg, const char *line)
+{
+	static char *const bookkeeping[] = {
+		"version", "updated_ms", "spec_version", "written", "longest_cert_lifetime_ms",
+		NULL};
+	sw_autofree char *name = sw_strndup(line, strcspn(line, ".:[ "));
+	struct draft *draft = arg;
+	size_t n = strlen(draft->message_buf);
+
+	if (!sw_strv_has(bookkeeping, name) && !sw_ends_with(draft->message_buf, name))
+		snprintf(draft->message_buf + n, sizeof draft->message_buf - n, "%s%s",
+			 n > 0 ? ", " : "", name);
+}
+
+/* Reports an upgrade of the cluster's data format, or else a change of its settings. */
 static void draft_cluster_update(const struct store_object *old, const struct store_object *new,
 				 struct draft *draft)
 {
 	const Pb__Cluster *before = (const Pb__Cluster *)old, *after = (const Pb__Cluster *)new;
 
+	if (before->spec_version != after->spec_version) {
+		draft->action = "update";
+		msg_diff(&pb__cluster__descriptor, &before->base, &after->base, SIZE_MAX,
+			 draft_on_changed_setting, draft);
+	}
 	if (before->format_version == after->format_version)
 		return;
 	draft->action = "upgrade";
@@ -145,6 +174,7 @@ static const struct {
 	{PB__KIND__KIND_CONFIG, true, NULL},
 	{PB__KIND__KIND_VOLUME, true, NULL},
 	{PB__KIND__KIND_REGISTRY, true, NULL},
+	{PB__KIND__KIND_OPERATOR, true, draft_operator_update},
 	{PB__KIND__KIND_CLUSTER, false, draft_cluster_update},
 };
 
@@ -337,7 +367,8 @@ int events_validate_name(const char *name, struct sw_error *err)
 			   "restore_failed keep backup backup_failed adopt takeover went_back "
 			   "one_disk two_disks differs"},
 		{"registry", "create remove"},
-		{"cluster", "upgrade recover entry"},
+		{"operator", "create remove renew"},
+		{"cluster", "update upgrade recover entry"},
 		{"alert", "begin change end"},
 		{"webhook", "skip"},
 		{"event", "more"},

@@ -10,8 +10,10 @@
  * `admit_peer` callback determines the current role. The callback runs when a connection begins. It
  * runs again for every connection whenever roles or root certificates may have changed.
  */
+#include "base/clock.h"
 #include "base/listen.h"
 #include "base/str.h"
+#include "proto/operator.h"
 #include "proto/rpc/internal.h"
 
 #include <stdio.h>
@@ -24,6 +26,7 @@ enum {
 	ANONYMOUS_CONNS_PER_HOST_MAX = 64,
 	/* A stolen key must not be able to exhaust the server's connections. */
 	CONNECTIONS_PER_PEER_MAX = 128,
+	EXPIRY_CHECK_MS = 60000, /* at the latest, because the wall clock can jump */
 };
 
 struct address_source address_source_of(const char *address)
@@ -106,6 +109,28 @@ static int check_connections_per_peer(struct conn *c, struct sw_error *err)
 		       CONNECTIONS_PER_PEER_MAX);
 }
 
+void admission_report(const struct rpc_server *s, const struct rpc_peer *peer, const char *fault)
+{
+	if (s->options.observer != NULL)
+		s->options.observer->on_bad_certificate(s->options.observer_arg, peer, fault);
+}
+
+/* Nodes are exempt: they renew their certificates without reconnecting. */
+void admission_check_expiry(struct conn *c)
+{
+	int64_t left_ms = c->peer.not_after_ms - sw_wall_ms();
+	struct sw_error err;
+
+	if (left_ms > 0) {
+		sw_timer_set(&c->timer,
+			     left_ms < EXPIRY_CHECK_MS ? (uint64_t)left_ms : EXPIRY_CHECK_MS);
+		return;
+	}
+	admission_report(c->server, &c->peer, "expired");
+	sw_fail(&err, SW_EAUTH, "the context has expired: " OPERATOR_RENEWAL_ADVICE, c->name);
+	conn_refuse(c, &err);
+}
+
 /*
  * Resets the peer's role to the one in its certificate, and lets `admit_peer` demote or refuse the
  * peer.
@@ -116,8 +141,13 @@ static int apply_admit_callback(struct conn *c, struct sw_error *err)
 
 	c->peer.role = c->cert_role;
 	c->peer.is_unconfirmed_manager = false;
-	return s->options.admit_peer != NULL ? s->options.admit_peer(s->options.arg, &c->peer, err)
-					     : 0;
+	int rc = s->options.admit_peer != NULL
+			 ? s->options.admit_peer(s->options.arg, &c->peer, err)
+			 : 0;
+
+	if (rc == SW_EAUTH)
+		admission_report(s, &c->peer, "revoked");
+	return rc;
 }
 
 void admission_on_handshake_done(struct conn *c)
@@ -131,6 +161,8 @@ void admission_on_handshake_done(struct conn *c)
 	     check_connections_per_peer(c, &err) != 0) ||
 	    apply_admit_callback(c, &err) != 0)
 		conn_refuse(c, &err);
+	else if (rpc_role_is_operator_or_viewer(c->cert_role))
+		admission_check_expiry(c);
 }
 
 /* Ends the calls that the peer may no longer make in its new role. */

@@ -91,11 +91,15 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 	c->last_error = *reason;
 	if (c->last_error.code == SW_OK)
 		c->last_error.code = SW_EUNAVAIL;
+	bool gives_up = (conn->peer_rejects_our_cert || reason->code == SW_EREVOKED) &&
+			c->options.on_refused != NULL &&
+			c->options.on_refused(c, reason, c->options.arg);
+
 	sw_list_each_safe (l, &c->waiting) {
 		struct rpc_stream *s = sw_list_entry(l, struct rpc_stream, link);
 		struct sw_error err;
 
-		if (!s->fail_fast)
+		if (!s->fail_fast && !gives_up)
 			continue;
 		sw_fail(&err,
 			conn->peer_rejects_our_cert         ? SW_EAUTH

@@ -341,6 +341,8 @@ void conn_schedule_flush(struct conn *c)
 
 void conn_refuse(struct conn *c, const struct sw_error *reason)
 {
+	bool may_pass = reason->code == SW_EFULL || reason->code == SW_EUNAVAIL;
+
 	if (c->dead || c->h2 == NULL) {
 		conn_fail(c, reason);
 		return;
@@ -351,8 +353,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,
 			     NGHTTP2_NO_ERROR);
 	nghttp2_submit_goaway(c->h2, NGHTTP2_FLAG_NONE, 0,
-			      reason->code == SW_EFULL ? NGHTTP2_ENHANCE_YOUR_CALM
-						       : NGHTTP2_INADEQUATE_SECURITY,
+			      may_pass ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_INADEQUATE_SECURITY,
 			      (const uint8_t *)reason->msg, strlen(reason->msg));
 	/* Closing at once could reset the connection before the peer has read the reason. */
 	sw_timer_set(&c->timer, RPC_LINGER_MS);
@@ -595,6 +596,8 @@ static void conn_on_timer(struct sw_timer *t)
 	else if (c->ready && c->peer_root_is_untrusted)
 		fail_with_message(c, SW_EUNAVAIL,
 				  "the certificate was issued before the root CA was rotated");
+	else if (c->ready && !c->refused && rpc_role_is_operator_or_viewer(c->cert_role))
+		admission_check_expiry(c);
 	else if (c->ready)
 		fail_with_message(c, SW_EUNAVAIL,
 				  "connections without a certificate are limited to two minutes");

@@ -127,8 +127,8 @@ struct conn {
 	uv_connect_t connect_req;
 	/*
 	 * Enforces the handshake timeout. After the handshake, a client uses this timer for
-	 * keepalives, and a server uses it to disconnect a peer that is anonymous or no longer
-	 * trusted.
+	 * keepalives, and a server uses it to disconnect a peer that is anonymous, expired or no
+	 * longer trusted.
 	 */
 	struct sw_timer timer;
 	struct sw_refcount refcount;
@@ -215,6 +215,10 @@ void admission_on_handshake_done(struct conn *c);
 void admission_remove_anonymous_conn(struct conn *c);
 /** `address` is "host:port". */
 struct address_source address_source_of(const char *address);
+/** Refuses an operator whose certificate has expired, or else sets c->timer to look again. */
+void admission_check_expiry(struct conn *c);
+/** Calls rpc_observer.on_bad_certificate, if there is an observer. */
+void admission_report(const struct rpc_server *s, const struct rpc_peer *peer, const char *fault);
 /** Calls the server's `admit_peer` callback again for every connection. */
 void admission_recheck_now(struct rpc_server *s);
 
@@ -315,6 +319,7 @@ struct rpc_stream {
 	uint64_t timeout_ms; /* from grpc-timeout */
 
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
+	void *observed_call;           /* from rpc_observer.on_begin; NULL after its on_end */
 };
 
 struct rpc_stream *stream_new(struct reactor *r, size_t max_message_bytes);

@@ -159,6 +159,23 @@ struct rpc_method_table {
 	void *arg;
 };
 
+/**
+ * Sees each call that has not come through another manager, whoever then handles or refuses it. These
+ * callbacks may run inside any function of this header, and must not call one.
+ */
+struct rpc_observer {
+	/** Returns the `call` for the next three, or NULL to hear no more of it. */
+	void *(*on_begin)(void *arg, const struct rpc_peer *peer, const struct rpc_method *method);
+	/** Gets the first message, packed, before the handler does. */
+	void (*on_request)(void *call, const void *p, size_t n);
+	/** The handler has had that message, and the call goes on. May be called repeatedly. */
+	void (*on_accepted)(void *call);
+	/** Comes last. `code` is SW_EUNKNOWN if the call was cut off before its handler answered. */
+	void (*on_end)(void *call, int code);
+	/** A connection is refused, or closed. `fault` is "revoked" or "expired". */
+	void (*on_bad_certificate)(void *arg, const struct rpc_peer *peer, const char *fault);
+};
+
 struct rpc_server_options {
 	const struct rpc_method_table *tables; /* terminated by a table without methods */
 	void *arg;                             /* passed to the callbacks below */
@@ -181,9 +198,12 @@ struct rpc_server_options {
 	/**
 	 * Decides whether to admit a peer. It can refuse the peer (for example, a revoked one), or
 	 * give it a lower role than its certificate states. Called when a connection begins, and by
-	 * rpc_server_recheck_admission. May be NULL.
+	 * rpc_server_recheck_admission. With SW_EUNAVAIL, the peer is not told that it is revoked.
+	 * May be NULL.
 	 */
 	int (*admit_peer)(void *arg, struct rpc_peer *peer, struct sw_error *err);
+	const struct rpc_observer *observer; /* may be NULL */
+	void *observer_arg;
 };
 
 /**
@@ -261,6 +281,11 @@ struct rpc_channel_options {
 	 * Unix socket, which the channel then owns, or an error code. Must not block.
 	 */
 	int (*dial)(void *arg, const char *address, struct sw_error *err);
+	/**
+	 * Called when the server has refused our certificate. Returns whether waiting calls fail now,
+	 * as with `fail_fast`. May be NULL.
+	 */
+	bool (*on_refused)(struct rpc_channel *c, const struct sw_error *reason, void *arg);
 	/** Called when the connection is established or lost. May be NULL. */
 	void (*on_state_change)(struct rpc_channel *c, bool up, const struct sw_error *reason,
 				void *arg);

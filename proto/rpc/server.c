@@ -516,6 +516,7 @@ static bool divert_call(struct rpc_stream *s)
 
 void server_accept_call(struct rpc_stream *s)
 {
+	const struct rpc_server_options *o = &s->server->options;
 	struct method_entry *entry =
 		s->path != NULL ? sw_strmap_get(&s->server->methods, s->path) : NULL;
 	struct sw_error err;
@@ -536,6 +537,9 @@ void server_accept_call(struct rpc_stream *s)
 		return;
 	}
 	s->on_behalf_of = identify_original_caller(s);
+	if (o->observer != NULL && s->on_behalf_of == NULL)
+		s->observed_call =
+			o->observer->on_begin(o->observer_arg, rpc_stream_peer(s), entry->method);
 	if (check_role(s, entry->method, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;

@@ -62,11 +62,18 @@ static void stream_set_phase(struct rpc_stream *s, enum phase phase)
 	s->phase = phase;
 }
 
+static void end_observation(struct rpc_stream *s, int code)
+{
+	if (s->observed_call != NULL)
+		s->server->options.observer->on_end(take_ptr(&s->observed_call), code);
+}
+
 static void stream_free(struct rpc_stream *s)
 {
 	struct reactor *reactor = s->reactor;
 
 	SW_ASSERT(s->conn == NULL);
+	end_observation(s, SW_EUNKNOWN);
 	stream_set_deadline(s, 0);
 	sw_list_remove(&s->link);
 	sw_list_remove(&s->ready_link);
@@ -132,6 +139,7 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t 
 	if (s->phase >= PHASE_ABORTED)
 		return;
 	stream_set_phase(s, PHASE_ABORTED);
+	end_observation(s, SW_EUNKNOWN);
 	free(s->status);
 	s->status = copy_error(status);
 	if (c != NULL && !c->dead && s->id > 0 && h2_error != NGHTTP2_NO_ERROR) {
@@ -385,6 +393,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
  */
 static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
+	end_observation(s, err != NULL ? err->code : 0);
 	s->outgoing = DIRECTION_ENDING;
 	s->trailer_status = copy_error(err);
 	if (s->conn == NULL)
@@ -402,6 +411,7 @@ void stream_finish_with_error(struct rpc_stream *s, const struct sw_error *err)
 {
 	if (!stream_can_send(s))
 		return;
+	end_observation(s, s->dispatched ? SW_EUNKNOWN : err->code);
 	free(s->status);
 	s->status = copy_error(err);
 	sw_buf_reset(&s->out);
@@ -516,6 +526,8 @@ static void handle_message(struct rpc_stream *s, const void *p, size_t n)
 	struct sw_error err;
 
 	s->n_received++;
+	if (s->observed_call != NULL && s->n_received == 1)
+		s->server->options.observer->on_request(s->observed_call, p, n);
 	if (s->on_raw_message != NULL) {
 		s->on_raw_message(s, p, n, s->arg);
 		return;
@@ -617,6 +629,9 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 	} else {
 		error_from_h2_code(h2_error, &err);
 		s->refused = h2_error == NGHTTP2_REFUSED_STREAM;
+		/* Not SW_EREVOKED, on which a manager would leave at a lagging follower's word. */
+		if (s->refused && s->conn != NULL && s->conn->refusal_reason.code != 0)
+			sw_fail(&err, SW_EUNAVAIL, "%s", s->conn->refusal_reason.msg);
 		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 	}
 }
@@ -709,6 +724,8 @@ void stream_deliver_events(struct rpc_stream *s)
 		dispatch_single_request(s);
 	else if (s->method != NULL)
 		notify_half_close(s);
+	if (s->observed_call != NULL && s->dispatched && s->n_received > 0)
+		s->server->options.observer->on_accepted(s->observed_call);
 	if (stream_can_send(s) && should_notify_writable(s)) {
 		s->queue_full = s->notify_when_empty = false;
 		if (s->ops != NULL && s->ops->on_writable != NULL)

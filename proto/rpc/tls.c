@@ -242,6 +242,20 @@ static int check_subject(const struct conn *c, const X509 *x509, struct pki_cert
 		       subject.ou);
 }
 
+/* OpenSSL checks a certificate's time after its signature, so the name is one that we have issued. */
+static void report_if_expired(const struct conn *c, X509_STORE_CTX *store)
+{
+	struct pki_cert_info subject;
+	struct rpc_peer peer = {.name = subject.cn, .address = c->address};
+	struct sw_error ignored;
+
+	if (c->server != NULL && X509_STORE_CTX_get_error(store) == X509_V_ERR_CERT_HAS_EXPIRED &&
+	    X509_STORE_CTX_get_error_depth(store) == 0 &&
+	    check_subject(c, X509_STORE_CTX_get_current_cert(store), &subject, &peer.role,
+			  &ignored) == 0)
+		admission_report(c->server, &peer, "expired");
+}
+
 static int tls_on_verify(int ok, X509_STORE_CTX *store)
 {
 	SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
@@ -250,6 +264,7 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	enum rpc_role role;
 
 	if (!pki_excuse_early_root(ok, store)) {
+		report_if_expired(c, store);
 		if (c->refusal_reason.code == 0)
 			pki_verification_error(store, "cannot verify the other end's certificate",
 					       &c->refusal_reason);

@@ -257,9 +257,54 @@ static void a_connection_whose_root_ca_is_retired_is_closed_after_a_delay(void *
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
+static char bad_certificate[100];
+
+static void *ignore_call(void *arg, const struct rpc_peer *peer, const struct rpc_method *m)
+{
+	(void)arg, (void)peer, (void)m;
+	return NULL;
+}
+
+static void note_bad_certificate(void *arg, const struct rpc_peer *peer, const char *fault)
+{
+	snprintf(bad_certificate, sizeof bad_certificate, "%s %s", peer->name, fault);
+	++*(unsigned *)arg;
+}
+
+static void an_expired_operator_is_cut_off_and_reported(void **state)
+{
+	static const struct rpc_observer observer = {ignore_call,
+						     .on_bad_certificate = note_bad_certificate};
+	static unsigned n_reports;
+	struct world *w = *state;
+
+	start_server(w);
+	w->server->options.observer = &observer;
+	w->server->options.observer_arg = &n_reports;
+	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
+	start_unary_call(w, &methods[SLOW], "x", 0);
+	run_until(w, &w->n_dispatched_calls, 1);
+	struct conn *c = sw_list_entry(w->server->conns.next, struct conn, link);
+
+	assert_true(sw_timer_is_set(&c->timer));
+	c->peer.not_after_ms -= DAY_MS;
+	sw_timer_set(&c->timer, 0);
+	run_until(w, &w->n_ended_client_calls, 1);
+	assert_non_null(strstr(w->client_status.msg, "the context has expired"));
+	assert_int_equal(n_reports, 1);
+
+	rpc_channel_close(w->channel, NULL, NULL);
+	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", -60000));
+	rpc_channel_keep_connected(w->channel, true);
+	run_until(w, &n_reports, 2);
+	assert_string_equal(bad_certificate, "0000000000abc expired");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(an_expired_operator_is_cut_off_and_reported, setup,
+						teardown),
 		TEST(idle_connections_do_not_block_other_clients),
 		TEST(a_server_can_require_a_certificate),
 		TEST(connections_per_certificate_are_limited),

@@ -159,6 +159,7 @@ static void invalid_contexts_are_refused(void **state)
 
 	(void)state;
 	assert_int_not_equal(context_parse(expired_text, &c, &err), 0);
+	assert_non_null(strstr(err.msg, "swarmctl operator renew"));
 	*strstr(strstr(text, "PRIVATE KEY") - 20, "-----BEGIN") = 0; /* removes the private key */
 	assert_int_equal(context_parse(text, &c, &err), SW_EINVAL);
 	assert_int_equal(context_save("../lab", text, &err), SW_EINVAL);
@@ -176,9 +177,32 @@ static void the_current_context_is_remembered(void **state)
 	assert_string_equal(name, "lab");
 }
 
+static void the_warning_comes_in_proportion_to_the_lifetime(void **state)
+{
+	static const struct {
+		int64_t life_h, notice_h;
+	} cases[] = {{8760, 720}, {2160, 540}, {12, 3}};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		sw_autofree char *text = make_context(cases[i].life_h * 3600000);
+		sw_auto(context) struct context c = {0};
+		struct pki_cert_info info;
+
+		assert_int_equal(context_parse(text, &c, NULL), 0);
+		assert_int_equal(pki_cert_info_from_pem(c.cert, &info, NULL), 0);
+		int64_t due_ms = info.not_after_ms - cases[i].notice_h * 3600000;
+		sw_autofree char *warning = context_expiry_warning(&c, due_ms + 60000);
+
+		assert_null(context_expiry_warning(&c, due_ms - 60000));
+		assert_non_null(strstr(warning, "swarmctl operator renew"));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_warning_comes_in_proportion_to_the_lifetime),
 		cmocka_unit_test(a_saved_context_is_readable_only_by_its_owner),
 		cmocka_unit_test(a_context_needs_an_address_two_certificates_and_a_key),
 		cmocka_unit_test(a_context_name_has_at_most_64_characters),
