@@ -499,13 +499,13 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	l->has_backlog |= sched_run(l->sched, tx, l->max_changes);
 	groups_follow_placements(l->groups, tx);
 	l->needs_pass = more_work || l->has_backlog || l->has_urgent_reports;
+	events_trim(tx); /* operators add events too, even if a pass has nothing else to do */
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);
 		store_tx_free(tx);
 		return NULL;
 	}
 	events_record_changes(tx, &l->rand);
-	events_trim(tx);
 	l->pass_in_flight = true;
 	if (violates_invariant(l, tx)) {
 		store_tx_free(tx);
