@@ -39,7 +39,12 @@ int operator_issue_certificate(struct client *c, const Pb__OperatorIssueRequest 
 		ignored_option = "--read-only";
 	else if (rc == 0 && req.lifetime_ms != 0 && outlives(&reply->certificate, req.lifetime_ms))
 		ignored_option = "--lifetime";
-	if (ignored_option != NULL)
+	if (req.renew && (rc == SW_EEXIST || (rc == 0 && !reply->renewed)))
+		rc = sw_fail(err, SW_EUNSUPP,
+			     "the managers are too old to renew a context: run \"swarmctl operator "
+			     "rm %s\", and create it again",
+			     req.name);
+	else if (ignored_option != NULL)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "the managers are too old to support %s: "
 			     "upgrade them, run \"swarmctl operator rm %s\", and try again",

@@ -7,6 +7,8 @@
 #include "cli/cmd/logs.h"
 #include "proto/msg.h"
 
+#include <string.h>
+
 enum { ROWS_MAX = 200000, PAGES_MAX = 2000 };
 
 static void add_rows(struct ordered_map *rows, const char *manager, ProtobufCBinaryData lines)

@@ -1,7 +1,7 @@
 /*
- * The `operator create` and `context` commands. A context is a file that holds the managers'
- * addresses and an operator's personal certificate and key. It lets the operator manage the cluster
- * from another host.
+ * The `operator create`, `operator renew` and `context` commands. A context is a file that holds the
+ * managers' addresses and an operator's personal certificate and key. It lets the operator manage the
+ * cluster from another host.
  */
 #include "cli/cmd/cmd.h"
 
@@ -85,6 +85,7 @@ int cmd_operator_create(struct cli *cli, struct sw_error *err)
 
 	msg_set_str(&wanted->name, cli->args[0]);
 	wanted->read_only = cli_flag_is_on(cli, "read-only");
+	wanted->renew = sw_streq(cli->command->name, "operator renew");
 	wanted->force = cli_flag_is_on(cli, "force");
 	while ((project = cli_option_nth_value(cli, "project", wanted->n_projects)) != NULL)
 		msg_add_str(&wanted->projects, &wanted->n_projects, project);

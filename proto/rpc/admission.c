@@ -109,12 +109,6 @@ static int check_connections_per_peer(struct conn *c, struct sw_error *err)
 		       CONNECTIONS_PER_PEER_MAX);
 }
 
-void admission_report(const struct rpc_server *s, const struct rpc_peer *peer, const char *fault)
-{
-	if (s->options.observer != NULL)
-		s->options.observer->on_bad_certificate(s->options.observer_arg, peer, fault);
-}
-
 /* Nodes are exempt: they renew their certificates without reconnecting. */
 void admission_check_expiry(struct conn *c)
 {

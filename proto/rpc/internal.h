@@ -217,8 +217,6 @@ void admission_remove_anonymous_conn(struct conn *c);
 struct address_source address_source_of(const char *address);
 /** Refuses an operator whose certificate has expired, or else sets c->timer to look again. */
 void admission_check_expiry(struct conn *c);
-/** Calls rpc_observer.on_bad_certificate, if there is an observer. */
-void admission_report(const struct rpc_server *s, const struct rpc_peer *peer, const char *fault);
 /** Calls the server's `admit_peer` callback again for every connection. */
 void admission_recheck_now(struct rpc_server *s);
 
@@ -411,6 +409,13 @@ struct rpc_server {
 	void (*close_cb)(void *);
 	void *close_arg;
 };
+
+static inline void admission_report(const struct rpc_server *s, const struct rpc_peer *peer,
+				    const char *fault)
+{
+	if (s->options.observer != NULL)
+		s->options.observer->on_bad_certificate(s->options.observer_arg, peer, fault);
+}
 
 /**
  * Called when a request's headers have arrived. Finds the method, checks the caller and calls the

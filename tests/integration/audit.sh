@@ -14,7 +14,7 @@ as() { # NAME ARGS...: uses the file NAME.ctx
 	HOME=$work_dir timeout 300 nsenter --net="/run/netns/swl-$LAB" "$swarmctl" --context "./$1.ctx" "${@:2}"
 }
 trail() { ctl n2 audit --since 7d --format '{{.Manager}} {{.Operator}} {{.Method}} {{.Result}} {{.Object}}' "$@"; }
-count_lines() { trail | grep -cxF "$1"; }
+count_lines() { trail --until now | grep -cxF "$1"; }
 past_events() { ctl n2 events --since 1h --until now; }
 cat >compose.yaml <<'YML'
 name: shop
@@ -96,7 +96,7 @@ make_events() { # each deploy changes 100 services
 }
 check "the events are made" make_events
 check "they push ann's out" within 30 output_lacks "by ann" past_events
-old_leader=$(current_leader)
+old_leader=$(current_leader n1)
 survivor=n$((${old_leader#n} % 3 + 1))
 "$lab_script" kill "$old_leader" all
 check "another manager leads" within 60 output_differs "$old_leader" current_leader "$survivor"

@@ -425,6 +425,7 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 	reply.ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)ca_cert};
 	reply.addresses = (char *[]){address, address};
 	reply.n_addresses = 2;
+	reply.renewed = request->renew;
 	rpc_stream_reply(s, &reply.base);
 }
 

@@ -297,14 +297,13 @@ static void an_expired_operator_is_cut_off_and_reported(void **state)
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", -60000));
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &n_reports, 2);
-	assert_string_equal(bad_certificate, "0000000000abc expired");
+	assert_string_equal(bad_certificate, "alice expired");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(an_expired_operator_is_cut_off_and_reported, setup,
-						teardown),
+		TEST(an_expired_operator_is_cut_off_and_reported),
 		TEST(idle_connections_do_not_block_other_clients),
 		TEST(a_server_can_require_a_certificate),
 		TEST(connections_per_certificate_are_limited),

@@ -40,6 +40,12 @@ void mock_print(const char *format, ...)
 {
 }
 
+/* Keeps the real RPC layer, and so the real loop, out of the program. */
+const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
+{
+	abort();
+}
+
 static void run_jobs(void)
 {
 	while (mock_loop_run_job())
