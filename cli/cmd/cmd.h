@@ -133,6 +133,7 @@ cmd_handler cmd_http_ls;
 cmd_handler cmd_http_logs;
 cmd_handler cmd_http_ca;
 cmd_handler cmd_events;
+cmd_handler cmd_audit;
 cmd_handler cmd_status;
 cmd_handler cmd_dashboard;
 cmd_handler cmd_login;

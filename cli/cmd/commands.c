@@ -483,6 +483,22 @@ static const struct cli_option operator_create_options[] = {
 	{0},
 };
 
+static const struct cli_option operator_renew_options[] = {
+	{"lifetime", 0, "DURATION", "How long the new context is valid (default: as the last one)"},
+	{"address", 0, "HOST[:PORT]",
+	 "Address at which the operator reaches a manager (can be repeated)"},
+	{"output", 'o', "FILE", "Write to a file instead of standard output"},
+	{0},
+};
+
+static const struct cli_option audit_options[] = {
+	{"since", 0, "TIME", "Show calls since a time: 2026-01-31T12:00:00Z or 7d"},
+	{"until", 0, "TIME", "Show calls until this time"},
+	{"operator", 0, "NAME", "Show only this operator's calls"},
+	FORMAT,
+	{0},
+};
+
 static const struct cli_option context_import_options[] = {
 	{"name", 0, "NAME", "Context name (default: the file's name)"},
 	{0},
@@ -921,12 +937,16 @@ const struct command cli_commands[] = {
 	{"explain", "TASK|SERVICE|NODE", "Explain the state of a task, service or node", NULL,
 	 cmd_explain, 1, 1, false},
 	{"events", "[OPTIONS]", "Stream cluster events", events_options, cmd_events, 0, 0, false},
+	{"audit", "[OPTIONS]", "Show what operators have done", audit_options, cmd_audit, 0, 0,
+	 false},
 	{"info", "[OPTIONS]", "Show information about this node and its cluster",
 	 OPTIONS(INSPECT_FORMAT), cmd_info, 0, 0, false},
 
 	{"operator create", "[OPTIONS] NAME",
 	 "Create a context (a credentials file) for a remote user", operator_create_options,
 	 cmd_operator_create, 1, 1, false},
+	{"operator renew", "[OPTIONS] NAME", "Issue a new context with an operator's rights",
+	 operator_renew_options, cmd_operator_create, 1, 1, false},
 	{"operator ls", "[OPTIONS]", "List the operators (remote users) with valid contexts",
 	 LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"operator rm", "OPERATOR...", "Revoke an operator's context", NULL, cmd_object_rm, 1,
