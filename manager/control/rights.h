@@ -23,7 +23,7 @@ struct rights rights_of_call(const struct store *store, const struct rpc_stream 
 
 /** `project` is NULL for what belongs to none, which only a caller without a scope may use. */
 bool rights_cover(const struct rights *r, const char *project);
-/** Fails with SW_EDENIED unless rights_cover. `what` is a phrase such as "service blog_web". */
+/** Fails with SW_EDENIED unless rights_cover. `what` is a phrase such as "service shop_web". */
 int rights_require(const struct rights *r, const char *project, const char *what,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Whether a request of a method that read-only callers may use asks for more than they may have. */

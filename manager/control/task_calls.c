@@ -9,6 +9,7 @@
 #include "base/id.h"
 #include "base/str.h"
 #include "manager/control/image_rights.h"
+#include "manager/scope/gifts.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
@@ -113,7 +114,7 @@ static int check_within_scope(const struct rights *r, ProtobufCMessage *m, struc
 	if (m->descriptor == &pb__task_image_request__descriptor &&
 	    !sw_streq(((const Pb__TaskImageRequest *)m)->image, revision->task->container->image))
 		return rights_require(r, NULL, "an image other than the task's", err);
-	return 0;
+	return gifts_check_task(r->store, t, err);
 }
 
 static void relay_or_refuse(struct control *c, struct rpc_stream *s, const ProtobufCMessage *m)

@@ -127,8 +127,8 @@ struct conn {
 	uv_connect_t connect_req;
 	/*
 	 * Enforces the handshake timeout. After the handshake, a client uses this timer for
-	 * keepalives, and a server uses it to disconnect a peer that is anonymous or no longer
-	 * trusted.
+	 * keepalives, and a server uses it to disconnect a peer that is anonymous, expired or no
+	 * longer trusted.
 	 */
 	struct sw_timer timer;
 	struct sw_refcount refcount;
@@ -215,6 +215,8 @@ void admission_on_handshake_done(struct conn *c);
 void admission_remove_anonymous_conn(struct conn *c);
 /** `address` is "host:port". */
 struct address_source address_source_of(const char *address);
+/** Refuses an operator whose certificate has expired, or else sets c->timer to look again. */
+void admission_check_expiry(struct conn *c);
 /** Calls the server's `admit_peer` callback again for every connection. */
 void admission_recheck_now(struct rpc_server *s);
 
@@ -315,6 +317,7 @@ struct rpc_stream {
 	uint64_t timeout_ms; /* from grpc-timeout */
 
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
+	void *observed_call;           /* from rpc_observer.on_begin; NULL after its on_end */
 };
 
 struct rpc_stream *stream_new(struct reactor *r, size_t max_message_bytes);
@@ -406,6 +409,13 @@ struct rpc_server {
 	void (*close_cb)(void *);
 	void *close_arg;
 };
+
+static inline void admission_report(const struct rpc_server *s, const struct rpc_peer *peer,
+				    const char *fault)
+{
+	if (s->options.observer != NULL)
+		s->options.observer->on_bad_certificate(s->options.observer_arg, peer, fault);
+}
 
 /**
  * Called when a request's headers have arrived. Finds the method, checks the caller and calls the

@@ -786,8 +786,8 @@ static void viewers_are_read_only(void **state)
 	assert_string_equal(viewer_methods.data,
 			    "/StackApply/StackRollback/ClusterGet/List/Watch/"
 			    "Overview/Explain/HttpList/ImageResolve/"
-			    "VolumeStatus/DataList/Quorum/ServiceLogs/Usage/Volumes/"
-			    "NodeImages/HttpLogs/History/NetCheck");
+			    "VolumeStatus/DataList/Quorum/ServiceLogs/HttpLogs/History/"
+			    "NodeImages/Usage/Volumes/NetCheck");
 }
 
 /*
