@@ -124,6 +124,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__operator__descriptor, "former"},
 	{FORMAT_VERSION(0, 4), &pb__operator__descriptor, "projects"},
 	{FORMAT_VERSION(0, 4), &pb__project__descriptor, "given"},
+	{FORMAT_VERSION(0, 4), &pb__project__descriptor, "remarks"},
 	{FORMAT_VERSION(0, 4), &pb__task__descriptor, "request_error"},
 	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "must_create"},
 	{FORMAT_VERSION(0, 4), &pb__service__descriptor, "blocked_by"},
