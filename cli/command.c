@@ -25,6 +25,8 @@ void cli_fini(struct cli *cli)
 	sw_strv_free(cli->args);
 	free(cli->current_context_name);
 	sw_strv_free(cli->deployed_services);
+	sw_strv_free(cli->changed_services);
+	remarks_fini(&cli->remarks);
 	*cli = (struct cli){0};
 }
 

@@ -21,6 +21,22 @@ const struct cli_exit_status cli_exit_statuses[] = {
 	{0},
 };
 
+/* The main help begins with these. Their summaries are for use in a project's directory. */
+static const struct {
+	const char *name, *summary;
+} daily_commands[] = {
+	{"up", "Build and deploy the Compose project in this directory"},
+	{"status", "Show what is wrong, and what to do about it"},
+	{"compose ps", "List the project's containers"},
+	{"compose logs", "Show their output"},
+	{"compose exec", "Run a command in one of them"},
+	{"compose run", "Run a one-off command, such as a migration"},
+	{"explain", "Say why a service is not running"},
+	{"top", "Show CPU, memory and network usage"},
+	{"stack rollback", "Go back to the previous deploy"},
+	{"down", "Remove the project, but keep its data"},
+};
+
 /* Groups of commands. The main help text shows one line per group, not the individual commands. */
 static const struct {
 	const char *name, *summary;
@@ -118,7 +134,10 @@ void cli_append_help(const struct command *c, struct sw_buf *out)
 		add_options_help(cli_global_options, width, out);
 		return;
 	}
-	sw_buf_add_str(out, "Usage: swarmctl [OPTIONS] COMMAND\n\nManagement Commands:\n");
+	sw_buf_add_str(out, "Usage: swarmctl [OPTIONS] COMMAND\n\nDaily Commands:\n");
+	for (size_t i = 0; i < SW_COUNT(daily_commands); i++)
+		sw_buf_addf(out, "  %-20s %s\n", daily_commands[i].name, daily_commands[i].summary);
+	sw_buf_add_str(out, "\nManagement Commands:\n");
 	for (size_t i = 0; i < SW_COUNT(groups); i++)
 		sw_buf_addf(out, "  %-20s %s\n", groups[i].name, groups[i].summary);
 	sw_buf_add_str(out, "\nCommands:\n");

@@ -175,9 +175,20 @@ void cli_redirect_warnings(FILE *stream)
 	warning_stream = stream;
 }
 
+FILE *cli_warning_stream(void)
+{
+	return warning_stream ?: stderr;
+}
+
+bool cli_omits_service(const struct cli *cli, const char *name)
+{
+	return cli->is_brief && cli->changed_services != NULL &&
+	       !sw_strv_has(cli->changed_services, name);
+}
+
 void cli_warn(const char *fmt, ...)
 {
-	FILE *stream = warning_stream ?: stderr;
+	FILE *stream = cli_warning_stream();
 	va_list ap;
 
 	fputs("warning: ", stream);

@@ -3,6 +3,7 @@
 
 #include "base/buf.h"
 #include "cli/client/client.h"
+#include "cli/client/remarks.h"
 
 #include <stdio.h>
 
@@ -57,11 +58,14 @@ struct cli {
 	struct client *client;                /* created by cli_get_client */
 	char *current_context_name;           /* from `context use`, unless a project pins one */
 	char **deployed_services; /* the names of those that deploy_stack has taken from the files */
-	uint64_t began_ms;        /* the first use of the cluster, on the monotonic clock */
-	uint32_t cluster_format;  /* the cluster's format version, or 0 if it has not been read */
-	bool has_named_context;   /* cli_name_context has printed its line */
-	bool has_running_tasks;   /* when the last wait for services ended */
-	int exit_status;          /* if not 0, overrides the default exit status */
+	char **changed_services;  /* those of them that it has created, updated or started */
+	bool is_brief; /* a person is watching, so only what has changed stays on the screen */
+	struct remarks remarks;
+	uint64_t began_ms;       /* the first use of the cluster, on the monotonic clock */
+	uint32_t cluster_format; /* the cluster's format version, or 0 if it has not been read */
+	bool has_named_context;  /* cli_name_context has printed its line */
+	bool has_running_tasks;  /* when the last wait for services ended */
+	int exit_status;         /* if not 0, overrides the default exit status */
 };
 
 extern const struct cli_option cli_global_options[];
@@ -85,6 +89,9 @@ void cli_print_error(const struct cli *cli, const struct sw_error *err);
 void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Redirects this thread's warnings to `stream`. NULL restores standard error. */
 void cli_redirect_warnings(FILE *stream);
+FILE *cli_warning_stream(void);
+/** Whether the output leaves the service out, because it is brief and the deploy has not changed it. */
+bool cli_omits_service(const struct cli *cli, const char *name);
 /**
  * Returns the name of the context selected by --context, SWARM_CONTEXT or `context use`. A context
  * holds the addresses and credentials for a remote cluster. Returns "" if no context is selected,

@@ -119,15 +119,24 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 
 	if (cli_flag_is_on(cli, "no-start"))
 		return cmd_compose_create(cli, err);
+	if (!cli_flag_is_on(cli, "verbose") && !options.dry_run &&
+	    !dialect()->has_compose_streams) {
+		cli->remarks.are_held = true;
+		cli->is_brief = isatty(STDOUT_FILENO);
+	}
 	rc = up_read_options(cli, &options, err);
 	if (rc == 0 && asks_to_attach(cli) && up_is_detached(cli))
 		rc = sw_fail(err, SW_EINVAL,
 			     "--detach and --wait don't stay to see a container exit");
 	if (rc == 0)
 		rc = deploy_stack(cli, &options, &view.files, &view.stack_id, err);
-	if (rc != 0 || options.dry_run || cli->deployed_services == NULL)
-		return rc;
-	if (goes_by_containers(cli))
-		return up_follower_run(&follower, err);
-	return wait_and_report(cli, &view, began_ms, err);
+	if (rc == 0 && !options.dry_run && cli->deployed_services != NULL) {
+		if (goes_by_containers(cli))
+			rc = up_follower_run(&follower, err);
+		else
+			rc = wait_and_report(cli, &view, began_ms, err);
+	}
+	if (rc != 0) /* one that was harmless so far may be the cause */
+		remarks_print(&cli->remarks, NULL);
+	return rc;
 }

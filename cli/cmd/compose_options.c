@@ -63,7 +63,7 @@
 
 static const struct cli_option project_options[] = {
 	{"no-ansi", 0, NULL, "Accepted for compatibility; output follows the terminal"},
-	{"verbose", 0, NULL, "Accepted for compatibility; there is no further output"},
+	{"verbose", 0, NULL, "For \"up\": show every step, service and warning"},
 	{"log-level", 0, "LEVEL", "Accepted for compatibility; there is no further output"},
 	PROJECT_OPTIONS,
 	PROFILE,
@@ -108,6 +108,7 @@ const struct cli_option up_options[] = {
 	{"attach-dependencies", 0, NULL,
 	 "Stay until the services exit, and also show their dependencies' output"},
 	{"no-attach", 0, "SERVICE", "Do not show this service's output (can be repeated)"},
+	{"verbose", 0, NULL, "Show every build step and service, and repeat earlier warnings"},
 	{"abort-on-container-exit", 0, NULL,
 	 "Follow the logs until a container exits, and then stop all"},
 	{"abort-on-container-failure", 0, NULL,

@@ -51,7 +51,7 @@ int deploy_load_files(struct cli *cli, const struct compose_options *base,
 	rc = compose_load(&options, ret);
 	/* Warnings are about deploying, so they don't concern a caller that wants only names. */
 	if (!base->is_silent && (rc != 0 || ret->spec != NULL || ret->config != NULL))
-		fputs(ret->diagnostics, stderr);
+		remarks_add(&cli->remarks, ret->diagnostics, 0);
 	if (rc == 0)
 		return 0;
 	return sw_fail(err, SW_EINVAL, "%zu error%s in the stack file: nothing was changed",
@@ -100,7 +100,10 @@ static void report_as_compose(const Pb__StackApplyReply *r)
 
 void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
-	for (size_t i = 0; i < r->n_warnings; i++)
+	/* The managers' warnings are about the specs, so they were given when those were deployed. */
+	bool is_old_news = cli->remarks.are_held && !r->changed && r->n_started == 0;
+
+	for (size_t i = 0; !is_old_news && i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
 	if (cli_flag_is_on(cli, "quiet"))
 		return;
@@ -301,6 +304,16 @@ static void note_deployed_services(struct cli *cli, const Pb__StackSpec *spec)
 			sw_strv_add(cli->deployed_services, spec->services[i]->name);
 }
 
+static void note_changed_services(struct cli *cli, char *const *objects, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		const char *name = sw_skip_prefix(objects[i], "service ");
+
+		if (name != NULL)
+			cli->changed_services = sw_strv_add(cli->changed_services, name);
+	}
+}
+
 int deploy_stack(struct cli *cli, const struct deploy_options *options, struct compose_result *ret,
 		 uint64_t *ret_stack_id, struct sw_error *err)
 {
@@ -341,6 +354,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 		request.commit = commit;
 	if (rc == 0)
 		rc = project_send(cli, ret, options->dry_run, &project, err);
+	if (rc == 0)
+		project_print_new_remarks(project);
 	if (rc == 0 && load.compose_rules)
 		rc = grants_check(c, ret, project_get_record(project), err);
 	if (rc == 0)
@@ -396,6 +411,9 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	else if (!options->is_for_one_off ||
 		 reply->n_created + reply->n_updated + reply->n_started > 0)
 		deploy_print_changes(cli, reply, "the file");
+	note_changed_services(cli, reply->created, reply->n_created);
+	note_changed_services(cli, reply->updated, reply->n_updated);
+	note_changed_services(cli, reply->started, reply->n_started);
 	*ret_stack_id = reply->stack_id;
 	if (!options->will_wait || options->dry_run)
 		return 0;

@@ -39,6 +39,7 @@ struct waiter {
 	bool stdout_is_terminal, quiet;
 	bool has_explained_watching; /* the output, if it is not a terminal, has WATCHING_TEXT */
 	char *last_printed;          /* the progress table as it was last printed */
+	struct sw_buf all_printed;   /* off a terminal, every line so far */
 };
 
 /*
@@ -100,7 +101,10 @@ static struct board_row progress_row(const struct waiter *w, const Pb__Service *
 				.converged = p.condition.has_converged};
 	char period[40];
 
-	if (p.problem_task != NULL && !row.converged)
+	/* A check that has retries left is how most programs start. */
+	if (p.problem_task != NULL && !row.converged &&
+	    (!w->cli->remarks.are_held || w->stdout_is_terminal ||
+	     task_reason(p.problem_task) != PB__TASK_REASON__REASON_HEALTH_CHECK))
 		row.reason = p.problem_task->message;
 	if (p.trial_state != NULL) {
 		unit_format_duration(p.trial_ms * 1000000, period);
@@ -158,8 +162,11 @@ static void print_changes(struct waiter *w, const struct board_row *rows, size_t
 				      changes = SW_BUF_INIT(1 << 20);
 
 	board_format_plain(&current, rows, n);
-	board_append_changed_lines(&changes, w->last_printed != NULL ? w->last_printed : "",
-				   sw_buf_str(&current));
+	/* A crash loop goes through the same states again and again. Only the outcome is repeated. */
+	board_append_changed_lines(
+		&changes, w->watch.is_over ? w->last_printed ?: "" : sw_buf_str(&w->all_printed),
+		sw_buf_str(&current));
+	sw_buf_add_str(&w->all_printed, sw_buf_str(&changes));
 	fputs(sw_buf_str(&changes), stdout);
 	if (is_watching && !w->has_explained_watching)
 		fputs(WATCHING_TEXT, stdout);
@@ -184,6 +191,8 @@ static void show_progress(struct waiter *w)
 		if (s->one_off && !wait_scope_includes(&w->scope, s))
 			continue;
 		rows[n] = progress_row(w, s, &texts[n]);
+		if (rows[n].converged && cli_omits_service(w->cli, s->spec->name))
+			continue;
 		is_watching |= *texts[n++].text != 0;
 	}
 	w->needs_redraw = is_watching; /* no event tells of the end of a first start's period */
@@ -291,6 +300,7 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 			  .excuses_jobs = rollback_requested && stack_id != 0,
 			  .service_id = service_id,
 			  .names = cli->deployed_services},
+		.all_printed = SW_BUF_INIT(64 << 20),
 		.stdout_is_terminal = isatty(STDOUT_FILENO) == 1,
 		.quiet = cli_flag_is_on(cli, "quiet") || dialect()->has_compose_streams};
 	int rc = read_monitor_override(&w.scope.terms.monitor_ms, err)
@@ -304,6 +314,7 @@ static int wait_for_services(struct cli *cli, uint64_t stack_id, uint64_t servic
 	wait_scope_fini(&w.scope);
 	watch_fini(&w.watch);
 	free(w.last_printed);
+	sw_buf_fini(&w.all_printed);
 	return rc;
 }
 

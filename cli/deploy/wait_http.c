@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
+#include "cli/output/addresses.h"
 #include "proto/condition/legacy.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -71,13 +72,16 @@ void warn_about_http_nodes(const Pb__HttpListReply *list)
 	warn_about_dead_ends(list);
 }
 
-static void print_addresses(const Pb__HttpListReply *list)
+static void print_addresses(const struct cli *cli, const struct ordered_map *services,
+			    const Pb__HttpListReply *list)
 {
 	for (size_t i = 0; i < list->n_addresses && i < ADDRESSES_MAX; i++) {
 		const Pb__HttpAddress *a = list->addresses[i];
 		bool lacks_certificate =
 			a->secure && (a->certificate == NULL || a->certificate->not_after_ms == 0);
 
+		if (addresses_omit(cli, services, a->service))
+			continue;
 		fprintf(progress_stream(), "%s: %s%s%s%s\n", a->service, a->url,
 			*a->redirect != 0 ? " → " : "", a->redirect,
 			lacks_certificate ? " (no certificate yet: see \"swarmctl http ls\")" : "");
@@ -112,7 +116,7 @@ int wait_for_routes(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 			continue;
 		warn_about_http_nodes(list);
 		if (!cli_flag_is_on(cli, "quiet"))
-			print_addresses(list);
+			print_addresses(cli, services, list);
 		return 0;
 	}
 }

@@ -178,7 +178,9 @@ static int fail(struct cli *cli, const struct progress *unfinished, size_t n, st
 	}
 	if (by_kind[FINDING_ROLLED_BACK] != NULL) {
 		cli->exit_status = EXIT_ROLLED_BACK;
-		return sw_fail(err, SW_EPRECOND, "the update was rolled back");
+		return sw_fail(err, SW_EPRECOND,
+			       "the update was rolled back; run: swarmctl service logs %s",
+			       by_kind[FINDING_ROLLED_BACK]->spec->name);
 	}
 	if ((s = by_kind[FINDING_NO_GRANT]) != NULL)
 		return sw_fail(err, SW_EPRECOND,
@@ -197,12 +199,23 @@ static int fail(struct cli *cli, const struct progress *unfinished, size_t n, st
 			return task_error_set(spec_declared_name(c->service->spec), t->message,
 					      err);
 	}
+	/* A service that only waits for another has nothing to show. */
+	const struct condition *cause = n > 0 ? &unfinished[0].condition : NULL;
+
+	for (size_t i = n; i-- > 0;)
+		if (*unfinished[i].condition.service->blocked_reason == 0 &&
+		    unfinished[i].condition.failure.is_present == has_failure)
+			cause = &unfinished[i].condition;
+	sw_autofree char *step = cause != NULL ? next_step_of(cause) : sw_strdup("swarmctl status");
+
 	if (has_failure)
 		return sw_fail(err, SW_EPRECOND,
-			       "the service did not converge: its tasks keep failing");
+			       "the service did not converge: its tasks keep failing; run: %s",
+			       step);
 	return sw_fail(err, SW_ETIMEOUT,
-		       "timed out waiting for the change to complete; "
-		       "it continues in the background");
+		       "timed out waiting for the change to complete; it continues in the "
+		       "background; run: %s",
+		       step);
 }
 
 /* Gives Compose's reason if a container has exited or is unhealthy. Returns 0 otherwise. */

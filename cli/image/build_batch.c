@@ -201,6 +201,8 @@ int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, bui
 		SW_ASSERT(pthread_join(workers[i].thread, NULL) == 0);
 		client_free(workers[i].client);
 	}
+	if (cli->is_brief && b.err.code == 0)
+		build_progress_erase(b.progress);
 	build_progress_end(b.progress);
 	ordered_map_fini(&b.step_numbers);
 	if (b.err.code == SW_ECANCELED)

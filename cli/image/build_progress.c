@@ -219,6 +219,16 @@ void build_progress_tick(struct build_progress *p)
 		draw_progress(p);
 }
 
+void build_progress_erase(struct build_progress *p)
+{
+	sw_autofree char *erase = sw_asprintf("\x1b[%dA\x1b[J", p->n_drawn_lines);
+
+	if (p->n_drawn_lines > 0)
+		guard_put_raw(stderr, erase);
+	fputs(sw_buf_str(&p->warnings), stderr);
+	p->redraw_in_place = false;
+}
+
 void build_progress_end(struct build_progress *p)
 {
 	if (p == NULL)

@@ -399,7 +399,7 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 	}
 	if (rc == 0)
 		rc = run_builds(&p, err);
-	for (size_t i = 0; i < stack->n_builds && !build_batch_is_quiet(cli); i++)
+	for (size_t i = 0; i < stack->n_builds && !build_batch_is_quiet(cli) && !cli->is_brief; i++)
 		if (p.images[i].built != NULL)
 			report_built(&p.images[i]);
 	fflush(stdout);

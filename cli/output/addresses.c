@@ -69,7 +69,35 @@ static int by_service_name(const void *a, const void *b)
 				   (*(Pb__Service *const *)b)->spec->name);
 }
 
-void addresses_print(const struct watch *observed, const struct object_list *nodes)
+/* A route, or else a port for the web, is more likely to be the site than a database's port. */
+static int rank_as_entrance(const Pb__ServiceSpec *s)
+{
+	int rank = s->n_ports > 0;
+
+	for (size_t i = 0; i < s->n_ports; i++)
+		if (s->ports[i]->target == 80 || s->ports[i]->target == 443)
+			rank = 2;
+	return s->n_http > 0 ? 3 : rank;
+}
+
+bool addresses_omit(const struct cli *cli, const struct ordered_map *services, const char *name)
+{
+	struct ordered_map_iter it = ordered_map_begin(services);
+	const Pb__ServiceSpec *entrance = NULL;
+
+	if (!cli_omits_service(cli, name))
+		return false;
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		if (rank_as_entrance(s->spec) > 0 && !cli_omits_service(cli, s->spec->name))
+			return true;
+		if (rank_as_entrance(s->spec) > (entrance != NULL ? rank_as_entrance(entrance) : 0))
+			entrance = s->spec;
+	}
+	return entrance != NULL && !sw_streq(entrance->name, name);
+}
+
+void addresses_print(const struct cli *cli, const struct watch *observed,
+		     const struct object_list *nodes)
 {
 	struct ordered_map_iter it = ordered_map_begin(&observed->services);
 	size_t n = ordered_map_count(&observed->services);
@@ -81,6 +109,8 @@ void addresses_print(const struct watch *observed, const struct object_list *nod
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Service *s = services[i];
 
+		if (addresses_omit(cli, &observed->services, s->spec->name))
+			continue;
 		for (size_t k = 0, n_covered; !s->removing && k < s->n_ports; k += n_covered) {
 			Pb__PortConfig range;
 

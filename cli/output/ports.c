@@ -63,6 +63,6 @@ int ports_report(struct cli *cli, const struct watch *observed, bool prints_addr
 	if (n_kept > WARNINGS_MAX)
 		cli_warn("programs on the hosts keep %zu more ports", n_kept - WARNINGS_MAX);
 	if (prints_addresses)
-		addresses_print(observed, &nodes);
+		addresses_print(cli, observed, &nodes);
 	return 0;
 }

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "cli/project/stamp.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
 #include "runtime/project/facts.h"
@@ -30,16 +31,30 @@ static const struct source *find_outer(const struct sending *s, const struct sou
 	return NULL;
 }
 
-static int follow_record(struct source *source, const Pb__ProjectSource *record)
+/* `version` makes the remark new again. */
+static void remark(const struct sending *s, char *owned_text, uint64_t version)
 {
-	if (source->type != SOURCE_MISSING && record->kind == DATA)
-		cli_warn("%s is the stack's data, which lives in the cluster: the copy here is not "
-			 "sent. To start over from it, deploy with \"--reset %s\"",
-			 source->shown_name, source->shown_name);
-	else if (source->type != SOURCE_MISSING && !sw_path_equal(record->host_path, source->path))
-		cli_warn("%s stays %s on its node: the copy here is not sent. To start over from "
-			 "it, deploy with \"--reset %s\"",
-			 source->shown_name, record->host_path, source->shown_name);
+	sw_autofree char *text = owned_text, *line = sw_asprintf("warning: %s\n", text);
+
+	remarks_add(&s->cli->remarks, line, version);
+}
+
+static int follow_record(const struct sending *s, struct source *source,
+			 const Pb__ProjectSource *record)
+{
+	sw_autofree char *where = NULL;
+
+	if (record->kind == DATA)
+		where = sw_strdup("is the stack's data, which lives in the cluster");
+	else if (!sw_path_equal(record->host_path, source->path))
+		where = sw_asprintf("stays %s on its node", record->host_path);
+	/* Whoever has edited the copy expects the edit to arrive, and must be told again. */
+	if (source->type != SOURCE_MISSING && where != NULL)
+		remark(s,
+		       sw_asprintf("%s %s: the copy here is not sent. To start over from it, "
+				   "deploy with \"--reset %s\"",
+				   source->shown_name, where, source->shown_name),
+		       stamp_of_path(source->path));
 	return settle(source, record->kind, record->host_path);
 }
 
@@ -101,7 +116,7 @@ static int decide_restored(struct sending *s, struct source *source,
 			       source->shown_name);
 	if (found != NULL && found->is_seeded)
 		return settle(source, SENT, "");
-	return follow_record(source, &(Pb__ProjectSource){.kind = DATA, .host_path = ""});
+	return follow_record(s, source, &(Pb__ProjectSource){.kind = DATA, .host_path = ""});
 }
 
 /* Whether a node may have the stack's directory for the source, though the managers have forgotten it. */
@@ -127,9 +142,11 @@ static int decide_missing(const struct sending *s, struct source *source, const 
 		source->deployed != NULL ? source->deployed->project : NULL;
 
 	if (deployed != NULL && *deployed->tree != 0) {
-		cli_warn(
-			"%s does not exist here, so it keeps the content that it was deployed with",
-			source->shown_name);
+		remark(s,
+		       sw_asprintf("%s does not exist here, so it keeps the content that it was "
+				   "deployed with",
+				   source->shown_name),
+		       0);
 		snprintf(source->pack.tree, sizeof source->pack.tree, "%s", deployed->tree);
 		source->type = deployed->is_file ? SOURCE_FILE : SOURCE_DIRECTORY;
 		return settle(source, SENT, deployed->host_path);
@@ -233,7 +250,7 @@ static int decide_host_file(struct sending *s, struct source *source,
 	if (sending_fetch_copies(s, err) != 0)
 		return err->code;
 	if (!is_configuration(s, source, record))
-		return follow_record(source, record);
+		return follow_record(s, source, record);
 	source->needs_record = true;
 	return settle(source, SENT, "");
 }
@@ -259,7 +276,7 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 		return decide_host_file(s, source, record, err);
 	/* A file that was forgotten at the first deploy is no data directory. */
 	if (record != NULL && record->kind != SENT && source->type != SOURCE_FILE)
-		return may_be_edited(s, source) ? follow_record(source, record)
+		return may_be_edited(s, source) ? follow_record(s, source, record)
 						: settle(source, record->kind, record->host_path);
 	/* The path that an adopted service has read until now must not hide the project's file. */
 	if (record == NULL && source->type != SOURCE_MISSING && !source_is_shared(s, source))
@@ -278,7 +295,7 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 			return rc;
 		if (is_on_node)
 			return follow_record(
-				source,
+				s, source,
 				&(Pb__ProjectSource){.kind = HOST, .host_path = (char *)host_path});
 	}
 	if (source->type >= SOURCE_SPECIAL || source->access_errno != 0)
@@ -342,7 +359,9 @@ int sources_decide(struct sending *s, struct sw_error *err)
 	for (size_t i = 0; rc == 0 && i < s->n_sources; i++)
 		if (s->sources[i].kind == DATA && !s->sources[i].is_recorded &&
 		    !source_is_shared(s, &s->sources[i]))
-			cli_warn("%s does not exist, so an empty directory is mounted",
-				 s->sources[i].shown_name);
+			remark(s,
+			       sw_asprintf("%s does not exist, so an empty directory is mounted",
+					   s->sources[i].shown_name),
+			       0);
 	return rc;
 }

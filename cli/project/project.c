@@ -362,3 +362,12 @@ int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply,
 		rc = copies_name_leftovers(&s, reply->sent_mounts[i], err);
 	return rc;
 }
+
+void project_print_new_remarks(const struct sending *s)
+{
+	const Pb__ProjectRemarks *known = s->record != NULL ? s->cluster->project->remarks : NULL;
+
+	remarks_print(&s->cli->remarks, known);
+	if (s->record != NULL && s->cli->remarks.are_held)
+		s->record->remarks = remarks_to_record(&s->cli->remarks, known);
+}

@@ -44,3 +44,5 @@ void project_read_ahead(struct client *c, const struct compose_result *stack);
 /** Returns NULL if the node does not answer, or lacks the path. The caller frees the result. */
 Pb__PathFacts *project_examine_path(struct cli *cli, uint64_t node_id, const char *path,
 				    struct sw_error *err);
+/** Prints the held remarks (cli/client/remarks.h) that are new to the project, and adds all to its record. */
+void project_print_new_remarks(const struct sending *s);

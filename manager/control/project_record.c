@@ -50,6 +50,9 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 		format_version_of_cluster(store_cluster(c->env.store)) >= FORMAT_VERSION(0, 3) &&
 		(old == NULL || old->identity == NULL ||
 		 !msg_equal(&old->identity->base, &sent->identity->base));
+	bool has_remarks =
+		sent->remarks != NULL && sent->remarks->n_hashes <= SOURCES_MAX &&
+		format_version_of_cluster(store_cluster(c->env.store)) >= FORMAT_VERSION(0, 4);
 	Pb__Project *project;
 
 	if (sent->key.len != PROJECT_KEY_SIZE ||
@@ -64,7 +67,7 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 	    pb__project_identity__get_packed_size(sent->identity) > IDENTITY_MAX_BYTES)
 		return sw_fail(err, SW_ETOOBIG, "the description of project %s is too large",
 			       spec->name);
-	if (old != NULL && sent->n_sources == 0 && !has_new_identity)
+	if (old != NULL && sent->n_sources == 0 && !has_new_identity && !has_remarks)
 		return 0;
 	if (old != NULL) {
 		project = store_tx_edit(tx, PB__KIND__KIND_PROJECT, old->id);
@@ -75,6 +78,10 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 						     sw_memdup(sent->key.data, PROJECT_KEY_SIZE)};
 		msg_set_str(&project->name, spec->name);
 		store_tx_create(tx, PB__KIND__KIND_PROJECT, project);
+	}
+	if (has_remarks) {
+		msg_free((ProtobufCMessage *)project->remarks);
+		project->remarks = msg_clone_of(Pb__ProjectRemarks, sent->remarks);
 	}
 	if (has_new_identity) {
 		msg_free((ProtobufCMessage *)project->identity);

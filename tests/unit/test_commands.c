@@ -602,6 +602,7 @@ static const char *const tested_elsewhere[] = {
 	"compose events --until",    /* never exits without it */
 	"image build --ssh",         /* needs an agent; see tests/integration/build_sources.sh */
 	"cp --archive",              /* affects only files; see test_copy */
+	"up --verbose",              /* see tests/integration/quiet.sh */
 };
 
 static bool is_option_covered(const char *name)

@@ -1,0 +1,58 @@
+#include "cli/client/remarks.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/client/cli.h"
+#include "proto/msg.h"
+
+struct remark {
+	char *unprinted; /* the text, or NULL once it is printed */
+	uint64_t hash;
+};
+
+void remarks_fini(struct remarks *r)
+{
+	for (size_t i = 0; i < r->n_items; i++)
+		free(r->items[i].unprinted);
+	free(r->items);
+}
+
+void remarks_add(struct remarks *r, const char *text, uint64_t version)
+{
+	if (*text == 0)
+		return;
+	sw_grow(r->items, r->capacity, r->n_items + 1);
+	r->items[r->n_items++] = (struct remark){sw_strdup(text), sw_hash_str(text) ^ version};
+	if (!r->are_held)
+		remarks_print(r, NULL);
+}
+
+static bool is_known(const Pb__ProjectRemarks *known, uint64_t hash)
+{
+	for (size_t i = 0; known != NULL && i < known->n_hashes; i++)
+		if (known->hashes[i] == hash)
+			return true;
+	return false;
+}
+
+void remarks_print(struct remarks *r, const Pb__ProjectRemarks *known)
+{
+	for (size_t i = 0; i < r->n_items; i++) {
+		if (r->items[i].unprinted == NULL || is_known(known, r->items[i].hash))
+			continue;
+		fputs(r->items[i].unprinted, cli_warning_stream());
+		free(take_ptr(&r->items[i].unprinted));
+	}
+}
+
+Pb__ProjectRemarks *remarks_to_record(const struct remarks *r, const Pb__ProjectRemarks *known)
+{
+	sw_automsg Pb__ProjectRemarks *record = msg_new(&pb__project_remarks__descriptor);
+
+	record->hashes = sw_new_n(uint64_t, r->n_items + 1);
+	for (size_t i = 0; i < r->n_items; i++)
+		record->hashes[record->n_hashes++] = r->items[i].hash;
+	if (known != NULL ? msg_equal(&record->base, &known->base) : r->n_items == 0)
+		return NULL;
+	return take_ptr(&record);
+}
