@@ -180,12 +180,6 @@ FILE *cli_warning_stream(void)
 	return warning_stream ?: stderr;
 }
 
-bool cli_omits_service(const struct cli *cli, const char *name)
-{
-	return cli->is_brief && cli->changed_services != NULL &&
-	       !sw_strv_has(cli->changed_services, name);
-}
-
 void cli_warn(const char *fmt, ...)
 {
 	FILE *stream = cli_warning_stream();

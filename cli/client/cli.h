@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/buf.h"
+#include "base/str.h"
 #include "cli/client/client.h"
 #include "cli/client/remarks.h"
 
@@ -91,7 +92,11 @@ void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 void cli_redirect_warnings(FILE *stream);
 FILE *cli_warning_stream(void);
 /** Whether the output leaves the service out, because it is brief and the deploy has not changed it. */
-bool cli_omits_service(const struct cli *cli, const char *name);
+static inline bool cli_omits_service(const struct cli *cli, const char *name)
+{
+	return cli->is_brief && cli->changed_services != NULL &&
+	       !sw_strv_has(cli->changed_services, name);
+}
 /**
  * Returns the name of the context selected by --context, SWARM_CONTEXT or `context use`. A context
  * holds the addresses and credentials for a remote cluster. Returns "" if no context is selected,
