@@ -94,7 +94,7 @@ SECTION(schedule, "schedule",
 	{"overlap", TYPE_TEXT, NOTE("allow, forbid or replace")},
 	{"history", TYPE_OBJECT, SUBSECTION(schedule_history),
 	 NOTE("the number of past runs whose tasks are kept")},
-	{"suspend", TYPE_BOOL},
+	{"suspend", TYPE_BOOL, NOTE("if true, no run starts")},
 	{"start_deadline", TYPE_DURATION,
 	 NOTE("a run is skipped if it is delayed by more than this")});
 
@@ -127,7 +127,7 @@ SECTION(service_network, "networks of a service", {"aliases", TYPE_TEXT_LIST},
 
 SECTION(port, "ports[]", {"target", TYPE_INT}, {"published", TYPE_INT}, {"protocol", TYPE_TEXT},
 	{"mode", TYPE_TEXT}, {"name", TYPE_TEXT}, {"host_ip", TYPE_TEXT},
-	{"x-interface", TYPE_TEXT},
+	{"x-interface", TYPE_TEXT, NOTE("extension: publishes the port only on this interface")},
 	{"app_protocol", TYPE_TEXT, SILENT("it is only informational")});
 
 SECTION(mount_bind, "bind", {"propagation", TYPE_TEXT}, {"create_host_path", TYPE_BOOL},
@@ -143,25 +143,35 @@ SECTION(mount_tmpfs, "tmpfs", {"size", TYPE_BYTES}, {"mode", TYPE_INT});
 SECTION(backup_keep, "keep", {"last", TYPE_INT}, {"hourly", TYPE_INT}, {"daily", TYPE_INT},
 	{"weekly", TYPE_INT}, {"monthly", TYPE_INT}, {"yearly", TYPE_INT});
 
-SECTION(backup, "x-backup", {"to", TYPE_TEXT, REQUIRED}, {"cron", TYPE_TEXT},
-	{"timezone", TYPE_TEXT}, {"keep", TYPE_OBJECT, SUBSECTION(backup_keep)});
+SECTION(backup, "x-backup", {"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},
+	{"cron", TYPE_TEXT, NOTE("defaults to midnight")},
+	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
+	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
+	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")});
 
-SECTION(standby, "x-standby", {"every", TYPE_DURATION}, {"promote", TYPE_TEXT}, {"sync", TYPE_BOOL},
-	{"size", TYPE_BYTES},
+SECTION(standby, "x-standby",
+	{"every", TYPE_DURATION, NOTE("the time between copies (default 1m); not with sync")},
+	{"promote", TYPE_TEXT, NOTE("always auto with sync, and manual without")},
+	{"sync", TYPE_BOOL, NOTE("copies each write at once, and takes over by itself")},
+	{"size", TYPE_BYTES, NOTE("with sync: the space to set aside on both nodes")},
 	{"max-loss", TYPE_DURATION,
 	 REFUSE("only a standby with \"sync: true\" takes over by itself, and it loses nothing")});
 
-#define VOLUME_POLICY_KEYS                                       \
-	{"x-backup", TYPE_OBJECT, SUBSECTION(backup)},           \
-		{"x-standby", TYPE_OBJECT, SUBSECTION(standby)}, \
-	{                                                        \
-		"x-max-pause", TYPE_DURATION                     \
+#define VOLUME_POLICY_KEYS                                                                   \
+	{"x-backup", TYPE_OBJECT, SUBSECTION(backup),                                        \
+	 NOTE("extension: backs the data up on a schedule")},                                \
+		{"x-standby", TYPE_OBJECT, SUBSECTION(standby),                              \
+		 NOTE("extension: keeps a copy on another node")},                           \
+	{                                                                                    \
+		"x-max-pause", TYPE_DURATION,                                                \
+			NOTE("extension: how long a copy may freeze the tasks (default 5s)") \
 	}
 
 SECTION(mount, "volumes[]", {"type", TYPE_TEXT, REQUIRED}, {"source", TYPE_TEXT},
-	{"target", TYPE_TEXT}, {"read_only", TYPE_BOOL}, {"x-cache", TYPE_BOOL},
-	{"x-shared", TYPE_BOOL}, VOLUME_POLICY_KEYS,
-	{"consistency", TYPE_TEXT, NOTE("no effect on Linux, as with Docker")},
+	{"target", TYPE_TEXT}, {"read_only", TYPE_BOOL},
+	{"x-cache", TYPE_BOOL, NOTE("extension: not worth waiting for or backing up")},
+	{"x-shared", TYPE_BOOL, NOTE("extension: every node sees the same files")},
+	VOLUME_POLICY_KEYS, {"consistency", TYPE_TEXT, NOTE("no effect on Linux, as with Docker")},
 	{"bind", TYPE_OBJECT, SUBSECTION(mount_bind)},
 	{"volume", TYPE_OBJECT, SUBSECTION(mount_volume)},
 	{"tmpfs", TYPE_OBJECT, SUBSECTION(mount_tmpfs)},
@@ -211,12 +221,15 @@ SECTION(cookie, "x-http[].cookie", {"name", TYPE_TEXT}, {"secure", TYPE_BOOL},
 	{"maxage", TYPE_INT, NOTE("in seconds")});
 
 SECTION(http, "x-http[]", {"host", TYPE_TEXT_LIST, REQUIRED, NOTE("HOST[/PATH][:PORT]")},
-	{"path", TYPE_TEXT}, {"port", TYPE_INT},
-	{"protocol", TYPE_TEXT, NOTE("http, h2c or https")}, {"strip", TYPE_BOOL},
-	{"certificate", TYPE_TEXT, NOTE("auto, internal, none or a secret")}, {"wait", TYPE_BOOL},
+	{"path", TYPE_TEXT}, {"port", TYPE_INT, NOTE("the port that the containers listen on")},
+	{"protocol", TYPE_TEXT, NOTE("http, h2c or https")},
+	{"strip", TYPE_BOOL, NOTE("removes the path from requests")},
+	{"certificate", TYPE_TEXT, NOTE("auto, internal, none or a secret")},
+	{"wait", TYPE_BOOL, NOTE("if false, a request fails at once when there is no task")},
 	{"redirect", TYPE_TEXT, NOTE("a host or a URL")}, {"password", TYPE_TEXT, NOTE("a secret")},
 	{"allow", TYPE_TEXT_LIST, NOTE("addresses and ranges")},
-	{"rate", TYPE_TEXT, NOTE("such as 100/m")}, {"sticky", TYPE_BOOL},
+	{"rate", TYPE_TEXT, NOTE("such as 100/m")},
+	{"sticky", TYPE_BOOL, NOTE("a cookie keeps each visitor with one task")},
 	{"cookie", TYPE_OBJECT, SUBSECTION(cookie)});
 
 SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, NULLABLE},
@@ -249,7 +262,8 @@ SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, 
 	{"tty", TYPE_BOOL}, {"stop_grace_period", TYPE_DURATION}, {"stop_signal", TYPE_TEXT},
 	{"sysctls", TYPE_KEY_VALUES},
 	{"ulimits", TYPE_NAMED_OBJECTS, SUBSECTION(ulimit), NORMALIZE(normalize_ulimits)},
-	{"cap_add", TYPE_TEXT_LIST}, {"cap_drop", TYPE_TEXT_LIST}, {"privileged", TYPE_BOOL},
+	{"cap_add", TYPE_TEXT_LIST}, {"cap_drop", TYPE_TEXT_LIST},
+	{"privileged", TYPE_BOOL, NOTE("needs \"allow = privileged\" in agent.conf")},
 	{"devices", TYPE_TEXT_LIST, NORMALIZE(normalize_devices)}, {"security_opt", TYPE_TEXT_LIST},
 	{"pid", TYPE_TEXT, NULLABLE}, {"ipc", TYPE_TEXT}, {"userns_mode", TYPE_TEXT},
 	{"cgroupns_mode", TYPE_TEXT},
@@ -322,8 +336,10 @@ SECTION(network, "networks", {"name", TYPE_TEXT}, {"driver", TYPE_TEXT},
 	{"enable_ipv4", TYPE_BOOL, WARN("networks always have IPv4")},
 	{"enable_ipv6", TYPE_BOOL, WARN("networks have IPv4 addresses only")});
 
-SECTION(volume, "volumes", {"name", TYPE_TEXT}, {"driver", TYPE_TEXT}, {"x-cache", TYPE_BOOL},
-	{"x-shared", TYPE_BOOL}, VOLUME_POLICY_KEYS, {"driver_opts", TYPE_KEY_VALUES},
+SECTION(volume, "volumes", {"name", TYPE_TEXT}, {"driver", TYPE_TEXT},
+	{"x-cache", TYPE_BOOL, NOTE("extension: not worth waiting for or backing up")},
+	{"x-shared", TYPE_BOOL, NOTE("extension: every node sees the same files")},
+	VOLUME_POLICY_KEYS, {"driver_opts", TYPE_KEY_VALUES},
 	{"external", TYPE_BOOL, NORMALIZE(normalize_external)}, {"labels", TYPE_KEY_VALUES},
 	{"x-cluster-spec", TYPE_ANY, WARN("cluster volumes are not supported")});
 
