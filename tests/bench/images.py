@@ -2,7 +2,7 @@
 
     tests/bench/run images        RUNS=3 ONLY=swarm|docker|inputs SIZE=small
 
-docs/performance.md describes the method. The inputs are fetched once, into build/bench-images; ONLY=inputs does just that.
+README.md describes the method. The inputs are fetched once, into build/bench-images; ONLY=inputs does just that.
 SIZE=small has one package and busybox as the base, and is for work on this script.
 """
 import concurrent.futures
