@@ -53,6 +53,10 @@ token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_doc_example n1 'swarmctl net check'
 check_doc_example n1 'swarmctl operator create --read-only -o wall.ctx wall' # "wall" is the operator's name
+check "the operators admin and ci are created" eval 'ctl n1 operator create -o admin.ctx admin && ctl n1 operator create -o ci.ctx ci'
+check_doc_example n1 'swarmctl operator renew -o admin.ctx admin'
+check "ci reads a join token" ctl n1 --context ./ci.ctx join-token -q worker
+check "the audit trail has that" output_matches "ci .*JoinTokenGet +ok" run_doc_example n1 'swarmctl audit --since 7d --operator ci'
 check_doc_example n1 'swarmctl cluster inspect'
 check_doc_example n1 'swarmctl update --data-format-upgrade hold'
 check "'update --data-format-upgrade now' fails, because the cluster already uses the newest data format" \

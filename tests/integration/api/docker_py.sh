@@ -3,6 +3,7 @@
 # Usage: docker_py.sh [--docker] CHECKOUT [PYTEST_ARGUMENT...]
 # CHECKOUT is a copy of github.com/docker/docker-py. Needs python3-pytest, python3-pytest-timeout and python3-paramiko.
 # Some tests fail on Docker too, so compare the lines that begin with PASSED (docs/operate/docker.md).
+# The counts in the manual are from docker-py's commit afc6d1ee, at API version 1.41.
 set -uo pipefail
 LAB=${LAB:-dockerpy}
 # shellcheck source=tests/integration/lib.sh
