@@ -1,14 +1,8 @@
 #include "cli/image/build_order.h"
 
 #include "base/mem.h"
-#include "base/str.h"
-#include "base/text.h"
+#include "cli/image/build_bases.h"
 #include "proto/image_name.h"
-#include "runtime/builder/front/dockerfile.h"
-
-#include <strings.h>
-
-#define SEPARATORS " \t\r\n,=\"'\\"
 
 static const char *nth_name(const struct compose_build *b, size_t n)
 {
@@ -17,72 +11,84 @@ static const char *nth_name(const struct compose_build *b, size_t n)
 	return b->tags != NULL ? b->tags[n - 1] : NULL;
 }
 
-bool builds_share_name(const struct compose_build *a, const struct compose_build *b)
+static bool gives_name(const struct compose_build *b, const char *image)
 {
-	for (size_t i = 0; nth_name(a, i) != NULL; i++)
-		for (size_t k = 0; nth_name(b, k) != NULL; k++)
-			if (image_equal_ignoring_digest(nth_name(a, i), nth_name(b, k)))
-				return true;
+	for (size_t i = 0; nth_name(b, i) != NULL; i++)
+		if (image_equal_ignoring_digest(nth_name(b, i), image))
+			return true;
 	return false;
 }
 
-/* Returns "web" for "example.com/shop/web:${TAG}". The rest is often made of variables. */
-static char *stem_of(const char *reference)
+bool builds_share_name(const struct compose_build *a, const struct compose_build *b)
 {
-	const char *slash = strrchr(reference, '/'), *name = slash != NULL ? slash + 1 : reference;
-
-	return sw_strndup(name, strcspn(name, ":@"));
-}
-
-static bool may_name(const char *reference, const struct compose_build *b)
-{
-	sw_autofree char *stem = stem_of(reference);
-
-	for (size_t i = 0; nth_name(b, i) != NULL; i++) {
-		sw_autofree char *other = stem_of(nth_name(b, i));
-
-		if (sw_streq(stem, other))
+	for (size_t i = 0; nth_name(a, i) != NULL; i++)
+		if (gives_name(b, nth_name(a, i)))
 			return true;
-	}
-	return strpbrk(stem, "$}") != NULL;
+	return false;
 }
 
-/* Returns NULL if it is not on this machine, or can't be read; the build itself reports that. */
-static char *read_dockerfile(const struct compose_build *b)
+static bool makes_one_of(const struct compose_build *b, const struct build_bases *bases)
 {
-	const char *name = *b->dockerfile != 0 ? b->dockerfile : "Dockerfile";
-	sw_autofree char *path =
-		*name == '/' ? sw_strdup(name) : sw_asprintf("%s/%s", b->context, name);
-	struct sw_error ignored;
-	char *text = NULL;
-	size_t n;
-
-	if (*b->dockerfile_inline != 0)
-		return sw_strdup(b->dockerfile_inline);
-	return sw_text_read_file(path, BLD_FILE_MAX_BYTES, &text, &n, &ignored) == 0 ? text : NULL;
+	for (char **image = bases->images; image != NULL && *image != NULL; image++)
+		if (gives_name(b, *image))
+			return true;
+	return false;
 }
 
 bool build_may_use(const struct compose_build *b, const struct compose_build *earlier)
 {
-	sw_autofree char *text = read_dockerfile(b);
-	bool expects_image = false;
-	char *rest = NULL;
+	sw_auto(build_bases) struct build_bases bases = build_bases_find(b);
 
-	for (char **pair = b->contexts; pair != NULL && *pair != NULL; pair++)
-		if (strstr(*pair, "=docker-image://") != NULL && may_name(*pair, earlier))
-			return true;
-	if (text == NULL)
-		return true;
-	/* An image follows FROM, --from= or a mount's from=. */
-	for (const char *word = strtok_r(text, SEPARATORS, &rest); word != NULL;
-	     word = strtok_r(NULL, SEPARATORS, &rest)) {
-		if (expects_image && sw_streq(word, "--platform")) {
-			(void)strtok_r(NULL, SEPARATORS, &rest);
-			continue;
-		}
-		if (expects_image && may_name(word, earlier))
-			return true;
-		expects_image = strcasecmp(word, "from") == 0 || sw_streq(word, "--from");
+	return bases.may_be_incomplete || makes_one_of(earlier, &bases);
+}
+
+/* Element i * n + k of the result says whether build i must follow build k. */
+static bool *tabulate_order(const struct compose_build *builds, size_t n)
+{
+	bool *follows = sw_new_n(bool, (n * n));
+
+	for (size_t i = 0; i < n; i++) {
+		sw_auto(build_bases) struct build_bases bases = build_bases_find(&builds[i]);
+
+		for (size_t k = 0; k < n; k++)
+			if (builds_share_name(&builds[i], &builds[k]))
+				follows[i * n + k] = k < i;
+			else
+				follows[i * n + k] = makes_one_of(&builds[k], &bases);
 	}
-	return false;
+	return follows;
+}
+
+/* Returns the first build that waits for no other, or in a cycle the first that is left. */
+static size_t choose_next(const bool *follows, const bool *is_placed, size_t n)
+{
+	size_t first_left = 0;
+
+	while (is_placed[first_left])
+		first_left++;
+	for (size_t i = first_left; i < n; i++) {
+		bool is_ready = !is_placed[i];
+
+		for (size_t k = 0; is_ready && k < n; k++)
+			is_ready = is_placed[k] || !follows[i * n + k];
+		if (is_ready)
+			return i;
+	}
+	return first_left;
+}
+
+void builds_sort(struct compose_build *builds, size_t n)
+{
+	if (n < 2)
+		return;
+	sw_autofree struct compose_build *unsorted = sw_memdup(builds, n * sizeof *builds);
+	sw_autofree bool *follows = tabulate_order(builds, n);
+	sw_autofree bool *is_placed = sw_new_n(bool, n);
+
+	for (size_t i = 0; i < n; i++) {
+		size_t next = choose_next(follows, is_placed, n);
+
+		builds[i] = unsorted[next];
+		is_placed[next] = true;
+	}
 }

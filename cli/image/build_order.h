@@ -1,4 +1,4 @@
-/** Finds out which of a project's builds can't run side by side. */
+/** Puts a project's builds in order, and finds out which of them can't run side by side. */
 #pragma once
 
 #include "cli/compose/compose.h"
@@ -10,3 +10,8 @@ bool builds_share_name(const struct compose_build *a, const struct compose_build
  * In doubt the answer is yes, which costs only time.
  */
 bool build_may_use(const struct compose_build *b, const struct compose_build *earlier);
+/**
+ * Moves each build behind those whose images it is known to use. Builds that share a name keep their
+ * order. A cycle is no error, because a registry or an older build may have one of its images.
+ */
+void builds_sort(struct compose_build *builds, size_t n);

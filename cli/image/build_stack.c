@@ -393,6 +393,8 @@ int build_stack_images(struct cli *cli, struct compose_result *stack, enum build
 		cli, stack, policy, .images = sw_new_n(struct service_image, stack->n_builds)};
 	int rc = read_cluster(&p, err);
 
+	if (policy != BUILD_NONE)
+		builds_sort(stack->builds, stack->n_builds);
 	for (size_t i = 0; rc == 0 && i < stack->n_builds; i++) {
 		p.images[i] = (struct service_image){&p, &stack->builds[i]};
 		rc = decide(&p, &p.images[i], err);

@@ -17,7 +17,7 @@ enum build_policy {
 /**
  * Builds the image of each service that `policy` selects, and pins the image by digest in
  * stack->spec. If a rebuild produces an identical image, the digest stays the same, so the service
- * is not updated.
+ * is not updated. May reorder stack->builds.
  */
 int build_stack_images(struct cli *cli, struct compose_result *stack, enum build_policy policy,
 		       struct sw_error *err) SW_MUST_CHECK;

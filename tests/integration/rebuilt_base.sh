@@ -51,4 +51,16 @@ check "each was last built on another node" eval "forwarded n2 -t shop-base '$PW
 echo 7 >base/version
 check "both are built after an edit" laptop compose build
 check "the second has the edit" output_is 7 version_of shop-app direct n1
+
+echo "== a service's image is FROM that of a later service, which another node builds"
+cat >compose.yml <<YML
+name: chain
+services:
+  app: {build: app, deploy: {placement: {constraints: [node.hostname==n1]}}}
+  base: {build: base, image: "$base", deploy: {placement: {constraints: [node.hostname==n2]}}}
+YML
+printf 'FROM %s\nLABEL app=1\n' $base >app/Dockerfile
+echo 8 >base/version
+check "both are built with one command" laptop compose build
+check "the first has the second's edit" output_is 8 version_of chain-app direct n1
 finish_test

@@ -1,0 +1,14 @@
+/** Finds the images that a service's build reads, without running it. */
+#pragma once
+
+#include "cli/compose/compose.h"
+
+struct build_bases {
+	char **images;
+	/** The Dockerfile is remote or invalid, or a name has a variable that only the builder may know. */
+	bool may_be_incomplete;
+};
+
+/** Covers named contexts, and FROM, --from and mounts in the stages that the target needs. */
+struct build_bases build_bases_find(const struct compose_build *b);
+void build_bases_fini(struct build_bases *bases);
