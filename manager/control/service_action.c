@@ -137,7 +137,7 @@ static bool retry_failing_tasks(struct store_tx *tx, const Pb__Service *s)
 		if (!task_is_failing(t) || task_container_phase(t) == CONTAINER_IS_RUNNING ||
 		    t->successor == PB__SUCCESSOR__SUCCESSOR_UNWANTED)
 			continue;
-		task_requests_put_action(tx, s, t, PB__TASK_ACTION__TASK_ACTION_RESTART);
+		task_requests_put_retry(tx, s, t);
 		has_asked = true;
 	}
 	return has_asked;

@@ -118,3 +118,14 @@ void task_requests_put_action(struct store_tx *tx, const Pb__Service *s, const P
 	request.grace_ms = -1;
 	task_requests_put(tx, s, t, &request);
 }
+
+void task_requests_put_retry(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t)
+{
+	/* It applies to the same tasks as a restart, but the node must take it as a start. */
+	if (!is_needed(s, t, PB__TASK_ACTION__TASK_ACTION_RESTART))
+		return;
+	task_requests_put_action(tx, s, t, PB__TASK_ACTION__TASK_ACTION_RESTART);
+	Pb__Task *edited = store_tx_edit(tx, PB__KIND__KIND_TASK, t->id);
+
+	edited->request->action = PB__TASK_ACTION__TASK_ACTION_START;
+}

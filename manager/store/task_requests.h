@@ -16,3 +16,8 @@ bool task_requests_put(struct store_tx *tx, const Pb__Service *s, const Pb__Task
 /** Calls task_requests_put with the container's own signal and grace period. */
 void task_requests_put_action(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t,
 			      Pb__TaskAction action);
+/**
+ * Asks a failing task to try again at once. If its container has come up since the node's last
+ * report, it is left alone.
+ */
+void task_requests_put_retry(struct store_tx *tx, const Pb__Service *s, const Pb__Task *t);
