@@ -17,6 +17,7 @@ static int remove_image(struct img_store *store, const Pb__ImagePruneRequest *re
 			const struct img_image *image, bool is_kept, struct sw_error *err)
 {
 	sw_autostrv char **tags = NULL;
+	uint32_t min_age_ms = request->remove_min_age_ms;
 	bool has_other_tags = false;
 	int rc = 0;
 
@@ -30,9 +31,9 @@ static int remove_image(struct img_store *store, const Pb__ImagePruneRequest *re
 			tags = sw_strv_add(tags, *name);
 	}
 	if (!has_other_tags)
-		return is_kept ? 0 : img_store_remove(store, image->id, err);
+		return is_kept ? 0 : img_store_remove_if_older(store, image->id, min_age_ms, err);
 	for (char **tag = tags; rc == 0 && tag != NULL && *tag != NULL; tag++)
-		rc = img_store_remove(store, *tag, err);
+		rc = img_store_remove_if_older(store, *tag, min_age_ms, err);
 	return rc;
 }
 
@@ -49,7 +50,8 @@ int removal_run(struct img_store *store, const Pb__ImagePruneRequest *request,
 					  &why);
 		img_image_free(image);
 		reply->in_use += rc == SW_EPRECOND;
-		if (rc != 0 && rc != SW_EPRECOND && rc != SW_ENOTFOUND) {
+		reply->too_new += rc == SW_EUNAVAIL;
+		if (rc != 0 && rc != SW_EPRECOND && rc != SW_EUNAVAIL && rc != SW_ENOTFOUND) {
 			*err = why;
 			return rc;
 		}

@@ -184,6 +184,13 @@ void ctl_image_copies_init(struct control *c)
 	sw_timer_init(&c->image_copies_timer, c->env.loop, &c->refcount, image_copies_on_timer);
 }
 
+void ctl_image_copies_check_soon(struct control *c)
+{
+	if (!c->image_copies_are_due && c->n_image_pulls == 0)
+		sw_timer_set(&c->image_copies_timer, DELAY_MS);
+	c->image_copies_are_due = true;
+}
+
 void ctl_image_copies_on_change(struct control *c, const struct store_change *change)
 {
 	bool is_relevant = change->kind == PB__KIND__KIND_STACK && change->new != NULL;
@@ -194,7 +201,6 @@ void ctl_image_copies_on_change(struct control *c, const struct store_change *ch
 
 		is_relevant = is_up(old) != is_up(new) || is_drained(old) != is_drained(new);
 	}
-	if (is_relevant && !c->image_copies_are_due && c->n_image_pulls == 0)
-		sw_timer_set(&c->image_copies_timer, DELAY_MS);
-	c->image_copies_are_due |= is_relevant;
+	if (is_relevant)
+		ctl_image_copies_check_soon(c);
 }

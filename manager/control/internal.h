@@ -226,6 +226,8 @@ uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c);
 /* node_images.c */
 /** Has the nodes delete what projects are done with. What fails is tried again at the next call. */
 void ctl_remove_obsolete_images(struct control *c);
+/** Looks again, in a moment, for images to copy or to remove. */
+void ctl_image_copies_check_soon(struct control *c);
 void ctl_on_node_images(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* usage.c */

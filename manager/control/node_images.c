@@ -76,12 +76,20 @@ static void keep_needed_images(const struct store *s, Pb__ImagePruneRequest *req
 		msg_add_str(&request->keep, &request->n_keep, needed.references.entries[i].key);
 }
 
+/*
+ * A build from the cache can bring an obsolete image back. Its node has it before its owner is on
+ * record here, so a removal that is decided in between must not take it.
+ */
+enum { TIME_TO_RECORD_BUILD_MS = 10000 };
+
 static void removal_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 			     void *arg)
 {
 	struct control *c = arg;
 
-	(void)reply;
+	if (status->code == 0 && ((const Pb__ImagePruneReply *)reply)->too_new > 0 &&
+	    !c->refcount.closing)
+		ctl_image_copies_check_soon(c);
 	if (status->code != 0 && !c->refcount.closing)
 		sw_warn("can't remove obsolete images from a node", SW_ERR(status));
 	sw_refcount_release(&c->refcount);
@@ -127,6 +135,7 @@ void ctl_remove_obsolete_images(struct control *c)
 	struct ordered_map_iter it = ordered_map_begin(&holders);
 
 	request->keep_images = true;
+	request->remove_min_age_ms = TIME_TO_RECORD_BUILD_MS;
 	keep_needed_images(s,
 			   request); /* a node may know an image by more names than the managers */
 	for (const Pb__Node *n; (n = ordered_map_next(&it)) != NULL;) {

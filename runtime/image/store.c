@@ -204,6 +204,7 @@ void img_store_close(struct img_store *s)
 	img_store_forget_checks(s);
 	pthread_mutex_destroy(&s->checks_lock);
 	sw_strmap_fini(&s->copies, NULL);
+	sw_strmap_fini(&s->added_ms, NULL);
 	sw_strmap_fini(&s->pins, NULL);
 	sw_strmap_fini(&s->holds, NULL);
 	pthread_mutex_destroy(&s->use_counts_lock);
@@ -695,6 +696,8 @@ static int add_image(struct img_store *s, const void *config, size_t config_len,
 	if (rc == 0)
 		rc = img_db_add_image(s->db, id, digest, config, config_len, manifest, manifest_len,
 				      parsed.diff_ids, names, last_synced_layer, err);
+	if (rc == 0)
+		sw_strmap_set(&s->added_ms, id, (void *)(uintptr_t)sw_mono_ms());
 	if (rc == 0 && is_copy)
 		sw_strmap_set(&s->copies, id, s);
 	else if (rc == 0)

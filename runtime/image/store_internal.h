@@ -29,6 +29,8 @@ struct img_store {
 	atomic_uint_fast64_t change_count;
 	struct sw_strmap damaged_layers; /* diff ID -> struct img_damage */
 	struct sw_strmap copies;         /* IDs of the images that have `has_borrowed_names` set */
+	struct sw_strmap
+		added_ms; /* image ID -> monotonic time, cast to a pointer; protected by `lock` */
 	uint64_t n_layers_written;       /* added or replaced; protected by `lock` */
 	uint64_t next_sync_at;           /* a sync is due once n_layers_written has reached this */
 	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */

@@ -167,6 +167,7 @@ static int remove_image(struct img_store *s, const char *id, char ***trash, stru
 	if (rc == 0)
 		rc = img_db_drop_image(s->db, id, err);
 	sw_strmap_remove(&s->copies, id);
+	sw_strmap_remove(&s->added_ms, id);
 	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0)
 		rc = trash_layers(s, dir_names, diff_ids, INT64_MAX, &no_layers_to_keep, trash,
@@ -176,6 +177,12 @@ static int remove_image(struct img_store *s, const char *id, char ***trash, stru
 
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err)
 {
+	return img_store_remove_if_older(s, name, 0, err);
+}
+
+int img_store_remove_if_older(struct img_store *s, const char *name, uint32_t min_age_ms,
+			      struct sw_error *err)
+{
 	sw_autofree char *id = NULL, *full_name = NULL;
 	char **trash = NULL;
 	size_t n_other_tags = 0;
@@ -184,6 +191,9 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	img_store_lock(s);
 	img_release_reserved_space(s->dir); /* so that removal works even on a full disk */
 	rc = img_store_find_id(s, name, &id, &full_name, err);
+	if (rc == 0 && sw_strmap_has(&s->added_ms, id) &&
+	    (uintptr_t)sw_mono_ms() - (uintptr_t)sw_strmap_get(&s->added_ms, id) < min_age_ms)
+		rc = sw_fail(err, SW_EUNAVAIL, "image %.19s has just been stored", id);
 	if (rc == 0 && full_name != NULL)
 		rc = img_db_count_other_tags(s->db, id, full_name, &n_other_tags, err);
 	if (rc == 0 && full_name != NULL && n_other_tags > 0) {

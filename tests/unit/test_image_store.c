@@ -284,6 +284,11 @@ static void do_remove(char *args)
 	succeeded(img_store_remove(store, args, &error));
 }
 
+static void do_remove_old(char *args)
+{
+	succeeded(img_store_remove_if_older(store, args, /* an hour */ 3600000, &error));
+}
+
 static void do_prune(char *args)
 {
 	uint64_t bytes;
@@ -628,6 +633,7 @@ int main(void)
 		{"tag", do_tag},
 		{"mark-local", do_mark_local},
 		{"remove", do_remove},
+		{"remove-old", do_remove_old},
 		{"prune", do_prune},
 		{"prune-leftovers", do_prune_leftovers},
 		{"changed", do_print_changed},
