@@ -7,6 +7,7 @@
 #include "cli/client/context.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/project.pb-c.h"
 
 #include <stdarg.h>
 
@@ -214,6 +215,19 @@ int cli_fetch_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64
 	req.node_id = node_id;
 	req.port_ranges = kind == PB__KIND__KIND_SERVICE;
 	return rc != 0 ? rc : client_list(c, &req, ret, err);
+}
+
+int cli_check_stack_is_in_scope(struct cli *cli, const char *name, struct sw_error *err)
+{
+	Pb__ProjectGetRequest request = PB__PROJECT_GET_REQUEST__INIT;
+	sw_automsg Pb__ProjectGetReply *reply = NULL;
+	struct client *c;
+	int rc = cli_get_client(cli, &c, err);
+
+	if (rc != 0 || !client_is_scoped(c))
+		return rc;
+	request.stack = (char *)name;
+	return cli_call_rpc(cli, METHOD_ProjectGet, &request.base, &reply, err);
 }
 
 int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret, struct sw_error *err)

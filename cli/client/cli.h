@@ -123,6 +123,12 @@ bool cli_is_remote(struct cli *cli);
 /** Calls an RPC method, connecting first if necessary. `ret` receives the reply. */
 int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 		 struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Call this before concluding that a stack does not exist. It fails if the context is limited to
+ * other projects, and so could not have seen the stack.
+ */
+int cli_check_stack_is_in_scope(struct cli *cli, const char *name,
+				struct sw_error *err) SW_MUST_CHECK;
 /** Fetches all objects of a kind. */
 int cli_fetch_all(struct cli *cli, Pb__Kind kind, struct object_list *ret,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -18,6 +18,7 @@
 #include "proto/cluster.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
+#include "proto/pki/pki.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -194,6 +195,15 @@ static bool client_on_refused(struct rpc_channel *channel, const struct sw_error
 	if (c->refusal.code == 0)
 		sw_fail(&c->refusal, SW_EAUTH, "%s", reason->msg);
 	return channel == c->manager_channel;
+}
+
+bool client_is_scoped(const struct client *c)
+{
+	struct pki_cert_info info;
+
+	return c->context.cert != NULL &&
+	       pki_cert_info_from_pem(c->context.cert, &info, NULL) == 0 &&
+	       (sw_streq(info.ou, PKI_OU_PROJECT) || sw_streq(info.ou, PKI_OU_PROJECT_VIEWER));
 }
 
 int client_check_admitted(const struct client *c, struct sw_error *err)

@@ -95,6 +95,8 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
  * manager's name, for use in messages. The caller closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
+/** Whether the context is limited to some projects. Only the managers know which ones. */
+bool client_is_scoped(const struct client *c);
 /** Fails once the manager has refused the context, as expired or revoked. `c` may be NULL. */
 int client_check_admitted(const struct client *c, struct sw_error *err) SW_MUST_CHECK;
 

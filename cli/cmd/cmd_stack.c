@@ -165,7 +165,11 @@ static int get_stack(struct cli *cli, const char *ref, Pb__Stack **ret, struct s
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
-	return rc != 0 ? rc : client_get(c, PB__KIND__KIND_STACK, ref, ret, err);
+	if (rc == 0)
+		rc = client_get(c, PB__KIND__KIND_STACK, ref, ret, err);
+	if (rc == SW_ENOTFOUND)
+		return cli_check_stack_is_in_scope(cli, ref, err) ?: rc;
+	return rc;
 }
 
 static int by_generation_descending(const void *a, const void *b)

@@ -61,6 +61,8 @@ int compose_find_stack(struct cli *cli, const char *name, uint64_t *ret_id, stru
 	for (size_t i = 0; rc == 0 && i < stacks.n_items; i++)
 		if (sw_streq(((const Pb__Stack *)stacks.items[i])->name, name))
 			*ret_id = ((const Pb__Stack *)stacks.items[i])->id;
+	if (rc == 0 && *ret_id == 0)
+		rc = cli_check_stack_is_in_scope(cli, name, err);
 	return rc;
 }
 
@@ -203,11 +205,14 @@ void compose_view_select(struct compose_view *v, char *const *keys, unsigned fla
 
 static int check_key(const struct compose_view *v, const char *key, struct sw_error *err)
 {
-	for (size_t i = 0; i < v->services.n_items; i++) {
-		sw_autofree char *other =
-			compose_key_of_service((const Pb__Service *)v->services.items[i]);
+	/* The job of a pre_start hook has its service's key, so it is found by its name. */
+	sw_autofree char *name = sw_asprintf("%s_%s", v->name, key);
 
-		if (sw_streq(other, key))
+	for (size_t i = 0; i < v->services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
+		sw_autofree char *other = compose_key_of_service(s);
+
+		if (sw_streq(other, key) || sw_streq(s->spec->name, name))
 			return 0;
 	}
 	return compose_has_service(&v->files, key)

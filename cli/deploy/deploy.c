@@ -100,11 +100,15 @@ static void report_as_compose(const Pb__StackApplyReply *r)
 
 void deploy_print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
-	/* The managers' warnings are about the specs, so they were given when those were deployed. */
+	/*
+	 * A warning about the specs was given when those were deployed. One that begins with an
+	 * option is about this command.
+	 */
 	bool is_old_news = cli->remarks.are_held && !r->changed && r->n_started == 0;
 
-	for (size_t i = 0; !is_old_news && i < r->n_warnings; i++)
-		cli_warn("%s", r->warnings[i]);
+	for (size_t i = 0; i < r->n_warnings; i++)
+		if (!is_old_news || sw_skip_prefix(r->warnings[i], "--") != NULL)
+			cli_warn("%s", r->warnings[i]);
 	if (cli_flag_is_on(cli, "quiet"))
 		return;
 	if (dialect()->has_compose_streams) {

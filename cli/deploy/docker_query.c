@@ -55,12 +55,15 @@ void docker_query_run(struct cli *cli, struct docker_query *q)
 {
 	const Pb__NodeAdoptReply *first_silent = NULL;
 	struct sw_error ignored; /* a read-only context, or a manager before release 0.3 */
+	struct client *client;
 	size_t n_silent = 0;
 
 	assert(q->request != NULL);
 	q->request->timeout_ms = TIMEOUT_MS;
 	msg_free((ProtobufCMessage *)take_ptr(&q->reply));
-	if (cli_call_rpc(cli, METHOD_Adopt, &q->request->base, &q->reply, &ignored) != 0)
+	/* A project's context would be refused, and each deploy would leave that in the audit trail. */
+	if (cli_get_client(cli, &client, &ignored) != 0 || client_is_scoped(client) ||
+	    cli_call_rpc(cli, METHOD_Adopt, &q->request->base, &q->reply, &ignored) != 0)
 		q->reply = msg_new(&pb__adopt_reply__descriptor);
 	for (size_t i = 0; i < q->reply->n_nodes; i++)
 		if (may_hide_containers(q->reply->nodes[i]->error) && n_silent++ == 0)

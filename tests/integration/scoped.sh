@@ -81,6 +81,10 @@ check "run" is_refused "not been given volume app_x_data" compose run --rm -v ap
 check "a secret" is_refused "not been given secret app_x_key" service update --secret-add app_x_key app_web
 check "a built image" is_refused "built" service update --image app_x-db app_web
 check "another project" is_refused "outside project app" up -d -p app_x
+for command in "compose -p app_x "{down,stop,ps} "stack "{rm,services}" app_x"; do
+	read -ra words <<<"$command"
+	check "$command does not pass for done" is_refused "outside project app" "${words[@]}"
+done
 check "a token" is_refused "limited to its projects" join-token manager
 task=$(ctl n1 service ps -q app_x_db)
 printf 'FROM app_x-db\nRUN cat /marker\n' >Dockerfile
@@ -94,6 +98,14 @@ done
 printf 'FROM busybox\nCOPY version /\n' >Dockerfile
 
 echo "== the end"
+printf 'services: {web: {pre_start: [{command: echo prepared}]}}\n' >compose.override.yaml
+check "a hook is deployed" ci up -d
+check "its job's name leads to its output" output_matches prepared ci compose logs web-pre-start-0
+rm compose.override.yaml
+check "a container is left running" ci compose run -d web sleep 999
+check "down ends a leaked key's work" laptop down -v
+check "it ends that container too" output_is $'app_x_db\nshop_web' ctl n1 service ls --format '{{.Name}}'
+check "the project returns" laptop up -d
 check "down -v" ci compose down -v
 check "only the neighbor's volume is left" within 20 output_is app_x_data ctl n1 volume ls -q
 check "up starts over" ci up -d
