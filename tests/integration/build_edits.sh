@@ -3,7 +3,7 @@
 # Test build_edits_200: slow, 200 s: 200 2
 # Usage: build_edits.sh [EDITS [SEED]]. After each random edit, a cached build must equal one without the cache.
 set -uo pipefail
-LAB=${LAB:-edits${2-}}
+LAB=${LAB:-bedits${2-}}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

@@ -135,5 +135,5 @@ check "until up" with_key up -d
 check "sends the new one" output_is new with_key exec app cat /run/secrets/key
 ctl n1 operator create --read-only -o "$PWD/viewer.ctx" viewer >/dev/null
 check "a read-only context can look" output_is "tools-base-1" laptop --context ./viewer.ctx compose ps --format '{{.Name}}' base
-check "but not at processes" output_matches "read-only context may not" not laptop --context ./viewer.ctx compose top
+check "but not at processes" output_matches "is read-only: it may not list a task's processes" not laptop --context ./viewer.ctx compose top
 finish_test

@@ -106,7 +106,7 @@ static int write_at_random(struct sim *s)
 						"name: shop_a",
 						"name: shop_x_db",
 						"name: free",
-						LABEL_OF("shop_x"),
+						(LABEL_OF("shop_x")),
 						"-labels"};
 	static const char *const by_ref[] = {
 		"StackRemove",  "StackRollback",  "ServiceScale",  "ServiceAction", "ServiceRemove",

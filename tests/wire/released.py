@@ -61,6 +61,9 @@ def tables(source):
         yield f"method {path}"
     for service, name in re.findall(r"\bRPC_([A-Z][a-z]+)_(\w+)", read(source, "agent/**/*.c", "manager/**/*.c")):
         yield f"method {service}/{name}"
+    # The handlers of these methods are registered by expanding the table.
+    for rows in re.findall(r"#define CONTROL_QUERIES\(X\)(.*?)\n\n", read(source, "proto/methods.h"), re.S):
+        yield from (f"method Control/{name}" for name in re.findall(r"X\((\w+),", rows))
     for method, path in re.findall(r'\{"([A-Z]+)",\s+"(/[^"]*)"', read(source, "cli/docker/routes.c")):
         yield f"route {method} {path}"
     sections = re.findall(r'^\w*SECTION\w*\([\w,\s]+"([^"]*)"(.*?)\);$', read(source, "cli/compose/schema.c"), re.M | re.S)
