@@ -52,19 +52,16 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 {
 	const Pb__Operator *op = (const Pb__Operator *)store_find_by_name(
 		store, PB__KIND__KIND_OPERATOR, peer->name);
-	/* Following the advice must not give more rights than the old certificate had. */
-	bool is_scoped = (peer->role & (RPC_ROLE_PROJECT | RPC_ROLE_PROJECT_VIEWER)) != 0;
-	bool is_read_only = (peer->role & (RPC_ROLE_VIEWER | RPC_ROLE_PROJECT_VIEWER)) != 0;
 
 	if (store_cluster(store) == NULL)
 		return sw_fail(err, SW_EUNAVAIL,
 			       "this manager is not up to date yet: ask another one");
 	if (op == NULL || !has_serial(op, peer->serial))
-		return sw_fail(err, SW_EAUTH,
-			       "the certificate of operator %s was revoked: ask for a new one "
-			       "(swarmctl operator create %s%s%s)",
-			       peer->name, peer->name, is_scoped ? " --project NAME" : "",
-			       is_read_only ? " --read-only" : "");
+		return sw_fail(
+			err, SW_EAUTH,
+			"the certificate of operator %s was revoked: ask for a new one "
+			"(swarmctl operator create %s), with the same --project and --read-only",
+			peer->name, peer->name);
 	return 0;
 }
 

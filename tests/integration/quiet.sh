@@ -23,7 +23,7 @@ print("\n".join(screen))
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 PY
 }
-deploy_to_file() { "$@" >../shown 2>&1; local status=$?; cat ../shown; return $status; }
+deploy_to_file() { "$@" >../shown 2>&1; local status=$?; cat ../shown; return "$status"; }
 
 start_lab 1 1
 mkdir -p "$work_dir/shop/app" && cd "$work_dir/shop" || exit 1

@@ -38,7 +38,7 @@ check "the neighbor is deployed" laptop up -d
 
 echo "== daily commands, through a follower"
 cd ../app || exit 1
-leader=$(current_leader)
+leader=$(current_leader n1)
 check "a context is made before its project" \
 	laptop operator create app-ci --project app --address "192.168.77.$((${leader#n} % 3 + 1)):2377" -o ../follower.ctx
 printf 'FROM busybox\nCOPY version /\n' >Dockerfile
