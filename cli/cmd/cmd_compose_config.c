@@ -99,7 +99,8 @@ static void list_environment(struct listing *l)
 static const char *get_any_value(void *arg, const char *name)
 {
 	(void)arg;
-	return name;
+	(void)name;
+	return "set";
 }
 
 static void search_on_variable(void *variables, const char *name, char op, const char *word)
