@@ -345,6 +345,13 @@ static void check_status_filter(struct request *r)
 			sw_fail(&r->err, SW_EINVAL, "invalid filter 'status=%.60s'", value);
 }
 
+/* `down` returns once a task has ended and the managers have dropped it. Its files go a moment later. */
+static bool is_removed_task(const Pb__Container *c)
+{
+	return c->state == PB__CONTAINER_STATE__CONTAINER_REMOVING &&
+	       c->revision->task->standalone == NULL;
+}
+
 void containers_list(struct request *r)
 {
 	int64_t limit = request_int_param(r, "limit", 0);
@@ -373,6 +380,9 @@ void containers_list(struct request *r)
 		sw_autofree char *key = image_key(containers[i], is_remote);
 		json_t *image = json_object_get(images, key);
 
+		if (!is_remote && is_removed_task(containers[i]) &&
+		    filters_value(r->filters, "status", 0) == NULL)
+			continue;
 		summary = docker_container_summary(containers[i], image, sw_wall_ms(),
 						   &r->json_context);
 		if (!passes_filters(r, containers[i], summary))
