@@ -13,6 +13,7 @@
 #include "tests/unit/loop_time.h"
 #include "tests/unit/rpc_fixture.h"
 
+#include <sched.h>
 #include <sys/stat.h>
 
 enum { NODE_ID = 0xabc };
@@ -752,5 +753,8 @@ int main(void)
 			fixture_teardown),
 	};
 
+	/* The tests need port 2377, which another program on the host may hold. */
+	if (unshare(CLONE_NEWNET) == 0)
+		assert_int_equal(system("ip link set lo up"), 0);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
