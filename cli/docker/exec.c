@@ -317,6 +317,19 @@ static void attach_on_data(struct request *r, const void *p, size_t n)
 	send_typed_input(r, &((struct attachment *)r->state)->detach_keys, p, n);
 }
 
+/* docker-py drops what it reads along with the headers, so the output follows them a moment later. */
+static void reply_with_past_output(struct request *r, const struct found_container *found, bool tty)
+{
+	enum { TIME_TO_READ_HEADERS_MS = 50 };
+
+	if (r->reply_format == REPLY_TERMINAL || r->reply_format == REPLY_FRAMES) {
+		reply_with_container_logs(r, found, /* follow */ false);
+		return;
+	}
+	reply_hijack(r, tty);
+	request_retry_in(r, TIME_TO_READ_HEADERS_MS);
+}
+
 void exec_attach(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = attach_on_message,
@@ -337,9 +350,11 @@ void exec_attach(struct request *r)
 		return;
 	start.location = &found.location;
 	start.input = request_bool_param(r, "stdin");
-	if (!request_bool_param(r, "stream") || (replay_logs && !start.input)) {
+	if (!request_bool_param(r, "stream")) {
+		reply_with_past_output(r, &found, spec->tty);
+	} else if (replay_logs && !start.input) {
 		reply_hijack(r, spec->tty);
-		reply_with_container_logs(r, &found, request_bool_param(r, "stream"));
+		reply_with_container_logs(r, &found, /* follow */ true);
 	} else if (find_local_container(r) != NULL) {
 		r->state = sw_memdup(&attachment, sizeof attachment);
 		open_exec_stream(r, &callbacks, METHOD_ContainerAttach, &start);
