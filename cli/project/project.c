@@ -366,8 +366,10 @@ int project_describe_rollback(struct cli *cli, const Pb__StackApplyReply *reply,
 void project_print_new_remarks(const struct sending *s)
 {
 	const Pb__ProjectRemarks *known = s->record != NULL ? s->cluster->project->remarks : NULL;
+	/* After `down`, a user expects a fresh start, and must be told again what stays. */
+	bool is_down = s->has_services && s->stack_id == 0;
 
-	remarks_print(&s->cli->remarks, known);
+	remarks_print(&s->cli->remarks, is_down ? NULL : known);
 	if (s->record != NULL && s->cli->remarks.are_held)
 		s->record->remarks = remarks_to_record(&s->cli->remarks, known);
 }
