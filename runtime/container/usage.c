@@ -21,6 +21,14 @@ enum { TEXT_FILE_MAX_BYTES = 1 << 20 };
 /* cgroup v1 reports "no limit" as a huge number, just below 2^63. */
 #define NO_LIMIT_THRESHOLD (1ull << 62)
 
+/* cgroup v1 shows an exiting process in the root, whose counters are the whole host's. */
+static char *find_cgroup(pid_t pid, const char *controller)
+{
+	sw_autofree char *dir = rt_cgroup_path(pid, controller);
+
+	return dir == NULL || sw_ends_with(dir, "/") ? NULL : take_ptr(&dir);
+}
+
 static char *read_text_or_empty(const char *dir, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
@@ -85,7 +93,7 @@ static uint64_t read_memory_limit(const char *cgroup_dir, bool is_cgroup_v2)
 
 static void read_memory(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 {
-	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "memory"), *stat_text = NULL;
+	sw_autofree char *cgroup_dir = find_cgroup(pid, "memory"), *stat_text = NULL;
 	uint64_t inactive_cache_bytes;
 
 	if (cgroup_dir == NULL)
@@ -116,7 +124,7 @@ static void read_cpu(const char *cgroup_dir, bool is_cgroup_v2, struct rt_usage 
 
 static void read_process_count(pid_t pid, struct rt_usage *u)
 {
-	sw_autofree char *cgroup_dir = rt_cgroup_path(pid, "pids");
+	sw_autofree char *cgroup_dir = find_cgroup(pid, "pids");
 
 	if (cgroup_dir != NULL)
 		u->n_processes = (uint32_t)read_number(cgroup_dir, "pids.current");
@@ -139,7 +147,7 @@ static void read_network(pid_t pid, struct rt_usage *u)
 
 void rt_read_usage(pid_t pid, struct rt_usage *ret)
 {
-	sw_autofree char *cpu_dir = rt_cgroup_path(pid, "cpuacct");
+	sw_autofree char *cpu_dir = find_cgroup(pid, "cpuacct");
 	bool is_cgroup_v2 = rt_has_cgroup_v2();
 
 	*ret = (struct rt_usage){0};
@@ -196,7 +204,7 @@ void rt_usage_parse_io(const char *text, uint64_t *ret_read_bytes, uint64_t *ret
 
 static char *read_cgroup_file(pid_t pid, const char *controller, const char *name)
 {
-	sw_autofree char *dir = rt_cgroup_path(pid, controller);
+	sw_autofree char *dir = find_cgroup(pid, controller);
 
 	return dir != NULL ? read_text_or_empty(dir, name) : sw_strdup("");
 }

@@ -2,6 +2,7 @@
 /* Tests how CPU, memory and network usage are read from the kernel's statistics files. */
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "runtime/container/container_internal.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/usage.h"
@@ -105,7 +106,7 @@ static void only_a_process_with_its_own_namespace_has_network_counters(void **st
 
 /* ---- cgroups, simulated by one directory for each controller ---- */
 
-enum { EXITED_PID = INT32_MAX };
+enum { EXITED_PID = INT32_MAX, EXITING_PID = INT32_MAX - 1 };
 
 static bool uses_cgroup_v2;
 
@@ -116,6 +117,8 @@ bool rt_has_cgroup_v2(void)
 
 char *rt_cgroup_path(pid_t pid, const char *controller)
 {
+	if (pid == EXITING_PID) /* it is in the root */
+		return sw_asprintf("%s/", controller);
 	return pid != EXITED_PID ? sw_strdup(controller) : NULL;
 }
 
@@ -163,6 +166,8 @@ static void both_cgroup_versions_are_read(void **state)
 		assert_int_equal(u.memory_limit_bytes, rows[i].memory_limit_bytes);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
 		assert_int_equal(u.n_processes, 4);
+		rt_read_usage(EXITING_PID, &u);
+		assert_int_equal(u.memory_bytes | u.cpu_ns | u.n_processes, 0);
 	}
 	assert_int_equal(system("cd memory; echo slab_reclaimable 7 >memory.stat; "
 				"echo 8 >memory.kmem.usage_in_bytes"),
