@@ -17,6 +17,7 @@ static const Pb__Image *next_image(const struct store *store, struct store_iter 
 
 bool scope_image_is_built(const Pb__Image *image)
 {
+	/* A worker's unconfirmed claim counts too, so that such an image is not taken for public. */
 	return image->local || image->local_claimed;
 }
 
@@ -26,6 +27,7 @@ bool scope_image_is_own(const Pb__Image *image, const char *project)
 	       image_find_owner(image, project, NULL) != NULL;
 }
 
+/* An image goes by several digests. One that is missed here would be a way around the check. */
 static bool has_digest(const Pb__Image *image, const char *digest)
 {
 	bool found = sw_streq(image->image_id, digest) || sw_streq(image->digest, digest);
@@ -124,6 +126,7 @@ int scope_find_image(const struct store *store, const char *project, const char 
 {
 	struct store_iter it = {0};
 
+	/* The project's own build comes first, because another project may have taken the tag. */
 	*ret = scope_find_own_build(store, project, reference);
 	for (const Pb__Image *image; *ret == NULL && (image = next_image(store, &it)) != NULL;)
 		if (scope_image_is_built(image) && scope_image_matches(image, reference) &&
@@ -143,12 +146,14 @@ bool scope_lacks_login(const struct store *store, const char *project, const cha
 	sw_autofree char *repository = registry_login_repository(reference);
 	sw_autofree char *phrase = sw_asprintf(LOGIN_USE "%s", repository);
 
+	/* Without a stored login for the registry, there is nothing to withhold. */
 	for (char **login = logins; *login != NULL; login++)
 		if (store_find_by_name(store, PB__KIND__KIND_REGISTRY, *login) != NULL)
 			return !gifts_allow(gifts_of(store, project), phrase);
 	return false;
 }
 
+/* Earlier revisions count, because their tasks may still run, or return with a rollback. */
 static bool service_has_pinned(const struct store *store, uint64_t id, const char *at_digest)
 {
 	struct store_iter it = {0};
