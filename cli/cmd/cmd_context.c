@@ -81,8 +81,12 @@ int cmd_operator_create(struct cli *cli, struct sw_error *err)
 		msg_new(&pb__operator_issue_request__descriptor);
 	sw_autostrv char **addresses = NULL;
 	const char *project;
-	int rc = read_addresses(cli, &addresses, err) ?: read_lifetime(cli, &wanted->lifetime_ms, err) ?: cli_get_client(cli, &c, err);
+	int rc = read_addresses(cli, &addresses, err);
 
+	if (rc == 0)
+		rc = read_lifetime(cli, &wanted->lifetime_ms, err);
+	if (rc == 0)
+		rc = cli_get_client(cli, &c, err);
 	msg_set_str(&wanted->name, cli->args[0]);
 	wanted->read_only = cli_flag_is_on(cli, "read-only");
 	wanted->renew = sw_streq(cli->command->name, "operator renew");
