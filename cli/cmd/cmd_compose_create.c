@@ -70,12 +70,6 @@ int cmd_compose_create(struct cli *cli, struct sw_error *err)
 	sw_auto(compose_view) struct compose_view v = {0};
 	struct creation c = {.cli = cli};
 	struct deploy_options options = {
-		.load = {.name = cli_option_value(cli, "project-name"),
-			 .compose_rules = true,
-			 .services = cli->args,
-			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
-		.prune = cli_flag_is_on(cli, "remove-orphans"),
-		.dry_run = cli_flag_is_on(cli, "dry-run"),
 		.no_start = true,
 		.before_apply = look_before_deploy,
 		.arg = &c,

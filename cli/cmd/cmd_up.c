@@ -16,6 +16,12 @@ int up_read_options(struct cli *cli, struct deploy_options *o, struct sw_error *
 {
 	bool build = cli_flag_is_on(cli, "build"), no_build = cli_flag_is_on(cli, "no-build");
 
+	o->load.name = cli_option_value(cli, "project-name");
+	o->load.compose_rules = true;
+	o->load.services = cli->args;
+	o->load.no_dependencies = cli_flag_is_on(cli, "no-deps");
+	o->prune = cli_flag_is_on(cli, "remove-orphans");
+	o->dry_run = cli_flag_is_on(cli, "dry-run");
 	if (build && no_build)
 		return sw_fail(err, SW_EINVAL, "--build and --no-build are incompatible");
 	if (cli_flag_is_on(cli, "force-recreate") && cli_flag_is_on(cli, "no-recreate"))
@@ -102,12 +108,6 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 	sw_auto(compose_view) struct compose_view view = {0};
 	sw_auto(up_follower) struct up_follower follower = {.cli = cli, .view = &view};
 	struct deploy_options options = {
-		.load = {.name = cli_option_value(cli, "project-name"),
-			 .compose_rules = true,
-			 .services = cli->args,
-			 .no_dependencies = cli_flag_is_on(cli, "no-deps")},
-		.prune = cli_flag_is_on(cli, "remove-orphans"),
-		.dry_run = cli_flag_is_on(cli, "dry-run"),
 		/* Tests that have passed before must run again. */
 		.reruns_finished = dialect()->reruns_finished || up_aborts_on_exit(cli),
 		.will_wait = !up_aborts_on_exit(cli),
@@ -119,7 +119,7 @@ int cmd_up(struct cli *cli, struct sw_error *err)
 
 	if (cli_flag_is_on(cli, "no-start"))
 		return cmd_compose_create(cli, err);
-	if (!cli_flag_is_on(cli, "verbose") && !options.dry_run &&
+	if (!cli_flag_is_on(cli, "verbose") && !cli_flag_is_on(cli, "dry-run") &&
 	    !dialect()->has_compose_streams) {
 		cli->remarks.are_held = true;
 		cli->is_brief = isatty(STDOUT_FILENO);
