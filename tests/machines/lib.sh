@@ -8,8 +8,10 @@ timeout_s=600
 previous_commit=ccd72428 # release 0.3
 previous_version=0.3.0~previous
 
-build_both_releases() { # DIRECTORY
-	"$repo_dir/deploy/package" "$1" &&
+# gather_both_releases DIRECTORY: fills it with this release and the previous one. Builds those that $PACKAGES lacks.
+gather_both_releases() {
+	if [ -n "${PACKAGES:-}" ]; then cp -rT "$PACKAGES" "$1"; else "$repo_dir/deploy/package" "$1"; fi || return
+	[ -e "$1/swarm-node_${previous_version}_amd64.deb" ] ||
 		"$repo_dir/deploy/package" --commit $previous_commit --version $previous_version "$1"
 }
 
