@@ -34,6 +34,8 @@ install_packages() {
 }
 check "the packages are installed" install_packages
 check "swarmctl runs" output_matches "^swarmctl [0-9]" in_chroot swarmctl version
+check "it answers as docker-compose too" \
+	output_matches "Compose version" in_chroot /usr/libexec/swarm-compose/docker-compose version
 for program in agentd managerd dockerd tar shim; do
 	check "swarm-$program finds its libraries" \
 		output_lacks "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$program"
