@@ -536,6 +536,15 @@ void server_accept_call(struct rpc_stream *s)
 		refuse_call(s, SW_EUNSUPP, text);
 		return;
 	}
+	/*
+	 * A manager that has just restarted does not know its peers yet. It can't tell whose call
+	 * this is, which is no fault of the caller's. This status makes the sender try again.
+	 */
+	if (rpc_stream_peer(s)->is_unconfirmed_manager &&
+	    rpc_stream_metadata(s, "swarm-forwarded") != NULL) {
+		refuse_call(s, SW_ENOTLEADER, "this manager is still catching up; try again");
+		return;
+	}
 	s->on_behalf_of = identify_original_caller(s);
 	if (o->observer != NULL && s->on_behalf_of == NULL)
 		s->observed_call =

@@ -486,8 +486,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	start_call(w, &methods[LEADER_SLOW]);
 	RUN_UNTIL(w->unanswered_stream != NULL);
 	newest_conn(w->server)->peer.is_unconfirmed_manager = true;
-	call_and_expect(w, LEADER_UNARY, 0, "");
-	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
+	call_and_expect(w, FORWARDED_UNARY, SW_ENOTLEADER, "still catching up");
 	admission_recheck_now(w->server);
 	call_and_expect(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
