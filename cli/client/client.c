@@ -46,6 +46,7 @@ struct client {
 	struct rpc_channel *manager_channel, *agent_channel;
 	struct ahead ahead;
 	struct sw_error refusal; /* why a manager does not accept the context, if one has said so */
+	bool has_waited_for_admission; /* a manager has refused the context for as long as we asked */
 	/* The call in progress. */
 	enum cli_method method;
 	struct rpc_channel *call_channel;
@@ -187,14 +188,17 @@ static int connect_agent_over_ssh(struct client *c, struct sw_error *err)
 	return SW_EUNAVAIL;
 }
 
-/* A manager that has never accepted the context may only be late to hear of it, and gets time. */
+/*
+ * A manager that has never accepted the context may only be late to hear of it, and gets time.
+ * That time passes for all managers at once, so only the first one is waited for.
+ */
 static bool client_on_refused(struct rpc_channel *channel, const struct sw_error *reason, void *arg)
 {
 	struct client *c = arg;
 
 	if (c->refusal.code == 0)
 		sw_fail(&c->refusal, SW_EAUTH, "%s", reason->msg);
-	return channel == c->manager_channel;
+	return channel == c->manager_channel || c->has_waited_for_admission;
 }
 
 bool client_is_scoped(const struct client *c)
@@ -635,6 +639,9 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		/* The last ssh host is used even if it has no leader, as on the host itself. */
 		if (rc == 0 && (!uses_ssh || address[1] != NULL))
 			rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, &reply, err);
+		/* This manager may be out of date too, so the next one is asked. */
+		if (c->has_waited_for_admission && (rc == SW_EAUTH || rc == SW_EREVOKED))
+			rc = SW_EUNAVAIL;
 		/* Even an error reply shows that the manager is up. */
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
 			c->manager_channel = ch;
@@ -647,6 +654,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		}
 		if (first_err.code == 0)
 			first_err = *err;
+		c->has_waited_for_admission = c->refusal.code != 0;
 		rpc_channel_close(ch, NULL, NULL);
 	}
 	warn_about_quorum(c);
