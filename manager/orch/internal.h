@@ -60,7 +60,8 @@ struct service_view {
 	/* Nodes that have been looked up, by their IDs' low bits. No node is edited through a view. */
 	const Pb__Node **node_cache;
 	size_t node_cache_mask;
-	bool has_sought_listener, has_listener; /* see replace.c */
+	bool has_sought_listeners;
+	const struct slot *listeners[2]; /* the first slots with a task that listens, or NULL */
 	/* Why the service gets no tasks. This is stored at the end, so that it changes only once. */
 	struct {
 		char *text;       /* NULL if nothing is in its way */

@@ -67,22 +67,41 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 		!service_view_is_node_drained_or_excluded(v, outdated));
 }
 
-/* The answer is kept, because a pass may create thousands of tasks. */
-static bool has_listening_task(struct service_view *v)
+static bool slot_listens(const struct slot *s)
 {
-	for (size_t i = 0; !v->has_sought_listener && !v->has_listener && i < v->n_tasks; i++)
-		v->has_listener =
-			task_is_serving(v->tasks[i]) && task_closed_port(v->tasks[i]) == NULL;
-	v->has_sought_listener = true;
-	return v->has_listener;
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (task_is_serving(s->tasks[i]) && task_closed_port(s->tasks[i]) == NULL)
+			return true;
+	return false;
+}
+
+/* `except` may be NULL. The search is done once, because a pass may create thousands of tasks. */
+static bool has_listening_slot(struct service_view *v, const struct slot *except)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; !v->has_sought_listeners && n < SW_COUNT(v->listeners) && i < v->n_slots;
+	     i++)
+		if (slot_listens(&v->slots[i]))
+			v->listeners[n++] = &v->slots[i];
+	v->has_sought_listeners = true;
+	return v->listeners[1] != NULL || (v->listeners[0] != NULL && v->listeners[0] != except);
 }
 
 bool replacement_awaits_ports(struct service_view *v, const struct slot *s)
 {
+	const Pb__ServiceSpec *spec = v->service->spec;
+
 	/* If no other task answers meanwhile, to hold this one back would keep nothing up. */
 	if (service_is_job(v->service) || !store_keeps_reasons(v->orch->store) ||
-	    !has_listening_task(v))
+	    !has_listening_slot(v, /* except */ NULL))
 		return false;
-	return (s != NULL ? slot_uses_start_first(v, s) : service_starts_first(v)) &&
-	       (has_route(v) || spec_known_ports(v->service->spec).n > 0);
+	if (s != NULL ? slot_uses_start_first(v, s) : service_starts_first(v))
+		return has_route(v) || spec_known_ports(spec).n > 0;
+	/*
+	 * The old task stops first, and the next replica must not stop before this one listens. But
+	 * an anchor's port may be its sidecar's, which starts only once the anchor runs.
+	 */
+	return spec_follows_compose(spec) && !spec->has_sidecars && has_listening_slot(v, s) &&
+	       (has_route(v) || spec_known_ports(spec).are_published);
 }

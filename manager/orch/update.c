@@ -354,11 +354,21 @@ static void stop_replaced_tasks(struct service_view *v)
 	}
 }
 
+/* A slot that waits for a node does not count: its next task may wait too, and hold up the rest. */
+static bool is_starting(const struct slot *s, const Pb__Task *old)
+{
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (task_is_serving(s->tasks[i]))
+			return false;
+	return old->state > PB__TASK_STATE__TASK_PENDING;
+}
+
 /*
- * Creates replacements for outdated tasks, in at most `max_slots` slots. While no update is in
- * progress, only tasks that must move are replaced.
+ * Creates replacements for outdated tasks, in at most `max_slots` of the slots that are `starting`,
+ * or of the others. Returns what is left of that number. While no update is in progress, only tasks
+ * that must move are replaced.
  */
-static void start_replacements(struct service_view *v, size_t max_slots)
+static size_t start_replacements(struct service_view *v, size_t max_slots, bool starting)
 {
 	bool updating = service_is_updating(v->service);
 
@@ -366,9 +376,9 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 		const struct slot *s = &v->slots[i];
 		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
-		if (old == NULL || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
-		    is_node_ineligible(v, s) || slot_is_stopped(s) || slot_is_restarting(v, s) ||
-		    holds_up_rollback(v, old) ||
+		if (old == NULL || is_starting(s, old) != starting ||
+		    slot_live_task(v, s, WANT_CURRENT_TASK) != NULL || is_node_ineligible(v, s) ||
+		    slot_is_stopped(s) || slot_is_restarting(v, s) || holds_up_rollback(v, old) ||
 		    (!updating && !service_view_task_must_move(v, old)))
 			continue;
 		bool wait_for_predecessor = !slot_uses_start_first(v, s) && old->node_id != 0;
@@ -385,6 +395,7 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 					 wait_for_predecessor);
 		max_slots--;
 	}
+	return max_slots;
 }
 
 /*
@@ -565,8 +576,13 @@ void rolling_update_reconcile(struct service_view *v)
 		return;
 	}
 	parallelism = parallelism_of(c, tally.n_slots);
-	if (tally.n_old > 0 && parallelism > tally.n_busy)
-		start_replacements(v, parallelism - tally.n_busy);
+	if (tally.n_old > 0 && parallelism > tally.n_busy) {
+		/* What does not serve goes first, or the only replica that does might be stopped. */
+		size_t n_left =
+			start_replacements(v, parallelism - tally.n_busy, /* starting */ true);
+
+		start_replacements(v, n_left, /* starting */ false);
+	}
 	if (!service_is_updating(v->service) || tally.n_old > 0 || tally.n_busy > 0)
 		return;
 	if (v->now_ms < tally.latest_start_ms + update_monitor_ms(c)) {

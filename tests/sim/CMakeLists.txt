@@ -45,7 +45,7 @@ foreach(mode hostile inorder members members-inorder)
 endforeach()
 sw_simulation(raft.disks 1 30 raft_sim --mode disks)
 sw_simulation(cluster 1 30 cluster_sim)
-sw_simulation(replacements 0 132 cluster_sim --scenario replacements) # each seed is one cell of its table
+sw_simulation(replacements 0 154 cluster_sim --scenario replacements) # each seed is one cell of its table
 sw_simulation(jobs 1 40 cluster_sim --scenario jobs)
 sw_simulation(agent 1 100 agent_sim)
 sw_simulation(http 10 30 http_sim)

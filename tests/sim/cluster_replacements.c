@@ -197,6 +197,7 @@ static void replacements_run(struct world *w, uint64_t seed)
 	bool has_check = rest / SW_COUNT(ways) % 2 == 1,
 	     is_stack = rest / SW_COUNT(ways) / 2 % 2 == 1;
 
+#define STOP_FIRST  "update { parallelism: 1 failure_action: FAILURE_ROLLBACK } "
 #define START_FIRST "update { parallelism: 1 order: START_FIRST failure_action: FAILURE_ROLLBACK } "
 	cell = (struct cell){.way = &ways[rest % SW_COUNT(ways)],
 			     .image = has_check ? IMAGE_SLOW_CHECKED : IMAGE_SLOW,
@@ -207,8 +208,11 @@ static void replacements_run(struct world *w, uint64_t seed)
 		cell.rules = START_FIRST "rollback { parallelism: 1 order: START_FIRST }";
 	else if (cell.way->network_id == NETWORK_ID) /* by default, it would stop first */
 		cell.rules = START_FIRST COMPOSE;
-	printf("%s, %s, %s health check, %s rules; ", cause->name, cell.way->name,
-	       has_check ? "a" : "no", is_stack ? "stack" : "Compose's");
+	else if (rest / SW_COUNT(ways) / 4 % 2 == 1) /* the other replica must serve meanwhile */
+		cell.rules = STOP_FIRST COMPOSE;
+	printf("%s, %s, %s health check, %s rules%s; ", cause->name, cell.way->name,
+	       has_check ? "a" : "no", is_stack ? "stack" : "Compose's",
+	       sw_streq(cell.rules, STOP_FIRST COMPOSE) ? ", stop first" : "");
 	set_node(w, HOME_NODE, "ACTIVE", "web");
 	for (int i = 0; i < 2; i++) { /* a rollback needs an earlier version */
 		deploy_new_version(w);
