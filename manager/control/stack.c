@@ -17,6 +17,7 @@
 #include "manager/control/service_action.h"
 #include "manager/control/take_over.h"
 #include "manager/control/unselected.h"
+#include "manager/control/volume_options.h"
 #include "manager/store/reasons.h"
 #include "manager/volumes/remounts.h"
 #include "proto/container.h"
@@ -516,6 +517,8 @@ static int apply_objects(struct deployment *d, struct sw_error *err)
 		rc = apply_volume(d, spec->volumes[i], err);
 	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)
 		rc = apply_service(d, spec->services[i], err);
+	if (rc == 0 && !d->is_rollback)
+		rc = volume_options_check_unchanged(d->control->env.store, spec, d->reply, err);
 	/* Services of other stacks may use the replaced secrets and configs too. */
 	for (size_t i = 0; rc == 0 && i < d->n_replacements; i++)
 		ctl_update_dependent_services(d->control, d->tx, d->replacements[i].kind,
