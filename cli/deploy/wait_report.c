@@ -9,6 +9,7 @@
 #include "proto/condition/findings.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/msg.h"
 
 #include <stdio.h>
 #include <sys/param.h>
@@ -160,6 +161,35 @@ static void print_consequences(const struct wait_scope *scope, const struct prog
 	}
 }
 
+/* The managers roll back only the service that has failed, so the stack may run two releases. */
+static void print_partial_release(const struct wait_scope *scope)
+{
+	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
+	const Pb__ServiceSpec *kept = NULL;
+	const char *stack = NULL;
+	size_t n_kept = 0, n_rolled_back = 0;
+
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		if (!wait_scope_includes(scope, s) || s->update == NULL ||
+		    s->update->started_ms < scope->terms.command_start_ms)
+			continue;
+		n_rolled_back += s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
+		if (s->update->state == PB__UPDATE_STATE__UPDATE_COMPLETED && !service_is_job(s)) {
+			kept = s->spec;
+			stack = msg_kv_get(kept->labels, kept->n_labels, STACK_LABEL);
+			n_kept++;
+		}
+	}
+	if (n_rolled_back == 0 || stack == NULL)
+		return;
+	if (n_kept == 1)
+		fprintf(stderr, "%s keeps the new version", kept->name);
+	else
+		fprintf(stderr, "%s and %zu more keep the new version", kept->name, n_kept - 1);
+	fprintf(stderr, ". To take back the whole release, run: swarmctl stack rollback %s\n",
+		stack);
+}
+
 static int fail(struct cli *cli, const struct progress *unfinished, size_t n, struct sw_error *err)
 {
 	const Pb__Service *by_kind[N_FINDING_KINDS] = {0}, *s;
@@ -289,6 +319,8 @@ int wait_report(struct cli *cli, const struct wait_scope *scope, struct sw_error
 		print_last_output(scope, &unfinished[i], deadline_ms);
 	for (size_t i = 0; i < n; i++)
 		print_consequences(scope, &unfinished[i]);
+	if (n > 0 && scope->terms.is_of_stack && !scope->excuses_jobs)
+		print_partial_release(scope);
 	it = ordered_map_begin(services);
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
 		if (!wait_scope_includes(scope, s) || (n == 0 && !wait_scope_depends_on(scope, s)))

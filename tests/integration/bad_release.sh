@@ -137,5 +137,10 @@ echo 'services: {a: &a {image: busybox, init: true, command: sleep 1000, environ
 check "both are deployed" eval 'V=1 ctl n1 up -d'
 check "and then one" eval 'V=2 ctl n1 up -d a'
 check "the history names only that one" output_matches '^2 .* changed a \(env\) *$' ctl n1 stack history two
+echo 'services: {b: {command: "false"}}' >broken.yml
+V=3 check "one of the two fails its update" fails_with 6 ctl n1 up -d -f compose.yml -f broken.yml
+last_said "up says that the other is new" "^two_a keeps the new version.* run: swarmctl stack rollback two$"
+check "the advice is followed" ctl n1 stack rollback two
+check "which takes it back" output_is 2 ctl n1 exec two_a sh -c "echo \$V"
 cd /
 finish_test
