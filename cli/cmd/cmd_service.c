@@ -283,6 +283,7 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 		rc = client_call(c, METHOD_ServiceScale, &request.base, &r, err);
 	if (rc != 0)
 		return rc;
+	print_warnings(r);
 	printf("%s scaled to %llu\n", ref, (unsigned long long)request.replicas);
 	fflush(stdout);
 	((uint64_t *)ids)[i] = r->id;

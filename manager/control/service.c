@@ -690,6 +690,7 @@ int ctl_tx_for_service_scale(struct control *c, struct store_tx *tx, const Proto
 		return rc;
 	}
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
+	warn_about_service(c, tx, (Pb__IdReply *)reply);
 	return 0;
 }
 

@@ -172,6 +172,38 @@ static void check_start_first(struct review *r, const Pb__Service *service)
 }
 
 /*
+ * Two database servers on one set of files destroy them. Docker allows it, and so must we, because
+ * workers often share files on purpose. So this is said once, when the data gets its second writer.
+ */
+static void check_second_writer(struct review *r, const Pb__Service *service)
+{
+	const Pb__ServiceSpec *spec = service->spec;
+	const Pb__Service *old = store_service(r->sched->store, service->id);
+
+	if (old == NULL || old->spec->replicas > 1 || spec->replicas < 2 ||
+	    spec->mode != PB__SERVICE_MODE__REPLICATED || spec_shares_its_data(spec))
+		return;
+	sw_auto(ties) struct ties ties = ties_of_slot(service, 2);
+
+	for (size_t i = 0; i < ties.n; i++) {
+		const struct tie *tie = &ties.items[i];
+		sw_autofree char *text = tie_describe(tie);
+
+		if (tie->mount_index == SIZE_MAX ||
+		    spec->task->container->mounts[tie->mount_index]->read_only ||
+		    tie_hold_on_slot(service, 1, tie->name) == HOLD_NONE ||
+		    find_data(r, service, 1, tie) == NULL)
+			continue;
+		warn(r, service,
+		     sw_asprintf("its replicas all write to %s: on one node to the same files, and "
+				 "on another to an empty copy. Either damages a database; if it is "
+				 "one, run \"swarmctl service scale %s=1\" now",
+				 text, spec->name));
+		return;
+	}
+}
+
+/*
  * Removes from `nodes` those that the member's data or constraints rule out, and returns how many
  * are left. If none would be left, the array is not changed.
  */
@@ -270,6 +302,7 @@ void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
 		task_group_fini(&g);
 		check_stop_first(&r, service);
 		check_start_first(&r, service);
+		check_second_writer(&r, service);
 		check_docker_logs(&r, service);
 		if (!ordered_map_has(&r.grouped, ordered_map_id_key(service->id)))
 			check_companions(&r, service);
