@@ -276,6 +276,41 @@ int service_action_check_deploy(const struct store *store, const Pb__StackApplyR
 	return 0;
 }
 
+static bool is_needed_running(const Pb__StackSpec *stack, const Pb__ServiceSpec *spec)
+{
+	for (size_t i = 0; i < stack->n_services; i++) {
+		for (size_t k = 0; k < stack->services[i]->n_depends_on; k++) {
+			const Pb__Dependency *d = stack->services[i]->depends_on[k];
+
+			if (sw_streq(d->service, spec->name) &&
+			    d->condition != PB__CONDITION__SERVICE_COMPLETED)
+				return true;
+		}
+	}
+	return spec->n_ports + spec->n_http > 0;
+}
+
+/*
+ * A database that was told to shut down exits with 0, just like a script that has done its work and
+ * must not do it again. Only the user can tell them apart, so the deploy names those in doubt.
+ */
+static void note_if_left_finished(const struct store_tx *tx, const Pb__StackSpec *stack,
+				  const Pb__Service *s, Pb__StackApplyReply *reply)
+{
+	const Pb__Service *deployed = store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id);
+	sw_autofree char *prefix = sw_asprintf("%s_", stack->name);
+	const char *key = sw_skip_prefix(s->spec->name, prefix);
+
+	if (key != NULL && spec_follows_compose(s->spec) && !service_is_job(s) &&
+	    deployed->revision_id == s->revision_id &&
+	    store_count_completed_slots(store_tx_get_store(tx), s) > 0 &&
+	    is_needed_running(stack, s->spec))
+		msg_add(&reply->notes, &reply->n_notes,
+			sw_asprintf("%s has exited with 0, and does not run. To start it: swarmctl "
+				    "compose -p %s start %s",
+				    s->spec->name, stack->name, key));
+}
+
 void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequest *r,
 				   Pb__StackApplyReply *reply)
 {
@@ -293,5 +328,7 @@ void service_action_start_selected(struct store_tx *tx, const Pb__StackApplyRequ
 		else if (old != NULL && start_service(tx, old, r->rerun_finished))
 			msg_add(&reply->started, &reply->n_started,
 				sw_asprintf("service %s", spec->name));
+		else if (old != NULL)
+			note_if_left_finished(tx, r->spec, old, reply);
 	}
 }

@@ -450,15 +450,23 @@ static char *summarize_running_tasks(const struct reply_builder *b)
 
 static char *summarize_tasks(const struct reply_builder *b)
 {
-	sw_autofree char *running = summarize_running_tasks(b);
-	uint64_t n_stopped = 0;
+	sw_autofree char *running = summarize_running_tasks(b), *stopped = NULL, *exited = NULL;
+	uint64_t n_stopped = 0, n_exited = 0;
 
-	for (size_t i = 0; i < b->overview->services.n_items; i++)
-		n_stopped += b->verdicts[i].condition.n_stopped;
-	if (n_stopped == 0)
-		return take_ptr(&running);
-	return sw_asprintf("%s %s %s stopped.", running, format_number(n_stopped).text,
-			   n_stopped == 1 ? "task is" : "tasks are");
+	for (size_t i = 0; i < b->overview->services.n_items; i++) {
+		const struct condition *c = &b->verdicts[i].condition;
+
+		n_stopped += c->n_stopped;
+		if (!service_is_job(c->service))
+			n_exited += c->n_completed;
+	}
+	if (n_stopped > 0)
+		stopped = sw_asprintf(" %s %s stopped.", format_number(n_stopped).text,
+				      n_stopped == 1 ? "task is" : "tasks are");
+	if (n_exited > 0)
+		exited = sw_asprintf(" %s %s exited with 0.", format_number(n_exited).text,
+				     n_exited == 1 ? "task has" : "tasks have");
+	return sw_asprintf("%s%s%s", running, stopped ?: "", exited ?: "");
 }
 
 static char *summarize_nodes(const struct store *s)
