@@ -365,6 +365,8 @@ int deploy_stack(struct cli *cli, const struct deploy_options *options, struct c
 	if (rc == 0)
 		rc = build_and_check(cli, c, options, ret, &deployed, err);
 	if (rc == 0)
+		project_print_new_remarks(project); /* those about Dockerfiles */
+	if (rc == 0)
 		rc = resolve_stack(cli, ret, &deployed.services, options->image_policy,
 				   early_images, err);
 	if (rc == 0 && !options->dry_run && cli_flag_is_on(cli, "with-registry-auth"))

@@ -25,6 +25,7 @@ struct batch {
 	size_t n_started;
 	struct build_progress *progress;
 	struct ordered_map step_numbers; /* (job, its own number for a step) -> the display's */
+	struct remarks *remarks;         /* if not NULL, takes the warnings about Dockerfiles */
 	struct sw_error err;
 };
 
@@ -58,7 +59,10 @@ static void worker_on_step(const Pb__BuildStepEvent *event, void *arg)
 		shown.step_number = renumber_step(b, w->job, event->step_number);
 		shown.name = name;
 	}
-	build_progress_on_event(b->progress, &shown);
+	if (b->remarks != NULL && event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
+		remarks_add_about_build(b->remarks, event->text);
+	else
+		build_progress_on_event(b->progress, &shown);
 	pthread_mutex_unlock(&b->lock);
 }
 
@@ -191,6 +195,7 @@ int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, bui
 	if (rc != 0 || n == 0)
 		return rc;
 	b.progress = make_progress(cli);
+	b.remarks = cli->remarks.are_held ? &cli->remarks : NULL;
 	for (; n_workers < limit && n_workers < n; n_workers++) {
 		workers[n_workers].batch = &b;
 		if (!worker_start(&workers[n_workers], &cli->client_options))
@@ -201,7 +206,7 @@ int build_batch_run(struct cli *cli, const struct build_job *jobs, size_t n, bui
 		SW_ASSERT(pthread_join(workers[i].thread, NULL) == 0);
 		client_free(workers[i].client);
 	}
-	if (cli->is_brief && b.err.code == 0)
+	if (b.remarks != NULL && b.err.code == 0)
 		build_progress_erase(b.progress);
 	build_progress_end(b.progress);
 	ordered_map_fini(&b.step_numbers);

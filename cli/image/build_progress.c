@@ -225,7 +225,6 @@ void build_progress_erase(struct build_progress *p)
 
 	if (p->n_drawn_lines > 0)
 		guard_put_raw(stderr, erase);
-	fputs(sw_buf_str(&p->warnings), stderr);
 	p->redraw_in_place = false;
 }
 

@@ -25,5 +25,5 @@ void build_progress_end(struct build_progress *p);
  * Formats an event as plain lines, for output that is not a terminal. The caller frees the result.
  */
 char *build_progress_format_event(const Pb__BuildStepEvent *event);
-/** Takes the steps off the terminal, and leaves the warnings. Call it just before build_progress_end. */
+/** Takes the steps off the terminal. Call it just before build_progress_end. */
 void build_progress_erase(struct build_progress *p);

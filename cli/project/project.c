@@ -370,6 +370,8 @@ void project_print_new_remarks(const struct sending *s)
 	bool is_down = s->has_services && s->stack_id == 0;
 
 	remarks_print(&s->cli->remarks, is_down ? NULL : known);
-	if (s->record != NULL && s->cli->remarks.are_held)
-		s->record->remarks = remarks_to_record(&s->cli->remarks, known);
+	if (s->record == NULL || !s->cli->remarks.are_held)
+		return;
+	msg_free((ProtobufCMessage *)s->record->remarks);
+	s->record->remarks = remarks_to_record(&s->cli->remarks, known);
 }

@@ -84,6 +84,21 @@ static bool are_on_several_nodes(const struct review *r, const struct companions
 	return false;
 }
 
+/* Whether the group had as many members before this deploy. The user has then heard of it. */
+static bool is_known_group(const struct review *r, const struct companions *c)
+{
+	const Pb__Service *old = store_service(r->sched->store, c->members[0].service->id);
+
+	if (old == NULL)
+		return false;
+	struct store_tx *unchanged = store_tx_new(r->sched->store, 0);
+	sw_auto(companions) struct companions before =
+		companions_find(unchanged, old, old->spec->task, &(Pb__Task){.slot = 1});
+
+	store_tx_free(unchanged);
+	return before.n == c->n;
+}
+
 /* If their constraints or data keep the members apart, sched_add_data_warnings says so. */
 static void describe_group(struct review *r, const struct companions *c)
 {
@@ -115,7 +130,7 @@ static void describe_group(struct review *r, const struct companions *c)
 		add_warning(r, sw_asprintf("%s share %s, but run on different nodes: to bring them "
 					   "together, use \"swarmctl up --force-recreate\"",
 					   name_list, link_list));
-	if (note != NULL && r->reply->changed)
+	if (note != NULL && !is_known_group(r, c))
 		msg_add_str(&r->reply->notes, &r->reply->n_notes, note);
 }
 
