@@ -149,8 +149,33 @@ char **in_project_after_usage_error(struct cli *cli, int argc, char **argv)
 	return aimed != NULL ? sw_strv_add(aimed, project.name) : NULL;
 }
 
+/*
+ * In "stack rollback 2", the number is a generation, unless a stack has this very name. The managers
+ * would take it for the start of an ID, and might roll back another project.
+ */
+static char **name_stack_before_generation(struct cli *cli)
+{
+	enum { GENERATION_MAX = 99999 }; /* a longer number may well be meant as an ID */
+	sw_auto(compose_result) struct compose_result project = {0};
+	sw_auto(object_list) struct object_list stacks = {0};
+	struct sw_error ignored; /* the command meets the same error, and reports it */
+	char **line;
+
+	if (cli->n_args != 1 || !sw_parse_u64(cli->args[0], GENERATION_MAX, &(uint64_t){0}) ||
+	    !in_project_load(cli, &project))
+		return NULL;
+	if (cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, &ignored) == 0)
+		for (size_t i = 0; i < stacks.n_items; i++)
+			if (sw_streq(((const Pb__Stack *)stacks.items[i])->name, cli->args[0]))
+				return NULL;
+	line = begin_line(cli, &project);
+	return line != NULL ? sw_strv_add(sw_strv_add(line, project.name), cli->args[0]) : NULL;
+}
+
 char **in_project_before_command(struct cli *cli, int argc, char **argv)
 {
+	if (sw_streq(cli->command->name, "stack rollback"))
+		return name_stack_before_generation(cli);
 	sw_autostrv char **line =
 		sw_streq(cli->command->name, "image ls") ? as_compose_line(argc, argv) : NULL;
 

@@ -19,5 +19,8 @@ bool in_project_has_service(const struct cli *cli, const char *key);
 char **in_project_after_usage_error(struct cli *cli, int argc, char **argv);
 /** Turns "logs web" into "logs shop_web", and a laptop's "ps" into "compose ps". */
 char **in_project_after_failure(struct cli *cli, int argc, char **argv, const struct sw_error *err);
-/** Turns a laptop's "images" into "compose images". "image ls" lists the images of all nodes. */
+/**
+ * Turns a laptop's "images" into "compose images" ("image ls" lists the images of all nodes), and
+ * "stack rollback 2" into "stack rollback shop 2".
+ */
 char **in_project_before_command(struct cli *cli, int argc, char **argv);
