@@ -181,6 +181,11 @@ char *cli_suggest_command(int argc, char **argv)
 	unsigned least = SUGGESTION_DISTANCE_MAX + 1;
 	char *best = NULL;
 
+	/* Other orchestrators have these two commands. */
+	if (argc > 0 && sw_streq(argv[0], "rollback"))
+		return sw_strdup("stack rollback");
+	if (two_words != NULL && sw_streq(two_words, "node drain"))
+		return sw_strdup("node update --availability drain --with-data");
 	for (const struct command *c = cli_commands; argc > 0 && c->name != NULL; c++) {
 		bool is_whole = two_words != NULL && strchr(c->name, ' ') != NULL;
 		const char *typed = is_whole ? two_words : argv[0];

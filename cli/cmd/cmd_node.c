@@ -306,6 +306,7 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 	for (size_t i = 0; rc == 0 && i < volume_copies.n_items; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)volume_copies.items[i];
 		enum hold firmest = HOLD_NONE;
+		sw_autofree char *user = NULL;
 
 		if (copy->group_id != 0 && groups.n_items == 0)
 			rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_GROUP, &groups, err);
@@ -313,15 +314,19 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 			continue;
 		for (size_t k = 0; copy->node_id == n->id && k < copy->n_users; k++) {
 			const Pb__VolumeUser *u = copy->users[k];
-			enum hold hold = tie_hold_at_risk(
-				(const Pb__Service *)cli_find_by_id(&services, u->service_id),
-				u->slot, copy->name);
+			const Pb__Service *s = cli_find_by_id(&services, u->service_id);
+			enum hold hold = tie_hold_at_risk(s, u->slot, copy->name);
 
+			/* The last user may be a replica that has been scaled away since. */
+			if (hold > firmest && u->slot != 0) {
+				free(user);
+				user = sw_asprintf("%s.%u", s->spec->name, u->slot);
+			}
 			firmest = hold > firmest ? hold : firmest;
 		}
 		if (firmest != HOLD_NONE && !copy->unchanged)
-			cli_warn("%s keeps its data in %s \"%s\" on this node, %s", copy->last_user,
-				 tie_noun(copy->name), copy->name,
+			cli_warn("%s keeps its data in %s \"%s\" on this node, %s",
+				 user ?: copy->last_user, tie_noun(copy->name), copy->name,
 				 firmest == HOLD_HARD ? "so it will wait until the node is active "
 							"again (--with-data moves the data first)"
 						      : "and will move without it");

@@ -402,7 +402,8 @@ static void warn_if_misplaced(struct schema_checker *c, const struct schema_sect
 	if (place != NULL && section != &schema_top_level)
 		diag_report(c->diag, DIAG_WARNING, pair->key, path,
 			    "has no effect here: its place is %s", place);
-	else if (similar != NULL && section != &schema_top_level)
+	else if (similar != NULL &&
+		 (section != &schema_top_level || sw_skip_prefix(similar, "x-swarm-") != NULL))
 		diag_report(c->diag, DIAG_WARNING, pair->key, path,
 			    "has no effect; did you mean \"%s\"?", similar);
 }

@@ -127,7 +127,7 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL || store_cluster(c->env.store) == NULL) {
 		sw_fail(&err, SW_EDENIED,
 			"only root on a manager's own host can make a backup: run this command "
-			"there, without a remote context");
+			"there, or with --context ssh://root@HOST");
 		rpc_stream_finish(s, &err);
 		return;
 	}

@@ -275,8 +275,9 @@ static int check_external_objects(struct deployment *d, struct sw_error *err)
 				return sw_fail(
 					err, SW_ENOTFOUND,
 					"%s %s declared as external, but could not be found: "
-					"create it with \"swarmctl %s create\"",
-					kind_name, name, kind_name);
+					"create it with \"swarmctl %s create %s%s\"",
+					kind_name, name, kind_name, name,
+					lists[k].kind == PB__KIND__KIND_NETWORK ? "" : " FILE");
 		}
 	}
 	return 0;
@@ -752,13 +753,18 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 					 err);
 	if (rc != 0)
 		return rc;
+	Pb__StackApplyReply *result = (Pb__StackApplyReply *)reply;
+
+	msg_add(&result->notes, &result->n_notes,
+		sw_asprintf("Returning to generation %llu",
+			    (unsigned long long)target->generation));
 	rc = apply_or_plan(c, tx,
 			   &(Pb__StackApplyRequest){.spec = spec,
 						    .commit = target->commit,
 						    .prune = true,
 						    .dry_run = r->dry_run,
 						    .expected_digest = r->expected_digest},
-			   &target->created_ms, (Pb__StackApplyReply *)reply, err);
+			   &target->created_ms, result, err);
 	for (size_t i = 0; i < spec->n_secrets; i++)
 		explicit_bzero(spec->secrets[i]->data.data, spec->secrets[i]->data.len);
 	msg_free(&spec->base);

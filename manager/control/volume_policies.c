@@ -19,8 +19,9 @@ static int check_backup_policy(const struct control *c, const Pb__BackupPolicy *
 
 	if (store_find_by_name(c->env.store, PB__KIND__KIND_BACKUP_TARGET, p->target) == NULL)
 		return sw_fail(err, SW_ENOTFOUND,
-			       "there is no backup target %.100s (swarmctl backup-target create)",
-			       p->target);
+			       "there is no backup target %.100s (swarmctl backup-target create "
+			       "%.100s REPOSITORY --password-file FILE)",
+			       p->target, p->target);
 	if (*p->timezone != 0 && !sw_streq(p->timezone, "UTC") &&
 	    (c->env.find_time_zone == NULL ||
 	     c->env.find_time_zone(c->env.arg, p->timezone) == NULL))

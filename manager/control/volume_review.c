@@ -139,8 +139,11 @@ static void warn_about_endings(const struct view *before, const Pb__Service *s,
 					     name));
 		if (ends_backups || ends_standby)
 			add_warning(reply,
-				    sw_asprintf("this ends the %s of %s",
-						describe_keys(ends_backups, ends_standby), name));
+				    sw_asprintf("this ends the %s of %s: to undo that, deploy a "
+						"file that has %s",
+						describe_keys(ends_backups, ends_standby), name,
+						ends_backups ? "x-backup or x-swarm-backup"
+							     : "x-standby"));
 	}
 }
 

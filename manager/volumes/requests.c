@@ -427,7 +427,8 @@ int volumes_find_target(const struct store_tx *tx, const char *volume, const cha
 		sw_fail(err, SW_EINVAL, "there are several backup targets: name one");
 	else
 		sw_fail(err, SW_ENOTFOUND,
-			"there is no backup target%s%.100s (swarmctl backup-target create)",
+			"there is no backup target%s%.100s (swarmctl backup-target create NAME "
+			"REPOSITORY --password-file FILE)",
 			*name != 0 ? " " : "", name);
 	return SW_ENOTFOUND;
 }
