@@ -27,7 +27,7 @@ deploy_to_file() { "$@" >../shown 2>&1; local status=$?; cat ../shown; return "$
 
 start_lab 1 1
 mkdir -p "$work_dir/shop/app" && cd "$work_dir/shop" || exit 1
-printf 'FROM busybox\nRUN mkdir /www\nCOPY page /www/index.html\nRUN echo built\n' >app/Dockerfile
+printf 'FROM busybox\nENV OLD style\nRUN mkdir /www\nCOPY page /www/index.html\nRUN echo built\n' >app/Dockerfile
 echo 1 >app/page
 cat >compose.yaml <<'YAML'
 x-idle: &idle {image: busybox, init: true, command: sleep 999}
@@ -40,11 +40,14 @@ services:
     ports: ["8080:80"]
   db: {<<: *idle, command: httpd -f -p 5432, ports: ["5432:5432"], volumes: [./data:/data], mac_address: "02:00:00:00:00:01"}
   cache: {<<: *idle, command: httpd -f -p 6379, ports: ["6379:6379"]}
-  mail: *idle
+  mail: {<<: *idle, depends_on: [queue]}
+  queue: {<<: *idle, command: "sh -c 'until rm /q/end 2>/dev/null; do sleep 1; done'", volumes: [q:/q]}
   backup: {<<: *idle, volumes: [./data:/data]}
+volumes: {q: {}}
 YAML
-check "the first deploy warns of an ignored key" output_matches mac_address laptop up -d
-check "an unchanged one warns of nothing" output_lacks warning laptop up -d
+check "the first deploy warns of an ignored key" output_matches mac_address deploy_to_file laptop up -d
+check "and of the Dockerfile's style" grep LegacyKeyValueFormat ../shown
+check "an unchanged one warns of nothing" output_lacks 'warning|Legacy' laptop up -d
 check "--verbose repeats the warning" output_matches mac_address laptop up -d --verbose
 mkdir data && echo a >data/file
 check "a local copy of the data is not sent" output_matches "the copy here is not sent" laptop up -d
@@ -66,6 +69,22 @@ echo 3 >app/page
 check "an edit is deployed by a script" deploy_to_file laptop up -d
 check "no state is printed twice" output_is "" sh -c 'grep ^shop_ ../shown | sort | uniq -d'
 check "nor a health check's early failure" output_is "" grep 'health check failed' ../shown
+
+check "a rollback takes a generation alone, and names it" output_matches "Returning to generation 2" laptop stack rollback 2
+for command in 'compose scale queue=2' 'service update --replicas 2 shop_queue' 'up -d --scale queue=2'; do
+	# shellcheck disable=SC2086
+	check "$command warns of a second writer" output_matches 'replicas all write to volume "shop_q"' laptop $command
+	check "its advice draws no warning" output_lacks warning laptop service scale shop_queue=1
+done
+check "one replica is left" within 30 output_is 1 sh -c "'$lab_script' laptop compose ps -q queue | wc -l"
+check "a dependency is told to exit with 0" laptop compose exec -d queue sh -c 'sleep 1; touch /q/end'
+check "status counts it" within 30 output_matches "1 task has exited with 0" laptop status
+check "up says how to start it" output_matches "shop_queue has exited.*compose -p shop start queue" laptop up -d
+check "which works" laptop compose -p shop start queue
+check "and ends the note" output_lacks "has exited" laptop up -d
+
 echo 'RUN echo the cause; false' >>app/Dockerfile
 check "a failed build stays on the screen" output_matches '# the cause' not on_screen up -d
+echo 'COPPY a b' >>app/Dockerfile
+check "so does the line of a syntax error" output_matches '\| COPPY a b' not on_screen up -d
 finish_test
