@@ -41,9 +41,9 @@ services:
   db: {<<: *idle, command: httpd -f -p 5432, ports: ["5432:5432"], volumes: [./data:/data], mac_address: "02:00:00:00:00:01"}
   cache: {<<: *idle, command: httpd -f -p 6379, ports: ["6379:6379"]}
   mail: {<<: *idle, depends_on: [queue]}
-  queue: {<<: *idle, command: "sh -c 'until rm /q/end 2>/dev/null; do sleep 1; done'", volumes: [q:/q]}
+  queue: {<<: *idle, command: "sh -c 'until rm /q/end 2>/dev/null; do sleep 1; done'", volumes: [jobs:/q]}
   backup: {<<: *idle, volumes: [./data:/data]}
-volumes: {q: {}}
+volumes: {jobs: {}}
 YAML
 check "the first deploy warns of an ignored key" output_matches mac_address deploy_to_file laptop up -d
 check "and of the Dockerfile's style" grep LegacyKeyValueFormat ../shown
@@ -73,7 +73,7 @@ check "nor a health check's early failure" output_is "" grep 'health check faile
 check "a rollback takes a generation alone, and names it" output_matches "Returning to generation 2" laptop stack rollback 2
 for command in 'compose scale queue=2' 'service update --replicas 2 shop_queue' 'up -d --scale queue=2'; do
 	# shellcheck disable=SC2086
-	check "$command warns of a second writer" output_matches 'replicas all write to volume "shop_q"' laptop $command
+	check "$command warns of a second writer" output_matches 'replicas all write to volume "shop_jobs"' laptop $command
 	check "its advice draws no warning" output_lacks warning laptop service scale shop_queue=1
 done
 check "one replica is left" within 30 output_is 1 sh -c "'$lab_script' laptop compose ps -q queue | wc -l"
