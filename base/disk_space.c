@@ -33,7 +33,8 @@ bool sw_disk_space_of(int fd, struct sw_disk_space *ret)
 /* The product of two of these figures would overflow on a large disk. */
 static uint64_t share_of(uint64_t amount, uint64_t part, uint64_t whole)
 {
-	return whole > 0 ? (uint64_t)((long double)amount * part / whole) : 0;
+	return whole > 0 ? (uint64_t)((long double)amount * (long double)part / (long double)whole)
+			 : 0;
 }
 
 uint64_t sw_disk_inodes_as_bytes(const struct sw_disk_space *s)

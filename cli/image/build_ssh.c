@@ -68,8 +68,10 @@ void build_ssh_agent_fini(struct build_ssh_agent *a)
 	sw_close_fd(&a->lifeline_fd);
 	if (a->pid > 0)
 		(void)sw_child_wait(a->pid);
-	if (a->dir != NULL)
-		(void)!sw_remove_tree(a->dir, &(struct sw_error){0});
+	if (a->dir != NULL) {
+		(void)unlink(a->socket_path);
+		(void)rmdir(a->dir);
+	}
 	free(a->dir);
 	free(a->socket_path);
 }

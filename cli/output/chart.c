@@ -18,7 +18,7 @@ static const char *cell_text(const struct chart_axis *axis, uint64_t value, uint
 		return row == 0 ? "_" : " ";
 
 	/* Anything above 0 is visible. */
-	double height = (double)value / (double)top * n_rows * LEVELS + 0.5;
+	double height = (double)value / (double)top * n_rows * (double)LEVELS + 0.5;
 	int level = (height < 1 ? 1 : (int)height) - (int)row * LEVELS;
 
 	if (level < 0)
