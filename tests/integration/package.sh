@@ -36,10 +36,11 @@ check "the packages are installed" install_packages
 check "swarmctl runs" output_matches "^swarmctl [0-9]" in_chroot swarmctl version
 check "it answers as docker-compose too" \
 	output_matches "Compose version" in_chroot /usr/libexec/swarm-compose/docker-compose version
-for program in agentd managerd dockerd tar shim; do
+for program in agentd managerd dockerd tar mirror nft; do
 	check "swarm-$program finds its libraries" \
 		output_lacks "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$program"
 done
+check "the shim needs none" output_matches "not a dynamic executable" not in_chroot ldd /usr/libexec/swarm-node/swarm-shim
 check "the agent runs and lists its options" \
 	output_matches "advertise-addr" in_chroot /usr/libexec/swarm-node/swarm-agentd --help
 check "there is a manual page" test -s "$root/usr/share/man/man1/swarmctl.1.gz"
