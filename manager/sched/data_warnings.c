@@ -125,19 +125,37 @@ static const Pb__Mount *find_obstacle(const Pb__Service *s)
 	return spec_writable_mount(s->spec);
 }
 
+/* Returns a writable mount that is not known to be a single file, or NULL. */
+static const Pb__Mount *find_writable_directory(const Pb__ContainerSpec *c)
+{
+	for (size_t i = 0; i < c->n_mounts; i++) {
+		const Pb__Mount *m = c->mounts[i];
+
+		if (!m->read_only && m->type != PB__MOUNT_TYPE__MOUNT_TMPFS &&
+		    (m->project == NULL || !m->project->is_file))
+			return m;
+	}
+	return NULL;
+}
+
 /* Only the user knows whether two versions can share the files, so this is said once. */
 static void check_stop_first(struct review *r, const Pb__Service *service)
 {
-	const Pb__Mount *m = find_obstacle(service);
+	const Pb__Mount *m = find_obstacle(service), *directory;
+	const char *advice = "Add \":ro\" to each mounted file that it only reads";
 
-	if (m != NULL && find_obstacle(store_service(r->sched->store, service->id)) == NULL)
-		warn(r, service,
-		     sw_asprintf(
-			     "it can write to %s, so an update stops it first, and a bad release "
-			     "is not rolled back. If two versions can share its files (uploads, "
-			     "but "
-			     "not a database), add: " SAFE_UPDATE_LINES,
-			     m->target));
+	if (m == NULL || find_obstacle(store_service(r->sched->store, service->id)) != NULL)
+		return;
+	directory = find_writable_directory(service->spec->task->container);
+	if (directory != NULL) {
+		m = directory;
+		advice = "If two versions can share its files (uploads, but not a database), "
+			 "add: " SAFE_UPDATE_LINES;
+	}
+	warn(r, service,
+	     sw_asprintf("it can write to %s, so an update stops it first, and a bad release "
+			 "is not rolled back. %s",
+			 m->target, advice));
 }
 
 static void check_start_first(struct review *r, const Pb__Service *service)

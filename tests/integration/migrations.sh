@@ -58,6 +58,17 @@ hold_on_n2() { # VERSION
 }
 
 start_lab 2 1
+echo "== a config file without :ro"
+touch site.conf
+plan_site() { # MOUNTS
+	echo "services: {web: {image: busybox, ports: ['8081:80'], volumes: [$1]}}" >site.yml
+	laptop up --dry-run -f site.yml -p site
+}
+check "up suggests :ro" output_matches 'can write to /conf, .* Add ":ro"' plan_site ./site.conf:/conf
+check "which ends the warning" output_lacks "can write to" plan_site ./site.conf:/conf:ro
+check "beside a folder, that is not enough" output_matches "can write to /media, .*uploads" \
+	plan_site "./site.conf:/conf, ./media:/media"
+
 echo "== an uploads folder"
 reset
 check "the first release is deployed" up 1
