@@ -170,6 +170,8 @@ const char *compose_get_variable(char *const *variables, const char *name);
 bool compose_value_is_on(const char *value);
 /** Under Compose's rules: whether the files define the service, in any profile. */
 bool compose_has_service(const struct compose_result *files, const char *key);
+/** The index of this key's hash among a service's aspects. The hash is 0 if the key is not set. */
+enum { ASPECT_CONTAINER_NAME = 4 };
 /** Returns a service for an outline, without aspects. `image` may be NULL. The caller frees it. */
 Pb__ProjectService *compose_outline_service(const char *stack, const char *key, const char *image);
 /**

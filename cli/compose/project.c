@@ -194,7 +194,8 @@ static void outline_services(const struct compose_loader *l, const struct yaml_n
 			     Pb__ProjectIdentity *outline)
 {
 	/* The hashes are stored, in this order. */
-	static const char *const aspects[] = {"command", "environment", "volumes", "ports"};
+	static const char *const aspects[] = {"command", "environment", "volumes",
+					      "ports", [ASPECT_CONTAINER_NAME] = "container_name"};
 
 	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
 		const struct yaml_pair *p = &services->pairs[i];

@@ -1,6 +1,7 @@
 /* Checks that a stack which is named after a directory is that directory's project. */
 #include "cli/project/internal.h"
 
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -138,6 +139,21 @@ static bool has_stack(const struct object_list *stacks, const char *name)
 	return false;
 }
 
+/* Whether the project was deployed from this host, and all of its directories here are gone. */
+static bool has_left_its_directory(const Pb__ProjectIdentity *known, const char *host)
+{
+	bool was_here = false;
+
+	for (size_t i = 0; i < known->n_checkouts; i++) {
+		if (!sw_streq(known->checkouts[i]->host, host))
+			continue;
+		if (!sw_path_is_absent(known->checkouts[i]->directory))
+			return false;
+		was_here = true;
+	}
+	return was_here;
+}
+
 /* Under Compose, ./data would have moved with a renamed directory. */
 static int warn_about_former_name(struct sending *s, const Pb__ProjectIdentity *here,
 				  struct sw_error *err)
@@ -151,17 +167,21 @@ static int warn_about_former_name(struct sending *s, const Pb__ProjectIdentity *
 	for (size_t i = 0; rc == 0 && i < projects.n_items; i++) {
 		const Pb__Project *other = (const Pb__Project *)projects.items[i];
 		sw_autofree char *data = NULL;
+		bool is_deployed = has_stack(&stacks, other->name);
 
-		if (has_stack(&stacks, other->name) || other->identity == NULL ||
+		if (other->identity == NULL ||
 		    !identity_has_similar_services(other->identity, here))
+			continue;
+		if (is_deployed &&
+		    !has_left_its_directory(other->identity, here->checkouts[0]->host))
 			continue;
 		rc = sending_fetch_copies(s, err);
 		if (rc == 0 && (data = list_data(s, other)) != NULL)
-			cli_warn("%s is a new stack, and starts without the data of the removed "
-				 "stack "
+			cli_warn("%s is a new stack, and starts without the data of the %s stack "
 				 "%s, which had the same services (%s). To use that data, run "
 				 "\"swarmctl down\", and then put \"name: %s\" in the file",
-				 s->stack->name, other->name, data, other->name);
+				 s->stack->name, is_deployed ? "deployed" : "removed", other->name,
+				 data, other->name);
 	}
 	return rc;
 }

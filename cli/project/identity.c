@@ -6,6 +6,7 @@
 #include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "cli/compose/compose.h"
 #include "proto/msg.h"
 
 #include <ctype.h>
@@ -102,7 +103,7 @@ static bool is_same_service(const Pb__ProjectService *a, const Pb__ProjectServic
 {
 	size_t n_unlike = 0;
 
-	for (size_t i = 0; i < a->n_aspects && i < b->n_aspects; i++)
+	for (size_t i = 0; i < a->n_aspects && i < b->n_aspects && i < ASPECT_CONTAINER_NAME; i++)
 		n_unlike += a->aspects[i] != b->aspects[i];
 	return sw_streq(a->image, b->image) && n_unlike < UNLIKE_ASPECTS;
 }
@@ -122,6 +123,30 @@ bool identity_has_similar_services(const Pb__ProjectIdentity *a, const Pb__Proje
 	if (n_common < a->n_services && n_common < b->n_services && 3 * n_common < 2 * n_most)
 		return false;
 	return 2 * n_same > n_common;
+}
+
+static uint32_t container_name_hash(const Pb__ProjectService *s)
+{
+	return s->n_aspects > ASPECT_CONTAINER_NAME ? s->aspects[ASPECT_CONTAINER_NAME] : 0;
+}
+
+/* People who copy a file for a second project change these names to keep the two apart. */
+static bool has_other_container_names(const Pb__ProjectIdentity *a, const Pb__ProjectIdentity *b)
+{
+	size_t n_named = 0, n_other = 0;
+
+	for (size_t i = 0; i < a->n_services; i++)
+		for (size_t k = 0; k < b->n_services; k++) {
+			uint32_t in_a = container_name_hash(a->services[i]);
+			uint32_t in_b = container_name_hash(b->services[k]);
+
+			if (in_a == 0 || in_b == 0 ||
+			    !sw_streq(a->services[i]->name, b->services[k]->name))
+				continue;
+			n_named++;
+			n_other += in_a != in_b;
+		}
+	return 2 * n_other > n_named;
 }
 
 static bool is_same_directory(const Pb__ProjectCheckout *a, const Pb__ProjectCheckout *b)
@@ -153,7 +178,8 @@ enum identity_verdict identity_compare(const Pb__ProjectIdentity *known,
 		else
 			has_other_origin = true;
 	}
-	if ((has_other_origin && !may_be_fork) || !identity_has_similar_services(known, here))
+	if ((has_other_origin && !may_be_fork) || !identity_has_similar_services(known, here) ||
+	    has_other_container_names(known, here))
 		return IDENTITY_OTHER;
 	return IDENTITY_SIMILAR;
 }

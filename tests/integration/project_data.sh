@@ -74,6 +74,13 @@ check "the next deploy changes nothing" output_matches "No changes" up
 check "the group still moves" ctl n1 volume move shop:./work "$home"
 check "with the new content, and the other source's" within 30 output_is "1 2 3 row" in_app 'cat /site/* /data/* | xargs'
 
+echo "== a folder that is renamed while its stack runs"
+cp -a . ../staging
+check "a second copy is not warned" output_lacks "is a new stack" from ann/staging up --dry-run
+mv ../../bob/{shop,moved} && mv ../{shop,moved}
+check "a renamed one is" output_matches 'deployed stack shop, .*shop:./data.*"name: shop"' from ann/moved up --dry-run
+mv ../../bob/{moved,shop} && mv ../{moved,shop}
+
 echo "== a removed stack"
 check "down succeeds" laptop down -v
 check "the other project is still refused" output_matches "$refusal" from blog/shop not up

@@ -98,6 +98,35 @@ static void a_colleagues_copy_is_the_project_and_a_namesake_is_not(void **state)
 	}
 }
 
+#define NAMED(key, name) key ": {image: redis, container_name: " name "},"
+
+static void other_container_names_make_another_project(void **state)
+{
+	static const struct {
+		const char *path, *services;
+		enum identity_verdict verdict;
+	} rows[] = {
+		{"blog/docker", NAMED("a", "blog_a") NAMED("b", "blog_b") DB, IDENTITY_OTHER},
+		{"shop/docker", NAMED("a", "blog_a") NAMED("b", "blog_b") DB, IDENTITY_SAME},
+		{"copy/docker", NAMED("a", "shop_a") NAMED("b", "edited") DB, IDENTITY_SIMILAR},
+		{"copy/docker", "a: {image: redis}, b: {image: redis}," DB, IDENTITY_SIMILAR},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_automsg Pb__ProjectIdentity *known =
+			describe("shop/docker", NULL, NAMED("a", "shop_a") NAMED("b", "shop_b") DB);
+		sw_automsg Pb__ProjectIdentity *here =
+			describe(rows[i].path, NULL, rows[i].services);
+
+		assert_int_equal(identity_compare(known, here), rows[i].verdict);
+		/* Release 0.3 recorded no container names. */
+		for (size_t k = 0; k < known->n_services; k++)
+			known->services[k]->n_aspects = ASPECT_CONTAINER_NAME;
+		assert_int_not_equal(identity_compare(known, here), IDENTITY_OTHER);
+	}
+}
+
 static void a_remotes_credentials_are_not_recorded(void **state)
 {
 	sw_automsg Pb__ProjectIdentity *here =
@@ -132,6 +161,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_colleagues_copy_is_the_project_and_a_namesake_is_not),
+		cmocka_unit_test(other_container_names_make_another_project),
 		cmocka_unit_test(a_remotes_credentials_are_not_recorded),
 		cmocka_unit_test(the_first_checkout_gives_the_owner_however_many_follow),
 	};
