@@ -450,7 +450,8 @@ static char *summarize_running_tasks(const struct reply_builder *b)
 
 static char *summarize_tasks(const struct reply_builder *b)
 {
-	sw_autofree char *running = summarize_running_tasks(b), *stopped = NULL, *exited = NULL;
+	sw_autofree char *running = summarize_running_tasks(b);
+	struct sw_buf text = SW_BUF_INIT(1024);
 	uint64_t n_stopped = 0, n_exited = 0;
 
 	for (size_t i = 0; i < b->overview->services.n_items; i++) {
@@ -460,13 +461,14 @@ static char *summarize_tasks(const struct reply_builder *b)
 		if (!service_is_job(c->service))
 			n_exited += c->n_completed;
 	}
+	sw_buf_add_str(&text, running);
 	if (n_stopped > 0)
-		stopped = sw_asprintf(" %s %s stopped.", format_number(n_stopped).text,
-				      n_stopped == 1 ? "task is" : "tasks are");
+		sw_buf_addf(&text, " %s %s stopped.", format_number(n_stopped).text,
+			    n_stopped == 1 ? "task is" : "tasks are");
 	if (n_exited > 0)
-		exited = sw_asprintf(" %s %s exited with 0.", format_number(n_exited).text,
-				     n_exited == 1 ? "task has" : "tasks have");
-	return sw_asprintf("%s%s%s", running, stopped ?: "", exited ?: "");
+		sw_buf_addf(&text, " %s %s exited with 0.", format_number(n_exited).text,
+			    n_exited == 1 ? "task has" : "tasks have");
+	return sw_buf_take(&text);
 }
 
 static char *summarize_nodes(const struct store *s)
