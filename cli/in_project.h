@@ -1,7 +1,7 @@
 /**
  * Lets a command line that would fail use the project in the current directory instead. A line that
- * works without the project keeps its meaning. The functions that return a line return NULL if there
- * is none to try; the caller frees it.
+ * works without the project keeps its meaning, but for those of in_project_before_command. The
+ * functions that return a line return NULL if there is none to try; the caller frees it.
  */
 #pragma once
 
