@@ -1,11 +1,10 @@
 /*
- * The RPC client. It opens channels to the managers and the agent, and runs a loop that waits for
- * replies. To reach a remote cluster, it reads the addresses and credentials from a context file.
+ * The RPC client. It opens channels to the managers and the agent, and chooses one for each
+ * call. To reach a remote cluster, it reads the addresses and credentials from a context file.
  */
 #include "cli/client/client.h"
 
 #include "base/backoff.h"
-#include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -14,6 +13,7 @@
 #include "cli/client/ahead.h"
 #include "cli/client/cli.h"
 #include "cli/client/context.h"
+#include "cli/client/internal.h"
 #include "cli/tunnel/tunnels.h"
 #include "proto/cluster.h"
 #include "proto/local.pb-c.h"
@@ -21,7 +21,6 @@
 #include "proto/pki/pki.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -30,39 +29,7 @@
 enum { RETRY_WINDOW_MS = 10000, MANAGER_START_TIMEOUT_MS = 5000, MANAGER_POLL_MS = 50 };
 /* The timeout for calls that delete many files or stop containers. */
 enum { LONG_CALL_TIMEOUT_MS = 30 * 60 * 1000 };
-enum { SLOW_CALL_THRESHOLD_MS = 2000, QUORUM_QUERY_TIMEOUT_MS = 1000 };
-enum { SEND_HIGH_WATER_BYTES = 256 * 1024 }; /* half of the send queue's limit */
-enum { CALL_TIMEOUT_MS = 30000, CONNECT_TIMEOUT_MS = 4000, MANAGER_PROBE_TIMEOUT_MS = 6000 };
-enum { MAX_LISTED_OBJECTS = 4 << 20 };
-
-struct client {
-	uv_loop_t loop;
-	char *run_dir;
-	struct context context; /* loaded only if `is_remote` is set */
-	bool is_remote; /* a context is in use, so the managers are reached over TLS or ssh */
-	char *context_name;
-	struct tunnels tunnels;
-	struct rpc_tls *tls;
-	struct rpc_channel *manager_channel, *agent_channel;
-	struct ahead ahead;
-	struct sw_error refusal; /* why a manager does not accept the context, if one has said so */
-	bool has_waited_for_admission; /* a manager has refused the context for as long as we asked */
-	/* The call in progress. */
-	enum cli_method method;
-	struct rpc_channel *call_channel;
-	struct rpc_stream *stream;
-	const struct client_stream_ops *ops;
-	void *arg;
-	bool finished;    /* the call has ended */
-	bool canceled;    /* client_cancel_call was called */
-	bool interrupted; /* a signal has arrived */
-	bool half_closed; /* we have finished sending */
-	struct sw_error status;
-	uv_timer_t tick_timer, slow_call_timer;
-	bool warned_about_quorum; /* the user was warned that quorum is lost */
-	char quorum_warning[512]; /* what the last manager that knows no leader has said, or "" */
-	uv_signal_t sigint, sigterm;
-};
+enum { CONNECT_TIMEOUT_MS = 4000, MANAGER_PROBE_TIMEOUT_MS = 6000 };
 
 /* A command may have several clients, on several threads. */
 static void warn_once_of_expiry(const struct context *context)
@@ -278,8 +245,7 @@ static int connect_agent(struct client *c, struct sw_error *err)
 		       "no agent answers at %s: is swarm-agentd running on this host?", path);
 }
 
-/* If this host's agent knows why its manager does not answer, sets `err` and returns true. */
-static bool read_manager_fault(const struct client *c, struct sw_error *err)
+bool client_read_manager_fault(const struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/manager.fault", c->run_dir);
 	sw_autofree char *cause = NULL;
@@ -327,7 +293,7 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_may_
 			sw_is_empty(info->manager) ? "a manager" : "the manager at ",
 			info->manager);
 	if (*ret_may_be_starting)
-		(void)read_manager_fault(c, err);
+		(void)client_read_manager_fault(c, err);
 	msg_free(&info->base);
 	return err->code;
 }
@@ -370,231 +336,6 @@ int client_open_local_socket(struct client *c, const char *daemon, int *ret_fd,
 	return sys_errno == 0 ? 0 : sw_fail_sys(err, sys_errno, "%s", path);
 }
 
-/* ---- one call ---- */
-
-static void close_handle(void *h)
-{
-	if (!uv_is_closing(h))
-		uv_close(h, NULL);
-}
-
-static void client_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
-{
-	struct client *c = arg;
-
-	(void)s;
-	if (!c->canceled && c->ops->on_message != NULL)
-		c->ops->on_message(m, c->arg);
-}
-
-static void client_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
-{
-	struct client *c = arg;
-
-	(void)s;
-	if (c->status.code == 0 && !c->canceled)
-		c->status = *status;
-	c->finished = true;
-	c->stream = NULL;
-}
-
-static void send_more(struct client *c)
-{
-	for (;;) {
-		ProtobufCMessage *m = NULL;
-		int rc;
-
-		if (c->stream == NULL || c->canceled)
-			return;
-		rc = c->ops->next(&m, c->arg, &c->status);
-		if (rc < 0) {
-			rpc_stream_cancel(c->stream);
-			return;
-		}
-		if (rc == CLIENT_NEXT_NOT_READY)
-			return;
-		if (rc == CLIENT_NEXT_END) {
-			c->half_closed = true;
-			rpc_stream_half_close(c->stream);
-			return;
-		}
-		if (!rpc_stream_send(c->stream, m)) {
-			sw_fail(&c->status, SW_EFULL, "the send queue is full");
-			rpc_stream_cancel(c->stream);
-			return;
-		}
-		/* Stop well below the queue's limit, so that the next message always fits. */
-		if (rpc_stream_queued_bytes(c->stream) >= SEND_HIGH_WATER_BYTES)
-			return;
-	}
-}
-
-static void client_on_tick(uv_timer_t *t)
-{
-	struct client *c = t->data;
-
-	if (c->ops->next != NULL && !c->half_closed && c->stream != NULL &&
-	    rpc_stream_queued_bytes(c->stream) < SEND_HIGH_WATER_BYTES)
-		send_more(c);
-	if (!c->canceled && c->ops->on_tick != NULL)
-		c->ops->on_tick(c->arg);
-}
-
-static void client_on_signal(uv_signal_t *s, int signum)
-{
-	struct client *c = s->data;
-
-	(void)signum;
-	c->interrupted = true;
-	c->ops->on_interrupt(c->arg);
-}
-
-static void watch_signal(struct client *c, uv_signal_t *s, int signum)
-{
-	uv_signal_init(&c->loop, s);
-	s->data = c;
-	if (c->ops->on_interrupt != NULL)
-		uv_signal_start(s, client_on_signal, signum);
-}
-
-void client_cancel_call(struct client *c)
-{
-	if (c->canceled)
-		return;
-	c->canceled = true;
-	if (c->stream != NULL)
-		rpc_stream_cancel(c->stream);
-}
-
-static void warn_about_quorum(struct client *c)
-{
-	if (*c->quorum_warning == 0 || c->warned_about_quorum)
-		return;
-	c->warned_about_quorum = true;
-	cli_warn("%s", c->quorum_warning);
-}
-
-static void client_on_slow_call(uv_timer_t *t);
-
-/* For `status`, the cause is the answer. Other calls go on waiting, since a restart may follow. */
-static void explain_silence(struct client *c)
-{
-	struct sw_error fault;
-
-	if (!read_manager_fault(c, &fault)) {
-		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_THRESHOLD_MS, 0);
-	} else if (c->method == METHOD_Overview) {
-		c->status = fault;
-		client_cancel_call(c);
-	} else {
-		cli_warn("%s", fault.msg);
-	}
-}
-
-static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct sw_error *status,
-				   void *arg)
-{
-	const Pb__QuorumReply *r = (const Pb__QuorumReply *)reply;
-	struct client *c = arg;
-	struct sw_buf lost_names = {.max = 300};
-
-	if (r == NULL && sw_code_is_retryable(status->code) && !c->is_remote && !c->finished &&
-	    c->call_channel == c->manager_channel)
-		explain_silence(c);
-	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->warned_about_quorum)
-		return;
-	for (size_t i = 0; i < r->n_lost_managers; i++) {
-		if (i > 0)
-			sw_buf_add_str(&lost_names, i + 1 < r->n_lost_managers ? ", " : " and ");
-		sw_buf_add_str(&lost_names, r->lost_managers[i]);
-	}
-	snprintf(c->quorum_warning, sizeof c->quorum_warning,
-		 "the managers have no majority: %s %s not answering. "
-		 "To continue without %s, run: swarmctl cluster recover",
-		 sw_buf_str(&lost_names), r->n_lost_managers == 1 ? "is" : "are",
-		 r->n_lost_managers == 1 ? "it" : "them");
-	sw_buf_fini(&lost_names);
-	/* A manager that is only being tried may itself be the one that is cut off. */
-	if (c->call_channel == c->manager_channel)
-		warn_about_quorum(c);
-}
-
-/*
- * Managers delay calls while there is no leader, so a slow call may mean that they have lost their
- * quorum. This callback asks the manager whether that has happened, so that the user can be warned.
- */
-static void client_on_slow_call(uv_timer_t *t)
-{
-	struct client *c = t->data;
-	Pb__Empty request = PB__EMPTY__INIT;
-
-	rpc_call_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base,
-		       QUORUM_QUERY_TIMEOUT_MS, client_on_quorum_reply, c);
-}
-
-/* Makes one call, and runs the loop until it has ended. */
-static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
-		    const ProtobufCMessage *request, const struct client_stream_ops *ops, void *arg,
-		    struct sw_error *err)
-{
-	static const struct rpc_stream_ops stream_ops = {.on_message = client_on_message,
-							 .on_end = client_on_end};
-	/* If ops->next is set, each tick polls it for messages, so ticks must be frequent. */
-	uint64_t tick_ms = ops->next != NULL ? 1 : ops->tick_ms;
-	/* The probe of a manager that is not yet chosen has a deadline of its own. */
-	struct rpc_stream *started = request != NULL && ch == c->manager_channel
-					     ? ahead_take(&c->ahead, m, request)
-					     : NULL;
-
-	uv_update_time(&c->loop); /* the loop may have stood still for minutes, while ssh ran */
-	c->ops = ops;
-	c->arg = arg;
-	c->finished = c->canceled = c->interrupted = c->half_closed = false;
-	c->status = (struct sw_error){0};
-	c->stream = started ?: rpc_call(ch, &cli_methods[m], ops->timeout_ms, &stream_ops, c);
-	uv_timer_init(&c->loop, &c->tick_timer);
-	c->tick_timer.data = c;
-	if (tick_ms != 0)
-		uv_timer_start(&c->tick_timer, client_on_tick, tick_ms, tick_ms);
-	uv_timer_init(&c->loop, &c->slow_call_timer);
-	c->slow_call_timer.data = c;
-	c->call_channel = ch;
-	c->method = m;
-	/* The managers' methods come first in enum cli_method; the rest are the agent's. */
-	if (m < MANAGER_METHOD_COUNT && !c->warned_about_quorum)
-		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_THRESHOLD_MS, 0);
-	watch_signal(c, &c->sigint, SIGINT);
-	watch_signal(c, &c->sigterm, SIGTERM);
-	if (started != NULL) {
-		rpc_stream_set_ops(started, &stream_ops, c);
-		rpc_stream_set_paused(started, false);
-	} else if (request != NULL) {
-		if (!rpc_stream_send(c->stream, request))
-			sw_fail(&c->status, SW_ETOOBIG, "the request is too large to send");
-		rpc_stream_half_close(c->stream);
-	}
-	while (!c->finished)
-		uv_run(&c->loop, UV_RUN_ONCE);
-	close_handle(&c->tick_timer);
-	close_handle(&c->slow_call_timer);
-	close_handle(&c->sigint);
-	close_handle(&c->sigterm);
-	uv_run(&c->loop, UV_RUN_NOWAIT);
-	if (c->status.code != 0 && c->refusal.code != 0 && ch == c->manager_channel)
-		c->status = c->refusal;
-	if (c->status.code != 0)
-		*err = c->status;
-	return c->status.code;
-}
-
-static void save_first_reply(const ProtobufCMessage *m, void *arg)
-{
-	ProtobufCMessage **reply = arg;
-
-	if (*reply == NULL)
-		*reply = msg_clone(m);
-}
-
 /*
  * Saves the address that has answered as the context's first, and adds the managers that are new. A
  * context that can't be saved works as before.
@@ -627,7 +368,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 	for (char **address = c->context.addresses; *address != NULL; address++) {
 		Pb__Empty request = PB__EMPTY__INIT;
-		const struct client_stream_ops ops = {.on_message = save_first_reply,
+		const struct client_stream_ops ops = {.on_message = client_save_first_reply,
 						      .timeout_ms = MANAGER_PROBE_TIMEOUT_MS};
 		sw_automsg Pb__ClusterReply *reply = NULL;
 		struct rpc_channel *ch = open_channel(c, *address);
@@ -638,7 +379,8 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 			ahead_start(&c->ahead, ch, CALL_TIMEOUT_MS);
 		/* The last ssh host is used even if it has no leader, as on the host itself. */
 		if (rc == 0 && (!uses_ssh || address[1] != NULL))
-			rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, &reply, err);
+			rc = client_run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, &reply,
+					     err);
 		/* This manager may be out of date too, so the next one is asked. */
 		if (c->has_waited_for_admission && (rc == SW_EAUTH || rc == SW_EREVOKED))
 			rc = SW_EUNAVAIL;
@@ -657,7 +399,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		c->has_waited_for_admission = c->refusal.code != 0;
 		rpc_channel_close(ch, NULL, NULL);
 	}
-	warn_about_quorum(c);
+	client_warn_about_quorum(c);
 	if (client_check_admitted(c, err) != 0)
 		return err->code;
 	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s%s",
@@ -701,6 +443,8 @@ struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **
 	return rpc_channel_new(&c->loop, &o);
 }
 
+/* ---- calling, and trying again ---- */
+
 void client_backoff_sleep(struct sw_backoff *b)
 {
 	struct sw_rand rng;
@@ -723,17 +467,7 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 	return err->code == SW_ENOTLEADER;
 }
 
-/* The retry state of one call. It is all zeros until the first retry. */
-struct retry {
-	uint64_t deadline_ms; /* the monotonic time after which there are no more retries */
-	struct sw_backoff backoff;
-};
-
-/*
- * Returns whether to repeat the failed call. If so, this function first waits for the backoff
- * delay. When a context is in use, it also reconnects, possibly to a different manager.
- */
-static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
+bool client_prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
 			  struct sw_error *err)
 {
 	struct sw_error ignored_err;
@@ -785,8 +519,8 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 	if (rc == 0)
 		rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
 	return rc != 0 ? rc
-		       : run_call(c, to_manager ? c->manager_channel : c->agent_channel, m, request,
-				  ops, arg, err);
+		       : client_run_call(c, to_manager ? c->manager_channel : c->agent_channel, m,
+					 request, ops, arg, err);
 }
 
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
@@ -797,7 +531,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 		m == METHOD_HostStop || m == METHOD_HostStopTasks || m == METHOD_ClusterInit ||
 		m == METHOD_ClusterJoin || m == METHOD_ClusterLeave || m == METHOD_ProjectPut ||
 		m == METHOD_BackupTargetTest || m == METHOD_VolumeBackups;
-	const struct client_stream_ops ops = {.on_message = save_first_reply,
+	const struct client_stream_ops ops = {.on_message = client_save_first_reply,
 					      .timeout_ms = is_long_call ? LONG_CALL_TIMEOUT_MS
 									 : CALL_TIMEOUT_MS};
 	ProtobufCMessage *reply = NULL;
@@ -808,7 +542,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 		msg_free(reply);
 		reply = NULL;
 		rc = client_call_streaming(c, m, request, &ops, &reply, err);
-	} while (rc != 0 && prepare_retry(c, m, &retry, err));
+	} while (rc != 0 && client_prepare_retry(c, m, &retry, err));
 	if (rc == 0 && reply == NULL)
 		rc = sw_fail(err, SW_EINTERNAL, "%s: empty reply", cli_methods[m].path);
 	if (rc == 0)
@@ -831,133 +565,4 @@ void client_call_ahead(struct client *c, enum cli_method m, const ProtobufCMessa
 void client_drop_calls_ahead(struct client *c)
 {
 	ahead_drop(&c->ahead);
-}
-
-/* ---- lists ---- */
-
-void client_list_ahead(struct client *c, Pb__Kind kind, const char *ref, uint64_t stack_id)
-{
-	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
-
-	request.kind = kind;
-	request.ref = (char *)ref;
-	request.stack_id = stack_id;
-	request.port_ranges = kind == PB__KIND__KIND_SERVICE && *ref == 0;
-	client_call_ahead(c, METHOD_List, &request.base);
-}
-
-const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
-{
-	static const ProtobufCMessageDescriptor *const descriptors[] = {
-		[PB__KIND__KIND_CLUSTER] = &pb__cluster__descriptor,
-		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
-		[PB__KIND__KIND_STACK] = &pb__stack__descriptor,
-		[PB__KIND__KIND_SERVICE] = &pb__service__descriptor,
-		[PB__KIND__KIND_REVISION] = &pb__revision__descriptor,
-		[PB__KIND__KIND_TASK] = &pb__task__descriptor,
-		[PB__KIND__KIND_IMAGE] = &pb__image__descriptor,
-		[PB__KIND__KIND_VOLUME_COPY] = &pb__volume_copy__descriptor,
-		[PB__KIND__KIND_PROJECT] = &pb__project__descriptor,
-		[PB__KIND__KIND_VOLUME_GROUP] = &pb__volume_group__descriptor,
-		[PB__KIND__KIND_BACKUP_TARGET] = &pb__backup_target__descriptor,
-		[PB__KIND__KIND_NETWORK] = &pb__network__descriptor,
-		[PB__KIND__KIND_SECRET] = &pb__secret__descriptor,
-		[PB__KIND__KIND_CONFIG] = &pb__config__descriptor,
-		[PB__KIND__KIND_VOLUME] = &pb__volume__descriptor,
-		[PB__KIND__KIND_REGISTRY] = &pb__registry__descriptor,
-		[PB__KIND__KIND_OPERATOR] = &pb__operator__descriptor,
-		[PB__KIND__KIND_EVENT] = &pb__event__descriptor,
-		[PB__KIND__KIND_STACK_GENERATION] = &pb__stack_generation__descriptor,
-	};
-
-	return kind > 0 && (size_t)kind < SW_COUNT(descriptors) ? descriptors[kind] : NULL;
-}
-
-struct page_collector {
-	const ProtobufCMessageDescriptor *descriptor;
-	struct object_list objects;
-	size_t cap;
-	bool decode_failed;
-};
-
-bool object_list_add_page(struct object_list *list, size_t *cap,
-			  const ProtobufCMessageDescriptor *descriptor, const Pb__ListReply *page)
-{
-	for (size_t i = 0; i < page->n_objects; i++) {
-		ProtobufCMessage *object =
-			msg_unpack(descriptor, page->objects[i].data, page->objects[i].len);
-
-		if (object == NULL || list->n_items >= MAX_LISTED_OBJECTS) {
-			msg_free(object);
-			return false;
-		}
-		sw_grow(list->items, *cap, list->n_items + 1);
-		list->items[list->n_items++] = object;
-	}
-	return true;
-}
-
-static void collect_page(const ProtobufCMessage *m, void *arg)
-{
-	struct page_collector *collector = arg;
-
-	collector->decode_failed |=
-		!object_list_add_page(&collector->objects, &collector->cap, collector->descriptor,
-				      (const Pb__ListReply *)m);
-}
-
-void object_list_fini(struct object_list *list)
-{
-	for (size_t i = 0; i < list->n_items; i++)
-		msg_free(list->items[i]);
-	free(list->items);
-	*list = (struct object_list){0};
-}
-
-int client_list(struct client *c, const Pb__ListRequest *request, struct object_list *ret,
-		struct sw_error *err)
-{
-	static const struct client_stream_ops ops = {.on_message = collect_page,
-						     .timeout_ms = CALL_TIMEOUT_MS};
-	struct page_collector collector = {.descriptor = client_descriptor_for_kind(request->kind)};
-	struct retry retry = {0};
-	int rc;
-
-	do {
-		object_list_fini(&collector.objects);
-		collector.cap = 0;
-		collector.decode_failed = false;
-		rc = client_call_streaming(c, METHOD_List, &request->base, &ops, &collector, err);
-	} while (rc != 0 && prepare_retry(c, METHOD_List, &retry, err));
-	if (rc == 0 && collector.decode_failed)
-		rc = sw_fail(
-			err, SW_ECORRUPT,
-			"the reply can't be decoded: is the manager running a different release?");
-	if (rc == 0)
-		*ret = collector.objects;
-	else
-		object_list_fini(&collector.objects);
-	return rc;
-}
-
-int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)
-{
-	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
-	struct object_list matches = {0};
-	int rc;
-
-	if (ref[0] == 0)
-		return sw_fail(err, SW_EINVAL, "a name must not be empty");
-	request.kind = kind;
-	request.ref = (char *)ref;
-	rc = client_list(c, &request, &matches, err);
-	if (rc == 0 && matches.n_items != 1)
-		rc = sw_fail(err, SW_ENOTFOUND, "not found: %s", ref);
-	if (rc == 0) {
-		*(ProtobufCMessage **)ret = matches.items[0];
-		matches.items[0] = NULL;
-		matches.n_items = 0;
-	}
-	object_list_fini(&matches);
-	return rc;
 }

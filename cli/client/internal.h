@@ -1,0 +1,66 @@
+/** What client.c, call.c and list.c share. Commands use client.h. */
+#pragma once
+
+#include "base/backoff.h"
+#include "cli/client/ahead.h"
+#include "cli/client/client.h"
+#include "cli/client/context.h"
+#include "cli/tunnel/tunnels.h"
+
+enum { CALL_TIMEOUT_MS = 30000 };
+
+struct client {
+	uv_loop_t loop;
+	char *run_dir;
+	struct context context; /* loaded only if `is_remote` is set */
+	bool is_remote; /* a context is in use, so the managers are reached over TLS or ssh */
+	char *context_name;
+	struct tunnels tunnels;
+	struct rpc_tls *tls;
+	struct rpc_channel *manager_channel, *agent_channel;
+	struct ahead ahead;
+	struct sw_error refusal; /* why a manager does not accept the context, if one has said so */
+	bool has_waited_for_admission; /* a manager has refused the context for as long as we asked */
+	/* The call in progress. */
+	enum cli_method method;
+	struct rpc_channel *call_channel;
+	struct rpc_stream *stream;
+	const struct client_stream_ops *ops;
+	void *arg;
+	bool finished;    /* the call has ended */
+	bool canceled;    /* client_cancel_call was called */
+	bool interrupted; /* a signal has arrived */
+	bool half_closed; /* we have finished sending */
+	struct sw_error status;
+	uv_timer_t tick_timer, slow_call_timer;
+	bool warned_about_quorum; /* the user was warned that quorum is lost */
+	char quorum_warning[512]; /* what the last manager that knows no leader has said, or "" */
+	uv_signal_t sigint, sigterm;
+};
+
+/** The retry state of one call. It is all zeros until the first retry. */
+struct retry {
+	uint64_t deadline_ms; /* the monotonic time after which there are no more retries */
+	struct sw_backoff backoff;
+};
+
+/**
+ * Returns whether to repeat the failed call. If so, this function first waits for the backoff
+ * delay. When a context is in use, it also reconnects, possibly to a different manager.
+ */
+bool client_prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
+			  struct sw_error *err);
+
+/** If this host's agent knows why its manager does not answer, sets `err` and returns true. */
+bool client_read_manager_fault(const struct client *c, struct sw_error *err);
+
+/** Makes one call, and runs the loop until it has ended. */
+int client_run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
+		    const ProtobufCMessage *request, const struct client_stream_ops *ops, void *arg,
+		    struct sw_error *err);
+
+/** An `on_message` callback. `arg` points to a NULL pointer, which gets a copy to be freed. */
+void client_save_first_reply(const ProtobufCMessage *m, void *arg);
+
+/** If a manager has said that the majority is lost, tells the user, once for each client. */
+void client_warn_about_quorum(struct client *c);
