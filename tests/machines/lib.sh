@@ -55,11 +55,17 @@ container_pids() {
 	for n; do on_node "$n" sh -c 'pgrep -P "$(pgrep -d, -x swarm-shim)"' || return; done
 }
 save_pids() { saved_pids=$(container_pids "$@"); }
+# A failed request is recorded with its start and duration. That tells a wrong answer from a machine that was too slow:
+# a container gives up on a name after 25 s, if the agent has not returned.
 start_requests() { # NODE
 	touch "$work_dir/keep-requesting"
-	vms outside sh -c \
-		"while [ -e '$work_dir/keep-requesting' ]; do curl -fsS -m 60 http://$(address_of "$1"):8080/; sleep 0.2; done" \
-		>"$work_dir/responses" 2>&1 &
+	vms outside bash -c 'while [ -e "$1" ]; do
+			start=$EPOCHSECONDS
+			page=$(curl -fsS -m 60 "$2" 2>&1)
+			[ "$page" = hello ] || page+=" (sent at $(date -ud "@$start" +%T), took $((EPOCHSECONDS - start)) s)"
+			echo "$page"
+			sleep 0.2
+		done' bash "$work_dir/keep-requesting" "http://$(address_of "$1"):8080/" >"$work_dir/responses" 2>&1 &
 	requests_pid=$!
 }
 stop_requests() {
