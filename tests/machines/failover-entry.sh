@@ -19,8 +19,7 @@ has_entry_address() { output_matches "$entry_address" on_node "$1" ip -4 address
 has_entry_commit_since() { awk -v since="$1" '$1 == "write" && $2 > since { found = 1 } END { exit !found }' "$log"; }
 wait_for_entry_commit() { must "writes commit through the entry address" eventually has_entry_commit_since "$(date +%s.%N)"; }
 
-gather_roles() { # sets `victim` and `standby`, and starts the clients
-	deploy_sync
+give_roles_to_leader() { # sets `victim` and `standby`, and starts the clients
 	must "keepalived is set up" in_parallel "n1 n2 n3" configure_keepalived
 	victim=$(find_leader)
 	via=$(other_than "$victim")
@@ -32,6 +31,16 @@ gather_roles() { # sets `victim` and `standby`, and starts the clients
 	must "the others stand by" in_parallel "n1 n2 n3" start_keepalived
 	launch_clients $entry_address
 	wait_for_entry_commit
+}
+gather_roles() {
+	deploy_sync
+	give_roles_to_leader
+	# That takes minutes, and an emulated leader that stalls for a second meanwhile is replaced.
+	if [ "$(find_leader)" != "$victim" ]; then
+		echo "-- $victim no longer leads, so the roles go to its successor"
+		stop_and_check_clients
+		give_roles_to_leader
+	fi
 	must "$victim has the primary" output_is "$victim" find_primary
 	must "$victim leads" output_is "$victim" find_leader
 }
