@@ -23,6 +23,7 @@ give_roles_to_leader() { # sets `victim` and `standby`, and starts the clients
 	must "keepalived is set up" in_parallel "n1 n2 n3" configure_keepalived
 	victim=$(find_leader)
 	via=$(other_than "$victim")
+	must "PostgreSQL answers through $via" eventually find_primary # that node may just have booted
 	[ "$(find_primary)" = "$victim" ] || must "the database moves to the leader" ctl "$via" volume move sync_data "$victim"
 	must "the data is on two disks" eventually is_on_two_disks
 	standby=$(find_standby)
