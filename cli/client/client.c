@@ -4,6 +4,7 @@
  */
 #include "cli/client/client.h"
 
+#include "base/assert.h"
 #include "base/backoff.h"
 #include "base/clock.h"
 #include "base/fs.h"
@@ -277,6 +278,7 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_may_
 			"is swarm-agentd running on this host? "
 			"To manage a remote cluster, use a context (swarmctl context --help)",
 			c->run_dir);
+	SW_ASSERT(info != NULL);
 	*ret_may_be_starting = info->in_cluster && info->role == PB__NODE_ROLE__MANAGER;
 	if (info->locked)
 		sw_fail(err, SW_EPRECOND, CLUSTER_LOCKED_TEXT);
@@ -346,6 +348,7 @@ static void learn_managers(const struct client *c, const char *answering, const 
 	sw_autostrv char **addresses = sw_strv_add(NULL, answering);
 	struct context edited = c->context;
 
+	SW_ASSERT(c->context.addresses[0] != NULL); /* one of them has answered */
 	for (char **a = c->context.addresses; *a != NULL; a++)
 		if (!sw_strv_has(addresses, *a))
 			addresses = sw_strv_add(addresses, *a);
