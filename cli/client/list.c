@@ -3,6 +3,7 @@
 #include "cli/client/internal.h"
 #include "proto/msg.h"
 
+/* Bounds the memory that a manager can fill by sending pages without end. */
 enum { MAX_LISTED_OBJECTS = 4 << 20 };
 
 void client_list_ahead(struct client *c, Pb__Kind kind, const char *ref, uint64_t stack_id)
@@ -12,6 +13,7 @@ void client_list_ahead(struct client *c, Pb__Kind kind, const char *ref, uint64_
 	request.kind = kind;
 	request.ref = (char *)ref;
 	request.stack_id = stack_id;
+	/* A call made ahead is used only if the later request is the same in every field. */
 	request.port_ranges = kind == PB__KIND__KIND_SERVICE && *ref == 0;
 	client_call_ahead(c, METHOD_List, &request.base);
 }
@@ -43,6 +45,7 @@ const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 	return kind > 0 && (size_t)kind < SW_COUNT(descriptors) ? descriptors[kind] : NULL;
 }
 
+/* A stream's callback can't return an error, so a bad page is noted here until the call ends. */
 struct page_collector {
 	const ProtobufCMessageDescriptor *descriptor;
 	struct object_list objects;
@@ -94,6 +97,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct object_
 	int rc;
 
 	do {
+		/* A retry starts at the first page again, and must not list an object twice. */
 		object_list_fini(&collector.objects);
 		collector.cap = 0;
 		collector.decode_failed = false;
@@ -116,6 +120,7 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 	struct object_list matches = {0};
 	int rc;
 
+	/* To a manager, an empty reference means every object of the kind. */
 	if (ref[0] == 0)
 		return sw_fail(err, SW_EINVAL, "a name must not be empty");
 	request.kind = kind;
@@ -125,6 +130,7 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 		rc = sw_fail(err, SW_ENOTFOUND, "not found: %s", ref);
 	if (rc == 0) {
 		*(ProtobufCMessage **)ret = matches.items[0];
+		/* The caller owns the object now, so it must not be freed with the list. */
 		matches.items[0] = NULL;
 		matches.n_items = 0;
 	}
