@@ -48,6 +48,22 @@ bool task_is_stopped(const Pb__Task *t)
 	       (task_has_request(t) && t->request->action == PB__TASK_ACTION__TASK_ACTION_STOP);
 }
 
+/* Nothing starts in the slot of a stopped task, so a successor that was prepared stays as it is. */
+static bool holds_back(const Pb__Task *t, const Pb__Task *successor)
+{
+	return task_is_stopped(t) && successor->desired == PB__TASK_STATE__TASK_READY &&
+	       !task_is_stopped(successor);
+}
+
+bool task_stands_before(const Pb__Task *a, const Pb__Task *b)
+{
+	if (task_counts_as_replica(a) != task_counts_as_replica(b))
+		return task_counts_as_replica(a);
+	if (task_counts_as_replica(a) && holds_back(a, b) != holds_back(b, a))
+		return holds_back(a, b);
+	return a->created_ms > b->created_ms;
+}
+
 bool task_has_same_addresses(const Pb__Task *a, const Pb__Task *b)
 {
 	for (size_t i = 0; a->n_networks == b->n_networks && i < a->n_networks; i++)

@@ -32,14 +32,10 @@ static inline bool task_counts_as_replica(const Pb__Task *t)
 
 /**
  * Whether `a`, rather than `b`, stands for the slot of both. That is usually the newer one, but the
- * task that has outlived a failed update is older than the one that failed.
+ * task that has outlived a failed update is older than the one that failed, and so is a stopped task
+ * whose successor waits for it.
  */
-static inline bool task_stands_before(const Pb__Task *a, const Pb__Task *b)
-{
-	if (task_counts_as_replica(a) != task_counts_as_replica(b))
-		return task_counts_as_replica(a);
-	return a->created_ms > b->created_ms;
-}
+bool task_stands_before(const Pb__Task *a, const Pb__Task *b);
 
 /** Whether the task is in a final state, so that it will never run again. */
 static inline bool task_has_ended(const Pb__Task *t)

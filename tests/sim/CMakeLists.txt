@@ -56,6 +56,8 @@ sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
 sw_test(sim.jobs.fresh fresh cluster_sim --scenario jobs --seeds 50 --from fresh)
 sw_test(sim.agent.fresh fresh agent_sim --seeds 10 --from fresh)
+# With this seed, a task is killed on request while its successor waits for it.
+sw_test(sim.cluster.killed sim cluster_sim --seeds 1 --from 292)
 # With this seed, kept data is put back before the target of a move has taken over its mirror.
 sw_test(sim.volume.adoption sim volume_sim --seeds 1 --from 152)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
