@@ -2,9 +2,12 @@
 // seeds: strings tests/unit/test_template.c
 // words: base/template*.c
 // mutations: 2000
+// sanitizer: intercept_strstr=0
 /*
  * Fuzzes templates. The input is used both as a --format template and as the content of a templated
  * Docker config. Expansion must terminate and stay within its limits.
+ *
+ * The sanitizer's strstr() measures the whole text each time, so a long split would take minutes.
  */
 #include "base/mem.h"
 #include "base/str.h"
