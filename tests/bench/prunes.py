@@ -10,7 +10,6 @@ import http.client
 import io
 import json
 import os
-import pathlib
 import socket
 import tarfile
 import time
@@ -60,8 +59,7 @@ class Node:
     def add_volumes(self) -> None:
         """The volumes are anonymous, and have both a record on the managers and a directory."""
         for i in range(self.n):
-            volume = json.loads(self.api("POST", "/volumes/create", {"Name": f"anon-1task00000000-{i}"}))
-            pathlib.Path(volume["Mountpoint"]).mkdir(parents=True)
+            self.api("POST", "/volumes/create", {"Name": f"anon-1task00000000-{i}"})
 
     def add_everything(self) -> None:
         self.add_images()
