@@ -45,6 +45,8 @@ enum format_feature {
 
 	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),   /* builders answer a BuildCheck */
 	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5), /* any leader runs deploy/merge.h */
+	FEATURE_INHERITED_MOUNTS = FORMAT_VERSION(0, 5),
+	FEATURE_RISK_TERMS = FORMAT_VERSION(0, 5), /* any leader holds a deploy that has risks */
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 };
 

@@ -494,6 +494,7 @@ struct sw_strmap ctl_index_sources(const Pb__StackSpec *spec);
 char *ctl_describe_scattered_data(const struct sw_strmap *sources, const Pb__ServiceSpec *s,
 				  const Pb__Mount *m);
 ctl_build_tx_fn ctl_tx_for_volume_take_over;
+ctl_build_tx_fn ctl_tx_for_volume_carry;
 /** Iterates over the backup targets that are directories on the node. */
 const Pb__BackupTarget *ctl_next_repository_on(const struct store *s, uint64_t node_id,
 					       struct store_iter *it);

@@ -426,7 +426,7 @@ static const struct outside_rule rules[] = {
 		     "cgroupns_mode oom_score_adj", examine_container},
 	{&pb__file_ref__descriptor, "name target uid gid mode", .examined = "object_id"},
 	{&pb__mount__descriptor,
-	 "target no_copy labels tmpfs_size tmpfs_mode create_host_path project",
+	 "target no_copy labels tmpfs_size tmpfs_mode create_host_path project is_inherited",
 	 .examined = "type source read_only propagation driver driver_opts tmpfs_options image "
 		     "subpath recursive cache",
 	 examine_mount},
