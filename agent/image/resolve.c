@@ -1,6 +1,6 @@
 /*
  * Handles two calls that query a registry. Peer.Resolve asks for a tag's digest and platforms, or
- * for an image's ports, and Local.RegistryCheck tests whether the registry accepts a login. Both queries block, so each runs
+ * for an image's ports and facts, and Local.RegistryCheck tests whether the registry accepts a login. Both queries block, so each runs
  * on its own thread.
  */
 #include "agent/image/images.h"
@@ -10,6 +10,7 @@
 #include "proto/peer.pb-c.h"
 #include "proto/rpc/blocking.h"
 #include "runtime/image/platforms.h"
+#include "runtime/image/version.h"
 
 /* The manager waits 10 s for a reply, and the digest alone is better than none. */
 enum { PLATFORMS_DEADLINE_MS = 7000 };
@@ -102,8 +103,18 @@ static int resolve_image(struct rpc_thread *thread, struct sw_error *err)
 static int send_ports(struct resolution *r, const struct img_config *config, struct sw_error *err)
 {
 	Pb__ResolveReply reply = PB__RESOLVE_REPLY__INIT;
+	Pb__ImageFacts facts = PB__IMAGE_FACTS__INIT;
 	uint32_t ports[PORTS_MAX];
+	struct img_version version;
 
+	facts.is_known = true;
+	facts.volumes = config->volumes;
+	facts.n_volumes = sw_strv_len(config->volumes);
+	if (img_find_version(r->query.name, config, &version)) {
+		facts.version = version.full;
+		facts.major = version.major;
+	}
+	reply.facts = &facts;
 	reply.has_ports = true;
 	reply.tcp_ports = ports;
 	for (char **p = config->ports; p != NULL && *p != NULL && reply.n_tcp_ports < PORTS_MAX;

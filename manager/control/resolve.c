@@ -10,6 +10,7 @@
 #include "manager/control/internal.h"
 
 #include "base/str.h"
+#include "manager/control/image_facts.h"
 #include "manager/control/rights.h"
 #include "manager/scope/images.h"
 #include "proto/image_name.h"
@@ -240,6 +241,33 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 	start_lookups_or_reply(call);
 }
 
+/** Which of the nodes that have an image may be asked about it. */
+enum holders {
+	HOLDERS_TRUSTED, /* this one; others only about images that no registry has */
+	HOLDERS_ANY,     /* and then only for the facts, since ports decide where requests go */
+};
+
+static bool ask_holder(struct resolve_call *call, size_t index, enum holders holders);
+
+static void end_lookup(struct lookup *owned_lookup)
+{
+	struct resolve_call *call = owned_lookup->call;
+
+	free(owned_lookup);
+	call->n_pending--;
+	start_lookups_or_reply(call);
+}
+
+static void facts_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+{
+	struct lookup *l = arg;
+
+	if (status->code == 0)
+		l->call->reply->images[l->index]->facts =
+			image_facts_vet(((const Pb__ResolveReply *)m)->facts);
+	end_lookup(l);
+}
+
 static void ports_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	const Pb__ResolveReply *reply = (const Pb__ResolveReply *)m;
@@ -249,23 +277,22 @@ static void ports_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 
 	if (status->code != 0) {
 		msg_set_str(&result->error, status->msg);
+		/* A registry may be down, or have dropped a digest that is still running. */
+		if (call->stream != NULL)
+			(void)ask_holder(call, l->index, HOLDERS_ANY);
 	} else if (reply->has_ports) {
 		result->has_ports = true;
+		result->facts = image_facts_vet(reply->facts);
 		result->n_tcp_ports = reply->n_tcp_ports;
 		if (reply->n_tcp_ports > 0)
 			result->tcp_ports =
 				sw_memdup(reply->tcp_ports, reply->n_tcp_ports * sizeof(uint32_t));
 	}
-	free(l);
-	call->n_pending--;
-	start_lookups_or_reply(call);
+	end_lookup(l);
 }
 
-/*
- * Asks a node that has the image for its ports. Returns false if the registry is to be asked. Other
- * nodes are believed only about images that no registry has.
- */
-static bool ask_holder_for_ports(struct resolve_call *call, size_t index)
+/* Asks a node that has the image for its ports and facts. Returns false if there is no such node. */
+static bool ask_holder(struct resolve_call *call, size_t index, enum holders holders)
 {
 	const struct store *store = call->control->env.store;
 	const char *name = call->request->images[index]->name;
@@ -277,7 +304,8 @@ static bool ask_holder_for_ports(struct resolve_call *call, size_t index)
 		struct rpc_channel *channel = NULL;
 		struct sw_error ignored;
 
-		if (image->local || image->nodes[i] == call->control->env.self_node_id)
+		if (holders == HOLDERS_ANY || image->local ||
+		    image->nodes[i] == call->control->env.self_node_id)
 			channel =
 				control_get_agent_channel(call->control, image->nodes[i], &ignored);
 		if (channel == NULL || !node_can_store(store_node(store, image->nodes[i])))
@@ -285,11 +313,12 @@ static bool ask_holder_for_ports(struct resolve_call *call, size_t index)
 		struct lookup *l = sw_new(struct lookup);
 
 		*l = (struct lookup){call, index};
+		request.name = (char *)name; /* says which program is the image's own */
 		request.wants_ports = true;
 		request.image_id = image->image_id;
 		call->n_pending++;
 		rpc_call_unary(channel, &resolve_method, &request.base, REGISTRY_TIMEOUT_MS,
-			       ports_on_reply, l);
+			       holders == HOLDERS_ANY ? facts_on_reply : ports_on_reply, l);
 		return true;
 	}
 	return false;
@@ -307,7 +336,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	struct sw_error node_problem; /* its message is a phrase such as "is down" */
 	struct lookup *l;
 
-	if (image->wants_ports && ask_holder_for_ports(call, index))
+	if (image->wants_ports && ask_holder(call, index, HOLDERS_TRUSTED))
 		return;
 	/* For a pinned name, the registry could add only the platforms. */
 	if (!image->wants_ports && image_is_pinned(image->name) &&
@@ -333,6 +362,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 		sw_fail(&err, node_problem.code, "the manager's own node %s", node_problem.msg);
 	if (channel == NULL && image->wants_ports) {
 		msg_set_str(&call->reply->images[index]->error, err.msg);
+		(void)ask_holder(call, index, HOLDERS_ANY);
 		return;
 	}
 	if (channel == NULL) {
