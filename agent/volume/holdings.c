@@ -10,6 +10,7 @@
 #include "proto/held_data.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
+#include "runtime/volume/filling.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -240,6 +241,16 @@ static void remove_directory(const struct copies *c, const char *name, char *con
 	msg_set_str(&u->error, rc != 0 ? err.msg : "");
 }
 
+/* While a synchronous standby's disk is not mounted, its volumes only seem to be empty. */
+static bool is_as_filled(const struct copies *c, const char *name, uint64_t deadline_ms)
+{
+	struct copy_facts f;
+
+	if (*name == '/' || copies_look(c, name, &f, NULL) != 0 || f.disk_id != 0)
+		return false;
+	return vol_is_as_filled(c->volumes, name, deadline_ms);
+}
+
 static void measure(const struct copies *c, uint64_t deadline_ms, Pb__VolumeUsage *u)
 {
 	sw_autoclose int fd = -1;
@@ -249,6 +260,7 @@ static void measure(const struct copies *c, uint64_t deadline_ms, Pb__VolumeUsag
 	if (has_options(c, u->name) ||
 	    (fd = copies_open_in_place(c, u->name, /* parent */ false)) < 0 || fstat(fd, &st) != 0)
 		return;
+	u->is_as_filled = is_as_filled(c, u->name, deadline_ms);
 	if (S_ISDIR(st.st_mode))
 		sw_measure_tree(openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), deadline_ms,
 				&usage);

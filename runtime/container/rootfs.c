@@ -25,6 +25,7 @@
 #include "runtime/container/mounted.h"
 #include "runtime/container/spec.h"
 #include "runtime/volume/exposed.h"
+#include "runtime/volume/filling.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -243,7 +244,8 @@ static int write_secrets_and_configs(const struct rt_bundle_args *args, const st
  * temporary mount of the container's root.
  */
 static int populate_volume(const struct rt_bundle_args *args, const char *overlay_options,
-			   const char *volume_path, const char *target, struct sw_error *err)
+			   const char *name, const char *volume_path, const char *target,
+			   struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
@@ -260,6 +262,8 @@ static int populate_volume(const struct rt_bundle_args *args, const char *overla
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 		if (fd >= 0)
 			rc = vol_populate(volume_path, fd_path, err);
+		if (fd >= 0 && rc == 0)
+			vol_note_filling(args->volumes, name, fd_path);
 	}
 	umount2(root_mount_point, MNT_DETACH);
 	return rc;
@@ -418,7 +422,7 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);
 	if (rc == 0 && !m->no_copy && vol_dir_is_empty(path))
-		rc = populate_volume(args, overlay_options, path, target, err);
+		rc = populate_volume(args, overlay_options, name, path, target, err);
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);
 

@@ -1,0 +1,110 @@
+#include "runtime/volume/filling.h"
+
+#include "base/blocking.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/str.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+
+/* It is on the directory around the data, which containers can't reach, and which is renamed along. */
+#define FILLING_ATTRIBUTE "user.swarm.filling"
+
+enum { DEPTH_MAX = 64, NOTING_MS = 10000 };
+
+/* The note never leaves its node, so it is stored as it is. */
+struct filling {
+	uint64_t n_files;
+	uint64_t digest; /* a sum, since two directories may list the same names in another order */
+};
+
+struct walk {
+	struct filling found;
+	uint64_t n_files_max;
+	uint64_t deadline_ms;
+};
+
+static bool walk_directory(struct walk *w, int owned_fd, uint64_t path_hash, int depth);
+
+static bool walk_entry(struct walk *w, int dir_fd, const char *name, uint64_t dir_hash, int depth)
+{
+	const uint64_t path[] = {dir_hash, sw_hash_str(name)};
+	uint64_t path_hash = sw_hash(path, sizeof path);
+	struct stat st;
+
+	if (sw_mono_ms() >= w->deadline_ms || fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
+		return false;
+	if (S_ISDIR(st.st_mode)) {
+		int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+		return walk_directory(w, fd, path_hash, depth + 1);
+	}
+	if (!S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode))
+		return true;
+	const uint64_t facts[] = {path_hash, (uint64_t)st.st_size, (uint64_t)st.st_mtim.tv_sec,
+				  (uint64_t)st.st_mtim.tv_nsec};
+
+	w->found.digest += sw_hash(facts, sizeof facts);
+	return ++w->found.n_files <= w->n_files_max;
+}
+
+/* Returns false unless it has seen everything. */
+static bool walk_directory(struct walk *w, int owned_fd, uint64_t path_hash, int depth)
+{
+	sw_autoclose int fd = owned_fd;
+	DIR *dir = fd >= 0 && depth <= DEPTH_MAX ? fdopendir(fd) : NULL;
+	bool is_whole = true;
+
+	if (dir == NULL)
+		return false;
+	(void)take_fd(&fd);
+	while (is_whole) {
+		errno = 0;
+		const struct dirent *e = readdir(dir);
+
+		if (e == NULL) {
+			is_whole = errno == 0;
+			break;
+		}
+		if (!sw_streq(e->d_name, ".") && !sw_streq(e->d_name, ".."))
+			is_whole = walk_entry(w, dirfd(dir), e->d_name, path_hash, depth);
+	}
+	closedir(dir);
+	return is_whole;
+}
+
+static bool walk_path(struct walk *w, const char *path)
+{
+	return walk_directory(w, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0, 0);
+}
+
+/* The source is read, because another container may already be writing to the copy. */
+void vol_note_filling(const struct vol_store *s, const char *name, const char *source_dir)
+{
+	sw_autofree char *dir = vol_path(s, name, "");
+	struct walk w = {.n_files_max = UINT64_MAX, .deadline_ms = sw_mono_ms() + NOTING_MS};
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	if (walk_path(&w, source_dir) && w.found.n_files > 0)
+		(void)setxattr(dir, FILLING_ATTRIBUTE, &w.found, sizeof w.found, 0);
+}
+
+bool vol_is_as_filled(const struct vol_store *s, const char *name, uint64_t deadline_ms)
+{
+	sw_autofree char *dir = vol_path(s, name, ""), *data = vol_path(s, name, "_data");
+	struct filling noted;
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	if (getxattr(dir, FILLING_ATTRIBUTE, &noted, sizeof noted) != (ssize_t)sizeof noted)
+		noted = (struct filling){0};
+	struct walk w = {.n_files_max = noted.n_files, .deadline_ms = deadline_ms};
+
+	if (!walk_path(&w, data))
+		return false;
+	return w.found.n_files == 0 ||
+	       (w.found.n_files == noted.n_files && w.found.digest == noted.digest);
+}
