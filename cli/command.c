@@ -165,7 +165,7 @@ static int run_line(int argc, char **argv, bool may_use_project)
 		rc = check_stdout(&err);
 	if (rc != 0)
 		cli_print_error(&cli, &err);
-	/* A higher status is a program's that could not be run, or Ctrl-C's. */
+	/* A higher status is a refusal that was asked for, Ctrl-C's, or a program's that could not be run. */
 	if (rc != 0 && dialect()->has_one_error_status && cli.exit_status <= EXIT_ROLLED_BACK)
 		return EXIT_FAILED;
 	return cli.exit_status != 0 ? cli.exit_status : exit_status_of(rc);

@@ -160,7 +160,11 @@ static int apply(struct cli *cli, const Pb__AdoptRecord *r, struct sw_error *err
 		request.project = &project;
 	}
 	request.spec = r->spec;
-	if (request_send(cli->client, &request, &reply, err) != 0)
+	/* Docker's containers have stopped by now, so this is no time for a question. */
+	sw_auto(review) struct review review = {cli->client, cli_reporter(cli), &request.base,
+						RISKS_WARN};
+
+	if (review_apply(&review, &reply, err) != 0)
 		return err->code;
 	plan_print_outcome(cli_reporter(cli), reply, "Docker's");
 	return 0;

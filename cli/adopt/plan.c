@@ -425,9 +425,15 @@ static int ask_managers(struct plan *p, struct sw_error *err)
 	int rc = fit_to_cluster(cli, p->record->spec, err);
 
 	request.spec = p->record->spec;
-	request.dry_run = true;
-	rc = rc ?: check_nothing_is_taken_over(cli, request.spec->name, err);
-	return rc ?: request_send(cli->client, &request, &reply, err);
+	if (rc != 0 || check_nothing_is_taken_over(cli, request.spec->name, err) != 0)
+		return err->code;
+	sw_auto(review) struct review review = {cli->client, cli_reporter(cli), &request.base};
+
+	if (review_plan(&review, &reply, err) != 0)
+		return err->code;
+	for (size_t i = 0; reply->risk_report != NULL && i < reply->risk_report->n_risks; i++)
+		plan_note(p, "risk: %s", reply->risk_report->risks[i]->text);
+	return 0;
 }
 
 static int find_project(struct plan *p, struct sw_error *err)

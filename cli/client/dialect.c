@@ -8,6 +8,7 @@ static const struct dialect own = {
 	.program = "swarmctl",
 	.default_pull = "always",
 	.rebuilds = true,
+	.asks_questions = true,
 	.restarts_failures = true,
 	.removes_one_offs = true,
 };

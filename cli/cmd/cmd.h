@@ -114,6 +114,7 @@ cmd_handler cmd_volume_inspect;
 cmd_handler cmd_volume_move;
 cmd_handler cmd_volume_promote;
 cmd_handler cmd_volume_adopt;
+cmd_handler cmd_volume_carry;
 cmd_handler cmd_volume_take_over;
 cmd_handler cmd_stack_data;
 cmd_handler cmd_node_retire;

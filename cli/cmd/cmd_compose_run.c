@@ -160,12 +160,12 @@ static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw
 	return 0;
 }
 
-static int remove_earlier_runs(struct cli *cli, const char *project, struct sw_error *err)
+static int remove_earlier_runs(void *command, struct sw_error *err)
 {
-	sw_auto(compose_view) struct compose_view v = {.name = project};
+	const struct deploy_command *c = command;
+	sw_auto(compose_view) struct compose_view v = {.name = c->deploy.project->name};
 
-	return cli_flag_is_on(cli, "remove-orphans") ? compose_remove_exited_one_offs(cli, &v, err)
-						     : 0;
+	return compose_remove_exited_one_offs(c->cli, &v, err);
 }
 
 /* Whether the task asks for more of the service than its start. */
@@ -203,8 +203,7 @@ static int take_service_out(struct run *r, const struct deploy *d, struct sw_err
 	if (check_format(d, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0 ||
 	    request_fit_one_off(d, r->spec, err) != 0)
 		return err->code;
-	return spare_running_services(r, stack, err)
-		       ?: remove_earlier_runs(r->cli, project->name, err);
+	return spare_running_services(r, stack, err);
 }
 
 static int deploy_dependencies(struct run *r, uint64_t *ret_stack_id, struct sw_error *err)
@@ -219,6 +218,8 @@ static int deploy_dependencies(struct run *r, uint64_t *ret_stack_id, struct sw_
 		return err->code;
 	c.intent.files.services = selection;
 	c.intent.docker.one_off = selection[0];
+	c.deploy.clear_away = c.intent.prunes ? remove_earlier_runs : NULL;
+	c.deploy.clearing_arg = &c;
 	c.intent.reruns_finished = dialect()->reruns_finished;
 	if (deploy_command_prepare(&c, "Running a command in", err) != 0 ||
 	    take_service_out(r, &c.deploy, err) != 0 || deploy_command_apply(&c, err) != 0)

@@ -9,6 +9,7 @@
 #include "cli/cmd/deploy_command.h"
 #include "cli/cmd/steps.h"
 #include "cli/deploy/action.h"
+#include "cli/deploy/scale_review.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_containers.h"
 #include "cli/project/project.h"
@@ -665,6 +666,16 @@ static bool are_all_deployed(const struct compose_view *v, char *const *keys)
 	return true;
 }
 
+static int review_scaling(struct cli *cli, const struct compose_view *v, char *const *pairs,
+			  struct sw_error *err)
+{
+	sw_auto(review) struct review review = {cli->client, cli_reporter(cli)};
+
+	review.policy = review_choose_policy(review.out, cli_flag_is_on(cli, "refuse-risks"),
+					     v->files.refuses_risks);
+	return scale_review(&review, v->name, &v->services, pairs, err);
+}
+
 int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
@@ -691,6 +702,8 @@ int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 
 		pairs = sw_strv_add(pairs, pair);
 	}
+	if (review_scaling(cli, &v, pairs, err) != 0)
+		return err->code;
 	/* As in Compose, the number is that of the replicas that run afterward. */
 	for (size_t i = 0; i < v.n_containers; i++) {
 		sw_autofree char *to_zero = sw_asprintf("%s=0", v.containers[i].key);

@@ -17,6 +17,17 @@ static struct rpc_channel *open_manager_channel(void *arg, size_t attempt, char 
 	return client_new_channel(((struct cli *)arg)->client, attempt, ret_name);
 }
 
+/* The page makes its own dry run, which shows any error. With these terms, that has all the facts. */
+static Pb__RiskTerms *find_risk_terms(const struct deploy *d, ProtobufCMessage *request)
+{
+	sw_auto(review) struct review review = deploy_begin_review(d, request);
+	sw_automsg Pb__StackApplyReply *plan = NULL;
+	struct sw_error ignored;
+
+	(void)!review_plan(&review, &plan, &ignored);
+	return take_ptr(&review.terms);
+}
+
 static int make_request(struct deploy *d, Pb__StackApplyRequest **ret, struct sw_error *err)
 {
 	sw_auto(deploy_request) struct deploy_request request = {0};
@@ -29,6 +40,7 @@ static int make_request(struct deploy *d, Pb__StackApplyRequest **ret, struct sw
 	/* The user may take long to confirm. The plan's digest then guards against other deploys. */
 	request.message.turn = NULL;
 	*ret = msg_clone(&request.message.base);
+	(*ret)->risk_terms = find_risk_terms(d, &request.message.base);
 	return 0;
 }
 
@@ -51,15 +63,36 @@ static int prepare_with(struct client *client, FILE *messages, struct dashboard_
 	return project.n_errors > 0 ? 0 : err->code;
 }
 
-/* This runs on a helper thread. It has a client of its own, because the main thread uses the other's loop. */
-static int prepare_deploy(void *arg, struct dashboard_deploy *upload, struct sw_error *err)
+/* A helper thread has a client of its own, because the main thread uses the other's loop. */
+static int open_own_client(const struct cli *cli, struct client **ret, struct sw_error *err)
 {
 	/* Stay with the cluster that the dashboard began with, even after `swarmctl context use`. */
-	const struct client_options options = client_get_options(((const struct cli *)arg)->client);
+	const struct client_options options = client_get_options(cli->client);
+
+	return client_new(&options, ret, err);
+}
+
+static int prepare_rollback(void *arg, Pb__StackRollbackRequest *request, struct sw_error *err)
+{
+	static const struct deploy_intent intent;
+	Pb__StackRollbackRequest trial = *request;
+	struct reporter silent = {0}; /* a plan without copies has nothing to say */
+	sw_auto(deploy) struct deploy d = {&intent, &silent};
+
+	if (open_own_client(arg, &d.client, err) != 0)
+		return err->code;
+	msg_free((ProtobufCMessage *)request->risk_terms);
+	request->risk_terms = find_risk_terms(&d, &trial.base);
+	client_free(d.client);
+	return 0;
+}
+
+static int prepare_deploy(void *arg, struct dashboard_deploy *upload, struct sw_error *err)
+{
 	struct client *client;
 	size_t length;
 
-	if (client_new(&options, &client, err) != 0)
+	if (open_own_client(arg, &client, err) != 0)
 		return err->code;
 	FILE *messages = open_memstream(&upload->messages, &length);
 
@@ -98,6 +131,7 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 		.n_methods = MANAGER_METHOD_COUNT,
 		.connect = open_manager_channel,
 		.prepare_deploy = prepare_deploy,
+		.prepare_rollback = prepare_rollback,
 		.arg = cli,
 	};
 	sw_autofree char *url = NULL;

@@ -27,18 +27,19 @@ static bool goes_by_containers(const struct up_follower *f)
 }
 
 /* Takes the last look at the containers as they were before the deploy. */
-static int look_before_deploy(struct up_follower *f, const struct deploy_intent *intent,
-			      struct sw_error *err)
+static int look_before_deploy(struct up_follower *f, struct sw_error *err)
 {
-	struct cli *cli = f->cli;
-
-	f->view->name = f->view->files.name;
-	if (intent->prunes && compose_remove_exited_one_offs(cli, f->view, err) != 0)
-		return err->code;
 	if (!goes_by_containers(f))
 		return 0;
-	return compose_view_refresh(cli, NULL, 0, f->view, err)
+	return compose_view_refresh(f->cli, NULL, 0, f->view, err)
 		       ?: up_follower_begin(f, &f->view->files, err);
+}
+
+static int remove_one_offs_and_look(void *follower, struct sw_error *err)
+{
+	struct up_follower *f = follower;
+
+	return compose_remove_exited_one_offs(f->cli, f->view, err) ?: look_before_deploy(f, err);
 }
 
 /* ---- the usual end: waiting for the services ---- */
@@ -92,8 +93,14 @@ static int deploy_and_wait(struct deploy_command *c, struct compose_view *view, 
 		return err->code;
 	if (c->intent.is_dry_run)
 		return deploy_command_apply(c, err);
-	if (look_before_deploy(&follower, &c->intent, err) != 0 ||
-	    deploy_command_apply(c, err) != 0)
+	view->name = view->files.name;
+	if (c->intent.prunes) {
+		c->deploy.clear_away = remove_one_offs_and_look;
+		c->deploy.clearing_arg = &follower;
+	} else if (look_before_deploy(&follower, err) != 0) {
+		return err->code;
+	}
+	if (deploy_command_apply(c, err) != 0)
 		return err->code;
 	view->stack_id = c->deploy.reply->stack_id;
 	if (cli->waiting.deployed_services == NULL)

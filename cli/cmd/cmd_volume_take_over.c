@@ -59,17 +59,25 @@ static int look_at_copy(struct cli *cli, const char *path, uint64_t group_id, bo
 	return 0;
 }
 
-static int follow(struct cli *cli, const Pb__VolumeCopy *original, const Pb__VolumeReply *started,
-		  struct sw_error *err)
+int volume_await_copy(struct cli *cli, const char *original, uint64_t group_id,
+		      struct sw_error *err)
 {
 	uint64_t deadline_ms = sw_mono_ms() + COPY_TIMEOUT_MS;
 	bool is_done = false;
 	int rc = 0;
 
 	while (rc == 0 && !is_done && sw_mono_ms() < deadline_ms)
-		rc = look_at_copy(cli, original->name, started->group_id, &is_done, err);
-	if (rc != 0 || !is_done)
-		return rc ?: sw_fail(err, SW_ETIMEOUT, "the copy goes on (swarmctl status)");
+		rc = look_at_copy(cli, original, group_id, &is_done, err);
+	if (rc != 0 || is_done)
+		return rc;
+	return sw_fail(err, SW_ETIMEOUT, "the copy goes on (swarmctl status)");
+}
+
+static int follow(struct cli *cli, const Pb__VolumeCopy *original, const Pb__VolumeReply *started,
+		  struct sw_error *err)
+{
+	if (volume_await_copy(cli, original->name, started->group_id, err) != 0)
+		return err->code;
 	printf("%s is now %s. The original stays as it is%s.\n", original->name, started->name,
 	       started->n_warnings == 0 ? ", and is no longer mounted" : "");
 	if (strstr(started->name, ":.") != NULL)

@@ -124,7 +124,8 @@ const struct cli_option up_options[] = {
 	QUIET_NO_PROGRESS,
 	NO_COLOR,
 	QUIET_STEPS,
-	{"yes", 'y', NULL, "Do not ask before --carry-data replaces files"},
+	REFUSE_RISKS,
+	YES_TO_RISKS,
 	{0},
 };
 
@@ -209,7 +210,8 @@ const struct cli_option compose_create_options[] = {
 	{"scale", 0, "SERVICE=N", "Override a service's number of replicas (can be repeated)"},
 	{"dry-run", 0, NULL, "Only show what would change"},
 	{"quiet-pull", 0, NULL, "Accepted for compatibility; pulls show no progress"},
-	{"yes", 'y', NULL, "Accepted for compatibility; there is no prompt"},
+	REFUSE_RISKS,
+	YES_TO_RISKS,
 	{0},
 };
 
@@ -326,11 +328,15 @@ const struct cli_option compose_run_options[] = {
 	{"service-ports", 'P', NULL, "Publish the service's ports"},
 	{"use-aliases", 0, NULL, "Answer to the service's names"},
 	{"volume", 'v', "SOURCE:TARGET", "Mount a volume, or a path of the node (can be repeated)"},
+	REFUSE_RISKS,
+	YES_TO_RISKS,
 	{0},
 };
 
 const struct cli_option compose_scale_options[] = {
 	{"no-deps", 0, NULL, "Do not deploy the services' dependencies"},
+	REFUSE_RISKS,
+	YES_TO_RISKS,
 	{0},
 };
 

@@ -37,10 +37,24 @@
 		"beside-docker", 0, NULL,                                                    \
 			"Start a new project even if Docker runs one of that name on a node" \
 	}
+#define CARRY                                                                                 \
+	{                                                                                     \
+		"carry", 0, "OLD[=NEW]",                                                      \
+			"Copy this data to what takes its place, or to NEW (can be repeated)" \
+	}
+#define REFUSE_RISKS                                                                               \
+	{                                                                                          \
+		"refuse-risks", 0, NULL, "If the plan has a risk, change nothing, and exit with 7" \
+	}
+#define YES_TO_RISKS                                                                      \
+	{                                                                                 \
+		"yes", 'y', NULL, "Go on without a question, even if the plan has a risk" \
+	}
 /* Options for the relative paths that containers write to. */
 #define WRITABLE_SOURCE_OPTIONS                                                                    \
-	{"carry-data", 0, NULL,                                                                    \
-	 "Where a mount gets another source, copy the old one's files to it"},                     \
+	CARRY,                                                                                     \
+		{"carry-data", 0, NULL,                                                            \
+		 "Where a mount gets another source, copy the old one's files to it"},             \
 		{"prune-files", 0, NULL,                                                           \
 		 "Remove files that the project no longer has, even where containers have "        \
 		 "written"},                                                                       \

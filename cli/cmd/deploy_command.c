@@ -17,6 +17,7 @@ void deploy_command_fini(struct deploy_command *c)
 	project_files_fini(&c->files);
 	sw_strv_free(c->resets);
 	sw_strv_free(c->scales);
+	sw_strv_free(c->carries);
 }
 
 /* ---- the options ---- */
@@ -43,6 +44,8 @@ void deploy_command_init(struct deploy_command *c, struct cli *cli, struct compo
 	intent->docker.may_have_namesake = cli_shared_flag(cli, "beside-docker");
 	intent->renews_anonymous_volumes = cli_shared_flag(cli, "renew-anon-volumes");
 	intent->carries_data = cli_shared_flag(cli, "carry-data");
+	intent->carries = c->carries = cli_shared_values(cli, "carry");
+	intent->refuses_risks = cli_shared_flag(cli, "refuse-risks");
 	intent->prunes_files = cli_shared_flag(cli, "prune-files");
 	intent->resets = c->resets;
 }
@@ -171,6 +174,14 @@ static void print_plan(const struct deploy_command *c, const char *source, bool 
 		plan_print(d->out, d->reply, style);
 }
 
+/* A plan changes nothing in any case, so only the option makes its risks a failure, and not the file. */
+static int judge_plan(const struct deploy_command *c, struct sw_error *err)
+{
+	const struct deploy *d = &c->deploy;
+
+	return c->intent.refuses_risks ? review_refuse_plan(d->out, d->reply, err) : 0;
+}
+
 /* The user has asked to run a command, so a stack that needs nothing for it is not worth a word. */
 static bool is_worth_reporting(const struct deploy *d)
 {
@@ -232,7 +243,7 @@ int deploy_command_apply(struct deploy_command *c, struct sw_error *err)
 	if (c->intent.is_dry_run) {
 		warn_about_unbuilt_images(d);
 		print_plan(c, "the file", deploy_plan_is_partial(d));
-		return 0;
+		return judge_plan(c, err);
 	}
 	struct waiting *waiting = cli_waiting(c->cli);
 
@@ -268,5 +279,5 @@ int deploy_command_roll_back(struct deploy_command *c, const char *ref, uint64_t
 				      &files_err) != 0)
 		cli_warn("can't tell which of the project's files stay on the nodes: %s",
 			 files_err.msg);
-	return 0;
+	return c->intent.is_dry_run ? judge_plan(c, err) : 0;
 }

@@ -8,8 +8,8 @@
 /** One command's deploy. It must not move. */
 struct deploy_command {
 	struct cli *cli;
-	struct project_files files; /* intent.files points into these */
-	char **resets, **scales;    /* likewise */
+	struct project_files files;         /* intent.files points into these */
+	char **resets, **scales, **carries; /* likewise */
 	struct deploy_intent intent;
 	bool prints_json, shows_env; /* these are for a dry run */
 	char **warnings;             /* all so far, if the plan is printed as JSON */

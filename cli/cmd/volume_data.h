@@ -10,6 +10,9 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started,
 /** Frees *status, waits briefly, and asks for the group. Waits for a new leader if necessary. */
 int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
 		struct sw_error *err) SW_MUST_CHECK;
+/** Waits until the group has its copy of `original`, which is a name for messages. */
+int volume_await_copy(struct cli *cli, const char *original, uint64_t group_id,
+		      struct sw_error *err) SW_MUST_CHECK;
 /** Prints the size and age of each node's data under the names, and how to choose a copy. */
 int volume_compare_copies(struct cli *cli, char **names, size_t n,
 			  struct sw_error *err) SW_MUST_CHECK;

@@ -128,8 +128,10 @@ struct compose_object_position { /* where a service, network, volume, secret or 
 struct compose_result {
 	char *name;              /* of the stack */
 	char *context;           /* from x-context, or NULL */
+	bool refuses_risks;      /* by x-swarm-risks */
 	char **omitted_services; /* full names of the inactive or unselected services */
 	char **own_volumes;      /* full names of the declared volumes that are not external */
+	char **volume_names;     /* KEY=FULL_NAME for each declared volume */
 	char **active_volumes;   /* those of them that a service of an active profile mounts */
 	char **inactive_volumes; /* those of them that any other service mounts */
 	bool has_active_profile; /* by --profile or COMPOSE_PROFILES */

@@ -461,6 +461,7 @@ void compose_result_fini(struct compose_result *r)
 	free(r->context);
 	sw_strv_free(r->omitted_services);
 	sw_strv_free(r->own_volumes);
+	sw_strv_free(r->volume_names);
 	sw_strv_free(r->active_volumes);
 	sw_strv_free(r->inactive_volumes);
 	sw_strv_free(r->profiles);

@@ -501,6 +501,20 @@ struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node 
 	return boolean;
 }
 
+/* A misspelled value must not leave a project without the guard that its owner counts on. */
+struct yaml_node *normalize_risks(struct schema_checker *c, struct yaml_node *n,
+				  const struct compose_path *path)
+{
+	bool is_unexpanded = is_non_null_scalar(n) && strchr(n->text, '$') != NULL;
+
+	if (!is_non_null_scalar(n) || *n->text == 0 || is_unexpanded)
+		return n;
+	if (sw_streq(n->text, "refuse") || sw_streq(n->text, "warn"))
+		return n;
+	diag_report(c->diag, DIAG_ERROR, n, path, "expected refuse or warn");
+	return NULL;
+}
+
 static struct yaml_node *wrap_in_map(struct schema_checker *c, struct yaml_node *n, const char *key)
 {
 	struct yaml_node *map;

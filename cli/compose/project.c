@@ -315,6 +315,7 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 
 	ret->name = sw_strdup(l->stack_name);
 	ret->context = sw_is_empty(context) ? NULL : sw_strdup(context);
+	ret->refuses_risks = sw_streq(yaml_get_text(root, "x-swarm-risks") ?: "", "refuse");
 	ret->project_dir = sw_strdup(l->project_dir);
 	ret->is_named_after_directory = l->is_named_after_directory;
 	if (l->options->compose_rules) {
@@ -331,7 +332,9 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 	for (size_t i = 0; volumes && i < volumes->n_children; i++) {
 		const struct yaml_pair *v = &volumes->pairs[i];
 		sw_autofree char *name = object_full_name(&c, v->value, v->key->text);
+		sw_autofree char *pair = sw_asprintf("%s=%s", v->key->text, name);
 
+		ret->volume_names = sw_strv_add(ret->volume_names, pair);
 		if (!object_is_external(v->value))
 			ret->own_volumes = sw_strv_add(ret->own_volumes, name);
 	}

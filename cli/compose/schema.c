@@ -369,6 +369,8 @@ static const struct schema_key top_keys[] = {
 	{"models", TYPE_ANY, REFUSE(NO_MODELS)},
 	{"x-swarm-backup", TYPE_OBJECT, SUBSECTION(backup),
 	 NOTE("extension: backs up all of the project's data")},
+	{"x-swarm-risks", TYPE_TEXT, NORMALIZE(normalize_risks), NULLABLE,
+	 NOTE("extension: \"refuse\" stops a deploy with risks that nobody has agreed to")},
 };
 
 const struct schema_section schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),

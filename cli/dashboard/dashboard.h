@@ -41,6 +41,8 @@ struct dashboard_config {
 	 * and prepares the request for their deploy. Runs on a dedicated thread.
 	 */
 	int (*prepare_deploy)(void *arg, struct dashboard_deploy *deploy, struct sw_error *err);
+	/** Sets the request's `risk_terms`, with the facts that its plan needs. Runs on such a thread too. */
+	int (*prepare_rollback)(void *arg, Pb__StackRollbackRequest *request, struct sw_error *err);
 	void *arg;
 };
 

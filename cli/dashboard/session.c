@@ -52,11 +52,15 @@ struct browser_call {
 	Pb__Kind list_kind; /* for List: the kind of object requested */
 };
 
+typedef json_t *load_fn(const struct dashboard_config *config, const json_t *request,
+			struct sw_error *err);
+
 /*
- * A LoadStack call in progress. This call is not forwarded to a manager: the uploaded stack files
- * are parsed here, on a separate thread.
+ * A LoadStack or PrepareRollback call in progress. These are not forwarded to a manager: they make a
+ * request for the page to send, on a separate thread.
  */
 struct load_job {
+	load_fn *run;
 	struct sw_job job;
 	struct browser_session *session;
 	json_int_t id;
@@ -226,8 +230,7 @@ static void load_job_run(struct sw_job *job)
 {
 	struct load_job *load = container_of(job, struct load_job, job);
 
-	load->reply = dashboard_load_stack(&load->session->dashboard->config, load->request,
-					   &load->status);
+	load->reply = load->run(&load->session->dashboard->config, load->request, &load->status);
 }
 
 static void load_job_on_done(struct sw_job *job)
@@ -239,8 +242,8 @@ static void load_job_on_done(struct sw_job *job)
 	session_end_call(load->session, load->id, load->reply, &load->status);
 }
 
-static int load_job_start(struct browser_session *s, json_int_t id, const json_t *message,
-			  struct sw_error *err)
+static int load_job_start(struct browser_session *s, json_int_t id, load_fn *run,
+			  const json_t *message, struct sw_error *err)
 {
 	struct load_job *load;
 
@@ -249,7 +252,8 @@ static int load_job_start(struct browser_session *s, json_int_t id, const json_t
 			       "other stack files are still being loaded: try again");
 	s->dashboard->n_load_jobs++;
 	load = sw_new(struct load_job);
-	*load = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
+	*load = (struct load_job){
+		.run = run, .session = s, .id = id, .request = json_deep_copy(message)};
 	sw_job_start_on_own_thread(&load->job, s->dashboard->config.loop, &s->refcount,
 				   load_job_run, load_job_on_done);
 	return 0;
@@ -304,7 +308,9 @@ static void session_on_text(void *arg, const char *text, size_t n)
 	else if (sw_streq(method_name, "DiffSpecs"))
 		session_end_call(s, id, dashboard_diff_specs(message, &err), &err);
 	else if (sw_streq(method_name, "LoadStack"))
-		rc = load_job_start(s, id, message, &err);
+		rc = load_job_start(s, id, dashboard_load_stack, message, &err);
+	else if (sw_streq(method_name, "PrepareRollback"))
+		rc = load_job_start(s, id, dashboard_prepare_rollback, message, &err);
 	else
 		rc = call_start(s, id, method_name, message, &err);
 	if (rc != 0)

@@ -146,6 +146,17 @@ json_t *dashboard_load_stack(const struct dashboard_config *config, const json_t
 			 missing_paths, "variables", used_variables);
 }
 
+json_t *dashboard_prepare_rollback(const struct dashboard_config *config, const json_t *request,
+				   struct sw_error *err)
+{
+	sw_automsg Pb__StackRollbackRequest *rollback = (Pb__StackRollbackRequest *)msg_from_json(
+		&pb__stack_rollback_request__descriptor, request, err);
+
+	if (rollback == NULL || config->prepare_rollback(config->arg, rollback, err) != 0)
+		return NULL;
+	return json_pack("{so}", "request", msg_to_json(&rollback->base));
+}
+
 static void append_change(void *changes, const char *line)
 {
 	json_array_append_new(changes, msg_json_string(line));

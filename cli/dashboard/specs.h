@@ -1,5 +1,5 @@
 /**
- * The two dashboard calls that swarmctl answers itself instead of forwarding them to a manager
+ * The dashboard calls that swarmctl answers itself instead of forwarding them to a manager
  * (docs/protocols/dashboard.md). Each returns NULL on an error.
  */
 #pragma once
@@ -18,3 +18,6 @@ json_t *dashboard_load_stack(const struct dashboard_config *config, const json_t
  * prints.
  */
 json_t *dashboard_diff_specs(const json_t *request, struct sw_error *err);
+/** Adds to a rollback's request the facts that its plan needs. This function blocks. */
+json_t *dashboard_prepare_rollback(const struct dashboard_config *config, const json_t *request,
+				   struct sw_error *err);

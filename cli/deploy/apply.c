@@ -3,9 +3,10 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/deploy/carry_check.h"
+#include "cli/deploy/risk_terms.h"
 #include "cli/output/plan.h"
 #include "proto/deploy/plan.h"
+#include "proto/format_features.h"
 #include "proto/msg.h"
 
 void deploy_fini(struct deploy *d)
@@ -18,36 +19,50 @@ void deploy_fini(struct deploy *d)
 	msg_cleanup(&d->reply);
 }
 
-/* If the manager's error names an object, this adds the object's position in the files. */
-static int send_request(const struct deploy *d, const Pb__StackApplyRequest *request,
-			Pb__StackApplyReply **ret, struct sw_error *err)
+struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *request)
 {
-	if (request_send(d->client, request, ret, err) == 0)
-		return 0;
+	const struct facts *facts = &d->facts;
+	const char *former = d->files != NULL ? project_get_former_stack(d->files) : NULL;
+	bool file_refuses = d->project != NULL && d->project->refuses_risks;
+	Pb__RiskTerms *terms = msg_new(&pb__risk_terms__descriptor);
+
+	risk_terms_add_pairs(terms, d->intent->carries, d->project, facts);
+	if (d->project != NULL)
+		risk_terms_add_files(terms, d->project);
+	if (former != NULL)
+		msg_add_str(&terms->former_stacks, &terms->n_former_stacks, former);
+	return (struct review){
+		.client = d->client,
+		.out = d->out,
+		.request = request,
+		.policy = review_choose_policy(d->out, d->intent->refuses_risks, file_refuses),
+		.is_read_only = facts->project != NULL && project_caller_is_viewer(facts->project),
+		.leader_is_known = format_has(facts->format, FEATURE_RISK_TERMS),
+		.terms = terms,
+	};
+}
+
+/* If the manager's error names an object, this adds the object's position in the files. */
+static int add_position(const struct deploy *d, struct sw_error *err)
+{
 	const char *position = compose_position_for_error(d->project, err->msg);
 
 	return position != NULL ? sw_wrap(err, "%s", position) : err->code;
 }
 
-/*
- * What --prune-files and --reset do on the nodes comes first, so the managers must not refuse the
- * deploy then. --carry-data stops tasks as soon as the managers agree. So these get a plan first.
- */
-static int check_before_changing_files(const struct deploy *d, Pb__StackApplyRequest request,
-				       struct sw_error *err)
+/* Some changes come before the call, so neither the managers nor the user may refuse it then. */
+static int make_prior_changes(const struct deploy *d, struct review *review, struct sw_error *err)
 {
 	const struct deploy_intent *intent = d->intent;
-	bool changes_files = intent->carries_data || intent->prunes_files || intent->resets != NULL;
-	sw_automsg Pb__StackApplyReply *plan = NULL;
+	bool clears_away = d->clear_away != NULL && !intent->is_dry_run;
+	bool changes_files = intent->prunes_files || intent->resets != NULL;
+	bool needs_consent = clears_away || (changes_files && !intent->is_dry_run);
 
-	if (intent->is_dry_run || !changes_files)
-		return 0;
-	request.dry_run = true;
-	if (send_request(d, &request, &plan, err) != 0)
+	if (needs_consent && review_settle(review, err) != 0)
+		return add_position(d, err);
+	if (clears_away && d->clear_away(d->clearing_arg, err) != 0)
 		return err->code;
-	if (!intent->carries_data)
-		return 0;
-	return carry_check(d->client, d->out, plan, /* may_ask */ true, err);
+	return d->files != NULL ? project_prepare_nodes(d->files, err) : 0;
 }
 
 /* Makes the reply what a leader would have sent if it had made the merge itself. */
@@ -74,18 +89,24 @@ int deploy_apply(struct deploy *d, struct sw_error *err)
 	sw_auto(deploy_request) struct deploy_request request = {0};
 
 	note_selected_services(d); /* a merge may add those that are only kept */
-	if (request_make(d, &request, err) != 0 ||
-	    check_before_changing_files(d, request.message, err) != 0)
+	if (request_make(d, &request, err) != 0)
 		return err->code;
-	if (d->files != NULL && project_prepare_nodes(d->files, err) != 0)
+	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
+
+	if (d->files != NULL)
+		project_warn_of_running_former(d->files, review.terms);
+	if (make_prior_changes(d, &review, err) != 0)
 		return err->code;
-	if (send_request(d, &request.message, &d->reply, err) != 0) {
+	int rc = d->intent->is_dry_run ? review_plan(&review, &d->reply, err)
+				       : review_apply(&review, &d->reply, err);
+
+	if (rc != 0) {
 		if (request.merged != NULL) /* one of them may explain the refusal */
 			plan_print_remarks(d->out, request.merged);
-		return err->code;
+		return add_position(d, err);
 	}
 	add_merge_remarks(d->reply, request.merged);
-	if (d->intent->is_dry_run && d->intent->carries_data)
-		return carry_check(d->client, d->out, d->reply, /* may_ask */ false, err);
+	if (d->files != NULL)
+		project_warn_of_removed_former(d->files, review.terms, d->reply->risk_report);
 	return 0;
 }

@@ -5,12 +5,11 @@
 #include "base/str.h"
 #include "cli/client/volume_usage.h"
 #include "cli/output/human.h"
+#include "cli/output/question.h"
 #include "cli/project/project.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
-
-#include <unistd.h>
 
 /* What one node says about all the names of a plan. */
 struct survey {
@@ -42,6 +41,12 @@ static int survey_node(struct client *client, const Pb__CarryList *carries, uint
 	if (ret->reply->n_nodes == 1 && *ret->reply->nodes[0]->error == 0)
 		ret->node = ret->reply->nodes[0];
 	return 0;
+}
+
+/* Returns what a message begins with. */
+static char *make_prefix(const struct carry_check *check)
+{
+	return check->cause != NULL ? sw_asprintf("%s: ", check->cause) : sw_strdup("");
 }
 
 /* ---- room ---- */
@@ -92,9 +97,11 @@ static int add_size(struct client *client, const Pb__NodeUsage *node, const Pb__
 }
 
 /* The copies are added up, because they are made at the same time, and usually on one disk. */
-static int check_room(struct client *client, const struct reporter *out,
-		      const Pb__CarryList *carries, const Pb__NodeUsage *node, struct sw_error *err)
+static int check_room(const struct carry_check *check, const Pb__CarryList *carries,
+		      const Pb__NodeUsage *node, struct sw_error *err)
 {
+	sw_autofree char *prefix = make_prefix(check);
+	const struct reporter *out = check->out;
 	struct size needed = {0};
 	uint64_t room = UINT64_MAX;
 	char needed_text[32], room_text[32];
@@ -104,7 +111,7 @@ static int check_room(struct client *client, const struct reporter *out,
 
 		if (c->from_node_id != node->node_id)
 			continue;
-		if (add_size(client, node, c, &needed, err) != 0)
+		if (add_size(check->client, node, c, &needed, err) != 0)
 			return err->code;
 		if (node->room == NULL)
 			continue;
@@ -116,24 +123,23 @@ static int check_room(struct client *client, const struct reporter *out,
 	human_size(needed.n_bytes, needed_text);
 	if (node->room == NULL) {
 		reporter_warn(out,
-			      "--carry-data: check that %s has room for %s. It can't say so itself "
+			      "%scheck that %s has room for %s. It can't say so itself "
 			      "before it has release 0.5",
-			      node->node, needed_text);
+			      prefix, node->node, needed_text);
 		return 0;
 	}
 	human_size(room, room_text);
 	if (needed.n_bytes > room)
 		return sw_fail(err, SW_EFULL,
-			       "--carry-data: the files to copy take %s%s, and %s has room for %s. "
-			       "Nothing was changed: free some space there, and deploy again",
-			       needed.is_partial ? "over " : "", needed_text, node->node,
-			       room_text);
+			       "%sthe files to copy take %s%s, and %s has room for %s. "
+			       "Nothing was changed: free some space there, and %s again",
+			       prefix, needed.is_partial ? "over " : "", needed_text, node->node,
+			       room_text, check->cause != NULL ? "deploy" : "try");
 	if (needed.is_partial)
-		reporter_warn(
-			out,
-			"--carry-data: not all files could be measured, so they may not fit. They "
-			"take over %s, and %s has room for %s",
-			needed_text, node->node, room_text);
+		reporter_warn(out,
+			      "%snot all files could be measured, so they may not fit. They "
+			      "take over %s, and %s has room for %s",
+			      prefix, needed_text, node->node, room_text);
 	return 0;
 }
 
@@ -150,7 +156,9 @@ static bool warn_of_replaced_files(const struct reporter *out, const Pb__CarryLi
 		const Pb__VolumeUsage *usage = volume_find_usage(node, c->to);
 		char size[32];
 
-		if (c->to_node_id != node->node_id || usage == NULL || usage->written_ms == 0)
+		if (c->to_node_id != node->node_id || usage == NULL)
+			continue;
+		if (usage->written_ms == 0 || usage->is_as_filled)
 			continue;
 		sw_autofree char *from = member_display_name(c->from),
 				 *to = member_display_name(c->to);
@@ -191,53 +199,73 @@ static bool has_original(const Pb__CarryList *carries, uint64_t node_id)
 	return false;
 }
 
-static int check_node(struct client *client, const struct reporter *out,
-		      const Pb__CarryList *carries, uint64_t node_id, bool *replaces_files,
-		      struct sw_error *err)
+static int check_node(const struct carry_check *check, const Pb__CarryList *carries,
+		      uint64_t node_id, bool *replaces_files, struct sw_error *err)
 {
 	sw_auto(survey) struct survey survey = {0};
+	sw_autofree char *prefix = make_prefix(check);
 	bool makes_copies = has_original(carries, node_id);
 
-	if (survey_node(client, carries, node_id, &survey, err) != 0)
+	if (survey_node(check->client, carries, node_id, &survey, err) != 0)
 		return err->code;
 	if (survey.node == NULL && makes_copies)
 		return sw_fail(err, SW_EUNAVAIL,
-			       "--carry-data: the node with the files did not say whether it has "
-			       "room for a copy. Nothing was changed (swarmctl status)");
+			       "%sthe node with the files did not say whether it has "
+			       "room for a copy. Nothing was changed (swarmctl status)",
+			       prefix);
 	if (survey.node == NULL)
 		return 0; /* a node that is away keeps what it has when it returns */
-	if (makes_copies && check_room(client, out, carries, survey.node, err) != 0)
+	if (makes_copies && check_room(check, carries, survey.node, err) != 0)
 		return err->code;
-	*replaces_files |= warn_of_replaced_files(out, carries, survey.node);
+	*replaces_files |= warn_of_replaced_files(check->out, carries, survey.node);
 	return 0;
 }
 
-int carry_check(struct client *client, const struct reporter *out, const Pb__StackApplyReply *plan,
-		bool may_ask, struct sw_error *err)
+static bool will_ask(const struct carry_check *check)
 {
-	const Pb__CarryList *carries = plan->carries;
+	return check->may_ask && question_is_possible(check->out);
+}
+
+/* A script has said what it wants, so only a person can stop the copy. */
+static int confirm(struct sw_error *err)
+{
+	static const char *const answers[] = {"no", "yes", NULL};
+	static const struct question question = {"Copy the files all the same? [y]es, [n]o",
+						 answers, "going on", QUESTION_COUNTDOWN_S};
+
+	if (question_ask(&question) == QUESTION_STOP)
+		return sw_fail(err, SW_ECANCELED, "nothing was changed");
+	return 0;
+}
+
+int carry_check_list(const struct carry_check *check, const Pb__CarryList *carries,
+		     struct sw_error *err)
+{
 	bool replaces_files = false;
 
-	if (carries == NULL) {
-		reporter_warn(
-			out,
-			"--carry-data: the managers' release is older than 0.5. It does not check "
-			"for room, and may also copy the files of mounts that changed long ago");
-		replaces_files = true;
-	}
-	for (size_t i = 0; carries != NULL && i < 2 * carries->n_items; i++) {
+	for (size_t i = 0; i < 2 * carries->n_items; i++) {
 		uint64_t node_id = nth_node(carries, i);
 
 		if (node_id != 0 && is_first_mention(carries, i) &&
-		    check_node(client, out, carries, node_id, &replaces_files, err) != 0)
+		    check_node(check, carries, node_id, &replaces_files, err) != 0)
 			return err->code;
 	}
-	/* A script has said what it wants with the option, and has nobody to answer. */
-	if (!replaces_files || !may_ask || !isatty(STDIN_FILENO))
+	return replaces_files && will_ask(check) ? confirm(err) : 0;
+}
+
+int carry_check_plan(const struct carry_check *check, const Pb__StackApplyReply *plan,
+		     struct sw_error *err)
+{
+	if (plan->carries != NULL)
+		return carry_check_list(check, plan->carries, err);
+	if (plan->risk_report != NULL)
+		return 0; /* such a manager lists all copies */
+	reporter_warn(check->out,
+		      "--carry-data: the managers' release is older than 0.5. It does not check "
+		      "for room, and may also copy the files of mounts that changed long ago");
+	if (!will_ask(check))
 		return 0;
-	for (size_t i = 0; carries == NULL && i < plan->n_notes; i++)
-		reporter_warn(out, "%s", plan->notes[i]);
-	if (!reporter_confirm(out, "Copy the files all the same?"))
-		return sw_fail(err, SW_ECANCELED, "nothing was changed");
-	return 0;
+	for (size_t i = 0; i < plan->n_notes; i++)
+		reporter_warn(check->out, "%s", plan->notes[i]);
+	return confirm(err);
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "cli/deploy/intent.h"
+#include "cli/deploy/review.h"
 
 struct deploy {
 	/* The caller sets these, and zeroes the rest. */
@@ -16,6 +17,9 @@ struct deploy {
 	int (*connect)(void *arg, const struct compose_result *project, struct client **ret,
 		       struct sw_error *err);
 	void *arg;
+	/* If set, this changes the cluster just before the deploy, once its risks are settled. */
+	int (*clear_away)(void *arg, struct sw_error *err);
+	void *clearing_arg;
 
 	bool follows_compose; /* the rules by which `project` was read */
 	struct facts facts;   /* as the deploy began */
@@ -43,17 +47,24 @@ int deploy_read(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
  * can be refused early is refused before the builds. Nothing that containers use is changed.
  */
 int deploy_prepare(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
-/** Has the leader make the plan, and apply it unless this is a dry run. Sets d->reply. */
+/**
+ * Has the leader make the plan, and apply it unless this is a dry run. Sets d->reply. The user may be
+ * asked about its risks (review.h).
+ */
 int deploy_apply(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether a dry run has had to assume that some of the project's content is unchanged. */
 bool deploy_plan_is_partial(const struct deploy *d);
 /**
  * Instead of all those steps, returns a stack to an earlier generation, or to the previous one if
- * `generation` is 0. Needs no project, and of the intent only `is_dry_run` and `will_wait`.
+ * `generation` is 0. Needs no project, and of the intent only `carries`, `refuses_risks`,
+ * `is_dry_run` and `will_wait`.
  */
 int deploy_roll_back(struct deploy *d, const char *ref, uint64_t generation,
 		     struct sw_error *err) SW_MUST_CHECK;
+
+/** Returns the review of this deploy's request, or of a rollback's. Free it with review_fini. */
+struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *request);
 
 /** Returns the facts that were read last. */
 const struct facts *deploy_latest_facts(const struct deploy *d);

@@ -35,10 +35,12 @@ struct deploy_intent {
 	bool ignores_orphans; /* otherwise there is a warning about such services */
 	bool renews_anonymous_volumes;
 	bool carries_data; /* where a mount gets another source, copies the files of the old one */
-	bool prunes_files; /* this and the next are as in project_terms */
+	char *const *carries; /* OLD or OLD=NEW, as the user has named them, or NULL */
+	bool prunes_files;    /* this and the next are as in project_terms */
 	char *const *resets;
 	bool reruns_finished; /* containers that have exited run again, although they are unchanged */
 	bool no_start;
+	bool refuses_risks; /* without a question, whatever the files say */
 
 	bool is_dry_run;
 	bool will_wait; /* so the routes that answer before the deploy are needed */

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
+#include "cli/deploy/risk_terms.h"
 #include "proto/service_state.h"
 
 enum { REPLICAS_MAX = 1000000 };
@@ -172,6 +173,8 @@ int deploy_load(struct deploy *d, struct sw_error *err)
 	sw_auto(compose_pipes) struct compose_pipes pipes = {0};
 	int rc = 0;
 
+	if (risk_terms_check_pairs(d->intent->carries, err) != 0)
+		return err->code;
 	if (choice == RULES_CHOSEN_COMPOSE || choice == RULES_CHOSEN_STACK)
 		load_by_rules(d, &pipes, choice == RULES_CHOSEN_COMPOSE, /* name */ NULL);
 	else

@@ -55,6 +55,8 @@ static unsigned needs_of_deploy(const struct deploy *d, const struct facts *know
 		needs |= FACT_PROJECT; /* that answer has the deploy's turn */
 	if (!d->intent->has_no_directory)
 		needs |= project_needs(d->project, &terms, known);
+	if (d->intent->carries != NULL)
+		needs |= FACT_COPIES;
 	if (d->project->n_builds > 0)
 		needs |= BUILD_FACTS;
 	return needs;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
+#include "cli/output/risks.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg_json.h"
 
@@ -182,6 +183,9 @@ void plan_print(const struct reporter *out, const Pb__StackApplyReply *r, struct
 		fprintf(out->out,
 			"%zu change%s; %llu running task%s would be replaced or stopped\n",
 			r->n_plan, plural(r->n_plan), (unsigned long long)n_tasks, plural(n_tasks));
+	if (r->risk_report != NULL)
+		risks_print(out->out, "\nThis plan", r->risk_report->risks,
+			    r->risk_report->n_risks);
 }
 
 static json_t *texts_to_json(char *const *texts, size_t n)
@@ -219,9 +223,10 @@ void plan_print_json(const struct reporter *out, FILE *stream, const Pb__StackAp
 	for (size_t i = 0; i < r->n_notes; i++)
 		json_array_append_new(notes, msg_json_string(r->notes[i]));
 	char *const *warnings = *out->kept_warnings;
-	sw_autojson json_t *plan = json_pack(
-		"{so sb so so}", "changes", changes, "complete", !style.is_partial, "warnings",
-		texts_to_json(warnings, sw_strv_len(warnings)), "notes", notes);
+	sw_autojson json_t *plan =
+		json_pack("{so sb so so so}", "changes", changes, "complete", !style.is_partial,
+			  "risks", risks_to_json(r->risk_report), "warnings",
+			  texts_to_json(warnings, sw_strv_len(warnings)), "notes", notes);
 
 	json_dumpf(plan, stream, JSON_INDENT(2));
 	fputc('\n', stream);

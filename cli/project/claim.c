@@ -2,21 +2,14 @@
 #include "cli/project/internal.h"
 
 #include "base/assert.h"
-#include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/project/identity.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
 
 #include <sys/stat.h>
-
-enum { LIST_MAX_BYTES = 200 };
-
-enum { FORMER_NAME_FACTS = FACT_ALL_PROJECTS | FACT_ALL_STACKS | FACT_COPIES };
 
 static Pb__ProjectIdentity *describe_here(const struct compose_result *stack)
 {
@@ -66,39 +59,12 @@ static void infer_identity(const struct sending *s, Pb__ProjectIdentity **ret)
 	}
 }
 
-static bool is_data_of(const Pb__VolumeCopy *copy, const Pb__Project *project)
+static bool has_data(const struct sending *s, const Pb__Project *project)
 {
-	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", project->name);
-
-	if (*copy->name == '/')
-		return !copy->unchanged && sw_path_is_within(copy->name, dir);
-	for (size_t i = 0; project->identity != NULL && i < project->identity->n_services; i++) {
-		sw_autofree char *user =
-			sw_asprintf("%s_%s.", project->name, project->identity->services[i]->name);
-
-		if (sw_skip_prefix(copy->last_user, user) != NULL)
+	for (size_t i = 0; i < s->facts->copies.n_items; i++)
+		if (project_owns_copy(project, (const Pb__VolumeCopy *)s->facts->copies.items[i]))
 			return true;
-	}
 	return false;
-}
-
-/* Returns the names of the project's volumes and directories, or NULL. The caller frees them. */
-static char *list_data(const struct sending *s, const Pb__Project *project)
-{
-	sw_autostrv char **names = NULL;
-	struct sw_buf text = SW_BUF_INIT(LIST_MAX_BYTES);
-
-	for (size_t i = 0; i < s->facts->copies.n_items; i++) {
-		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
-		sw_autofree char *name = member_display_name(copy->name);
-
-		if (!is_data_of(copy, project) || sw_strv_has(names, name) ||
-		    member_kept_suffix(name) != NULL)
-			continue;
-		sw_buf_addf(&text, "%s%s", names != NULL ? ", " : "", name);
-		names = sw_strv_add(names, name);
-	}
-	return names != NULL ? sw_buf_take(&text) : NULL;
 }
 
 static char *describe_checkout(const Pb__ProjectIdentity *known)
@@ -115,11 +81,10 @@ static int refuse_other_project(struct sending *s, const Pb__ProjectIdentity *kn
 				bool *ret_is_free, struct sw_error *err)
 {
 	const char *name = s->stack->name;
-	sw_autofree char *data = NULL, *checkout = describe_checkout(known);
+	sw_autofree char *checkout = describe_checkout(known);
 
 	SW_ASSERT(facts_have(s->facts, FACT_STACK | FACT_COPIES));
-	data = list_data(s, s->cluster->project);
-	*ret_is_free = facts_stack_id(s->facts) == 0 && data == NULL &&
+	*ret_is_free = facts_stack_id(s->facts) == 0 && !has_data(s, s->cluster->project) &&
 		       s->cluster->project->n_sources == 0;
 	if (*ret_is_free)
 		return 0;
@@ -132,64 +97,9 @@ static int refuse_other_project(struct sending *s, const Pb__ProjectIdentity *kn
 		checkout, name);
 }
 
-static bool has_stack(const struct object_list *stacks, const char *name)
+static bool may_have_former_name(const struct compose_result *stack, const struct facts *facts)
 {
-	for (size_t i = 0; i < stacks->n_items; i++)
-		if (sw_streq(((const Pb__Stack *)stacks->items[i])->name, name))
-			return true;
-	return false;
-}
-
-/* Whether the project was deployed from this host, and all of its directories here are gone. */
-static bool has_left_its_directory(const Pb__ProjectIdentity *known, const char *host)
-{
-	bool was_here = false;
-
-	for (size_t i = 0; i < known->n_checkouts; i++) {
-		if (!sw_streq(known->checkouts[i]->host, host))
-			continue;
-		if (!sw_path_is_absent(known->checkouts[i]->directory))
-			return false;
-		was_here = true;
-	}
-	return was_here;
-}
-
-/* Under Compose, ./data would have moved with a renamed directory. */
-static void warn_about_former_name(struct sending *s, const Pb__ProjectIdentity *here)
-{
-	const struct object_list *projects = &s->facts->all_projects,
-				 *stacks = &s->facts->all_stacks;
-
-	SW_ASSERT(facts_have(s->facts, FORMER_NAME_FACTS));
-	if (has_stack(stacks, s->stack->name)) /* `adopt` or `stack deploy` has made it */
-		return;
-	for (size_t i = 0; i < projects->n_items; i++) {
-		const Pb__Project *other = (const Pb__Project *)projects->items[i];
-		sw_autofree char *data = NULL;
-		bool is_deployed = has_stack(stacks, other->name);
-
-		if (other->identity == NULL ||
-		    !identity_has_similar_services(other->identity, here))
-			continue;
-		if (is_deployed &&
-		    !has_left_its_directory(other->identity, here->checkouts[0]->host))
-			continue;
-		data = list_data(s, other);
-		if (data != NULL)
-			reporter_warn(
-				s->out,
-				"%s is a new stack, and starts without the data of the %s stack "
-				"%s, which had the same services (%s). To use that data, run "
-				"\"swarmctl down\", and then put \"name: %s\" in the file",
-				s->stack->name, is_deployed ? "deployed" : "removed", other->name,
-				data, other->name);
-	}
-}
-
-static bool may_have_former_name(const struct compose_result *stack, const Pb__Project *project)
-{
-	return stack->is_named_after_directory && project->id == 0 && stack->spec != NULL;
+	return stack->spec != NULL && facts_have(facts, FACT_STACK) && facts->stack == NULL;
 }
 
 /* Whether claim_stack may find that the name belongs to another project. */
@@ -204,15 +114,16 @@ static bool may_be_another(const struct compose_result *stack, const Pb__Project
 	return identity_compare(project->identity, here) == IDENTITY_OTHER;
 }
 
-unsigned claim_needs(const struct compose_result *stack, const Pb__ProjectGetReply *cluster)
+unsigned claim_needs(const struct compose_result *stack, const struct facts *facts)
 {
+	const Pb__ProjectGetReply *cluster = facts->project;
 	unsigned needs = 0;
 
 	if (cluster->project == NULL || stack->outline == NULL)
 		return 0;
 	if (may_be_another(stack, cluster->project))
 		needs |= FACT_SERVICES | FACT_COPIES;
-	if (may_have_former_name(stack, cluster->project))
+	if (may_have_former_name(stack, facts))
 		needs |= FORMER_NAME_FACTS;
 	return needs;
 }
@@ -250,7 +161,7 @@ int claim_stack(struct sending *s, struct sw_error *err)
 	if (rc != 0 || !format_has(s->cluster->format_version, FEATURE_PROJECT_IDENTITIES))
 		return rc;
 	s->identity = identity_merge(is_free ? NULL : project->identity, s->here);
-	if (may_have_former_name(s->stack, project))
-		warn_about_former_name(s, s->here);
+	if (may_have_former_name(s->stack, s->facts) && facts_have(s->facts, FORMER_NAME_FACTS))
+		former_name_find(s);
 	return 0;
 }

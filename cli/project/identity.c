@@ -125,6 +125,31 @@ bool identity_has_similar_services(const Pb__ProjectIdentity *a, const Pb__Proje
 	return 2 * n_same > n_common;
 }
 
+bool identity_has_the_same_services(const Pb__ProjectIdentity *a, const Pb__ProjectIdentity *b)
+{
+	size_t n_most = a->n_services > b->n_services ? a->n_services : b->n_services;
+	size_t n_common = 0;
+
+	for (size_t i = 0; i < a->n_services; i++)
+		for (size_t k = 0; k < b->n_services; k++)
+			n_common += sw_streq(a->services[i]->name, b->services[k]->name);
+	/* A larger project may gain or lose a service along with its name. */
+	return 4 * n_common >= 3 * n_most && identity_has_similar_services(a, b);
+}
+
+bool identity_shares_a_service(const Pb__ProjectIdentity *a, const Pb__ProjectIdentity *b)
+{
+	for (size_t i = 0; i < a->n_services; i++)
+		for (size_t k = 0; k < b->n_services; k++) {
+			const Pb__ProjectService *x = a->services[i], *y = b->services[k];
+			bool has_same_image = *x->image != 0 && sw_streq(x->image, y->image);
+
+			if (has_same_image || sw_streq(x->name, y->name))
+				return true;
+		}
+	return false;
+}
+
 static uint32_t container_name_hash(const Pb__ProjectService *s)
 {
 	return s->n_aspects > ASPECT_CONTAINER_NAME ? s->aspects[ASPECT_CONTAINER_NAME] : 0;
@@ -152,6 +177,15 @@ static bool has_other_container_names(const Pb__ProjectIdentity *a, const Pb__Pr
 static bool is_same_directory(const Pb__ProjectCheckout *a, const Pb__ProjectCheckout *b)
 {
 	return sw_streq(a->host, b->host) && sw_streq(a->directory, b->directory);
+}
+
+bool identity_has_directory_of(const Pb__ProjectIdentity *known, const Pb__ProjectIdentity *here)
+{
+	SW_ASSERT(here->n_checkouts == 1);
+	for (size_t i = 0; i < known->n_checkouts; i++)
+		if (is_same_directory(known->checkouts[i], here->checkouts[0]))
+			return true;
+	return false;
 }
 
 enum identity_verdict identity_compare(const Pb__ProjectIdentity *known,

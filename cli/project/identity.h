@@ -22,6 +22,11 @@ Pb__ProjectCheckout *identity_describe_checkout(const char *directory);
 enum identity_verdict identity_compare(const Pb__ProjectIdentity *known,
 				       const Pb__ProjectIdentity *here);
 bool identity_has_similar_services(const Pb__ProjectIdentity *a, const Pb__ProjectIdentity *b);
+/** Stricter: neither may be a mere part of the other, as a lone database is of many projects. */
+bool identity_has_the_same_services(const Pb__ProjectIdentity *a, const Pb__ProjectIdentity *b);
+/** Whether any service has kept its name or its image. */
+bool identity_shares_a_service(const Pb__ProjectIdentity *a, const Pb__ProjectIdentity *b);
+bool identity_has_directory_of(const Pb__ProjectIdentity *known, const Pb__ProjectIdentity *here);
 /** Returns what is known after a deploy from `here`. `known` may be NULL. The caller frees it. */
 Pb__ProjectIdentity *identity_merge(const Pb__ProjectIdentity *known,
 				    const Pb__ProjectIdentity *here);

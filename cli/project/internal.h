@@ -58,9 +58,10 @@ struct sending {
 	const Pb__ProjectGetReply *cluster; /* facts->project; NULL if the stack needs no project */
 	Pb__ProjectIdentity *here;          /* of this directory; NULL without Compose's rules */
 	Pb__ProjectIdentity *identity;      /* to be recorded, or NULL */
-	Pb__Project *record;                /* for the StackApplyRequest, or NULL */
-	uint64_t local_node_id;             /* the node that has the project's directory, or 0 */
-	struct source *sources;             /* a directory comes before what is in it */
+	const Pb__Project *former; /* in `facts`: this project under an earlier name, or NULL */
+	Pb__Project *record;       /* for the StackApplyRequest, or NULL */
+	uint64_t local_node_id;    /* the node that has the project's directory, or 0 */
+	struct source *sources;    /* a directory comes before what is in it */
 	size_t n_sources;
 	uint64_t n_bytes_sent;
 	struct ordered_map
@@ -70,9 +71,16 @@ struct sending {
 
 /* claim.c */
 /** Returns the facts that claim_stack depends on, beside the project. */
-unsigned claim_needs(const struct compose_result *stack, const Pb__ProjectGetReply *cluster);
+unsigned claim_needs(const struct compose_result *stack, const struct facts *facts);
 /** Fails if the stack's name is a guess, and belongs to another project. Sets `here` and `identity`. */
 int claim_stack(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+
+/* former_name.c */
+enum { FORMER_NAME_FACTS = FACT_ALL_PROJECTS | FACT_ALL_STACKS | FACT_COPIES };
+/** Whether the copy is one of the project's volumes or written directories. */
+bool project_owns_copy(const Pb__Project *project, const Pb__VolumeCopy *copy);
+/** Sets `former`, for a stack that is not deployed. Needs `here`. */
+void former_name_find(struct sending *s);
 
 /* sources.c */
 void sources_find(struct sending *s);

@@ -98,7 +98,7 @@ unsigned project_needs(const struct compose_result *stack, const struct project_
 	if (facts_have(facts, FACT_PROJECT)) {
 		const Pb__Project *record = facts->project->project;
 
-		needs |= claim_needs(stack, facts->project);
+		needs |= claim_needs(stack, facts);
 		has_sources = record != NULL && record->n_sources > 0;
 	}
 	if (stack->project_paths == NULL)
@@ -381,7 +381,7 @@ int project_check_claim(struct client *c, struct reporter *out, const struct com
 	if (!stack->is_named_after_directory)
 		return 0;
 	if (facts_read(c, FACT_PROJECT, &facts, err) != 0 ||
-	    facts_read(c, claim_needs(stack, facts.project), &facts, err) != 0)
+	    facts_read(c, claim_needs(stack, &facts), &facts, err) != 0)
 		return err->code;
 	s.cluster = facts.project;
 	return claim_stack(&s, err);

@@ -342,6 +342,9 @@ static const char *const optional_calls[] = {
 	"node ls: Info",
 	"node rm: DataList",
 	"run: ServiceRemove",
+	"stack rollback: ImageResolve", /* these three find facts, which may stay unknown */
+	"stack rollback: ProjectPut",
+	"stack rollback: Volumes",
 	"stack run: ServiceRemove",
 	NULL,
 };
@@ -603,7 +606,8 @@ static const char *const tested_elsewhere[] = {
 	"image build --ssh",         /* needs an agent; see tests/integration/build_sources.sh */
 	"cp --archive",              /* affects only files; see test_copy */
 	"up --verbose",              /* see tests/integration/quiet.sh */
-	"up --yes",                  /* needs a terminal; see tests/integration/data_guards.sh */
+	"stack rollback --yes",      /* these need a terminal; see tests/integration/risks.sh */
+	"volume carry --yes",
 };
 
 static bool is_option_covered(const char *name)

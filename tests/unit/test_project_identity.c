@@ -127,6 +127,34 @@ static void other_container_names_make_another_project(void **state)
 	}
 }
 
+static void a_part_of_a_project_is_not_that_project_renamed(void **state)
+{
+	static const struct {
+		const char *known, *services;
+		bool has_the_same, shares_one;
+	} rows[] = {
+		{APP "," DB, APP "," DB, true, true},
+		{DB, APP "," DB ", app2: {image: app}", false, true},
+		{APP "," DB, DB, false, true},
+		{APP "," DB ", a: {image: a}", APP "," DB ", a: {image: a}, b: {image: b}", true,
+		 true},
+		{DB, "database: {image: postgres}", false, true},
+		{DB, "db: {image: mysql}", false, true},
+		{DB, APP, false, false},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_automsg Pb__ProjectIdentity *known = describe("old", NULL, rows[i].known);
+		sw_automsg Pb__ProjectIdentity *here = describe("new", NULL, rows[i].services);
+
+		assert_int_equal(identity_has_the_same_services(known, here), rows[i].has_the_same);
+		assert_int_equal(identity_shares_a_service(known, here), rows[i].shares_one);
+		assert_false(identity_has_directory_of(known, here));
+		assert_true(identity_has_directory_of(here, here));
+	}
+}
+
 static void a_remotes_credentials_are_not_recorded(void **state)
 {
 	sw_automsg Pb__ProjectIdentity *here =
@@ -162,6 +190,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_colleagues_copy_is_the_project_and_a_namesake_is_not),
 		cmocka_unit_test(other_container_names_make_another_project),
+		cmocka_unit_test(a_part_of_a_project_is_not_that_project_renamed),
 		cmocka_unit_test(a_remotes_credentials_are_not_recorded),
 		cmocka_unit_test(the_first_checkout_gives_the_owner_however_many_follow),
 	};

@@ -34,24 +34,47 @@ function renderStackPlanItem(item, spec) {
 		item.changes.map(line => renderChange(line))], describeEffect(item));
 }
 
+const capitalize = text => text.charAt(0).toUpperCase() + text.slice(1);
+
+function renderRisk({ text, advice, data, can_carry: canCarry }) {
+	const remedy = advice || canCarry &&
+		`to bring the data back afterward, run "swarmctl volume carry ${shellQuote(data)}"`;
+
+	return renderPlanItem(html('span.bad', 'Risk'),
+		[html('b', `${capitalize(text)}.`), remedy && html('div', `${capitalize(remedy)}.`)]);
+}
+
+/** Accepts the risks that the user has seen. The managers hold the change if it has others by now. */
+async function applyStack(method, request, { stack_digest: digest, risk_report: report }, signal) {
+	const accepted = report?.risks.map(risk => risk.key) ?? [];
+	// The server has already tried to answer the plan's wishes, so the managers' guess must do.
+	const holds = !report || report.wanted_images.length + report.wanted_data.length === 0;
+	const reply = await call(method,
+		{ ...request, expected_digest: digest, risk_terms: { ...request.risk_terms, holds, accepted } }, signal);
+
+	if (reply.risk_report?.is_held)
+		throw Object.assign(new Error('The plan has new risks.'), { code: 'SW_ECONFLICT' });
+}
+
 /**
  * Performs a dry run of a StackApply or StackRollback call, and returns the result in the form that proposeChange()
  * expects. The real call fails if the stack has changed since the dry run.
  */
 export async function planStack(method, request, signal) {
-	const { plan, warnings, notices, notes, stack_digest: digest, changed: changesSpecs } =
-		await call(method, { ...request, dry_run: true }, signal);
+	const reply = await call(method, { ...request, dry_run: true }, signal);
+	const { plan, warnings, notices, notes, changed: changesSpecs } = reply;
 	const changed = changesSpecs || plan.length > 0; // starting a stopped service changes no spec
 
 	return {
 		plan,
 		body: [
 			html('p.muted', changed ? 'Nothing has been changed yet.' : 'The stack is already in this state.'),
+			reply.risk_report?.risks.map(renderRisk),
 			plan.map(item => renderStackPlanItem(item, request.spec)),
 			[...notices, ...notes].map(note => renderPlanItem('Note', note)),
 			warnings.map(warning => renderPlanItem(html('span.bad', 'Warning'), warning)),
 		],
-		apply: changed && (dialogSignal => call(method, { ...request, expected_digest: digest }, dialogSignal)),
+		apply: changed && (dialogSignal => applyStack(method, request, reply, dialogSignal)),
 	};
 }
 
@@ -59,7 +82,11 @@ export const rollBackStack = (name, generation) => proposeChange({
 	title: generation ? `Roll ${name} back to generation ${generation}` : `Roll ${name} back`,
 	verb: 'Roll back',
 	command: () => `swarmctl stack rollback ${shellQuote(name)} ${generation ?? ''}`.trim(),
-	plan: signal => planStack('StackRollback', { ref: name, generation }, signal),
+	async plan(signal) {
+		const { request } = await call('PrepareRollback', { ref: name, generation }, signal);
+
+		return planStack('StackRollback', request, signal);
+	},
 });
 
 export const rollBackService = (id, name) => proposeChange({

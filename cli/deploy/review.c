@@ -1,0 +1,367 @@
+#include "cli/deploy/review.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/deploy/carry_check.h"
+#include "cli/deploy/risk_facts.h"
+#include "cli/output/question.h"
+#include "cli/output/risks.h"
+#include "proto/deploy/legacy.h"
+#include "proto/msg.h"
+
+/* An answer may lead to further wishes, and other people's deploys to further risks. */
+enum { FACT_ROUNDS_MAX = 4, DECISIONS_MAX = 8 };
+
+void review_fini(struct review *r)
+{
+	msg_cleanup(&r->terms);
+}
+
+enum risk_policy review_choose_policy(const struct reporter *out, bool option_refuses,
+				      bool file_refuses)
+{
+	if (option_refuses)
+		return RISKS_REFUSE;
+	if (out->says_yes)
+		return RISKS_WARN;
+	return file_refuses ? RISKS_ASK_OR_REFUSE : RISKS_ASK_OR_WARN;
+}
+
+/* ---- the call ---- */
+
+static Pb__StackApplyRequest *as_deploy(const struct review *r)
+{
+	bool is_deploy = r->request->descriptor == &pb__stack_apply_request__descriptor;
+
+	return is_deploy ? (Pb__StackApplyRequest *)r->request : NULL;
+}
+
+static Pb__RiskTerms *terms_of(struct review *r)
+{
+	if (r->terms == NULL)
+		r->terms = msg_new(&pb__risk_terms__descriptor);
+	return r->terms;
+}
+
+static int call_once(struct review *r, bool is_dry_run, Pb__StackApplyReply **reply,
+		     struct sw_error *err)
+{
+	Pb__StackApplyRequest *deploy = as_deploy(r);
+	enum cli_method method = deploy != NULL ? METHOD_StackApply : METHOD_StackRollback;
+
+	if (deploy != NULL) {
+		deploy->dry_run = is_dry_run;
+		deploy->risk_terms = r->terms;
+	} else {
+		SW_ASSERT(r->request->descriptor == &pb__stack_rollback_request__descriptor);
+		((Pb__StackRollbackRequest *)r->request)->dry_run = is_dry_run;
+		((Pb__StackRollbackRequest *)r->request)->risk_terms = r->terms;
+	}
+	msg_free((ProtobufCMessage *)take_ptr(reply));
+	if (client_call(r->client, method, r->request, reply, err) != 0)
+		return err->code;
+	legacy_complete_reply(*reply, is_dry_run);
+	return 0;
+}
+
+static bool has_wishes(const Pb__RiskReport *report)
+{
+	return report != NULL && report->n_wanted_images + report->n_wanted_data > 0;
+}
+
+static bool is_held(const Pb__StackApplyReply *reply)
+{
+	return reply->risk_report != NULL && reply->risk_report->is_held;
+}
+
+/* Calls until the leader has applied the deploy, has all the facts, or has had its share of rounds. */
+static int call_with_facts(struct review *r, bool is_dry_run, Pb__StackApplyReply **reply,
+			   struct sw_error *err)
+{
+	terms_of(r)->holds = true;
+	for (;;) {
+		if (call_once(r, is_dry_run, reply, err) != 0)
+			return err->code;
+		bool is_open = is_dry_run || is_held(*reply);
+
+		if (!is_open || !has_wishes((*reply)->risk_report) ||
+		    r->n_fact_rounds == FACT_ROUNDS_MAX)
+			return 0;
+		r->n_fact_rounds++;
+		risk_facts_answer(r->client, r->is_read_only, (*reply)->risk_report, r->terms);
+	}
+}
+
+/* ---- deciding ---- */
+
+/** The risks of a report that have not been accepted. It borrows them. */
+struct news {
+	Pb__Risk **risks;
+	size_t n_risks;
+};
+
+static void news_fini(struct news *news)
+{
+	free(news->risks);
+}
+
+static bool is_accepted(const Pb__RiskTerms *terms, const Pb__Risk *risk)
+{
+	for (size_t i = 0; i < terms->n_accepted; i++)
+		if (terms->accepted[i] == risk->key)
+			return true;
+	return false;
+}
+
+static struct news find_news(const Pb__RiskTerms *terms, const Pb__RiskReport *report)
+{
+	struct news news = {0};
+
+	if (report == NULL || report->n_risks == 0)
+		return news;
+	news.risks = sw_new_n(Pb__Risk *, report->n_risks);
+	for (size_t i = 0; i < report->n_risks; i++)
+		if (!is_accepted(terms, report->risks[i]))
+			news.risks[news.n_risks++] = report->risks[i];
+	return news;
+}
+
+static bool is_carried(const Pb__RiskTerms *terms, const char *data)
+{
+	for (size_t i = 0; i < terms->n_carries; i++)
+		if (sw_streq(terms->carries[i]->from, data))
+			return true;
+	return false;
+}
+
+/* A risk that has outlasted its pair is not offered again. */
+static size_t count_carriable(const Pb__RiskTerms *terms, const struct news *news)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < news->n_risks; i++)
+		n += news->risks[i]->can_carry && !is_carried(terms, news->risks[i]->data);
+	return n;
+}
+
+enum verdict { VERDICT_STOP = QUESTION_STOP, VERDICT_GO_ON, VERDICT_CARRY, VERDICT_REFUSE };
+
+static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum verdict verdict)
+{
+	size_t capacity = terms->n_accepted;
+
+	sw_grow(terms->accepted, capacity, terms->n_accepted + news->n_risks);
+	for (size_t i = 0; i < news->n_risks; i++) {
+		const Pb__Risk *risk = news->risks[i];
+
+		if (verdict != VERDICT_CARRY || !risk->can_carry) {
+			terms->accepted[terms->n_accepted++] = risk->key;
+		} else if (!is_carried(terms, risk->data)) {
+			Pb__CarryPair *pair = msg_new(&pb__carry_pair__descriptor);
+
+			msg_set_str(&pair->from, risk->data);
+			msg_add(&terms->carries, &terms->n_carries, pair);
+		}
+	}
+}
+
+bool review_may_refuse(const struct review *r)
+{
+	return r->policy == RISKS_REFUSE || r->policy == RISKS_ASK_OR_REFUSE;
+}
+
+static enum verdict ask(const struct review *r, const struct news *news, enum verdict fallback)
+{
+	static const char *const two_answers[] = {"no", "yes", NULL};
+	static const char *const three_answers[] = {"no", "yes", "carry", NULL};
+	struct question question = {
+		.prompt = "Go on all the same? [y]es, [n]o",
+		.answers = two_answers,
+		.fallback = fallback == VERDICT_GO_ON ? "going on" : "stopping",
+		.countdown_s = QUESTION_COUNTDOWN_S,
+	};
+
+	if (count_carriable(r->terms, news) > 0) {
+		question.prompt =
+			"Go on? [c]arry the data to its new place first, [y]es without it, [n]o";
+		question.answers = three_answers;
+	}
+	int answer = question_ask(&question);
+
+	return answer == QUESTION_UNANSWERED ? fallback : (enum verdict)answer;
+}
+
+static void show(const struct review *r, const struct news *news, bool is_warning)
+{
+	const char *what = "change";
+
+	if (r->request != NULL)
+		what = as_deploy(r) != NULL ? "deploy" : "rollback";
+	sw_autofree char *subject =
+		sw_asprintf("%s %s", is_warning ? "warning: this" : "This", what);
+
+	fflush(r->out->out);
+	risks_print(r->out->err, subject, news->risks, news->n_risks);
+}
+
+static int refuse(const struct reporter *out, enum risk_policy policy, struct sw_error *err)
+{
+	if (out->exit_status != NULL)
+		*out->exit_status = EXIT_REFUSED;
+	if (policy == RISKS_REFUSE)
+		return sw_fail(err, SW_EPRECOND,
+			       "nothing was changed, because --refuse-risks allows no risk");
+	return sw_fail(err, SW_EPRECOND,
+		       "nothing was changed, because the file has \"x-swarm-risks: refuse\". To go "
+		       "on all the same, add --yes");
+}
+
+static int fail_to_judge(enum risk_policy policy, struct sw_error *err)
+{
+	return sw_fail(err, SW_EPRECOND,
+		       "nothing was changed: %s needs release 0.5 on the managers, because older "
+		       "ones can't tell a plan's risks%s",
+		       policy == RISKS_REFUSE ? "--refuse-risks" : "\"x-swarm-risks: refuse\"",
+		       policy == RISKS_REFUSE ? "" : ". To go on all the same, add --yes");
+}
+
+int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_error *err)
+{
+	sw_auto(news) struct news news = find_news(terms_of(r), report);
+	bool may_ask = r->policy == RISKS_ASK_OR_WARN || r->policy == RISKS_ASK_OR_REFUSE;
+	bool asks = may_ask && question_is_possible(r->out);
+	enum verdict verdict = review_may_refuse(r) ? VERDICT_REFUSE : VERDICT_GO_ON;
+
+	if (report == NULL && verdict == VERDICT_REFUSE)
+		return fail_to_judge(r->policy, err);
+	if (news.n_risks == 0)
+		return 0;
+	show(r, &news, /* is_warning */ !asks && verdict == VERDICT_GO_ON);
+	if (asks)
+		verdict = ask(r, &news, verdict);
+	if (verdict == VERDICT_REFUSE)
+		return refuse(r->out, r->policy, err);
+	if (verdict == VERDICT_STOP)
+		return sw_fail(err, SW_ECANCELED, "nothing was changed");
+	record_verdict(r->terms, &news, verdict);
+	return 0;
+}
+
+int review_refuse_plan(const struct reporter *out, const Pb__StackApplyReply *plan,
+		       struct sw_error *err)
+{
+	if (plan->risk_report == NULL)
+		return fail_to_judge(RISKS_REFUSE, err);
+	return plan->risk_report->n_risks > 0 ? refuse(out, RISKS_REFUSE, err) : 0;
+}
+
+/* ---- the steps ---- */
+
+static bool asks_for_copies(const struct review *r)
+{
+	return r->terms->n_carries > 0 || (as_deploy(r) != NULL && as_deploy(r)->carry_data);
+}
+
+static int check_copies(const struct review *r, const Pb__StackApplyReply *plan, bool may_ask,
+			struct sw_error *err)
+{
+	const struct carry_check check = {
+		.client = r->client,
+		.out = r->out,
+		.cause = r->terms->n_carries > 0 ? "--carry" : "--carry-data",
+		.may_ask = may_ask,
+	};
+
+	return asks_for_copies(r) ? carry_check_plan(&check, plan, err) : 0;
+}
+
+static int make_dry_run(struct review *r, Pb__StackApplyReply **plan, struct sw_error *err)
+{
+	if (call_with_facts(r, /* is_dry_run */ true, plan, err) != 0)
+		return err->code;
+	if ((*plan)->risk_report == NULL && r->terms->n_carries > 0)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"nothing was changed: --carry needs release 0.5 on the managers. "
+			"Release 0.4 has --carry-data, for a mount that gets another source");
+	return 0;
+}
+
+int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
+{
+	return make_dry_run(r, ret, err) ?: check_copies(r, *ret, /* may_ask */ false, err);
+}
+
+static int fail_as_restless(struct sw_error *err)
+{
+	return sw_fail(err, SW_ECONFLICT,
+		       "nothing was changed, because the plan's risks keep changing: try again");
+}
+
+int review_settle(struct review *r, struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyReply *plan = NULL;
+
+	for (unsigned i = 0; i < DECISIONS_MAX; i++) {
+		if (make_dry_run(r, &plan, err) != 0)
+			return err->code;
+		size_t n_carries = r->terms->n_carries;
+
+		if (review_decide(r, plan->risk_report, err) != 0)
+			return err->code;
+		if (r->terms->n_carries > n_carries)
+			continue; /* only a new plan says what is copied */
+		r->is_settled = true;
+		return check_copies(r, plan, /* may_ask */ true, err);
+	}
+	return fail_as_restless(err);
+}
+
+/* Copies stop tasks as soon as the managers agree, and an older manager would not hold the call. */
+static bool needs_dry_run(struct review *r)
+{
+	(void)terms_of(r);
+	return !r->is_settled &&
+	       (asks_for_copies(r) || (review_may_refuse(r) && !r->leader_is_known));
+}
+
+/* The leader may have applied the deploy with risks that it did not hold it for. */
+static void finish(struct review *r, const Pb__StackApplyReply *reply)
+{
+	sw_auto(news) struct news news = find_news(r->terms, reply->risk_report);
+
+	show(r, &news, /* is_warning */ true);
+	if (reply->risk_report == NULL && r->terms->n_carries > 0)
+		reporter_warn(r->out, "nothing was carried, because a manager of an older release "
+				      "has just become the leader");
+}
+
+int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
+{
+	for (unsigned i = 0; i < DECISIONS_MAX; i++) {
+		if (needs_dry_run(r) && review_settle(r, err) != 0)
+			return err->code;
+		if (call_with_facts(r, /* is_dry_run */ false, ret, err) != 0)
+			return err->code;
+		if (!is_held(*ret)) {
+			finish(r, *ret);
+			return 0;
+		}
+		size_t n_carries = r->terms->n_carries;
+
+		if (review_decide(r, (*ret)->risk_report, err) != 0)
+			return err->code;
+		if (r->terms->n_carries > n_carries) {
+			r->is_settled = false;
+		} else if (has_wishes((*ret)->risk_report)) {
+			/* The rounds are used up, so the leader's guess must do. */
+			r->terms->holds = false;
+			if (call_once(r, /* is_dry_run */ false, ret, err) != 0)
+				return err->code;
+			finish(r, *ret);
+			return 0;
+		}
+	}
+	return fail_as_restless(err);
+}

@@ -1,0 +1,53 @@
+/**
+ * Makes the call of a deploy or a rollback, which the leader holds until its risks are settled
+ * (docs/protocols/deploy.md#risks-in-the-client). This finds the facts that the leader wants, shows
+ * the risks, decides, and calls again.
+ */
+#pragma once
+
+#include "cli/client/client.h"
+#include "cli/client/reporter.h"
+
+/** What becomes of a deploy with risks. */
+enum risk_policy {
+	RISKS_ASK_OR_WARN,   /* a person decides; without one, it goes on after a warning */
+	RISKS_ASK_OR_REFUSE, /* the same, but without a person it is refused */
+	RISKS_REFUSE,
+	RISKS_WARN,
+};
+enum risk_policy review_choose_policy(const struct reporter *out, bool option_refuses,
+				      bool file_refuses);
+
+struct review {
+	/* The caller sets these, and zeroes the rest. */
+	struct client *client;
+	const struct reporter *out;
+	ProtobufCMessage *request; /* a StackApplyRequest or a StackRollbackRequest */
+	enum risk_policy policy;
+	bool is_read_only;    /* the caller is known to be able to plan only */
+	bool leader_is_known; /* any manager that may lead holds a call with risks */
+	Pb__RiskTerms
+		*terms; /* owned; may be NULL, or have `carries`, `files` and `former_stacks` */
+
+	unsigned n_fact_rounds;
+	bool is_settled; /* on a dry run */
+};
+/** The request points to the terms until then. */
+void review_fini(struct review *r);
+bool review_may_refuse(const struct review *r);
+
+/** Makes a dry run that has all the facts. Prints no risk. The caller frees *ret, even after an error. */
+int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Decides on a dry run, and checks the room for any copies. Call this before changing something that
+ * the managers would not undo if they refused the deploy.
+ */
+int review_settle(struct review *r, struct sw_error *err) SW_MUST_CHECK;
+/** Makes the real call. Each risk is printed once. The caller frees *ret, even after an error. */
+int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Only decides, for a change that is no deploy. `report` is NULL if the managers are too old. */
+int review_decide(struct review *r, const Pb__RiskReport *report,
+		  struct sw_error *err) SW_MUST_CHECK;
+/** Fails as review_apply would under RISKS_REFUSE. This is for a plan that has been printed. */
+int review_refuse_plan(const struct reporter *out, const Pb__StackApplyReply *plan,
+		       struct sw_error *err) SW_MUST_CHECK;

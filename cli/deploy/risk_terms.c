@@ -1,0 +1,148 @@
+#include "cli/deploy/risk_terms.h"
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "base/str.h"
+#include "cli/project/project.h"
+#include "proto/msg.h"
+#include "proto/project_mount.h"
+#include "proto/volume_group.h"
+
+/* ---- pairs ---- */
+
+int risk_terms_check_pairs(char *const *pairs, struct sw_error *err)
+{
+	for (; pairs != NULL && *pairs != NULL; pairs++) {
+		const char *equals = strchr(*pairs, '=');
+		bool lacks_new = equals != NULL && equals[1] == 0;
+
+		if (**pairs == 0 || equals == *pairs || lacks_new)
+			return sw_fail(err, SW_EINVAL,
+				       "--carry %s: expected OLD or OLD=NEW, such as db=database",
+				       *pairs);
+	}
+	return 0;
+}
+
+struct naming {
+	const struct compose_result *project; /* may be NULL */
+	const struct facts *facts;
+};
+
+static bool is_mounted(const struct naming *n, const char *name)
+{
+	for (size_t i = 0; n->project != NULL && i < n->project->spec->n_services; i++) {
+		const Pb__ContainerSpec *c = n->project->spec->services[i]->task->container;
+
+		for (size_t k = 0; k < c->n_mounts; k++)
+			if (sw_streq(c->mounts[k]->source, name))
+				return true;
+	}
+	return false;
+}
+
+/* `user` is how the name of the task that last used it must begin. */
+static bool is_recorded(const struct naming *n, const char *name, const char *user)
+{
+	for (size_t i = 0; i < n->facts->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)n->facts->copies.items[i];
+
+		if (sw_streq(copy->name, name) && sw_skip_prefix(copy->last_user, user) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* A name that this stack has used as it stands is meant so, since messages print such names. */
+static char *name_volume(const struct naming *n, const char *text)
+{
+	sw_autofree char *prefix = sw_asprintf("%s_", n->facts->stack_name);
+	sw_autofree char *prefixed = sw_asprintf("%s%s", prefix, text);
+	const char *declared =
+		n->project != NULL ? compose_find_value(n->project->volume_names, text) : NULL;
+
+	if (is_recorded(n, text, prefix))
+		return sw_strdup(text);
+	if (declared != NULL)
+		return sw_strdup(declared);
+	return is_recorded(n, prefixed, "") ? take_ptr(&prefixed) : sw_strdup(text);
+}
+
+/* A relative path is the stack's directory, unless it stands for a path on a node. */
+static char *name_path(const struct naming *n, const char *text)
+{
+	const Pb__Project *record = n->facts->project != NULL ? n->facts->project->project : NULL;
+	sw_autofree char *name = sw_path_clean(text);
+	sw_autofree char *place = project_source_path(n->facts->stack_name, name);
+
+	if (is_mounted(n, place))
+		return take_ptr(&place);
+	for (size_t i = 0; record != NULL && i < record->n_sources; i++)
+		if (record->sources[i]->kind == PB__PROJECT_SOURCE_KIND__SOURCE_HOST &&
+		    sw_streq(record->sources[i]->name, name))
+			return sw_strdup(record->sources[i]->host_path);
+	if (n->project == NULL || is_recorded(n, place, ""))
+		return take_ptr(&place);
+	sw_autofree char *here = sw_path_resolve(n->project->project_dir, name);
+
+	return is_mounted(n, here) || is_recorded(n, here, "") ? take_ptr(&here) : take_ptr(&place);
+}
+
+static char *name_data(const struct naming *n, const char *text)
+{
+	if (*text == '.')
+		return name_path(n, text);
+	if (*text == '/' || strchr(text, ':') != NULL)
+		return member_parse_name(text);
+	return strchr(text, '/') != NULL ? name_path(n, text) : name_volume(n, text);
+}
+
+void risk_terms_add_pairs(Pb__RiskTerms *terms, char *const *pairs,
+			  const struct compose_result *project, const struct facts *facts)
+{
+	const struct naming naming = {project, facts};
+
+	for (; pairs != NULL && *pairs != NULL; pairs++) {
+		const char *equals = strchr(*pairs, '=');
+		sw_autofree char *old = sw_strndup(*pairs, strcspn(*pairs, "="));
+		Pb__CarryPair *pair = msg_new(&pb__carry_pair__descriptor);
+
+		pair->from = name_data(&naming, old);
+		if (equals != NULL)
+			pair->to = name_data(&naming, equals + 1);
+		msg_add(&terms->carries, &terms->n_carries, pair);
+	}
+}
+
+/* ---- files ---- */
+
+/* A shell gives a pipe such a path, with a number that may differ from run to run. */
+static bool is_nameless(const char *path)
+{
+	return *path != '/' || sw_path_is_within(path, "/dev/fd") ||
+	       sw_path_is_within(path, "/proc") || sw_streq(path, "/dev/stdin");
+}
+
+/* A file beside the project moves along with it, and one such as /etc/shop.yaml does not. */
+static bool is_near(const char *project_dir, const char *path)
+{
+	sw_autofree char *top = sw_strndup(project_dir, 1 + strcspn(project_dir + 1, "/"));
+
+	return sw_path_is_within(path, top);
+}
+
+void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *project)
+{
+	if (project->config_files == NULL || sw_is_empty(project->project_dir))
+		return;
+	sw_autostrv char **paths = sw_strv_split(project->config_files, ',');
+
+	for (char **path = paths; *path != NULL; path++) {
+		if (is_nameless(*path))
+			continue;
+		msg_add(&terms->files, &terms->n_files,
+			is_near(project->project_dir, *path)
+				? project_source_name(project->project_dir, *path)
+				: sw_path_clean(*path));
+	}
+}

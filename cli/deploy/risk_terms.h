@@ -1,0 +1,18 @@
+/** What a deploy tells the leader about itself, so that its risks can be judged. Does no I/O. */
+#pragma once
+
+#include "cli/client/facts.h"
+#include "cli/compose/compose.h"
+
+/** Fails unless each value of --carry has the form OLD or OLD=NEW. */
+int risk_terms_check_pairs(char *const *pairs, struct sw_error *err) SW_MUST_CHECK;
+/** The facts by which risk_terms_add_pairs knows a project's own names. */
+enum { PAIR_FACTS = FACT_COPIES | FACT_PROJECT };
+/**
+ * Adds such values, with full names in place of the stack's own, such as "data" and "./uploads".
+ * `project` is NULL for a rollback.
+ */
+void risk_terms_add_pairs(Pb__RiskTerms *terms, char *const *pairs,
+			  const struct compose_result *project, const struct facts *facts);
+/** Adds the names of the project's Compose files, as they are in any checkout of it. */
+void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *project);

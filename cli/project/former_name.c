@@ -1,0 +1,226 @@
+/*
+ * Finds the stack that a project was under an earlier name. Under Compose, ./data would have stayed with
+ * the project, so its user expects to find the files again.
+ */
+#include "cli/project/internal.h"
+
+#include "base/assert.h"
+#include "base/fs.h"
+#include "base/mem.h"
+#include "base/path.h"
+#include "base/str.h"
+#include "cli/project/identity.h"
+#include "proto/local_data.h"
+#include "proto/project_mount.h"
+#include "proto/volume_group.h"
+
+enum { ADVICE_MAX_BYTES = 2000 };
+
+bool project_owns_copy(const Pb__Project *project, const Pb__VolumeCopy *copy)
+{
+	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", project->name);
+
+	if (member_kept_suffix(copy->name) != NULL)
+		return false;
+	if (*copy->name == '/')
+		return !copy->unchanged && sw_path_is_within(copy->name, dir);
+	for (size_t i = 0; project->identity != NULL && i < project->identity->n_services; i++) {
+		sw_autofree char *user =
+			sw_asprintf("%s_%s.", project->name, project->identity->services[i]->name);
+
+		if (sw_skip_prefix(copy->last_user, user) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* ---- finding it ---- */
+
+/* Returns -1 if the project has no data. */
+static int64_t find_last_use(const struct sending *s, const Pb__Project *project)
+{
+	int64_t latest_ms = -1;
+
+	for (size_t i = 0; i < s->facts->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
+
+		if (copy->last_used_ms > latest_ms && project_owns_copy(project, copy))
+			latest_ms = copy->last_used_ms;
+	}
+	return latest_ms;
+}
+
+/* Whether the project was deployed from this host, and all of its directories here are gone. */
+static bool has_left_its_directory(const Pb__ProjectIdentity *known, const char *host)
+{
+	bool was_here = false;
+
+	for (size_t i = 0; i < known->n_checkouts; i++) {
+		if (!sw_streq(known->checkouts[i]->host, host))
+			continue;
+		if (!sw_path_is_absent(known->checkouts[i]->directory))
+			return false;
+		was_here = true;
+	}
+	return was_here;
+}
+
+static bool is_from_this_directory(const Pb__ProjectIdentity *known,
+				   const Pb__ProjectIdentity *here)
+{
+	return identity_has_directory_of(known, here) && identity_shares_a_service(known, here);
+}
+
+static bool is_from_renamed_directory(const Pb__ProjectIdentity *known,
+				      const Pb__ProjectIdentity *here)
+{
+	return identity_has_the_same_services(known, here) &&
+	       has_left_its_directory(known, here->checkouts[0]->host);
+}
+
+/* Of several names, the last counts. A name that the project had before its present one is past. */
+static const Pb__Project *find_latest(const struct sending *s,
+				      bool (*matches)(const Pb__ProjectIdentity *known,
+						      const Pb__ProjectIdentity *here))
+{
+	const Pb__Project *own = s->cluster->project, *found = NULL;
+	int64_t latest_ms = own->id != 0 ? find_last_use(s, own) : -1;
+
+	for (size_t i = 0; i < s->facts->all_projects.n_items; i++) {
+		const Pb__Project *other = (const Pb__Project *)s->facts->all_projects.items[i];
+
+		if (other->identity == NULL || sw_streq(other->name, s->stack->name) ||
+		    !matches(other->identity, s->here))
+			continue;
+		int64_t used_ms = find_last_use(s, other);
+
+		if (used_ms > latest_ms) {
+			latest_ms = used_ms;
+			found = other;
+		}
+	}
+	return found;
+}
+
+static bool is_deployed(const struct sending *s, const char *name)
+{
+	for (size_t i = 0; i < s->facts->all_stacks.n_items; i++)
+		if (sw_streq(((const Pb__Stack *)s->facts->all_stacks.items[i])->name, name))
+			return true;
+	return false;
+}
+
+void former_name_find(struct sending *s)
+{
+	SW_ASSERT(facts_have(s->facts, FORMER_NAME_FACTS));
+	s->former =
+		find_latest(s, is_from_this_directory) ?: find_latest(s, is_from_renamed_directory);
+}
+
+const char *project_get_former_stack(const struct sending *s)
+{
+	return s->former != NULL && !is_deployed(s, s->former->name) ? s->former->name : NULL;
+}
+
+/* ---- the warning ---- */
+
+static bool is_mounted(const Pb__StackSpec *spec, const char *name)
+{
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ContainerSpec *c = spec->services[i]->task->container;
+
+		for (size_t k = 0; k < c->n_mounts; k++)
+			if (sw_streq(c->mounts[k]->source, name))
+				return true;
+	}
+	return false;
+}
+
+static bool is_dealt_with(const Pb__RiskTerms *terms, const Pb__VolumeCopy *copy)
+{
+	for (size_t i = 0; i < terms->n_carries; i++)
+		if (sw_streq(terms->carries[i]->from, copy->name))
+			return true;
+	for (size_t i = 0; i < terms->n_data; i++)
+		if (terms->data[i]->is_unwritten && terms->data[i]->node_id == copy->node_id &&
+		    sw_streq(terms->data[i]->name, copy->name))
+			return true;
+	return false;
+}
+
+static char **list_missed_data(const struct sending *s, const Pb__RiskTerms *terms)
+{
+	char **names = NULL;
+
+	for (size_t i = 0; i < s->facts->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
+
+		if (!project_owns_copy(s->former, copy) || sw_strv_has(names, copy->name))
+			continue;
+		if (!is_mounted(s->stack->spec, copy->name) && !is_dealt_with(terms, copy))
+			names = sw_strv_add(names, copy->name);
+	}
+	return names;
+}
+
+/* Returns what the same line of the file means under the new name, or NULL if nothing mounts that. */
+static char *find_successor(const struct sending *s, const char *name)
+{
+	const char *old = s->former->name, *new = s->stack->name;
+	sw_autofree char *old_prefix =
+		*name == '/' ? sw_asprintf(PROJECTS_DIR "/%s/", old) : sw_asprintf("%s_", old);
+	const char *rest = sw_skip_prefix(name, old_prefix);
+
+	if (rest == NULL)
+		return NULL;
+	sw_autofree char *successor = *name == '/' ? sw_asprintf(PROJECTS_DIR "/%s/%s", new, rest)
+						   : sw_asprintf("%s_%s", new, rest);
+
+	return is_mounted(s->stack->spec, successor) ? take_ptr(&successor) : NULL;
+}
+
+static void warn(const struct sending *s, const Pb__RiskTerms *terms, bool is_running)
+{
+	sw_autostrv char **names = list_missed_data(s, terms);
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(ADVICE_MAX_BYTES);
+	sw_auto(sw_buf) struct sw_buf options = SW_BUF_INIT(ADVICE_MAX_BYTES);
+
+	if (names == NULL)
+		return;
+	for (char **name = names; *name != NULL; name++) {
+		sw_autofree char *old = tie_quote(*name);
+		sw_autofree char *successor = find_successor(s, *name);
+		sw_autofree char *new = successor != NULL ? tie_quote(successor) : NULL;
+
+		sw_buf_addf(&list, "%s%s", name > names ? ", " : "", old);
+		if (new != NULL)
+			sw_buf_addf(&options, "%s--carry %s=%s", options.len > 0 ? " " : "", old,
+				    new);
+	}
+	sw_autofree char *removal = sw_asprintf(
+		"run \"swarmctl stack rm %s\", which deletes no data, and then ", s->former->name);
+
+	reporter_warn(s->out,
+		      "%s starts without the data of the %s stack %s, which seems to be the same "
+		      "project (%s). To take that data along, %sdeploy with \"%s\"",
+		      s->stack->name, is_running ? "deployed" : "removed", s->former->name,
+		      sw_buf_str(&list), is_running ? removal : "",
+		      options.len > 0 ? sw_buf_str(&options) : "--carry OLD=NEW");
+}
+
+void project_warn_of_running_former(const struct sending *s, const Pb__RiskTerms *terms)
+{
+	if (s->former != NULL && is_deployed(s, s->former->name))
+		warn(s, terms, /* is_running */ true);
+}
+
+void project_warn_of_removed_former(const struct sending *s, const Pb__RiskTerms *terms,
+				    const Pb__RiskReport *report)
+{
+	if (project_get_former_stack(s) == NULL)
+		return;
+	for (size_t i = 0; report != NULL && i < report->n_risks; i++)
+		if (report->risks[i]->kind == PB__RISK_KIND__RISK_HIDDEN_DATA)
+			return;
+	warn(s, terms, /* is_running */ false);
+}
