@@ -50,13 +50,24 @@ static int add_position(const struct deploy *d, struct sw_error *err)
 	return position != NULL ? sw_wrap(err, "%s", position) : err->code;
 }
 
+static bool has_one_offs(const struct deploy *d)
+{
+	const struct object_list *services = &deploy_latest_facts(d)->services;
+
+	for (size_t i = 0; i < services->n_items; i++)
+		if (((const Pb__Service *)services->items[i])->one_off)
+			return true;
+	return false;
+}
+
 /* Some changes come before the call, so neither the managers nor the user may refuse it then. */
 static int make_prior_changes(const struct deploy *d, struct review *review, struct sw_error *err)
 {
 	const struct deploy_intent *intent = d->intent;
 	bool clears_away = d->clear_away != NULL && !intent->is_dry_run;
 	bool changes_files = intent->prunes_files || intent->resets != NULL;
-	bool needs_consent = clears_away || (changes_files && !intent->is_dry_run);
+	bool needs_consent =
+		(clears_away && has_one_offs(d)) || (changes_files && !intent->is_dry_run);
 
 	if (needs_consent && review_settle(review, err) != 0)
 		return add_position(d, err);

@@ -17,7 +17,7 @@ struct deploy {
 	int (*connect)(void *arg, const struct compose_result *project, struct client **ret,
 		       struct sw_error *err);
 	void *arg;
-	/* If set, this changes the cluster just before the deploy, once its risks are settled. */
+	/* If set, this removes ended one-off containers just before the deploy, once its risks are settled. */
 	int (*clear_away)(void *arg, struct sw_error *err);
 	void *clearing_arg;
 
