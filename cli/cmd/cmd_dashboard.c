@@ -25,6 +25,8 @@ static Pb__RiskTerms *find_risk_terms(const struct deploy *d, ProtobufCMessage *
 	struct sw_error ignored;
 
 	(void)!review_plan(&review, &plan, &ignored);
+	review.terms->holds =
+		false; /* a sender must ask for that, since it must then read the reply */
 	return take_ptr(&review.terms);
 }
 

@@ -95,6 +95,8 @@ check "the plan gives a new project Compose's rules and name" output_matches "^m
 check "the viewer can't deploy an upload" output_matches "viewer.* is read-only" not upload viewer
 check "the file is deployed as a stack" with_context ann stack deploy -d -c "$work_dir/upload/compose.yml" My.Shop
 check "an upload then finds that stack, by the name as it is written" output_matches "^No changes" upload writable
+check "a rollback is prepared for its risks" \
+	output_matches '"ref":"My.Shop".*"risk_terms":\{' call_dashboard readonly PrepareRollback '{"ref":"My.Shop"}'
 check "the stack is removed" with_context ann stack rm My.Shop
 check "the service is removed" with_context ann service rm web
 check "the event identifies the operator who removed the service" \
