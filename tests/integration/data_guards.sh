@@ -46,7 +46,7 @@ check "a plan finds that a copy would not fit" output_matches "take 23.*MB, and 
 check "so does the deploy" output_matches "Nothing was changed" not up --carry-data
 check "no task was stopped" output_is "$tasks" task_ids
 check "room is made" inside shop_web 'rm /data/big'
-check "a deploy without the option advises it" output_matches 'shop_web: .*deploy with --carry-data' up
+check "a deploy without the option advises a copy" output_matches 'add "--carry shop_uploads"' up
 check "the new volume is written to" inside shop_web 'echo early >/data/file'
 check "at a terminal, the user can decline" output_is "" decline_at_terminal --carry-data
 check "so it keeps its files" output_is early inside shop_web 'cat /data/file'

@@ -76,17 +76,17 @@ check "with the new content, and the other source's" within 30 output_is "1 2 3 
 
 echo "== a folder that is renamed while its stack runs"
 cp -a . ../staging
-check "a second copy is not warned" output_lacks "is a new stack" from ann/staging up --dry-run
+check "a second copy is not warned" output_lacks "starts without" from ann/staging up --dry-run
 mv ../../bob/{shop,moved} && mv ../{shop,moved}
-check "a renamed one is" output_matches 'deployed stack shop, .*shop:./data.*"name: shop"' from ann/moved up --dry-run
+check "a renamed one is" output_matches 'deployed stack shop, .*--carry shop:./data=moved:./data' from ann/moved up --dry-run
 mv ../../bob/{moved,shop} && mv ../{moved,shop}
 
 echo "== a removed stack"
 check "down succeeds" laptop down -v
 check "the other project is still refused" output_matches "$refusal" from blog/shop not up
-cp -a . ../store
-check "a renamed folder is told of the data" output_matches 'removed stack shop, .*shop:./data.*"name: shop"' \
-	from ann/store up --dry-run
+mv ../../bob/{shop,store} && mv ../{shop,store}
+check "a renamed folder is told of the data" output_matches 'hidden-data: .*shop:./data' from ann/store up --dry-run
+mv ../../bob/{store,shop} && mv ../{store,shop}
 
 echo "== a new cluster"
 for node in n1 n2; do
