@@ -6,6 +6,8 @@
 #include <stdbool.h>
 
 #define STACK_LABEL "com.docker.stack.namespace"
+/** A stack's service has its image in this label, as the file names it. */
+#define IMAGE_LABEL "com.docker.stack.image"
 /* On a secret or config of no stack: the stack whose file may define it, and so take it over. */
 #define ADOPTED_FOR_LABEL "swarm.adopted-for"
 

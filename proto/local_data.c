@@ -297,6 +297,15 @@ struct ties ties_mounted_by(const Pb__Service *service, uint32_t slot)
 	return ties;
 }
 
+struct ties ties_of_mount(const Pb__Service *service, uint32_t slot, size_t mount_index)
+{
+	struct ties ties = {0};
+
+	add_mount(&ties, service, service->spec->task, &(Pb__Task){.slot = slot}, mount_index,
+		  /* is_standalone */ false);
+	return ties;
+}
+
 /* Returns the place in `by_name` where the name is, or where it would be inserted. */
 static size_t rank_of(const struct ties *ties, const char *name)
 {

@@ -60,6 +60,8 @@ struct ties ties_of_slot(const Pb__Service *service, uint32_t slot);
  * unlike ties_of_slot, it also answers for global services and plain containers.
  */
 struct ties ties_mounted_by(const Pb__Service *service, uint32_t slot);
+/** Likewise, for one of its mounts. The list has one tie, or none. */
+struct ties ties_of_mount(const Pb__Service *service, uint32_t slot, size_t mount_index);
 /**
  * Returns the name of the tmpfs volume, or the clean path of the host's directory in memory, through
  * which the mount may reach other containers; or NULL. The caller frees it.

@@ -1,6 +1,7 @@
 #include "manager/control/deployment.h"
 
 #include "base/mem.h"
+#include "base/str.h"
 #include "proto/service_state.h"
 
 struct deployment deployment_make(struct control *c, struct store_tx *tx,
@@ -29,6 +30,8 @@ struct deployment deployment_make(struct control *c, struct store_tx *tx,
 
 void deployment_fini(struct deployment *d)
 {
+	data_review_fini(&d->review);
+	sw_strv_free(d->endings);
 	struct ordered_map_iter it = ordered_map_begin(&d->notes);
 
 	for (struct service_note *note; (note = ordered_map_next(&it)) != NULL;)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "manager/control/internal.h"
+#include "manager/data/review.h"
 #include "proto/deploy/rules.h"
 #include "proto/stack_index.h"
 
@@ -29,6 +30,9 @@ struct deployment {
 	struct sw_strmap unselected; /* a set of names */
 	struct ordered_map notes;    /* a service's ID -> struct service_note */
 	size_t n_restarts;
+	struct data_review review;
+	Pb__RiskTerms terms; /* the review's: a shallow copy of the request's, fitted to the caller */
+	char **endings;      /* phrases for the backups, standbys and routes that the deploy ends */
 };
 
 /** Borrows all arguments. `target` is the generation to which a rollback returns, or NULL. */

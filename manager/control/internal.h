@@ -248,10 +248,11 @@ bool ctl_same_volume_policies(const Pb__Stack *a, const Pb__Stack *b);
 bool ctl_service_mounts(const Pb__ServiceSpec *s, const char *source);
 /**
  * Refuses two different x-backup keys in one group. Warns of data that a key leaves out, and of backups
- * and standbys that end. `tx` must have the spec's services.
+ * and standbys that end, and adds a phrase for each of those to `endings`, a string vector. `tx` must
+ * have the spec's services.
  */
 int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
-			       Pb__StackApplyReply *reply, struct sw_error *err) SW_MUST_CHECK;
+			       Pb__StackApplyReply *reply, char ***endings, struct sw_error *err) SW_MUST_CHECK;
 /** The part of that for synchronous standbys (sync_review.c). `old` is NULL for a new stack. */
 int ctl_review_sync_disks(struct store_tx *tx, const Pb__StackSpec *spec, const Pb__Stack *old,
 			  const Pb__Stack *stack, Pb__StackApplyReply *reply,

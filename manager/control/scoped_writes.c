@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/overtaking.h"
+#include "manager/control/stack_risks.h"
 #include "manager/control/subject.h"
 #include "manager/data/writers.h"
 #include "manager/scope/carried.h"
@@ -176,9 +177,14 @@ int ctl_build_write(struct control *c, const struct rights *rights,
 	c->writer = rights;
 	if (rc == 0)
 		rc = w->build(c, tx, request, reply, err) ?: ctl_check_tx(c, tx, err);
-	if (rc == 0)
+	/* Like a dry run, a deploy that is held claims nothing and gives nothing. */
+	bool is_held = rc == 0 && stack_risks_have_held(reply);
+
+	if (rc == 0 && !is_held)
 		overtaking_record(c, w, request, reply);
 	c->writer = NULL;
+	if (is_held)
+		return 0;
 	if (rc == 0 && !rights->is_scoped)
 		renew_gifts(tx, request, reply);
 	if (rc == 0)

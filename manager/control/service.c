@@ -11,7 +11,7 @@
 #include "manager/certs/requests.h"
 #include "manager/control/adopted_ports.h"
 #include "manager/control/take_over.h"
-#include "manager/volumes/remounts.h"
+#include "manager/data/review.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/deploy/kept_rules.h"
@@ -555,7 +555,7 @@ static int narrow_and_check_spec(struct control *c, struct store_tx *tx, const c
 	return rc ?: ctl_check_and_copy_spec(c, tx, service_id, narrowed, ret, err);
 }
 
-static void warn_about_service(const struct control *c, const struct store_tx *tx,
+static void warn_about_service(const struct control *c, struct store_tx *tx,
 			       Pb__IdReply *reply)
 {
 	sw_autofree char *grants =
@@ -563,10 +563,8 @@ static void warn_about_service(const struct control *c, const struct store_tx *t
 
 	if (grants != NULL)
 		msg_add_str(&reply->warnings, &reply->n_warnings, grants);
-	remounts_warn(tx, &reply->id, 1, /* ret_offered */ NULL, &reply->warnings,
+	review_change(tx, store_tx_get(tx, PB__KIND__KIND_SERVICE, reply->id), &reply->warnings,
 		      &reply->n_warnings);
-	sched_add_data_warnings(leader_get_scheduler(c->env.leader), tx, &reply->id, 1,
-				&reply->warnings, &reply->n_warnings);
 	http_add_warnings(tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);
 }
 
@@ -630,6 +628,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 		s->update->automatic = false;
 		msg_set_str(&s->update->message, "rollback in progress");
 	}
+	review_change(tx, s, &reply->warnings, &reply->n_warnings);
 	return 0;
 }
 
@@ -725,5 +724,6 @@ int ctl_tx_for_service_remove(struct control *c, struct store_tx *tx, const Prot
 		return 0;
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, object->id))->removing = true;
 	ctl_remove_stack_if_empty(tx, ((const Pb__Service *)object)->stack_id);
+	review_quietly(tx, ((const Pb__Service *)object)->stack_id);
 	return 0;
 }

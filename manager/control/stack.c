@@ -19,8 +19,10 @@
 #include "manager/control/stack_checks.h"
 #include "manager/control/stack_merge.h"
 #include "manager/control/stack_objects.h"
+#include "manager/control/stack_risks.h"
 #include "manager/control/take_over.h"
-#include "manager/volumes/remounts.h"
+#include "manager/data/project_review.h"
+#include "manager/volumes/carry_plan.h"
 #include "proto/msg.h"
 
 /* The caller frees the result. */
@@ -35,28 +37,20 @@ static uint64_t *list_service_ids(const struct deployment *d, size_t *ret_n)
 	return ids;
 }
 
-static int carry_data(struct deployment *d, struct sw_error *err)
+static void warn_about_services(struct deployment *d)
 {
+	const struct placement_forecast forecast = {sched_node_is_eligible_for_spec,
+						    sched_find_first_home,
+						    leader_get_scheduler(d->control->env.leader)};
 	size_t n;
 	sw_autofree uint64_t *ids = list_service_ids(d, &n);
 
-	return remounts_carry(d->tx, d->stack_id, ids, n, d->reply, err);
-}
-
-static void warn_about_services(struct deployment *d, Pb__CarryList *ret_left_behind)
-{
-	size_t n;
-	sw_autofree uint64_t *ids = list_service_ids(d, &n);
-
-	/* What a rollback leaves behind belongs to the version that it gives up. */
-	remounts_warn(d->tx, ids, n, d->is_rollback ? NULL : ret_left_behind, &d->reply->warnings,
-		      &d->reply->n_warnings);
-	sched_add_data_warnings(leader_get_scheduler(d->control->env.leader), d->tx, ids, n,
-				&d->reply->warnings, &d->reply->n_warnings);
+	review_record_losses(&d->review);
+	review_add_warnings(&d->review, ids, n);
 	http_add_warnings(d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
 	if (!d->rules->reviews_project)
 		return;
-	sched_review_project(leader_get_scheduler(d->control->env.leader), d->tx, ids, n, d->reply);
+	project_review(&forecast, d->tx, ids, n, d->reply);
 	compose_add_warnings(d->store, d->spec, d->reply);
 }
 
@@ -115,8 +109,12 @@ static bool accept_rollbacks(struct store_tx *tx, const Pb__StackSpec *spec)
 }
 
 /* Creates or updates the stack object itself, and saves the new generation. */
-static void put_stack(struct deployment *d, const Pb__CarryList *left_behind)
+static void put_stack(struct deployment *d)
 {
+	/* What a rollback leaves behind belongs to the version that it gives up. */
+	sw_automsg Pb__CarryList *left_behind = d->is_rollback
+							? msg_new(&pb__carry_list__descriptor)
+							: carry_plan_list_offers(&d->review);
 	Pb__Stack *stack;
 
 	if (d->old == NULL) {
@@ -155,9 +153,8 @@ static int make_changes(struct deployment *d, struct sw_error *err)
 
 	d->stack_id = d->old != NULL ? d->old->id : ctl_new_id(d->control);
 	take_over_redirect_stack(d->tx, d->spec);
-	if (stack_apply_objects(d, err) != 0)
-		return err->code;
-	if (r->carry_data && carry_data(d, err) != 0)
+	if (stack_risks_begin(d, err) != 0 || stack_apply_objects(d, err) != 0 ||
+	    stack_risks_compare(d, err) != 0)
 		return err->code;
 	/* Labels, and a deploy from another checkout, are recorded but are no change to the stack. */
 	d->reply->changed = d->old == NULL || !store_tx_is_empty(d->tx);
@@ -167,18 +164,17 @@ static int make_changes(struct deployment *d, struct sw_error *err)
 		return err->code;
 	if (ctl_check_volume_policies(d->control, d->spec, err) != 0 || check_grants(d, err) != 0)
 		return err->code;
-	return ctl_review_volume_policies(d->tx, d->spec, d->stack_id, d->reply, err);
+	return ctl_review_volume_policies(d->tx, d->spec, d->stack_id, d->reply, &d->endings, err);
 }
 
 /* Adds what follows from the changes: restarts, warnings, the new generation, and starts. */
 static void complete_changes(struct deployment *d)
 {
-	sw_automsg Pb__CarryList *left_behind = msg_new(&pb__carry_list__descriptor);
 	Pb__StackApplyReply *reply = d->reply;
 
 	redeploy_order_updates(d);
 	reply->stack_id = d->stack_id;
-	warn_about_services(d, left_behind);
+	warn_about_services(d);
 	if (d->is_rollback)
 		ctl_list_sent_mounts(d->spec, reply);
 	if (d->old != NULL && changes_volume_policies(d->tx, d->spec, d->old))
@@ -186,7 +182,7 @@ static void complete_changes(struct deployment *d)
 	reply->generation = d->old != NULL ? d->old->generation : 1;
 	/* Without a new generation, the one that failed would stay the current one. */
 	if (accept_rollbacks(d->tx, d->spec) || reply->changed)
-		put_stack(d, left_behind);
+		put_stack(d);
 	if (!d->is_rollback)
 		service_action_start_selected(d);
 	for (size_t i = 0; i < d->spec->n_services; i++)
@@ -204,7 +200,9 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 		return err->code;
 	complete_changes(&d);
 	plan_describe(&d);
-	return overtaking_check_deploy(&d, err);
+	if (overtaking_check_deploy(&d, err) != 0)
+		return err->code;
+	return stack_risks_finish(&d, err);
 }
 
 /*
@@ -328,6 +326,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 						    .commit = target->commit,
 						    .prune = true,
 						    .dry_run = r->dry_run,
+						    .risk_terms = r->risk_terms,
 						    .expected_digest = r->expected_digest},
 			   target, result, err);
 	free_spec_with_secrets(spec);

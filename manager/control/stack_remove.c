@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/review.h"
 #include "manager/store/object_uses.h"
 #include "proto/msg.h"
 
@@ -45,6 +46,7 @@ int ctl_tx_for_stack_remove(struct control *c, struct store_tx *tx, const Protob
 	}
 	if (!((const Pb__Stack *)stack)->removing)
 		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, stack->id))->removing = true;
+	review_quietly(tx, stack->id);
 	sw_auto(object_uses) struct object_uses uses = {.tx = tx};
 
 	report_staying_objects(tx, stack->id, PB__KIND__KIND_NETWORK, &uses, remove_reply);

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
-#include "manager/sched/constraint.h"
+#include "manager/store/constraint.h"
 #include "proto/container.h"
 #include "proto/container_options.h"
 #include "proto/expand.h"

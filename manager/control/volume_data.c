@@ -7,6 +7,7 @@
 #include "manager/data/anonymous.h"
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
+#include "manager/data/left_behind.h"
 #include "manager/volumes/requests.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
@@ -334,14 +335,32 @@ static size_t forget_anonymous_volumes(struct control *c, struct store_tx *tx,
 	return n;
 }
 
+/* The record stays, so that a service which mounts the data again is sent to its node. */
+static bool dismiss_hidden_data(const struct control *c, struct store_tx *tx, const char *name)
+{
+	struct store_iter it = {0};
+	bool has_dismissed = false;
+
+	for (const Pb__VolumeCopy *copy;
+	     (copy = store_next_volume_copy(c->env.store, name, &it)) != NULL;)
+		if (copy->hidden_from != NULL && !is_on_unavailable_node(c, copy)) {
+			left_behind_clear(tx, copy);
+			has_dismissed = true;
+		}
+	return has_dismissed;
+}
+
 int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	sw_autofree char *name = member_parse_name(((const Pb__Ref *)m)->ref);
 	sw_autofree char *shown = member_display_name(name);
+	
+	(void)reply;
+	if (dismiss_hidden_data(c, tx, name))
+		return 0;
 	size_t n_records = remove_copy_records(c, tx, name, is_obstacle);
 
-	(void)reply;
 	if (tie_is_unnamed(name)) /* it stands for all of the service's anonymous volumes */
 		n_records += forget_anonymous_volumes(c, tx, name);
 	if (n_records + forget_claims(c, tx, name) == 0)

@@ -16,7 +16,8 @@ struct view {
 	const Pb__Stack *stack;
 	struct companion_pool pool;
 	struct ordered_map covers; /* (service, 0) -> its struct cover, once that is known */
-	struct sw_strmap users;    /* a mount's source -> the first stored service that has it */
+	struct sw_strmap users; /* a mount's source -> the first stored service that has it */
+	char ***endings; /* gets a phrase for each backup or standby that the deploy ends */
 };
 
 static void view_fini(struct view *v)
@@ -160,6 +161,15 @@ static void warn_about_left_out(const struct view *v, const Pb__Service *s, cons
 					       name));
 }
 
+static void add_ending(struct view *before, bool ends_backups, bool ends_standby, const char *name)
+{
+	sw_autofree char *phrase =
+		sw_asprintf("the %s of %s", describe_keys(ends_backups, ends_standby), name);
+
+	if (!sw_strv_has(*before->endings, phrase))
+		*before->endings = sw_strv_add(*before->endings, phrase);
+}
+
 /* Call this for a source that no service had before. Returns true if it has warned. */
 static bool warn_about_new_source(struct view *before, const Pb__Service *s, const struct cover *c,
 				  const char *source, Pb__StackApplyReply *reply)
@@ -175,6 +185,7 @@ static bool warn_about_new_source(struct view *before, const Pb__Service *s, con
 
 	if (!ends_backups && !ends_standby)
 		return false;
+	add_ending(before, ends_backups, ends_standby, s->spec->name);
 	add_warning(reply, sw_asprintf("the data of %s had %s, but %s, which it now mounts, has "
 				       "none: to change that, deploy a file that has %s",
 				       s->spec->name, ends_backups ? "backups" : "a standby", name,
@@ -212,8 +223,10 @@ static void warn_about_endings(struct view *before, const Pb__Service *s, const 
 				 sw_asprintf("%s goes back to one disk, with no automatic "
 					     "failover. Its tasks restart once",
 					     name));
-		if (ends_backups || ends_standby)
-			add_warning(reply,
+		if (!ends_backups && !ends_standby)
+			continue;
+		add_ending(before, ends_backups, ends_standby, name);
+		add_warning(reply,
 				    sw_asprintf("this ends the %s of %s: to undo that, deploy a "
 						"file that has %s",
 						describe_keys(ends_backups, ends_standby), name,
@@ -270,7 +283,7 @@ static void warn_about_scattered_data(const struct sw_strmap *sources, const Pb_
 }
 
 int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
-			       Pb__StackApplyReply *reply, struct sw_error *err)
+			       Pb__StackApplyReply *reply, char ***endings, struct sw_error *err)
 {
 	const struct store *store = store_tx_get_store(tx);
 	const Pb__Stack *old = (const Pb__Stack *)store_get(store, PB__KIND__KIND_STACK, stack_id);
@@ -284,7 +297,7 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 	stack->id = stack_id;
 	ctl_put_volume_policies(tx, spec, stack);
 	unchanged = store_tx_new(store, store_tx_now(tx));
-	struct view before = {unchanged, old, .pool.tx = unchanged};
+	struct view before = {unchanged, old, .pool.tx = unchanged, .endings = endings};
 	struct view after = {tx, stack, .pool.tx = tx};
 	struct sw_strmap sources = ctl_index_sources(spec);
 

@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
+#include "manager/data/places.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
@@ -122,6 +123,23 @@ void anonymous_learn_targets(struct store_tx *tx, const Pb__Task *t, const Pb__T
 	if (s->n_anonymous_targets > 0 &&
 	    anonymous_policy_of(s->spec->labels, s->spec->n_labels) != ANONYMOUS_DISCARD)
 		split_common_records(tx, s);
+}
+
+void anonymous_foresee_targets(struct store_tx *tx, uint64_t service_id, const Pb__ImageFacts *image)
+{
+	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
+	sw_auto(places) struct places places = places_of_slot(s, 1, image);
+	sw_automsg Pb__TaskData *data = msg_new(&pb__task_data__descriptor);
+
+	for (size_t i = 0; i < places_count(&places); i++) {
+		const struct place *p = places_nth(&places, i);
+
+		if (p->mount == NULL && p->name != NULL)
+			msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets, p->target);
+	}
+	data->has_anonymous_volumes = data->n_anonymous_targets > 0;
+	anonymous_learn_targets(
+		tx, &(Pb__Task){.service_id = service_id, .revision_id = s->revision_id}, data);
 }
 
 char **anonymous_list_recorded(const struct store *s, uint64_t service_id)

@@ -301,3 +301,14 @@ bool companions_read_cluster(const struct companions *c)
 			return true;
 	return false;
 }
+
+bool spec_needs_several_nodes(const Pb__ServiceSpec *spec)
+{
+	const Pb__Placement *p = spec->task->placement;
+
+	for (size_t i = 0; spec->replicas > 1 && i < spec->n_ports; i++)
+		if (spec->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
+		    spec->ports[i]->published != 0)
+			return true;
+	return p != NULL && p->max_replicas_per_node != 0 && spec->replicas > 1;
+}

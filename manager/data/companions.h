@@ -31,6 +31,8 @@ bool companions_share(const struct companions *c, const struct companion *member
 /** Whether spec_reads_cluster holds for a member, so that they all belong on a manager. */
 bool companions_read_cluster(const struct companions *c);
 
+/** Whether a host-mode port or max_replicas_per_node keeps the replicas from sharing one node. */
+bool spec_needs_several_nodes(const Pb__ServiceSpec *spec);
 /** Whether the spec has a name for `host-gateway`. */
 bool spec_uses_host_gateway(const Pb__TaskSpec *spec);
 

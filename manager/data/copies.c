@@ -349,31 +349,19 @@ Pb__VolumeCopy *copies_record_placed(struct store_tx *tx, const Pb__Service *ser
 	return c;
 }
 
-/* A group's member stays until it is pruned, which deletes its mirrors too. */
-static void forget_unless_in_group(struct store_tx *tx, const char *name)
+const Pb__VolumeCopy *copies_find_for_slot(const struct store_tx *tx, const char *name,
+					   uint64_t service_id, uint32_t slot)
 {
+	const Pb__VolumeCopy *newest = NULL;
 	struct copy_iter it = {0};
 
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
-		if (c->group_id == 0)
-			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
-}
-
-void copies_forget_deleted_services(struct store_tx *tx)
-{
-	struct store_iter it = {0};
-	struct store_change change;
-
-	while (store_tx_next_change(tx, PB__KIND__KIND_SERVICE, &it, &change)) {
-		if (change.new != NULL)
-			continue;
-		sw_autofree char *common = tie_name_for_anonymous_volumes(change.id);
-		sw_autostrv char **names = sw_strv_add(
-			anonymous_list_recorded(store_tx_get_store(tx), change.id), common);
-
-		for (char **name = names; *name != NULL; name++)
-			forget_unless_in_group(tx, *name);
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;) {
+		if (copy_has_user(c, service_id, slot))
+			return c;
+		if (slot == 1 && (newest == NULL || c->last_used_ms > newest->last_used_ms))
+			newest = c;
 	}
+	return newest;
 }
 
 const Pb__VolumeCopy *copies_find(const struct store_tx *tx, const char *name, uint64_t node_id)

@@ -40,9 +40,13 @@ void copies_record_found(struct store_tx *tx, const Pb__Service *service, const 
 /** Records that a task which has yet to start is going to write to `name` on its node. */
 Pb__VolumeCopy *copies_record_placed(struct store_tx *tx, const Pb__Service *service,
 				     const Pb__Task *t, const char *name);
-/** Removes the records of anonymous volumes for the services that the transaction deletes. */
-void copies_forget_deleted_services(struct store_tx *tx);
 
+/**
+ * Returns the copy that the slot has used. A first slot that has used none would go to an existing
+ * one, so for that this returns the latest. Returns NULL otherwise.
+ */
+const Pb__VolumeCopy *copies_find_for_slot(const struct store_tx *tx, const char *name,
+					   uint64_t service_id, uint32_t slot);
 /** Returns the record of the node's copy named `name`, or NULL. */
 const Pb__VolumeCopy *copies_find(const struct store_tx *tx, const char *name, uint64_t node_id);
 /** Records a copy that no task has used, and returns it for editing. */

@@ -146,3 +146,5 @@ void reply_builder_lead_with_outage(struct reply_builder *b);
 void reply_builder_add_troubles(struct reply_builder *b);
 /* moves.c */
 void reply_builder_add_moves(struct reply_builder *b);
+/* hidden_data.c */
+void reply_builder_add_hidden_data(struct reply_builder *b);

@@ -519,6 +519,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	for (size_t i = 0; i < b->overview->services.n_items; i++)
 		add_service_problems(b, &b->verdicts[i]);
 	add_notices_for_data_left_behind(b);
+	reply_builder_add_hidden_data(b);
 	claims_list_rivals(b->overview->store, add_notice_for_rival, b);
 	volumes_list_alerts(b->overview->store, b->context->sched, b->context->now_ms,
 			    add_volume_problem, b);

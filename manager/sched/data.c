@@ -123,21 +123,10 @@ static bool soft_hold_applies(const struct home_search *search, const struct tie
 	return sched_fits_after_predecessor(search->sched, search->group, search->task, n);
 }
 
-bool sched_service_needs_several_nodes(const Pb__ServiceSpec *spec)
-{
-	const Pb__Placement *p = spec->task->placement;
-
-	for (size_t i = 0; spec->replicas > 1 && i < spec->n_ports; i++)
-		if (spec->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
-		    spec->ports[i]->published != 0)
-			return true;
-	return p != NULL && p->max_replicas_per_node != 0 && spec->replicas > 1;
-}
-
 /* Whether the task may join another service on the node, if need be after waiting. */
 static bool may_follow(const struct home_search *search, const struct node_info *n)
 {
-	if (sched_service_needs_several_nodes(search->group->service->spec))
+	if (spec_needs_several_nodes(search->group->service->spec))
 		return first_failing_filter(search->sched, search->group, n) < 0;
 	return !is_excluded_by_constraints(search->sched, search->group, n);
 }
@@ -308,7 +297,7 @@ static void consider_tasks(struct home_search *search, const struct companion *m
 	if (member->service->spec->task->n_anchors > 0)
 		return; /* a sidecar follows its anchor, not the other way around */
 	if (member == search->companions->members &&
-	    sched_service_needs_several_nodes(member->service->spec))
+	    spec_needs_several_nodes(member->service->spec))
 		return;
 	for (size_t i = 0; i < n_placed; i++)
 		if (placed[i]->service_id == member->service->id)
@@ -626,4 +615,21 @@ char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_
 	}
 	return sw_asprintf("%s is on %s, which %s%s%s", h->subject, node_info_hostname(n), problem,
 			   advice != NULL ? ". " : "", advice ?: "");
+}
+
+uint64_t sched_find_first_home(const void *sched, const struct store_tx *tx,
+			       const Pb__Service *service)
+{
+	const Pb__Task first = {
+		.service_id = service->id, .revision_id = service->revision_id, .slot = 1};
+	struct task_group g;
+
+	task_group_init_for_service(&g, sched, tx, service);
+	sw_auto(home_node) struct home_node home =
+		sched_find_home_node(sched, tx, &g, &first, NULL, 0);
+	const struct node_info *n = node_info_get(sched, home.node_id);
+	bool is_allowed = n != NULL && !is_excluded_by_constraints(sched, &g, n);
+
+	task_group_fini(&g);
+	return is_allowed ? home.node_id : 0;
 }

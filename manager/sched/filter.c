@@ -26,8 +26,6 @@
 void task_group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
 		     const Pb__Task *t)
 {
-	const Pb__Placement *p;
-
 	*g = (struct task_group){.service_id = t->service_id, .store = s->store, .sched = s};
 	g->service = tx != NULL ? store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id)
 				: store_service(s->store, t->service_id);
@@ -44,14 +42,7 @@ void task_group_init(struct task_group *g, const struct sched *s, const struct s
 	if (g->binpack && g->may_exceed_cpus)
 		g->binpack = g->revision->task->reservations->memory > 0 ||
 			     g->revision->task->reservations->n_generic > 0;
-	if ((p = g->revision->task->placement) == NULL)
-		return;
-	g->constraints = sw_new_n(struct constraint, p->n_constraints);
-	for (size_t i = 0; i < p->n_constraints; i++)
-		/* The API refuses invalid constraints. If one is in the store anyway, skip it. */
-		if (constraint_parse(p->constraints[i], &g->constraints[g->n_constraints], NULL) ==
-		    0)
-			g->n_constraints++;
+	g->constraints = constraints_of(g->revision->task);
 }
 
 void task_group_init_for_service(struct task_group *g, const struct sched *s,
@@ -64,9 +55,7 @@ void task_group_init_for_service(struct task_group *g, const struct sched *s,
 
 void task_group_fini(struct task_group *g)
 {
-	for (size_t i = 0; i < g->n_constraints; i++)
-		constraint_fini(&g->constraints[i]);
-	free(g->constraints);
+	constraints_fini(&g->constraints);
 }
 
 static bool node_accepts_tasks(const Pb__Node *n)
@@ -110,10 +99,7 @@ static bool constraints_ok(const struct sched *s, const struct task_group *g,
 			   const struct node_info *n)
 {
 	(void)s;
-	for (size_t i = 0; i < g->n_constraints; i++)
-		if (!constraint_matches_node(&g->constraints[i], n->node))
-			return false;
-	return true;
+	return constraints_allow(&g->constraints, n->node);
 }
 
 static bool platform_ok(const struct sched *s, const struct task_group *g,

@@ -8,7 +8,7 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/ordered_map.h"
-#include "manager/sched/constraint.h"
+#include "manager/store/constraint.h"
 #include "manager/sched/sched.h"
 #include "proto/local_data.h"
 
@@ -88,8 +88,7 @@ struct task_group {
 	const struct sched *sched;
 	uint64_t new_sync_bytes; /* standbys_new_bytes, for the task that is being placed */
 	bool needs_egress_address;
-	struct constraint *constraints;
-	size_t n_constraints;
+	struct constraints constraints;
 	bool binpack;         /* the tasks are bin-packed rather than spread */
 	bool may_exceed_cpus; /* as under Compose, the CPU reservation rules out no node */
 };
@@ -246,8 +245,6 @@ uint64_t sched_bind_sidecar(const struct sched *s, struct store_tx *tx, const st
 /** Whether the node could take the task once the previous task in its slot has left the node. */
 bool sched_fits_after_predecessor(const struct sched *s, const struct task_group *g,
 				  const Pb__Task *t, struct node_info *n);
-/** Whether a host port or a limit per node is meant to keep the replicas apart. */
-bool sched_service_needs_several_nodes(const Pb__ServiceSpec *spec);
 const char *node_info_hostname(const struct node_info *n);
 /**
  * Explains why the task is waiting for its home node. `failed_filter_index` identifies the
@@ -275,8 +272,3 @@ uint32_t sched_find_used_port(const struct node_info *n, const Pb__PortConfig *p
  */
 void sched_add_tentative_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 			      const Pb__Revision *r);
-
-struct companions;
-/** Whether the members' constraints or data leave no node for all of them. */
-bool sched_companions_conflict(const struct sched *s, const struct store_tx *tx,
-			       const struct companions *c);

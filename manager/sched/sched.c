@@ -291,7 +291,7 @@ static struct branch *tree_build_preferred(struct pass *p, const struct task_gro
 	struct companions c = *all; /* borrows */
 	struct branch *root = NULL;
 
-	if (c.n > 1 && sched_service_needs_several_nodes(g->service->spec))
+	if (c.n > 1 && spec_needs_several_nodes(g->service->spec))
 		c.n = 1;
 	p->is_managers_only = companions_read_cluster(&c);
 	if (p->is_managers_only)

@@ -88,19 +88,11 @@ bool sched_has_room_for_takeovers(const struct sched *s, uint64_t node_id);
 bool sched_service_is_tied(const struct store *s, const Pb__Service *service);
 
 /**
- * Adds to a repeated field the warnings about services that `tx` creates or updates: for example,
- * that their constraints exclude the node that holds their data.
+ * Returns the node to which its data or its companions would draw the service's first task, or 0.
+ * `sched` is a void pointer so that this function can be used as a callback.
  */
-void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
-			     const uint64_t *service_ids, size_t n_services, char ***warnings,
-			     size_t *n_warnings);
-/**
- * Says where a project's services go, if that would surprise a user of Compose: a note for each group
- * that runs on one node, and warnings about what will not work across nodes.
- */
-void sched_review_project(const struct sched *s, const struct store_tx *tx,
-			  const uint64_t *service_ids, size_t n_services,
-			  Pb__StackApplyReply *reply);
+uint64_t sched_find_first_home(const void *sched, const struct store_tx *tx,
+			       const Pb__Service *service);
 
 /** Whether tasks of this spec are bin-packed rather than spread. */
 bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);

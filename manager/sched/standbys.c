@@ -115,7 +115,7 @@ static void add_rooms_of_group(struct sched *s, const struct store_tx *tx, const
 			if (!other->one_off &&
 			    ordered_map_set(&counted, ordered_map_id_key(other->id), s) == NULL)
 				add_room(s, g, other->id,
-					 sched_service_needs_several_nodes(other->spec)
+					 spec_needs_several_nodes(other->spec)
 						 ? 1
 						 : other->spec->replicas);
 		}

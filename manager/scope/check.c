@@ -225,6 +225,20 @@ static bool only_forgets_data(const struct store_change *c)
 	return msg_equal(&before.base, &after.base);
 }
 
+/* A deploy notes which data it leaves behind or returns to, also if that was only given to it. */
+static bool only_notes_places(const struct store_change *c)
+{
+	if (c->kind != PB__KIND__KIND_VOLUME_COPY || c->old == NULL || c->new == NULL)
+		return false;
+	Pb__VolumeCopy before = *(const Pb__VolumeCopy *)c->old,
+		       after = *(const Pb__VolumeCopy *)c->new;
+
+	before.n_former_places = after.n_former_places = 0;
+	before.hidden_from = after.hidden_from = NULL;
+	before.updated_ms = after.updated_ms;
+	return msg_equal(&before.base, &after.base);
+}
+
 static int check_changes(const struct store_tx *tx, struct checked_project *projects,
 			 size_t n_projects, struct sw_error *err)
 {
@@ -235,7 +249,7 @@ static int check_changes(const struct store_tx *tx, struct checked_project *proj
 		if (kind == PB__KIND__KIND_IMAGE || kind == PB__KIND__KIND_CERTIFICATE)
 			continue;
 		for (struct store_change c; store_tx_next_change(tx, kind, &it, &c);)
-			if (!only_forgets_data(&c) &&
+			if (!only_forgets_data(&c) && !only_notes_places(&c) &&
 			    check_change(tx, &c, projects, n_projects, err) != 0)
 				return err->code;
 	}

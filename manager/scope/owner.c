@@ -24,6 +24,18 @@ const void *owner_find_named(const struct store_tx *tx, Pb__Kind kind, const cha
 	return store_tx_find_by_name(tx, kind, name);
 }
 
+/* An anonymous volume outlives the service whose ID is in its name. */
+static char *owner_by_last_place(const struct store *s, const char *name)
+{
+	const Pb__VolumeCopy *c = store_next_volume_copy(s, name, &(struct store_iter){0});
+
+	if (c == NULL || (c->hidden_from == NULL && c->n_former_places == 0))
+		return NULL;
+	const Pb__DataPlace *place = c->hidden_from ?: c->former_places[0];
+
+	return *place->stack != 0 ? sw_strdup(place->stack) : NULL;
+}
+
 char *owner_of_data(const struct store_tx *tx, const char *name)
 {
 	const char *in_projects = sw_skip_prefix(name, PROJECTS_DIR "/");
@@ -42,7 +54,8 @@ char *owner_of_data(const struct store_tx *tx, const char *name)
 	}
 	if (id_text != NULL && sw_id_parse(id_text, &id))
 		return owner_by_id(tx, PB__KIND__KIND_SERVICE, id)
-			       ?: owner_by_id(tx, PB__KIND__KIND_TASK, id);
+			       ?: owner_by_id(tx, PB__KIND__KIND_TASK, id)
+			       ?: owner_by_last_place(store_tx_get_store(tx), name);
 	record = store_find_by_name(store_tx_get_store(tx), PB__KIND__KIND_VOLUME, name);
 	return owner_of_object(tx, PB__KIND__KIND_VOLUME,
 			       record ?: owner_find_named(tx, PB__KIND__KIND_VOLUME, name));

@@ -52,17 +52,22 @@ static void edit_free(struct edit *e)
 	free(e);
 }
 
-void store_tx_free(struct store_tx *tx)
+void store_tx_clear(struct store_tx *tx)
 {
-	struct ordered_map_iter it;
+	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
-	if (tx == NULL)
-		return;
-	it = ordered_map_begin(&tx->edits);
 	for (struct edit *e; (e = ordered_map_next(&it)) != NULL;)
 		edit_free(e);
 	ordered_map_fini(&tx->edits);
 	ordered_map_fini(&tx->new_names);
+	*tx = (struct store_tx){.store = tx->store, .now_ms = tx->now_ms};
+}
+
+void store_tx_free(struct store_tx *tx)
+{
+	if (tx == NULL)
+		return;
+	store_tx_clear(tx);
 	free(tx);
 }
 

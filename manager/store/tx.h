@@ -17,6 +17,8 @@ struct store_tx;
  */
 struct store_tx *store_tx_new(const struct store *s, int64_t now_ms);
 void store_tx_free(struct store_tx *tx);
+/** Drops all edits, and frees the objects that the transaction has returned for editing. */
+void store_tx_clear(struct store_tx *tx);
 
 /**
  * Adds a new object. Its ID must be set. Takes ownership of the object and returns it; the caller

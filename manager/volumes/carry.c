@@ -4,10 +4,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/left_behind.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "proto/format_version.h"
 #include "proto/task_state.h"
+#include "proto/volume_name.h"
 
 static const Pb__Service *service_of(const struct store_tx *tx, const Pb__VolumeUser *u)
 {
@@ -34,6 +36,18 @@ static bool task_has_data_in(const struct store_tx *tx, const Pb__Task *t, const
 
 /* ---- the request ---- */
 
+/* The volume of an earlier image is still among the slot's ties, but no new task mounts it. */
+static bool slot_uses(const Pb__Service *s, uint32_t slot, const char *name)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, slot);
+
+	if (!has_data_in(&ties, name))
+		return false;
+	sw_auto(places) struct places places = places_of_slot(s, slot, NULL);
+
+	return !volume_name_is_anonymous(name) || places_find_name(&places, name) != NULL;
+}
+
 static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, struct sw_error *err)
 {
 	const struct store *store = store_tx_get_store(tx);
@@ -55,12 +69,10 @@ static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, s
 		return sw_fail(err, SW_EPRECOND, "its node can't provide it now (swarmctl status)");
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;) {
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
-		sw_auto(ties) struct ties ties = {0};
-
+		
 		if (s == NULL || s->removing || !task_counts_as_replica(t))
 			continue;
-		ties = ties_of_slot(s, t->slot);
-		if (has_data_in(&ties, from->name))
+		if (slot_uses(s, t->slot, from->name))
 			return sw_fail(err, SW_EPRECOND,
 				       "%s would go on using it: change or remove that service too",
 				       s->spec->name);
@@ -81,14 +93,15 @@ static bool is_inside_other_data(const struct store_tx *tx, const char *name, ui
 	return false;
 }
 
-static int check_destination(const struct store_tx *tx, const Pb__VolumeCopy *from, const char *to,
+static int check_destination(const struct store_tx *tx, const struct carry *carry,
 			     struct sw_error *err)
 {
+	const Pb__VolumeCopy *from = carry->from;
+	const char *to = carry->to;
 	const struct store *store = store_tx_get_store(tx);
 	const Pb__VolumeGroup *g = copies_find_group(tx, to);
 	const Pb__GroupMember *m = g != NULL ? group_find_member(g, to) : NULL;
 	sw_autofree char *move = tie_command("move", to);
-	struct copy_iter it = {0};
 
 	if (!member_name_is_valid(to))
 		return sw_fail(err, SW_EINVAL, "Swarm never writes over a path on a host");
@@ -101,16 +114,10 @@ static int check_destination(const struct store_tx *tx, const Pb__VolumeCopy *fr
 		return sw_fail(
 			err, SW_EPRECOND,
 			"other data is being copied there: each replica needs a volume of its own");
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, to, &it)) != NULL;)
-		for (size_t i = 0; i < c->n_users; i++) {
-			const Pb__VolumeUser *u = c->users[i];
-			const Pb__Service *s = service_of(tx, u);
+	const Pb__Service *rival = left_behind_find_rival(tx, from, to, carry->service_id);
 
-			if (tie_hold_on_slot(s, u->slot, to) != HOLD_NONE && !s->one_off &&
-			    !copy_has_user(from, s->id, u->slot))
-				return sw_fail(err, SW_EPRECOND, "%s has data of its own there",
-					       s->spec->name);
-		}
+	if (rival != NULL && !carry->replaces_anything)
+		return sw_fail(err, SW_EPRECOND, "%s has data of its own there", rival->spec->name);
 	if (g == NULL)
 		return 0;
 	if (g->sync != NULL)
@@ -135,29 +142,37 @@ static void displace_other_copies(struct store_tx *tx, Pb__VolumeGroup *g, const
 		}
 }
 
-static void record_destination(struct store_tx *tx, const Pb__VolumeCopy *from, const char *to)
+static void record_user(struct store_tx *tx, const struct carry *carry, const Pb__VolumeUser *u)
 {
-	for (size_t i = 0; i < from->n_users; i++) {
-		const Pb__Service *s = service_of(tx, from->users[i]);
-		const Pb__Task place = {.slot = from->users[i]->slot, .node_id = from->node_id};
+	const Pb__Service *s = service_of(tx, u);
+	const Pb__Task place = {.slot = u->slot, .node_id = carry->from->node_id};
 
-		if (tie_hold_on_slot(s, place.slot, to) != HOLD_NONE)
-			copies_record_placed(tx, s, &place, to);
-	}
+	if (tie_hold_on_slot(s, place.slot, carry->to) != HOLD_NONE)
+		copies_record_placed(tx, s, &place, carry->to);
 }
 
-int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *own_path,
-		const char *to, uint64_t *ret_group_id, struct sw_error *err)
+static void record_destination(struct store_tx *tx, const struct carry *carry)
 {
+	for (size_t i = 0; i < carry->from->n_users; i++)
+		record_user(tx, carry, carry->from->users[i]);
+	record_user(tx, carry,
+		    &(Pb__VolumeUser){.service_id = carry->service_id, .slot = carry->slot});
+}
+
+int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_group_id,
+		struct sw_error *err)
+{
+	const Pb__VolumeCopy *from = carry->from;
+	const char *to = carry->to;
 	sw_autofree char *old_name = member_display_name(from->name),
 			 *new_name = member_display_name(to);
 	sw_automsg Pb__VolumeGroup *g = NULL;
 	const Pb__VolumeCopy *copy;
 	Pb__GroupMember *m;
 
-	if (check_source(tx, from, err) != 0 || check_destination(tx, from, to, err) != 0)
+	if (check_source(tx, from, err) != 0 || check_destination(tx, carry, err) != 0)
 		return sw_wrap(err, "can't copy %.150s to %.150s", old_name, new_name);
-	record_destination(tx, from, to);
+	record_destination(tx, carry);
 	if ((copy = copies_find(tx, to, from->node_id)) == NULL)
 		return sw_fail(err, SW_EPRECOND, "no service would mount %.150s", new_name);
 	g = row_load(tx, members_unite(tx, &(struct gathering){from->node_id, &copy, 1}));
@@ -168,12 +183,11 @@ int carry_begin(struct store_tx *tx, const Pb__VolumeCopy *from, const char *own
 	m->epoch++;
 	m->is_established = false;
 	m->copy_ms = store_tx_now(tx);
-	msg_set_str(&m->host_path, own_path);
+	msg_set_str(&m->host_path, carry->own_path);
 	msg_set_str(&m->copy_from, from->name);
 	row_add_event(tx, g, "carry", "%s gets the files of %s", new_name, old_name);
 	row_save(tx, g);
-	if (ret_group_id != NULL)
-		*ret_group_id = g->id;
+	*ret_group_id = g->id;
 	return 0;
 }
 

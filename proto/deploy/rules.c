@@ -14,6 +14,7 @@ static const struct deploy_rules compose_rules = {
 	.labels_resources = true,
 	.excludes_compose = true,
 	.reviews_project = true,
+	.inherits_mounts = true,
 	.retries_given_up = true,
 	.announces_scaling = true,
 	.keeps_containers = true,

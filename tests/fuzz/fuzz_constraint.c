@@ -1,11 +1,11 @@
 // links: sched
 // seeds: matches tests/data/*/*.txt \b((?:node|engine)\.[\w.]+ ?[=!]= ?[\w./-]+)
-// words: manager/sched/constraint.c
+// words: manager/store/constraint.c
 // mutations: 8000
 /* Fuzzes placement constraints: any constraint that parses must be safe to evaluate. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/constraint.h"
+#include "manager/store/constraint.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

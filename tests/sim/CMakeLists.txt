@@ -27,6 +27,8 @@ add_executable(entry_sim entry_sim.c volume_managers.c sim_seeds.c ../lib/msg_te
 target_link_libraries(entry_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(scope_sim scope_sim.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(scope_sim PRIVATE sw_flags sw_control PkgConfig::CMOCKA)
+add_executable(risk_sim risk_sim.c risk_edits.c risk_nodes.c sim_seeds.c ../lib/msg_text.c)
+target_link_libraries(risk_sim PRIVATE sw_flags sw_control PkgConfig::CMOCKA)
 
 set(n_quick 5)
 if(SW_SANITIZE) # there, one seed of the cluster takes half a minute
@@ -51,6 +53,7 @@ sw_simulation(agent 1 100 agent_sim)
 sw_simulation(http 10 30 http_sim)
 sw_simulation(entry 1 30 entry_sim)
 sw_simulation(scope 1 500 scope_sim)
+sw_simulation(risks 1 100 risk_sim) # 50 edits each
 sw_simulation(volume 1 30 volume_sim)
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)

@@ -9,7 +9,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/constraint.h"
+#include "manager/store/constraint.h"
 #include "manager/sched/sched.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"

@@ -1,7 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests how service specs are validated, and which changes to a spec start a rolling update. */
-#include "manager/sched/constraint.h"
+#include "manager/store/constraint.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

@@ -1,39 +1,33 @@
 /* Tells the operator what a change to some services will mean for their data. */
+#include "manager/data/warnings.h"
+
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/claims.h"
 #include "manager/data/companion_pool.h"
 #include "manager/data/copies.h"
-#include "manager/sched/holders.h"
-#include "manager/sched/internal.h"
+#include "manager/data/internal.h"
+#include "manager/store/constraint.h"
 #include "proto/container.h"
-#include "proto/msg.h"
 #include "proto/replacement.h"
 #include "proto/service_state.h"
 
-#include <sys/param.h>
-
-/* Only this many slots of a service are examined, so that a huge service deploys quickly. */
-enum { SLOTS_MAX = 100, SLOT_MOUNTS_MAX = 10000 }; /* the second is for those slots together */
-
 struct review {
-	const struct sched *sched;
+	struct data_review *risks;
+	const struct store *store;
 	const struct store_tx *tx;
 	struct ordered_map grouped; /* the services whose companions have been examined */
 	struct companion_pool pool;
-	char ***warnings;
-	size_t *n_warnings;
 };
 
 static void warn(struct review *r, const Pb__Service *service, char *owned_text)
 {
-	sw_autofree char *line = sw_asprintf("service %s: %s", service->spec->name, owned_text);
-
-	msg_add_str(r->warnings, r->n_warnings, line);
+	review_warn(r->risks, sw_asprintf("service %s: %s", service->spec->name, owned_text));
 	free(owned_text);
 }
 
 /* Returns the node on which the slot last used the tie, or else the last unused copy's node. */
-static const struct node_info *find_data(const struct review *r, const Pb__Service *service,
+static const Pb__Node *find_data(const struct review *r, const Pb__Service *service,
 					 uint32_t slot, const struct tie *tie)
 {
 	const Pb__VolumeCopy *newest = NULL;
@@ -44,56 +38,71 @@ static const struct node_info *find_data(const struct review *r, const Pb__Servi
 		if (c->unchanged)
 			continue;
 		if (copy_has_user(c, service->id, slot))
-			return node_info_get(r->sched, c->node_id);
+			return store_node(r->store, c->node_id);
 		if (slot == 1 && (newest == NULL || c->last_used_ms > newest->last_used_ms) &&
 		    copy_firmest_hold(r->tx, c) == HOLD_NONE)
 			newest = c;
 	}
-	return newest != NULL ? node_info_get(r->sched, newest->node_id) : NULL;
+	return newest != NULL ? store_node(r->store, newest->node_id) : NULL;
 }
 
-/* Returns true if it has added a warning. */
-static bool check_slot_reaches_data(struct review *r, const struct task_group *g, uint32_t slot)
+static const char *name_of(const struct review *r, const Pb__Node *n)
 {
-	sw_auto(ties) struct ties ties = ties_of_slot(g->service, slot);
-	const struct node_info *first_node = NULL;
+	return review_node_name(r->store, n->id);
+}
+
+/* A service that starts elsewhere leaves its data behind, like one that gets another mount. */
+static void report_excluded_data(struct review *r, const Pb__Service *service, const Pb__Node *n,
+				 const struct tie *tie, bool will_wait)
+{
+	sw_autofree char *data = tie_describe(tie), *move = tie_command("move", tie->name);
+
+	if (will_wait) {
+		warn(r, service,
+		     sw_asprintf("the placement constraints exclude %s, which holds %s, so the "
+				 "service will wait until you run: %s",
+				 name_of(r, n), data, move));
+		return;
+	}
+	if (!review_ask_if_written(r->risks, tie->name, n->id))
+		return;
+	char *text = sw_asprintf("service %s: the placement constraints exclude %s, which holds %s, "
+				 "so the service will start elsewhere %s",
+				 service->spec->name, name_of(r, n), data,
+				 *tie->name == '/' ? "without its files" : "with an empty volume");
+	char *advice = sw_asprintf("to keep its files, allow %s", name_of(r, n));
+
+	review_add_risk(r->risks, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, service->spec->name,
+						tie->name, n->id, text, advice});
+}
+
+/* Returns true if it has found a fault. */
+static bool check_slot_reaches_data(struct review *r, const Pb__Service *service,
+				    const struct constraints *constraints, uint32_t slot)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(service, slot);
+	const Pb__Node *first_node = NULL;
 	sw_autofree char *first = NULL;
 
 	for (size_t i = 0; i < ties.n; i++) {
-		const struct node_info *n = find_data(r, g->service, slot, &ties.items[i]);
-		sw_autofree char *tie = n != NULL ? tie_describe(&ties.items[i]) : NULL;
+		const Pb__Node *n = find_data(r, service, slot, &ties.items[i]);
 
 		if (n == NULL)
 			continue;
-		/* See holders_check_home. */
-		bool will_wait = claims_are_heeded(r->sched->store) &&
-				 g->service->spec->replicas == 1 &&
-				 held_data_find(n->node, ties.items[i].name) != NULL;
+		sw_autofree char *tie = tie_describe(&ties.items[i]);
+		/* See holders_check_home in manager/sched. */
+		bool will_wait = claims_are_heeded(r->store) && service->spec->replicas == 1 &&
+				 held_data_find(n, ties.items[i].name) != NULL;
 
-		if (is_excluded_by_constraints(r->sched, g, n) && will_wait) {
-			sw_autofree char *move = tie_command("move", ties.items[i].name);
-
-			warn(r, g->service,
-			     sw_asprintf("the placement constraints exclude %s, which holds %s, so "
-					 "the service will wait until you run: %s",
-					 node_info_hostname(n), tie, move));
-			return true;
-		}
-		if (is_excluded_by_constraints(r->sched, g, n)) {
-			warn(r, g->service,
-			     sw_asprintf("the placement constraints exclude %s, which holds %s, so "
-					 "the service will start elsewhere %s",
-					 node_info_hostname(n), tie,
-					 *ties.items[i].name == '/' ? "without its files"
-								    : "with an empty volume"));
+		if (!constraints_allow(constraints, n)) {
+			report_excluded_data(r, service, n, &ties.items[i], will_wait);
 			return true;
 		}
 		if (first_node != NULL && first_node != n) {
-			warn(r, g->service,
+			warn(r, service,
 			     sw_asprintf("its %s is on %s, but its %s is on %s, so the service "
 					 "will %s",
-					 first, node_info_hostname(first_node), tie,
-					 node_info_hostname(n),
+					 first, name_of(r, first_node), tie, name_of(r, n),
 					 will_wait ? "wait until you move one of them"
 						   : "start without one of them"));
 			return true;
@@ -116,7 +125,7 @@ static bool is_sent(const Pb__ServiceSpec *spec, const struct tie *tie)
 static bool is_web(const struct review *r, const Pb__Service *service)
 {
 	return spec_looks_like_web(service->spec) ||
-	       store_http_site(r->sched->store, service->id) != NULL;
+	       store_http_site(r->store, service->id) != NULL;
 }
 
 /* Returns the mount that alone keeps a web service from the safe defaults, or NULL. */
@@ -147,7 +156,7 @@ static void check_stop_first(struct review *r, const Pb__Service *service)
 	const Pb__Mount *m = find_obstacle(service), *directory;
 	const char *advice = "Add \":ro\" to each mounted file that it only reads";
 
-	if (m == NULL || find_obstacle(store_service(r->sched->store, service->id)) != NULL)
+	if (m == NULL || find_obstacle(store_service(r->store, service->id)) != NULL)
 		return;
 	directory = find_writable_directory(service->spec->task->container);
 	if (directory != NULL) {
@@ -164,7 +173,7 @@ static void check_stop_first(struct review *r, const Pb__Service *service)
 static void check_start_first(struct review *r, const Pb__Service *service)
 {
 	const Pb__ServiceSpec *spec = service->spec;
-	bool is_new = store_service(r->sched->store, service->id) == NULL;
+	bool is_new = store_service(r->store, service->id) == NULL;
 	sw_auto(ties) struct ties ties = {0};
 
 	if (spec_shares_its_data(spec) && is_web(r, service))
@@ -193,72 +202,45 @@ static void check_start_first(struct review *r, const Pb__Service *service)
 }
 
 /*
- * Two database servers on one set of files destroy them. Docker allows it, and so must we, because
- * workers often share files on purpose. So this is said once, when the data gets its second writer.
- */
-static void check_second_writer(struct review *r, const Pb__Service *service)
-{
-	const Pb__ServiceSpec *spec = service->spec;
-	const Pb__Service *old = store_service(r->sched->store, service->id);
-
-	if (old == NULL || old->spec->replicas > 1 || spec->replicas < 2 ||
-	    spec->mode != PB__SERVICE_MODE__REPLICATED || spec_shares_its_data(spec))
-		return;
-	sw_auto(ties) struct ties ties = ties_of_slot(service, 2);
-
-	for (size_t i = 0; i < ties.n; i++) {
-		const struct tie *tie = &ties.items[i];
-		sw_autofree char *text = tie_describe(tie);
-
-		if (tie->mount_index == SIZE_MAX ||
-		    spec->task->container->mounts[tie->mount_index]->read_only ||
-		    tie_hold_on_slot(service, 1, tie->name) == HOLD_NONE ||
-		    find_data(r, service, 1, tie) == NULL)
-			continue;
-		warn(r, service,
-		     sw_asprintf("its replicas all write to %s: on one node to the same files, and "
-				 "on another to an empty copy. Either damages a database; if it is "
-				 "one, run \"swarmctl service scale %s=1\" now",
-				 text, spec->name));
-		return;
-	}
-}
-
-/*
  * Removes from `nodes` those that the member's data or constraints rule out, and returns how many
  * are left. If none would be left, the array is not changed.
  */
 static size_t narrow_nodes(const struct review *r, const struct companion *member,
-			   const struct node_info **nodes, size_t n_nodes)
+			   const Pb__Node **nodes, size_t n_nodes)
 {
-	const struct node_info *home = NULL;
-	struct task_group g;
+	sw_auto(constraints) struct constraints constraints =
+		constraints_of(member->service->spec->task);
+	const Pb__Node *home = NULL;
 	size_t n_left = 0;
 
-	task_group_init_for_service(&g, r->sched, r->tx, member->service);
 	for (size_t i = 0; home == NULL && i < member->ties.n; i++)
 		home = find_data(r, member->service, 1, &member->ties.items[i]);
-	if (home != NULL && is_excluded_by_constraints(r->sched, &g, home))
+	if (home != NULL && !constraints_allow(&constraints, home))
 		home = NULL;
 	for (size_t i = 0; i < n_nodes; i++)
-		if (home != NULL ? nodes[i] == home
-				 : !is_excluded_by_constraints(r->sched, &g, nodes[i]))
+		if (home != NULL ? nodes[i] == home : constraints_allow(&constraints, nodes[i]))
 			nodes[n_left++] = nodes[i];
-	task_group_fini(&g);
 	return n_left;
 }
 
-bool sched_companions_conflict(const struct sched *s, const struct store_tx *tx,
-			       const struct companions *c)
+/* The caller frees the result. */
+static const Pb__Node **list_nodes(const struct store *store, size_t *ret_n)
 {
-	const struct review r = {.sched = s, .tx = tx};
-	struct ordered_map_iter it = ordered_map_begin(&s->nodes);
-	size_t n_nodes = ordered_map_count(&s->nodes);
-	sw_autofree const struct node_info **nodes =
-		sw_new_n(const struct node_info *, n_nodes + 1);
+	*ret_n = store_count(store, PB__KIND__KIND_NODE);
+	const Pb__Node **nodes = sw_new_n(const Pb__Node *, *ret_n + 1);
+	struct store_iter it = {0};
 
-	for (size_t i = 0; i < n_nodes; i++)
-		nodes[i] = ordered_map_next(&it);
+	for (size_t i = 0; i < *ret_n; i++)
+		nodes[i] = (const Pb__Node *)store_next(store, PB__KIND__KIND_NODE, &it);
+	return nodes;
+}
+
+bool companions_conflict(const struct store_tx *tx, const struct companions *c)
+{
+	const struct review r = {.store = store_tx_get_store(tx), .tx = tx};
+	size_t n_nodes;
+	sw_autofree const Pb__Node **nodes = list_nodes(r.store, &n_nodes);
+
 	for (size_t i = 0; i < c->n && n_nodes > 0; i++)
 		n_nodes = narrow_nodes(&r, &c->members[i], nodes, n_nodes);
 	return n_nodes == 0;
@@ -267,17 +249,14 @@ bool sched_companions_conflict(const struct sched *s, const struct store_tx *tx,
 static void check_companions(struct review *r, const Pb__Service *service)
 {
 	sw_auto(companions) struct companions c = {0};
-	struct ordered_map_iter it = ordered_map_begin(&r->sched->nodes);
-	size_t n_nodes = ordered_map_count(&r->sched->nodes);
-	sw_autofree const struct node_info **nodes = NULL;
+	size_t n_nodes;
 
-	if (n_nodes >= 2)
+	if (store_count(r->store, PB__KIND__KIND_NODE) >= 2)
 		c = companion_pool_find(&r->pool, service);
 	if (c.n < 2)
 		return;
-	nodes = sw_new_n(const struct node_info *, n_nodes);
-	for (size_t i = 0; i < n_nodes; i++)
-		nodes[i] = ordered_map_next(&it);
+	sw_autofree const Pb__Node **nodes = list_nodes(r->store, &n_nodes);
+
 	for (size_t i = 0; i < c.n; i++) {
 		const struct companion *m = &c.members[i];
 		const Pb__Service *partner = i > 0 ? m->partner : c.members[1].service;
@@ -286,7 +265,7 @@ static void check_companions(struct review *r, const Pb__Service *service)
 
 		ordered_map_set(&r->grouped, ordered_map_id_key(m->service->id), r);
 		n_nodes = n_left > 0 ? n_left : n_nodes;
-		if (n_left == 0 || sched_service_needs_several_nodes(m->service->spec))
+		if (n_left == 0 || spec_needs_several_nodes(m->service->spec))
 			warn(r, m->service,
 			     sw_asprintf(
 				     "it shares %s with %s, which works only on one node, but %s",
@@ -305,40 +284,30 @@ static void check_docker_logs(struct review *r, const Pb__Service *service)
 		warn(r, service, sw_strdup(text));
 }
 
-static uint64_t count_slots_to_examine(const struct sched *s, const Pb__Service *service)
+static void check_data_is_reached(struct review *r, const Pb__Service *service)
 {
-	size_t n_mounts = service->spec->task->container->n_mounts;
-	uint64_t n = MIN(SLOT_MOUNTS_MAX / MAX(n_mounts, 1U), (size_t)SLOTS_MAX);
-
+	sw_auto(constraints) struct constraints constraints = constraints_of(service->spec->task);
 	/* Only the first slot can find data that it has not used before. */
-	if (n == 0 || store_service(s->store, service->id) == NULL)
-		n = 1;
-	return MIN(n, service->spec->replicas);
+	bool is_new = store_service(r->store, service->id) == NULL;
+	uint32_t n_slots = is_new ? 1 : places_count_slots(service);
+
+	for (uint32_t slot = 1; slot <= n_slots && slot <= service->spec->replicas; slot++)
+		if (check_slot_reaches_data(r, service, &constraints, slot))
+			break;
 }
 
-void sched_add_data_warnings(const struct sched *s, const struct store_tx *tx,
-			     const uint64_t *service_ids, size_t n_services, char ***warnings,
-			     size_t *n_warnings)
+void review_add_warnings(struct data_review *risks, const uint64_t *service_ids, size_t n_services)
 {
-	struct review r = {.sched = s,
-			   .tx = tx,
-			   .pool.tx = tx,
-			   .warnings = warnings,
-			   .n_warnings = n_warnings};
+	const struct store_tx *tx = risks->tx;
+	struct review r = {risks, store_tx_get_store(tx), tx, .pool.tx = tx};
 
 	for (size_t i = 0; i < n_services; i++) {
 		const Pb__Service *service =
 			store_tx_get(tx, PB__KIND__KIND_SERVICE, service_ids[i]);
-		struct task_group g;
 
-		task_group_init_for_service(&g, s, tx, service);
-		for (uint32_t slot = 1; slot <= count_slots_to_examine(s, service); slot++)
-			if (check_slot_reaches_data(&r, &g, slot))
-				break;
-		task_group_fini(&g);
+		check_data_is_reached(&r, service);
 		check_stop_first(&r, service);
 		check_start_first(&r, service);
-		check_second_writer(&r, service);
 		check_docker_logs(&r, service);
 		if (!ordered_map_has(&r.grouped, ordered_map_id_key(service->id)))
 			check_companions(&r, service);

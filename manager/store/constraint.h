@@ -41,3 +41,12 @@ bool constraint_matches_value(const struct constraint *c, const char *actual);
 bool constraint_matches_node(const struct constraint *c, const Pb__Node *n);
 /** Returns the node's value for `key`, or NULL. The result may point into `buf`. */
 const char *constraint_get_node_attribute(const char *key, const Pb__Node *n, char buf[64]);
+
+/** All constraints of a spec, parsed once so that many nodes can be tested. */
+struct constraints {
+	struct constraint *items;
+	size_t n;
+};
+struct constraints constraints_of(const Pb__TaskSpec *spec);
+void constraints_fini(struct constraints *list);
+bool constraints_allow(const struct constraints *list, const Pb__Node *n);

@@ -1,8 +1,10 @@
-/* Tells the user of a Compose project what several nodes mean for it. */
+#include "manager/data/project_review.h"
+
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/companion_pool.h"
-#include "manager/sched/internal.h"
+#include "manager/data/internal.h"
+#include "manager/data/warnings.h"
 #include "proto/compose_container.h"
 #include "proto/msg.h"
 #include "proto/project_mount.h"
@@ -12,7 +14,8 @@
 enum { LISTED_MAX = 6, TEXT_MAX_BYTES = 8192 };
 
 struct review {
-	const struct sched *sched;
+	const struct placement_forecast *forecast;
+	const struct store *store;
 	const struct store_tx *tx;
 	Pb__StackApplyReply *reply;
 	struct companion_pool before, after; /* the deploy */
@@ -27,14 +30,14 @@ static void add_warning(struct review *r, char *owned_text)
 }
 
 /* Returns the node of the next task that this deploy leaves running, or NULL. */
-static const struct node_info *next_kept_node(const struct review *r, const Pb__Service *service,
+static const Pb__Node *next_kept_node(const struct review *r, const Pb__Service *service,
 					      struct store_iter *it)
 {
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(r->sched->store, service->id, it)) != NULL;)
+	     (t = store_next_service_task(r->store, service->id, it)) != NULL;)
 		if (t->revision_id == service->revision_id && task_counts_as_replica(t) &&
-		    node_info_get(r->sched, t->node_id) != NULL)
-			return node_info_get(r->sched, t->node_id);
+		    store_node(r->store, t->node_id) != NULL)
+			return store_node(r->store, t->node_id);
 	return NULL;
 }
 
@@ -77,7 +80,7 @@ static char *describe_link(const struct companion *member)
 
 static bool are_on_several_nodes(const struct review *r, const struct companions *c)
 {
-	const struct node_info *first = NULL, *n;
+	const Pb__Node *first = NULL, *n;
 
 	for (size_t i = 0; i < c->n; i++)
 		for (struct store_iter it = {0};
@@ -90,7 +93,7 @@ static bool are_on_several_nodes(const struct review *r, const struct companions
 /* Whether the group had as many members before this deploy. The user has then heard of it. */
 static bool is_known_group(struct review *r, const struct companions *c)
 {
-	const Pb__Service *old = store_service(r->sched->store, c->members[0].service->id);
+	const Pb__Service *old = store_service(r->store, c->members[0].service->id);
 
 	if (old == NULL)
 		return false;
@@ -99,7 +102,7 @@ static bool is_known_group(struct review *r, const struct companions *c)
 	return before.n == c->n;
 }
 
-/* If their constraints or data keep the members apart, sched_add_data_warnings says so. */
+/* If their constraints or data keep the members apart, review_add_warnings says so. */
 static void describe_group(struct review *r, const struct companions *c)
 {
 	sw_autostrv char **names = NULL, **links = NULL;
@@ -110,7 +113,7 @@ static void describe_group(struct review *r, const struct companions *c)
 		const struct companion *m = &c->members[i];
 		sw_autofree char *link = i > 0 ? describe_link(m) : NULL;
 
-		if (sched_service_needs_several_nodes(m->service->spec))
+		if (spec_needs_several_nodes(m->service->spec))
 			return;
 		if (!m->service->one_off)
 			names = sw_strv_add(names, m->service->spec->name);
@@ -119,7 +122,7 @@ static void describe_group(struct review *r, const struct companions *c)
 		shares_host |= i > 0 && m->link->kind > TIE_BRIDGE;
 	}
 	if (links == NULL || names == NULL || names[1] == NULL ||
-	    sched_companions_conflict(r->sched, r->tx, c))
+	    companions_conflict(r->tx, c))
 		return;
 	name_list = join_items(names, sw_strv_len(names));
 	link_list = join_items(links, sw_strv_len(links));
@@ -156,7 +159,7 @@ static void note_gateway_users(struct review *r, const struct companions *c)
 		return;
 	for (size_t i = 0; i < c->n; i++) {
 		const Pb__Service *s = c->members[i].service;
-		const Pb__Service *old = store_service(r->sched->store, s->id);
+		const Pb__Service *old = store_service(r->store, s->id);
 		bool gets_new_tasks = old == NULL || old->revision_id != s->revision_id;
 		bool is_global = s->spec->mode == PB__SERVICE_MODE__GLOBAL ||
 				 s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB;
@@ -183,16 +186,21 @@ static void warn_of_gateway_users(struct review *r)
 
 /* ---- services that read the Docker socket ---- */
 
+static bool is_manager(const Pb__Node *n)
+{
+	return n->role == PB__NODE_ROLE__MANAGER;
+}
+
 static bool a_manager_suits(const struct review *r, const struct companions *c)
 {
-	struct ordered_map_iter it = ordered_map_begin(&r->sched->nodes);
+	struct store_iter it = {0};
 
-	for (const struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
-		bool suits = node_info_is_manager(n);
+	for (const Pb__Node *n;
+	     (n = (const Pb__Node *)store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		bool suits = is_manager(n);
 
 		for (size_t i = 0; suits && i < c->n; i++)
-			suits = sched_node_is_eligible_for_spec(c->members[i].service->spec->task,
-								n->node);
+			suits = r->forecast->is_eligible(c->members[i].service->spec->task, n);
 		if (suits)
 			return true;
 	}
@@ -200,31 +208,21 @@ static bool a_manager_suits(const struct review *r, const struct companions *c)
 }
 
 /* Returns a worker on which the service runs, or to which its data draws it, or NULL. */
-static const struct node_info *find_worker(const struct review *r, const Pb__Service *service)
+static const Pb__Node *find_worker(const struct review *r, const Pb__Service *service)
 {
-	const Pb__Task first = {
-		.service_id = service->id, .revision_id = service->revision_id, .slot = 1};
-	const struct node_info *n;
-	struct task_group g;
+	const Pb__Node *n;
 
 	for (struct store_iter it = {0}; (n = next_kept_node(r, service, &it)) != NULL;)
-		if (!node_info_is_manager(n))
+		if (!is_manager(n))
 			return n;
-	task_group_init_for_service(&g, r->sched, r->tx, service);
-	sw_auto(home_node) struct home_node home =
-		sched_find_home_node(r->sched, r->tx, &g, &first, NULL, 0);
-
-	n = node_info_get(r->sched, home.node_id);
-	if (n != NULL && (node_info_is_manager(n) || is_excluded_by_constraints(r->sched, &g, n)))
-		n = NULL;
-	task_group_fini(&g);
-	return n;
+	n = store_node(r->store, r->forecast->find_home(r->forecast->arg, r->tx, service));
+	return n != NULL && !is_manager(n) ? n : NULL;
 }
 
 static void check_socket_reader(struct review *r, const struct companions *c)
 {
 	const Pb__Service *service = c->members[0].service;
-	const struct node_info *worker;
+	const Pb__Node *worker;
 
 	if (!a_manager_suits(r, c))
 		add_warning(r, sw_asprintf("service %s: on a worker, the Docker socket shows only "
@@ -236,18 +234,18 @@ static void check_socket_reader(struct review *r, const struct companions *c)
 		add_warning(r, sw_asprintf("service %s: on the worker %s, the Docker socket shows "
 					   "only that node's containers; to see all, add the "
 					   "placement constraint \"node.role == manager\"",
-					   service->spec->name, node_info_hostname(worker)));
+					   service->spec->name, review_node_name(r->store, worker->id)));
 }
 
-void sched_review_project(const struct sched *s, const struct store_tx *tx,
-			  const uint64_t *service_ids, size_t n_services,
-			  Pb__StackApplyReply *reply)
+void project_review(const struct placement_forecast *forecast, const struct store_tx *tx,
+		    const uint64_t *service_ids, size_t n_services, Pb__StackApplyReply *reply)
 {
-	struct store_tx *unchanged = store_tx_new(s->store, 0);
-	struct review r = {s, tx, reply, .before.tx = unchanged, .after.tx = tx};
+	const struct store *store = store_tx_get_store(tx);
+	struct store_tx *unchanged = store_tx_new(store, 0);
+	struct review r = {forecast, store, tx, reply, .before.tx = unchanged, .after.tx = tx};
 	sw_auto(ordered_map) struct ordered_map described = {0}; /* the values are unused */
 
-	for (size_t i = 0; ordered_map_count(&s->nodes) > 1 && i < n_services; i++) {
+	for (size_t i = 0; store_count(store, PB__KIND__KIND_NODE) > 1 && i < n_services; i++) {
 		const Pb__Service *service =
 			store_tx_get(tx, PB__KIND__KIND_SERVICE, service_ids[i]);
 		bool is_described = ordered_map_has(&described, ordered_map_id_key(service->id));

@@ -1,4 +1,4 @@
-#include "manager/sched/constraint.h"
+#include "manager/store/constraint.h"
 
 #include "base/id.h"
 #include "base/mem.h"
@@ -300,4 +300,34 @@ bool constraint_matches_node(const struct constraint *c, const Pb__Node *n)
 	if (kind == KEY_ARCH)
 		return arch_matches(c, actual);
 	return constraint_matches_value(c, actual);
+}
+
+struct constraints constraints_of(const Pb__TaskSpec *spec)
+{
+	const Pb__Placement *p = spec->placement;
+	struct constraints list = {0};
+
+	if (p == NULL)
+		return list;
+	list.items = sw_new_n(struct constraint, p->n_constraints);
+	/* The API refuses invalid constraints. If one is in the store anyway, it is skipped. */
+	for (size_t i = 0; i < p->n_constraints; i++)
+		if (constraint_parse(p->constraints[i], &list.items[list.n], NULL) == 0)
+			list.n++;
+	return list;
+}
+
+void constraints_fini(struct constraints *list)
+{
+	for (size_t i = 0; i < list->n; i++)
+		constraint_fini(&list->items[i]);
+	free(list->items);
+}
+
+bool constraints_allow(const struct constraints *list, const Pb__Node *n)
+{
+	for (size_t i = 0; i < list->n; i++)
+		if (!constraint_matches_node(&list->items[i], n))
+			return false;
+	return true;
 }

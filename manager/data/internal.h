@@ -1,0 +1,50 @@
+/** What the parts of a review (review.h) share. */
+#pragma once
+
+#include "manager/data/places.h"
+#include "manager/data/review.h"
+
+/* ---- facts.c: what only an image or a node can tell ---- */
+
+/** Returns NULL unless the caller has examined the image. */
+const Pb__ImageFacts *review_peek_image(const struct data_review *r, const char *image);
+/** Likewise, but also asks the caller for the facts if it has not been asked yet. */
+const Pb__ImageFacts *review_ask_image(struct data_review *r, const char *image);
+/** Whether a task may have written to the node's data. Asks the caller, and guesses that one has. */
+bool review_ask_if_written(struct data_review *r, const char *name, uint64_t node_id);
+/** Likewise, but what the managers know already is not asked. */
+bool review_copy_is_written(struct data_review *r, const Pb__VolumeCopy *c);
+/** Returns the places of a slot as the store has them. They are valid until review_compare ends. */
+const struct places *review_places_before(struct data_review *r, const Pb__Service *s,
+					  uint32_t slot);
+/** Likewise, as the transaction leaves them. */
+const struct places *review_places_after(struct data_review *r, const Pb__Service *s,
+					 uint32_t slot);
+void review_forget_places(struct data_review *r);
+
+/* ---- review.c ---- */
+
+struct risk {
+	Pb__RiskKind kind;
+	const char *service; /* "" if it is about the stack */
+	const char *data;    /* "" if it is about none */
+	uint64_t node_id;    /* of the data */
+	char *owned_text;
+	char *owned_advice; /* NULL if the data can be carried */
+};
+/** Ignores a risk that has the kind, service, data and node of an earlier one. */
+void review_add_risk(struct data_review *r, struct risk risk);
+void review_warn(struct data_review *r, char *owned_text);
+/** Returns the node's name for a message. */
+const char *review_node_name(const struct store *s, uint64_t node_id);
+
+/* ---- the rules, one in each file ---- */
+
+void losses_find(struct data_review *r);
+void second_writers_find(struct data_review *r);
+void discarded_data_find(struct data_review *r);
+/** For data that stays with a service: judges what the service's next image will make of it. */
+void image_change_judge(struct data_review *r, const Pb__DataPlace *was, const Pb__VolumeCopy *c,
+			const Pb__Service *next);
+/** Ends the records of absence of all data that a changed service begins to mount. */
+void left_behind_note_returns(struct data_review *r);

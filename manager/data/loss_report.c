@@ -1,0 +1,92 @@
+/* Turns the losses of a review into risks, warnings, and records for `status`. */
+#include "manager/data/internal.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/left_behind.h"
+#include "proto/volume_group.h"
+#include "proto/volume_name.h"
+
+static char *describe(const struct data_review *r, const struct loss *l)
+{
+	const char *node = review_node_name(store_tx_get_store(r->tx), l->node_id);
+	sw_autofree char *from = member_display_name(l->from);
+	sw_autofree char *whose = NULL;
+
+	if (!sw_streq(l->heir, l->place->service))
+		whose = sw_asprintf("the files of %s", l->place->service);
+	else if (!sw_streq(l->target, l->place->target))
+		whose = sw_asprintf("its files from %s", l->place->target);
+	else
+		whose = sw_strdup(l->is_older ? "its latest files" : "its files");
+	if (l->replacement == NULL)
+		return sw_asprintf("service %s has no volume at %s, but %s are in \"%s\" on %s",
+				   l->heir, l->target, whose, from, node);
+	const char *outcome = l->is_older                                ? "gets other files"
+			      : l->to != NULL && !tie_is_host_path(l->to) ? "starts empty"
+									  : "loses its files";
+
+	return sw_asprintf("service %s %s at %s: it now mounts %s, but %s are in \"%s\" on %s",
+			   l->heir, outcome, l->target, l->replacement, whose, from, node);
+}
+
+/* Returns NULL if the data can be carried. */
+static char *advise(const struct loss *l)
+{
+	sw_autofree char *from = member_display_name(l->from);
+
+	if (l->keeper_is_orphan)
+		return sw_asprintf("if %s is %s under a new name, deploy with --remove-orphans (for a "
+				   "stack, --prune) and --carry %s=%s",
+				   l->heir, l->keeper, from, l->to ?: "VOLUME");
+	if (l->keeper != NULL)
+		return sw_asprintf("%s goes on using them; to carry them along, change that service "
+				   "in the same deploy",
+				   l->keeper);
+	if (l->can_carry && !l->has_rival)
+		return NULL;
+	if (volume_name_is_anonymous(l->from))
+		return sw_asprintf("to keep them, mount a named volume at %s, and carry them there",
+				   l->place->target);
+	return sw_asprintf("to keep them, mount \"%s\" at %s again", from, l->place->target);
+}
+
+/* Data that only read-only mounts are left with is as good as lost to whoever wrote it. */
+static bool loses_last_user(const struct loss *l)
+{
+	return l->keeper == NULL || (l->keeper_only_reads && l->place->n_writers > 0);
+}
+
+/* One pass of the leader may roll back services of several stacks. A new stack has no object yet. */
+static const char *stack_of_heir(const struct data_review *r, const struct loss *l)
+{
+	const Pb__Service *heir = store_tx_get(r->tx, PB__KIND__KIND_SERVICE, l->heir_id);
+	const Pb__Stack *stack = store_tx_get(r->tx, PB__KIND__KIND_STACK, heir->stack_id);
+
+	return stack != NULL ? stack->name : r->stack;
+}
+
+static void report_loss(struct data_review *r, const struct loss *l)
+{
+	sw_autofree char *text = describe(r, l), *advice = advise(l);
+
+	if (loses_last_user(l) && !l->keeper_is_orphan) {
+		review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, l->heir, l->from,
+						 l->node_id, take_ptr(&text), take_ptr(&advice)});
+		left_behind_record(r->tx, stack_of_heir(r, l), l);
+		return;
+	}
+	/* A service that merely stops sharing a volume has not started anything anew. */
+	if (l->to != NULL)
+		review_warn(r, sw_asprintf("%s; %s", text, advice));
+}
+
+void review_record_losses(struct data_review *r)
+{
+	for (size_t i = 0; i < r->losses.n; i++) {
+		const struct loss *l = &r->losses.items[i];
+
+		if (l->is_written && !l->is_carried)
+			report_loss(r, l);
+	}
+}

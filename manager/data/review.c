@@ -1,0 +1,216 @@
+/* The steps of a review, and its list of risks. Each rule has a file of its own. */
+#include "manager/data/internal.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/anonymous.h"
+#include "proto/anonymous_volumes.h"
+#include "proto/msg.h"
+
+enum { RISKS_MAX = 200 }; /* one more stands for all others */
+
+void data_review_fini(struct data_review *r)
+{
+	SW_ASSERT(r->changes == NULL);
+	msg_cleanup(&r->report);
+	losses_fini(&r->losses);
+	sw_strmap_fini(&r->images, NULL);
+	ordered_map_fini(&r->data);
+	ordered_map_fini(&r->risk_keys);
+}
+
+const char *review_node_name(const struct store *s, uint64_t node_id)
+{
+	const struct store_object *n = store_get(s, PB__KIND__KIND_NODE, node_id);
+
+	return n != NULL ? store_object_name(PB__KIND__KIND_NODE, n) : "a removed node";
+}
+
+void review_warn(struct data_review *r, char *owned_text)
+{
+	if (r->warnings != NULL)
+		msg_add_str(r->warnings, r->n_warnings, owned_text);
+	free(owned_text);
+}
+
+/* ---- the list of risks ---- */
+
+/* A new service's ID differs from one plan to the next, so only names go into the key. */
+static uint64_t key_of(const struct risk *risk)
+{
+	sw_autofree char *text = sw_asprintf("%d %s %llx %s", risk->kind, risk->service,
+					     (unsigned long long)risk->node_id, risk->data);
+
+	return sw_hash_str(text);
+}
+
+static void append_risk(struct data_review *r, const struct risk *risk)
+{
+	Pb__Risk *item = msg_new(&pb__risk__descriptor);
+
+	item->kind = risk->kind;
+	item->key = key_of(risk);
+	item->can_carry = risk->owned_advice == NULL;
+	msg_set_str(&item->service, risk->service);
+	msg_set_str(&item->data, risk->data);
+	msg_set_str(&item->text, risk->owned_text);
+	msg_set_str(&item->advice, risk->owned_advice ?: "");
+	msg_add(&r->report->risks, &r->report->n_risks, item);
+}
+
+void review_add_risk(struct data_review *r, struct risk risk)
+{
+	bool is_new = ordered_map_set(&r->risk_keys, ordered_map_id_key(key_of(&risk)), r) == NULL;
+
+	if (is_new && r->report->n_risks < RISKS_MAX)
+		append_risk(r, &risk);
+	else if (is_new)
+		r->n_unlisted_risks++;
+	free(risk.owned_text);
+	free(risk.owned_advice);
+}
+
+static bool is_accepted(const Pb__RiskTerms *terms, uint64_t key)
+{
+	for (size_t i = 0; i < terms->n_accepted; i++)
+		if (terms->accepted[i] == key)
+			return true;
+	return false;
+}
+
+bool review_holds(const struct data_review *r)
+{
+	if (r->terms == NULL || !r->terms->holds)
+		return false;
+	for (size_t i = 0; i < r->report->n_risks; i++)
+		if (!is_accepted(r->terms, r->report->risks[i]->key))
+			return true;
+	return review_wants_facts(r);
+}
+
+static char *describe_as_warning(const struct data_review *r, const Pb__Risk *risk)
+{
+	if (!risk->can_carry)
+		return sw_asprintf("%s; %s", risk->text, risk->advice);
+	if (r->offers_carry_data && losses_offer(&r->losses, risk->data))
+		return sw_asprintf("%s. To copy them, deploy with --carry-data", risk->text);
+	sw_autofree char *command = tie_command("carry", risk->data);
+
+	return sw_asprintf("%s. To copy them, run: %s", risk->text, command);
+}
+
+Pb__RiskReport *review_finish(struct data_review *r)
+{
+	for (size_t i = 0; r->terms == NULL && i < r->report->n_risks; i++)
+		review_warn(r, describe_as_warning(r, r->report->risks[i]));
+	if (r->n_unlisted_risks > 0)
+		review_warn(r, sw_asprintf("this change has %zu more risks, which are not listed",
+					   r->n_unlisted_risks));
+	return r->terms != NULL ? take_ptr(&r->report) : NULL;
+}
+
+/* ---- the comparison ---- */
+
+static const Pb__Service *if_live(const struct store_object *object)
+{
+	const Pb__Service *s = (const Pb__Service *)object;
+
+	return service_has_places(s) && !s->removing ? s : NULL;
+}
+
+/* A service's row is also written whenever its update makes progress. */
+static bool gets_other_tasks(const Pb__Service *old, const Pb__Service *new)
+{
+	const Pb__ServiceSpec *a = old->spec, *b = new->spec;
+
+	if (old->revision_id != new->revision_id || a->replicas != b->replicas)
+		return true;
+	return a->mode != b->mode || anonymous_policy_of(a->labels, a->n_labels) !=
+					     anonymous_policy_of(b->labels, b->n_labels);
+}
+
+static void list_changes(struct data_review *r)
+{
+	struct store_iter it = {0};
+	size_t capacity = 0;
+
+	for (struct store_change c; store_tx_next_change(r->tx, PB__KIND__KIND_SERVICE, &it, &c);) {
+		const struct service_change change = {if_live(c.old), if_live(c.new)};
+
+		if (change.old == NULL && change.new == NULL)
+			continue;
+		if (change.old != NULL && change.new != NULL &&
+		    !gets_other_tasks(change.old, change.new))
+			continue;
+		sw_grow(r->changes, capacity, r->n_changes + 1);
+		r->changes[r->n_changes++] = change;
+	}
+}
+
+/* A service that is scaled to 0, or fails to start, would otherwise keep its old image's volumes. */
+static void note_new_volumes(struct data_review *r)
+{
+	for (size_t i = 0; i < r->n_changes; i++) {
+		const Pb__Service *old = r->changes[i].old, *s = r->changes[i].new;
+
+		if (s == NULL)
+			continue;
+		const char *name = s->spec->task->container->image;
+
+		if (old != NULL && old->n_anonymous_targets > 0 &&
+		    !sw_streq(old->spec->task->container->image, name))
+			review_ask_image(r, name);
+		const Pb__ImageFacts *image = review_peek_image(r, name);
+
+		if (image != NULL)
+			anonymous_foresee_targets(r->tx, s->id, image);
+	}
+}
+
+void review_compare(struct data_review *r)
+{
+	list_changes(r);
+	if (r->n_changes == 0)
+		return;
+	losses_find(r);
+	second_writers_find(r);
+	discarded_data_find(r);
+	left_behind_note_returns(r);
+	review_forget_places(r);
+	note_new_volumes(r);
+	free(take_ptr(&r->changes));
+	r->n_changes = 0;
+}
+
+/* The stack may be going in the same transaction. */
+static struct data_review make_plain_review(struct store_tx *tx, uint64_t stack_id)
+{
+	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, stack_id)
+					 ?: store_stack(store_tx_get_store(tx), stack_id);
+
+	return (struct data_review){.tx = tx,
+				    .stack = stack != NULL ? stack->name : "",
+				    .report = msg_new(&pb__risk_report__descriptor)};
+}
+
+void review_change(struct store_tx *tx, const Pb__Service *service, char ***warnings,
+		   size_t *n_warnings)
+{
+	sw_auto(data_review) struct data_review r = make_plain_review(tx, service->stack_id);
+
+	r.warnings = warnings;
+	r.n_warnings = n_warnings;
+	review_compare(&r);
+	review_record_losses(&r);
+	review_add_warnings(&r, &service->id, 1);
+	(void)review_finish(&r);
+}
+
+void review_quietly(struct store_tx *tx, uint64_t stack_id)
+{
+	sw_auto(data_review) struct data_review r = make_plain_review(tx, stack_id);
+
+	review_compare(&r);
+	review_record_losses(&r);
+}

@@ -1,0 +1,75 @@
+/**
+ * Judges what a transaction means for data, by comparing the store with the transaction's result
+ * (docs/protocols/risks.md). It never asks which command or edit has made the change.
+ */
+#pragma once
+
+#include "manager/data/losses.h"
+#include "manager/store/tx.h"
+#include "proto/control.pb-c.h"
+#include "proto/stack_index.h"
+
+/** A service that the transaction creates, removes, or gives other tasks. */
+struct service_change {
+	const Pb__Service *old; /* NULL if it is created */
+	const Pb__Service *new; /* NULL if it is being removed */
+};
+
+struct data_review {
+	/* The caller sets these, and zeroes the rest. All are borrowed. */
+	struct store_tx *tx;
+	const Pb__RiskTerms *terms; /* NULL if the caller can't be asked for facts or consent */
+	const char *stack;          /* "" for a change outside stacks */
+	const struct stack_index *declared; /* a deploy's services; NULL for any other change */
+	bool offers_carry_data;             /* repeating the command with that option would help */
+	bool renews_volumes;                /* the command asks for empty anonymous volumes */
+	char ***warnings;
+	size_t *n_warnings;
+
+	Pb__RiskReport *report;
+	struct losses losses;
+
+	/* The rest is for manager/data. The changes and places exist only during review_compare. */
+	struct service_change *changes;
+	size_t n_changes;
+	struct ordered_map places;   /* (service, slot and side) -> struct places */
+	struct sw_strmap images;     /* -> Pb__ImageFacts, or NULL while they are wanted */
+	struct ordered_map data;     /* (hash of name, node) -> Pb__DataFacts */
+	struct ordered_map risk_keys; /* a set */
+	size_t n_unlisted_risks;
+};
+void data_review_fini(struct data_review *r);
+
+/** Checks the limits of the terms, and indexes their facts. Call this first. */
+int review_begin(struct data_review *r, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Under Compose's rules, adds to `spec` each deployed mount that it has dropped from the path of an
+ * anonymous volume. Call this before the spec is applied. Adds a line to `notes` for each new one.
+ */
+void review_inherit_mounts(struct data_review *r, Pb__ServiceSpec *spec, char ***notes,
+			   size_t *n_notes);
+/** Finds the losses and the other risks. Call this once the transaction has all new specs. */
+void review_compare(struct data_review *r);
+/** Reports the losses that have not been carried meanwhile, and records them for `status`. */
+void review_record_losses(struct data_review *r);
+/** Adds the warnings about these services, such as that their constraints exclude their data. */
+void review_add_warnings(struct data_review *r, const uint64_t *service_ids, size_t n_services);
+/**
+ * Adds a risk if something ends while the terms lack one of the files that `old` had. Each of
+ * `endings` is a phrase such as "the route shop.example". `old` may be NULL.
+ */
+void review_compare_files(struct data_review *r, const Pb__Stack *old, char *const *endings);
+/** Stores the terms' files for the next deploy. A partial deploy only adds to those on record. */
+void review_record_files(struct data_review *r, uint64_t stack_id, bool is_partial);
+
+/** Whether the verdict may change once the caller has answered the report's wishes. */
+bool review_wants_facts(const struct data_review *r);
+/** Whether the terms forbid applying the transaction. */
+bool review_holds(const struct data_review *r);
+/** Returns the report, which the caller frees. Without terms, it warns of the risks and returns NULL. */
+Pb__RiskReport *review_finish(struct data_review *r);
+/** Takes all steps for a change that has no terms, such as that of a single service. */
+void review_change(struct store_tx *tx, const Pb__Service *service, char ***warnings,
+		   size_t *n_warnings);
+/** Only keeps the records up to date, for a removal or an automatic rollback. `stack_id` may be 0. */
+void review_quietly(struct store_tx *tx, uint64_t stack_id);
