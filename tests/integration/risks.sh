@@ -24,7 +24,7 @@ write_project() { # NAME SERVICE...: each is a line of YAML
 	echo 'services:'
 	printf '  %s\n' "${@:2}"
 } >compose.yaml
-up() { laptop up -d --remove-orphans --timeout 60s "$@"; }
+up() { laptop up -d --remove-orphans --timeout 40s "$@"; }
 inside() { laptop exec "$1" sh -c "$2"; } # SERVICE SCRIPT
 task_ids() { laptop stack ps -q --filter desired-state=running "$1" | sort; }
 remember() { "$@" >"$work_dir/said" 2>&1 || { cat "$work_dir/said" && false; }; } # COMMAND...
@@ -44,14 +44,14 @@ ctl n1 node update --availability pause n1 >/dev/null
 
 echo "== a service is renamed along with its volume"
 write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
-require "the project is deployed" up
+check "the project is deployed" up
 check "it has jobs" inside shop_redis 'echo 239 >/data/jobs'
 tasks=$(task_ids shop)
 write_project shop 'jobs: {<<: *app, volumes: ["jobs:/data"]}'
 risk='hidden-data: .*shop_queue'
 check "the plan names the risk" output_matches "$risk" up --dry-run
 check "a script can refuse it" refuses up --refuse-risks
-check "so can a person" exits_with 1 at_terminal $'expect [c]arry\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
+check "so can a person" output_is "" exits_with 1 at_terminal $'expect [c]arry\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
 check "nothing has changed" output_is "$tasks" task_ids shop
 check "the person has it carried" at_terminal $'expect [c]arry\ntype c\\n' up -d --remove-orphans
 check "the jobs are there" output_is 239 inside shop_jobs 'cat /data/jobs'
@@ -84,7 +84,7 @@ echo "== a project gets another name"
 mkdir uploads
 site='web: {<<: *app, volumes: ["rows:/data", "./uploads:/uploads"]}'
 write_project old "$site"
-require "it is deployed" up
+check "it is deployed" up
 check "it has rows and uploads" inside old_web 'echo row >/data/file; echo photo >/uploads/file'
 write_project new "$site"
 check "while the old one runs, there is a warning" output_matches 'deployed stack old.*--carry old_rows=new_rows' up --dry-run
@@ -105,24 +105,24 @@ check "a project that only has such a service too is another" output_lacks 'thir
 
 echo "== an image's VOLUME"
 mkdir ../db && cd ../db || exit
-require "version 17 is published" publish postgres 'ENV PG_MAJOR=17\nVOLUME /pg/data'
+check "version 17 is published" publish postgres 'ENV PG_MAJOR=17\nVOLUME /pg/data'
 db="db: {<<: *app, image: $registry/postgres"
 write_project db "$db, volumes: [\"rows:/pg/data\"]}"
-require "it is deployed" up
+check "it is deployed" up
 check "it has tables" inside db_db 'echo tables >/pg/data/file'
 write_project db "$db, volumes: [\"rows:/pg\"]}"
 check "the mount moves up" up
 check "the tables stay, as under Compose" output_is tables inside db_db 'cat /pg/data/file'
 check "it goes" laptop down -v
 write_project db "$db}"
-require "it is deployed with an anonymous volume" up
+check "it is deployed with an anonymous volume" up
 check "it has tables again" inside db_db 'echo tables >/pg/data/file'
 check "it is taken down" laptop down
 check "up warns" remember up
 check "of the anonymous volume" was_told 'hidden-data: '
 check "the printed command works" follow_advice "$carry_command"
 check "the tables are back" output_is tables inside db_db 'cat /pg/data/file'
-require "the tag moves to version 18" publish postgres 'ENV PG_MAJOR=18\nVOLUME /pg'
+check "the tag moves to version 18" publish postgres 'ENV PG_MAJOR=18\nVOLUME /pg'
 risk='major-version: .*17.*18'
 check "the version is named" refuses up --refuse-risks
 check "and so is the VOLUME that is gone" was_told 'hidden-data: '
@@ -133,10 +133,10 @@ echo "== false alarms"
 mkdir -p ../app/conf && cd ../app || exit
 echo setting >conf/file
 cp -r conf conf2
-require "an image has modules" publish app 'ENV NODE_VERSION=20.1.0\nRUN mkdir /modules && echo code >/modules/lib.js\nVOLUME /modules'
+check "an image has modules" publish app 'ENV NODE_VERSION=20.1.0\nRUN mkdir /modules && echo code >/modules/lib.js\nVOLUME /modules'
 app="app: {<<: *app, image: $registry/app, volumes:"
 write_project app "$app [\"blank:/empty\", \"./conf:/conf\"]}" 'cache: {<<: *app, volumes: ["rows:/data"]}'
-require "it is deployed" up --refuse-risks
+check "it is deployed" up --refuse-risks
 check "one service has data" inside app_cache 'echo row >/data/file'
 write_project app "$app [\"blank2:/empty\", \"./conf2:/conf\"]}"
 check "an empty volume, a sent folder and a removed service are no risk" up --refuse-risks
