@@ -14,7 +14,6 @@
 #include "proto/expand.h"
 #include "proto/msg.h"
 
-
 static void convert_image(struct converter *c, Pb__ServiceSpec *out,
 			  const struct yaml_node *service, const struct compose_path *path)
 {

@@ -31,8 +31,9 @@ struct deployment {
 	struct ordered_map notes;    /* a service's ID -> struct service_note */
 	size_t n_restarts;
 	struct data_review review;
-	Pb__RiskTerms terms; /* the review's: a shallow copy of the request's, fitted to the caller */
-	char **endings;      /* phrases for the backups, standbys and routes that the deploy ends */
+	Pb__RiskTerms
+		terms;  /* the review's: a shallow copy of the request's, fitted to the caller */
+	char **endings; /* phrases for the backups, standbys and routes that the deploy ends */
 };
 
 /** Borrows all arguments. `target` is the generation to which a rollback returns, or NULL. */

@@ -252,7 +252,8 @@ bool ctl_service_mounts(const Pb__ServiceSpec *s, const char *source);
  * have the spec's services.
  */
 int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
-			       Pb__StackApplyReply *reply, char ***endings, struct sw_error *err) SW_MUST_CHECK;
+			       Pb__StackApplyReply *reply, char ***endings,
+			       struct sw_error *err) SW_MUST_CHECK;
 /** The part of that for synchronous standbys (sync_review.c). `old` is NULL for a new stack. */
 int ctl_review_sync_disks(struct store_tx *tx, const Pb__StackSpec *spec, const Pb__Stack *old,
 			  const Pb__Stack *stack, Pb__StackApplyReply *reply,

@@ -555,8 +555,7 @@ static int narrow_and_check_spec(struct control *c, struct store_tx *tx, const c
 	return rc ?: ctl_check_and_copy_spec(c, tx, service_id, narrowed, ret, err);
 }
 
-static void warn_about_service(const struct control *c, struct store_tx *tx,
-			       Pb__IdReply *reply)
+static void warn_about_service(const struct control *c, struct store_tx *tx, Pb__IdReply *reply)
 {
 	sw_autofree char *grants =
 		sched_describe_missing_grants(leader_get_scheduler(c->env.leader), tx, reply->id);

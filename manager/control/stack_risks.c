@@ -15,7 +15,8 @@ static bool renews_volumes(const struct deployment *d, const Pb__ServiceSpec *sp
 
 	if (d->request->renew_anonymous_volumes)
 		return true;
-	for (size_t i = 0; intent != NULL && intent->renews_named_volumes && i < intent->n_named; i++)
+	for (size_t i = 0; intent != NULL && intent->renews_named_volumes && i < intent->n_named;
+	     i++)
 		if (sw_streq(intent->named[i], spec->name))
 			return true;
 	return false;

@@ -282,7 +282,8 @@ int ctl_tx_for_volume_take_over(struct control *c, struct store_tx *tx, const Pr
 		copies_record_unused(tx, place, copy->node_id);
 	mark_sources(tx, stack->name, name, place);
 	update_stack(c, tx, stack);
-	rc = carry_begin(tx, &(struct carry){copy, .own_path = "", .to = place}, &started->group_id, err);
+	rc = carry_begin(tx, &(struct carry){copy, .own_path = "", .to = place}, &started->group_id,
+			 err);
 	if (rc == 0 && !r->force)
 		rc = check_nobody_stays(tx, copy, err);
 	mounters_warn(tx, copy, &started->warnings, &started->n_warnings);

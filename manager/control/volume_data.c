@@ -355,7 +355,7 @@ int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const Proto
 {
 	sw_autofree char *name = member_parse_name(((const Pb__Ref *)m)->ref);
 	sw_autofree char *shown = member_display_name(name);
-	
+
 	(void)reply;
 	if (dismiss_hidden_data(c, tx, name))
 		return 0;

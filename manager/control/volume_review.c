@@ -16,7 +16,7 @@ struct view {
 	const Pb__Stack *stack;
 	struct companion_pool pool;
 	struct ordered_map covers; /* (service, 0) -> its struct cover, once that is known */
-	struct sw_strmap users; /* a mount's source -> the first stored service that has it */
+	struct sw_strmap users;    /* a mount's source -> the first stored service that has it */
 	char ***endings; /* gets a phrase for each backup or standby that the deploy ends */
 };
 
@@ -227,11 +227,10 @@ static void warn_about_endings(struct view *before, const Pb__Service *s, const 
 			continue;
 		add_ending(before, ends_backups, ends_standby, name);
 		add_warning(reply,
-				    sw_asprintf("this ends the %s of %s: to undo that, deploy a "
-						"file that has %s",
-						describe_keys(ends_backups, ends_standby), name,
-						ends_backups ? "x-backup or x-swarm-backup"
-							     : "x-standby"));
+			    sw_asprintf("this ends the %s of %s: to undo that, deploy a "
+					"file that has %s",
+					describe_keys(ends_backups, ends_standby), name,
+					ends_backups ? "x-backup or x-swarm-backup" : "x-standby"));
 	}
 }
 

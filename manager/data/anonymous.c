@@ -125,7 +125,8 @@ void anonymous_learn_targets(struct store_tx *tx, const Pb__Task *t, const Pb__T
 		split_common_records(tx, s);
 }
 
-void anonymous_foresee_targets(struct store_tx *tx, uint64_t service_id, const Pb__ImageFacts *image)
+void anonymous_foresee_targets(struct store_tx *tx, uint64_t service_id,
+			       const Pb__ImageFacts *image)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
 	sw_auto(places) struct places places = places_of_slot(s, 1, image);
@@ -135,7 +136,8 @@ void anonymous_foresee_targets(struct store_tx *tx, uint64_t service_id, const P
 		const struct place *p = places_nth(&places, i);
 
 		if (p->mount == NULL && p->name != NULL)
-			msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets, p->target);
+			msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets,
+				    p->target);
 	}
 	data->has_anonymous_volumes = data->n_anonymous_targets > 0;
 	anonymous_learn_targets(

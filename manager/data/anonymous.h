@@ -10,6 +10,7 @@
 /** Notes in the task's service where the task has such volumes. `data` is a worker's word, or NULL. */
 void anonymous_learn_targets(struct store_tx *tx, const Pb__Task *t, const Pb__TaskData *data);
 /** Likewise, from the spec and its image, before a task has started. `image` may be NULL. */
-void anonymous_foresee_targets(struct store_tx *tx, uint64_t service_id, const Pb__ImageFacts *image);
+void anonymous_foresee_targets(struct store_tx *tx, uint64_t service_id,
+			       const Pb__ImageFacts *image);
 /** Returns the names of the service's volumes that are on record, as a string vector. */
 char **anonymous_list_recorded(const struct store *s, uint64_t service_id);

@@ -53,7 +53,8 @@ static const char *find_written_volume(struct data_review *r, const Pb__Service 
 
 	for (size_t i = 0; i < image->n_volumes; i++) {
 		sw_autofree char *target = sw_path_clean_absolute(image->volumes[i]);
-		sw_autofree char *name = anonymous_volume_name(sw_id_format(t->id).text, n_mounts + i);
+		sw_autofree char *name =
+			anonymous_volume_name(sw_id_format(t->id).text, n_mounts + i);
 		const struct place *p = places_find_target(places, target);
 
 		if ((p == NULL || p->mount == NULL) && review_ask_if_written(r, name, t->node_id))
@@ -83,9 +84,10 @@ static void judge_service(struct data_review *r, const Pb__Service *old)
 	if (r->terms != NULL && (path == NULL || review_ask_if_written(r, mount->name, t->node_id)))
 		return;
 	sw_autofree char *shown = member_display_name(mount->name);
-	char *text = sw_asprintf("service %s: its image keeps its files in %s, which no mount covers, "
-				 "so they are deleted with its task. \"%s\" at %s is empty",
-				 old->spec->name, path ?: "a VOLUME", shown, mount->target);
+	char *text =
+		sw_asprintf("service %s: its image keeps its files in %s, which no mount covers, "
+			    "so they are deleted with its task. \"%s\" at %s is empty",
+			    old->spec->name, path ?: "a VOLUME", shown, mount->target);
 	char *advice = sw_asprintf("to keep them, copy them out of the running task (swarmctl cp), "
 				   "and mount \"%s\" at %s",
 				   shown, path ?: "the path of that VOLUME");

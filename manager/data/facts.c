@@ -26,10 +26,11 @@ static int check_terms(const Pb__RiskTerms *t, struct sw_error *err)
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)
 		is_too_big |= lengths[i] > LIST_MAX;
 	if (is_too_big)
-		return sw_fail(err, SW_ETOOBIG,
-			       "a deploy may name at most %d files, pairs to carry, or facts of each "
-			       "kind, in %d bytes",
-			       LIST_MAX, TERMS_MAX_BYTES);
+		return sw_fail(
+			err, SW_ETOOBIG,
+			"a deploy may name at most %d files, pairs to carry, or facts of each "
+			"kind, in %d bytes",
+			LIST_MAX, TERMS_MAX_BYTES);
 	return 0;
 }
 

@@ -91,7 +91,8 @@ static const Pb__Service *find_candidate(const struct heirs *h, const struct sw_
 
 	if (s == NULL || p->left_ms == 0)
 		return s;
-	const Pb__DataPlace *own = sw_strmap_get(&h->removals, service_key(h->stack, s->spec->name));
+	const Pb__DataPlace *own =
+		sw_strmap_get(&h->removals, service_key(h->stack, s->spec->name));
 
 	return own != NULL && own->left_ms >= p->left_ms ? NULL : s;
 }

@@ -57,14 +57,16 @@ static void check_volume_path(struct data_review *r, const Pb__DataPlace *was,
 	if (bare == NULL || !review_copy_is_written(r, c))
 		return;
 	sw_autofree char *shown = member_display_name(c->name);
-	char *text = sw_asprintf("service %s starts empty at %s: its image keeps its files there, but "
-				 "\"%s\" is mounted at %s",
-				 next->spec->name, bare, shown, now->target);
-	char *advice = sw_streq(bare, was->target)
-			       ? sw_asprintf("to keep them, mount it at %s again", bare)
-			       : sw_asprintf("to keep them, stay with the earlier image, whose files "
-					     "are at %s, or follow the new image's guide to upgrading",
-					     was->target);
+	char *text =
+		sw_asprintf("service %s starts empty at %s: its image keeps its files there, but "
+			    "\"%s\" is mounted at %s",
+			    next->spec->name, bare, shown, now->target);
+	char *advice =
+		sw_streq(bare, was->target)
+			? sw_asprintf("to keep them, mount it at %s again", bare)
+			: sw_asprintf("to keep them, stay with the earlier image, whose files "
+				      "are at %s, or follow the new image's guide to upgrading",
+				      was->target);
 
 	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, next->spec->name, c->name,
 					 c->node_id, text, advice});
@@ -86,10 +88,11 @@ static void check_major_version(struct data_review *r, const Pb__DataPlace *was,
 		return;
 	if (!review_copy_is_written(r, c))
 		return;
-	char *text = sw_asprintf("service %s goes from version %.40s to %.40s, although its image is "
-				 "still \"%s\". Another major version may refuse its files, or "
-				 "convert them for good",
-				 next->spec->name, old_image->version, image->version, line);
+	char *text =
+		sw_asprintf("service %s goes from version %.40s to %.40s, although its image is "
+			    "still \"%s\". Another major version may refuse its files, or "
+			    "convert them for good",
+			    next->spec->name, old_image->version, image->version, line);
 	char *advice = sw_asprintf("to stay with version %.40s, write \"image: %s\"",
 				   old_image->version, was->image);
 

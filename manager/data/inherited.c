@@ -14,8 +14,8 @@
 /* What a project only sends is a part of its release, and would stay as it is for ever. */
 static bool can_be_inherited(const Pb__Mount *m)
 {
-	bool has_source = m->type == PB__MOUNT_TYPE__MOUNT_VOLUME ||
-			  m->type == PB__MOUNT_TYPE__MOUNT_BIND;
+	bool has_source =
+		m->type == PB__MOUNT_TYPE__MOUNT_VOLUME || m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 
 	return has_source && *m->source != 0 && (m->project == NULL || m->project->shared);
 }

@@ -38,7 +38,6 @@ static bool has_former_place(const Pb__VolumeCopy *c, const char *service)
 	return false;
 }
 
-
 static void drop_former_places(Pb__VolumeCopy *c, const char *service)
 {
 	for (size_t i = c->n_former_places; i-- > 0;)
@@ -85,11 +84,12 @@ void left_behind_add_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
 				  const Pb__DataPlace *place)
 {
 	Pb__VolumeCopy *edited = edit(tx, c);
-	
+
 	for (size_t i = 0; i < edited->n_former_places; i++) {
 		const Pb__DataPlace *known = edited->former_places[i];
 
-		if (sw_streq(known->service, place->service) && sw_streq(known->target, place->target))
+		if (sw_streq(known->service, place->service) &&
+		    sw_streq(known->target, place->target))
 			return; /* another of its slots stands for the service */
 	}
 	Pb__DataPlace *copy = msg_clone_of(Pb__DataPlace, place);
@@ -145,8 +145,8 @@ void left_behind_follow_pass(struct store_tx *tx)
 
 /* ---- services that return ---- */
 
-void left_behind_drop_former_place(struct store_tx *tx, const Pb__VolumeCopy *c, const char *service,
-				   bool is_missed)
+void left_behind_drop_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
+				   const char *service, bool is_missed)
 {
 	if (store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, c->id) == NULL)
 		return;
@@ -184,7 +184,7 @@ void left_behind_note_returns(struct data_review *r)
 	for (size_t i = 0; i < r->n_changes; i++) {
 		const struct service_change *c = &r->changes[i];
 
-		for (uint32_t slot = 1; c->new != NULL && slot <= places_count_slots(c->new); slot++)
+		for (uint32_t slot = 1; c->new != NULL &&slot <= places_count_slots(c->new); slot++)
 			note_returns_of(r, c, slot);
 	}
 }
@@ -229,7 +229,8 @@ const Pb__Service *left_behind_find_rival(const struct store_tx *tx, const Pb__V
 	for (const Pb__VolumeCopy *c; (c = copies_next(tx, to, &it)) != NULL;)
 		for (size_t i = 0; i < c->n_users; i++) {
 			const Pb__VolumeUser *u = c->users[i];
-			const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, u->service_id);
+			const Pb__Service *s =
+				store_tx_get(tx, PB__KIND__KIND_SERVICE, u->service_id);
 
 			if (tie_hold_on_slot(s, u->slot, to) == HOLD_NONE || s->one_off)
 				continue;
@@ -252,7 +253,8 @@ bool left_behind_is_hidden(const struct store_tx *tx, const Pb__VolumeCopy *c)
 	if (item != NULL && !held_data_has_files(item))
 		return false;
 	/* An anonymous volume is its service's own until a node has reported the new image's. */
-	return volume_name_is_anonymous(c->name) || find_mounter(tx, c, /* must_write */ true) == NULL;
+	return volume_name_is_anonymous(c->name) ||
+	       find_mounter(tx, c, /* must_write */ true) == NULL;
 }
 
 struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__VolumeCopy *c)

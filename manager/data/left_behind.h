@@ -25,8 +25,8 @@ void left_behind_add_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
  * Drops that place once the service has an heir. An anonymous volume's whole record goes with its last
  * place, unless the volume `is_missed`.
  */
-void left_behind_drop_former_place(struct store_tx *tx, const Pb__VolumeCopy *c, const char *service,
-				   bool is_missed);
+void left_behind_drop_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
+				   const char *service, bool is_missed);
 /** Whether a removed service of that name had the data. */
 bool left_behind_had_place(const struct store_tx *tx, const char *name, const char *service);
 
@@ -45,7 +45,8 @@ struct way_back {
 	const Pb__Service *service; /* NULL if it has been removed */
 	uint32_t slot;
 	char *to; /* NULL if the service has nothing at that path that could take a copy */
-	const Pb__Service *reader; /* if not NULL, that is because this service still mounts the data */
+	const Pb__Service
+		*reader; /* if not NULL, that is because this service still mounts the data */
 };
 struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__VolumeCopy *c);
 void way_back_fini(struct way_back *w);

@@ -22,7 +22,7 @@ static char *describe(const struct data_review *r, const struct loss *l)
 	if (l->replacement == NULL)
 		return sw_asprintf("service %s has no volume at %s, but %s are in \"%s\" on %s",
 				   l->heir, l->target, whose, from, node);
-	const char *outcome = l->is_older                                ? "gets other files"
+	const char *outcome = l->is_older                                 ? "gets other files"
 			      : l->to != NULL && !tie_is_host_path(l->to) ? "starts empty"
 									  : "loses its files";
 
@@ -36,13 +36,15 @@ static char *advise(const struct loss *l)
 	sw_autofree char *from = member_display_name(l->from);
 
 	if (l->keeper_is_orphan)
-		return sw_asprintf("if %s is %s under a new name, deploy with --remove-orphans (for a "
-				   "stack, --prune) and --carry %s=%s",
-				   l->heir, l->keeper, from, l->to ?: "VOLUME");
+		return sw_asprintf(
+			"if %s is %s under a new name, deploy with --remove-orphans (for a "
+			"stack, --prune) and --carry %s=%s",
+			l->heir, l->keeper, from, l->to ?: "VOLUME");
 	if (l->keeper != NULL)
-		return sw_asprintf("%s goes on using them; to carry them along, change that service "
-				   "in the same deploy",
-				   l->keeper);
+		return sw_asprintf(
+			"%s goes on using them; to carry them along, change that service "
+			"in the same deploy",
+			l->keeper);
 	if (l->can_carry && !l->has_rival)
 		return NULL;
 	if (volume_name_is_anonymous(l->from))

@@ -41,9 +41,11 @@ struct search {
 	struct heirs heirs;
 	/* Data's name -> a changed service that mounts it after the transaction. */
 	struct sw_strmap writers, readers;
-	struct sw_strmap idle_writers; /* those that are scaled to 0, and so keep nothing in sight */
+	struct sw_strmap
+		idle_writers;     /* those that are scaled to 0, and so keep nothing in sight */
 	struct ordered_map pairs; /* the set of (copy, hash of what replaces it) */
-	struct sw_strmap known_heirs; /* a removed service's name -> the heir of one of its places */
+	struct sw_strmap
+		known_heirs; /* a removed service's name -> the heir of one of its places */
 	bool has_asked_for_heirs;
 	/* If the whole stack is new, this is when its last services were removed. Otherwise it is -1. */
 	int64_t down_ms;
@@ -124,7 +126,8 @@ static struct keeper find_keeper(struct search *search, const Pb__VolumeCopy *c)
 
 		if (!service_has_places(s) || s->removing || u->slot > s->spec->replicas)
 			continue;
-		const struct place *p = places_find_name(review_places_after(r, s, u->slot), c->name);
+		const struct place *p =
+			places_find_name(review_places_after(r, s, u->slot), c->name);
 
 		if (p != NULL && is_writer(s, p))
 			return (struct keeper){s, true};
@@ -210,8 +213,9 @@ static int64_t find_last_use(const struct data_review *r, const struct sighting 
 	struct store_iter it = {0};
 	bool has_task = false;
 
-	for (const Pb__Task *t; was->service != NULL &&
-				(t = store_next_service_task(store, was->service->id, &it)) != NULL;) {
+	for (const Pb__Task *t;
+	     was->service != NULL &&
+	     (t = store_next_service_task(store, was->service->id, &it)) != NULL;) {
 		const Pb__Revision *revision = store_revision(store, t->revision_id);
 
 		if (t->slot != was->place->slot || t->running_ms == 0 || revision == NULL)
@@ -307,7 +311,8 @@ static void add_loss(struct search *search, const struct sighting *was, const Pb
 
 	if (ordered_map_set(&search->pairs, pair, search) != NULL)
 		return; /* another slot or service has made the same change */
-	if (is_superseded(r, was, other) || (to != NULL && is_being_copied(r->tx, was->copy->name, to)))
+	if (is_superseded(r, was, other) ||
+	    (to != NULL && is_being_copied(r->tx, was->copy->name, to)))
 		return;
 	struct loss l = {
 		.node_id = was->copy->node_id,
@@ -360,8 +365,9 @@ static const Pb__Service *find_heir(struct search *search, const struct sighting
 
 	if (namesake != NULL)
 		return namesake;
-	const Pb__Service *writer = sw_strmap_get(&search->writers, was->copy->name)
-					    ?: sw_strmap_get(&search->idle_writers, was->copy->name);
+	const Pb__Service *writer =
+		sw_strmap_get(&search->writers, was->copy->name)
+			?: sw_strmap_get(&search->idle_writers, was->copy->name);
 	const Pb__Service *twin = heirs_find_twin(&search->heirs, was->place);
 
 	/* A service that is renamed usually keeps its volume, and then nothing need be asked. */
@@ -373,7 +379,7 @@ static const Pb__Service *find_heir(struct search *search, const struct sighting
 	bool is_removed_now = was->absence == ABSENCE_NEW || was->place->left_ms == search->down_ms;
 
 	return heirs_find(&search->heirs, r, was->place, is_removed_now)
- ?: sw_strmap_get(&search->known_heirs, was->place->service);
+		       ?: sw_strmap_get(&search->known_heirs, was->place->service);
 }
 
 static bool declares_anonymous_volume(const Pb__Service *s, const char *target)
@@ -406,7 +412,6 @@ static bool stays_in_place(const struct sighting *was, const Pb__Service *heir,
 static void judge_heir(struct search *search, const struct sighting *was, const Pb__Service *heir)
 {
 	struct data_review *r = search->review;
-
 
 	/* Fewer replicas leave data behind, but nothing starts in its place. */
 	if (was->place->slot > MAX(heir->spec->replicas, 1U))
@@ -464,15 +469,15 @@ static void judge_service(struct search *search, const Pb__Service *old, enum ab
 
 			if (!p->holds_data)
 				continue;
-			const Pb__VolumeCopy *c = copies_find_for_slot(r->tx, p->name, old->id, slot);
+			const Pb__VolumeCopy *c =
+				copies_find_for_slot(r->tx, p->name, old->id, slot);
 
 			if (c == NULL)
 				continue;
 			sw_automsg Pb__DataPlace *place = place_record(p, r->stack, old, slot);
 
-
 			judge(search, &(struct sighting){c, place, old, absence},
- p->mount != NULL && p->mount->is_inherited);
+			      p->mount != NULL && p->mount->is_inherited);
 		}
 	}
 }
@@ -482,7 +487,8 @@ static void judge_orphans(struct search *search)
 {
 	struct data_review *r = search->review;
 	const struct store *store = store_tx_get_store(r->tx);
-	const struct store_object *stack = store_find_by_name(store, PB__KIND__KIND_STACK, r->stack);
+	const struct store_object *stack =
+		store_find_by_name(store, PB__KIND__KIND_STACK, r->stack);
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
@@ -508,12 +514,11 @@ static bool is_of_this_project(const struct data_review *r, const Pb__DataPlace 
 struct absentees {
 	const Pb__VolumeCopy **items;
 	size_t n, cap;
-	};
+};
 
 static void absentees_fini(struct absentees *a)
 {
 	free(a->items);
-	
 }
 
 /* No index leads to these. Only a change that creates a service needs them, and most records are skipped at once. */
@@ -553,8 +558,9 @@ static void follow_rename(struct search *search, const Pb__VolumeCopy *c)
 
 	if (s != NULL && !s->removing)
 		return;
-	const Pb__Service *heir = heirs_find_namesake(&search->heirs, p)
-					  ?: heirs_find(&search->heirs, r, p, /* is_removed_now */ s != NULL);
+	const Pb__Service *heir =
+		heirs_find_namesake(&search->heirs, p)
+			?: heirs_find(&search->heirs, r, p, /* is_removed_now */ s != NULL);
 
 	if (heir == NULL)
 		return;
@@ -567,13 +573,14 @@ static void follow_rename(struct search *search, const Pb__VolumeCopy *c)
 static void judge_absentee(struct search *search, const Pb__VolumeCopy *c)
 {
 	struct data_review *r = search->review;
-	
-		if (c->hidden_from != NULL && is_of_this_project(r, c->hidden_from))
+
+	if (c->hidden_from != NULL && is_of_this_project(r, c->hidden_from))
 		follow_rename(search, c);
 	for (size_t i = 0; i < c->n_former_places; i++)
 		if (is_of_this_project(r, c->former_places[i]))
 			judge(search,
-			      &(struct sighting){c, c->former_places[i], NULL, ABSENCE_EARLIER}, /* is_inherited */ false);
+			      &(struct sighting){c, c->former_places[i], NULL, ABSENCE_EARLIER},
+			      /* is_inherited */ false);
 }
 
 /* A service that returns with one of its places is the heir of the others too. */
@@ -581,8 +588,9 @@ static void note_known_heirs(struct search *search, const Pb__VolumeCopy *c)
 {
 	for (size_t i = 0; i < c->n_former_places; i++) {
 		const Pb__DataPlace *p = c->former_places[i];
-		const Pb__Service *twin =
-			is_of_this_project(search->review, p) ? heirs_find_twin(&search->heirs, p) : NULL;
+		const Pb__Service *twin = is_of_this_project(search->review, p)
+						  ? heirs_find_twin(&search->heirs, p)
+						  : NULL;
 
 		if (twin != NULL)
 			sw_strmap_set(&search->known_heirs, p->service, (void *)twin);
@@ -601,8 +609,8 @@ void losses_find(struct data_review *r)
 	if (*r->stack != 0)
 		heirs_add_candidates(&search.heirs, r);
 	bool is_new_stack =
-		*r->stack != 0 &&
-		store_find_by_name(store_tx_get_store(r->tx), PB__KIND__KIND_STACK, r->stack) == NULL;
+		*r->stack != 0 && store_find_by_name(store_tx_get_store(r->tx),
+						     PB__KIND__KIND_STACK, r->stack) == NULL;
 
 	search.down_ms = is_new_stack ? search.heirs.last_removal_ms : -1;
 	for (size_t i = 0; i < r->n_changes; i++)

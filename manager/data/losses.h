@@ -11,10 +11,10 @@ struct loss {
 	uint64_t node_id;
 	Pb__DataPlace *place; /* where it was */
 
-	uint64_t heir_id; /* the service that goes on: the same one, or one that takes its place */
-	char *heir;       /* its name */
-	char *target;     /* where the heir has other data instead, or else the old target */
-	char *to;         /* that data; NULL if there is none that the managers keep records of */
+	uint64_t heir_id;  /* the service that goes on: the same one, or one that takes its place */
+	char *heir;        /* its name */
+	char *target;      /* where the heir has other data instead, or else the old target */
+	char *to;          /* that data; NULL if there is none that the managers keep records of */
 	char *replacement; /* a phrase for what is at `target`; NULL if nothing is mounted there */
 	char *keeper;      /* the name of a service that goes on using `from`, or NULL */
 
@@ -24,8 +24,8 @@ struct loss {
 	bool keeper_only_reads;
 	bool keeper_is_orphan; /* the files no longer have it, but the deploy leaves it running */
 	bool can_carry;        /* both are whole directories, and `to` is Swarm's own */
-	bool has_rival;       /* another service has data of its own in `to` */
-	bool is_carried;        /* set by whoever begins the copy */
+	bool has_rival;        /* another service has data of its own in `to` */
+	bool is_carried;       /* set by whoever begins the copy */
 };
 
 struct losses {

@@ -52,8 +52,9 @@ void review_compare_files(struct data_review *r, const Pb__Stack *old, char *con
 
 	risk.owned_text = sw_asprintf("this deploy lacks %s, which the last one had, and ends %s",
 				      files, ended);
-	risk.owned_advice = sw_strdup("to keep that, name all of the project's files with -f (for a "
-				      "stack, -c), or in COMPOSE_FILE");
+	risk.owned_advice =
+		sw_strdup("to keep that, name all of the project's files with -f (for a "
+			  "stack, -c), or in COMPOSE_FILE");
 	review_add_risk(r, risk);
 }
 

@@ -31,10 +31,9 @@ static void add_warning(struct review *r, char *owned_text)
 
 /* Returns the node of the next task that this deploy leaves running, or NULL. */
 static const Pb__Node *next_kept_node(const struct review *r, const Pb__Service *service,
-					      struct store_iter *it)
+				      struct store_iter *it)
 {
-	for (const Pb__Task *t;
-	     (t = store_next_service_task(r->store, service->id, it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(r->store, service->id, it)) != NULL;)
 		if (t->revision_id == service->revision_id && task_counts_as_replica(t) &&
 		    store_node(r->store, t->node_id) != NULL)
 			return store_node(r->store, t->node_id);
@@ -121,8 +120,7 @@ static void describe_group(struct review *r, const struct companions *c)
 			links = sw_strv_add(links, link);
 		shares_host |= i > 0 && m->link->kind > TIE_BRIDGE;
 	}
-	if (links == NULL || names == NULL || names[1] == NULL ||
-	    companions_conflict(r->tx, c))
+	if (links == NULL || names == NULL || names[1] == NULL || companions_conflict(r->tx, c))
 		return;
 	name_list = join_items(names, sw_strv_len(names));
 	link_list = join_items(links, sw_strv_len(links));
@@ -234,7 +232,8 @@ static void check_socket_reader(struct review *r, const struct companions *c)
 		add_warning(r, sw_asprintf("service %s: on the worker %s, the Docker socket shows "
 					   "only that node's containers; to see all, add the "
 					   "placement constraint \"node.role == manager\"",
-					   service->spec->name, review_node_name(r->store, worker->id)));
+					   service->spec->name,
+					   review_node_name(r->store, worker->id)));
 }
 
 void project_review(const struct placement_forecast *forecast, const struct store_tx *tx,

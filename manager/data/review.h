@@ -32,9 +32,9 @@ struct data_review {
 	/* The rest is for manager/data. The changes and places exist only during review_compare. */
 	struct service_change *changes;
 	size_t n_changes;
-	struct ordered_map places;   /* (service, slot and side) -> struct places */
-	struct sw_strmap images;     /* -> Pb__ImageFacts, or NULL while they are wanted */
-	struct ordered_map data;     /* (hash of name, node) -> Pb__DataFacts */
+	struct ordered_map places;    /* (service, slot and side) -> struct places */
+	struct sw_strmap images;      /* -> Pb__ImageFacts, or NULL while they are wanted */
+	struct ordered_map data;      /* (hash of name, node) -> Pb__DataFacts */
 	struct ordered_map risk_keys; /* a set */
 	size_t n_unlisted_risks;
 };

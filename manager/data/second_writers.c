@@ -101,7 +101,8 @@ static void add_unchanged_users(struct data_review *r, const struct ordered_map 
 }
 
 /* Services that return after `down` are no new writers. */
-static void add_former_writers(const struct data_review *r, const Pb__VolumeCopy *c, struct tally *t)
+static void add_former_writers(const struct data_review *r, const Pb__VolumeCopy *c,
+			       struct tally *t)
 {
 	/* The transaction has dropped the places of those that return. */
 	const Pb__VolumeCopy *stored = (const Pb__VolumeCopy *)store_get(
@@ -110,9 +111,11 @@ static void add_former_writers(const struct data_review *r, const Pb__VolumeCopy
 
 	for (size_t i = 0; stored != NULL && i < stored->n_former_places; i++) {
 		const Pb__DataPlace *p = stored->former_places[i];
-		bool returns = store_tx_find_by_name(r->tx, PB__KIND__KIND_SERVICE, p->service) != NULL;
+		bool returns =
+			store_tx_find_by_name(r->tx, PB__KIND__KIND_SERVICE, p->service) != NULL;
 
-		bool is_counted = i > 0 && sw_streq(stored->former_places[i - 1]->service, p->service) &&
+		bool is_counted = i > 0 &&
+				  sw_streq(stored->former_places[i - 1]->service, p->service) &&
 				  stored->former_places[i - 1]->n_writers > 0;
 
 		if (is_counted || (!is_unused && !returns))
@@ -135,22 +138,24 @@ static void add_risk(struct data_review *r, const Pb__VolumeCopy *c, const struc
 	struct risk risk = {PB__RISK_KIND__RISK_SECOND_WRITER, name, c->name};
 
 	if (t->other == NULL) {
-		risk.owned_text =
-			sw_asprintf("service %s: its replicas all write to %s \"%s\": on one node to "
-				    "the same files, and on another to an empty copy. Either damages "
-				    "a database",
-				    name, noun, shown);
-		risk.owned_advice =
-			sw_asprintf("if it is one, keep one replica (swarmctl service scale %s=1). If "
-				    "two have run, restart that one too, and check its data",
-				    name);
+		risk.owned_text = sw_asprintf(
+			"service %s: its replicas all write to %s \"%s\": on one node to "
+			"the same files, and on another to an empty copy. Either damages "
+			"a database",
+			name, noun, shown);
+		risk.owned_advice = sw_asprintf(
+			"if it is one, keep one replica (swarmctl service scale %s=1). If "
+			"two have run, restart that one too, and check its data",
+			name);
 	} else {
-		risk.owned_text = sw_asprintf("service %s writes to %s \"%s\" beside %s. Two writers "
-					      "damage a database",
-					      name, noun, shown, t->other->spec->name);
-		risk.owned_advice = sw_asprintf("if they can't share these files, mount them with "
-						"\":ro\", give %s a volume of its own, or remove %s",
-						name, t->other->spec->name);
+		risk.owned_text =
+			sw_asprintf("service %s writes to %s \"%s\" beside %s. Two writers "
+				    "damage a database",
+				    name, noun, shown, t->other->spec->name);
+		risk.owned_advice =
+			sw_asprintf("if they can't share these files, mount them with "
+				    "\":ro\", give %s a volume of its own, or remove %s",
+				    name, t->other->spec->name);
 	}
 	review_add_risk(r, risk);
 }

@@ -27,8 +27,8 @@ static void warn(struct review *r, const Pb__Service *service, char *owned_text)
 }
 
 /* Returns the node on which the slot last used the tie, or else the last unused copy's node. */
-static const Pb__Node *find_data(const struct review *r, const Pb__Service *service,
-					 uint32_t slot, const struct tie *tie)
+static const Pb__Node *find_data(const struct review *r, const Pb__Service *service, uint32_t slot,
+				 const struct tie *tie)
 {
 	const Pb__VolumeCopy *newest = NULL;
 	struct copy_iter it = {0};
@@ -66,14 +66,16 @@ static void report_excluded_data(struct review *r, const Pb__Service *service, c
 	}
 	if (!review_ask_if_written(r->risks, tie->name, n->id))
 		return;
-	char *text = sw_asprintf("service %s: the placement constraints exclude %s, which holds %s, "
-				 "so the service will start elsewhere %s",
-				 service->spec->name, name_of(r, n), data,
-				 *tie->name == '/' ? "without its files" : "with an empty volume");
+	char *text =
+		sw_asprintf("service %s: the placement constraints exclude %s, which holds %s, "
+			    "so the service will start elsewhere %s",
+			    service->spec->name, name_of(r, n), data,
+			    *tie->name == '/' ? "without its files" : "with an empty volume");
 	char *advice = sw_asprintf("to keep its files, allow %s", name_of(r, n));
 
-	review_add_risk(r->risks, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, service->spec->name,
-						tie->name, n->id, text, advice});
+	review_add_risk(r->risks,
+			(struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, service->spec->name,
+				      tie->name, n->id, text, advice});
 }
 
 /* Returns true if it has found a fault. */
@@ -124,8 +126,7 @@ static bool is_sent(const Pb__ServiceSpec *spec, const struct tie *tie)
 
 static bool is_web(const struct review *r, const Pb__Service *service)
 {
-	return spec_looks_like_web(service->spec) ||
-	       store_http_site(r->store, service->id) != NULL;
+	return spec_looks_like_web(service->spec) || store_http_site(r->store, service->id) != NULL;
 }
 
 /* Returns the mount that alone keeps a web service from the safe defaults, or NULL. */

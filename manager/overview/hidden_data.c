@@ -14,15 +14,19 @@ static void add_way_back(Pb__Problem *problem, const struct way_back *way, const
 	if (way->to != NULL) {
 		sw_autofree char *to = member_display_name(way->to);
 
-		problem_add_detail(problem, "The command below copies them to \"%s\", whose own files are kept.", to);
+		problem_add_detail(
+			problem,
+			"The command below copies them to \"%s\", whose own files are kept.", to);
 		problem_add_detail(problem, "To dismiss this instead, run: %s", forget);
 		problem->command = tie_command("carry", c->name);
 		return;
 	}
 	if (way->reader != NULL)
-		problem_add_detail(problem, "They can be copied back once %s no longer mounts it.", way->reader->spec->name);
+		problem_add_detail(problem, "They can be copied back once %s no longer mounts it.",
+				   way->reader->spec->name);
 	else if (volume_name_is_anonymous(c->name))
-		problem_add_detail(problem, "To bring them back, mount a named volume there, and run \"swarmctl status\" again.");
+		problem_add_detail(problem, "To bring them back, mount a named volume there, and "
+					    "run \"swarmctl status\" again.");
 	else
 		problem_add_detail(problem, "To bring them back, mount it again.");
 	problem_add_detail(problem, "The command below dismisses this, and deletes no files.");
@@ -32,16 +36,19 @@ static void add_way_back(Pb__Problem *problem, const struct way_back *way, const
 static void add_notice(struct reply_builder *b, const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__DataPlace *was = c->hidden_from;
-	const struct store_object *node = store_get(b->overview->store, PB__KIND__KIND_NODE, c->node_id);
+	const struct store_object *node =
+		store_get(b->overview->store, PB__KIND__KIND_NODE, c->node_id);
 	sw_auto(way_back) struct way_back way = left_behind_find_way_back(tx, c);
 	sw_autofree char *name = member_display_name(c->name);
-	Pb__Problem *problem = problem_insert(b, PB__PROBLEM_KIND__PROBLEM_NOTICE, was->left_ms,
-					      sw_asprintf("%s left data behind in %s", was->service, name));
+	Pb__Problem *problem =
+		problem_insert(b, PB__PROBLEM_KIND__PROBLEM_NOTICE, was->left_ms,
+			       sw_asprintf("%s left data behind in %s", was->service, name));
 
 	problem->name = sw_strdup(was->service);
 	problem->service_id = way.service != NULL ? way.service->id : 0;
-	problem_add_detail(problem, "Its earlier files for %s are in the %s \"%s\" on %s.", was->target,
-			   tie_noun(c->name), name, store_object_name(PB__KIND__KIND_NODE, node));
+	problem_add_detail(problem, "Its earlier files for %s are in the %s \"%s\" on %s.",
+			   was->target, tie_noun(c->name), name,
+			   store_object_name(PB__KIND__KIND_NODE, node));
 	add_way_back(problem, &way, c);
 }
 
@@ -51,7 +58,8 @@ void reply_builder_add_hidden_data(struct reply_builder *b)
 	struct store_tx *unchanged = store_tx_new(store, 0);
 	struct store_iter it = {0};
 
-	for (const struct store_object *o; (o = store_next(store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;)
+	for (const struct store_object *o;
+	     (o = store_next(store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;)
 		if (left_behind_is_hidden(unchanged, (const Pb__VolumeCopy *)o))
 			add_notice(b, unchanged, (const Pb__VolumeCopy *)o);
 	store_tx_free(unchanged);

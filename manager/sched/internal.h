@@ -8,8 +8,8 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/ordered_map.h"
-#include "manager/store/constraint.h"
 #include "manager/sched/sched.h"
+#include "manager/store/constraint.h"
 #include "proto/local_data.h"
 
 enum {

@@ -69,7 +69,7 @@ static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, s
 		return sw_fail(err, SW_EPRECOND, "its node can't provide it now (swarmctl status)");
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;) {
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
-		
+
 		if (s == NULL || s->removing || !task_counts_as_replica(t))
 			continue;
 		if (slot_uses(s, t->slot, from->name))

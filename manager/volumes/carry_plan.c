@@ -67,28 +67,33 @@ static int refuse_part(const char *from_name, const char *to_name, struct sw_err
 {
 	sw_autofree char *from = member_display_name(from_name), *to = member_display_name(to_name);
 
-	return sw_fail(err, SW_EINVAL,
-		       "can't copy %.150s to %.150s: only a whole directory is copied, and only to a "
-		       "local volume or a stack's directory that is not inside it",
-		       from, to);
+	return sw_fail(
+		err, SW_EINVAL,
+		"can't copy %.150s to %.150s: only a whole directory is copied, and only to a "
+		"local volume or a stack's directory that is not inside it",
+		from, to);
 }
 
 static int refuse_too_many(size_t n, struct sw_error *err)
 {
-	return sw_fail(err, SW_ETOOBIG,
-		       "this would copy %zu volumes or directories, and the limit for one deploy is "
-		       "%d: change fewer mounts at a time",
-		       n, CARRIES_MAX);
+	return sw_fail(
+		err, SW_ETOOBIG,
+		"this would copy %zu volumes or directories, and the limit for one deploy is "
+		"%d: change fewer mounts at a time",
+		n, CARRIES_MAX);
 }
 
 static int carry_loss(struct data_review *r, struct loss *l, bool names_destination,
- Pb__StackApplyReply *reply,
-		      struct sw_error *err)
+		      Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	if (!l->can_carry)
 		return refuse_part(l->from, l->to, err);
-	const struct carry c = {copies_find(r->tx, l->from, l->node_id), l->place->own_path, l->to,
-				l->heir_id, l->place->slot, names_destination};
+	const struct carry c = {copies_find(r->tx, l->from, l->node_id),
+				l->place->own_path,
+				l->to,
+				l->heir_id,
+				l->place->slot,
+				names_destination};
 
 	l->is_carried = true;
 	return begin_in_deploy(r->tx, &c, reply, err);
@@ -160,16 +165,19 @@ int carry_plan_losses(struct data_review *r, uint64_t stack_id, Pb__StackApplyRe
 		return refuse_too_many(n_wanted, err);
 	for (size_t i = 0; i < r->losses.n; i++)
 		if (is_wanted(&r->losses.items[i]) &&
-		    carry_loss(r, &r->losses.items[i], /* names_destination */ false, reply, err) != 0)
+		    carry_loss(r, &r->losses.items[i], /* names_destination */ false, reply, err) !=
+			    0)
 			return err->code;
 	/* With pairs of its own, the option is about those. The last deploy may have meant to start empty. */
-	if (reply->carries->n_items == 0 && last != NULL && carry_offers(r->tx, last, reply, err) != 0)
+	if (reply->carries->n_items == 0 && last != NULL &&
+	    carry_offers(r->tx, last, reply, err) != 0)
 		return err->code;
 	if (reply->carries->n_items == 0)
 		plan_warn_about_command(
-			reply, "--carry-data: nothing is copied, because neither this deploy nor the "
-			       "last one gave a mount another source. \"swarmctl status\" lists the "
-			       "data that was left behind, and how to bring it back");
+			reply,
+			"--carry-data: nothing is copied, because neither this deploy nor the "
+			"last one gave a mount another source. \"swarmctl status\" lists the "
+			"data that was left behind, and how to bring it back");
 	return 0;
 }
 
@@ -215,9 +223,10 @@ static int find_original(const struct store_tx *tx, const char *name, const Pb__
 		return 0;
 	sw_autofree char *shown = member_display_name(name);
 
-	return sw_fail(err, SW_ENOTFOUND,
-		       "there is no data named %.200s to carry (\"swarmctl volume ls\" lists the names)",
-		       shown);
+	return sw_fail(
+		err, SW_ENOTFOUND,
+		"there is no data named %.200s to carry (\"swarmctl volume ls\" lists the names)",
+		shown);
 }
 
 /* Sets the carry's service and slot if the service mounts its destination. */
@@ -249,7 +258,8 @@ static int find_mounter(const struct store_tx *tx, const struct stack_index *dec
 	for (size_t i = 0; declared != NULL && i < declared->spec->n_services; i++) {
 		const char *name = declared->spec->services[i]->name;
 
-		if (try_mounter(store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE, name), c, err) != 0)
+		if (try_mounter(store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE, name), c, err) !=
+		    0)
 			return err->code;
 	}
 	for (const struct store_object *o;
@@ -293,17 +303,19 @@ static int follow_way_back(const struct store_tx *tx, struct named_carry *n, str
 	sw_autofree char *shown = member_display_name(from->name);
 
 	if (from->hidden_from == NULL)
-		return sw_fail(err, SW_EPRECOND,
-			       "no service has left %.200s behind: also name the volume or directory "
-			       "that is to get its files",
-			       shown);
+		return sw_fail(
+			err, SW_EPRECOND,
+			"no service has left %.200s behind: also name the volume or directory "
+			"that is to get its files",
+			shown);
 	sw_auto(way_back) struct way_back way = left_behind_find_way_back(tx, from);
 
 	if (way.to == NULL)
-		return sw_fail(err, SW_EPRECOND,
-			       "service %.100s has no volume at %.150s that could take the files of "
-			       "%.150s: mount one there, or name another one",
-			       from->hidden_from->service, from->hidden_from->target, shown);
+		return sw_fail(
+			err, SW_EPRECOND,
+			"service %.100s has no volume at %.150s that could take the files of "
+			"%.150s: mount one there, or name another one",
+			from->hidden_from->service, from->hidden_from->target, shown);
 	n->to = take_ptr(&way.to);
 	n->carry.to = n->to;
 	n->carry.service_id = way.service->id;
@@ -344,7 +356,8 @@ static int carry_named_losses(struct data_review *r, const Pb__CarryPair *pair,
 	for (size_t i = 0; i < r->losses.n; i++) {
 		struct loss *l = &r->losses.items[i];
 
-		if (!sw_streq(l->from, from) || l->to == NULL || (to != NULL && !sw_streq(l->to, to)))
+		if (!sw_streq(l->from, from) || l->to == NULL ||
+		    (to != NULL && !sw_streq(l->to, to)))
 			continue;
 		if (!l->is_carried && carry_loss(r, l, to != NULL, reply, err) != 0)
 			return err->code;
@@ -371,11 +384,12 @@ static void warn_of_repeat(const char *from_name, Pb__StackApplyReply *reply)
 	sw_autofree char *from = member_display_name(from_name);
 	sw_autofree char *command = tie_command("carry", from_name);
 
-	plan_warn_about_command(reply,
-				"--carry: nothing is copied from %s, because no service leaves it "
-				"behind. It may have been carried already. To replace a volume's files "
-				"with it all the same, run: %s VOLUME",
-				from, command);
+	plan_warn_about_command(
+		reply,
+		"--carry: nothing is copied from %s, because no service leaves it "
+		"behind. It may have been carried already. To replace a volume's files "
+		"with it all the same, run: %s VOLUME",
+		from, command);
 }
 
 static int carry_pair(struct data_review *r, const Pb__CarryPair *pair, Pb__StackApplyReply *reply,
@@ -392,10 +406,11 @@ static int carry_pair(struct data_review *r, const Pb__CarryPair *pair, Pb__Stac
 	if (find_original(r->tx, name, &original, err) != 0)
 		return err->code;
 	if (loss != NULL && *pair->to == 0)
-		return sw_fail(err, SW_EPRECOND,
-			       "service %.100s has no volume at %.150s that could take the files of "
-			       "%.150s: mount one there, or name another one",
-			       loss->heir, loss->target, pair->from);
+		return sw_fail(
+			err, SW_EPRECOND,
+			"service %.100s has no volume at %.150s that could take the files of "
+			"%.150s: mount one there, or name another one",
+			loss->heir, loss->target, pair->from);
 	/* An option that stays in a script must not put the old files over newer ones at each deploy. */
 	sw_autofree char *to = member_parse_name(pair->to);
 	bool replaces_nothing = *to != 0 && copies_next(r->tx, to, &(struct copy_iter){0}) == NULL;

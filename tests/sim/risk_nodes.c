@@ -8,6 +8,8 @@
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
+#include <sys/param.h>
+
 struct data *data_on(struct sim *s, uint64_t node_id, const char *name)
 {
 	sw_autofree char *key = sw_asprintf("%llu %s", (unsigned long long)node_id, name);
@@ -39,7 +41,8 @@ static void make_anonymous(struct sight *sight, const Pb__Service *service,
 	sw_autofree char *name = slot_volume_name(&slot, sight->path);
 
 	sight->is_anonymous = true;
-	if (anonymous_policy_of(service->spec->labels, service->spec->n_labels) == ANONYMOUS_DISCARD)
+	if (anonymous_policy_of(service->spec->labels, service->spec->n_labels) ==
+	    ANONYMOUS_DISCARD)
 		return;
 	snprintf(sight->name, NAME_SIZE, "%s", name);
 	sight->writes = true;
@@ -49,7 +52,8 @@ struct view view_of(const Pb__Service *service, const Pb__TaskSpec *spec)
 {
 	char buffer[NAME_SIZE];
 	const char *home = image_volume(spec->container->image, buffer);
-	struct view v = {.exists = true, .name = strtoul(strrchr(service->spec->name, 's') + 1, NULL, 10)};
+	struct view v = {.exists = true,
+			 .name = strtoul(strrchr(service->spec->name, 's') + 1, NULL, 10)};
 	bool has_home = false;
 
 	for (size_t i = 0; i < spec->container->n_mounts; i++) {
@@ -85,8 +89,8 @@ static bool is_mounted(const struct sim *s, const char *name)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t;
-	     (t = (const Pb__Task *)store_next(s->world->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = (const Pb__Task *)store_next(
+					 s->world->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const struct view v = is_running(t) ? view_of_task(s, t) : (struct view){0};
 
 		for (size_t i = 0; i < v.n; i++)
@@ -111,6 +115,7 @@ static void finish_copies(struct sim *s, struct store_tx *tx, const Pb__VolumeGr
 			to->last_write = data_on(s, g->primary_id, m->copy_from)->last_write;
 			to->origin = to->last_write;
 			to->last_start = ++s->clock;
+			to->first_write = to->first_write ?: s->clock;
 		}
 		Pb__VolumeGroup *edited = store_tx_edit(tx, PB__KIND__KIND_VOLUME_GROUP, g->id);
 
@@ -122,7 +127,8 @@ static bool awaits_copy(const struct store_tx *tx, const struct view *v)
 {
 	for (size_t i = 0; i < v->n; i++) {
 		const Pb__VolumeGroup *g = copies_find_group(tx, v->sights[i].name);
-		const Pb__GroupMember *m = g != NULL ? group_find_member(g, v->sights[i].name) : NULL;
+		const Pb__GroupMember *m =
+			g != NULL ? group_find_member(g, v->sights[i].name) : NULL;
 
 		if (m != NULL && member_awaits_copy(m))
 			return true;
@@ -144,23 +150,14 @@ static void start_task(struct sim *s, struct store_tx *tx, const Pb__Task *old)
 			data_on(s, old->node_id, sight->name)->last_start = ++s->clock;
 		data->has_anonymous_volumes |= sight->is_anonymous;
 		if (sight->is_anonymous && *sight->name != 0)
-			msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets, sight->path);
+			msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets,
+				    sight->path);
 	}
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
 
 	copies_record_status(tx, t, &(Pb__TaskStatus){.state = t->desired, .data = data});
 	t->running_ms = s->world->now_ms;
 	t->state = t->desired;
-}
-
-static void stop_task(struct sim *s, struct store_tx *tx, const Pb__Task *old)
-{
-	const struct view v = is_running(old) ? view_of_task(s, old) : (struct view){0};
-	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
-
-	for (size_t i = 0; i < v.n; i++)
-		data_on(s, old->node_id, v.sights[i].name)->last_use = ++s->clock;
-	t->state = PB__TASK_STATE__TASK_SHUTDOWN;
 }
 
 static bool play_nodes(struct sim *s)
@@ -179,10 +176,9 @@ static bool play_nodes(struct sim *s)
 			continue;
 		if (t->desired == PB__TASK_STATE__TASK_RUNNING)
 			start_task(s, tx, t);
-		else if (t->desired > PB__TASK_STATE__TASK_RUNNING)
-			stop_task(s, tx, t);
 		else
-			((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->state = t->desired;
+			((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->state =
+				MIN(t->desired, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	bool has_acted = !store_tx_is_empty(tx);
 
@@ -192,18 +188,24 @@ static bool play_nodes(struct sim *s)
 	return has_acted;
 }
 
+static void write_to(struct data *d, uint64_t clock)
+{
+	d->first_write = d->first_write ?: clock;
+	d->last_write = clock;
+}
+
 /* One name in four is never written to, like the volume of a feature that nobody uses. */
 static void let_programs_write(struct sim *s)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t;
-	     (t = (const Pb__Task *)store_next(s->world->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = (const Pb__Task *)store_next(
+					 s->world->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const struct view v = is_running(t) ? view_of_task(s, t) : (struct view){0};
 
 		for (size_t i = 0; i < v.n; i++)
 			if (v.sights[i].writes && sw_hash_str(v.sights[i].name) % 4 != 0)
-				data_on(s, t->node_id, v.sights[i].name)->last_write = ++s->clock;
+				write_to(data_on(s, t->node_id, v.sights[i].name), ++s->clock);
 	}
 }
 

@@ -20,7 +20,6 @@ enum { N_EDITS = 50, NODE = 1, ROUNDS_MAX = 4 };
 /* The disks before a step. */
 struct past {
 	struct sw_strmap data; /* name -> a snapshot of its struct data */
-	
 };
 
 static void past_fini(struct past *p)
@@ -91,7 +90,8 @@ static struct attempt attempt_deploy(const struct sim *s, bool is_neighbor)
 
 static struct attempt attempt_rollback(const struct sim *s)
 {
-	sw_autofree char *text = sw_asprintf("ref: shop%u risk_terms { holds: true }", s->file.name);
+	sw_autofree char *text =
+		sw_asprintf("ref: shop%u risk_terms { holds: true }", s->file.name);
 	Pb__StackRollbackRequest *r = msg_text_read(&pb__stack_rollback_request__descriptor, text);
 
 	return (struct attempt){ctl_tx_for_stack_rollback, &r->base, r->risk_terms};
@@ -185,7 +185,8 @@ static bool has_mounter(const struct sim *s, const char *name, bool must_write)
 	for (unsigned program = 1; program <= s->n_programs; program++) {
 		const struct view v = view_of_program(s, program);
 
-		for (size_t i = 0; v.exists && find_program(s, program)->spec->replicas > 0 && i < v.n; i++) {
+		for (size_t i = 0;
+		     v.exists && find_program(s, program)->spec->replicas > 0 && i < v.n; i++) {
 			const struct sight *sight = &v.sights[i];
 
 			if (sw_streq(sight->name, name) && !sight->is_cache &&
@@ -203,11 +204,14 @@ static struct past remember(struct sim *s)
 	for (size_t i = 0; i < s->disks.n_entries; i++) {
 		const struct sw_strmap_entry *e = &s->disks.entries[i];
 
-		sw_strmap_set(&p.data, strchr(e->key, ' ') + 1, sw_memdup(e->value, sizeof(struct data)));
+		sw_strmap_set(&p.data, strchr(e->key, ' ') + 1,
+			      sw_memdup(e->value, sizeof(struct data)));
 	}
 	for (unsigned program = 1; program <= s->n_programs; program++)
-		if (find_program(s, program) != NULL)
+		if (find_program(s, program) != NULL) {
 			s->views[program] = view_of_program(s, program);
+			s->views[program].clock = s->clock;
+		}
 	return p;
 }
 
@@ -249,7 +253,7 @@ static bool may_be_superseded(const struct past *p, const struct sight *was, con
 {
 	for (size_t i = 0; i < now->n; i++) {
 		const struct data other = data_then(p, now->sights[i].name);
-		
+
 		if (!is_near(now->sights[i].path, was->path))
 			continue;
 		if (other.last_write != 0 && other.last_start > data_then(p, was->name).last_write)
@@ -258,7 +262,8 @@ static bool may_be_superseded(const struct past *p, const struct sight *was, con
 	return false;
 }
 
-static enum verdict judge_sight(const struct sim *s, const struct past *p, const struct view *before, const struct sight *was,
+static enum verdict judge_sight(const struct sim *s, const struct past *p,
+				const struct view *before, const struct sight *was,
 				const struct view *now)
 {
 	if (*was->name == 0 || was->is_cache || data_then(p, was->name).last_write == 0)
@@ -266,12 +271,16 @@ static enum verdict judge_sight(const struct sim *s, const struct past *p, const
 	const struct sight *still = find_name(now, was->name);
 
 	if (still != NULL && is_displaced(was, now))
-		return still->is_cache ? VERDICT_EITHER : VERDICT_HIDDEN; /* the file calls it scratch */
+		return still->is_cache ? VERDICT_EITHER
+				       : VERDICT_HIDDEN; /* the file calls it scratch */
 	if (still != NULL)
 		return VERDICT_SAFE;
 	if (has_mounter(s, was->name, /* must_write */ was->writes))
 		return VERDICT_SAFE;
-		/* Under another name, and with nothing at that path, it may as well be another service. */
+	/* Others have written all of it while the program was away. */
+	if (data_then(p, was->name).first_write > before->clock)
+		return VERDICT_EITHER;
+	/* Under another name, and with nothing at that path, it may as well be another service. */
 	if (now->name != before->name && !has_path_near(now, was->path))
 		return VERDICT_EITHER;
 	/* Files that are newer are not what the rule is about, but they do lack the data. */
@@ -389,7 +398,8 @@ static bool run_command(struct sim *s, const Pb__Problem *notice, const char *na
 /* Data that stays mounted is not left behind. Its risk says where to mount it instead. */
 static bool follow_up(struct sim *s, const Pb__Risk *risk)
 {
-	if (risk->kind != PB__RISK_KIND__RISK_HIDDEN_DATA || strstr(risk->text, "is mounted at") != NULL)
+	if (risk->kind != PB__RISK_KIND__RISK_HIDDEN_DATA ||
+	    strstr(risk->text, "is mounted at") != NULL)
 		return true;
 	sw_automsg Pb__Problem *notice = find_notice(s, risk->data);
 
@@ -405,7 +415,8 @@ static bool follow_up(struct sim *s, const Pb__Risk *risk)
 /* The command must still work after any number of later edits. */
 static bool follow_old_notice(struct sim *s)
 {
-	const char *name = strchr(s->disks.entries[draw(s, (unsigned)s->disks.n_entries)].key, ' ') + 1;
+	const char *name =
+		strchr(s->disks.entries[draw(s, (unsigned)s->disks.n_entries)].key, ' ') + 1;
 	sw_automsg Pb__Problem *notice = find_notice(s, name);
 
 	return notice == NULL || run_command(s, notice, name);
@@ -416,7 +427,8 @@ static bool follow_old_notice(struct sim *s)
 static void log_risks(struct sim *s, const Pb__RiskReport *report)
 {
 	for (size_t i = 0; i < report->n_risks; i++)
-		sw_buf_addf(&s->log, "risk: %s; %s\n", report->risks[i]->text, report->risks[i]->advice);
+		sw_buf_addf(&s->log, "risk: %s; %s\n", report->risks[i]->text,
+			    report->risks[i]->advice);
 }
 
 static const Pb__Risk *find_offer(const Pb__RiskReport *report)
@@ -528,7 +540,8 @@ static struct world *new_cluster(void)
 			"format_version: %u }",
 			i, i, newest_supported_format);
 
-		store_tx_create(tx, PB__KIND__KIND_NODE, msg_text_read(&pb__node__descriptor, text));
+		store_tx_create(tx, PB__KIND__KIND_NODE,
+				msg_text_read(&pb__node__descriptor, text));
 	}
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
 		newest_supported_format;

@@ -43,7 +43,7 @@ struct project {
 /** What is on a node's disk under one name. */
 struct data {
 	uint64_t last_write; /* 0 if it is empty; a copy has that of its original */
-	uint64_t last_start, last_use;
+	uint64_t first_write, last_start;
 	uint64_t origin; /* the last_write that a copy has brought here */
 };
 
@@ -57,6 +57,7 @@ struct sight {
 struct view {
 	bool exists;
 	unsigned long name; /* the number in the service's key */
+	uint64_t clock;     /* when the program last had this view */
 	struct sight sights[VIEW_MAX];
 	size_t n;
 };
@@ -65,7 +66,7 @@ struct sim {
 	struct world *world;
 	struct sw_rand rand;
 	struct project file;
-	unsigned n_names, n_programs; /* how many have been given out */
+	unsigned n_names, n_programs;    /* how many have been given out */
 	struct view views[PROGRAMS_MAX]; /* of each program, when it last had a service */
 
 	struct sw_strmap disks; /* "NODE NAME" -> struct data */

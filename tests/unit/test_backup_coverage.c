@@ -73,12 +73,13 @@ static int apply_and_review(struct control *c, struct store_tx *tx, const Protob
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	sw_automsg Pb__StackApplyReply *review = new_stack_apply_reply();
+	sw_autostrv char **endings = NULL;
 	int rc = ctl_tx_for_stack_apply(c, tx, m, reply, err);
 
 	if (rc == 0)
 		rc = ctl_review_volume_policies(tx, ((const Pb__StackApplyRequest *)m)->spec,
 						((Pb__StackApplyReply *)reply)->stack_id, review,
-						err);
+						&endings, err);
 	sw_buf_reset(&said);
 	for (size_t i = 0; i < review->n_warnings; i++)
 		sw_buf_addf(&said, "%s\n", review->warnings[i]);

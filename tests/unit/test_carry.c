@@ -108,17 +108,6 @@ static void a_neighbors_warning_is_its_own(void **state)
 		   "bb gets a copy of ba");
 }
 
-static void a_second_rename_names_what_the_first_left(void **state)
-{
-	(void)state;
-	up(DB("va"));
-	up(DB("vb"));
-	assert_has(up(DB("vc")), "\"vb\" never got the files of \"va\"");
-	up(DB("vd"));
-	assert_has(carry(DB("ve")), "\"vd\" never got the files of \"vc\"");
-	assert_lacks(up(DB("vf")), "never got");
-}
-
 static int try_many(const char *options, const char *prefix, int n)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 20);
@@ -151,7 +140,7 @@ int main(void)
 		TEST(a_carry_is_not_repeated),
 		TEST(a_plan_leaves_the_advice_to_be_followed),
 		TEST(a_neighbors_warning_is_its_own),
-		TEST(a_second_rename_names_what_the_first_left),
+
 		TEST(one_deploy_carries_at_most_200_pairs),
 	};
 

@@ -126,9 +126,10 @@ static void deploy_services(const char *const *services)
 	}
 	if (handle_request(f.w, ctl_tx_for_stack_apply, r, reply) != 0)
 		fail_msg("%s", f.w->err.msg);
-	assert_in_range(reply->n_warnings, 0, 1);
-	(void)snprintf(f.warnings, sizeof f.warnings, "%s",
-		       reply->n_warnings > 0 ? reply->warnings[0] : "");
+	assert_in_range(reply->n_warnings, 0, 2);
+	(void)snprintf(f.warnings, sizeof f.warnings, "%s%s",
+		       reply->n_warnings > 0 ? reply->warnings[0] : "",
+		       reply->n_warnings > 1 ? reply->warnings[1] : "");
 	settle();
 }
 
@@ -440,6 +441,7 @@ static void risky_changes_draw_a_warning(void **state)
 	expect_text(f.warnings, "the old and the new task write to volume \"v\" at the same time");
 	deploy(POLICY("wait") START_FIRST);
 	expect_text(f.warnings, "write to anonymous volume");
+	expect_text(f.warnings, "has no volume at /d, but its files are in \"v\"");
 	deploy(TASK(DIRECTORY("/home/a/data"), ""));
 	assert_string_equal(f.warnings, "");
 	deploy(TASK(DIRECTORY("/home/b/data"), ""));

@@ -21,8 +21,8 @@
 #include "manager/data/review.h"
 #include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
-#include "manager/store/constraint.h"
 #include "manager/sched/sched.h"
+#include "manager/store/constraint.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/msg.h"
@@ -602,7 +602,8 @@ static void do_check_stranded_data(char *args)
 	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
 	uint64_t id = parse_id(&args);
 
-	review_change(tx, store_tx_get(tx, PB__KIND__KIND_SERVICE, id), &reply->warnings, &reply->n_warnings);
+	review_change(tx, store_tx_get(tx, PB__KIND__KIND_SERVICE, id), &reply->warnings,
+		      &reply->n_warnings);
 	const char *warning = reply->n_warnings > 0 ? reply->warnings[0] : NULL;
 
 	show(warning ?: "");

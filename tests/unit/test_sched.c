@@ -9,8 +9,8 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/constraint.h"
 #include "manager/sched/sched.h"
+#include "manager/store/constraint.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 

@@ -104,6 +104,33 @@ static void a_key_copies_no_withdrawn_folder_of_a_node(void **state)
 	assert_withdrawn_data_stays_out(PROJECT(FOLDER), "a node's own copy at /srv/data");
 }
 
+static void a_key_may_leave_given_data_behind(void **state)
+{
+	(void)state;
+	give(PROJECT(BIND("/srv/given", "")));
+	if (deploy_as(RPC_ROLE_PROJECT, "", PROJECT(VOLUME("shop_new"))) != 0)
+		fail_msg("%s", w->err.msg);
+	assert_non_null(store_next_volume_copy(w->store, "/srv/given", &(struct store_iter){0})
+				->hidden_from);
+}
+
+static void a_key_names_no_pair_from_another_project(void **state)
+{
+	(void)state;
+	deploy_stack("", "blog", SERVICE("blog_db", VOLUME("blog_rows")));
+	give(PROJECT(VOLUME("shop_old")));
+	assert_int_equal(deploy_as(RPC_ROLE_PROJECT,
+				   "risk_terms { carries { from: blog_rows to: shop_new } }",
+				   PROJECT(VOLUME("shop_new"))),
+			 SW_EDENIED);
+	assert_has(w->err.msg, "only a full operator can carry data from outside it");
+	assert_int_equal(deploy_as(RPC_ROLE_PROJECT,
+				   "risk_terms { carries { from: shop_old to: shop_new } }",
+				   PROJECT(VOLUME("shop_new"))),
+			 0);
+	assert_has(sw_buf_str(&said), "shop_new gets a copy of shop_old");
+}
+
 #define BACKUP(name, keep)                \
 	"volume_policies { source: " name \
 	" backup { target: far cron: \"@daily\" keep_last: " keep " } } "
@@ -132,6 +159,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		KEY_TEST(a_key_carries_its_own_volume),
 		KEY_TEST(a_key_carries_its_own_folder),
+		KEY_TEST(a_key_may_leave_given_data_behind),
+		KEY_TEST(a_key_names_no_pair_from_another_project),
 		KEY_TEST(backups_follow_the_data_to_its_new_name),
 		KEY_TEST(a_key_copies_no_withdrawn_host_path),
 		KEY_TEST(a_key_copies_no_withdrawn_volume),

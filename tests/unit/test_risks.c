@@ -1,0 +1,464 @@
+// links: control
+// with: lib/msg_text.c
+/* Tests each kind of risk, and what holds a deploy. tests/sim/risk_sim.c has the many edits that hide data. */
+#include "manager/data/left_behind.h"
+#include "proto/deploy/risk.h"
+#include "proto/held_data.h"
+#include "tests/unit/data_fixture.h"
+
+#define COMPOSE "replicas: 1 labels { key: \"swarm.rules\" value: compose }"
+#define WITH_IMAGE(name, settings, image, mounts)                                      \
+	"services { name: " name " update { monitor_ms: 1 } " settings " task { "      \
+	"placement { constraints: \"node.hostname==n1\" } container { image: \"" image \
+	"\" " mounts "} } } "
+#define DB(volume)         SERVICE("shop_db", VOLUME_AT(volume, "/data"))
+#define PG(image, mounts)  WITH_IMAGE("shop_db", COMPOSE, image, mounts)
+#define IMAGE(name, facts) "images { image: \"" name "\" is_known: true " facts " } "
+#define WRITTEN(name)      "data { name: " name " node_id: 1 } "
+#define UNWRITTEN(name)    "data { name: " name " node_id: 1 is_unwritten: true } "
+#define PG17               IMAGE("pg@17", "volumes: \"/pg/data\" version: \"17.2\" major: \"17\"")
+#define PG17_NEWER         IMAGE("pg@17.3", "volumes: \"/pg/data\" version: \"17.3\" major: \"17\"")
+#define PG18               IMAGE("pg@18", "volumes: \"/pg\" version: \"18.0\" major: \"18\"")
+#define ROWS               VOLUME_AT("rows", "/pg/data")
+
+static Pb__StackApplyReply *last;
+
+static int set_up_current(void **state)
+{
+	set_up_with_past(state);
+	set_format(FORMAT_VERSION(0, 5));
+	return 0;
+}
+
+static int tear_down_all(void **state)
+{
+	msg_free((ProtobufCMessage *)take_ptr(&last));
+	return tear_down(state);
+}
+
+/* Returns the warnings and notes, and then a line for each risk and wish. */
+static const char *call_with_terms(build_tx_fn build, const ProtobufCMessageDescriptor *type,
+				   const char *text)
+{
+	msg_free((ProtobufCMessage *)last);
+	last = new_stack_apply_reply();
+	if (request(build, type, text, last) != 0)
+		return w->err.msg;
+	const Pb__RiskReport *report = last->risk_report;
+
+	remember(last->warnings, last->n_warnings);
+	remember(last->notes, last->n_notes);
+	for (size_t i = 0; i < report->n_risks; i++)
+		sw_buf_addf(&said, "%s: %s; %s\n", risk_code(report->risks[i]->kind),
+			    report->risks[i]->text, report->risks[i]->advice);
+	for (size_t i = 0; i < report->n_wanted_images; i++)
+		sw_buf_addf(&said, "wants %s\n", report->wanted_images[i]);
+	for (size_t i = 0; i < report->n_wanted_data; i++)
+		sw_buf_addf(&said, "wants %s\n", report->wanted_data[i]->name);
+	return sw_buf_str(&said);
+}
+
+static const char *deploy_with(const char *options, const char *terms, const char *stack,
+			       const char *services)
+{
+	sw_autofree char *text = sw_asprintf("%s risk_terms { %s } spec { name: %s %s }", options,
+					     terms, stack, services);
+
+	return call_with_terms(ctl_tx_for_stack_apply, &pb__stack_apply_request__descriptor, text);
+}
+
+static const char *apply(const char *terms, const char *services)
+{
+	return deploy_with("prune: true", terms, "shop", services);
+}
+
+static const char *plan(const char *terms, const char *services)
+{
+	return deploy_with("prune: true dry_run: true", terms, "shop", services);
+}
+
+#define assert_no_risk(text)                                                     \
+	do {                                                                     \
+		const char *all = (text);                                        \
+		if (last->risk_report == NULL || last->risk_report->n_risks > 0) \
+			fail_msg("%s", all);                                     \
+	} while (0)
+
+static int call(build_tx_fn build, const ProtobufCMessageDescriptor *type,
+		const ProtobufCMessageDescriptor *reply_type, const char *text)
+{
+	sw_automsg ProtobufCMessage *reply = msg_new(reply_type);
+
+	return request(build, type, text, reply);
+}
+
+static void down(const char *ref)
+{
+	assert_int_equal(call(ctl_tx_for_stack_remove, &pb__ref__descriptor,
+			      &pb__stack_remove_reply__descriptor, ref),
+			 0);
+}
+
+static int carry(const char *text)
+{
+	return call(ctl_tx_for_volume_carry, &pb__volume_carry_request__descriptor,
+		    &pb__volume_carry_reply__descriptor, text);
+}
+
+static bool is_hidden(const char *name)
+{
+	struct store_tx *tx = store_tx_new(w->store, 0);
+	const Pb__VolumeCopy *c = copies_find(tx, name, 1);
+	bool result = c != NULL && left_behind_is_hidden(tx, c);
+
+	store_tx_free(tx);
+	return result;
+}
+
+static const Pb__ContainerSpec *db(void)
+{
+	return find_service(w, "shop_db")->spec->task->container;
+}
+
+/* ---- holding ---- */
+
+static void a_deploy_is_held_until_it_has_its_facts_and_consent(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	uint64_t index = w->log_index;
+
+	assert_has(apply("holds: true", DB("vb")), "wants app\nwants va\n");
+	assert_true(last->risk_report->is_held);
+	assert_has(apply("holds: true " IMAGE("app", "") WRITTEN("va"), DB("vb")),
+		   "hidden-data: service shop_db starts empty at /data");
+	assert_true(last->risk_report->is_held);
+	assert_true(last->risk_report->risks[0]->can_carry);
+	assert_int_equal(w->log_index, index);
+
+	sw_autofree char *terms =
+		sw_asprintf("holds: true accepted: %s " IMAGE("app", "") WRITTEN("va"),
+			    sw_id_format(last->risk_report->risks[0]->key).text);
+
+	assert_has(apply(terms, DB("vb")), "hidden-data");
+	assert_false(last->risk_report->is_held);
+	assert_int_equal(last->n_warnings, 0);
+	assert_string_equal(db()->mounts[0]->source, "vb");
+	assert_true(is_hidden("va"));
+}
+
+static void a_usual_deploy_takes_one_call(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	assert_string_equal(
+		apply("holds: true", SERVICE("shop_db", VOLUME_AT("va", "/data") "env: \"A=1\"")),
+		"");
+	assert_false(last->risk_report->is_held);
+	assert_true(last->changed);
+}
+
+static void an_empty_volume_or_a_removed_service_is_no_risk(void **state)
+{
+	(void)state;
+	up(DB("va") SERVICE("shop_web", VOLUME_AT("uploads", "/up")));
+	assert_no_risk(apply(UNWRITTEN("va"), DB("vb")));
+	assert_false(is_hidden("va"));
+	assert_false(is_hidden("uploads"));
+}
+
+static void too_many_terms_are_refused(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf terms = SW_BUF_INIT(1 << 16);
+
+	(void)state;
+	for (int i = 0; i <= 1000; i++)
+		sw_buf_add_str(&terms, "files: f ");
+	assert_has(apply(sw_buf_str(&terms), DB("va")), "at most 1000 files");
+	assert_int_equal(w->err.code, SW_ETOOBIG);
+}
+
+/* ---- data that is left behind ---- */
+
+static void hidden_data_is_listed_until_it_is_used_or_dismissed(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	up(DB("vb"));
+	up(DB("vc"));
+	assert_true(is_hidden("va") && is_hidden("vb"));
+	up(DB("va"));
+	assert_true(!is_hidden("va") && is_hidden("vc"));
+	assert_int_equal(call(ctl_tx_for_volume_forget, &pb__ref__descriptor,
+			      &pb__id_reply__descriptor, "ref: vb"),
+			 0);
+	assert_false(is_hidden("vb"));
+	assert_non_null(store_next_volume_copy(w->store, "vb", &(struct store_iter){0}));
+}
+
+static void data_is_carried_once(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	up(DB("vb"));
+	assert_int_equal(carry("name: va dry_run: true"), 0);
+	assert_true(is_hidden("va"));
+	assert_int_equal(carry("name: va"), 0);
+	assert_int_equal(carry("name: va"), SW_EPRECOND);
+	assert_has(w->err.msg, "no service has left va behind");
+	assert_has(deploy_stack("carry_data: true", "shop", DB("vb")), "nothing is copied");
+	assert_has(apply("carries { from: va to: vb }", DB("vb")), "nothing is copied from va");
+}
+
+static void a_pair_needs_data_a_place_and_no_writer(void **state)
+{
+	(void)state;
+	up(DB("va") SERVICE("shop_web", VOLUME_AT("uploads", "/up")));
+	assert_int_equal(carry("name: nothing to: va"), SW_ENOTFOUND);
+	assert_has(w->err.msg, "there is no data named nothing");
+	assert_int_equal(carry("name: uploads to: nowhere"), SW_ENOTFOUND);
+	assert_has(w->err.msg, "no service keeps data in nowhere");
+	assert_int_equal(carry("name: uploads to: va"), SW_EPRECOND);
+	assert_has(w->err.msg, "shop_web would go on using it");
+}
+
+static void a_project_is_renamed_by_carrying_its_data(void **state)
+{
+	const char *renamed = SERVICE("store_db", VOLUME_AT("store_rows", "/data"));
+
+	(void)state;
+	up(DB("shop_rows"));
+	assert_has(deploy_with("", "carries { from: shop_rows to: store_rows }", "store", renamed),
+		   "shop_db would go on using it");
+	down("ref: shop");
+	assert_no_risk(deploy_with("dry_run: true", "", "store", renamed));
+	assert_has(deploy_with("dry_run: true", "former_stacks: shop", "store", renamed),
+		   "the files of shop_db are in \"shop_rows\"");
+	assert_has(deploy_with("", "former_stacks: shop carries { from: shop_rows to: store_rows }",
+			       "store", renamed),
+		   "store_rows gets a copy of shop_rows");
+	assert_int_equal(last->risk_report->n_risks, 0);
+	assert_false(is_hidden("shop_rows"));
+}
+
+static void an_orphan_that_keeps_the_data_draws_only_a_warning(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	assert_has(deploy_with("", "", "shop", SERVICE("shop_pg", VOLUME_AT("vb", "/data"))),
+		   "if shop_pg is shop_db under a new name");
+	assert_int_equal(last->risk_report->n_risks, 0);
+}
+
+static void a_service_rollback_names_what_it_hides(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	deploy_stack("carry_data: true", "shop", DB("vb"));
+	sw_autofree char *text = sw_asprintf("id: %s rollback: true",
+					     sw_id_format(find_service(w, "shop_db")->id).text);
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+
+	assert_int_equal(request(ctl_tx_for_service_update, &pb__service_update_request__descriptor,
+				 text, reply),
+			 0);
+	assert_int_equal(reply->n_warnings, 1);
+	assert_has(reply->warnings[0], "To copy them, run: swarmctl volume carry vb");
+	assert_true(is_hidden("vb"));
+}
+
+/* ---- images ---- */
+
+static void a_moved_tag_with_another_major_version_is_a_risk(void **state)
+{
+	(void)state;
+	up(PG("pg@17", ROWS));
+	assert_no_risk(plan(PG17 PG17_NEWER, PG("pg@17.3", ROWS)));
+	assert_has(plan(PG17 PG18, PG("pg@18", ROWS)),
+		   "major-version: service shop_db goes from version 17.2 to 18.0");
+	assert_has(sw_buf_str(&said), "write \"image: pg@17\"");
+	assert_has(sw_buf_str(&said), "hidden-data: service shop_db starts empty at /pg:");
+	assert_no_risk(plan(PG17 PG18 UNWRITTEN("rows"), PG("pg@18", ROWS)));
+	assert_lacks(plan(PG17 IMAGE("pg:18@18", "version: \"18.0\" major: \"18\""),
+			  PG("pg:18@18", ROWS)),
+		     "major-version");
+	down("ref: shop");
+	assert_has(plan(PG17 PG18, PG("pg@18", ROWS)), "major-version");
+}
+
+static void a_mount_that_leaves_a_volume_path_is_inherited(void **state)
+{
+	(void)state;
+	up(PG("pg@17", ROWS));
+	assert_has(apply("holds: true", PG("pg@17", VOLUME_AT("rows", "/pg"))), "wants pg@17");
+	assert_has(apply("holds: true " PG17, PG("pg@17", VOLUME_AT("rows", "/pg"))),
+		   "Service shop_db keeps \"rows\" at /pg/data");
+	assert_false(last->risk_report->is_held);
+	assert_int_equal(db()->n_mounts, 2);
+	assert_string_equal(db()->mounts[1]->target, "/pg/data");
+
+	/* It stays without another look at the image, also for a client that sends no terms. */
+	assert_string_equal(apply("holds: true", PG("pg@17", VOLUME_AT("rows", "/pg"))), "");
+	assert_false(last->changed);
+	up(PG("pg@17", ""));
+	assert_string_equal(db()->mounts[0]->source, "rows");
+	assert_no_risk(deploy_with("renew_anonymous_volumes: true", PG17, "shop", PG("pg@17", "")));
+	assert_int_equal(db()->n_mounts, 0);
+}
+
+static void under_a_stacks_rules_that_edit_is_a_risk(void **state)
+{
+	(void)state;
+	up(WITH_IMAGE("shop_db", "replicas: 1", "pg@17", ROWS));
+	assert_has(
+		plan(PG17, WITH_IMAGE("shop_db", "replicas: 1", "pg@17", VOLUME_AT("rows", "/pg"))),
+		"to keep them, mount it at /pg/data again");
+}
+
+/* Has n1 report that shop_db's task has an anonymous volume, and whether "va" has files. */
+static void report_anonymous_volume(bool is_va_empty)
+{
+	const Pb__Service *s = find_service(w, "shop_db");
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
+	sw_automsg Pb__TaskStatus *status =
+		msg_text_read(&pb__task_status__descriptor,
+			      "state: TASK_RUNNING data { has_anonymous_volumes: true }");
+	sw_autofree char *inventory =
+		sw_asprintf("description { data { items { key: %s is_empty: %s } } }",
+			    sw_id_format(held_data_key("va")).text, is_va_empty ? "true" : "false");
+
+	copies_record_status(tx, store_next_service_task(w->store, s->id, &(struct store_iter){0}),
+			     status);
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_NODE, 1), inventory);
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+static void a_discarded_volume_beside_an_empty_mount_is_a_risk(void **state)
+{
+	const char *stopped =
+		SERVICE_WITH("shop_db", "replicas: 0", ON_N1, VOLUME_AT("va", "/data"));
+
+	(void)state;
+	up(DB("va"));
+	report_anonymous_volume(/* is_va_empty */ false);
+	assert_no_risk(plan(IMAGE("app", "volumes: \"/db\"") UNWRITTEN("va"), stopped));
+	report_anonymous_volume(/* is_va_empty */ true);
+	assert_has(plan(IMAGE("app", "volumes: \"/db\"") UNWRITTEN("va"), stopped),
+		   "its image keeps its files in /db, which no mount covers");
+	assert_int_equal(scale("shop_db", 0), 0);
+	assert_has(sw_buf_str(&said), "they are deleted with its task");
+}
+
+/* ---- second writers ---- */
+
+#define WEB(mount) SERVICE("shop_web", mount)
+#define READER     "mounts { type: MOUNT_VOLUME source: va target: \"/r\" read_only: true }"
+
+static void a_second_writer_is_a_risk_once(void **state)
+{
+	const char *both = DB("va") WEB(VOLUME_AT("va", "/up"));
+
+	(void)state;
+	up(DB("va"));
+	assert_no_risk(plan("", DB("va") WEB(READER)));
+	assert_no_risk(plan("", SERVICE("shop_pg", VOLUME_AT("va", "/data"))));
+	assert_no_risk(plan(UNWRITTEN("va"), both));
+	assert_has(
+		plan("", SERVICE_WITH("shop_db", "replicas: 2", ON_N1, VOLUME_AT("va", "/data"))),
+		"second-writer: service shop_db: its replicas all write");
+	assert_has(apply("", both),
+		   "second-writer: service shop_web writes to volume \"va\" beside shop_db");
+	assert_no_risk(plan("", DB("va") WEB(VOLUME_AT("va", "/up"))
+					SERVICE("shop_jobs", VOLUME_AT("va", "/j"))));
+
+	/* They return one after the other. */
+	down("ref: shop");
+	assert_no_risk(plan("", both));
+	assert_no_risk(apply("", DB("va")));
+	assert_no_risk(apply("", both));
+}
+
+static void a_writer_is_remembered_through_down_and_scaling_to_0(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	assert_int_equal(scale("shop_db", 0), 0);
+	assert_no_risk(plan("", DB("va")));
+	assert_int_equal(scale("shop_db", 2), 0);
+	assert_has(sw_buf_str(&said), "its replicas all write");
+	assert_int_equal(scale("shop_db", 1), 0);
+	down("ref: shop");
+	assert_has(plan("", DB("va") WEB(VOLUME_AT("va", "/up"))), "second-writer");
+}
+
+static void another_project_is_a_second_writer(void **state)
+{
+	const char *blog = SERVICE("blog_db", VOLUME_AT("va", "/data"));
+
+	(void)state;
+	up(DB("va") WEB(VOLUME_AT("va", "/up")));
+	assert_has(deploy_with("dry_run: true", "", "blog", blog),
+		   "second-writer: service blog_db writes to volume \"va\" beside shop_");
+	down("ref: shop");
+	assert_no_risk(deploy_with("", "", "blog", blog));
+}
+
+/* ---- a forgotten file ---- */
+
+#define ROUTED \
+	SERVICE_WITH("shop_web", "replicas: 1 http { host: \"shop.example\" port: 80 }", ON_N1, "")
+#define BOTH_FILES "files: \"compose.yaml\" files: \"prod.yaml\""
+#define ONE_FILE   "files: \"compose.yaml\""
+
+static void a_route_that_ends_with_a_missing_file_is_a_risk(void **state)
+{
+	(void)state;
+	apply(BOTH_FILES, ROUTED);
+	assert_has(plan(ONE_FILE, WEB("")),
+		   "missing-file: this deploy lacks prod.yaml, which the last "
+		   "one had, and ends the route shop.example");
+	assert_no_risk(plan(BOTH_FILES, WEB("")));
+	assert_no_risk(plan("", WEB("")));
+
+	/* The file's content has moved into the other one. */
+	assert_no_risk(apply(ONE_FILE, ROUTED));
+	assert_false(last->changed);
+	assert_no_risk(plan(ONE_FILE, WEB("")));
+}
+
+static void so_is_a_standby_that_ends(void **state)
+{
+	(void)state;
+	apply(BOTH_FILES, DB("va") "volume_policies { source: va standby_every_ms: 60000 }");
+	assert_has(plan(ONE_FILE, DB("va")), "and ends the standby of va");
+}
+
+#define RISK_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down_all)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		RISK_TEST(a_deploy_is_held_until_it_has_its_facts_and_consent),
+		RISK_TEST(a_usual_deploy_takes_one_call),
+		RISK_TEST(an_empty_volume_or_a_removed_service_is_no_risk),
+		RISK_TEST(too_many_terms_are_refused),
+		RISK_TEST(hidden_data_is_listed_until_it_is_used_or_dismissed),
+		RISK_TEST(data_is_carried_once),
+		RISK_TEST(a_pair_needs_data_a_place_and_no_writer),
+		RISK_TEST(a_project_is_renamed_by_carrying_its_data),
+		RISK_TEST(an_orphan_that_keeps_the_data_draws_only_a_warning),
+		RISK_TEST(a_service_rollback_names_what_it_hides),
+		RISK_TEST(a_moved_tag_with_another_major_version_is_a_risk),
+		RISK_TEST(a_mount_that_leaves_a_volume_path_is_inherited),
+		RISK_TEST(under_a_stacks_rules_that_edit_is_a_risk),
+		RISK_TEST(a_discarded_volume_beside_an_empty_mount_is_a_risk),
+		RISK_TEST(a_second_writer_is_a_risk_once),
+		RISK_TEST(a_writer_is_remembered_through_down_and_scaling_to_0),
+		RISK_TEST(another_project_is_a_second_writer),
+		RISK_TEST(a_route_that_ends_with_a_missing_file_is_a_risk),
+		RISK_TEST(so_is_a_standby_that_ends),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
