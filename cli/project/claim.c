@@ -61,9 +61,12 @@ static void infer_identity(const struct sending *s, Pb__ProjectIdentity **ret)
 
 static bool has_data(const struct sending *s, const Pb__Project *project)
 {
-	for (size_t i = 0; i < s->facts->copies.n_items; i++)
-		if (project_owns_copy(project, (const Pb__VolumeCopy *)s->facts->copies.items[i]))
+	for (size_t i = 0; i < s->facts->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
+
+		if (!copy->unchanged && project_owns_copy(project, copy))
 			return true;
+	}
 	return false;
 }
 

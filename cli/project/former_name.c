@@ -23,7 +23,7 @@ bool project_owns_copy(const Pb__Project *project, const Pb__VolumeCopy *copy)
 	if (member_kept_suffix(copy->name) != NULL)
 		return false;
 	if (*copy->name == '/')
-		return !copy->unchanged && sw_path_is_within(copy->name, dir);
+		return sw_path_is_within(copy->name, dir);
 	for (size_t i = 0; project->identity != NULL && i < project->identity->n_services; i++) {
 		sw_autofree char *user =
 			sw_asprintf("%s_%s.", project->name, project->identity->services[i]->name);
@@ -155,7 +155,9 @@ static char **list_missed_data(const struct sending *s, const Pb__RiskTerms *ter
 	for (size_t i = 0; i < s->facts->copies.n_items; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
 
-		if (!project_owns_copy(s->former, copy) || sw_strv_has(names, copy->name))
+		if (copy->unchanged || !project_owns_copy(s->former, copy))
+			continue;
+		if (sw_strv_has(names, copy->name))
 			continue;
 		if (!is_mounted(s->stack->spec, copy->name) && !is_dealt_with(terms, copy))
 			names = sw_strv_add(names, copy->name);

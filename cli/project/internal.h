@@ -77,7 +77,7 @@ int claim_stack(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 
 /* former_name.c */
 enum { FORMER_NAME_FACTS = FACT_ALL_PROJECTS | FACT_ALL_STACKS | FACT_COPIES };
-/** Whether the copy is one of the project's volumes or written directories. */
+/** Whether the copy is one of the project's volumes or directories. */
 bool project_owns_copy(const Pb__Project *project, const Pb__VolumeCopy *copy);
 /** Sets `former`, for a stack that is not deployed. Needs `here`. */
 void former_name_find(struct sending *s);

@@ -299,6 +299,14 @@ static bool has_rival(struct data_review *r, const struct sighting *was, const P
 	return left_behind_find_rival(r->tx, was->copy, to, heir->id) != NULL;
 }
 
+/* A node reports a folder's first write up to ten seconds late, or never if the task is removed first. */
+static bool is_worth_missing(struct data_review *r, const Pb__VolumeCopy *c)
+{
+	if (r->terms == NULL)
+		return review_copy_is_written(r, c);
+	return review_ask_if_written(r, c->name, c->node_id);
+}
+
 static void add_loss(struct search *search, const struct sighting *was, const Pb__Service *heir,
 		     const struct keeper *keeper)
 {
@@ -317,7 +325,7 @@ static void add_loss(struct search *search, const struct sighting *was, const Pb
 	struct loss l = {
 		.node_id = was->copy->node_id,
 		.heir_id = heir->id,
-		.is_written = review_copy_is_written(r, was->copy),
+		.is_written = is_worth_missing(r, was->copy),
 		.is_older = other != NULL,
 		.is_same_service = was->absence == ABSENCE_NONE,
 		.keeper_only_reads = keeper->service != NULL && !keeper->writes,
