@@ -68,7 +68,7 @@ NAMED=new1 check "its files are carried afterward" up --carry-data
 check "what it wrote meanwhile is kept" within 30 compgen -G "/var/lib/swarm-lab/$LAB/n[23]/volumes/shop_new1.kept-*/_data/early"
 check "the other mounts get other sources" up_renamed
 cat "$work_dir/out" >>"$work_dir/last"
-each "up says what is hidden" was_told ": it now mounts .* its files are in .* on n1. .*--carry-data"
+each "up says what is hidden" was_told " .* at /data: it now mounts .* files are in .* on n1"
 check "the advice is followed" up_renamed --carry-data
 each "is carried over" has_rows
 inside named 'touch /data/later'
