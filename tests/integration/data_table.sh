@@ -79,7 +79,9 @@ each "is as it was" goes_on rename
 check "one deploy can rename and carry" up_renamed --carry-data
 each "is carried again" has_rows
 check "what that replaced is kept" compgen -G "/var/lib/swarm-lab/$LAB/n1/volumes/shop_new1.kept-*/_data/later"
-check "the old sources are deployed again" up
+# An edit alone would leave new2 at the image's VOLUME, as Compose does.
+check "a rollback returns to the old sources again" laptop stack rollback shop
+check "and they are deployed" up
 
 echo "== a disk is not mounted"
 "$lab_script" kill n1 all

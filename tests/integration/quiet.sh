@@ -71,6 +71,7 @@ check "no state is printed twice" output_is "" sh -c 'grep ^shop_ ../shown | sor
 check "nor a health check's early failure" output_is "" grep 'health check failed' ../shown
 
 check "a rollback takes a generation alone, and names it" output_matches "Returning to generation 2" laptop stack rollback 2
+check "the queue has a job" laptop compose exec -T queue sh -c 'echo job >/q/job'
 for command in 'compose scale queue=2' 'service update --replicas 2 shop_queue' 'up -d --scale queue=2'; do
 	# shellcheck disable=SC2086
 	check "$command warns of a second writer" output_matches 'replicas all write to volume "shop_jobs"' laptop $command
