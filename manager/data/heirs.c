@@ -67,8 +67,8 @@ static void add_candidate(struct heirs *h, struct data_review *r, const Pb__Serv
 
 		set_if_absent(&h->by_image_and_target, key, s);
 		set_if_absent(&h->by_target, p->target, s);
-		set_if_absent(&h->by_image, family, s);
 	}
+	set_if_absent(&h->by_image, family, s);
 }
 
 void heirs_add_candidates(struct heirs *h, struct data_review *r)

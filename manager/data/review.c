@@ -158,8 +158,11 @@ static void note_new_volumes(struct data_review *r)
 			continue;
 		const char *name = s->spec->task->container->image;
 
-		if (old != NULL && old->n_anonymous_targets > 0 &&
-		    !sw_streq(old->spec->task->container->image, name))
+		bool has_had_volumes =
+			old != NULL &&
+			old->n_anonymous_targets + old->n_former_anonymous_targets > 0;
+
+		if (has_had_volumes && !sw_streq(old->spec->task->container->image, name))
 			review_ask_image(r, name);
 		const Pb__ImageFacts *image = review_peek_image(r, name);
 
