@@ -2,54 +2,14 @@
  * Finds the data that goes out of sight. Each place that some data had before the transaction is
  * looked up in the service that goes on: the same one, or its heir (heirs.h).
  */
-#include "manager/data/internal.h"
+#include "manager/data/loss_search.h"
 
 #include "base/mem.h"
-#include "base/path.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/data/heirs.h"
 #include "manager/data/left_behind.h"
 #include "proto/msg.h"
-#include "proto/service_state.h"
-#include "proto/task_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
-
-#include <sys/param.h>
-
-/* In a service with more places, only the one at the same path is looked at. */
-enum { NEARBY_PLACES_MAX = 1000 };
-
-enum absence {
-	ABSENCE_NONE,    /* the service stays */
-	ABSENCE_NEW,     /* this transaction removes it */
-	ABSENCE_EARLIER, /* an earlier one has, as `down` does */
-	ABSENCE_ORPHAN,  /* the files no longer have it, but it goes on running */
-};
-
-/* Some data at a place that it had before the transaction. All members are borrowed. */
-struct sighting {
-	const Pb__VolumeCopy *copy;
-	const Pb__DataPlace *place;
-	const Pb__Service *service; /* as stored; NULL if it has been deleted */
-	enum absence absence;
-};
-
-struct search {
-	struct data_review *review;
-	struct heirs heirs;
-	/* Data's name -> a changed service that mounts it after the transaction. */
-	struct sw_strmap writers, readers;
-	struct sw_strmap
-		idle_writers;     /* those that are scaled to 0, and so keep nothing in sight */
-	struct ordered_map pairs; /* the set of (copy, hash of what replaces it) */
-	struct sw_strmap
-		known_heirs; /* a removed service's name -> the heir of one of its places */
-	bool has_asked_for_heirs;
-	/* If the whole stack is new, this is when its last services were removed. Otherwise it is -1. */
-	int64_t down_ms;
-};
 
 void losses_fini(struct losses *list)
 {
@@ -80,266 +40,7 @@ bool losses_offer(const struct losses *list, const char *from)
 	return false;
 }
 
-/* ---- who still has the data ---- */
-
-static bool is_writer(const Pb__Service *s, const struct place *p)
-{
-	return p->is_writable && !service_is_job(s);
-}
-
-static void index_mounters(struct search *search, const Pb__Service *s)
-{
-	for (uint32_t slot = 1; slot <= places_count_slots(s); slot++) {
-		const struct places *places = review_places_after(search->review, s, slot);
-
-		for (size_t i = 0; i < places->by_name.n_entries; i++) {
-			const struct place *p = places->by_name.entries[i].value;
-
-			if (s->spec->replicas == 0 && !service_is_global(s)) {
-				if (is_writer(s, p))
-					sw_strmap_set(&search->idle_writers, p->name, (void *)s);
-			} else if (is_writer(s, p)) {
-				sw_strmap_set(&search->writers, p->name, (void *)s);
-			} else if (p->holds_data) {
-				sw_strmap_set(&search->readers, p->name, (void *)s);
-			}
-		}
-	}
-}
-
-struct keeper {
-	const Pb__Service *service; /* NULL if nobody mounts the data */
-	bool writes;
-};
-
-/* The record lists the unchanged services, also those of other stacks. */
-static struct keeper find_keeper(struct search *search, const Pb__VolumeCopy *c)
-{
-	struct data_review *r = search->review;
-	struct keeper reader = {sw_strmap_get(&search->readers, c->name)};
-
-	if (sw_strmap_has(&search->writers, c->name))
-		return (struct keeper){sw_strmap_get(&search->writers, c->name), true};
-	for (size_t i = 0; i < c->n_users; i++) {
-		const Pb__VolumeUser *u = c->users[i];
-		const Pb__Service *s = store_tx_get(r->tx, PB__KIND__KIND_SERVICE, u->service_id);
-
-		if (!service_has_places(s) || s->removing || u->slot > s->spec->replicas)
-			continue;
-		const struct place *p =
-			places_find_name(review_places_after(r, s, u->slot), c->name);
-
-		if (p != NULL && is_writer(s, p))
-			return (struct keeper){s, true};
-		if (p != NULL && p->holds_data)
-			reader.service = s;
-	}
-	return reader;
-}
-
-/* Whether `inner` is the same part of the directory as it is of the path, as after splitting a mount. */
-static bool is_part_in_place(const struct sighting *was, const struct place *inner)
-{
-	const char *in_data = sw_skip_prefix(inner->name, was->copy->name);
-	const char *in_target = sw_skip_prefix(inner->target, was->place->target);
-
-	return in_data != NULL && in_target != NULL && *in_data == '/' &&
-	       sw_streq(in_data, in_target);
-}
-
-static bool shows_data(const struct place *p, const struct sighting *was)
-{
-	const char *name = was->copy->name;
-
-	/* x-cache and x-shared end the record, but the mount stays what it was. */
-	if (p->name == NULL)
-		return p->mount != NULL && sw_streq(p->mount->source, name);
-	return member_contains(p->name, name) || is_part_in_place(was, p);
-}
-
-static bool is_in_sight(const struct places *after, const struct sighting *was)
-{
-	const char *name = was->copy->name;
-
-	if (places_find_name(after, name) != NULL)
-		return true;
-	if (places_count(after) > NEARBY_PLACES_MAX) {
-		const struct place *same = places_find_target(after, was->place->target);
-
-		return same != NULL && shows_data(same, was);
-	}
-	for (size_t i = 0; i < places_count(after); i++)
-		if (shows_data(places_nth(after, i), was))
-			return true;
-	return false;
-}
-
-/* ---- what takes its place ---- */
-
-static bool is_new_to_service(struct data_review *r, const Pb__Service *heir, uint32_t slot,
-			      const struct place *p)
-{
-	const Pb__Service *old = store_service(store_tx_get_store(r->tx), heir->id);
-
-	if (old != NULL)
-		return places_find_name(review_places_before(r, old, slot), p->name) == NULL;
-	return !left_behind_had_place(r->tx, p->name, heir->spec->name);
-}
-
-/* An image's VOLUME may move up or down its path, as PostgreSQL's did. */
-static const struct place *find_replacement(struct data_review *r, const Pb__Service *heir,
-					    const Pb__DataPlace *was)
-{
-	const struct places *after = review_places_after(r, heir, was->slot);
-	const struct place *same = places_find_target(after, was->target);
-
-	if (same != NULL || places_count(after) > NEARBY_PLACES_MAX)
-		return same;
-	for (size_t i = 0; i < places_count(after); i++) {
-		const struct place *p = places_nth(after, i);
-
-		if (p->is_writable && targets_are_nested(p->target, was->target) &&
-		    is_new_to_service(r, heir, was->slot, p))
-			return p;
-	}
-	return NULL;
-}
-
-/* Returns INT64_MAX while a task uses the data. */
-static int64_t find_last_use(const struct data_review *r, const struct sighting *was)
-{
-	const struct store *store = store_tx_get_store(r->tx);
-	int64_t last_ms = MAX(was->copy->last_used_ms, was->place->left_ms);
-	struct store_iter it = {0};
-	bool has_task = false;
-
-	for (const Pb__Task *t;
-	     was->service != NULL &&
-	     (t = store_next_service_task(store, was->service->id, &it)) != NULL;) {
-		const Pb__Revision *revision = store_revision(store, t->revision_id);
-
-		if (t->slot != was->place->slot || t->running_ms == 0 || revision == NULL)
-			continue;
-		sw_auto(ties) struct ties ties = ties_of_task(was->service, revision->task, t);
-
-		if (ties_find(&ties, was->copy->name) == NULL)
-			continue;
-		if (!task_has_ended(t))
-			return INT64_MAX;
-		last_ms = MAX(last_ms, t->updated_ms);
-		has_task = true;
-	}
-	/* Scaling to 0 deletes the tasks, which have then run until about the service's last change. */
-	return was->service != NULL && !has_task ? MAX(last_ms, was->service->updated_ms) : last_ms;
-}
-
-/* Somebody has filled the replacement since, as people do who copy their files by hand. */
-static bool is_superseded(struct data_review *r, const struct sighting *was,
-			  const Pb__VolumeCopy *other)
-{
-	return other != NULL && other->last_used_ms > find_last_use(r, was) &&
-	       review_copy_is_written(r, other);
-}
-
-static bool is_being_copied(const struct store_tx *tx, const char *from, const char *to)
-{
-	const Pb__VolumeGroup *g = copies_find_group(tx, to);
-	const Pb__GroupMember *m = g != NULL ? group_find_member(g, to) : NULL;
-
-	return m != NULL && member_awaits_copy(m) && sw_streq(m->copy_from, from);
-}
-
-static char *describe_replacement(const struct place *p)
-{
-	if (p->mount == NULL)
-		return sw_strdup(p->name != NULL ? "another anonymous volume"
-						 : "an anonymous volume that goes with its task");
-	if (p->mount->type == PB__MOUNT_TYPE__MOUNT_TMPFS)
-		return sw_strdup("a tmpfs");
-	const char *source = p->name ?: p->mount->source;
-
-	if (*source == 0)
-		return sw_strdup("something else");
-	sw_autofree char *shown = member_display_name(source);
-
-	return sw_asprintf("\"%s\"", shown);
-}
-
-static bool has_sent_files(const struct place *p)
-{
-	return p->mount != NULL && p->mount->project != NULL && *p->mount->project->tree != 0;
-}
-
-static bool can_carry(const struct sighting *was, const struct place *next)
-{
-	const char *from = was->copy->name;
-
-	if (next == NULL || next->name == NULL || !member_name_is_valid(next->name))
-		return false;
-	if (member_contains(from, next->name) || member_contains(next->name, from))
-		return false;
-	return !was->place->is_part && place_is_whole_directory(next);
-}
-
-/* ---- the judgment ---- */
-
-/* The records know a service that begins to mount `to` only once its task has started. */
-static bool has_rival(struct data_review *r, const struct sighting *was, const Pb__Service *heir,
-		      const char *to)
-{
-	for (size_t i = 0; i < r->n_changes; i++) {
-		const struct service_change *c = &r->changes[i];
-
-		if (c->old == NULL || c->new == NULL || c->new == heir)
-			continue;
-		if (places_find_name(review_places_after(r, c->new, 1), to) != NULL &&
-		    !copy_has_user(was->copy, c->new->id, 1))
-			return true;
-	}
-	return left_behind_find_rival(r->tx, was->copy, to, heir->id) != NULL;
-}
-
-static void add_loss(struct search *search, const struct sighting *was, const Pb__Service *heir,
-		     const struct keeper *keeper)
-{
-	struct data_review *r = search->review;
-	const struct place *next = find_replacement(r, heir, was->place);
-	const char *to = next != NULL && next->holds_data ? next->name : NULL;
-	const Pb__VolumeCopy *other =
-		to != NULL ? copies_find_for_slot(r->tx, to, heir->id, was->place->slot) : NULL;
-	const struct ordered_map_key pair = {was->copy->id, sw_hash_str(to ?: heir->spec->name)};
-
-	if (ordered_map_set(&search->pairs, pair, search) != NULL)
-		return; /* another slot or service has made the same change */
-	if (is_superseded(r, was, other) ||
-	    (to != NULL && is_being_copied(r->tx, was->copy->name, to)))
-		return;
-	struct loss l = {
-		.node_id = was->copy->node_id,
-		.heir_id = heir->id,
-		.is_written = review_copy_is_written(r, was->copy),
-		.is_older = other != NULL,
-		.is_same_service = was->absence == ABSENCE_NONE,
-		.keeper_only_reads = keeper->service != NULL && !keeper->writes,
-		.keeper_is_orphan = was->absence == ABSENCE_ORPHAN,
-		.can_carry = to != NULL && can_carry(was, next),
-	};
-	/* A write may not have been reported yet, so an empty replacement gets even such files. */
-	bool is_worth_carrying = l.can_carry && other == NULL && !has_sent_files(next);
-
-	if (!l.is_written && !is_worth_carrying)
-		return;
-	l.has_rival = l.can_carry && has_rival(r, was, heir, to);
-	l.from = sw_strdup(was->copy->name);
-	l.place = msg_clone_of(Pb__DataPlace, was->place);
-	l.heir = sw_strdup(heir->spec->name);
-	l.target = sw_strdup(next != NULL ? next->target : was->place->target);
-	l.to = sw_strdup(to);
-	l.replacement = next != NULL ? describe_replacement(next) : NULL;
-	l.keeper = keeper->service != NULL ? sw_strdup(keeper->service->spec->name) : NULL;
-	sw_grow(r->losses.items, r->losses.cap, r->losses.n + 1);
-	r->losses.items[r->losses.n++] = l;
-}
+/* ---- one place ---- */
 
 /* A new service's places include its image's VOLUME lines, and any of them may be the heir's. */
 static void ask_for_images_of_new_services(struct search *search)
@@ -382,58 +83,6 @@ static const Pb__Service *find_heir(struct search *search, const struct sighting
 		       ?: sw_strmap_get(&search->known_heirs, was->place->service);
 }
 
-static bool declares_anonymous_volume(const Pb__Service *s, const char *target)
-{
-	const Pb__ContainerSpec *c = s->spec->task->container;
-
-	for (size_t i = 0; i < c->n_mounts; i++)
-		if (*c->mounts[i]->source == 0 && sw_path_equal(c->mounts[i]->target, target))
-			return true;
-	return false;
-}
-
-/* Whether it takes no look at the image to see that nothing changes for the data. */
-static bool stays_in_place(const struct sighting *was, const Pb__Service *heir,
-			   const struct places *after)
-{
-	const char *target = was->place->target;
-	const struct place *same = places_find_target(after, target);
-
-	if (same == NULL || !shows_data(same, was) ||
-	    !sw_streq(heir->spec->task->container->image, was->place->image))
-		return false;
-	if (same->mount != NULL || was->service == NULL)
-		return true;
-	/* A node's report does not say whether a volume was the image's or the spec's. */
-	return declares_anonymous_volume(heir, target) ||
-	       !declares_anonymous_volume(was->service, target);
-}
-
-static void judge_heir(struct search *search, const struct sighting *was, const Pb__Service *heir)
-{
-	struct data_review *r = search->review;
-
-	/* Fewer replicas leave data behind, but nothing starts in its place. */
-	if (was->place->slot > MAX(heir->spec->replicas, 1U))
-		return;
-	const struct places *after = review_places_after(r, heir, was->place->slot);
-
-	if (stays_in_place(was, heir, after))
-		return;
-	if (!was->copy->unchanged) {
-		review_ask_image(r, heir->spec->task->container->image);
-		image_change_judge(r, was->place, was->copy, heir);
-	}
-	if (is_in_sight(after, was))
-		return;
-	const struct keeper keeper = find_keeper(search, was->copy);
-
-	/* After `down`, another service may long have taken the data over. */
-	if (was->absence == ABSENCE_EARLIER && keeper.writes)
-		return;
-	add_loss(search, was, heir, &keeper);
-}
-
 static bool is_renewed(const struct data_review *r, const struct sighting *was, bool is_inherited)
 {
 	return r->renews_volumes && (is_inherited || volume_name_is_anonymous(was->copy->name));
@@ -447,7 +96,7 @@ static void judge(struct search *search, const struct sighting *was, bool is_inh
 	const size_t n_losses = r->losses.n;
 
 	if (heir != NULL && !is_renewed(r, was, is_inherited))
-		judge_heir(search, was, heir);
+		loss_judge(search, was, heir);
 	if (heir == NULL && was->absence == ABSENCE_NEW)
 		left_behind_add_former_place(r->tx, was->copy, was->place);
 	if (heir != NULL && was->absence == ABSENCE_EARLIER)
@@ -615,7 +264,7 @@ void losses_find(struct data_review *r)
 	search.down_ms = is_new_stack ? search.heirs.last_removal_ms : -1;
 	for (size_t i = 0; i < r->n_changes; i++)
 		if (r->changes[i].new != NULL)
-			index_mounters(&search, r->changes[i].new);
+			loss_judge_add_mounter(&search, r->changes[i].new);
 	for (size_t i = 0; i < r->n_changes; i++)
 		if (r->changes[i].old != NULL)
 			judge_service(&search, r->changes[i].old,
