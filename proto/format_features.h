@@ -43,8 +43,9 @@ enum format_feature {
 	FEATURE_STACK_UPDATES = FORMAT_VERSION(0, 4), /* an update says that a deploy began it */
 	FEATURE_STICKY_ROUTES = FORMAT_VERSION(0, 4),
 
-	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),   /* builders answer a BuildCheck */
-	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5), /* any leader runs deploy/merge.h */
+	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),        /* builders answer a BuildCheck */
+	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5),      /* any leader runs deploy/merge.h */
+	FEATURE_INHERITED_HOSTNAMES = FORMAT_VERSION(0, 5), /* peers can resolve such a name */
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 };
 

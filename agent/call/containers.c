@@ -54,6 +54,27 @@ static int find_by_name(const struct tasks *tasks, const char *name, Pb__Contain
 	return rc;
 }
 
+/* Finds the container that has inherited this default host name (agent/task/inherit.h). */
+static bool find_heir_of_hostname(const struct tasks *tasks, const char *name, Pb__Container *ret)
+{
+	bool is_found = false;
+	Pb__Container c;
+
+	if (strlen(name) != DEFAULT_HOSTNAME_LEN)
+		return false;
+	for (uint64_t task_id = 0; tasks_describe_next(tasks, task_id, &c);) {
+		uint64_t namesake = c.status->named_after_id;
+
+		task_id = c.assignment->task->id;
+		if (namesake == 0 || !container_id_has_prefix(namesake, name))
+			continue;
+		if (!is_found || has_better_claim(&c, ret))
+			*ret = c;
+		is_found = true;
+	}
+	return is_found;
+}
+
 /* Needs no search, so a client can afford to ask about each container. */
 static bool find_by_full_id(const struct tasks *tasks, const char *id, Pb__Container *ret)
 {
@@ -78,6 +99,8 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 
 	if (!find_by_full_id(tasks, ref, &found))
 		rc = find_by_name(tasks, ref + (*ref == '/'), &found, err);
+	if (rc == SW_ENOTFOUND && find_heir_of_hostname(tasks, ref, &found))
+		rc = 0;
 	n_matches = rc == 0;
 	if (rc == SW_EINVAL)
 		return rc;

@@ -40,8 +40,8 @@ char *task_hostname(const struct task *t, const char *requested)
 	if ((uses_host_network(t) || sw_streq(t->revision->task->container->uts_mode, "host")) &&
 	    uname(&host) == 0)
 		return sw_strdup(host.nodename);
-	if (t->hostname_is_id)
-		return sw_asprintf("%.12s", container_id(t->id).text);
+	if (t->hostname_is_id || t->status.named_after_id != 0)
+		return sw_asprintf("%.12s", container_id(t->status.named_after_id ?: t->id).text);
 	return sw_asprintf("%.12s", sw_id_format(t->id).text);
 }
 

@@ -1,6 +1,7 @@
 #include "agent/task/inherit.h"
 
 #include "base/str.h"
+#include "proto/format_features.h"
 
 static uint64_t family_of(const struct task *t)
 {
@@ -51,4 +52,19 @@ uint64_t task_inherits_files_from(const struct task *t)
 	    rt_state_of(donor->container) != RT_EXITED)
 		return 0;
 	return donor->id;
+}
+
+void task_inherit_hostname(struct task *t)
+{
+	if (t->status.named_after_id != 0 || *t->revision->task->container->hostname != 0 ||
+	    !format_has(t->assignment->format_version, FEATURE_INHERITED_HOSTNAMES) ||
+	    task_inherits_files_from(t) == 0)
+		return;
+	const struct task *donor = find_donor(t);
+
+	/* A name from before release 0.3 has another form, which the managers don't announce. */
+	if (!donor->hostname_is_id)
+		return;
+	t->status.named_after_id = donor->status.named_after_id ?: donor->id;
+	tasks_save_record(t->tasks, t);
 }

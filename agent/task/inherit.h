@@ -11,3 +11,8 @@
 char *task_inheritance_wait_reason(struct task *t);
 /** Returns the ID of the task whose files the new container takes, or 0. */
 uint64_t task_inherits_files_from(const struct task *t);
+/**
+ * Gives the default host name to the task that takes the files, because programs such as RabbitMQ
+ * store their data under it. The task's status tells the managers, so that peers can resolve it.
+ */
+void task_inherit_hostname(struct task *t);

@@ -95,6 +95,7 @@ void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__
 
 	t->status.restarts = record->restarts;
 	t->status.exits = record->exits;
+	t->status.named_after_id = record->named_after_id;
 	t->status.last_exit_ms = record->last_exit_ms;
 	msg_set_str(&t->status.last_exit, record->last_exit);
 	t->hooks.n_post_start_done = record->post_start_done;

@@ -472,6 +472,7 @@ static void begin_container_creation(struct task *t)
 	int rc;
 
 	t->busy = true;
+	task_inherit_hostname(t);
 	rc = create_container(t, task_spec, &err);
 	msg_free(&task_spec->base);
 	if (rc == 0) {

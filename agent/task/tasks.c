@@ -230,6 +230,7 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.stopped = t->stop.stays_down;
 	record.request_done = t->status.request_done;
 	record.hostname_is_id = t->hostname_is_id;
+	record.named_after_id = t->status.named_after_id;
 	record.interrupted = t->reboot.interrupted;
 	record.restarts = t->status.restarts;
 	record.exits = t->status.exits;

@@ -35,6 +35,7 @@ static void remote_container_init(struct remote_container *c, const Pb__Service 
 	c->status.exit_code = t->exit_code;
 	c->status.restarts = t->restarts;
 	c->status.stopped = t->stopped;
+	c->status.named_after_id = t->named_after_id;
 	c->status.health = t->health;
 	c->status.time_ms = t->updated_ms;
 	c->info.assignment = &c->assignment;

@@ -97,7 +97,9 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 			config, "Hostname",
 			json_sprintf("%.12s",
 				     c->hostname_is_id
-					     ? container_id(c->assignment->task->id).text
+					     ? container_id(c->status->named_after_id
+								    ?: c->assignment->task->id)
+						       .text
 					     : sw_id_format(c->assignment->task->id).text));
 	set_json_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
 	set_json_at_path(config, "AttachStdout", json_true());

@@ -74,6 +74,17 @@ static void add_hostname(Pb__Endpoint *e, const struct store *store, const Pb__S
 	free(expanded);
 }
 
+/* With a host name in the endpoint, agents no longer derive a name from the container's own ID. */
+static void add_inherited_hostname(Pb__Endpoint *e, const Pb__Task *t)
+{
+	if (t->named_after_id == 0 || *e->hostname != 0)
+		return;
+	sw_autofree char *name = sw_asprintf("%.12s", container_id(t->named_after_id).text);
+
+	msg_set_str(&e->hostname, name);
+	msg_add(&e->aliases, &e->n_aliases, sw_asprintf("%.12s", container_id(t->id).text));
+}
+
 static bool has_service_name(const Pb__Endpoint *e, const char *name)
 {
 	for (size_t i = 0; i < e->n_aliases; i++)
@@ -137,6 +148,7 @@ static void add_endpoint(const struct store *store, Pb__NetworkView *view, const
 	if (r != NULL && r->task != NULL && r->task->standalone != NULL)
 		add_container_names(e, r->task->standalone);
 	add_hostname(e, store, svc, r, t);
+	add_inherited_hostname(e, t);
 	if (svc != NULL && view->network_id != INGRESS)
 		add_compose_name(e, svc, t);
 	msg_add(&view->endpoints, &view->n_endpoints, e);

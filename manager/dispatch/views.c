@@ -161,7 +161,7 @@ static bool same_endpoint(const Pb__Task *a, const Pb__Task *b)
 {
 	return a != NULL && b != NULL && task_uses_networks(a) == task_uses_networks(b) &&
 	       a->node_id == b->node_id && a->desired == b->desired &&
-	       task_has_same_addresses(a, b) &&
+	       a->named_after_id == b->named_after_id && task_has_same_addresses(a, b) &&
 	       (a->state == PB__TASK_STATE__TASK_RUNNING) ==
 		       (b->state == PB__TASK_STATE__TASK_RUNNING) &&
 	       task_is_up(a) == task_is_up(b) &&

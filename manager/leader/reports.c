@@ -9,7 +9,7 @@
 #include "manager/store/task_requests.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
-#include "proto/format_version.h"
+#include "proto/format_features.h"
 #include "proto/msg.h"
 
 struct report { /* either `status` or `description` is set */
@@ -209,6 +209,19 @@ static void apply_memory_kill(struct store_tx *tx, const Pb__Task *old, const Pb
 				      : plausible_time_ms(tx, t, s->out_of_memory_ms);
 }
 
+/* A node can only choose a name that looks like an ID, and only once for each of its tasks. */
+static void apply_hostname(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	uint32_t format = format_version_of_cluster(store_cluster(store_tx_get_store(tx)));
+
+	if (s->named_after_id == 0 || old->named_after_id != 0 ||
+	    !format_has(format, FEATURE_INHERITED_HOSTNAMES))
+		return;
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
+
+	t->named_after_id = s->named_after_id;
+}
+
 static void apply_message(const struct store_tx *tx, Pb__Task *t, const Pb__TaskStatus *s)
 {
 	task_set_message(tx, t, s->reason, s->message);
@@ -240,6 +253,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	apply_pause(tx, old, s);
 	apply_exits(tx, old, s);
 	apply_memory_kill(tx, old, s);
+	apply_hostname(tx, old, s);
 	if (s->state < old->state)
 		return;
 	copies_record_status(tx, old, s);

@@ -55,6 +55,18 @@ static int setup(void **state)
 	return 0;
 }
 
+static void an_inherited_host_name_replaces_only_the_default(void **state)
+{
+	(void)state;
+	fixture.task.hostname_is_id = true;
+	fixture.task.status.named_after_id = 0x0123456789abcdef;
+	sw_autofree char *inherited = task_hostname(&fixture.task, "");
+	sw_autofree char *requested = task_hostname(&fixture.task, "mq");
+
+	assert_string_equal(inherited, "0123456789ab");
+	assert_string_equal(requested, "mq");
+}
+
 static void the_hosts_file_lists_the_container_and_its_extra_hosts(void **state)
 {
 	char *extra_hosts[] = {(char *)"db:10.9.9.9", (char *)"me:host-gateway",
@@ -199,6 +211,7 @@ static void each_kind_of_generic_resource_becomes_one_environment_variable(void 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(an_inherited_host_name_replaces_only_the_default, setup),
 		cmocka_unit_test_setup(the_hosts_file_lists_the_container_and_its_extra_hosts,
 				       setup),
 		cmocka_unit_test_setup(resolv_conf_uses_embedded_dns_except_on_the_host_network,
