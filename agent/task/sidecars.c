@@ -2,7 +2,9 @@
 
 #include "agent/task/data.h"
 #include "agent/task/hooks.h"
+#include "agent/task/paused.h"
 #include "agent/task/project.h"
+#include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/path.h"
@@ -45,7 +47,7 @@ static bool offers_network(const struct task *a)
 {
 	return a->step == STEP_RUNNING && rt_state_of(a->container) == RT_RUNNING &&
 	       !task_should_stop(a) && a->probe.error == NULL && !a->stop.is_manual &&
-	       !a->sidecar.is_suspended && !hooks_are_pending(a) &&
+	       !task_is_asked_to_stop(a) && !a->sidecar.is_suspended && !hooks_are_pending(a) &&
 	       (!task_can_reroute(a) ||
 		(a->status.state == PB__TASK_STATE__TASK_RUNNING && !a->status.restarting));
 }
@@ -82,8 +84,9 @@ bool sidecar_handle_exit(struct task *t, const struct rt_exit *e)
 {
 	const struct task *anchor = network_anchor_of(t);
 	/* If the anchor is stopping, an earlier agent may have sent the stop signal. */
-	bool lost_anchor = e->lost_anchor || t->sidecar.is_suspended ||
-			   (anchor != NULL && task_should_stop(anchor));
+	bool lost_anchor =
+		e->lost_anchor || t->sidecar.is_suspended ||
+		(anchor != NULL && (task_should_stop(anchor) || task_is_asked_to_stop(anchor)));
 
 	t->sidecar.is_suspended = false;
 	if (!lost_anchor || t->stop.is_requested || t->assignment->task->job_run != 0)
@@ -226,6 +229,27 @@ void sidecars_suspend(const struct task *anchor)
 		probes_stop_for_task(tasks_get_probes(t->tasks), t);
 		rt_stop(t->container, SIGKILL, 0);
 	}
+}
+
+bool sidecars_suspend_gently(struct task *anchor)
+{
+	uint64_t cursor = 0, now_ms = sw_mono_ms();
+	bool must_wait = false;
+
+	for (struct task *t; (t = next_sidecar(anchor, &cursor)) != NULL;) {
+		bool is_stopping = t->sidecar.is_suspended || t->stop.is_manual;
+
+		if (t->step == STEP_RUNNING && !is_stopping) {
+			t->sidecar.is_suspended = true;
+			t->sidecar.gone_by_ms = now_ms + task_stop_grace_ms(t) + STOP_MARGIN_MS;
+			paused_end(t);
+			hooks_cancel(t);
+			probes_stop_for_task(tasks_get_probes(t->tasks), t);
+			hooks_stop_container(t);
+		}
+		must_wait |= t->sidecar.is_suspended && now_ms < t->sidecar.gone_by_ms;
+	}
+	return !must_wait;
 }
 
 bool sidecars_stop(struct task *anchor)

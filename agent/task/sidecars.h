@@ -34,5 +34,7 @@ void sidecar_add_mounts(const struct task *t, Pb__ContainerSpec *spec);
 
 /** Stops them for good. Call it every SIDECAR_POLL_MS until it returns true. */
 bool sidecars_stop(struct task *anchor);
+/** Like sidecars_suspend, but with their grace periods. Call it until it returns true. */
+bool sidecars_suspend_gently(struct task *anchor);
 /** Kills them. They restart once the anchor is up again. */
 void sidecars_suspend(const struct task *anchor);

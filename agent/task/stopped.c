@@ -2,6 +2,7 @@
 
 #include "agent/task/hooks.h"
 #include "agent/task/paused.h"
+#include "agent/task/sidecars.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
@@ -81,6 +82,15 @@ bool stopped_ask_for_successor(struct task *t)
 }
 
 /* ---- the managers' requests ---- */
+
+bool task_is_asked_to_stop(const struct task *t)
+{
+	const Pb__TaskRequest *r = t->assignment->task->request;
+
+	return r != NULL && r->serial > t->status.request_done &&
+	       (r->action == PB__TASK_ACTION__TASK_ACTION_STOP ||
+		r->action == PB__TASK_ACTION__TASK_ACTION_RESTART);
+}
 
 void task_finish_request(struct task *t)
 {
@@ -176,6 +186,11 @@ void task_begin_request(struct task *t)
 	msg_set_str(&t->status.request_error, "");
 	if (task_action_uses_freezer(r->action) &&
 	    !paused_try_request(t, r->action == PB__TASK_ACTION__TASK_ACTION_PAUSE)) {
+		t->request.must_retry = true;
+		return;
+	}
+	/* Compose would not touch the sidecars, so they must at least get to save their data. */
+	if (task_is_asked_to_stop(t) && r->grace_ms != 0 && !sidecars_suspend_gently(t)) {
 		t->request.must_retry = true;
 		return;
 	}

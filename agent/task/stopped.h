@@ -21,6 +21,8 @@ void stopped_rest(struct task *t);
 /** Asks the managers for a successor of an ended task. Returns false if it has one, or needs none. */
 bool stopped_ask_for_successor(struct task *t);
 
+/** Whether the managers' request is to stop or restart the container, and is not done yet. */
+bool task_is_asked_to_stop(const struct task *t);
 /** Begins the managers' request, if there is a new one. This is safe while the task is busy. */
 void task_begin_request(struct task *t);
 /** Call this with TASK_EVENT_START and TASK_EVENT_DIE, which may complete the request. */

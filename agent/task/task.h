@@ -166,7 +166,8 @@ struct task {
 
 	struct {                         /* sidecars.c */
 		bool anchor_is_stopping; /* so this task must stop first */
-		bool is_suspended;       /* it was killed because its anchor is about to go down */
+		bool is_suspended;       /* it was stopped because its anchor is about to go down */
+		uint64_t gone_by_ms;     /* when the anchor no longer waits for that */
 		uint64_t deadline_ms; /* when a stopping anchor no longer waits for its sidecars */
 	} sidecar;
 };

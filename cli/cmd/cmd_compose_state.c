@@ -150,6 +150,17 @@ static const Pb__Dependency *find_dependency(const Pb__Service *s, const Pb__Ser
 	return NULL;
 }
 
+static bool uses_network_of(const Pb__Service *s, const Pb__Service *other)
+{
+	const Pb__TaskSpec *task = s->spec->task;
+
+	for (size_t i = 0; !service_is_job(s) && i < task->n_anchors; i++)
+		if (task->anchors[i]->network &&
+		    sw_streq(task->anchors[i]->service, other->spec->name))
+			return true;
+	return false;
+}
+
 /* Adds what the batch depends on or, for a restart, what asks to be restarted along with it. */
 static void batch_add_related(struct batch *b, const struct compose_view *v, bool is_restart)
 {
@@ -161,8 +172,10 @@ static void batch_add_related(struct batch *b, const struct compose_view *v, boo
 							  ? find_dependency(other, b->services[i])
 							  : find_dependency(b->services[i], other);
 
-			if (d != NULL && (!is_restart || d->restart) && !other->removing &&
-			    spec_pre_start_owner(other->spec) == NULL)
+			if (d == NULL || other->removing ||
+			    spec_pre_start_owner(other->spec) != NULL)
+				continue;
+			if (!is_restart || d->restart || uses_network_of(other, b->services[i]))
 				batch_add(b, other);
 		}
 }
@@ -400,6 +413,19 @@ int compose_stop_selection(struct cli *cli, const struct compose_view *v, struct
 	return act_in_order(cli, v, &b, PB__TASK_ACTION__TASK_ACTION_STOP, err);
 }
 
+/* A sidecar goes down with its anchor. If it came back by itself, its own restart would be a second. */
+static int stop_sidecars(struct cli *cli, const struct compose_view *v, const struct batch *b,
+			 struct sw_error *err)
+{
+	sw_auto(batch) struct batch sidecars = {0};
+
+	for (size_t i = 0; i < b->n; i++)
+		for (size_t k = 0; k < b->n; k++)
+			if (uses_network_of(b->services[i], b->services[k]))
+				batch_add(&sidecars, b->services[i]);
+	return act_in_order(cli, v, &sidecars, PB__TASK_ACTION__TASK_ACTION_STOP, err);
+}
+
 /* Under Compose a mounted file is live, so people edit one and restart its reader. */
 static void warn_about_edits(struct cli *cli, const struct compose_view *v)
 {
@@ -456,6 +482,8 @@ static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 	if (is_start && check_none_is_paused(&v, &b, err) != 0)
 		return err->code;
 	cli_reporter(cli)->is_quiet = true; /* waiting for a dependency shows no progress */
+	if (is_restart && stop_sidecars(cli, &v, &b, err) != 0)
+		return err->code;
 	rc = act_in_order(cli, &v, &b, action, err);
 	if (rc == 0 && (is_start || is_restart))
 		warn_about_edits(cli, &v);
