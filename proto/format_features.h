@@ -46,6 +46,7 @@ enum format_feature {
 	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),        /* builders answer a BuildCheck */
 	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5),      /* any leader runs deploy/merge.h */
 	FEATURE_INHERITED_HOSTNAMES = FORMAT_VERSION(0, 5), /* peers can resolve such a name */
+	FEATURE_LINEAGES = FORMAT_VERSION(0, 5), /* a deploy can restart, and keep files */
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 };
 

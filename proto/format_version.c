@@ -152,6 +152,9 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "owners"},
 	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "project"},
 	{FORMAT_VERSION(0, 5), &pb__task__descriptor, "named_after_id"},
+	{FORMAT_VERSION(0, 5), &pb__revision__descriptor, "lineage_id"},
+	{FORMAT_VERSION(0, 5), &pb__revision__descriptor, "fingerprint"},
+	{FORMAT_VERSION(0, 5), &pb__dependency__descriptor, "is_link"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "placement"},
 #endif

@@ -38,6 +38,19 @@ bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d)
 					  (spec->task != NULL && spec->task->n_anchors > 0));
 }
 
+void spec_drop_links(Pb__ServiceSpec *s)
+{
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < s->n_depends_on; i++) {
+		if (s->depends_on[i]->is_link)
+			msg_free(&s->depends_on[i]->base);
+		else
+			s->depends_on[n_kept++] = s->depends_on[i];
+	}
+	s->n_depends_on = n_kept;
+}
+
 bool spec_awaits_completion_of(const Pb__ServiceSpec *spec, const char *name)
 {
 	for (size_t i = 0; i < spec->n_depends_on; i++)

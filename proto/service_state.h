@@ -16,6 +16,8 @@ const char *spec_pre_start_owner(const Pb__ServiceSpec *spec);
 const char *spec_declared_name(const Pb__ServiceSpec *spec);
 /** Whether a deploy updates the service only after the dependency. */
 bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d);
+/** Removes the dependencies that come from `links`. */
+void spec_drop_links(Pb__ServiceSpec *s);
 /** Whether the service depends on the named one with `service_completed_successfully`. */
 bool spec_awaits_completion_of(const Pb__ServiceSpec *spec, const char *name);
 /** Whether a replica whose newest task has completed counts as done, rather than as missing. */

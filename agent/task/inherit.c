@@ -2,11 +2,7 @@
 
 #include "base/str.h"
 #include "proto/format_features.h"
-
-static uint64_t family_of(const struct task *t)
-{
-	return t->revision->family_id ?: t->revision->id;
-}
+#include "proto/revision.h"
 
 static int64_t created_ms(const struct task *t)
 {
@@ -27,7 +23,8 @@ static const struct task *find_donor(const struct task *t)
 		    created_ms(other) < created_ms(t) &&
 		    (last == NULL || created_ms(other) > created_ms(last)))
 			last = other;
-	if (last == NULL || last->unassigned || family_of(last) != family_of(t) ||
+	if (last == NULL || last->unassigned ||
+	    revision_lineage_id(last->revision) != revision_lineage_id(t->revision) ||
 	    last->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE)
 		return NULL;
 	return last;

@@ -1,5 +1,5 @@
 /**
- * Under Compose's rules, a task that follows an unchanged one in its slot, on the same node, takes
+ * Under Compose's rules, a task that follows one of its lineage in its slot, on the same node, takes
  * over that container's files. It is created only when it may start, so that a task which is
  * prepared and then dropped does not take the files with it.
  */

@@ -158,6 +158,7 @@ struct compose_result {
 	char **refreshed_services;
 	/* Under Compose's rules: KEY=HASH of each selected service's settings. */
 	char **hashes;
+	char **untraced_hashes; /* likewise, for DeployIntent.untraced_hashes */
 };
 
 /**

@@ -193,6 +193,8 @@ Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
 	if (!l->uses_stack_deploy_rules)
 		convert_aliases(&c);
 	convert_sidecars(&c);
+	if (l->options->compose_rules)
+		convert_link_dependencies(&c);
 	convert_default_backup(&c);
 	convert_pre_start_hooks(&c);
 	/* Sort the services by name, so that reordering the file does not change the stack. */

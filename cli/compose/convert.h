@@ -74,6 +74,8 @@ void convert_service(struct converter *c, const char *key, const struct yaml_nod
  * converted.
  */
 void convert_aliases(struct converter *c);
+/** As in Compose, a link implies `depends_on` with `restart: true`. Call it after convert_sidecars. */
+void convert_link_dependencies(struct converter *c);
 /**
  * Each of these functions converts one part of `service` into `out`. `path` locates the service in
  * the tree (services.NAME), for error messages.

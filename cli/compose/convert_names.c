@@ -7,6 +7,8 @@
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
+#include "proto/stack_index.h"
 
 /* Records which service each DNS name refers to on each network. */
 struct name_table {
@@ -126,4 +128,42 @@ void convert_aliases(struct converter *c)
 		}
 	}
 	sw_strmap_fini(&names.owners, NULL);
+}
+
+/* A job with a schedule may not start for days, so nothing waits for it without saying so. */
+static void add_link_dependency(Pb__ServiceSpec *s, const Pb__ServiceSpec *target)
+{
+	if (target == NULL || target == s || target->schedule != NULL)
+		return;
+	for (size_t i = 0; i < s->n_depends_on; i++)
+		if (sw_streq(s->depends_on[i]->service, target->name))
+			return;
+	Pb__Dependency *d = msg_new(&pb__dependency__descriptor);
+
+	msg_set_str(&d->service, target->name);
+	d->restart = d->is_link = true;
+	msg_add(&s->depends_on, &s->n_depends_on, d);
+}
+
+void convert_link_dependencies(struct converter *c)
+{
+	const struct yaml_node *services = yaml_get(c->root, "services");
+	sw_auto(stack_index) struct stack_index index = stack_index_make(c->spec);
+	const Pb__ServiceSpec *cyclic;
+
+	for (size_t i = 0; i < c->spec->n_services; i++) {
+		const struct yaml_node *links = yaml_get(services->pairs[i].value, "links");
+
+		for (size_t k = 0; links != NULL && k < links->n_children; k++) {
+			const char *link = links->items[k]->text;
+			sw_autofree char *name = sw_asprintf("%s_%.*s", c->stack_name,
+							     (int)strcspn(link, ":"), link);
+
+			add_link_dependency(c->spec->services[i], stack_index_find(&index, name));
+		}
+	}
+	/* Compose refuses links that form a cycle, but release 0.4 has deployed them. */
+	free(stack_index_order(&index, &cyclic));
+	for (size_t i = 0; cyclic != NULL && i < c->spec->n_services; i++)
+		spec_drop_links(c->spec->services[i]);
 }

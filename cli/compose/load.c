@@ -467,6 +467,7 @@ void compose_result_fini(struct compose_result *r)
 	sw_strv_free(r->variables);
 	sw_strv_free(r->refreshed_services);
 	sw_strv_free(r->hashes);
+	sw_strv_free(r->untraced_hashes);
 	free(r->config);
 	free(r->diagnostics);
 	*r = (struct compose_result){0};

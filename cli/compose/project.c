@@ -286,6 +286,32 @@ static struct yaml_node *copy_hashed_settings(struct yaml_pool *pool, const stru
 	return copy;
 }
 
+/*
+ * Returns KEY=HASH for DeployIntent.untraced_hashes, or NULL if the service has no such setting. A
+ * change to this text or its keys would recreate containers after an upgrade.
+ */
+static char *hash_untraced_settings(const struct yaml_pair *service)
+{
+	static const char *const keys[] = {"container_name", "expose",   "external_links", "links",
+					   "network_mode",   "platform", "restart"};
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(SIZE_MAX);
+
+	for (size_t i = 0; i < SW_COUNT(keys); i++) {
+		const struct yaml_node *value = yaml_get(service->value, keys[i]);
+
+		if (value == NULL)
+			continue;
+		if (value->kind != YAML_SEQ && !sw_is_empty(value->text))
+			sw_buf_addf(&text, "%s=%s\n", keys[i], value->text);
+		for (size_t k = 0; value->kind == YAML_SEQ && k < value->n_children; k++)
+			sw_buf_addf(&text, "%s=%s\n", keys[i], value->items[k]->text ?: "");
+	}
+	if (text.len == 0)
+		return NULL;
+	return sw_asprintf("%s=%016llx", service->key->text,
+			   (unsigned long long)sw_hash_str(sw_buf_str(&text)));
+}
+
 void loader_hash_services(struct compose_loader *l, const struct yaml_node *root,
 			  struct compose_result *ret)
 {
@@ -300,8 +326,11 @@ void loader_hash_services(struct compose_loader *l, const struct yaml_node *root
 		sw_autofree char *text = format_as_json(copy_hashed_settings(pool, p->value));
 		sw_autofree char *pair = sw_asprintf("%s=%016llx", p->key->text,
 						     (unsigned long long)sw_hash_str(text));
+		sw_autofree char *untraced = hash_untraced_settings(p);
 
 		ret->hashes = sw_strv_add(ret->hashes, pair);
+		if (untraced != NULL)
+			ret->untraced_hashes = sw_strv_add(ret->untraced_hashes, untraced);
 		yaml_pool_free(pool);
 	}
 }

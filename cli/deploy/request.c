@@ -25,16 +25,24 @@ static bool names_services(const struct deploy_intent *intent)
 	return intent->files.services != NULL && *intent->files.services != NULL;
 }
 
-static void add_config_hashes(const struct compose_result *project, Pb__DeployIntent *intent)
+static void add_hashes(const struct compose_result *project, char **pairs, Pb__KeyValue ***list,
+		       size_t *n)
 {
-	for (char **pair = project->hashes; pair != NULL && *pair != NULL; pair++) {
+	for (char **pair = pairs; pair != NULL && *pair != NULL; pair++) {
 		Pb__KeyValue *hash = msg_new(&pb__key_value__descriptor);
 		int key_len = (int)strcspn(*pair, "=");
 
 		hash->key = sw_asprintf("%s_%.*s", project->name, key_len, *pair);
 		msg_set_str(&hash->value, *pair + key_len + 1);
-		msg_add(&intent->config_hashes, &intent->n_config_hashes, hash);
+		msg_add(list, n, hash);
 	}
+}
+
+static void add_config_hashes(const struct compose_result *project, Pb__DeployIntent *intent)
+{
+	add_hashes(project, project->hashes, &intent->config_hashes, &intent->n_config_hashes);
+	add_hashes(project, project->untraced_hashes, &intent->untraced_hashes,
+		   &intent->n_untraced_hashes);
 	intent->adds_config_hashes = dialect()->prints_compose_model;
 }
 

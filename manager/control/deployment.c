@@ -3,6 +3,16 @@
 #include "base/mem.h"
 #include "proto/service_state.h"
 
+/* A service has a config hash if its client has read it from Compose files. */
+static void index_hashes(struct deployment *d, const Pb__DeployIntent *intent)
+{
+	for (size_t i = 0; i < intent->n_config_hashes; i++)
+		sw_strmap_set(&d->untraced_hashes, intent->config_hashes[i]->key, NULL);
+	for (size_t i = 0; i < intent->n_untraced_hashes; i++)
+		sw_strmap_set(&d->untraced_hashes, intent->untraced_hashes[i]->key,
+			      intent->untraced_hashes[i]->value);
+}
+
 struct deployment deployment_make(struct control *c, struct store_tx *tx,
 				  const Pb__StackApplyRequest *request,
 				  const Pb__StackGeneration *target, Pb__StackApplyReply *reply)
@@ -24,6 +34,8 @@ struct deployment deployment_make(struct control *c, struct store_tx *tx,
 
 	for (size_t i = 0; i < request->n_unselected; i++)
 		sw_strmap_set(&d.unselected, request->unselected[i], NULL);
+	if (request->intent != NULL)
+		index_hashes(&d, request->intent);
 	return d;
 }
 
@@ -36,6 +48,7 @@ void deployment_fini(struct deployment *d)
 	ordered_map_fini(&d->notes);
 	stack_index_fini(&d->index);
 	sw_strmap_fini(&d->unselected, NULL);
+	sw_strmap_fini(&d->untraced_hashes, NULL);
 }
 
 bool deployment_selects(const struct deployment *d, const Pb__ServiceSpec *spec)

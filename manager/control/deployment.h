@@ -27,7 +27,9 @@ struct deployment {
 	int64_t keep_before_ms; /* what was created earlier is not pruned */
 	struct stack_index index;
 	struct sw_strmap unselected; /* a set of names */
-	struct ordered_map notes;    /* a service's ID -> struct service_note */
+	struct sw_strmap
+		untraced_hashes;  /* of each service that comes from Compose files, or NULL */
+	struct ordered_map notes; /* a service's ID -> struct service_note */
 	size_t n_restarts;
 };
 

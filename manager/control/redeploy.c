@@ -4,9 +4,13 @@
 #include "base/str.h"
 #include "manager/store/completion.h"
 #include "manager/store/features.h"
+#include "manager/store/task_requests.h"
 #include "manager/volumes/carry.h"
 #include "proto/compose_rules.h"
+#include "proto/deploy/fate.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
+#include "proto/revision.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -128,39 +132,149 @@ static const Pb__Service *find_deployed(const struct store_tx *tx, const char *n
 	return store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
 }
 
-/* A pre_start hook runs whenever its service gets new tasks, and a new hook gives it new tasks. */
-static bool is_restarted_for_hook(const struct store_tx *tx, const Pb__Service *s)
+static const Pb__Service *stored_version_of(const struct store_tx *tx, const Pb__Service *s)
 {
-	const Pb__Service *old = store_service(store_tx_get_store(tx), s->id);
+	return store_service(store_tx_get_store(tx), s->id);
+}
+
+static const Pb__Revision *revision_of(const struct store_tx *tx, const Pb__Service *s)
+{
+	return store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
+}
+
+/* Returns 0 if `s` is NULL. */
+static uint64_t lineage_of(const struct store_tx *tx, const Pb__Service *s)
+{
+	const Pb__Revision *r = s != NULL ? revision_of(tx, s) : NULL;
+
+	return r != NULL ? revision_lineage_id(r) : 0;
+}
+
+/* `s` is an existing service as `tx` leaves it, or NULL. */
+static bool is_recreated(const struct store_tx *tx, const Pb__Service *s)
+{
+	return s != NULL && lineage_of(tx, s) != lineage_of(tx, stored_version_of(tx, s));
+}
+
+/* ---- the facts that decide a service's fate ---- */
+
+/* A pre_start hook runs whenever its service gets new tasks. */
+static bool is_hook_of_renewed_service(const struct store_tx *tx, const Pb__Service *s)
+{
 	const char *owner = spec_pre_start_owner(s->spec);
 
-	if (owner != NULL && find_existing(tx, owner) != NULL)
+	if (owner == NULL)
+		return false;
+	if (find_existing(tx, owner) != NULL)
 		return redeploy_gives_new_tasks(tx, find_existing(tx, owner));
-	if (owner != NULL) /* the job has outlived an earlier service of that name */
-		return find_deployed(tx, owner) != NULL;
-	for (size_t i = 0; i < s->spec->n_depends_on; i++) {
-		const Pb__Service *job = find_deployed(tx, s->spec->depends_on[i]->service);
+	return find_deployed(tx, owner) != NULL; /* the job has outlived a service of that name */
+}
 
-		if (job != NULL && spec_pre_start_owner(job->spec) != NULL &&
-		    !spec_awaits_completion_of(old->spec, job->spec->name))
+static bool has_changed_hook(const struct store_tx *tx, const Pb__Service *s)
+{
+	if (spec_pre_start_owner(s->spec) != NULL)
+		return false;
+	for (size_t i = 0; i < s->spec->n_depends_on; i++) {
+		const char *name = s->spec->depends_on[i]->service;
+		const Pb__Service *job = find_deployed(tx, name);
+
+		if (job == NULL || spec_pre_start_owner(job->spec) == NULL)
+			continue;
+		if (!spec_awaits_completion_of(stored_version_of(tx, s)->spec, name) ||
+		    is_recreated(tx, find_existing(tx, name)))
 			return true;
 	}
 	return false;
 }
 
-static bool is_restarted_for_dependency(const struct store_tx *tx, const Pb__Service *s)
+static bool has_recreated_dependency(const struct store_tx *tx, const Pb__Service *s)
 {
 	for (size_t i = 0; i < s->spec->n_depends_on; i++) {
 		const Pb__Dependency *dependency = s->spec->depends_on[i];
 
-		if (dependency->restart &&
-		    redeploy_gives_new_tasks(tx, find_existing(tx, dependency->service)))
+		if (dependency->restart && is_recreated(tx, find_existing(tx, dependency->service)))
 			return true;
 	}
 	return false;
 }
 
-static void restart(struct deployment *d, const Pb__Service *s, Pb__PlanReason reason)
+static bool has_recreated_anchor(const struct store_tx *tx, const Pb__Service *s)
+{
+	for (size_t i = 0; i < s->spec->task->n_anchors; i++)
+		if (is_recreated(tx, find_existing(tx, s->spec->task->anchors[i]->service)))
+			return true;
+	return false;
+}
+
+/* Whether the service gets new tasks for no other reason than that it had given up. */
+static bool is_only_retried(const struct deployment *d, const Pb__Service *s)
+{
+	const Pb__ServiceSpec *old = stored_version_of(d->tx, s)->spec;
+
+	if (deployment_get_note(d, s->id).renewal != PB__PLAN_REASON__PLAN_REASON_GAVE_UP)
+		return false;
+	sw_automsg Pb__TaskSpec *task = msg_clone_of(Pb__TaskSpec, s->spec->task);
+
+	task->force_update = old->task->force_update;
+	return msg_equal(&task->base, &old->task->base) &&
+	       ctl_same_ports(old->ports, old->n_ports, s->spec->ports, s->spec->n_ports);
+}
+
+static bool never_recreates(const struct deployment *d)
+{
+	return d->request->intent != NULL &&
+	       d->request->intent->recreate == PB__RECREATE__RECREATE_NONE;
+}
+
+/* Returns 0 unless the request has the service's settings from Compose files. */
+static uint64_t wanted_fingerprint(const struct deployment *d, const Pb__Service *s)
+{
+	const Pb__TaskSpec *task = s->spec->task;
+
+	if (!sw_strmap_has(&d->untraced_hashes, s->spec->name))
+		return 0;
+	sw_autofree uint64_t *lineage_ids = sw_new_n(uint64_t, task->n_anchors + 1);
+
+	for (size_t i = 0; i < task->n_anchors; i++)
+		lineage_ids[i] = lineage_of(d->tx, find_deployed(d->tx, task->anchors[i]->service));
+	return fate_fingerprint(sw_strmap_get(&d->untraced_hashes, s->spec->name), lineage_ids,
+				task->n_anchors);
+}
+
+static bool has_lineage(const struct deployment *d, const Pb__Service *s)
+{
+	return rules_of_service(s->spec)->restarts_with_files &&
+	       store_has_feature(d->store, FEATURE_LINEAGES);
+}
+
+/* The services that `s` depends on must have met their fates already. */
+static enum fate find_fate(const struct deployment *d, const Pb__Service *s)
+{
+	const struct store_tx *tx = d->tx;
+	const Pb__Revision *deployed = revision_of(tx, stored_version_of(tx, s));
+	bool is_retried = is_only_retried(d, s);
+	const struct fate_facts facts = {
+		.has_changed = (is_recreated(tx, s) && !is_retried) || has_changed_hook(tx, s),
+		.must_run = is_retried || is_hook_of_renewed_service(tx, s),
+		.is_selected = deployment_selects(d, s->spec),
+		.never_recreates = never_recreates(d),
+		.anchor_is_recreated = has_recreated_anchor(tx, s),
+		.dependency_is_recreated = has_recreated_dependency(tx, s),
+		.deployed_fingerprint = deployed != NULL ? deployed->fingerprint : 0,
+		.wanted_fingerprint = wanted_fingerprint(d, s),
+	};
+
+	if (has_lineage(d, s))
+		return fate_decide(&facts);
+	/* Any other service gets new containers wherever Compose would restart them. */
+	bool gets_new_tasks = facts.has_changed || facts.must_run || facts.dependency_is_recreated;
+
+	return gets_new_tasks ? FATE_RECREATE : FATE_LEAVE;
+}
+
+/* ---- carrying it out ---- */
+
+static void give_new_tasks(struct deployment *d, const Pb__Service *s, Pb__PlanReason reason)
 {
 	Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 	struct service_note *note = deployment_edit_note(d, s->id);
@@ -170,22 +284,96 @@ static void restart(struct deployment *d, const Pb__Service *s, Pb__PlanReason r
 		note->restart_number = ++d->n_restarts;
 	renew_tasks(d, s, spec, spec->task->force_update + 1, reason);
 	ctl_put_service(d->control, d->tx, spec, s->stack_id, &change);
+	d->reply->changed = true;
 }
 
-/* Returns whether it has restarted the service. */
-static bool restart_if_needed(struct deployment *d, const Pb__Service *s)
+/* Returns the service's revision if this deploy has made it, and it begins a family. Else NULL. */
+static Pb__Revision *edit_new_revision(struct deployment *d, uint64_t service_id)
 {
-	if (s == NULL || redeploy_gives_new_tasks(d->tx, s))
-		return false;
-	/* The copy stops its tasks in any case. As an update, that is something a client can wait for. */
-	if (carry_begins_for(d->tx, s))
-		restart(d, s, PB__PLAN_REASON__PLAN_REASON_CARRY);
-	else if (is_restarted_for_hook(d->tx, s) || is_restarted_for_dependency(d->tx, s))
-		restart(d, s, PB__PLAN_REASON__PLAN_REASON_DEPENDENCY);
-	else
-		return false;
-	return true;
+	const Pb__Service *s = store_tx_get(d->tx, PB__KIND__KIND_SERVICE, service_id);
+
+	if (store_revision(d->store, s->revision_id) != NULL ||
+	    revision_of(d->tx, s)->family_id != 0)
+		return NULL;
+	return store_tx_edit(d->tx, PB__KIND__KIND_REVISION, s->revision_id);
 }
+
+static void continue_lineage(struct deployment *d, uint64_t service_id)
+{
+	const Pb__Revision *deployed = revision_of(d->tx, store_service(d->store, service_id));
+	Pb__Revision *r = edit_new_revision(d, service_id);
+
+	if (r == NULL || deployed == NULL)
+		return;
+	r->lineage_id = revision_lineage_id(deployed);
+	r->fingerprint = deployed->fingerprint;
+}
+
+/* Under `compose create`, a restart goes only halfway. The next start does the rest. */
+static void stop_containers(struct deployment *d, const Pb__Service *s)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_service_task(d->store, s->id, &it)) != NULL;)
+		if (task_counts_as_replica(t))
+			task_requests_put_action(d->tx, s, t, PB__TASK_ACTION__TASK_ACTION_STOP);
+}
+
+static Pb__PlanReason reason_for(const struct deployment *d, const Pb__Service *s, enum fate fate)
+{
+	bool follows_another = fate == FATE_RESTART || !has_lineage(d, s) ||
+			       s->spec->task->n_anchors > 0 || has_changed_hook(d->tx, s);
+
+	return follows_another ? PB__PLAN_REASON__PLAN_REASON_DEPENDENCY
+			       : PB__PLAN_REASON__PLAN_REASON_SETTINGS;
+}
+
+/* Returns whether this call has given the service new tasks. `s` may be NULL. */
+static bool meet_fate(struct deployment *d, const Pb__Service *s)
+{
+	if (s == NULL)
+		return false;
+	const uint64_t id = s->id;
+	bool had_new_tasks = redeploy_gives_new_tasks(d->tx, s);
+
+	/* The copy stops its tasks in any case. As an update, that is something a client can wait for. */
+	if (carry_begins_for(d->tx, s)) {
+		if (!had_new_tasks)
+			give_new_tasks(d, s, PB__PLAN_REASON__PLAN_REASON_CARRY);
+		return !had_new_tasks;
+	}
+	enum fate fate = find_fate(d, s);
+	/* Two tasks that run at once can't have the same files. */
+	bool keeps_files = fate == FATE_RESTART && !spec_asks_to_start_first(s->spec);
+
+	if (fate == FATE_LEAVE)
+		return false;
+	if (fate == FATE_RESTART && d->request->no_start && !had_new_tasks && !service_is_job(s)) {
+		stop_containers(d, s);
+		return false;
+	}
+	if (!had_new_tasks)
+		give_new_tasks(d, s, reason_for(d, s, fate));
+	if (keeps_files)
+		continue_lineage(d, id);
+	return !had_new_tasks;
+}
+
+/* Call this once all lineages are known, because a sidecar's fingerprint has those of its anchors. */
+static void record_fingerprint(struct deployment *d, const Pb__Service *s)
+{
+	if (s == NULL || !has_lineage(d, s))
+		return;
+	/* With --no-recreate, an existing service keeps its spec, whatever the files say. */
+	if (never_recreates(d) && stored_version_of(d->tx, s) != NULL)
+		return;
+	Pb__Revision *r = edit_new_revision(d, s->id);
+
+	if (r != NULL && r->lineage_id == 0)
+		r->fingerprint = wanted_fingerprint(d, s);
+}
+
+/* ---- the whole ---- */
 
 static bool is_ordered(const Pb__ServiceSpec *spec)
 {
@@ -241,12 +429,13 @@ void redeploy_order_updates(struct deployment *d)
 		for (size_t i = 0; i < spec->n_services; i++) {
 			const Pb__Service *s = find_existing(tx, spec->services[order[i]]->name);
 
-			changed |= restart_if_needed(d, s);
+			changed |= meet_fate(d, s);
 		}
 	}
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__Service *s = find_existing(tx, spec->services[i]->name);
 
+		record_fingerprint(d, find_deployed(tx, spec->services[i]->name));
 		if (s == NULL)
 			continue;
 		note_scaling(store_service(d->store, s->id), s->spec, d->reply);

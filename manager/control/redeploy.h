@@ -11,9 +11,9 @@
 void redeploy_set_force_update(struct deployment *d, const Pb__Service *old,
 			       Pb__ServiceSpec *new_spec);
 /**
- * Applies `depends_on` to the deploy's updates: replaces the tasks of dependents that have `restart`
- * set, and makes updates wait for their dependencies. In a rollback only jobs wait, because they get
- * one try. Services don't, because an old migration may well fail on new data.
+ * Restarts or recreates the services that proto/deploy/fate.h picks, and makes updates wait for their
+ * dependencies. In a rollback only jobs wait, because they get one try. Services don't, because an
+ * old migration may well fail on new data.
  */
 void redeploy_order_updates(struct deployment *d);
 /**

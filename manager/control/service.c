@@ -209,8 +209,11 @@ uint64_t ctl_new_revision(struct control *c, struct store_tx *tx, uint64_t servi
 	pb__revision__init(r);
 	r->id = ctl_new_id(c);
 	r->service_id = service_id;
-	if (parent != NULL)
+	if (parent != NULL) {
 		r->family_id = parent->family_id != 0 ? parent->family_id : parent->id;
+		r->lineage_id = parent->lineage_id;
+		r->fingerprint = parent->fingerprint;
+	}
 	r->task = msg_clone_of(Pb__TaskSpec, spec->task);
 	for (size_t i = 0; i < spec->n_ports; i++)
 		msg_add(&r->ports, &r->n_ports, msg_clone(&spec->ports[i]->base));

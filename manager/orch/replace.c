@@ -15,6 +15,7 @@
 #include "proto/condition/task.h"
 #include "proto/local_data.h"
 #include "proto/replacement.h"
+#include "proto/revision.h"
 
 bool replacement_guards_against_hooks(const Pb__Service *s)
 {
@@ -56,10 +57,29 @@ static bool service_starts_first(const struct service_view *v)
 	       can_overlap(v);
 }
 
+/* Whether the slot's next task takes over the files of one that has yet to end. */
+static bool hands_over_files(const struct service_view *v, const struct slot *s)
+{
+	for (size_t i = 0; v->revision != NULL && i < s->n_tasks; i++) {
+		const Pb__Task *t = s->tasks[i];
+
+		if (task_has_ended(t) || service_view_task_in_current_family(v, t))
+			continue;
+		const Pb__Revision *r =
+			store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
+
+		if (r != NULL && revision_lineage_id(r) == revision_lineage_id(v->revision))
+			return true;
+	}
+	return false;
+}
+
 bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
+	if (hands_over_files(v, s))
+		return false;
 	/* When rebalancing moves a task, that task keeps running until its successor is running. */
 	return service_starts_first(v) ||
 	       (outdated != NULL && outdated->moving && !task_is_on_failed_disk(v, outdated) &&

@@ -5,6 +5,7 @@
 #include "manager/sched/returns.h"
 
 #include "proto/condition/task.h"
+#include "proto/revision.h"
 #include "proto/service_state.h"
 
 static uint64_t family_of(const struct store *store, uint64_t revision_id)
@@ -12,6 +13,17 @@ static uint64_t family_of(const struct store *store, uint64_t revision_id)
 	const Pb__Revision *r = store_revision(store, revision_id);
 
 	return r != NULL && r->family_id != 0 ? r->family_id : revision_id;
+}
+
+/* Whether a deploy has made `t` only to restart the container of `last`. */
+static bool is_restart_of(const struct store *store, const Pb__Task *t, const Pb__Task *last)
+{
+	const Pb__Revision *ours = store_revision(store, t->revision_id);
+	const Pb__Revision *theirs = store_revision(store, last->revision_id);
+
+	return ours != NULL && theirs != NULL &&
+	       revision_lineage_id(ours) == revision_lineage_id(theirs) &&
+	       family_of(store, ours->id) != family_of(store, theirs->id);
 }
 
 struct ordered_map returns_find(const struct store_tx *tx, const Pb__Service *s)
@@ -37,7 +49,11 @@ uint64_t returns_node_of(const struct store_tx *tx, const struct ordered_map *re
 	const struct store *store = store_tx_get_store(tx);
 	const Pb__Task *last = ordered_map_get(returns, ordered_map_id_key(t->slot));
 
-	if (last == NULL || last->moving || task_counts_as_replica(last) ||
+	if (last == NULL || last->moving)
+		return 0;
+	if (is_restart_of(store, t, last))
+		return last->node_id;
+	if (task_counts_as_replica(last) ||
 	    family_of(store, last->revision_id) != family_of(store, t->revision_id))
 		return 0;
 	/* A task that failed by itself may do better elsewhere. */

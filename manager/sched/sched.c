@@ -438,11 +438,20 @@ static void place_sidecar(struct pass *p, const struct task_group *g, const Pb__
 static bool place_on_last_node(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
 	uint64_t node_id = returns_node_of(p->tx, &p->returns, t);
-	const struct node_info *n = node_id != 0 ? node_info_get(p->sched, node_id) : NULL;
+	struct node_info *n = node_id != 0 ? node_info_get(p->sched, node_id) : NULL;
 
-	if (n == NULL || first_failing_filter(p->sched, g, n) >= 0)
+	if (n == NULL)
 		return false;
-	place_on_node(p, g, t->id, n->id);
+	int refusing_filter = first_failing_filter(p->sched, g, n);
+
+	if (refusing_filter < 0)
+		place_on_node(p, g, t->id, n->id);
+	else if (sched_fits_after_predecessor(p->sched, g, t, n))
+		wait_for_home_node(p, t, n->id, refusing_filter,
+				   (struct wait_cause){PB__TASK_REASON__REASON_AWAITS_ROOM},
+				   TASK_NEEDS_ROOM_OF_PREDECESSOR);
+	else
+		return false;
 	return true;
 }
 

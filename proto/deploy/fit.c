@@ -7,6 +7,7 @@
 #include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
+#include "proto/service_state.h"
 
 /* A manager of an earlier release would serve the route without its cookie. */
 static int check_sticky_routes(const Pb__ServiceSpec *s, uint32_t format, struct sw_error *err)
@@ -81,6 +82,9 @@ static int fit_service(Pb__ServiceSpec *s, struct fit_target target, char ***war
 
 	if (recursion != NULL)
 		warn_about_service(warnings, s, recursion);
+	/* There, the restart that a link implies would cost the container its files. */
+	if (!format_has(target.format, FEATURE_LINEAGES))
+		spec_drop_links(s);
 	if (!rules_of_service(s)->drops_optional_settings)
 		return fit_check_routes(s, target.format, err)
 			       ?: check_anchors(s, target.format, err);

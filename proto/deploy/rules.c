@@ -17,6 +17,7 @@ static const struct deploy_rules compose_rules = {
 	.retries_given_up = true,
 	.announces_scaling = true,
 	.keeps_containers = true,
+	.restarts_with_files = true,
 };
 
 static const struct deploy_rules stack_rules = {

@@ -6,7 +6,7 @@ import re
 import signal
 from dataclasses import dataclass, field
 
-from lives.model import RUN_SUFFIX, Services, dependencies_of, verb_of
+from lives.model import RUN_SUFFIX, Service, Services, dependencies_of, verb_of
 
 Facts = dict[str, str]
 
@@ -19,6 +19,10 @@ CAUSES = [("status",), ("events", "running")]
 OVERLAP_BEHIND_PORT = "a new task starts first behind a port"
 RESTART_WITHOUT_POLICY = "a service without a policy is restarted"
 FINISHED_STAYS = "a finished service is not run again"
+SIDECAR_FOLLOWS = "a sidecar goes down with its anchor"
+IDLE_EDIT = "an edit that means nothing to a container leaves it alone"
+HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
+PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT}  # these end the comparison
 
 
 @dataclass
@@ -168,6 +172,12 @@ def from_answer(previous: Facts, answer: list[str]) -> Facts:
     return {key: value for key, value in facts.items() if value != ABSENT}
 
 
+def is_idle_edit(old: Service, new: Service) -> bool:
+    """Whether `deploy` has appeared or gone, or a `networks` that only spells out the default."""
+    networks = [old.get("networks"), new.get("networks")]
+    return ("deploy" in old) != ("deploy" in new) or (None in networks and {"default": {}} in networks)
+
+
 def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services, finished: set[str]) -> str:
     subject, aspect = key.split()[:2]
     verb = verb_of(step)
@@ -183,6 +193,12 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
             return RESTART_WITHOUT_POLICY
         if verb == "up" and subject in finished and dockers.get(f"{subject} events") == "start" and not we_start:
             return FINISHED_STAYS
+        anchors = [service.get("network_mode", "").partition(":")[2], *service.get("volumes_from", [])]
+        if f"{subject} events" not in dockers and any(f"{anchor} events" in ours for anchor in anchors):
+            return SIDECAR_FOLLOWS
+        if HAD_IDLE_EDIT in service and verb in ("up", "scale") and f"{subject} events" in dockers:
+            if dockers[f"{subject} events"].count("SIG") > ours.get(f"{subject} events", "").count("SIG"):
+                return IDLE_EDIT
         aspect = "events"
     return f"{aspect} after {verb}"
 

@@ -94,6 +94,10 @@ class Player(Project):
     def write_file(self) -> None:
         file = model.render(self.services)
         (self.directory / "compose.yml").write_text(json.dumps(file, indent=1), "utf-8")
+        for name, service in file["services"].items():
+            old = self.known.get(name, service)
+            if facts.HAD_IDLE_EDIT in old or facts.is_idle_edit(old, service):
+                service[facts.HAD_IDLE_EDIT] = True
         self.known |= file["services"]
         self.names |= model.names_of(self.services)
 
@@ -210,7 +214,7 @@ class Player(Project):
             else:
                 previous = facts.from_answer(previous, answer)
                 self.play_step(step, previous)
-                has_parted = {facts.RESTART_WITHOUT_POLICY, facts.FINISHED_STAYS} & set(self.result.excused)
+                has_parted = facts.PARTING_KINDS & set(self.result.excused)
                 if self.result.differences or has_parted:
                     break
         if self.options.record:

@@ -132,6 +132,18 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds({}, ours, "reboot", {"restart": "no"}), ["events after reboot"])
         self.assertEqual(self.kinds({}, ours, "exit web 0", {}), ["events after exit"])
 
+    def test_a_sidecar_is_excused_only_if_docker_leaves_it_while_its_anchor_goes(self) -> None:
+        sidecar = {"network_mode": "service:vpn"}
+        anchor, stop = {"vpn events": "SIGTERM"}, {"web events": "SIGTERM"}
+        self.assertEqual(self.kinds(anchor, anchor | stop, "compose stop", sidecar), [facts.SIDECAR_FOLLOWS])
+        self.assertEqual(self.kinds({}, stop, "compose stop", sidecar), ["events after stop"])
+        self.assertEqual(self.kinds(anchor | stop, anchor | {"web events": "end"}, "compose stop", sidecar), ["events after stop"])
+
+    def test_a_container_that_stays_is_excused_only_after_an_idle_edit(self) -> None:
+        dockers = {"web events": "SIGTERM start"}
+        self.assertEqual(self.kinds(dockers, {}, "compose up", {facts.HAD_IDLE_EDIT: True}), [facts.IDLE_EDIT])
+        self.assertEqual(self.kinds(dockers, {}, "compose up", {"deploy": {"replicas": 1}}), ["events after up"])
+
     def test_only_losing_an_address_is_a_difference(self) -> None:
         kept = {"web keeps": "its addresses"}
         self.assertEqual(self.kinds({}, kept, "compose restart", {}), [])
