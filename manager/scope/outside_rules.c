@@ -439,7 +439,7 @@ static const struct outside_rule rules[] = {
 	{&pb__anchor__descriptor, .examined = "service network volumes read_only", examine_anchor},
 	{&pb__port_config__descriptor, "name target mode single_target lane",
 	 .examined = "protocol published host_ip interface extra_ports", examine_port},
-	{&pb__dependency__descriptor, "condition restart", .examined = "service", examine_dependency},
+	{&pb__dependency__descriptor, "condition restart is_link", .examined = "service", examine_dependency},
 	{&pb__http_route__descriptor, "port protocol strip certificate no_wait redirect allow rate sticky",
 	 .examined = "host path secret password_secret", examine_route},
 	{&pb__network_spec__descriptor, "name labels attachable internal enable_ipv6 ipam",
