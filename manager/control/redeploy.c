@@ -206,13 +206,10 @@ static bool has_recreated_anchor(const struct store_tx *tx, const Pb__Service *s
 	return false;
 }
 
-/* Whether the service gets new tasks for no other reason than that it had given up. */
-static bool is_only_retried(const struct deployment *d, const Pb__Service *s)
+/* Whether the deploy changes nothing about the service's tasks, except for `force_update`. */
+static bool has_same_settings(const struct deployment *d, const Pb__Service *s)
 {
 	const Pb__ServiceSpec *old = stored_version_of(d->tx, s)->spec;
-
-	if (deployment_get_note(d, s->id).renewal != PB__PLAN_REASON__PLAN_REASON_GAVE_UP)
-		return false;
 	sw_automsg Pb__TaskSpec *task = msg_clone_of(Pb__TaskSpec, s->spec->task);
 
 	task->force_update = old->task->force_update;
@@ -252,9 +249,15 @@ static enum fate find_fate(const struct deployment *d, const Pb__Service *s)
 {
 	const struct store_tx *tx = d->tx;
 	const Pb__Revision *deployed = revision_of(tx, stored_version_of(tx, s));
-	bool is_retried = is_only_retried(d, s);
+	const Pb__PlanReason renewal = deployment_get_note(d, s->id).renewal;
+	bool is_retried =
+		renewal == PB__PLAN_REASON__PLAN_REASON_GAVE_UP && has_same_settings(d, s);
+	/* A rollback brings back the `force_update` from before a restart, which is no setting. */
+	bool undoes_renewal = d->is_rollback && renewal == PB__PLAN_REASON__PLAN_REASON_FORCED &&
+			      has_same_settings(d, s);
+	bool has_own_change = is_recreated(tx, s) && !is_retried && !undoes_renewal;
 	const struct fate_facts facts = {
-		.has_changed = (is_recreated(tx, s) && !is_retried) || has_changed_hook(tx, s),
+		.has_changed = has_own_change || has_changed_hook(tx, s),
 		.must_run = is_retried || is_hook_of_renewed_service(tx, s),
 		.is_selected = deployment_selects(d, s->spec),
 		.never_recreates = never_recreates(d),
@@ -383,6 +386,14 @@ static bool is_ordered(const Pb__ServiceSpec *spec)
 	return false;
 }
 
+static bool awaits_dependencies(const struct deployment *d, const Pb__Service *s)
+{
+	if (!d->is_rollback || service_is_job(s))
+		return true;
+	/* If a sidecar went first, it would join the anchor's old task, and then be stopped again. */
+	return has_lineage(d, s) && has_recreated_anchor(d->tx, s) && has_same_settings(d, s);
+}
+
 /* The job of a hook is a part of its service, so it goes without --remove-orphans. */
 static void remove_dropped_hooks(struct deployment *d)
 {
@@ -447,6 +458,6 @@ void redeploy_order_updates(struct deployment *d)
 		if (redeploy_gives_new_tasks(tx, s) && is_ordered(s->spec) &&
 		    store_next_service_task(d->store, s->id, &(struct store_iter){0}) != NULL)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
-				->dependencies_met = d->is_rollback && !service_is_job(s);
+				->dependencies_met = !awaits_dependencies(d, s);
 	}
 }

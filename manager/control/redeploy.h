@@ -12,8 +12,8 @@ void redeploy_set_force_update(struct deployment *d, const Pb__Service *old,
 			       Pb__ServiceSpec *new_spec);
 /**
  * Restarts or recreates the services that proto/deploy/fate.h picks, and makes updates wait for their
- * dependencies. In a rollback only jobs wait, because they get one try. Services don't, because an
- * old migration may well fail on new data.
+ * dependencies. In a rollback, jobs wait because they get one try, and so do sidecars that only follow
+ * their anchors. Other services don't, because an old migration may well fail on new data.
  */
 void redeploy_order_updates(struct deployment *d);
 /**
