@@ -58,9 +58,11 @@ edit 's/V: one/V: two/'
 check "the VPN is updated" deploy
 check "the sidecar is replaced too" within 30 has_started 3
 check "it is in the new namespace" shares_network
+check "the VPN is rolled back" ctl n1 stack rollback p 1
+check "the sidecar has followed it, with a single start" within 30 has_started 4
 
 "$lab_script" reboot n2
-check "it returns after a reboot" within 60 has_started 4
+check "it returns after a reboot" within 60 has_started 5
 check "with the completed task's volume" output_is page run_in app 'cat /html/a'
-check "it never started without the VPN's route" output_is 4 run_in app 'grep -c "dev lo" /state/starts'
+check "it never started without the VPN's route" output_is 5 run_in app 'grep -c "dev lo" /state/starts'
 finish_test
