@@ -76,7 +76,7 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(VolumePromote, volume_promote, RPC_TO_LEADER, FOR_FULL)                        \
 	X(VolumeAdopt, volume_adopt, RPC_TO_LEADER, FOR_FULL)                            \
 	X(VolumeTakeOver, volume_take_over, RPC_TO_LEADER, FOR_FULL)                     \
-	X(VolumeCarry, volume_carry, RPC_TO_LEADER, FOR_FULL)                            \
+	X(VolumeCarry, volume_carry, RPC_TO_LEADER, FOR_PROJECT_WRITERS)                 \
 	X(VolumeBackup, volume_backup, RPC_TO_LEADER, FOR_PROJECT_WRITERS)               \
 	X(VolumeRestore, volume_restore, RPC_TO_LEADER, FOR_FULL)                        \
 	X(BackupTargetSet, backup_target_set, RPC_TO_LEADER, FOR_FULL)                   \

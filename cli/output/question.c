@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
+#include "cli/output/guard.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -103,14 +104,21 @@ struct dialog {
 	bool is_in_sequence; /* such as an arrow key sends */
 };
 
+/* Standard error lets no control character through by itself. */
+static void clear_line(void)
+{
+	guard_put_raw(stderr, "\r\033[K");
+}
+
 /* A line that wraps could not be drawn again, so the prompt has a line of its own. */
 static void draw(const struct dialog *d, unsigned seconds_left)
 {
+	clear_line();
 	if (d->deadline_ms != 0)
-		fprintf(stderr, "\r\033[K(%s in %u s; any key stops the countdown) ",
-			d->question->fallback, seconds_left);
+		fprintf(stderr, "(%s in %u s; any key stops the countdown) ", d->question->fallback,
+			seconds_left);
 	else
-		fprintf(stderr, "\r\033[K> %.*s", (int)d->n_typed, d->typed);
+		fprintf(stderr, "> %.*s", (int)d->n_typed, d->typed);
 	fflush(stderr);
 }
 
@@ -122,7 +130,8 @@ static int submit(struct dialog *d)
 		if (strncmp(answers[i], d->typed, d->n_typed) == 0)
 			return i;
 	/* Enter alone is no answer, because it is the likeliest key to stop the countdown with. */
-	fprintf(stderr, "\r\033[KType one of these, and press Enter:");
+	clear_line();
+	fprintf(stderr, "Type one of these, and press Enter:");
 	for (size_t i = 0; answers[i] != NULL; i++)
 		fprintf(stderr, "%s %s", i > 0 ? "," : "", answers[i]);
 	fputc('\n', stderr);
@@ -177,7 +186,8 @@ static int await_answer(struct dialog *d)
 		uint64_t now_ms = sw_mono_ms();
 
 		if (d->deadline_ms != 0 && now_ms >= d->deadline_ms) {
-			fprintf(stderr, "\r\033[KNo answer: %s.", d->question->fallback);
+			clear_line();
+			fprintf(stderr, "No answer: %s.", d->question->fallback);
 			return QUESTION_UNANSWERED;
 		}
 		unsigned seconds = d->deadline_ms != 0

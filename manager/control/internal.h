@@ -497,6 +497,9 @@ char *ctl_describe_scattered_data(const struct sw_strmap *sources, const Pb__Ser
 				  const Pb__Mount *m);
 ctl_build_tx_fn ctl_tx_for_volume_take_over;
 ctl_build_tx_fn ctl_tx_for_volume_carry;
+/** Refuses data outside a limited operator's projects, before any other error could tell of it. */
+int ctl_check_carried_name(const struct control *c, const char *text,
+			   struct sw_error *err) SW_MUST_CHECK;
 /** Iterates over the backup targets that are directories on the node. */
 const Pb__BackupTarget *ctl_next_repository_on(const struct store *s, uint64_t node_id,
 					       struct store_iter *it);

@@ -6,7 +6,7 @@
 #include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/deploy/plan.h"
-#include "proto/volume_group.h"
+#include "proto/msg.h"
 
 /* The merge has given those that the command names a new generation of anonymous volumes. */
 static bool renews_volumes(const struct deployment *d, const Pb__ServiceSpec *spec)
@@ -36,6 +36,41 @@ static void inherit_mounts(struct deployment *d)
 	}
 }
 
+/*
+ * The files speak only for the mounts that they have, of the services that the deploy includes. So
+ * the backups and standbys of any other source go on.
+ */
+static void keep_volume_policies(struct deployment *d)
+{
+	Pb__StackSpec *spec = d->request->spec;
+	struct sw_strmap kept = {0}, decided = {0}; /* sets of sources */
+
+	if (d->is_rollback || d->old == NULL || d->old->n_volume_policies == 0)
+		return;
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ServiceSpec *s = spec->services[i];
+		const Pb__ContainerSpec *c = s->task != NULL ? s->task->container : NULL;
+
+		for (size_t k = 0; c != NULL && k < c->n_mounts; k++) {
+			bool is_in_files = deployment_selects(d, s) && !c->mounts[k]->is_inherited;
+
+			sw_strmap_set(is_in_files ? &decided : &kept, c->mounts[k]->source, NULL);
+		}
+	}
+	for (size_t i = 0; i < spec->n_volume_policies; i++)
+		sw_strmap_set(&decided, spec->volume_policies[i]->source, NULL);
+	for (size_t i = 0; i < d->old->n_volume_policies; i++) {
+		const Pb__VolumePolicy *p = d->old->volume_policies[i];
+
+		if (!p->is_default && sw_strmap_has(&kept, p->source) &&
+		    !sw_strmap_has(&decided, p->source))
+			msg_add(&spec->volume_policies, &spec->n_volume_policies,
+				msg_clone(&p->base));
+	}
+	sw_strmap_fini(&kept, NULL);
+	sw_strmap_fini(&decided, NULL);
+}
+
 int stack_risks_begin(struct deployment *d, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = d->request;
@@ -60,30 +95,15 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err)
 	if (review_begin(&d->review, err) != 0)
 		return err->code;
 	inherit_mounts(d);
-	return 0;
-}
-
-/* A pair may name data that the caller has no right to, and an error would tell of it. */
-static int check_pairs(const struct deployment *d, struct sw_error *err)
-{
-	const struct rights *caller = d->control->writer;
-
-	for (size_t i = 0; caller != NULL && caller->is_scoped && i < d->terms.n_carries; i++) {
-		sw_autofree char *name = member_parse_name(d->terms.carries[i]->from);
-
-		if (!rights_cover_data(caller, name))
-			return sw_fail(err, SW_EDENIED,
-				       "%.200s is no data of the context's project: only a full "
-				       "operator can carry data from outside it",
-				       d->terms.carries[i]->from);
-	}
+	keep_volume_policies(d);
 	return 0;
 }
 
 int stack_risks_compare(struct deployment *d, struct sw_error *err)
 {
-	if (check_pairs(d, err) != 0)
-		return err->code;
+	for (size_t i = 0; i < d->terms.n_carries; i++)
+		if (ctl_check_carried_name(d->control, d->terms.carries[i]->from, err) != 0)
+			return err->code;
 	review_compare(&d->review);
 	/* The facts decide where a copy goes, and the caller comes back with them. */
 	if (review_wants_facts(&d->review) && (d->terms.holds || d->request->dry_run))

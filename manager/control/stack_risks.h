@@ -3,7 +3,7 @@
 
 #include "manager/control/deployment.h"
 
-/** Checks the request's terms, and gives its spec the mounts that it inherits. */
+/** Checks the request's terms, and gives its spec the mounts, backups and standbys that it inherits. */
 int stack_risks_begin(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
 /** Compares the new specs with the old ones, and begins the copies that the request asks for. */
 int stack_risks_compare(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;

@@ -6,6 +6,7 @@
 #include "manager/volumes/carry.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/msg.h"
+#include "proto/volume_group.h"
 
 /* The copy stops the tasks in any case. As an update, that is something a client can wait for. */
 static void renew_tasks(struct control *c, struct store_tx *tx, const Pb__Service *s)
@@ -17,12 +18,29 @@ static void renew_tasks(struct control *c, struct store_tx *tx, const Pb__Servic
 	ctl_put_service(c, tx, spec, s->stack_id, &change);
 }
 
+int ctl_check_carried_name(const struct control *c, const char *text, struct sw_error *err)
+{
+	if (c->writer == NULL || !c->writer->is_scoped || *text == 0)
+		return 0;
+	sw_autofree char *name = member_parse_name(text);
+
+	if (rights_cover_data(c->writer, name))
+		return 0;
+	return sw_fail(err, SW_EDENIED,
+		       "%.200s is no data of the context's project: only a full operator can carry "
+		       "data from or to outside it",
+		       text);
+}
+
 int ctl_tx_for_volume_carry(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__VolumeCarryRequest *request = (const Pb__VolumeCarryRequest *)m;
 	struct store_iter it = {0};
 
+	if (ctl_check_carried_name(c, request->name, err) != 0 ||
+	    ctl_check_carried_name(c, request->to, err) != 0)
+		return err->code;
 	if (carry_plan_request(tx, request, (Pb__VolumeCarryReply *)reply, err) != 0)
 		return err->code;
 	for (const struct store_object *o;

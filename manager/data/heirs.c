@@ -145,3 +145,13 @@ const Pb__Service *heirs_find(const struct heirs *h, struct data_review *r, cons
 		return NULL;
 	return find_candidate(h, &h->by_target, p->target, p) ?: relative;
 }
+
+bool heirs_is_guess(const struct heirs *h, const Pb__DataPlace *p, const Pb__Service *heir)
+{
+	if (sw_streq(service_key(p->stack, p->service), service_key(h->stack, heir->spec->name)))
+		return false;
+	sw_autofree char *old_family = image_family(p->image);
+	sw_autofree char *new_family = image_family(heir->spec->task->container->image);
+
+	return !sw_streq(old_family, new_family);
+}

@@ -35,3 +35,5 @@ const Pb__Service *heirs_find_twin(const struct heirs *h, const Pb__DataPlace *p
  */
 const Pb__Service *heirs_find(const struct heirs *h, struct data_review *r, const Pb__DataPlace *p,
 			      bool is_removed_now);
+/** Whether the heir has neither the key nor the image of the place's service. */
+bool heirs_is_guess(const struct heirs *h, const Pb__DataPlace *p, const Pb__Service *heir);

@@ -84,7 +84,12 @@ void left_behind_add_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
 				  const Pb__DataPlace *place)
 {
 	Pb__VolumeCopy *edited = edit(tx, c);
+	const struct store *store = store_tx_get_store(tx);
 
+	/* An orphan's data was hidden from its heir, but the files have since gone back to the orphan. */
+	if (c->hidden_from != NULL && place->n_writers > 0 &&
+	    store_find_by_name(store, PB__KIND__KIND_SERVICE, c->hidden_from->service) == NULL)
+		unhide(edited);
 	for (size_t i = 0; i < edited->n_former_places; i++) {
 		const Pb__DataPlace *known = edited->former_places[i];
 
@@ -278,6 +283,10 @@ struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__V
 	way.reader = find_mounter(tx, c, /* must_write */ false);
 	if (way.reader == NULL && left_behind_find_rival(tx, c, p->name, s->id) == NULL)
 		way.to = sw_strdup(p->name);
+	const Pb__VolumeGroup *g = copies_find_group(tx, p->name);
+	const Pb__GroupMember *m = g != NULL ? group_find_member(g, p->name) : NULL;
+
+	way.has_other_copy = m != NULL && *m->copy_from != 0 && m->copy_ms >= was->left_ms;
 	return way;
 }
 

@@ -45,6 +45,7 @@ struct way_back {
 	const Pb__Service *service; /* NULL if it has been removed */
 	uint32_t slot;
 	char *to; /* NULL if the service has nothing at that path that could take a copy */
+	bool has_other_copy; /* other data has been carried to `to` since this was hidden */
 	const Pb__Service
 		*reader; /* if not NULL, that is because this service still mounts the data */
 };

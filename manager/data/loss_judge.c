@@ -264,6 +264,7 @@ static void add_loss(struct search *search, const struct sighting *was, const Pb
 		.is_written = is_worth_missing(r, was->copy),
 		.is_older = other != NULL,
 		.is_same_service = was->absence == ABSENCE_NONE,
+		.is_guess = heirs_is_guess(&search->heirs, was->place, heir),
 		.keeper_only_reads = keeper->service != NULL && !keeper->writes,
 		.keeper_is_orphan = was->absence == ABSENCE_ORPHAN,
 		.can_carry = to != NULL && can_carry(was, next),
@@ -312,6 +313,35 @@ static bool stays_in_place(const struct sighting *was, const Pb__Service *heir,
 	       !declares_anonymous_volume(was->service, target);
 }
 
+/* The volume stays, so there is nothing to carry or to list, but the program sees another part of it. */
+static void check_subpath(struct data_review *r, const struct sighting *was,
+			  const Pb__Service *heir, const struct places *after)
+{
+	if (was->absence != ABSENCE_NONE)
+		return;
+	const char *target = was->place->target;
+	const struct place *old =
+		places_find_target(review_places_before(r, was->service, was->place->slot), target);
+	const struct place *new = places_find_target(after, target);
+
+	if (new == NULL || old->mount == NULL || new->mount == NULL || !old->is_writable)
+		return;
+	if (!sw_streq(old->mount->source, new->mount->source) ||
+	    sw_path_equal(old->mount->subpath, new->mount->subpath) ||
+	    !review_copy_is_written(r, was->copy))
+		return;
+	sw_autofree char *shown = member_display_name(was->copy->name);
+	char *text = sw_asprintf(
+		"service %s gets other files at %s: it now mounts another part of \"%s\"",
+		heir->spec->name, target, shown);
+	char *advice =
+		sw_strdup("to keep its files there, leave the subpath as it was, or move them "
+			  "within the volume first");
+
+	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, heir->spec->name,
+					 was->copy->name, was->copy->node_id, text, advice});
+}
+
 void loss_judge(struct search *search, const struct sighting *was, const Pb__Service *heir)
 {
 	struct data_review *r = search->review;
@@ -321,6 +351,7 @@ void loss_judge(struct search *search, const struct sighting *was, const Pb__Ser
 		return;
 	const struct places *after = review_places_after(r, heir, was->place->slot);
 
+	check_subpath(r, was, heir, after);
 	if (stays_in_place(was, heir, after))
 		return;
 	if (!was->copy->unchanged) {

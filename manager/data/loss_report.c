@@ -35,16 +35,22 @@ static char *advise(const struct loss *l)
 {
 	sw_autofree char *from = member_display_name(l->from);
 
+	sw_autofree char *to = member_display_name(l->to ?: "VOLUME");
+
 	if (l->keeper_is_orphan)
 		return sw_asprintf(
 			"if %s is %s under a new name, deploy with --remove-orphans (for a "
 			"stack, --prune) and --carry %s=%s",
-			l->heir, l->keeper, from, l->to ?: "VOLUME");
+			l->heir, l->place->service, from, to);
 	if (l->keeper != NULL)
 		return sw_asprintf(
 			"%s goes on using them; to carry them along, change that service "
 			"in the same deploy",
 			l->keeper);
+	if (l->is_guess && l->can_carry && !l->has_rival)
+		return sw_asprintf(
+			"if %s takes the place of %s and can read its files, add --carry %s",
+			l->heir, l->place->service, from);
 	if (l->can_carry && !l->has_rival)
 		return NULL;
 	if (volume_name_is_anonymous(l->from))
@@ -53,10 +59,11 @@ static char *advise(const struct loss *l)
 	return sw_asprintf("to keep them, mount \"%s\" at %s again", from, l->place->target);
 }
 
-/* Data that only read-only mounts are left with is as good as lost to whoever wrote it. */
+/* Data that only readers or an orphan are left with is as good as lost to the project. */
 static bool loses_last_user(const struct loss *l)
 {
-	return l->keeper == NULL || (l->keeper_only_reads && l->place->n_writers > 0);
+	return l->keeper == NULL || l->keeper_is_orphan ||
+	       (l->keeper_only_reads && l->place->n_writers > 0);
 }
 
 /* One pass of the leader may roll back services of several stacks. A new stack has no object yet. */
@@ -72,7 +79,7 @@ static void report_loss(struct data_review *r, const struct loss *l)
 {
 	sw_autofree char *text = describe(r, l), *advice = advise(l);
 
-	if (loses_last_user(l) && !l->keeper_is_orphan) {
+	if (loses_last_user(l)) {
 		review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, l->heir, l->from,
 						 l->node_id, take_ptr(&text), take_ptr(&advice)});
 		left_behind_record(r->tx, stack_of_heir(r, l), l);

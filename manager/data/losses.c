@@ -29,7 +29,8 @@ void losses_fini(struct losses *list)
 
 bool loss_is_for_carry_data(const struct loss *l)
 {
-	return l->to != NULL && sw_streq(l->target, l->place->target) && !l->keeper_is_orphan;
+	return l->to != NULL && sw_streq(l->target, l->place->target) && !l->keeper_is_orphan &&
+	       !l->is_guess;
 }
 
 bool losses_offer(const struct losses *list, const char *from)

@@ -21,6 +21,7 @@ struct loss {
 	bool is_written;      /* if not, there is no risk, but carrying it is harmless */
 	bool is_older;        /* tasks have used `to` before; otherwise it starts empty */
 	bool is_same_service; /* the heir has the same ID */
+	bool is_guess; /* the heir has another key and another image, so only its path is the same */
 	bool keeper_only_reads;
 	bool keeper_is_orphan; /* the files no longer have it, but the deploy leaves it running */
 	bool can_carry;        /* both are whole directories, and `to` is Swarm's own */

@@ -143,10 +143,11 @@ static void add_risk(struct data_review *r, const Pb__VolumeCopy *c, const struc
 			"the same files, and on another to an empty copy. Either damages "
 			"a database",
 			name, noun, shown);
-		risk.owned_advice = sw_asprintf(
-			"if it is one, keep one replica (swarmctl service scale %s=1). If "
-			"two have run, restart that one too, and check its data",
-			name);
+		risk.owned_advice =
+			sw_asprintf("a database must stay at one replica. If two have already run, "
+				    "go back with \"swarmctl service scale %s=1\", restart the "
+				    "service, and check its data",
+				    name);
 	} else {
 		risk.owned_text =
 			sw_asprintf("service %s writes to %s \"%s\" beside %s. Two writers "

@@ -7,18 +7,37 @@
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
+/* Once some data has been brought back, the rest is likelier to be a false start than the real thing. */
+static void add_carry(Pb__Problem *problem, const struct way_back *way, const Pb__VolumeCopy *c)
+{
+	sw_autofree char *to = member_display_name(way->to);
+	sw_autofree char *carry = tie_command("carry", c->name),
+			 *forget = tie_command("forget", c->name);
+
+	if (way->has_other_copy) {
+		problem_add_detail(
+			problem,
+			"Other data has since been carried to \"%s\". To replace that too, run: %s",
+			to, carry);
+		problem_add_detail(problem,
+				   "The command below dismisses this, and deletes no files.");
+		problem->command = take_ptr(&forget);
+		return;
+	}
+	problem_add_detail(problem,
+			   "The command below puts them in the place of all files in \"%s\", which "
+			   "are set aside as kept data.",
+			   to);
+	problem_add_detail(problem, "To dismiss this instead, run: %s", forget);
+	problem->command = take_ptr(&carry);
+}
+
 static void add_way_back(Pb__Problem *problem, const struct way_back *way, const Pb__VolumeCopy *c)
 {
 	sw_autofree char *forget = tie_command("forget", c->name);
 
 	if (way->to != NULL) {
-		sw_autofree char *to = member_display_name(way->to);
-
-		problem_add_detail(
-			problem,
-			"The command below copies them to \"%s\", whose own files are kept.", to);
-		problem_add_detail(problem, "To dismiss this instead, run: %s", forget);
-		problem->command = tie_command("carry", c->name);
+		add_carry(problem, way, c);
 		return;
 	}
 	if (way->reader != NULL)

@@ -51,7 +51,7 @@ write_project shop 'jobs: {<<: *app, volumes: ["jobs:/data"]}'
 risk='hidden-data: .*shop_queue'
 check "the plan names the risk" output_matches "$risk" up --dry-run
 check "a script can refuse it" refuses up --refuse-risks
-check "so can a person" output_is "" exits_with 1 at_terminal $'expect [c]arry\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
+check "so can a person" output_is "" exits_with 1 at_terminal $'expect [c]arry\nexpect \\r\\x1b[K(going on in\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
 check "nothing has changed" output_is "$tasks" task_ids shop
 check "the person has it carried" at_terminal $'expect [c]arry\ntype c\\n' up -d --remove-orphans
 check "the jobs are there" output_is 239 inside shop_jobs 'cat /data/jobs'

@@ -407,6 +407,8 @@ static bool follow_up(struct sim *s, const Pb__Risk *risk)
 		return FAULT(s, "status does not list %s\n", risk->data);
 	bool offers_copy = strstr(notice->command, " carry ") != NULL;
 
+	for (size_t i = 0; i < notice->n_details; i++)
+		offers_copy |= strstr(notice->details[i], "volume carry ") != NULL;
 	if (risk->can_carry && !offers_copy)
 		return FAULT(s, "status has no command for %s\n", risk->data);
 	return run_command(s, notice, risk->data);

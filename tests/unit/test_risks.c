@@ -241,13 +241,39 @@ static void a_project_is_renamed_by_carrying_its_data(void **state)
 	assert_false(is_hidden("shop_rows"));
 }
 
-static void an_orphan_that_keeps_the_data_draws_only_a_warning(void **state)
+static void a_rename_that_leaves_an_orphan_is_a_risk_whose_advice_works_later(void **state)
+{
+	const char *renamed = SERVICE("shop_pg", VOLUME_AT("vb", "/data"));
+
+	(void)state;
+	up(DB("va"));
+	assert_has(deploy_with("", "", "shop", renamed), "--prune) and --carry va=vb");
+	assert_int_equal(last->risk_report->n_risks, 1);
+	assert_has(plan("carries { from: va to: vb }", renamed), "vb gets a copy of va");
+	apply("", renamed);
+	assert_true(is_hidden("va"));
+	assert_int_equal(carry("name: va"), 0);
+}
+
+static void another_program_at_the_same_path_gets_no_files_unasked(void **state)
+{
+	const char *other = WITH_IMAGE("shop_s3", "replicas: 1", "minio", VOLUME_AT("vb", "/data"));
+
+	(void)state;
+	up(DB("va"));
+	assert_has(deploy_with("prune: true carry_data: true", "", "shop", other),
+		   "nothing is copied");
+	assert_has(sw_buf_str(&said), "if shop_s3 takes the place of shop_db");
+	assert_false(last->risk_report->risks[0]->can_carry);
+}
+
+static void another_subpath_is_a_risk(void **state)
 {
 	(void)state;
 	up(DB("va"));
-	assert_has(deploy_with("", "", "shop", SERVICE("shop_pg", VOLUME_AT("vb", "/data"))),
-		   "if shop_pg is shop_db under a new name");
-	assert_int_equal(last->risk_report->n_risks, 0);
+	assert_has(plan("", SERVICE("shop_db", "mounts { type: MOUNT_VOLUME source: va target: "
+					       "\"/data\" subpath: sub }")),
+		   "it now mounts another part of \"va\"");
 }
 
 static void a_service_rollback_names_what_it_hides(void **state)
@@ -434,6 +460,21 @@ static void so_is_a_standby_that_ends(void **state)
 	assert_has(plan(ONE_FILE, DB("va")), "and ends the standby of va");
 }
 
+static void a_standby_goes_on_for_a_mount_that_the_files_do_not_decide(void **state)
+{
+	const char *policy = "volume_policies { source: rows standby_every_ms: 60000 }";
+	sw_autofree char *with_policy = sw_asprintf("%s %s %s", PG("pg@17", ROWS), WEB(""), policy);
+
+	(void)state;
+	apply(BOTH_FILES, with_policy);
+	assert_lacks(deploy_with("dry_run: true unselected: shop_db", ONE_FILE, "shop",
+				 PG("pg@17", ROWS) WEB("")),
+		     "ends the standby");
+	assert_has(plan(ONE_FILE, PG("pg@17", ROWS) WEB("")), "ends the standby");
+	assert_lacks(apply(PG17 BOTH_FILES, PG("pg@17", "") WEB("")), "ends the standby");
+	assert_true(db()->mounts[0]->is_inherited);
+}
+
 #define RISK_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down_all)
 
 int main(void)
@@ -447,7 +488,9 @@ int main(void)
 		RISK_TEST(data_is_carried_once),
 		RISK_TEST(a_pair_needs_data_a_place_and_no_writer),
 		RISK_TEST(a_project_is_renamed_by_carrying_its_data),
-		RISK_TEST(an_orphan_that_keeps_the_data_draws_only_a_warning),
+		RISK_TEST(a_rename_that_leaves_an_orphan_is_a_risk_whose_advice_works_later),
+		RISK_TEST(another_program_at_the_same_path_gets_no_files_unasked),
+		RISK_TEST(another_subpath_is_a_risk),
 		RISK_TEST(a_service_rollback_names_what_it_hides),
 		RISK_TEST(a_moved_tag_with_another_major_version_is_a_risk),
 		RISK_TEST(a_mount_that_leaves_a_volume_path_is_inherited),
@@ -458,6 +501,7 @@ int main(void)
 		RISK_TEST(another_project_is_a_second_writer),
 		RISK_TEST(a_route_that_ends_with_a_missing_file_is_a_risk),
 		RISK_TEST(so_is_a_standby_that_ends),
+		RISK_TEST(a_standby_goes_on_for_a_mount_that_the_files_do_not_decide),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -123,12 +123,40 @@ static void a_key_names_no_pair_from_another_project(void **state)
 				   "risk_terms { carries { from: blog_rows to: shop_new } }",
 				   PROJECT(VOLUME("shop_new"))),
 			 SW_EDENIED);
-	assert_has(w->err.msg, "only a full operator can carry data from outside it");
+	assert_has(w->err.msg, "only a full operator can carry data from or to");
 	assert_int_equal(deploy_as(RPC_ROLE_PROJECT,
 				   "risk_terms { carries { from: shop_old to: shop_new } }",
 				   PROJECT(VOLUME("shop_new"))),
 			 0);
 	assert_has(sw_buf_str(&said), "shop_new gets a copy of shop_old");
+}
+
+static int carry_later_with_key(const char *text)
+{
+	const struct ctl_write_method method = {&(const struct rpc_method){RPC_Control_VolumeCarry},
+						ctl_tx_for_volume_carry};
+	const struct rights rights = rights_of(w->store, RPC_ROLE_PROJECT, "ci");
+	sw_automsg ProtobufCMessage *r = msg_text_read(&pb__volume_carry_request__descriptor, text);
+	sw_automsg ProtobufCMessage *reply = msg_new(&pb__volume_carry_reply__descriptor);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
+	int rc = ctl_build_write(&w->control, &rights, &method, tx, r, reply, &w->err);
+
+	store_tx_free(tx);
+	return rc;
+}
+
+static void a_key_brings_back_only_its_own_data(void **state)
+{
+	(void)state;
+	deploy_stack("", "blog", SERVICE("blog_db", VOLUME("blog_rows")));
+	give(PROJECT(VOLUME("shop_old")));
+	give(PROJECT(VOLUME("shop_new")));
+	assert_int_equal(carry_later_with_key("name: blog_rows to: shop_new"), SW_EDENIED);
+	assert_has(w->err.msg, "blog_rows is no data of the context's project");
+	assert_int_equal(carry_later_with_key("name: shop_old to: blog_rows"), SW_EDENIED);
+	assert_has(w->err.msg, "blog_rows is no data of the context's project");
+	if (carry_later_with_key("name: shop_old") != 0)
+		fail_msg("%s", w->err.msg);
 }
 
 #define BACKUP(name, keep)                \
@@ -159,6 +187,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		KEY_TEST(a_key_carries_its_own_volume),
 		KEY_TEST(a_key_carries_its_own_folder),
+		KEY_TEST(a_key_brings_back_only_its_own_data),
 		KEY_TEST(a_key_may_leave_given_data_behind),
 		KEY_TEST(a_key_names_no_pair_from_another_project),
 		KEY_TEST(backups_follow_the_data_to_its_new_name),
