@@ -10,8 +10,9 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	local page
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
-		# Likewise, troubleshooting.sh runs those that look at the past, and adopt*.sh those that need Docker.
-		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving).md$ ]] ||
+		# Likewise, troubleshooting.sh runs those that look at the past, adopt*.sh those that need Docker,
+		# and risks.sh those about risks.
+		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving|risks).md$ ]] ||
 			sed -nE '/^## Back up volumes/,$d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
@@ -116,7 +117,11 @@ check "the project's data is changed" ctl n1 exec seeded_app touch /data/written
 cp compose.yaml before && sed -i 's|\./data:|./moved:|' compose.yaml
 check "it is carried to another folder" laptop up -d --carry-data # 'swarmctl up --carry-data'
 check "with its files" ctl n1 exec seeded_app test -e /data/written
+check "the new folder is written to" ctl n1 exec seeded_app touch /data/later
 mv before compose.yaml
+check "the first folder is mounted again" laptop up -d
+check "what was left behind is brought back" laptop volume carry seeded:./moved # 'swarmctl volume carry shop_uploads'
+check "with the later file" ctl n1 exec seeded_app test -e /data/later
 check "the project is reset" output_matches "is kept as seeded:./data.kept-" laptop up -d --reset ./data # 'swarmctl up --reset ./data'
 check "the project is removed" laptop down
 cd "$work_dir" || exit 1
