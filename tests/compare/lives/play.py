@@ -1,6 +1,8 @@
 """Plays lives on the engine that `run --lives` has started, and records or compares the facts after each step."""
 import argparse
+import collections
 import concurrent.futures
+import contextlib
 import dataclasses
 import json
 import os
@@ -10,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+from typing import Iterator
 
 from compare import Case, load_excused_kinds
 from engines import TIME_LIMIT_S, Failure, Project
@@ -18,23 +21,24 @@ from lives.facts import Difference, Facts
 from lives.witnesses import Gone, Witnesses
 
 RECORDED = pathlib.Path(__file__).with_name("recorded")
-BATCH = 20  # this many lives exist at once, and share their reboots
+PARALLEL_LIVES = 20  # these share their reboots
+N_ADDRESSES = 100  # lives whose numbers differ by less have different ports and subnets
 PARALLEL_STEPS = 5
 POLL_S = 0.3
 UNSETTLED_S = 45  # how much longer a replay waits while `ps` disagrees with the programs
 
 
 class Reboots:
-    """A reboot hits every life on the lab, so it waits until each has either asked for one or ended."""
+    """A reboot hits every life on the lab, so it waits until each has asked for one. A life that ends is followed by the next."""
 
     def __init__(self, n_lives: int) -> None:
         self.changed = threading.Condition()
-        self.n_lives = n_lives
+        self.n_lives = n_lives  # that have not ended
         self.n_waiting = 0
         self.outcomes: list[subprocess.CompletedProcess[str]] = []
 
     def reboot_if_due(self) -> None:
-        if self.n_waiting == self.n_lives > 0:
+        if self.n_waiting == min(self.n_lives, PARALLEL_LIVES) > 0:
             self.outcomes.append(subprocess.run([os.environ["REBOOT"]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                                 encoding="utf-8", check=False))
             self.n_waiting = 0
@@ -63,6 +67,7 @@ class Result:
     differences: list[Difference] = dataclasses.field(default_factory=list)
     excused: list[str] = dataclasses.field(default_factory=list)
     failure: str = ""
+    seconds: dict[str, float] = dataclasses.field(default_factory=dict)  # by what they were spent on
 
 
 class Player(Project):
@@ -83,13 +88,27 @@ class Player(Project):
         self.last_output = ""
         self.last_listing = ""
         self.deadline = 0.0  # when patience with the current step ends
-        self.env.update(LAB=os.environ["LAB"], LIFE=name, PORTS=str(200 + number % BATCH),
-                        SUBNET=f"10.200.{number % BATCH}", RUNNER=f"{self.directory}.runner")
+        self.env.update(LAB=os.environ["LAB"], LIFE=name, PORTS=str(200 + number % N_ADDRESSES),
+                        SUBNET=f"10.200.{number % N_ADDRESSES}", RUNNER=f"{self.directory}.runner")
         self.witnesses = Witnesses(pathlib.Path(self.env["RUNNER"]))
         (self.directory / "neighbor").mkdir(parents=True)
         for file, text in (model.FILES | {"neighbor/compose.yml": json.dumps(model.NEIGHBOR_FILE)}).items():
             (self.directory / file).write_text(text, "utf-8")
         self.write_file()
+
+    @contextlib.contextmanager
+    def spending(self, purpose: str) -> Iterator[None]:
+        began = time.monotonic()
+        yield
+        self.result.seconds[purpose] = self.result.seconds.get(purpose, 0) + time.monotonic() - began
+
+    @contextlib.contextmanager
+    def turn(self, purpose: str) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            with self.spending("awaiting turns"):
+                stack.enter_context(self.turns)
+            with self.spending(purpose):
+                yield
 
     def write_file(self) -> None:
         file = model.render(self.services)
@@ -154,8 +173,9 @@ class Player(Project):
         before = {witness.process.number for witness in self.witnesses.living()}
         since = time.monotonic()
         if step == "reboot":
-            self.reboots.take_part()
-        with self.turns:
+            with self.spending("awaiting reboots"):
+                self.reboots.take_part()
+        with self.turn("commands"):
             status = {} if self.act(step) else {"project status": "failed"}
         patience_s = self.options.patience * (3 if step == "reboot" else 1)
         if dockers is not None and ("project status" in dockers) != bool(status):
@@ -164,7 +184,7 @@ class Player(Project):
         previous = None
         pause_s = POLL_S
         while time.monotonic() < self.deadline + TIME_LIMIT_S:
-            with self.turns:
+            with self.turn("looking"):
                 observed = self.observe(step, before, since)
             if observed:
                 ours = observed[0] | status
@@ -173,7 +193,8 @@ class Player(Project):
                     self.finished -= {witness.process.service for witness in self.witnesses.living()}
                     return ours
                 previous = ours
-            time.sleep(pause_s)
+            with self.spending("pauses"):
+                time.sleep(pause_s)
             pause_s = min(pause_s * 1.5, 3)
         raise Failure(f"nothing settled after {step}:\n{self.last_listing}")
 
@@ -221,9 +242,10 @@ class Player(Project):
             try:
                 self.play_steps()
             finally:
-                with self.turns:
+                with self.turn("removal"):
                     self.run(*self.compose(["--profile", "*", "down", "-v", "-t", "0", "--remove-orphans"]))
-                    self.run(*self.compose(["down", "-t", "0"], is_neighbor=True))
+                    if self.has_neighbor:
+                        self.run(*self.compose(["down", "-t", "0"], is_neighbor=True))
         except Failure as failure:
             self.result.failure = str(failure)
         finally:
@@ -255,13 +277,16 @@ def main() -> int:
     options = parser.parse_intermixed_args()
     options.excused = load_excused_kinds()
     cases = [Case(path) for path in options.files or sorted(RECORDED.glob("*.txt"))]
-    results: list[Result] = []
-    for first in range(0, len(cases), BATCH):
-        batch = cases[first:first + BATCH]
-        reboots, turns = Reboots(len(batch)), threading.Semaphore(PARALLEL_STEPS)
-        players = [Player(case, number, options, reboots, turns) for number, case in enumerate(batch, first)]
-        with concurrent.futures.ThreadPoolExecutor(len(batch)) as pool:
-            results += pool.map(Player.play, players)
+    # A life that awaits a reboot keeps its place, so these come last.
+    cases.sort(key=lambda case: any(step == "reboot" for step, _ in case.steps))
+    reboots, turns = Reboots(len(cases)), threading.Semaphore(PARALLEL_STEPS)
+    players = [Player(case, number, options, reboots, turns) for number, case in enumerate(cases)]
+    began = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(PARALLEL_LIVES) as pool:
+        results = list(pool.map(Player.play, players))
+    seconds = sum((collections.Counter(result.seconds) for result in results), collections.Counter())
+    print(f"{time.monotonic() - began:.0f} s, with {len(reboots.outcomes)} reboots; the average life spent",
+          ", ".join(f"{total / len(results):.1f} s on {purpose}" for purpose, total in seconds.most_common()))
     if options.results:
         options.results.write_text(json.dumps([dataclasses.asdict(result) for result in results]), "utf-8")
     n_passed = sum(not result.differences and not result.failure for result in results)

@@ -49,6 +49,22 @@ def record(directory: pathlib.Path, lives: dict[str, Life]) -> list[str]:
     return [name for name, result in play(directory, "docker", list(lives)).items() if not result["failure"]]
 
 
+def is_recorded(path: pathlib.Path, life: Life) -> bool:
+    """A recording may end before its life does."""
+    if not path.exists():
+        return False
+    case = Case(path)
+    steps = [step for step, _ in case.steps]
+    return case.head == life.head() and steps == life.steps[:len(steps)] and any(answer for _, answer in case.steps)
+
+
+def record_missing(directory: pathlib.Path, lives: dict[str, Life]) -> list[str]:
+    """Like record, but keeps the recordings of an earlier run."""
+    if missing := {name: life for name, life in lives.items() if not is_recorded(directory / f"{name}.txt", life)}:
+        record(directory, missing)
+    return [name for name, life in lives.items() if is_recorded(directory / f"{name}.txt", life)]
+
+
 def differences_of(result: dict[str, Any]) -> list[Difference]:
     return [Difference(**difference) for difference in result["differences"]]
 
@@ -73,7 +89,7 @@ def summarize(names: list[str], by_way: dict[str, Results]) -> list[str]:
 
 def play_round(directory: pathlib.Path, first: int, count: int) -> int:
     lives = {f"seed-{seed}": draw_life(seed) for seed in range(first, first + count)}
-    names = record(directory, lives)
+    names = record_missing(directory, lives)
     if failed := [name for name in lives if name not in names]:
         print("Docker could not play these, so they are left out:", *failed, flush=True)
     if not names:
@@ -86,7 +102,7 @@ def play_round(directory: pathlib.Path, first: int, count: int) -> int:
         return 0
 
     # A difference counts only if Docker gives the same answers again.
-    record(directory / "again", {name: lives[name] for name in differing})
+    record_missing(directory / "again", {name: lives[name] for name in differing})
     unsteady = [name for name in differing if not filecmp.cmp(directory / f"{name}.txt", directory / "again" / f"{name}.txt", False)]
     print(f"Docker repeats its answers for {len(differing) - len(unsteady)} of the {len(differing)} lives that differ")
     for name in unsteady:

@@ -1,7 +1,9 @@
 """Tests the pure parts of the generator: drawing, rendering, normalizing, classifying and shrinking."""
 import collections
 import json
+import pathlib
 import signal
+import tempfile
 import unittest
 
 from compare import load_excused_kinds
@@ -9,6 +11,7 @@ from lives import facts, model
 from lives.draw import STEPS, Author, draw_life, read_counts
 from lives.facts import Process
 from lives.model import Life
+from lives.rounds import is_recorded
 from lives.shrink import only_services, shrink
 
 LIVES = [draw_life(seed) for seed in range(1, 201)]
@@ -140,6 +143,20 @@ class Classifying(unittest.TestCase):
     def test_no_difference_in_data_is_excused(self) -> None:
         self.assertIn(facts.OVERLAP_BEHIND_PORT, load_excused_kinds())
         self.assertEqual([kind for kind in load_excused_kinds() if kind.split()[0] in facts.DATA_ASPECTS], [])
+
+
+class Resuming(unittest.TestCase):
+    def test_only_answers_to_the_same_life_are_kept(self) -> None:
+        life = Life({"a": {}}, ["compose up -d", "compose stop"])
+        with tempfile.TemporaryDirectory() as directory:
+            path = pathlib.Path(directory) / "life.txt"
+            self.assertFalse(is_recorded(path, life))
+            path.write_text(life.text(), "utf-8")
+            self.assertFalse(is_recorded(path, life))
+            path.write_text(life.head() + "--- steps\ncompose up -d\n    a running: 1\n", "utf-8")
+            self.assertTrue(is_recorded(path, life))
+            self.assertFalse(is_recorded(path, Life({"b": {}}, life.steps)))
+            self.assertFalse(is_recorded(path, Life(life.services, ["compose create"])))
 
 
 class Shrinking(unittest.TestCase):
