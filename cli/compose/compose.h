@@ -156,6 +156,8 @@ struct compose_result {
 	char **variables;
 	/* The full names of the services whose pull_policy asks for newer images. */
 	char **refreshed_services;
+	/* Under Compose's rules: as in DeployIntent. */
+	char **named_networks;
 	/* Under Compose's rules: KEY=HASH of each selected service's settings. */
 	char **hashes;
 };

@@ -466,6 +466,7 @@ void compose_result_fini(struct compose_result *r)
 	sw_strv_free(r->profiles);
 	sw_strv_free(r->variables);
 	sw_strv_free(r->refreshed_services);
+	sw_strv_free(r->named_networks);
 	sw_strv_free(r->hashes);
 	free(r->config);
 	free(r->diagnostics);

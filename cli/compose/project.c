@@ -266,6 +266,22 @@ static char **list_refreshed_services(struct converter *c, const struct yaml_nod
 	return names;
 }
 
+static char **list_named_networks(const char *stack_name, const struct yaml_node *networks)
+{
+	sw_autofree char *prefix = sw_asprintf("%s_", stack_name);
+	char **names = NULL;
+
+	for (size_t i = 0; networks != NULL && i < networks->n_children; i++) {
+		const struct yaml_node *network = networks->pairs[i].value;
+		const char *name = yaml_get_text(network, "name");
+
+		if (name != NULL && sw_skip_prefix(name, prefix) != NULL &&
+		    !object_is_external(network))
+			names = sw_strv_add(names, name);
+	}
+	return names;
+}
+
 /* Copies a service, or its `deploy`, without the keys whose change leaves a container as it is. */
 static struct yaml_node *copy_hashed_settings(struct yaml_pool *pool, const struct yaml_node *map)
 {
@@ -324,6 +340,8 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 		collect_profiles(yaml_get(root, "services"), &ret->profiles);
 		collect_profiles(l->inactive_services, &ret->profiles);
 		ret->refreshed_services = list_refreshed_services(&c, yaml_get(root, "services"));
+		ret->named_networks =
+			list_named_networks(l->stack_name, yaml_get(root, "networks"));
 		ret->has_active_profile = l->has_active_profile;
 		ret->active_volumes = list_mounted_volumes(&c, yaml_get(root, "services"), volumes);
 		ret->inactive_volumes = list_mounted_volumes(&c, l->inactive_services, volumes);

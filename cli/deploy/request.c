@@ -69,6 +69,8 @@ static Pb__DeployIntent *make_intent(const struct deploy *d)
 		msg_add_str(&intent->without_restart, &intent->n_without_restart, *name);
 	add_config_hashes(project, intent);
 	add_built_services(project, intent);
+	for (char **name = project->named_networks; name != NULL && *name != NULL; name++)
+		msg_add_str(&intent->named_networks, &intent->n_named_networks, *name);
 	for (char **name = d->builds.rebuilds; name != NULL && *name != NULL; name++)
 		msg_add_str(&intent->rebuilds, &intent->n_rebuilds, *name);
 	return intent;

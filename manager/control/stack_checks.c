@@ -45,7 +45,8 @@ int stack_check_intent(const Pb__StackApplyRequest *r, struct sw_error *err)
 	const Pb__DeployIntent *intent = r->intent ?: &no_intent;
 	const size_t lengths[] = {r->n_unselected,           intent->n_named,
 				  intent->n_without_restart, intent->n_config_hashes,
-				  intent->n_built,           intent->n_rebuilds};
+				  intent->n_built,           intent->n_rebuilds,
+				  intent->n_named_networks};
 
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)
 		if (lengths[i] > STACK_OBJECTS_MAX)

@@ -24,6 +24,7 @@ struct merge {
 	struct sw_strmap deployed; /* the services that stay, unless this deploy prunes them */
 	struct sw_strmap named, unselected, rebuilds, renewed;
 	struct sw_strmap hashes;
+	struct sw_strmap named_networks;
 };
 
 static void merge_fini(struct merge *m)
@@ -34,6 +35,7 @@ static void merge_fini(struct merge *m)
 	sw_strmap_fini(&m->rebuilds, NULL);
 	sw_strmap_fini(&m->renewed, NULL);
 	sw_strmap_fini(&m->hashes, NULL);
+	sw_strmap_fini(&m->named_networks, NULL);
 }
 
 static struct sw_strmap make_set(char *const *names, size_t n)
@@ -50,6 +52,7 @@ static void index_lists(struct merge *m)
 	const Pb__DeployIntent *intent = m->intent;
 
 	m->named = make_set(intent->named, intent->n_named);
+	m->named_networks = make_set(intent->named_networks, intent->n_named_networks);
 	m->unselected = make_set(m->request->unselected, m->request->n_unselected);
 	m->rebuilds = make_set(intent->rebuilds, m->request->dry_run ? intent->n_rebuilds : 0);
 	for (size_t i = 0; i < intent->n_config_hashes; i++)
@@ -80,17 +83,25 @@ static const char *label_of(const Pb__ServiceSpec *s, const char *key)
 
 /* ---- networks ---- */
 
-static bool declares_named_network(const Pb__StackSpec *spec)
+/* A default name may equal another project's by accident, so such a network is never joined. */
+static bool has_name_of_its_own(const struct merge *m, const char *network)
 {
+	return key_of(m->spec, network) == NULL || sw_strmap_has(&m->named_networks, network);
+}
+
+static bool declares_named_network(const Pb__StackApplyRequest *request)
+{
+	const Pb__StackSpec *spec = request->spec;
+
 	for (size_t i = 0; i < spec->n_networks; i++)
 		if (key_of(spec, spec->networks[i]->name) == NULL)
 			return true;
-	return false;
+	return request->intent->n_named_networks > 0;
 }
 
 static bool belongs_to_another(const struct merge *m, const char *name)
 {
-	if (key_of(m->spec, name) != NULL)
+	if (!has_name_of_its_own(m, name))
 		return false;
 	for (size_t i = 0; i < m->state->n_networks; i++) {
 		const Pb__NetworkSpec *n = m->state->networks[i]->spec;
@@ -390,7 +401,7 @@ struct merge_needs merge_needs(const Pb__StackApplyRequest *request, uint32_t fo
 {
 	const struct deploy_rules *rules = rules_of(request->intent->follows_compose);
 	bool may_keep = rules->keeps_unselected && request->n_unselected > 0;
-	bool may_join = rules->joins_outside_networks && declares_named_network(request->spec);
+	bool may_join = rules->joins_outside_networks && declares_named_network(request);
 	/* A deployed spec may have ports that the files lack. */
 	bool keeps_specs = request->intent->recreate == PB__RECREATE__RECREATE_NONE;
 
