@@ -47,6 +47,7 @@ enum format_feature {
 	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5), /* any leader runs deploy/merge.h */
 	FEATURE_INHERITED_MOUNTS = FORMAT_VERSION(0, 5),
 	FEATURE_RISK_TERMS = FORMAT_VERSION(0, 5), /* any leader holds a deploy that has risks */
+	FEATURE_IMAGE_TAGS = FORMAT_VERSION(0, 5), /* the cluster records what a tag means */
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 };
 

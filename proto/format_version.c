@@ -151,6 +151,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 4), &pb__project_source__descriptor, "taken_from"},
 	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "owners"},
 	{FORMAT_VERSION(0, 4), &pb__image__descriptor, "project"},
+	{FORMAT_VERSION(0, 5), &pb__image_tag__descriptor, NULL},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "placement"},
 #endif

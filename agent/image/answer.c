@@ -42,6 +42,8 @@ static void answer_on_reply_ready(struct sw_job *j)
 {
 	struct answer_job *a = container_of(j, struct answer_job, job);
 
+	if (a->before_report != NULL)
+		a->before_report(a);
 	/* If requested, report this node's images to the managers before replying. */
 	if (a->report_images_via != NULL)
 		peers_report_images(a->report_images_via, send_reply, a);

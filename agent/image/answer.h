@@ -19,6 +19,8 @@ struct answer_job {
 	 * sent, so that the client can use the images at once.
 	 */
 	struct peers *report_images_via;
+	/** If `make_reply` sets this, it is called on the event loop before that report. */
+	void (*before_report)(struct answer_job *);
 	/** If `make_reply` sets this, it is called on the event loop before a successful reply. */
 	void (*on_success)(struct answer_job *);
 	char *subject; /* for on_success; freed with the job */

@@ -170,6 +170,11 @@ static void verify_in_thread(struct sw_job *j)
 		add_digest_name(f, f->images[0]);
 }
 
+static void fetch_on_images_reported(void *arg)
+{
+	fetch_finish(arg);
+}
+
 static void pull_on_verified(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
@@ -182,7 +187,13 @@ static void pull_on_verified(struct sw_job *j)
 			return;
 	}
 	sw_timer_close(&f->progress_timer);
-	fetch_finish(f);
+	if (f->n_images == 0 || f->err.code != 0) {
+		fetch_finish(f);
+		return;
+	}
+	/* The managers hear of the tag before the caller does, who may deploy it at once. */
+	peers_note_tag(f->env->peers, f->reference, f->images[0]->id);
+	peers_report_images(f->env->peers, fetch_on_images_reported, f);
 }
 
 static void pull_on_done(struct img_pull *p, const char *image_id, const struct sw_error *err,
@@ -257,16 +268,11 @@ static void load_in_thread(struct sw_job *j)
 		keep_only_names(f->images[i], names);
 }
 
-static void load_on_images_reported(void *arg)
-{
-	fetch_finish(arg);
-}
-
 static void load_on_done(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
 
-	peers_report_images(f->env->peers, load_on_images_reported, f);
+	peers_report_images(f->env->peers, fetch_on_images_reported, f);
 }
 
 static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -164,6 +164,7 @@ static void announce_tag(void *arg, void *errand)
 	const struct tag_job *job = arg;
 
 	images_emit_event(job->source.env, "tag", job->image->id, job->request->target);
+	peers_note_tag(job->source.env->peers, job->request->target, job->image->id);
 	peers_report_images(job->source.env->peers, rpc_errand_end, errand);
 }
 
@@ -226,6 +227,14 @@ static void remove_on_success(struct answer_job *job)
 				  job->subject);
 }
 
+static void note_removed_tags(struct answer_job *job)
+{
+	const Pb__ImageRemoveReply *r = (const Pb__ImageRemoveReply *)job->reply;
+
+	for (size_t i = 0; i < r->n_untagged; i++)
+		peers_note_tag(env_of(job)->peers, r->untagged[i], "");
+}
+
 static void remove_one_image(struct answer_job *job)
 {
 	struct img_image *image = NULL, *still_stored = NULL;
@@ -251,6 +260,7 @@ static void remove_one_image(struct answer_job *job)
 			msg_add(&r->untagged, &r->n_untagged, image_familiar_name(*name));
 	if (img_store_get_even_if_damaged(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
+	job->before_report = note_removed_tags;
 	job->report_images_via = env_of(job)->peers;
 	job->subject = sw_strdup(image->id);
 	job->on_success = remove_on_success;

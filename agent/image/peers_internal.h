@@ -30,12 +30,15 @@ struct peers {
 	char **removed_ids;
 	bool lists_only_changes; /* the last report succeeded, so the next can build on it */
 	struct sw_error listing_error;
-	uint64_t change_count_at_listing; /* img_store_change_count() when `images` was read */
+	uint64_t change_count_at_listing; /* count_changes() when `images` was read */
 	uint64_t change_count_at_report;  /* its value as of the last successful report */
 	struct sw_strmap reported_images; /* image ID -> hash of the details last reported */
-	bool reporting;         /* a report is being prepared or has not been answered yet */
-	bool full_report_sent;  /* if false, the next report lists all images */
-	struct sw_list waiters; /* callers of peers_report_images that are still waiting */
+	bool reporting;               /* a report is being prepared or has not been answered yet */
+	bool full_report_sent;        /* if false, the next report lists all images */
+	struct sw_strmap new_tags;    /* full name -> owned image ID, as in TagChange */
+	struct sw_strmap listed_tags; /* those that were new when `images` was read */
+	uint64_t n_tag_changes;       /* ever; these count as changes of the store */
+	struct sw_list waiters;       /* callers of peers_report_images that are still waiting */
 	/* serving: peers_serve.c */
 	struct sw_list uploads; /* the layers that are being sent */
 };

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/image_name.h"
 #include "proto/image_owner.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -21,11 +22,12 @@ enum {
 	IDLE_POLL_INTERVAL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
 	CHANGES_PER_REPORT_MAX = 5000,
+	TAGS_PER_REPORT_MAX = 1000,
 };
 
 struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
-	uint64_t change_count; /* img_store_change_count() when the caller began to wait */
+	uint64_t change_count; /* count_changes() when the caller began to wait */
 	void (*cb)(void *arg);
 	void *arg;
 };
@@ -130,6 +132,53 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 	}
 }
 
+static uint64_t count_changes(const struct peers *p)
+{
+	return img_store_change_count(p->env.store) + p->n_tag_changes;
+}
+
+static void keep_tag(struct sw_strmap *tags, const char *name, const char *image_id)
+{
+	if (tags->n_entries < TAGS_PER_REPORT_MAX || sw_strmap_has(tags, name))
+		free(sw_strmap_set(tags, name, sw_strdup(image_id)));
+}
+
+static void clear_tags(struct sw_strmap *tags)
+{
+	sw_strmap_fini(tags, free);
+	*tags = (struct sw_strmap){0};
+}
+
+void peers_note_tag(struct peers *p, const char *name, const char *image_id)
+{
+	if (image_is_pinned(name))
+		return;
+	sw_autofree char *full_name = image_full_name(name);
+
+	keep_tag(&p->new_tags, full_name, image_id);
+	p->n_tag_changes++;
+}
+
+/* A report has only the tags whose images it can list. Those of a failed report are still there. */
+static void list_new_tags(struct peers *p)
+{
+	for (size_t i = 0; i < p->new_tags.n_entries; i++)
+		keep_tag(&p->listed_tags, p->new_tags.entries[i].key, p->new_tags.entries[i].value);
+	clear_tags(&p->new_tags);
+	p->change_count_at_listing = count_changes(p);
+}
+
+static void add_listed_tags(const struct peers *p, Pb__ImageReport *r)
+{
+	for (size_t i = 0; i < p->listed_tags.n_entries; i++) {
+		Pb__TagChange *change = msg_new(&pb__tag_change__descriptor);
+
+		msg_set_str(&change->name, p->listed_tags.entries[i].key);
+		msg_set_str(&change->image_id, p->listed_tags.entries[i].value);
+		msg_add(&r->tags, &r->n_tags, change);
+	}
+}
+
 /* Notifies the waiters whose changes have been reported, or every waiter if `notify_all` is set. */
 static void notify_waiters(struct peers *p, bool notify_all)
 {
@@ -148,8 +197,7 @@ static void report_timer_on_expiry(struct sw_timer *t);
 
 static bool managers_are_up_to_date(const struct peers *p)
 {
-	return p->full_report_sent &&
-	       p->change_count_at_report == img_store_change_count(p->env.store);
+	return p->full_report_sent && p->change_count_at_report == count_changes(p);
 }
 
 void peers_schedule_report(struct peers *p)
@@ -166,8 +214,7 @@ void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 		return;
 	}
 	w = sw_new(struct waiter);
-	*w = (struct waiter){
-		.change_count = img_store_change_count(p->env.store), .cb = cb, .arg = arg};
+	*w = (struct waiter){.change_count = count_changes(p), .cb = cb, .arg = arg};
 	sw_list_append(&p->waiters, &w->link);
 	report_timer_on_expiry(&p->report_timer);
 }
@@ -186,6 +233,7 @@ static void report_call_on_reply(const ProtobufCMessage *reply, const struct sw_
 		for (size_t i = 0; i < p->n_images; i++)
 			sw_strmap_set(&p->reported_images, p->images[i]->id,
 				      (void *)(uintptr_t)fingerprint_of(p->images[i]));
+		clear_tags(&p->listed_tags);
 		p->full_report_sent = true;
 		p->change_count_at_report = p->change_count_at_listing;
 	}
@@ -201,7 +249,6 @@ static void list_images_in_thread(struct sw_job *j)
 	struct peers *p = container_of(j, struct peers, image_listing_job);
 	int rc;
 
-	p->change_count_at_listing = img_store_change_count(p->env.store);
 	if (p->lists_only_changes)
 		rc = img_store_list_changed(p->env.store, &p->images, &p->n_images, &p->removed_ids,
 					    &p->listing_error);
@@ -224,6 +271,7 @@ static void image_listing_on_done(struct sw_job *j)
 	if (!p->lists_only_changes && p->listing_error.code == 0)
 		find_removed_ids(p);
 	fill_report(p, r);
+	add_listed_tags(p, r);
 	/*
 	 * If the list of changes has reached the limit, some may be missing. Start over, and report
 	 * all images instead of the changes. Likewise if the store has lost track of them.
@@ -248,7 +296,7 @@ static void image_listing_on_done(struct sw_job *j)
 	} else if (manager_channel == NULL) {
 		sw_fail(&status, SW_EUNAVAIL, "not connected to a manager");
 		report_call_on_reply(NULL, &status, p);
-	} else if (r->n_images == 0 && !r->full) {
+	} else if (r->n_images == 0 && r->n_tags == 0 && !r->full) {
 		report_call_on_reply(NULL, &status, p);
 	} else {
 		rpc_call_unary(manager_channel, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
@@ -271,6 +319,7 @@ static void report_timer_on_expiry(struct sw_timer *t)
 		return;
 	}
 	p->reporting = true;
+	list_new_tags(p);
 	sw_job_start(&p->image_listing_job, p->env.loop, NULL, list_images_in_thread,
 		     image_listing_on_done);
 }

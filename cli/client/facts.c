@@ -11,7 +11,7 @@
 
 #include <stddef.h>
 
-enum { BY_STACK_ID = FACT_SERVICES | FACT_TASKS | FACT_ROUTES, READS_MAX = 16, BOOT_ID_MAX = 64 };
+enum { BY_STACK_ID = FACT_SERVICES | FACT_TASKS | FACT_ROUTES, READS_MAX = 20, BOOT_ID_MAX = 64 };
 
 /* The facts that are lists of objects. */
 static const struct list_fact {
@@ -22,6 +22,7 @@ static const struct list_fact {
 	{FACT_SERVICES, PB__KIND__KIND_SERVICE, offsetof(struct facts, services)},
 	{FACT_TASKS, PB__KIND__KIND_TASK, offsetof(struct facts, tasks)},
 	{FACT_IMAGES, PB__KIND__KIND_IMAGE, offsetof(struct facts, images)},
+	{FACT_TAGS, PB__KIND__KIND_IMAGE_TAG, offsetof(struct facts, tags)},
 	{FACT_NODES, PB__KIND__KIND_NODE, offsetof(struct facts, nodes)},
 	{FACT_NETWORKS, PB__KIND__KIND_NETWORK, offsetof(struct facts, networks)},
 	{FACT_COPIES, PB__KIND__KIND_VOLUME_COPY, offsetof(struct facts, copies)},
@@ -99,7 +100,9 @@ static void add_list(struct round *r, const struct list_fact *list, struct facts
 		request->stack_id = f->stack->id;
 	}
 	request->port_ranges = list->kind == PB__KIND__KIND_SERVICE;
-	add_read(r, METHOD_List, request, member_of(f, list->offset), 0);
+	/* A manager before release 0.5 knows no such kind. */
+	add_read(r, METHOD_List, request, member_of(f, list->offset),
+		 list->fact == FACT_TAGS ? SW_EINVAL : 0);
 }
 
 static void add_named(struct round *r, size_t index, const struct facts *f)

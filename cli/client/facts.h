@@ -26,6 +26,7 @@ enum fact {
 	FACT_PORT_SCOPE = 1 << 13,
 	FACT_ADOPT_RECORD = 1 << 14,
 	FACT_DIGESTS = 1 << 15,
+	FACT_TAGS = 1 << 16, /* none before format 0.5, or for a limited operator */
 };
 
 /** For how long facts are taken to be current. */
@@ -44,7 +45,7 @@ struct facts {
 	Pb__Stack *stack;
 	struct object_list services, tasks; /* the stack's */
 	Pb__HttpListReply *routes;          /* likewise */
-	struct object_list images, nodes, networks, copies, groups, all_projects, all_stacks;
+	struct object_list images, tags, nodes, networks, copies, groups, all_projects, all_stacks;
 	Pb__Config *port_scope, *adopt_record; /* see proto/adopt_record.h */
 	Pb__ImageResolveReply *digests;        /* has an answer for each image of `lookup` */
 };

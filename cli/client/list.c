@@ -16,6 +16,7 @@ const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 		[PB__KIND__KIND_REVISION] = &pb__revision__descriptor,
 		[PB__KIND__KIND_TASK] = &pb__task__descriptor,
 		[PB__KIND__KIND_IMAGE] = &pb__image__descriptor,
+		[PB__KIND__KIND_IMAGE_TAG] = &pb__image_tag__descriptor,
 		[PB__KIND__KIND_VOLUME_COPY] = &pb__volume_copy__descriptor,
 		[PB__KIND__KIND_PROJECT] = &pb__project__descriptor,
 		[PB__KIND__KIND_VOLUME_GROUP] = &pb__volume_group__descriptor,

@@ -9,6 +9,7 @@
 #include "cli/cmd/deploy_command.h"
 #include "cli/image/inventory.h"
 #include "cli/image/registry_auth.h"
+#include "cli/image/resolve.h"
 #include "cli/service/env_flags.h"
 #include "cli/service/project_files.h"
 #include "proto/image_name.h"
@@ -238,6 +239,24 @@ static int pull_to_node(struct cli *cli, const char *image, const char *auth, co
 	return 0;
 }
 
+/* A manager's node reports its pulls itself, but a worker's word moves no tag. */
+static int move_tag(struct client *c, const char *image, struct sw_error *err)
+{
+	Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
+	sw_automsg Pb__IdReply *reply = NULL;
+	sw_autofree char *pinned = NULL;
+
+	if (image_is_pinned(image))
+		return 0;
+	int rc = resolve_one_image(c, image, &pinned, err);
+
+	request.pulled = pinned;
+	if (rc == 0)
+		rc = client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
+	/* Only the workers may reach the registry, the managers may be older, or the operator limited. */
+	return rc == SW_ENOTFOUND || rc == SW_EDENIED ? 0 : rc;
+}
+
 /*
  * Pulls to the nodes that run the service, or else to one manager, from which others can fetch the
  * image. Workers are not trusted with the user's login, so an image that has one goes to a manager.
@@ -250,6 +269,7 @@ static int pull_image(struct cli *cli, const struct compose_view *v,
 	sw_autofree char *auth = registry_auth_for_image(image);
 	const Pb__Node *manager = NULL;
 	size_t n_pulls = 0;
+	bool has_reached_manager = false;
 
 	for (size_t i = 0; i < nodes->n_items; i++) {
 		const Pb__Node *n = (const Pb__Node *)nodes->items[i];
@@ -260,12 +280,15 @@ static int pull_image(struct cli *cli, const struct compose_view *v,
 		if (!is_ready(n) || !runs_service(v, n, s->name) || (auth != NULL && !is_manager))
 			continue;
 		n_pulls++;
+		has_reached_manager |= is_manager;
 		if (pull_to_node(cli, image, auth, n, err) != 0)
 			return err->code;
 	}
 	if (n_pulls == 0 && manager == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "no manager's node is ready to pull %s", image);
-	return n_pulls > 0 ? 0 : pull_to_node(cli, image, auth, manager, err);
+	if (n_pulls == 0)
+		return pull_to_node(cli, image, auth, manager, err);
+	return has_reached_manager ? 0 : move_tag(cli->client, image, err);
 }
 
 static const struct compose_build *find_build(const struct compose_result *project,

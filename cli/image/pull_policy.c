@@ -84,7 +84,7 @@ Pb__ImageResolveRequest *pull_policy_make_lookup(const struct compose_result *st
 	return resolve_make_lookup(stack, fresh, n_fresh);
 }
 
-/* Where `up` pulls only what is missing, an earlier `pull` takes effect through the nodes' tags. */
+/* Where `up` pulls only what is missing, an earlier `pull` must take effect even without a tag's record. */
 static bool follows_pulls(void)
 {
 	return sw_streq(dialect()->default_pull, "missing");
@@ -105,7 +105,7 @@ unsigned pull_policy_needs(const struct compose_result *stack, struct pull_terms
 			needs_images |=
 				resolve_count_short_id_digits(container_nth_image(c, k)) > 0;
 	}
-	return needs_images ? FACT_SERVICES | FACT_IMAGES : FACT_SERVICES;
+	return needs_images ? FACT_SERVICES | FACT_IMAGES | FACT_TAGS : FACT_SERVICES;
 }
 
 static const Pb__Image *find_image(const struct chooser *c, const char *name)
@@ -114,9 +114,8 @@ static const Pb__Image *find_image(const struct chooser *c, const char *name)
 	return inventory_find_image(&(struct inventory){.images = c->facts->images}, name);
 }
 
-static bool image_has_digest_of(const Pb__Image *image, const char *pinned_name)
+static bool image_has_digest(const Pb__Image *image, const char *digest)
 {
-	const char *digest = strchr(pinned_name, '@') + 1;
 	bool found = sw_streq(image->digest, digest) || sw_streq(image->image_id, digest);
 
 	for (size_t i = 0; i < image->n_names; i++)
@@ -124,6 +123,11 @@ static bool image_has_digest_of(const Pb__Image *image, const char *pinned_name)
 	for (size_t i = 0; i < image->n_index_digests; i++)
 		found |= sw_streq(image->index_digests[i], digest);
 	return found;
+}
+
+static bool image_has_digest_of(const Pb__Image *image, const char *pinned_name)
+{
+	return image_has_digest(image, strchr(pinned_name, '@') + 1);
 }
 
 /* As in Docker, a name wins over a short ID. */
@@ -159,12 +163,67 @@ static void pin_name(char **name, const char *digest)
 	msg_set_str(name, pinned);
 }
 
+/* Whether the image was pulled from the tag's repository, or pushed to it. */
+static bool is_in_repository_of(const Pb__Image *image, const char *tag)
+{
+	sw_autofree char *repository = image_full_name(tag);
+
+	*strrchr(repository, ':') = 0;
+	for (size_t i = 0; i < image->n_names; i++) {
+		const char *rest = sw_skip_prefix(image->names[i], repository);
+
+		if (rest != NULL && *rest == '@')
+			return true;
+	}
+	return false;
+}
+
+/* Whether the image got the tag from a build or a load, so that the managers may prefer it. */
+static bool is_made_here(const struct chooser *c, const Pb__Image *image, const char *tag)
+{
+	return image->local && (c->stack->n_builds > 0 || !is_in_repository_of(image, tag));
+}
+
+static bool is_on_some_node(const struct chooser *c, const char *digest)
+{
+	for (size_t i = 0; i < c->facts->images.n_items; i++)
+		if (image_has_digest((const Pb__Image *)c->facts->images.items[i], digest))
+			return true;
+	return false;
+}
+
+/*
+ * Returns what the tag means on this cluster. Returns NULL if that is not on record, if the image is
+ * missing, or if a build or a load decides.
+ */
+static const Pb__ImageTag *find_tag(const struct chooser *c, const char *name)
+{
+	const Pb__Image *named = find_image(c, name);
+	sw_autofree char *full_name = image_full_name(name);
+
+	SW_ASSERT(facts_have(c->facts, FACT_TAGS));
+	if (named != NULL && is_made_here(c, named, name))
+		return NULL;
+	for (size_t i = 0; i < c->facts->tags.n_items; i++) {
+		const Pb__ImageTag *tag = (const Pb__ImageTag *)c->facts->tags.items[i];
+
+		if (sw_streq(tag->name, full_name))
+			return is_on_some_node(c, tag->digest) ? tag : NULL;
+	}
+	return NULL;
+}
+
 /* Pins *name to what the nodes have under that tag, so that no registry has a say. */
 static int use_present_image(const struct chooser *c, char **name, const char *deployed,
 			     struct sw_error *err)
 {
+	const Pb__ImageTag *tag = find_tag(c, *name);
 	const Pb__Image *image = find_image(c, *name);
 
+	if (tag != NULL) {
+		pin_name(name, tag->digest);
+		return 0;
+	}
 	if (deployed != NULL && (image == NULL || image_has_digest_of(image, deployed))) {
 		msg_set_str(name, deployed);
 		return 0;
@@ -178,68 +237,20 @@ static int use_present_image(const struct chooser *c, char **name, const char *d
 	return 0;
 }
 
-/* Returns the ":tag" or "@digest" of a full name, or NULL if `tag` is of another repository. */
-static const char *skip_repository_of(const char *full_name, const char *tag)
+/* Whether a deployed service is to take the image that its tag means. */
+static bool follows_tag(const struct chooser *c, const Pb__ServiceSpec *s, const Pb__ImageTag *tag)
 {
-	sw_autofree char *repository = image_full_name(tag);
-
-	*strrchr(repository, ':') = 0;
-	const char *rest = sw_skip_prefix(full_name, repository);
-
-	return rest != NULL && (*rest == ':' || *rest == '@') ? rest : NULL;
-}
-
-static bool has_name_in_other_repository(const Pb__Image *image, const char *tag)
-{
-	for (size_t i = 0; i < image->n_names; i++)
-		if (skip_repository_of(image->names[i], tag) == NULL)
-			return true;
-	return false;
-}
-
-/* Returns the digest under which the image was pulled from the tag's repository or pushed to it, or NULL. */
-static const char *find_registry_digest(const Pb__Image *image, const char *tag)
-{
-	for (size_t i = 0; i < image->n_names; i++) {
-		const char *rest = skip_repository_of(image->names[i], tag);
-
-		if (rest != NULL && *rest == '@')
-			return rest + 1;
-	}
-	return NULL;
-}
-
-/* Whether the image got the tag from a build or a load, so that the managers may prefer it. */
-static bool is_made_here(const struct chooser *c, const Pb__Image *image, const char *tag)
-{
-	return image->local && (c->stack->n_builds > 0 || find_registry_digest(image, tag) == NULL);
-}
-
-static bool has_changed_since_deploy(const struct chooser *c, const Pb__Image *image,
-				     const Pb__ServiceSpec *s)
-{
+	/* Where the others follow the registry at every deploy, they must not take this one along. */
+	if (c->terms.policy == RESOLVE_ALWAYS && !tag->is_by_hand)
+		return false;
+	/* A later change may have been a rollback, or an update that could not move the tag. */
 	for (size_t i = 0; i < c->facts->services.n_items; i++) {
 		const Pb__Service *deployed = (const Pb__Service *)c->facts->services.items[i];
 
 		if (sw_streq(deployed->spec->name, s->name))
-			return image->version > deployed->spec_version;
+			return tag->version > deployed->spec_version;
 	}
 	return true;
-}
-
-/*
- * Whether the service is to run `tagged`, which somebody has given the tag by hand. A tag that moved
- * within its repository does not count: another project's task may have pulled an older digest of it,
- * and following that would downgrade the service.
- */
-static bool follows_tag_on_nodes(const struct chooser *c, const Pb__ServiceSpec *s,
-				 const Pb__Image *tagged, const char *tag)
-{
-	if (!has_changed_since_deploy(c, tagged, s) || find_registry_digest(tagged, tag) != NULL)
-		return false;
-	if (tagged->local) /* the managers choose such an image by themselves */
-		return false;
-	return has_name_in_other_repository(tagged, tag);
 }
 
 /*
@@ -249,17 +260,19 @@ static bool follows_tag_on_nodes(const struct chooser *c, const Pb__ServiceSpec 
 static bool pin_without_registry(const struct chooser *c, const Pb__ServiceSpec *s, char **name,
 				 const char *deployed)
 {
-	const Pb__Image *tagged = find_image(c, *name);
-	bool is_another =
-		tagged != NULL && (deployed == NULL || !image_has_digest_of(tagged, deployed));
+	const Pb__ImageTag *tag = find_tag(c, *name);
 
-	if (is_another && follows_tag_on_nodes(c, s, tagged, *name)) {
-		pin_name(name, digest_in_cluster(tagged));
+	if (tag != NULL && (deployed == NULL || follows_tag(c, s, tag))) {
+		pin_name(name, tag->digest);
 		return true;
 	}
 	if (deployed == NULL)
 		return false;
-	if (is_another && (follows_pulls() || is_made_here(c, tagged, *name)))
+	const Pb__Image *named = tag == NULL ? find_image(c, *name) : NULL;
+	bool is_another = named != NULL && !image_has_digest_of(named, deployed);
+
+	/* Without a record, a task may have moved the nodes' tag backward, so the managers look it up. */
+	if (is_another && (follows_pulls() || is_made_here(c, named, *name)))
 		return false;
 	msg_set_str(name, deployed);
 	return true;

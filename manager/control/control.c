@@ -46,6 +46,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 	void (*cb)(void *) = c->on_closed;
 	void *arg = c->on_closed_arg;
 
+	sw_strmap_fini(&c->registry_answers, free);
 	free(c);
 	cb(arg);
 }

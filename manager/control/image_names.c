@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/image_tags.h"
 #include "proto/msg.h"
 
 struct assignment {
@@ -120,7 +121,10 @@ void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx,
 						    : store_tx_edit(tx, PB__KIND__KIND_IMAGE,
 								    assignment->image_id);
 
-		if (image != NULL)
-			msg_add_str(&image->names, &image->n_names, assignment->name);
+		if (image == NULL)
+			continue;
+		msg_add_str(&image->names, &image->n_names, assignment->name);
+		if (image->local)
+			image_tags_forget(tx, assignment->name);
 	}
 }

@@ -74,7 +74,7 @@ static int narrow_naming(const struct rights *r, Pb__ImageAddNamesRequest *reque
 	const Pb__Image *image = ctl_find_image(r->store, request->image_id);
 	Pb__ImageOwner *owner = request->owner;
 
-	if (owner == NULL || request->n_names > 0)
+	if (owner == NULL || request->n_names > 0 || *request->pulled != 0)
 		return refuse(r, "a tag for the whole cluster", err);
 	if (image == NULL || !rights_cover(r, owner->project))
 		return refuse(r, "this image", err);

@@ -13,6 +13,7 @@
 #include "base/str.h"
 #include "manager/control/image_owners.h"
 #include "manager/control/image_rights.h"
+#include "manager/control/image_tags.h"
 #include "manager/control/overtaking.h"
 #include "manager/sched/builders.h"
 #include "manager/scope/gifts.h"
@@ -37,7 +38,7 @@
  */
 enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, IMAGES_PER_NODE_MAX = 5000 };
 enum { NAMES_PER_IMAGE_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_PER_REPLY_MAX = 64 };
-enum { INDEXES_PER_IMAGE_MAX = 32 };
+enum { INDEXES_PER_IMAGE_MAX = 32, TAGS_PER_REPORT_MAX = 1000 };
 /*
  * A Find request must be small, because the requested name is compared with the names of every
  * image. This limit is ample, since a valid image reference has at most 1024 characters.
@@ -253,6 +254,30 @@ static bool return_names_of_overtaken_build(struct store_tx *tx, const Pb__Image
 	return !store_tx_is_empty(tx);
 }
 
+static bool has_control_characters(const char *text)
+{
+	sw_autofree char *escaped = sw_escape_controls(text);
+
+	return !sw_streq(escaped, text);
+}
+
+static bool is_valid_name(const char *name)
+{
+	return *name != 0 && strlen(name) <= NAME_LEN_MAX && !has_control_characters(name);
+}
+
+static int record_pull(struct store_tx *tx, const char *pulled, struct sw_error *err)
+{
+	const char *at_sign = strchr(pulled, '@');
+
+	if (at_sign == NULL || image_row_id(at_sign + 1) == 0 || !is_valid_name(pulled))
+		return sw_fail(err, SW_EINVAL, "pulled: expected NAME:TAG@DIGEST");
+	sw_autofree char *name = image_full_name(pulled);
+
+	image_tags_move_by_hand(tx, name, at_sign + 1);
+	return 0;
+}
+
 /* Builds the transaction for Control.ImageAddNames, which assigns names to an image. */
 int ctl_tx_for_image_add_names(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			       ProtobufCMessage *reply, struct sw_error *err)
@@ -265,6 +290,8 @@ int ctl_tx_for_image_add_names(struct control *c, struct store_tx *tx, const Pro
 	if (c != NULL && c->writer != NULL &&
 	    rights_narrow_request(c->writer, &request->base, err) != 0)
 		return err->code;
+	if (*request->pulled != 0)
+		return record_pull(tx, request->pulled, err);
 	if (request->n_names > NAMES_PER_IMAGE_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "too many names for one image (%zu): the limit is %d",
@@ -299,13 +326,6 @@ int ctl_tx_for_image_add_names(struct control *c, struct store_tx *tx, const Pro
 	return request->owner != NULL ? image_owners_add(tx, id, request->owner, err) : 0;
 }
 
-static bool has_control_characters(const char *text)
-{
-	sw_autofree char *escaped = sw_escape_controls(text);
-
-	return !sw_streq(escaped, text);
-}
-
 static bool has_valid_details(const Pb__ImageChange *change)
 {
 	for (size_t i = 0; i < change->n_index_digests; i++)
@@ -313,6 +333,18 @@ static bool has_valid_details(const Pb__ImageChange *change)
 			return false;
 	return !has_control_characters(change->digest) &&
 	       (*change->platform == 0 || image_platform_is_valid(change->platform));
+}
+
+static int check_tag_changes(const Pb__ImageReport *report, struct sw_error *err)
+{
+	if (report->n_tags > TAGS_PER_REPORT_MAX)
+		return sw_fail(err, SW_ETOOBIG,
+			       "too many tags in one report (%zu): the limit is %d", report->n_tags,
+			       TAGS_PER_REPORT_MAX);
+	for (size_t i = 0; i < report->n_tags; i++)
+		if (!is_valid_name(report->tags[i]->name) || image_is_pinned(report->tags[i]->name))
+			return sw_fail(err, SW_EINVAL, "the report has an invalid tag");
+	return 0;
 }
 
 static int check_report(const Pb__ImageReport *report, struct sw_error *err)
@@ -338,8 +370,7 @@ static int check_report(const Pb__ImageReport *report, struct sw_error *err)
 			return sw_fail(err, SW_ETOOBIG, "image %.19s has too many names",
 				       change->image_id);
 		for (size_t j = 0; j < change->n_names; j++)
-			if (*change->names[j] == 0 || strlen(change->names[j]) > NAME_LEN_MAX ||
-			    has_control_characters(change->names[j]))
+			if (!is_valid_name(change->names[j]))
 				return sw_fail(err, SW_EINVAL, "image %.19s has an invalid name",
 					       change->image_id);
 	}
@@ -395,11 +426,71 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *report)
 	image_name_batch_free(batch);
 }
 
+/* A built image that other nodes have keeps the name, which is all that a deploy knows it by. */
+static void remove_tag(struct store_tx *tx, const char *name, uint64_t node_id)
+{
+	const Pb__Image *old = ctl_find_image(store_tx_get_store(tx), name);
+	size_t n_kept = 0;
+
+	image_tags_forget(tx, name);
+	if (old == NULL || !is_on_node(old, node_id) || (old->local && old->n_nodes > 1))
+		return;
+	if (store_tx_get(tx, PB__KIND__KIND_IMAGE, old->id) == NULL)
+		return;
+	Pb__Image *image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
+
+	for (size_t i = 0; i < image->n_names; i++)
+		if (sw_streq(image->names[i], name))
+			free(image->names[i]);
+		else
+			image->names[n_kept++] = image->names[i];
+	image->n_names = n_kept;
+}
+
+/* A digest from the tag's repository is best: it may be an index's, which serves other platforms too. */
+static const char *digest_for_tag(const Pb__Image *image, const char *name)
+{
+	const char *colon = strrchr(name, ':');
+	size_t repo_len = colon != NULL ? (size_t)(colon - name) : strlen(name);
+
+	for (size_t i = image->n_names; i-- > 0;) {
+		const char *other = image->names[i];
+
+		if (strncmp(other, name, repo_len) == 0 && other[repo_len] == '@')
+			return other + repo_len + 1;
+	}
+	return *image->digest != 0 && !image->digest_unconfirmed ? image->digest : image->image_id;
+}
+
+/* This follows apply_names, which gives the images their names with a digest. */
+static void apply_tag_changes(struct store_tx *tx, const Pb__ImageReport *report)
+{
+	for (size_t i = 0; i < report->n_tags; i++) {
+		const Pb__TagChange *change = report->tags[i];
+		const Pb__Image *image =
+			store_tx_get(tx, PB__KIND__KIND_IMAGE, image_row_id(change->image_id));
+
+		if (*change->image_id == 0)
+			remove_tag(tx, change->name, report->node_id);
+		else if (image != NULL && sw_streq(image->image_id, change->image_id))
+			image_tags_move_by_hand(tx, change->name,
+						digest_for_tag(image, change->name));
+	}
+}
+
+static bool may_remove_images(const Pb__ImageReport *report)
+{
+	for (size_t i = 0; i < report->n_images; i++)
+		if (report->images[i]->removed)
+			return true;
+	return report->full;
+}
+
 int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ImageReport *report = (const Pb__ImageReport *)m;
-	int rc = check_report(report, err);
+	int rc = check_report(report, err) ?: check_tag_changes(report, err);
 	bool trusted;
 
 	(void)c;
@@ -418,8 +509,12 @@ int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const Protob
 		if (ctl_stores_image_details(store_tx_get_store(tx)))
 			apply_image_details(tx, report->images[i], report->node_id, trusted);
 	}
-	if (trusted)
+	if (trusted) {
 		apply_names(tx, report);
+		apply_tag_changes(tx, report);
+	}
+	if (may_remove_images(report))
+		image_tags_forget_unused(tx);
 	return 0;
 }
 
@@ -554,8 +649,9 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 	}
 	Pb__ImageFindReply *reply = msg_new(&pb__image_find_reply__descriptor);
 
-	reply->omits_tag =
-		(image != NULL && *image->project != 0) || scope_has_pinned(store, request->name);
+	reply->omits_tag = (image != NULL && *image->project != 0) ||
+			   scope_has_pinned(store, request->name) ||
+			   image_tags_task_lags(store, caller_id, request->name);
 	reply->needs_own_login =
 		*request->project != 0 && scope_lacks_login(store, request->project, request->name);
 	if (image != NULL) {

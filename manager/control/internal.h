@@ -37,6 +37,7 @@ struct control {
 	struct sw_timer image_copies_timer;
 	bool image_copies_are_due; /* something has changed since that timer last fired */
 	unsigned n_image_pulls;
+	struct sw_strmap registry_answers;  /* by a tag's full name (image_tags.c) */
 	struct ordered_map volume_progress; /* by the ID of a group (volume_groups.c) */
 	void (*on_closed)(void *);
 	void *on_closed_arg;

@@ -9,7 +9,9 @@
  */
 #include "manager/control/internal.h"
 
+#include "base/clock.h"
 #include "base/str.h"
+#include "manager/control/image_tags.h"
 #include "manager/control/rights.h"
 #include "manager/scope/images.h"
 #include "proto/image_name.h"
@@ -151,6 +153,8 @@ static void set_result(struct resolve_call *call, size_t index, const char *dige
 	const Pb__Image *known_image = find_image(call, full_name), *pinned_image;
 	Pb__ResolvedImage *result = call->reply->images[index];
 
+	if (digest != NULL && !image_is_pinned(name))
+		image_tags_note_answer(call->control, full_name, digest, sw_wall_ms());
 	if (image_is_pinned(name)) {
 		digest = strchr(name, '@') + 1;
 	} else if (known_image != NULL && known_image->local &&

@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "manager/certs/requests.h"
 #include "manager/control/adopted_ports.h"
+#include "manager/control/image_tags.h"
 #include "manager/control/take_over.h"
 #include "manager/volumes/remounts.h"
 #include "proto/condition/task.h"
@@ -596,6 +597,7 @@ int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const Prot
 	ctl_warn_about_own_ports(c->env.store, r->spec, &id_reply->warnings, &id_reply->n_warnings);
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);
+	image_tags_follow_deploy(c, tx, r->spec);
 	return 0;
 }
 
@@ -674,6 +676,7 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);
+	image_tags_follow_deploy(c, tx, r->spec);
 	return 0;
 }
 

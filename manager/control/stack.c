@@ -10,6 +10,7 @@
 #include "manager/certs/requests.h"
 #include "manager/control/compose_checks.h"
 #include "manager/control/compose_labels.h"
+#include "manager/control/image_tags.h"
 #include "manager/control/overtaking.h"
 #include "manager/control/plan.h"
 #include "manager/control/project_record.h"
@@ -191,6 +192,8 @@ static void complete_changes(struct deployment *d)
 		service_action_start_selected(d);
 	for (size_t i = 0; i < d->spec->n_services; i++)
 		certs_retry_service(d->tx, d->spec->services[i]);
+	for (size_t i = 0; !d->is_rollback && i < d->spec->n_services; i++)
+		image_tags_follow_deploy(d->control, d->tx, d->spec->services[i]);
 }
 
 /* A dry run takes exactly the same steps, so its plan is that of the real deploy. */

@@ -148,6 +148,7 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_BACKUP_TARGET] = {"backup target", &pb__backup_target__descriptor,
 					  backup_target_name},
 	[PB__KIND__KIND_ALERT] = {"alert", &pb__alert__descriptor, NULL},
+	[PB__KIND__KIND_IMAGE_TAG] = {"image tag", &pb__image_tag__descriptor, NULL},
 };
 
 #define X(KIND, name, type)                                                \

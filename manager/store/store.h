@@ -49,9 +49,10 @@
 	X(HTTP_ACCOUNT, http_account, Pb__HttpAccount)             \
 	X(VOLUME_GROUP, volume_group, Pb__VolumeGroup)             \
 	X(BACKUP_TARGET, backup_target, Pb__BackupTarget)          \
-	X(ALERT, alert, Pb__Alert)
+	X(ALERT, alert, Pb__Alert)                                 \
+	X(IMAGE_TAG, image_tag, Pb__ImageTag)
 
-#define STORE_KIND_COUNT (PB__KIND__KIND_ALERT + 1)
+#define STORE_KIND_COUNT (PB__KIND__KIND_IMAGE_TAG + 1)
 
 /**
  * The first fields of every object (checked against each type at compile time). `version` is the

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 40 s
+# Test: functional, 60 s
 # Which image a project runs after a tag has moved in the registry or on the node, and what image updaters and
 # clean-up scripts can do to it.
 # shellcheck disable=SC2317
@@ -43,8 +43,34 @@ check "so it runs" runs 2
 echo "== a tag moves on the node"
 for version in 1 2; do check "version $version is pulled" docker_cli pull "$image:$version"; done
 check "a script rolls back by the tag" docker_cli tag "$image:1" "$image:latest"
-check "docker-compose deploys without the registry" compose_up --pull never
+check "docker-compose deploys" compose_up
 check "the older version" runs 1
+check "the project is taken down" laptop down
+check "and comes back" compose_up
+check "with the image that has the tag here" runs 1
+
+echo "== a task fetches an older digest"
+old_digest=$(docker_cli inspect -f '{{index .RepoDigests 0}}' "$image:1")
+check "the registry's version is deployed" compose_up --pull always
+check "and runs" runs 2
+check "it is pulled" docker_cli pull "$image:latest"
+check "the older image is removed" within 20 docker_cli rmi -f "$(docker_cli inspect -f '{{.Id}}' "$image:1")"
+check "another service is pinned to it" ctl n1 service create --name old --init "$image:latest@${old_digest#*@}" sleep 1d
+check "and has fetched it" within 20 has_running_tasks n1 old 1
+check "docker-compose deploys" compose_up
+check "and keeps the newer version" runs 2
+check "which still has the node's tag" output_matches VERSION=2 docker_cli inspect "$image:latest"
+check "the other service is removed" ctl n1 service rm old
+check "the older image gets its name back" docker_cli pull "$image:1"
+
+echo "== a tag is removed"
+check "it is given to the older version" docker_cli tag "$image:1" "$image:latest"
+check "and removed" docker_cli rmi "$image:latest"
+check "the project is taken down" laptop down
+check "and comes back" compose_up
+check "with the registry's version" runs 2
+
+echo "== a tag that no registry has"
 write_project shop:live
 for version in 2 1; do
 	docker_cli tag "$image:$version" shop:live
@@ -58,7 +84,7 @@ check "its removal is refused" fails_with 'is started again' docker_cli rm -f sh
 check "and the service runs" within 20 runs 1
 
 echo "== a clean-up script"
-check "force takes the names of a running container's image" docker_cli rmi -f shop:live "$image:1" "$image:latest"
+check "force takes the names of a running container's image" docker_cli rmi -f shop:live "$image:1"
 check "but does not remove it by its ID" \
 	fails_with 'cannot be forced' docker_cli rmi -f "$(docker_cli inspect -f '{{.Image}}' shop-web-1)"
 check "the container can still restart" docker_cli restart shop-web-1

@@ -248,6 +248,12 @@ int peers_find_image(struct peers *p, const char *name, const char *project,
 	return sw_fail(err, SW_EUNAVAIL, "there is no manager to ask about %s", name);
 }
 
+void peers_note_tag(struct peers *p, const char *name, const char *image_id)
+{
+	(void)p;
+	script_print("note the tag %s of %s", name, image_id);
+}
+
 void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;

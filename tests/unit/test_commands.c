@@ -330,6 +330,8 @@ static void check_options(char **words, const char *setup_lines, const char *inp
 static const char *const optional_calls[] = {
 	"cluster backup: BackupDone",
 	"cluster recover: ClusterGet",
+	"compose pull: ImageAddNames", /* a limited operator is refused, and moves no tag */
+	"compose pull: ImageResolve",
 	"compose run: ServiceRemove",
 	"info: ClusterGet",
 	"info: List",
