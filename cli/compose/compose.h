@@ -160,6 +160,7 @@ struct compose_result {
 	char **named_networks;
 	/* Under Compose's rules: KEY=HASH of each selected service's settings. */
 	char **hashes;
+	char **untraced_hashes; /* likewise, for DeployIntent.untraced_hashes */
 };
 
 /**
