@@ -156,6 +156,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 5), &pb__revision__descriptor, "lineage_id"},
 	{FORMAT_VERSION(0, 5), &pb__revision__descriptor, "fingerprint"},
 	{FORMAT_VERSION(0, 5), &pb__dependency__descriptor, "is_link"},
+	{FORMAT_VERSION(0, 5), &pb__mount__descriptor, "is_inherited"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "placement"},
 #endif
