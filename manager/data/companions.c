@@ -248,6 +248,29 @@ struct companions companions_begin(const struct store_tx *tx, const Pb__Service 
 	return c;
 }
 
+/* In Compose, each replica finds what the others write. A file may still ask for them to be apart. */
+static const struct tie *find_replica_link(const struct store_tx *tx, const struct companion *self)
+{
+	const Pb__ServiceSpec *spec = self->service->spec;
+	const Pb__Placement *p = spec->task->placement;
+
+	if (!spec_follows_compose(spec) || spec->mode != PB__SERVICE_MODE__REPLICATED ||
+	    spec->replicas < 2)
+		return NULL;
+	if (spec_needs_several_nodes(spec) || (p != NULL && p->n_spread > 0))
+		return NULL;
+	for (size_t i = 0; i < self->ties.n; i++) {
+		const struct tie *tie = &self->ties.items[i];
+		bool is_shareable = tie->kind == TIE_VOLUME || tie->kind == TIE_DIRECTORY;
+		bool is_written =
+			tie->kind == TIE_MEMORY || (is_shareable && tie->hold != HOLD_NONE);
+
+		if (is_written && !is_on_file_server(tx, self->service, tie))
+			return tie;
+	}
+	return NULL;
+}
+
 void companions_keep_linked(struct companions *c, const struct store_tx *tx)
 {
 	size_t n_linked =
@@ -266,6 +289,7 @@ void companions_keep_linked(struct companions *c, const struct store_tx *tx)
 		}
 	while (c->n > n_linked)
 		ties_fini(&c->members[--c->n].ties);
+	c->replica_link = find_replica_link(tx, &c->members[0]);
 }
 
 struct companions companions_find(const struct store_tx *tx, const Pb__Service *service,

@@ -19,12 +19,18 @@ struct companion {
 struct companions {
 	struct companion *members; /* the first is the service itself */
 	size_t n, cap;
+	const struct tie *replica_link; /* the service's tie that its own replicas share, or NULL */
 };
 
 /** `spec` and `t` describe a task of the service. Only the task's slot and ID are read. */
 struct companions companions_find(const struct store_tx *tx, const Pb__Service *service,
 				  const Pb__TaskSpec *spec, const Pb__Task *t);
 void companions_fini(struct companions *c);
+/** Whether the service's tasks belong beside another service's, or beside each other. */
+static inline bool companions_need_one_node(const struct companions *c)
+{
+	return c->n > 1 || c->replica_link != NULL;
+}
 /** Whether a member other than `member` shares the tie. */
 bool companions_share(const struct companions *c, const struct companion *member,
 		      const struct tie *tie);

@@ -279,9 +279,10 @@ static void consider_task(struct home_search *search, const struct companion *me
 	ties = ties_with_bridges(search->tx, member->service, r != NULL ? r->task : NULL, t);
 	for (size_t i = 0; i < member->ties.n; i++) {
 		const struct tie *tie = &member->ties.items[i];
+		bool is_shared = tie == search->companions->replica_link ||
+				 companions_share(search->companions, member, tie);
 
-		if (ties_find(&ties, tie->name) != NULL &&
-		    companions_share(search->companions, member, tie)) {
+		if (is_shared && ties_find(&ties, tie->name) != NULL) {
 			search->best = (struct candidate){
 				AFFINITY_COMPANION_TASK, t->created_ms, n->id, member, tie, t};
 			return;
@@ -526,7 +527,8 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 	     i++)
 		for (size_t k = 0; k < c.members[i].ties.n; k++)
 			consider_copies(&search, &c.members[i], &c.members[i].ties.items[k]);
-	for (size_t i = 0; c.n > 1 && i < c.n && search.best.affinity <= AFFINITY_COMPANION_TASK;
+	for (size_t i = 0; companions_need_one_node(&c) && i < c.n &&
+			   search.best.affinity <= AFFINITY_COMPANION_TASK;
 	     i++)
 		consider_tasks(&search, &c.members[i], placed, n_placed);
 	if (search.best.tie != NULL)
@@ -549,7 +551,7 @@ bool sched_service_is_tied(const struct store *s, const Pb__Service *service)
 	struct store_tx *tx = store_tx_new(s, 0);
 	sw_auto(companions) struct companions c =
 		companions_find(tx, service, r != NULL ? r->task : NULL, &(Pb__Task){.slot = 1});
-	bool is_tied = c.n > 1;
+	bool is_tied = companions_need_one_node(&c);
 
 	for (size_t i = 0; i < c.members[0].ties.n; i++) {
 		const struct tie *tie = &c.members[0].ties.items[i];

@@ -297,7 +297,9 @@ static struct branch *tree_build_preferred(struct pass *p, const struct task_gro
 	if (p->is_managers_only)
 		root = tree_build_for_companions(p, g, &c, n_tasks);
 	p->is_managers_only = false;
-	return root == NULL && c.n > 1 ? tree_build_for_companions(p, g, &c, n_tasks) : root;
+	return root == NULL && companions_need_one_node(&c)
+		       ? tree_build_for_companions(p, g, &c, n_tasks)
+		       : root;
 }
 
 static void assign_task(struct pass *p, const struct task_group *g, struct node_info *n,
@@ -530,7 +532,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	task_group_init(&g, p->sched, p->tx, first);
 	if (g.service != NULL && g.revision != NULL && first->node_id == 0)
 		companions = companions_find(p->tx, g.service, g.revision->task, first);
-	colocate = companions.n > 1;
+	colocate = companions_need_one_node(&companions);
 	p->returns = returns_find(p->tx, g.service);
 	n = place_pinned_tasks(p, &g, ids, n, colocate || may_keep_data(&companions));
 	for (size_t i = 0; i < n; i++) {
