@@ -146,6 +146,8 @@ static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw
 	if (stack->n_secrets + stack->n_configs == 0)
 		return 0;
 	files_only.n_services = 0;
+	files_only.n_networks =
+		0; /* without an intent, one that the project joins would be refused */
 	request.spec = &files_only;
 	request.dry_run = true;
 	rc = request_send(r->cli->client, &request, &plan, err);

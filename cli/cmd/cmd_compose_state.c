@@ -81,6 +81,18 @@ static bool is_active(const struct compose_view *v, const Pb__Service *s)
 	return false;
 }
 
+static bool is_orphan(const struct compose_view *v, const Pb__Service *s)
+{
+	sw_autofree char *key = compose_key_of_service(s);
+
+	return v->files.name != NULL && !compose_has_service(&v->files, key);
+}
+
+static bool is_enabled(const struct compose_view *v, const Pb__Service *s)
+{
+	return !is_orphan(v, s) && !sw_strv_has(v->files.omitted_services, s->spec->name);
+}
+
 /* A job may have no container: it was only created, has not been due yet, or is on a lost node. */
 static void batch_add_jobs(struct batch *b, const struct compose_view *v, char *const *keys,
 			   bool is_start)
@@ -88,14 +100,12 @@ static void batch_add_jobs(struct batch *b, const struct compose_view *v, char *
 	for (size_t i = 0; i < v->services.n_items; i++) {
 		const Pb__Service *s = (const Pb__Service *)v->services.items[i];
 		sw_autofree char *key = compose_key_of_service(s);
-		bool is_enabled = v->files.name == NULL ||
-				  (compose_has_service(&v->files, key) &&
-				   !sw_strv_has(v->files.omitted_services, s->spec->name));
 
 		if (!service_is_job(s) || s->one_off || s->removing ||
 		    spec_pre_start_owner(s->spec) != NULL)
 			continue;
-		if (keys != NULL ? sw_strv_has(keys, key) : is_start && s->stopped && is_enabled)
+		if (keys != NULL ? sw_strv_has(keys, key)
+				 : is_start && s->stopped && is_enabled(v, s))
 			batch_add(b, s);
 	}
 }
@@ -174,6 +184,9 @@ static void batch_add_related(struct batch *b, const struct compose_view *v, boo
 
 			if (d == NULL || other->removing ||
 			    spec_pre_start_owner(other->spec) != NULL)
+				continue;
+			/* Compose goes by the files, so it knows no orphan's dependencies. */
+			if (is_restart ? !is_enabled(v, other) : is_orphan(v, other))
 				continue;
 			if (!is_restart || d->restart || uses_network_of(other, b->services[i]))
 				batch_add(b, other);
