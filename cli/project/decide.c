@@ -2,6 +2,7 @@
 #include "cli/project/internal.h"
 
 #include "base/assert.h"
+#include "base/dir.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -9,6 +10,8 @@
 #include "proto/held_data.h"
 #include "proto/msg.h"
 #include "runtime/project/facts.h"
+
+#include <fcntl.h>
 
 #include <stdio.h>
 
@@ -257,6 +260,19 @@ static int decide_host_file(struct sending *s, struct source *source,
 	return settle(source, SENT, "");
 }
 
+/*
+ * Whether the source was missing at an earlier deploy, and this node has made it for its readers.
+ * Sending it now would replace their containers, although nobody has changed anything.
+ */
+static bool was_made_for_readers(const struct sending *s, const struct source *source)
+{
+	sw_autostrv char **entries = NULL;
+
+	if (s->local_node_id == 0 || !source->is_read_in_place || source->type != SOURCE_DIRECTORY)
+		return false;
+	return sw_list_dir(AT_FDCWD, source->path, 1, &entries) == 0 && sw_strv_len(entries) == 0;
+}
+
 static int decide(struct sending *s, struct source *source, struct sw_error *err)
 {
 	const Pb__ProjectSource *record = source_find_record(s, source->name);
@@ -289,6 +305,8 @@ static int decide(struct sending *s, struct source *source, struct sw_error *err
 						  : "");
 		return 0;
 	}
+	if (record == NULL && was_made_for_readers(s, source))
+		return settle(source, HOST, host_path);
 	if (record == NULL && source->is_written) {
 		if (is_on_node || has_data_on_node(s, host_path))
 			return follow_record(

@@ -19,6 +19,7 @@ struct source {
 	int access_errno; /* why it could not be examined */
 	bool is_written;
 	bool may_create;
+	bool is_read_in_place;     /* a deployed service mounts `path` on its node, read-only */
 	bool has_named_writer;     /* a service that writes to it has a `user` other than root */
 	bool has_other_writers;    /* than new services with one replica */
 	const Pb__Mount *deployed; /* a deployed mount of the place, or NULL */

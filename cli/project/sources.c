@@ -141,10 +141,13 @@ static void find_deployed_mount(const struct sending *s, struct source *source)
 		const Pb__ContainerSpec *c =
 			((const Pb__Service *)s->facts->services.items[i])->spec->task->container;
 
-		for (size_t k = 0; k < c->n_mounts; k++)
-			if (c->mounts[k]->project != NULL &&
-			    sw_streq(c->mounts[k]->source, source->place))
-				source->deployed = c->mounts[k];
+		for (size_t k = 0; k < c->n_mounts; k++) {
+			const Pb__Mount *m = c->mounts[k];
+
+			if (m->project != NULL && sw_streq(m->source, source->place))
+				source->deployed = m;
+			source->is_read_in_place |= m->read_only && source_is_mounted_by(source, m);
+		}
 	}
 }
 
