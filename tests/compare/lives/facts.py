@@ -6,7 +6,7 @@ import re
 import signal
 from dataclasses import dataclass, field
 
-from lives.model import RUN_SUFFIX, Service, Services, dependencies_of, verb_of
+from lives.model import RUN_SUFFIX, Service, Services, dependencies_of, target_of, verb_of
 
 Facts = dict[str, str]
 
@@ -21,8 +21,10 @@ RESTART_WITHOUT_POLICY = "a service without a policy is restarted"
 FINISHED_STAYS = "a finished service is not run again"
 SIDECAR_FOLLOWS = "a sidecar goes down with its anchor"
 IDLE_EDIT = "an edit that means nothing to a container leaves it alone"
+FOLDER_FOR_USER = "a missing folder is made for the service's user"
 HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
-PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT}  # these end the comparison
+PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
+                 FOLDER_FOR_USER}  # these end the comparison
 
 
 @dataclass
@@ -178,12 +180,30 @@ def is_idle_edit(old: Service, new: Service) -> bool:
     return ("deploy" in old) != ("deploy" in new) or (None in networks and {"default": {}} in networks)
 
 
+def is_folder_for_user(key: str, dockers: Facts, ours: Facts, services: Services) -> bool:
+    """Whether the fact is about a project's folder that is root's in Docker, and here belongs to a user that mounts it.
+    All that Docker has written there must be found here too."""
+    subject, _, path = key.split()
+    anchors = services.get(subject, {}).get("volumes_from", [])
+    mounts = [mount for name in (subject, *anchors) for mount in services.get(name, {}).get("volumes", [])]
+    folders = tuple(mount.split(":")[0] + ":" for mount in mounts if mount.startswith("./") and target_of(mount) == path)
+    users = {service["user"].split(":")[0] for service in services.values()
+             if "user" in service and any(mount.startswith(folders) for mount in service.get("volumes", []))}
+    owner, finds = f"{subject} owner {path}", f"{subject} finds {path}"
+    is_users = owner not in dockers and ours.get(owner, "").split(":")[0] in users
+    return is_users and set(dockers.get(finds, "").split()) <= set(ours.get(finds, "").split())
+
+
 def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services, finished: set[str]) -> str:
     subject, aspect = key.split()[:2]
     verb = verb_of(step)
     service = services.get(subject, {})
-    shares_files = any(other.startswith(f"{subject} writers") for other in ours)
-    has_data = shares_files or any(not mount.endswith(":ro") for mount in service.get("volumes", []))
+    mounts = service.get("volumes", [])
+    read_only = {target_of(mount) for mount in mounts if mount.endswith(":ro")}
+    shared = {other.split()[2] for other in ours if other.startswith(f"{subject} writers")}
+    has_data = bool(shared - read_only) or len(read_only) < len(mounts)
+    if aspect in DATA_ASPECTS and is_folder_for_user(key, dockers, ours, services):
+        return FOLDER_FOR_USER
     if aspect == "overlap" and key in ours and "ports" in service and not has_data:
         return OVERLAP_BEHIND_PORT
     if aspect in ("events", "running"):

@@ -129,6 +129,20 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds({}, ours, "compose up", {}), ["overlap after up"])
         self.assertEqual(self.kinds({}, ours, "compose up", {"ports": ["80"], "volumes": ["one:/data"]}), ["overlap after up"])
 
+    def test_others_files_in_a_read_only_mount_are_not_the_services_data(self) -> None:
+        writers = {"web writers /data": "1 more"}
+        ours = writers | {"web overlap": "old and new ran together"}
+        self.assertEqual(self.kinds(writers, ours, "compose up", {"ports": ["80"], "volumes": ["one:/data:ro"]}),
+                         [facts.OVERLAP_BEHIND_PORT])
+        self.assertEqual(self.kinds(writers, ours, "compose up", {"ports": ["80"]}), ["overlap after up"])
+
+    def test_a_folders_owner_is_excused_only_if_no_file_is_lost(self) -> None:
+        ours = {"web owner /db": "70:70"}
+        service = {"user": "70", "volumes": ["./here:/db"]}
+        self.assertEqual(self.kinds({}, ours, "compose up", service), [facts.FOLDER_FOR_USER])
+        self.assertEqual(self.kinds({}, ours, "compose up", service | {"volumes": ["one:/db"]}), ["owner after up"])
+        self.assertEqual(self.kinds({"web finds /db": "web.2.db=0"}, ours, "compose up", service), ["finds after up", "owner after up"])
+
     def test_a_restart_is_excused_only_without_a_policy(self) -> None:
         ours = {"web events": "start"}
         self.assertEqual(self.kinds({}, ours, "reboot", {}), [facts.RESTART_WITHOUT_POLICY])
