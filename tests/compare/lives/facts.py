@@ -211,7 +211,8 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         may_restart = verb == "reboot" or (verb == "exit" and not step.endswith(" 0"))
         if may_restart and we_start and not docker_starts and "restart" not in service:
             return RESTART_WITHOUT_POLICY
-        if verb == "up" and subject in finished and dockers.get(f"{subject} events") == "start" and not we_start:
+        only_starts = set(dockers.get(f"{subject} events", "").split()) == {"start"}
+        if verb == "up" and subject in finished and only_starts and not we_start:
             return FINISHED_STAYS
         anchors = [service.get("network_mode", "").partition(":")[2], *service.get("volumes_from", [])]
         if f"{subject} events" not in dockers and any(f"{anchor} events" in ours for anchor in anchors):
