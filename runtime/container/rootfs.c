@@ -415,6 +415,8 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	}
 	if (rc == 0)
 		rc = acquire_volume(args->volumes, m, name, args->spec->id, &path, err);
+	/* Containers that are created together must not both fill it, or see it half filled. */
+	vol_claim(args->volumes, name);
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);
 	if (rc == 0 && !m->no_copy && vol_dir_is_empty(path))
@@ -424,6 +426,7 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 
 		add_bind(binds, take_ptr(&path), m->target, read_only, NULL);
 	}
+	vol_release_claim(args->volumes, name);
 	free(path);
 	return rc;
 }

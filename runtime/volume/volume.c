@@ -267,6 +267,20 @@ static void release_claim(struct vol_store *s, const char *name)
 	pthread_cond_broadcast(&s->claim_released);
 }
 
+void vol_claim(struct vol_store *s, const char *name)
+{
+	pthread_mutex_lock(&s->lock);
+	claim_volume(s, name);
+	pthread_mutex_unlock(&s->lock);
+}
+
+void vol_release_claim(struct vol_store *s, const char *name)
+{
+	pthread_mutex_lock(&s->lock);
+	release_claim(s, name);
+	pthread_mutex_unlock(&s->lock);
+}
+
 /*
  * The caller must hold both the lock and a claim on the volume. The lock is released during the
  * unmount, because writing back cached data can take seconds, or longer if a file server is down.

@@ -47,6 +47,13 @@ void vol_release(struct vol_store *s, const char *container_id);
  */
 void vol_suspend(struct vol_store *s, const char *container_id);
 
+/**
+ * Waits until no other thread is working on the volume, and keeps the others waiting until the claim
+ * is released. Meanwhile, this thread must not acquire, release, rename or remove that volume.
+ */
+void vol_claim(struct vol_store *s, const char *name);
+void vol_release_claim(struct vol_store *s, const char *name);
+
 /** Whether the volume's data directory, `path`, is empty. */
 bool vol_dir_is_empty(const char *path);
 /**
