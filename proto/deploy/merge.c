@@ -170,6 +170,11 @@ static int check_container_name(const struct merge *m, const struct sw_strmap *h
 		return 0;
 	const char *key = key_of(m->spec, holder) ?: holder;
 
+	if (!sw_strmap_has(&m->unselected, holder))
+		return sw_fail(err, SW_EEXIST,
+			       "container name \"%s\" is already in use by service %s, which is no "
+			       "longer in the project: deploy with --remove-orphans",
+			       name, key);
 	return sw_fail(err, SW_EEXIST,
 		       "container name \"%s\" is already in use by service %s: run \"swarmctl down "
 		       "%s\" first",
@@ -191,19 +196,24 @@ static int check_anchors(const struct merge *m, const Pb__ServiceSpec *s, struct
 	return 0;
 }
 
-/* The loader has checked the selected services only against each other. */
+/* The loader has checked the selected services only against each other. Orphans count too. */
 static int check_against_unselected(const struct merge *m, struct sw_error *err)
 {
 	struct sw_strmap holders = {0}; /* a container's name -> its service's */
+	struct sw_strmap selected = {0};
 	int rc = 0;
 
-	for (size_t i = 0; i < m->request->n_unselected; i++) {
-		const Pb__Service *old = sw_strmap_get(&m->deployed, m->request->unselected[i]);
+	for (size_t i = 0; i < m->spec->n_services; i++)
+		sw_strmap_set(&selected, m->spec->services[i]->name, NULL);
+	for (size_t i = 0; i < m->deployed.n_entries; i++) {
+		const Pb__ServiceSpec *old =
+			((const Pb__Service *)m->deployed.entries[i].value)->spec;
+		bool stays = !m->request->prune || sw_strmap_has(&m->unselected, old->name);
 
-		if (old != NULL)
-			sw_strmap_set(&holders, label_of(old->spec, CONTAINER_NAME_LABEL),
-				      old->spec->name);
+		if (stays && !sw_strmap_has(&selected, old->name))
+			sw_strmap_set(&holders, label_of(old, CONTAINER_NAME_LABEL), old->name);
 	}
+	sw_strmap_fini(&selected, NULL);
 	for (size_t i = 0; rc == 0 && i < m->spec->n_services; i++) {
 		const Pb__ServiceSpec *s = m->spec->services[i];
 
