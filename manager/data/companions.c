@@ -248,6 +248,13 @@ struct companions companions_begin(const struct store_tx *tx, const Pb__Service 
 	return c;
 }
 
+/* Whether the mount's name is a template, such as db-{{.Task.Slot}}. */
+static bool is_of_one_replica(const Pb__TaskSpec *task, const struct tie *tie)
+{
+	return tie->mount_index < task->container->n_mounts &&
+	       strstr(task->container->mounts[tie->mount_index]->source, "{{") != NULL;
+}
+
 /* In Compose, each replica finds what the others write. A file may still ask for them to be apart. */
 static const struct tie *find_replica_link(const struct store_tx *tx, const struct companion *self)
 {
@@ -265,7 +272,8 @@ static const struct tie *find_replica_link(const struct store_tx *tx, const stru
 		bool is_written =
 			tie->kind == TIE_MEMORY || (is_shareable && tie->hold != HOLD_NONE);
 
-		if (is_written && !is_on_file_server(tx, self->service, tie))
+		if (is_written && !is_of_one_replica(spec->task, tie) &&
+		    !is_on_file_server(tx, self->service, tie))
 			return tie;
 	}
 	return NULL;
