@@ -43,10 +43,17 @@ enum format_feature {
 	FEATURE_STACK_UPDATES = FORMAT_VERSION(0, 4), /* an update says that a deploy began it */
 	FEATURE_STICKY_ROUTES = FORMAT_VERSION(0, 4),
 
+<<<<<<< HEAD
 	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),   /* builders answer a BuildCheck */
 	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5), /* any leader runs deploy/merge.h */
 	FEATURE_INHERITED_MOUNTS = FORMAT_VERSION(0, 5),
 	FEATURE_RISK_TERMS = FORMAT_VERSION(0, 5), /* any leader holds a deploy that has risks */
+=======
+	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),        /* builders answer a BuildCheck */
+	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5),      /* any leader runs deploy/merge.h */
+	FEATURE_INHERITED_HOSTNAMES = FORMAT_VERSION(0, 5), /* peers can resolve such a name */
+	FEATURE_LINEAGES = FORMAT_VERSION(0, 5), /* a deploy can restart, and keep files */
+>>>>>>> lives-tasks
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 };
 

@@ -1,11 +1,8 @@
 #include "agent/task/inherit.h"
 
 #include "base/str.h"
-
-static uint64_t family_of(const struct task *t)
-{
-	return t->revision->family_id ?: t->revision->id;
-}
+#include "proto/format_features.h"
+#include "proto/revision.h"
 
 static int64_t created_ms(const struct task *t)
 {
@@ -26,7 +23,8 @@ static const struct task *find_donor(const struct task *t)
 		    created_ms(other) < created_ms(t) &&
 		    (last == NULL || created_ms(other) > created_ms(last)))
 			last = other;
-	if (last == NULL || last->unassigned || family_of(last) != family_of(t) ||
+	if (last == NULL || last->unassigned ||
+	    revision_lineage_id(last->revision) != revision_lineage_id(t->revision) ||
 	    last->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE)
 		return NULL;
 	return last;
@@ -51,4 +49,19 @@ uint64_t task_inherits_files_from(const struct task *t)
 	    rt_state_of(donor->container) != RT_EXITED)
 		return 0;
 	return donor->id;
+}
+
+void task_inherit_hostname(struct task *t)
+{
+	if (t->status.named_after_id != 0 || *t->revision->task->container->hostname != 0 ||
+	    !format_has(t->assignment->format_version, FEATURE_INHERITED_HOSTNAMES) ||
+	    task_inherits_files_from(t) == 0)
+		return;
+	const struct task *donor = find_donor(t);
+
+	/* A name from before release 0.3 has another form, which the managers don't announce. */
+	if (!donor->hostname_is_id)
+		return;
+	t->status.named_after_id = donor->status.named_after_id ?: donor->id;
+	tasks_save_record(t->tasks, t);
 }
