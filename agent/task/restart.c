@@ -10,7 +10,8 @@
  * up, and the managers replace the task.
  *
  * A container that fails again before it has run for that minute loses its writable layer, in case
- * something that the crash left there, such as a pid file, keeps it from starting.
+ * something that the crash left there, such as a pid file, keeps it from starting. Under
+ * Compose's rules it keeps the layer, as in Compose, because it may have data there.
  *
  * Two kinds of task are never restarted in place:
  * - A job's task, because each attempt is a new task.
@@ -95,7 +96,7 @@ static void decide_on_file_reset(struct task *t, const struct rt_exit *e)
 		t->restart.crashed = false;
 		t->restart.n_resets = 0;
 	}
-	if (task_is_standalone(t) || t->stop.is_manual)
+	if (task_is_standalone(t) || task_follows_compose(t) || t->stop.is_manual)
 		return;
 	t->restart.reset_files = t->restart.crashed;
 	t->restart.crashed = e->code != 0;

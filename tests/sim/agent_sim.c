@@ -12,6 +12,7 @@
  * - A task does not start while another task in its slot (replica number) is being stopped.
  * - A new task does not start while another service's task is about to leave their volume.
  * - A program that keeps crashing gets fresh files from its second restart on, and no sooner.
+ *   Under Compose's rules, it never does.
  * - Under Compose's rules, a program that has not been healthy is stopped only on request.
  * - A host shutdown starts nothing, ends in time, and leaves no program running.
  * - A program that went down with its host is never reported as failed or complete.
@@ -137,6 +138,11 @@ static void check_volume_is_free(struct world *w, uint64_t task_id)
 				       task_id);
 }
 
+static bool follows_compose(const struct managed_task *t)
+{
+	return t->slot >= N_SLOTS / 2;
+}
+
 static void host_on_task_create(void *arg, uint64_t task_id, const struct rt_spec *spec)
 {
 	struct world *w = arg;
@@ -145,6 +151,11 @@ static void host_on_task_create(void *arg, uint64_t task_id, const struct rt_spe
 	if (t == NULL)
 		return;
 	t->n_creations++;
+	if (follows_compose(t)) {
+		if (spec->reset_files)
+			record_failure(w, "a task under Compose's rules lost its files", task_id);
+		return;
+	}
 	if (spec->reset_files && t->n_restarts < 2)
 		record_failure(w, "a task lost its files before its second restart", task_id);
 	if (!spec->reset_files && t->n_creations > 2 && sw_streq(t->image, IMAGE_CRASHING))
@@ -182,11 +193,6 @@ static void host_on_task_stop(void *arg, uint64_t task_id)
 
 	if (t != NULL && w->shutdown_since_ms != 0 && !was_told_to_stop(t))
 		t->went_down_with_host = true;
-}
-
-static bool follows_compose(const struct managed_task *t)
-{
-	return t->slot >= N_SLOTS / 2;
 }
 
 static void host_on_stop_before_healthy(void *arg, uint64_t task_id)

@@ -5,6 +5,7 @@
  */
 #include "agent/task/task.h"
 #include "base/rand.h"
+#include "proto/compose_rules.h"
 #include "tests/unit/frozen_time.h"
 
 #include <setjmp.h>
@@ -80,6 +81,22 @@ static void only_a_second_failure_in_a_row_resets_the_files(void **state)
 	assert_true(fail_and_restart(&t, 1, &delay_ms) && !t.restart.reset_files);
 }
 
+static void under_composes_rules_no_failure_resets_the_files(void **state)
+{
+	Pb__KeyValue rules = PB__KEY_VALUE__INIT;
+	struct task t = new_task();
+	uint64_t delay_ms;
+
+	(void)state;
+	rules.key = RULES_LABEL;
+	rules.value = RULES_COMPOSE;
+	assignment.service_labels = (Pb__KeyValue *[]){&rules};
+	assignment.n_service_labels = 1;
+	for (int i = 0; i < 3; i++)
+		assert_true(fail_and_restart(&t, 1, &delay_ms) && !t.restart.reset_files);
+	assert_int_equal(t.status.reset_at_restart, 0);
+}
+
 static void the_number_of_consecutive_restarts_is_limited(void **state)
 {
 	struct task t = new_task();
@@ -117,6 +134,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_second_failure_in_a_row_resets_the_files),
 		cmocka_unit_test(a_container_that_runs_for_a_minute_resets_the_backoff),
+		cmocka_unit_test(under_composes_rules_no_failure_resets_the_files),
 		cmocka_unit_test(the_number_of_consecutive_restarts_is_limited),
 		cmocka_unit_test(attempts_on_other_nodes_count_toward_max_attempts),
 	};
