@@ -64,6 +64,30 @@ static bool is_up(const struct service_view *v, const Pb__Task *t, Pb__Condition
 	       (o->is_in_contact == NULL || o->is_in_contact(o->contact_arg, t->node_id));
 }
 
+static bool has_wanted_task(const struct service_view *v, const char *name)
+{
+	const struct store_object *s =
+		store_find_by_name(v->orch->store, PB__KIND__KIND_SERVICE, name);
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t;
+	     s != NULL && (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;)
+		if (t->desired <= PB__TASK_STATE__TASK_RUNNING)
+			return true;
+	return false;
+}
+
+/* Whether the service shares the network of one that stays down, as with `restart: "no"`. */
+static bool lacks_anchor(const struct service_view *v, const Pb__Service *s)
+{
+	const Pb__TaskSpec *task = s->spec->task;
+
+	for (size_t i = 0; i < task->n_anchors; i++)
+		if (task->anchors[i]->network && !has_wanted_task(v, task->anchors[i]->service))
+			return true;
+	return false;
+}
+
 /* Whether the dependency has no task that is up, but can be expected to get one. */
 static bool is_coming_back(const struct service_view *v, const Pb__Dependency *d, bool is_moving)
 {
@@ -73,6 +97,8 @@ static bool is_coming_back(const struct service_view *v, const Pb__Dependency *d
 	bool expected = false;
 
 	if (s == NULL || service_is_job(s) || d->condition == PB__CONDITION__SERVICE_COMPLETED)
+		return false;
+	if (lacks_anchor(v, s))
 		return false;
 	for (const Pb__Task *stored;
 	     (stored = store_next_service_task(v->orch->store, s->id, &it)) != NULL;) {
