@@ -23,7 +23,9 @@
 #include "manager/control/stack_risks.h"
 #include "manager/control/take_over.h"
 #include "manager/data/project_review.h"
+#include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
+#include "manager/volumes/reunion.h"
 #include "proto/msg.h"
 
 /* The caller frees the result. */
@@ -36,6 +38,16 @@ static uint64_t *list_service_ids(const struct deployment *d, size_t *ret_n)
 		*ret_n += ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE,
 					   d->spec->services[i]->name, &ids[*ret_n]) == 0;
 	return ids;
+}
+
+static void reunite_services(struct deployment *d)
+{
+	size_t n;
+	sw_autofree uint64_t *ids = list_service_ids(d, &n);
+
+	for (size_t i = 0; i < n; i++)
+		reunion_begin(d->tx, leader_get_scheduler(d->control->env.leader), ids[i],
+			      &d->reply->notes, &d->reply->n_notes);
 }
 
 static void warn_about_services(struct deployment *d)
@@ -175,6 +187,8 @@ static void complete_changes(struct deployment *d)
 
 	redeploy_order_updates(d);
 	reply->stack_id = d->stack_id;
+	if (d->rules->moves_data && store_has_feature(d->store, FEATURE_CARRY_DATA))
+		reunite_services(d);
 	warn_about_services(d);
 	if (d->is_rollback)
 		ctl_list_sent_mounts(d->spec, reply);

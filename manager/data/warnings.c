@@ -11,6 +11,7 @@
 #include "proto/container.h"
 #include "proto/replacement.h"
 #include "proto/service_state.h"
+#include "proto/volume_group.h"
 
 struct review {
 	struct data_review *risks;
@@ -214,8 +215,14 @@ static size_t narrow_nodes(const struct review *r, const struct companion *membe
 	const Pb__Node *home = NULL;
 	size_t n_left = 0;
 
-	for (size_t i = 0; home == NULL && i < member->ties.n; i++)
-		home = find_data(r, member->service, 1, &member->ties.items[i]);
+	for (size_t i = 0; home == NULL && i < member->ties.n; i++) {
+		const Pb__VolumeGroup *g = copies_find_group(r->tx, member->ties.items[i].name);
+
+		if (g != NULL && group_target_id(g) != 0)
+			home = store_node(r->store, group_target_id(g));
+		else
+			home = find_data(r, member->service, 1, &member->ties.items[i]);
+	}
 	if (home != NULL && !constraints_allow(&constraints, home))
 		home = NULL;
 	for (size_t i = 0; i < n_nodes; i++)

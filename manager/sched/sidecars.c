@@ -9,6 +9,7 @@
 #include "proto/condition/legacy.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
+#include "proto/volume_group.h"
 
 struct binding {
 	const struct sched *sched;
@@ -102,7 +103,9 @@ static char *await_anchor(const struct binding *b, const Pb__Anchor *anchor,
 	if (elsewhere == NULL || n == NULL || home->subject == NULL)
 		return sw_asprintf("waiting for a task of service %s, whose %s it uses",
 				   anchor->service, anchor->network ? "network" : "volumes");
-	call_anchor_home(b, elsewhere, n);
+	/* Data that is being moved may be on its way to the anchor. */
+	if (home->group == NULL || group_target_id(home->group) == 0)
+		call_anchor_home(b, elsewhere, n);
 	return sw_asprintf("%s is on %s, but it must run beside service %s, which is on %s",
 			   home->subject, node_info_hostname(n), anchor->service,
 			   node_info_hostname(node_info_get(b->sched, elsewhere->node_id)));

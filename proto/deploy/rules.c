@@ -15,6 +15,7 @@ static const struct deploy_rules compose_rules = {
 	.excludes_compose = true,
 	.reviews_project = true,
 	.inherits_mounts = true,
+	.moves_data = true,
 	.retries_given_up = true,
 	.announces_scaling = true,
 	.keeps_containers = true,
