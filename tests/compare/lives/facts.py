@@ -22,9 +22,17 @@ FINISHED_STAYS = "a finished service is not run again"
 SIDECAR_FOLLOWS = "a sidecar goes down with its anchor"
 IDLE_EDIT = "an edit that means nothing to a container leaves it alone"
 FOLDER_FOR_USER = "a missing folder is made for the service's user"
+SCALE_KEEPS_VOLUMES = "scale keeps the anonymous volumes of what it recreates"
+VOLUME_RETURNS = "an anonymous volume returns with its path"
+SIGNAL_IS_NO_STOP = "a signal does not count as a stop"
+SIDECAR_RETURNS = "a sidecar waits for its anchor after a reboot"
+SCALE_ONLY_SCALES = "swarmctl's scale applies no other edit"
+IS_FROM_LAPTOP = "x-is-from-laptop"  # the runner marks every service with this key if swarmctl plays the life
+WAS_SIGNALED = "x-was-signaled"  # the runner marks a service with this key while a program runs that has got `kill -s`
+LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has emptied
 HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
 PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
-                 FOLDER_FOR_USER}  # these end the comparison
+                 FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES}  # these end the comparison
 
 
 @dataclass
@@ -194,6 +202,22 @@ def is_folder_for_user(key: str, dockers: Facts, ours: Facts, services: Services
     return is_users and set(dockers.get(finds, "").split()) <= set(ours.get(finds, "").split())
 
 
+def finds_more(key: str, dockers: Facts, ours: Facts) -> bool:
+    return aspect_of(key) == "finds" and set(dockers.get(key, "").split()) < set(ours.get(key, "").split())
+
+
+def mark_services(marks: Services, step: str, before: Facts, after: Facts) -> None:
+    """Notes what a step has done on Docker, if it can explain a later difference."""
+    for key, value in after.items():
+        subject, aspect, *path = key.split()
+        own = marks.setdefault(subject, {})
+        if aspect == "events":
+            own[WAS_SIGNALED] = "SIGHUP" in value
+        was_emptied = aspect == "finds" and key in before and not set(before[key].split()) & set(value.split())
+        if was_emptied and verb_of(step) == "up" and "-V" not in step.split():
+            own.setdefault(LOST_PATHS, set()).update(path)
+
+
 def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services, finished: set[str]) -> str:
     subject, aspect = key.split()[:2]
     verb = verb_of(step)
@@ -204,6 +228,16 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
     has_data = bool(shared - read_only) or len(read_only) < len(mounts)
     if aspect in DATA_ASPECTS and is_folder_for_user(key, dockers, ours, services):
         return FOLDER_FOR_USER
+    if finds_more(key, dockers, ours) and f"{subject} events" in dockers:
+        path = key.split()[2]
+        has_source = any(target_of(mount) == path and not mount.startswith("/") for mount in mounts)
+        if verb == "scale" and not has_source:
+            return SCALE_KEEPS_VOLUMES
+        if verb == "up" and "-V" not in step.split() and not has_source and path in service.get(LOST_PATHS, ()):
+            return VOLUME_RETURNS
+    is_sidecar = service.get("network_mode", "").startswith("service:")
+    if aspect == "containers" and verb == "reboot" and is_sidecar and ours.get(key, "").replace("created", "exited") == dockers.get(key):
+        return SIDECAR_RETURNS
     if aspect == "overlap" and key in ours and "ports" in service and not has_data:
         return OVERLAP_BEHIND_PORT
     if aspect in ("events", "running"):
@@ -211,6 +245,14 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         may_restart = verb == "reboot" or (verb == "exit" and not step.endswith(" 0"))
         if may_restart and we_start and not docker_starts and "restart" not in service:
             return RESTART_WITHOUT_POLICY
+        if verb in ("reboot", "exit") and we_start and not docker_starts and service.get(WAS_SIGNALED):
+            return SIGNAL_IS_NO_STOP
+        n_dockers, n_ours = (facts.get(f"{subject} events", "").count("start") for facts in (dockers, ours))
+        if verb == "reboot" and is_sidecar and n_ours > n_dockers and service.get("restart") in ("always", "unless-stopped"):
+            return SIDECAR_RETURNS
+        is_recreated = all(event in dockers.get(f"{subject} events", "") for event in ("SIG", "start"))
+        if verb == "scale" and service.get(IS_FROM_LAPTOP) and is_recreated and n_ours < n_dockers:
+            return SCALE_ONLY_SCALES
         only_starts = set(dockers.get(f"{subject} events", "").split()) == {"start"}
         if verb == "up" and subject in finished and only_starts and not we_start:
             return FINISHED_STAYS

@@ -81,6 +81,7 @@ class Player(Project):
         self.result = Result(case.name)
         self.services: model.Services = json.loads(case.files["services.json"])
         self.known: model.Services = {}  # includes the orphans
+        self.marks: model.Services = {}  # see facts.mark_services
         self.names = {model.NEIGHBOR}
         self.hostnames: dict[str, str] = {}
         self.finished: set[str] = set()
@@ -204,7 +205,9 @@ class Player(Project):
 
     def judge(self, step: str, dockers: Facts, ours: Facts) -> bool:
         """Returns whether the verdict on the step is final."""
-        differences = facts.compare(dockers, ours, step, self.result.n_steps, self.known, self.finished)
+        services = {name: service | self.marks.get(name, {}) | {facts.IS_FROM_LAPTOP: self.options.laptop}
+                    for name, service in self.known.items()}
+        differences = facts.compare(dockers, ours, step, self.result.n_steps, services, self.finished)
         unexcused = [difference for difference in differences if difference.kind not in self.options.excused]
         if unexcused and time.monotonic() < self.deadline:
             return False
@@ -233,8 +236,10 @@ class Player(Project):
                 answers[-1] = facts.to_answer(previous, current)
                 previous = current
             else:
-                previous = facts.from_answer(previous, answer)
-                self.play_step(step, previous)
+                current = facts.from_answer(previous, answer)
+                self.play_step(step, current)
+                facts.mark_services(self.marks, step, previous, current)
+                previous = current
                 has_parted = facts.PARTING_KINDS & set(self.result.excused)
                 if self.result.differences or has_parted:
                     break

@@ -143,6 +143,33 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds({}, ours, "compose up", service | {"volumes": ["one:/db"]}), ["owner after up"])
         self.assertEqual(self.kinds({"web finds /db": "web.2.db=0"}, ours, "compose up", service), ["finds after up", "owner after up"])
 
+    def test_older_files_are_excused_only_in_an_anonymous_volume_that_compose_has_dropped(self) -> None:
+        dockers = {"web events": "SIGTERM start", "web finds /db": "web.4.db=0"}
+        ours = dockers | {"web finds /db": "web.2.db=0 web.4.db=0"}
+        marks: model.Services = {}
+        facts.mark_services(marks, "compose up -d", {"web finds /db": "web.2.db=0"}, {"web finds /db": "web.3.db=0"})
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d", marks["web"]), [facts.VOLUME_RETURNS])
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d -V", marks["web"]), ["finds after up"])
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d", {}), ["finds after up"])
+        self.assertEqual(self.kinds(dockers, ours, "compose scale db=0", {}), [facts.SCALE_KEEPS_VOLUMES])
+        self.assertEqual(self.kinds(ours, dockers, "compose scale db=0", {}), ["finds after scale"])
+
+    def test_a_start_that_docker_omits_is_excused_only_after_a_signal_or_for_a_sidecar(self) -> None:
+        ours, always = {"web events": "start"}, {"restart": "always"}
+        marks: model.Services = {}
+        facts.mark_services(marks, "compose kill -s HUP", {}, {"web events": "SIGHUP"})
+        self.assertEqual(self.kinds({}, ours, "reboot", always | marks["web"]), [facts.SIGNAL_IS_NO_STOP])
+        facts.mark_services(marks, "compose restart", {}, {"web events": "SIGTERM start"})
+        self.assertEqual(self.kinds({}, ours, "reboot", always | marks["web"]), ["events after reboot"])
+        sidecar = always | {"network_mode": "service:vpn"}
+        self.assertEqual(self.kinds({}, ours, "reboot", sidecar), [facts.SIDECAR_RETURNS])
+        self.assertEqual(self.kinds(ours, {}, "reboot", sidecar), ["events after reboot"])
+
+    def test_only_swarmctls_scale_may_leave_an_edit_unapplied(self) -> None:
+        dockers = {"web events": "SIGTERM start"}
+        self.assertEqual(self.kinds(dockers, {}, "compose scale db=0", {facts.IS_FROM_LAPTOP: True}), [facts.SCALE_ONLY_SCALES])
+        self.assertEqual(self.kinds(dockers, {}, "compose scale db=0", {}), ["events after scale"])
+
     def test_a_restart_is_excused_only_without_a_policy(self) -> None:
         ours = {"web events": "start"}
         self.assertEqual(self.kinds({}, ours, "reboot", {}), [facts.RESTART_WITHOUT_POLICY])
