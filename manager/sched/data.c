@@ -239,6 +239,10 @@ static void consider_copies(struct home_search *search, const struct companion *
 		struct node_info *n = node_info_get(
 			search->sched, group != NULL ? group_home_id(group) : c->node_id);
 
+		/* A companion's data is on its way to the task's own. */
+		if (group != NULL && search->best.affinity == AFFINITY_OWN_COPY &&
+		    search->best.node_id == group_target_id(group))
+			continue;
 		if (group != NULL && affinity != AFFINITY_NONE)
 			affinity = is_taken_along(search, group) ? AFFINITY_MOVED_GROUP
 								 : AFFINITY_COMPANION_GROUP;

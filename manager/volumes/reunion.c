@@ -34,25 +34,17 @@ static bool gets_new_tasks(const struct store_tx *tx, const Pb__Service *edited)
 }
 
 /*
- * Returns the node other than `source_id` that has the companions' data. Returns 0 if there is none or
- * more than one, or if a service would be disturbed: one on the source that is to keep running, or one
- * on the target whose new task would follow the data that is still on the source.
+ * Returns the node of the data that is to stay: that of the companions that keep running. Returns 0 if
+ * they have none, or have it on several nodes.
  */
-static uint64_t find_target(const struct store_tx *tx, const struct companions *c,
-			    uint64_t source_id)
+static uint64_t find_target(const struct store_tx *tx, const struct companions *c)
 {
 	uint64_t target_id = 0;
 
-	for (size_t i = 1; i < c->n; i++) {
+	for (size_t i = 0; i < c->n; i++) {
 		const Pb__VolumeCopy *data = find_data(tx, &c->members[i]);
 
-		if (data == NULL || c->members[i].service->one_off)
-			continue;
-		bool is_on_source = data->node_id == source_id;
-
-		if (is_on_source != gets_new_tasks(tx, c->members[i].service))
-			return 0;
-		if (is_on_source)
+		if (data == NULL || gets_new_tasks(tx, c->members[i].service))
 			continue;
 		if (target_id != 0 && target_id != data->node_id)
 			return 0;
@@ -86,9 +78,9 @@ void reunion_begin(struct store_tx *tx, const struct sched *sched, uint64_t serv
 	sw_auto(companions) struct companions c =
 		companions_find(tx, s, s->spec->task, &(Pb__Task){.slot = 1});
 	const Pb__VolumeCopy *data = find_data(tx, &c.members[0]);
-	uint64_t target_id = data != NULL ? find_target(tx, &c, data->node_id) : 0;
+	uint64_t target_id = data != NULL ? find_target(tx, &c) : 0;
 
-	if (target_id == 0 || !can_move(tx, data->name))
+	if (target_id == 0 || target_id == data->node_id || !can_move(tx, data->name))
 		return;
 	sw_autofree char *name = member_display_name(data->name);
 	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
