@@ -68,7 +68,7 @@ NAMED=new1 check "its files are carried afterward" up --carry-data
 check "what it wrote meanwhile is kept" within 30 compgen -G "/var/lib/swarm-lab/$LAB/n[23]/volumes/shop_new1.kept-*/_data/early"
 check "the other mounts get other sources" up_renamed
 cat "$work_dir/out" >>"$work_dir/last"
-each "up says what is hidden" was_told ": it now mounts .* its files are in .* on n1. .*--carry-data"
+each "up says what is hidden" was_told " .* at /data: it now mounts .* files are in .* on n1"
 check "the advice is followed" up_renamed --carry-data
 each "is carried over" has_rows
 inside named 'touch /data/later'
@@ -79,7 +79,9 @@ each "is as it was" goes_on rename
 check "one deploy can rename and carry" up_renamed --carry-data
 each "is carried again" has_rows
 check "what that replaced is kept" compgen -G "/var/lib/swarm-lab/$LAB/n1/volumes/shop_new1.kept-*/_data/later"
-check "the old sources are deployed again" up
+# An edit alone would leave new2 at the image's VOLUME, as Compose does.
+check "a rollback returns to the old sources again" laptop stack rollback shop
+check "and they are deployed" up
 
 echo "== a disk is not mounted"
 "$lab_script" kill n1 all
