@@ -6,7 +6,7 @@ import re
 import signal
 from dataclasses import dataclass, field
 
-from lives.model import RUN_SUFFIX, Service, Services, dependencies_of, target_of, verb_of
+from lives.model import PATHS, RUN_SUFFIX, Service, Services, dependencies_of, target_of, verb_of
 
 Facts = dict[str, str]
 
@@ -29,7 +29,7 @@ SIDECAR_RETURNS = "a sidecar waits for its anchor after a reboot"
 SCALE_ONLY_SCALES = "swarmctl's scale applies no other edit"
 IS_FROM_LAPTOP = "x-is-from-laptop"  # the runner marks every service with this key if swarmctl plays the life
 WAS_SIGNALED = "x-was-signaled"  # the runner marks a service with this key while a program runs that has got `kill -s`
-LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has emptied
+LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has emptied, or whose replica it has removed
 HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
 PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
                  FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES}  # these end the comparison
@@ -208,6 +208,9 @@ def finds_more(key: str, dockers: Facts, ours: Facts) -> bool:
 
 def mark_services(marks: Services, step: str, before: Facts, after: Facts) -> None:
     """Notes what a step has done on Docker, if it can explain a later difference."""
+    for key, count in before.items():
+        if aspect_of(key) == "running" and verb_of(step) in ("up", "scale") and int(after.get(key, 0)) < int(count):
+            marks.setdefault(key.split()[0], {}).setdefault(LOST_PATHS, set()).update(PATHS)
     for key, value in after.items():
         subject, aspect, *path = key.split()
         own = marks.setdefault(subject, {})

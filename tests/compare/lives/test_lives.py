@@ -151,6 +151,8 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds(dockers, ours, "compose up -d", marks["web"]), [facts.VOLUME_RETURNS])
         self.assertEqual(self.kinds(dockers, ours, "compose up -d -V", marks["web"]), ["finds after up"])
         self.assertEqual(self.kinds(dockers, ours, "compose up -d", {}), ["finds after up"])
+        facts.mark_services(marks, "compose scale db=0", {"db running": "1"}, {})
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d", marks["db"]), [facts.VOLUME_RETURNS])
         self.assertEqual(self.kinds(dockers, ours, "compose scale db=0", {}), [facts.SCALE_KEEPS_VOLUMES])
         self.assertEqual(self.kinds(ours, dockers, "compose scale db=0", {}), ["finds after scale"])
 
