@@ -1,7 +1,9 @@
 """Tests the pure parts of the generator: drawing, rendering, normalizing, classifying and shrinking."""
 import collections
 import json
+import pathlib
 import signal
+import tempfile
 import unittest
 
 from compare import load_excused_kinds
@@ -9,6 +11,7 @@ from lives import facts, model
 from lives.draw import STEPS, Author, draw_life, read_counts
 from lives.facts import Process
 from lives.model import Life
+from lives.rounds import is_recorded
 from lives.shrink import only_services, shrink
 
 LIVES = [draw_life(seed) for seed in range(1, 201)]
@@ -126,6 +129,49 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds({}, ours, "compose up", {}), ["overlap after up"])
         self.assertEqual(self.kinds({}, ours, "compose up", {"ports": ["80"], "volumes": ["one:/data"]}), ["overlap after up"])
 
+    def test_others_files_in_a_read_only_mount_are_not_the_services_data(self) -> None:
+        writers = {"web writers /data": "1 more"}
+        ours = writers | {"web overlap": "old and new ran together"}
+        self.assertEqual(self.kinds(writers, ours, "compose up", {"ports": ["80"], "volumes": ["one:/data:ro"]}),
+                         [facts.OVERLAP_BEHIND_PORT])
+        self.assertEqual(self.kinds(writers, ours, "compose up", {"ports": ["80"]}), ["overlap after up"])
+
+    def test_a_folders_owner_is_excused_only_if_no_file_is_lost(self) -> None:
+        ours = {"web owner /db": "70:70"}
+        service = {"user": "70", "volumes": ["./here:/db"]}
+        self.assertEqual(self.kinds({}, ours, "compose up", service), [facts.FOLDER_FOR_USER])
+        self.assertEqual(self.kinds({}, ours, "compose up", service | {"volumes": ["one:/db"]}), ["owner after up"])
+        self.assertEqual(self.kinds({"web finds /db": "web.2.db=0"}, ours, "compose up", service), ["finds after up", "owner after up"])
+
+    def test_older_files_are_excused_only_in_an_anonymous_volume_that_compose_has_dropped(self) -> None:
+        dockers = {"web events": "SIGTERM start", "web finds /db": "web.4.db=0"}
+        ours = dockers | {"web finds /db": "web.2.db=0 web.4.db=0"}
+        marks: model.Services = {}
+        facts.mark_services(marks, "compose up -d", {"web finds /db": "web.2.db=0"}, {"web finds /db": "web.3.db=0"})
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d", marks["web"]), [facts.VOLUME_RETURNS])
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d -V", marks["web"]), ["finds after up"])
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d", {}), ["finds after up"])
+        facts.mark_services(marks, "compose scale db=0", {"db running": "1"}, {})
+        self.assertEqual(self.kinds(dockers, ours, "compose up -d", marks["db"]), [facts.VOLUME_RETURNS])
+        self.assertEqual(self.kinds(dockers, ours, "compose scale db=0", {}), [facts.SCALE_KEEPS_VOLUMES])
+        self.assertEqual(self.kinds(ours, dockers, "compose scale db=0", {}), ["finds after scale"])
+
+    def test_a_start_that_docker_omits_is_excused_only_after_a_signal_or_for_a_sidecar(self) -> None:
+        ours, always = {"web events": "start"}, {"restart": "always"}
+        marks: model.Services = {}
+        facts.mark_services(marks, "compose kill -s HUP", {}, {"web events": "SIGHUP"})
+        self.assertEqual(self.kinds({}, ours, "reboot", always | marks["web"]), [facts.SIGNAL_IS_NO_STOP])
+        facts.mark_services(marks, "compose restart", {}, {"web events": "SIGTERM start"})
+        self.assertEqual(self.kinds({}, ours, "reboot", always | marks["web"]), ["events after reboot"])
+        sidecar = always | {"network_mode": "service:vpn"}
+        self.assertEqual(self.kinds({}, ours, "reboot", sidecar), [facts.SIDECAR_RETURNS])
+        self.assertEqual(self.kinds(ours, {}, "reboot", sidecar), ["events after reboot"])
+
+    def test_only_swarmctls_scale_may_leave_an_edit_unapplied(self) -> None:
+        dockers = {"web events": "SIGTERM start"}
+        self.assertEqual(self.kinds(dockers, {}, "compose scale db=0", {facts.IS_FROM_LAPTOP: True}), [facts.SCALE_ONLY_SCALES])
+        self.assertEqual(self.kinds(dockers, {}, "compose scale db=0", {}), ["events after scale"])
+
     def test_a_restart_is_excused_only_without_a_policy(self) -> None:
         ours = {"web events": "start"}
         self.assertEqual(self.kinds({}, ours, "reboot", {}), [facts.RESTART_WITHOUT_POLICY])
@@ -152,6 +198,20 @@ class Classifying(unittest.TestCase):
     def test_no_difference_in_data_is_excused(self) -> None:
         self.assertIn(facts.OVERLAP_BEHIND_PORT, load_excused_kinds())
         self.assertEqual([kind for kind in load_excused_kinds() if kind.split()[0] in facts.DATA_ASPECTS], [])
+
+
+class Resuming(unittest.TestCase):
+    def test_only_answers_to_the_same_life_are_kept(self) -> None:
+        life = Life({"a": {}}, ["compose up -d", "compose stop"])
+        with tempfile.TemporaryDirectory() as directory:
+            path = pathlib.Path(directory) / "life.txt"
+            self.assertFalse(is_recorded(path, life))
+            path.write_text(life.text(), "utf-8")
+            self.assertFalse(is_recorded(path, life))
+            path.write_text(life.head() + "--- steps\ncompose up -d\n    a running: 1\n", "utf-8")
+            self.assertTrue(is_recorded(path, life))
+            self.assertFalse(is_recorded(path, Life({"b": {}}, life.steps)))
+            self.assertFalse(is_recorded(path, Life(life.services, ["compose create"])))
 
 
 class Shrinking(unittest.TestCase):
