@@ -42,7 +42,12 @@ static uint64_t *list_service_ids(const struct deployment *d, size_t *ret_n)
 
 static void reunite_services(struct deployment *d)
 {
+	const struct rights *caller = d->control->writer;
 	size_t n;
+
+	/* Only a full operator may choose where data goes. */
+	if (caller != NULL && caller->is_scoped)
+		return;
 	sw_autofree uint64_t *ids = list_service_ids(d, &n);
 
 	for (size_t i = 0; i < n; i++)
