@@ -259,11 +259,12 @@ static bool is_of_one_replica(const Pb__TaskSpec *task, const struct tie *tie)
 static const struct tie *find_replica_link(const struct store_tx *tx, const struct companion *self)
 {
 	const Pb__ServiceSpec *spec = self->service->spec;
-	const Pb__Placement *p = spec->task->placement;
 
 	if (!spec_follows_compose(spec) || spec->mode != PB__SERVICE_MODE__REPLICATED ||
 	    spec->replicas < 2)
 		return NULL;
+	const Pb__Placement *p = spec->task->placement;
+
 	if (spec_needs_several_nodes(spec) || (p != NULL && p->n_spread > 0))
 		return NULL;
 	for (size_t i = 0; i < self->ties.n; i++) {

@@ -155,6 +155,7 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 					 ".TP\n4\nNo manager or agent could be reached\n"
 					 ".TP\n5\nAn update failed and was paused\n"
 					 ".TP\n6\nAn update failed and was rolled back\n"
+					 ".TP\n7\nA deploy was refused because of its risks\n"
 					 ".TP\n130\nThe command was interrupted\n"));
 }
 
@@ -168,6 +169,7 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 					 "  4    No manager or agent could be reached\n"
 					 "  5    An update failed and was paused\n"
 					 "  6    An update failed and was rolled back\n"
+					 "  7    A deploy was refused because of its risks\n"
 					 "  130  The command was interrupted\n\n"
 					 "Run 'swarmctl COMMAND --help' for more information on a "
 					 "command.\n"));

@@ -25,6 +25,7 @@
 static const struct {
 	const char *path, *reason;
 } not_stored[] = {
+	{"x-swarm-risks", "only the client reads it"},
 	{"services.*.pre_start[].per_replica", "only its default is accepted"},
 	{"version", "it selects the rules that apply"},
 	{"name", "the command line supplies the name"},

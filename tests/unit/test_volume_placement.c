@@ -136,7 +136,8 @@ static void expect_data_on_n2(struct world *w, uint64_t service_id)
 	expect_update_warning(
 		w, service_id, "node.hostname == n1",
 		"service db: the placement constraints exclude n2, which holds volume "
-		"\"pgdata\", so the service will start elsewhere with an empty volume");
+		"\"pgdata\", so the service will start elsewhere with an empty volume; to keep its "
+		"files, allow n2");
 }
 
 static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(void **state)
