@@ -1,5 +1,6 @@
 #include "manager/volumes/carry_plan.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/anonymous.h"
@@ -25,6 +26,7 @@ struct outcome {
 static int begin(struct store_tx *tx, const struct carry *c, struct outcome *out,
 		 struct sw_error *err)
 {
+	SW_ASSERT(c->from != NULL);
 	const Pb__VolumeCopy *replaced = copies_find_for_slot(tx, c->to, c->service_id, c->slot)
 						 ?: copies_next(tx, c->to, &(struct copy_iter){0});
 	Pb__Carry *item = msg_new(&pb__carry__descriptor);
@@ -329,8 +331,11 @@ static int resolve_pair(const struct store_tx *tx, const struct stack_index *dec
 {
 	sw_autofree char *name = member_parse_name(from_text);
 
-	if (find_original(tx, name, &ret->carry.from, err) != 0)
-		return err->code;
+	int rc = find_original(tx, name, &ret->carry.from, err);
+
+	if (rc != 0)
+		return rc;
+	SW_ASSERT(ret->carry.from != NULL);
 	const Pb__DataPlace *was = last_place_of(ret->carry.from);
 
 	ret->own_path = sw_strdup(was->own_path);
@@ -473,6 +478,8 @@ int carry_plan_request(struct store_tx *tx, const Pb__VolumeCarryRequest *reques
 	    begin(tx, &named.carry, &out, err) != 0)
 		return err->code;
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, named.carry.service_id);
+
+	SW_ASSERT(named.to != NULL);
 
 	withdraw_offers(tx, s->stack_id, named.to);
 	reply->group_id = out.group_id;
