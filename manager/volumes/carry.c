@@ -72,7 +72,11 @@ static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, s
 
 		if (s == NULL || s->removing || !task_counts_as_replica(t))
 			continue;
-		if (slot_uses(s, t->slot, from->name))
+		/* A service that is being scaled to 0 is about to stop its tasks. */
+		bool goes_on =
+			s->spec->replicas > 0 || s->spec->mode != PB__SERVICE_MODE__REPLICATED;
+
+		if (goes_on && slot_uses(s, t->slot, from->name))
 			return sw_fail(err, SW_EPRECOND,
 				       "%s would go on using it: change or remove that service too",
 				       s->spec->name);

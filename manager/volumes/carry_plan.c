@@ -350,12 +350,27 @@ static int resolve_pair(const struct store_tx *tx, const struct stack_index *dec
 	return find_mounter(tx, declared, &ret->carry, err);
 }
 
+static bool is_offered(const struct loss *l)
+{
+	return l->can_carry && !l->has_rival;
+}
+
+static bool has_offer(const struct losses *losses, const char *from)
+{
+	for (size_t i = 0; i < losses->n; i++)
+		if (sw_streq(losses->items[i].from, from) && is_offered(&losses->items[i]))
+			return true;
+	return false;
+}
+
 /* Returns how many losses the pair names, or an error. */
 static int carry_named_losses(struct data_review *r, const Pb__CarryPair *pair,
 			      Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	sw_autofree char *from = member_parse_name(pair->from);
 	sw_autofree char *to = *pair->to != 0 ? member_parse_name(pair->to) : NULL;
+	/* If several services lose the data, a pair without a destination means those that can take it. */
+	bool wants_offers = to == NULL && has_offer(&r->losses, from);
 	int n_named = 0;
 
 	for (size_t i = 0; i < r->losses.n; i++) {
@@ -363,6 +378,8 @@ static int carry_named_losses(struct data_review *r, const Pb__CarryPair *pair,
 
 		if (!sw_streq(l->from, from) || l->to == NULL ||
 		    (to != NULL && !sw_streq(l->to, to)))
+			continue;
+		if (wants_offers && !is_offered(l))
 			continue;
 		if (!l->is_carried && carry_loss(r, l, to != NULL, reply, err) != 0)
 			return err->code;

@@ -65,4 +65,7 @@ sw_test(sim.cluster.killed sim cluster_sim --seeds 1 --from 292)
 sw_test(sim.volume.adoption sim volume_sim --seeds 1 --from 152)
 # With this seed, the agent is killed while it is stopping one task and creating that task's replacement.
 sw_test(sim.agent.stopping sim agent_sim --seeds 1 --from 4213)
+# With these seeds, data is carried from a service that is being scaled to 0, and to one of two services that lose it.
+sw_test(sim.risks.stopping sim risk_sim --seeds 1 --from 5038)
+sw_test(sim.risks.shared sim risk_sim --seeds 1 --from 6011)
 set_tests_properties(sim.cluster sim.cluster.more PROPERTIES COST 200) # the longest tests start first
