@@ -13,6 +13,7 @@ repo_dir=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")
 . "$repo_dir/deploy/lib/common.sh"
 cores=$(nproc) # the number of CPU cores, for scaled_time_limit
 export LAB cores
+unset CI # the tests play a person at a terminal, whom swarmctl asks nothing while this is set
 # The tier in a script's header chooses the timers (see tests/README.md). SWARM_MONITOR is how long a deploy watches each
 # new task, and extra_wait_s is added to each limit of `within`.
 export TEST_TIER=${TEST_TIER:-$(sed -nE '/^# Test( \w+)?: (\w+),.*/ { s//\2/p; q }' "$0")}

@@ -9,7 +9,6 @@ LAB=${LAB:-risks}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 mkdir "$work_dir/images" "$work_dir/shop" && cd "$work_dir/shop" || exit
 export SWARM_MONITOR=0s
-unset CI
 
 registry=192.168.77.250:5000
 publish() { # NAME LINES: leaves no copy on the node
