@@ -157,6 +157,16 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 5), &pb__revision__descriptor, "fingerprint"},
 	{FORMAT_VERSION(0, 5), &pb__dependency__descriptor, "is_link"},
 	{FORMAT_VERSION(0, 5), &pb__mount__descriptor, "is_inherited"},
+	{FORMAT_VERSION(0, 5), &pb__backup_policy__descriptor, "instant_per_node"},
+	{FORMAT_VERSION(0, 5), &pb__volume_policy__descriptor, "project"},
+	{FORMAT_VERSION(0, 5), &pb__backup_target_spec__descriptor, "keeps_cluster"},
+	{FORMAT_VERSION(0, 5), &pb__group_member__descriptor, "series"},
+	{FORMAT_VERSION(0, 5), &pb__group_member__descriptor, "awaited_by"},
+	{FORMAT_VERSION(0, 5), &pb__group_backup__descriptor, "joint"},
+	{FORMAT_VERSION(0, 5), &pb__group_operation__descriptor, "joint_ids"},
+	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "pause"},
+	{FORMAT_VERSION(0, 5), &pb__service__descriptor, "held_by_group_id"},
+	{FORMAT_VERSION(0, 5), &pb__service__descriptor, "restarts_in_order"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "placement"},
 #endif

@@ -79,6 +79,8 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(VolumeCarry, volume_carry, RPC_TO_LEADER, FOR_PROJECT_WRITERS)                 \
 	X(VolumeBackup, volume_backup, RPC_TO_LEADER, FOR_PROJECT_WRITERS)               \
 	X(VolumeRestore, volume_restore, RPC_TO_LEADER, FOR_FULL)                        \
+	X(StackBackup, stack_backup, RPC_TO_LEADER, FOR_PROJECT_WRITERS)                 \
+	X(StackRestore, stack_restore, RPC_TO_LEADER, FOR_FULL)                          \
 	X(BackupTargetSet, backup_target_set, RPC_TO_LEADER, FOR_FULL)                   \
 	X(BackupTargetRemove, backup_target_remove, RPC_TO_LEADER, FOR_FULL)             \
 	X(JoinTokenGet, join_token_get, RPC_TO_LEADER, FOR_FULL)                         \
@@ -99,6 +101,8 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(VolumeStatus, volume_status, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)               \
 	X(DataList, data_list, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)                       \
 	X(VolumeBackups, volume_backups, RPC_TO_LEADER_WITH_RETRY, FOR_PROJECT_WRITERS) \
+	X(StackBackups, stack_backups, RPC_TO_LEADER_WITH_RETRY, FOR_PROJECT_WRITERS)   \
+	X(BackupTargetPrune, backup_target_prune, RPC_TO_LEADER, FOR_FULL)              \
 	X(BackupTargetTest, backup_target_test, RPC_TO_LEADER_WITH_RETRY, FOR_FULL)     \
 	X(Quorum, quorum, RPC_NOT_ROUTED, FOR_ALL | RPC_ROLE_MANAGER)                   \
 	X(ServiceLogs, service_logs, RPC_NOT_ROUTED, FOR_ALL)

@@ -114,6 +114,21 @@ static bool has_room_for(const struct duties *d, enum job_kind kind)
 	return d->n_jobs[kind] < limits[kind];
 }
 
+bool duties_take_target_turn(struct duties *d)
+{
+	if (!has_room_for(d, JOB_BACKUP))
+		return false;
+	d->n_jobs[JOB_BACKUP]++;
+	return true;
+}
+
+void duties_end_target_turn(struct duties *d)
+{
+	SW_ASSERT(d->n_jobs[JOB_BACKUP] > 0);
+	d->n_jobs[JOB_BACKUP]--;
+	sw_timer_set(&d->timer, 0);
+}
+
 static void duty_free(struct duty *duty)
 {
 	ordered_map_remove(&duty->duties->by_id, ordered_map_id_key(duty->current->group->id));

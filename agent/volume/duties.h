@@ -51,5 +51,12 @@ void duties_survey_soon(struct duties *d);
 void duties_serve_volumes(const struct duties *d, const Pb__VolumesRequest *request,
 			  char *const *in_use, Pb__NodeUsage *reply);
 
+/**
+ * restic locks a whole repository to remove snapshots, so one piece of work at a time may write to
+ * the targets. Returns false if it is another's turn. Otherwise call duties_end_target_turn later.
+ */
+bool duties_take_target_turn(struct duties *d);
+void duties_end_target_turn(struct duties *d);
+
 /** The handlers' `arg` is a `struct duties`. */
 extern const struct rpc_method duty_methods[];
