@@ -23,10 +23,13 @@ static const struct {
 	{"service rollback", TAKES_SERVICE_FIRST},
 	{"service scale", TAKES_SERVICE_FIRST},
 	{"service update", TAKES_SERVICE_FIRST},
+	{"stack backup", TAKES_STACK},
+	{"stack backups", TAKES_STACK},
 	{"stack history", TAKES_STACK},
 	{"stack inspect", TAKES_STACK},
 	{"stack logs", TAKES_STACK},
 	{"stack ps", TAKES_STACK},
+	{"stack restore", TAKES_STACK},
 	{"stack rollback", TAKES_STACK},
 	{"stack run", TAKES_SERVICE_FIRST},
 	{"stack services", TAKES_STACK},
@@ -41,10 +44,11 @@ static enum takes takes_of(const struct command *c)
 	return TAKES_NO_NAME;
 }
 
-bool in_project_load(const struct cli *cli, struct compose_result *ret)
+bool in_project_load_as(const struct cli *cli, const char *name, struct compose_result *ret)
 {
 	sw_autostrv char **files = NULL;
 	struct compose_options options = {.project_dir = cli_shared_value(cli, "project-directory"),
+					  .name = name,
 					  .compose_rules = true,
 					  .skip_stack_spec = true,
 					  .skip_env_files = true};
@@ -55,6 +59,11 @@ bool in_project_load(const struct cli *cli, struct compose_result *ret)
 	options.files = (const char *const *)files;
 	/* Standard input can be read only once. */
 	return !sw_strv_has(files, "-") && compose_load(&options, ret) == 0;
+}
+
+bool in_project_load(const struct cli *cli, struct compose_result *ret)
+{
+	return in_project_load_as(cli, NULL, ret);
 }
 
 bool in_project_has_service(const struct cli *cli, const char *key)

@@ -13,6 +13,8 @@
  * Returns false if there is no valid one. The caller frees `ret` in both cases.
  */
 bool in_project_load(const struct cli *cli, struct compose_result *ret);
+/** Likewise, as if `-p name` had been given. */
+bool in_project_load_as(const struct cli *cli, const char *name, struct compose_result *ret);
 bool in_project_has_service(const struct cli *cli, const char *key);
 
 /** Turns "stop web" into "compose stop web", and "stack ps" into "stack ps shop". */

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/backup_snapshot.h"
 #include "proto/msg.h"
 
 #include <sys/param.h>
@@ -66,7 +67,9 @@ struct retention {
 struct candidate {
 	size_t index; /* in the history */
 	int64_t time_ms;
-	char *volumes; /* each set of volumes has a series of its own */
+	const char *name; /* of the data, or of the project */
+	uint64_t series;
+	bool is_project;
 	bool is_kept;
 };
 
@@ -152,71 +155,95 @@ static void keep_in_series(struct candidate *c, size_t n, const struct retention
 	}
 }
 
-static int compare_names(const void *a, const void *b)
+static int compare_series(const struct candidate *x, const struct candidate *y)
 {
-	return strcmp(*(char *const *)a, *(char *const *)b);
+	if (x->is_project != y->is_project)
+		return x->is_project ? 1 : -1;
+	if (x->series != y->series)
+		return x->series > y->series ? 1 : -1;
+	return strcmp(x->name, y->name);
 }
 
-static char *join_volumes(const Pb__BackupSnapshot *s)
-{
-	sw_autofree char **names = sw_new_n(char *, s->n_members + 1);
-	char *joined = sw_strdup("");
-
-	for (size_t i = 0; i < s->n_members; i++)
-		names[i] = s->members[i];
-	qsort(names, s->n_members, sizeof *names, compare_names);
-	for (size_t i = 0; i < s->n_members; i++) {
-		sw_autofree char *head = joined;
-
-		joined = sw_asprintf("%s%zu:%s", head, strlen(names[i]), names[i]);
-	}
-	return joined;
-}
-
-static int compare_series(const void *a, const void *b)
+static int compare_candidates(const void *a, const void *b)
 {
 	const struct candidate *x = a, *y = b;
 
-	return strcmp(x->volumes, y->volumes)
-		       ?: compare_numbers((int64_t)y->index, (int64_t)x->index);
+	return compare_series(x, y) ?: compare_numbers((int64_t)y->index, (int64_t)x->index);
+}
+
+struct candidates {
+	struct candidate *items;
+	size_t n, cap;
+};
+
+/* A snapshot counts in the series of each of its volumes, and in that of its project. */
+static void add_candidates(struct candidates *c, const Pb__BackupSnapshot *s, size_t index)
+{
+	sw_grow(c->items, c->cap, c->n + s->n_members + 1);
+	for (size_t i = 0; i < s->n_members; i++)
+		c->items[c->n++] = (struct candidate){index, s->time_ms, s->members[i],
+						      snapshot_series_of(s, s->members[i])};
+	/* Otherwise backups that lack a volume could displace all the complete ones. */
+	if (snapshot_is_complete_project(s))
+		c->items[c->n++] =
+			(struct candidate){index, s->time_ms, s->project, .is_project = true};
 }
 
 /* Sets a flag in `is_expired` for each entry of the history. */
-static void find_expired(const struct backup_history *h, const struct retention *r,
-			 bool *is_expired)
+static void find_expired(const struct backup_history *h, const char *origin,
+			 const struct retention *r, bool *is_expired)
 {
-	const char *origin = h->entries[h->n_entries - 1].snapshot->host;
-	sw_autofree struct candidate *c = sw_new_n(struct candidate, h->n_entries);
-	size_t n = 0;
+	struct candidates c = {0};
 
 	for (size_t i = 0; i < h->n_entries; i++) {
 		const Pb__BackupSnapshot *s = h->entries[i].snapshot;
 
-		if (s->is_scheduled && sw_streq(s->host, origin))
-			c[n++] = (struct candidate){i, s->time_ms, join_volumes(s)};
+		is_expired[i] = s->is_scheduled && s->n_members > 0 && sw_streq(s->host, origin);
+		if (is_expired[i])
+			add_candidates(&c, s, i);
 	}
-	qsort(c, n, sizeof *c, compare_series);
-	for (size_t begin = 0, end = 0; begin < n; begin = end) {
-		while (end < n && sw_streq(c[end].volumes, c[begin].volumes))
+	if (c.n > 1)
+		qsort(c.items, c.n, sizeof *c.items, compare_candidates);
+	for (size_t begin = 0, end = 0; begin < c.n; begin = end) {
+		while (end < c.n && compare_series(&c.items[end], &c.items[begin]) == 0)
 			end++;
-		keep_in_series(c + begin, end - begin, r);
+		keep_in_series(c.items + begin, end - begin, r);
 	}
-	for (size_t i = 0; i < n; i++) {
-		is_expired[c[i].index] = !c[i].is_kept;
-		free(c[i].volumes);
+	for (size_t i = 0; i < c.n; i++)
+		if (c.items[i].is_kept)
+			is_expired[c.items[i].index] = false;
+	free(c.items);
+}
+
+void backup_history_assume_series(struct backup_history *h, const char *name, uint64_t series,
+				  int64_t since_ms)
+{
+	for (size_t i = 0; i < h->n_entries; i++) {
+		Pb__BackupSnapshot *s = h->entries[i].snapshot;
+		bool lacks_series = snapshot_has(s, name) && snapshot_find_item(s, name) == NULL;
+
+		if (!lacks_series || s->time_ms < since_ms)
+			continue;
+		Pb__BackupItem *item = msg_new(&pb__backup_item__descriptor);
+
+		msg_set_str(&item->name, name);
+		item->series = series;
+		msg_add(&s->items, &s->n_items, item);
 	}
 }
 
-char **backup_history_list_expired(const struct backup_history *h, const Pb__BackupPolicy *p)
+char **backup_history_list_expired(const struct backup_history *h, const char *origin,
+				   const Pb__BackupPolicy *p)
 {
 	const struct retention r = retention_of(p);
 	sw_autofree bool *is_expired = NULL;
 	size_t n_ids = 0;
 	char **ids = NULL;
 
-	SW_ASSERT(h->n_entries > 0);
+	if (h->n_entries == 0)
+		return NULL;
 	is_expired = sw_new_n(bool, h->n_entries);
-	find_expired(h, &r, is_expired);
+	find_expired(h, origin, &r, is_expired);
 	SW_ASSERT(!is_expired[h->n_entries - 1]);
 	for (size_t i = 0; i < h->n_entries && n_ids < EXPIRED_MAX; i++)
 		if (is_expired[i]) {

@@ -33,9 +33,14 @@ void backup_history_fini(struct backup_history *h);
  */
 int64_t backup_history_next_rank(const struct backup_history *h, int64_t time_ms);
 
+/** Counts the snapshots of release 0.4 that have `name`, and are not older than `since_ms`, to `series`. */
+void backup_history_assume_series(struct backup_history *h, const char *name, uint64_t series,
+				  int64_t since_ms);
+
 /**
- * Returns the IDs of the snapshots that the policy does not keep, oldest first, as a string vector.
- * The history is sorted, and its last entry is the snapshot that has just been written, which stays.
- * So does every snapshot that is not a scheduled one of the same origin.
+ * Returns the IDs of the snapshots that the policy keeps in none of their series, oldest first, as a
+ * string vector. The history is sorted. The last snapshot of each series stays, and so does every one
+ * that is not a scheduled snapshot of `origin`.
  */
-char **backup_history_list_expired(const struct backup_history *h, const Pb__BackupPolicy *p);
+char **backup_history_list_expired(const struct backup_history *h, const char *origin,
+				   const Pb__BackupPolicy *p);

@@ -73,7 +73,7 @@ char *backup_origin_after_restore(const char *origin, uint64_t random)
 	return sw_asprintf("%s-%s", origin, sw_id_format(random).text + SW_ID_LEN - SUFFIX_LEN);
 }
 
-static bool descends_from(const char *origin, const char *ancestor)
+bool backup_origin_descends_from(const char *origin, const char *ancestor)
 {
 	const char *rest = sw_skip_prefix(origin, ancestor);
 
@@ -85,7 +85,7 @@ static bool are_related(const char *a, const char *b)
 {
 	sw_autofree char *root = sw_strndup(a, strcspn(a, "-"));
 
-	return descends_from(b, root);
+	return backup_origin_descends_from(b, root);
 }
 
 /*
@@ -103,8 +103,8 @@ static const char *find_evident_origin(const Pb__VolumeBackupsReply *r)
 		is_mixed |= !sw_streq(host, r->snapshots[0]->host);
 		if (are_related(r->origin, host))
 			latest_relative = host;
-		if (descends_from(r->origin, host) &&
-		    (ancestor == NULL || descends_from(host, ancestor)))
+		if (backup_origin_descends_from(r->origin, host) &&
+		    (ancestor == NULL || backup_origin_descends_from(host, ancestor)))
 			ancestor = host;
 	}
 	if (!is_mixed)
@@ -131,9 +131,9 @@ static int fail_for_origins(const Pb__VolumeBackupsReply *r, const struct backup
 	}
 	return sw_fail(err, SW_EPRECOND,
 		       "%s has backups of %s from several clusters: %s%s. Choose with --origin or "
-		       "--snapshot (swarmctl volume backups %s)",
+		       "--snapshot (swarmctl %s backups %s)",
 		       r->target, wish->volume, sw_buf_str(&list), list.overflow ? ", …" : "",
-		       wish->volume);
+		       wish->is_project ? "stack" : "volume", wish->volume);
 }
 
 int backup_pick(const Pb__VolumeBackupsReply *r, const struct backup_wish *wish,
@@ -145,8 +145,8 @@ int backup_pick(const Pb__VolumeBackupsReply *r, const struct backup_wish *wish,
 	size_t n_fitting = 0;
 
 	/* The time is left out of this, or an early one would select whoever began first. */
-	if (origin == NULL && wish->snapshot == NULL && r->n_snapshots > 0 &&
-	    (origin = find_evident_origin(r)) == NULL)
+	if (origin == NULL && wish->snapshot == NULL && !wish->takes_any_origin &&
+	    r->n_snapshots > 0 && (origin = find_evident_origin(r)) == NULL)
 		return fail_for_origins(r, wish, err);
 	for (size_t i = 0; i < r->n_snapshots; i++) {
 		const Pb__BackupSnapshot *s = r->snapshots[i];
@@ -167,8 +167,9 @@ int backup_pick(const Pb__VolumeBackupsReply *r, const struct backup_wish *wish,
 	*ret = is_limited ? last_dated : last_made;
 	if (n_fitting == 0)
 		return sw_fail(err, SW_ENOTFOUND,
-			       "%s has no %sbackup of %s (swarmctl volume backups %s)", r->target,
-			       r->n_snapshots > 0 ? "such " : "", wish->volume, wish->volume);
+			       "%s has no %sbackup of %s (swarmctl %s backups %s)", r->target,
+			       r->n_snapshots > 0 ? "such " : "", wish->volume,
+			       wish->is_project ? "stack" : "volume", wish->volume);
 	if (n_fitting > 1 && wish->snapshot != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "--snapshot %.64s: %zu backups have such an ID: give more of it",

@@ -39,11 +39,16 @@ const char *backup_damage_after(const char *damage, const Pb__GroupBackup *outco
 /** Returns the name under which a restored cluster writes. The caller frees it. */
 char *backup_origin_after_restore(const char *origin, uint64_t random);
 
+/** Whether the two are the same, or `origin` is that of a cluster which was restored from the other. */
+bool backup_origin_descends_from(const char *origin, const char *ancestor);
+
 struct backup_wish {
 	const char *volume;   /* for messages */
 	const char *snapshot; /* the beginning of an ID, or NULL */
 	const char *origin;   /* or NULL */
 	int64_t until_ms;
+	bool is_project;       /* `volume` is a stack's name */
+	bool takes_any_origin; /* the origins are known to continue each other */
 };
 
 /** Picks the last snapshot that fits the wish. Fails rather than guess between origins. */

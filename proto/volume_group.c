@@ -118,6 +118,18 @@ bool group_is_restoring(const Pb__VolumeGroup *g)
 	return g->state != PB__GROUP_STATE__GROUP_STEADY && group_operation(g)->unpacker_id != 0;
 }
 
+bool group_is_in_run(const Pb__VolumeGroup *g, uint64_t run)
+{
+	const Pb__GroupBackup *b = group_backup(g);
+
+	return b->is_running && b->joint != NULL && b->run == run;
+}
+
+uint64_t member_series(const Pb__GroupMember *m)
+{
+	return m->series ?: m->lineage;
+}
+
 uint64_t group_target_id(const Pb__VolumeGroup *g)
 {
 	return g->state != PB__GROUP_STATE__GROUP_STEADY ? group_operation(g)->target_id : 0;
@@ -251,6 +263,48 @@ char *member_aside_prefix(const char *name)
 		else if (n > 0 && plain[n - 1] != '_')
 			plain[n++] = '_';
 	return sw_asprintf("%.*s.differed-", (int)n, plain);
+}
+
+char *key_encode(const char *text)
+{
+	struct sw_buf key = SW_BUF_INIT(3 * strlen(text));
+
+	for (const char *p = text; *p != 0; p++) {
+		bool is_plain = strchr(ALPHANUMERICS "_.-", *p) != NULL;
+
+		sw_buf_addf(&key, is_plain ? "%c" : "%%%02X", (unsigned char)*p);
+	}
+	return key.len > 0 ? sw_buf_take(&key) : sw_strdup("");
+}
+
+char *key_decode(const char *key)
+{
+	char *text = sw_strdup(key), *end = text;
+
+	for (const char *p = key; *p != 0; p++) {
+		bool is_escape = *p == '%' && p[1] != 0 && sw_unhex(p + 1, 1, end);
+
+		if (is_escape)
+			p += 2;
+		else
+			*end = *p;
+		end++;
+	}
+	*end = 0;
+	return text;
+}
+
+char *member_key(const char *name)
+{
+	return key_encode(sw_skip_prefix(name, PROJECTS_DIR "/") ?: name);
+}
+
+/* Only a directory's name has a character that needs encoding. */
+char *member_of_key(const char *key)
+{
+	sw_autofree char *name = key_decode(key);
+
+	return sw_asprintf("%s%s", strchr(key, '%') != NULL ? PROJECTS_DIR "/" : "", name);
 }
 
 char *group_display_name(const Pb__VolumeGroup *g)

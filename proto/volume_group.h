@@ -36,6 +36,10 @@ bool member_awaits_copy(const Pb__GroupMember *m);
 /** Whether an operator has removed the volume. */
 bool group_has_discarded(const Pb__VolumeGroup *g, const char *name);
 bool group_is_restoring(const Pb__VolumeGroup *g);
+/** Whether the group's backup is under way as a part of the project's run `run`. */
+bool group_is_in_run(const Pb__VolumeGroup *g, uint64_t run);
+/** See BackupItem.series. */
+uint64_t member_series(const Pb__GroupMember *m);
 /** The target of the operation that is under way, or 0. */
 uint64_t group_target_id(const Pb__VolumeGroup *g);
 /** The node on which new tasks are placed. */
@@ -66,6 +70,13 @@ char *member_parse_name(const char *text);
  * caller frees it.
  */
 char *member_aside_prefix(const char *name);
+/** Returns the name as one file name, or as a part of a tag. The caller frees it. */
+char *member_key(const char *name);
+/** The reverse of member_key. The caller frees the result. */
+char *member_of_key(const char *key);
+/** Percent-encodes all but letters, digits and "_.-". The caller frees the result. */
+char *key_encode(const char *text);
+char *key_decode(const char *key);
 /** Returns the display names, separated by commas. The caller frees it. */
 char *group_display_name(const Pb__VolumeGroup *g);
 

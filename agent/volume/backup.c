@@ -1,239 +1,51 @@
 /*
- * What this node asks of restic. A target is one repository. A snapshot holds a group's mirrors, and
- * has the tags volume=KEY for each member, instant=MS, rank=N (proto/backup_history.h), and perhaps
- * "scheduled". Only `backup-target create` ever creates a repository: one that can't be opened may
- * merely be away.
+ * Makes one snapshot. All parts of the run (backup_run.h) update their mirrors. The first of them then
+ * runs restic, while the others keep their mirrors as they are.
  */
-#include "agent/volume/internal.h"
-#include "agent/volume/restic.h"
-#include "agent/volume/room.h"
+#include "agent/volume/backup_run.h"
+#include "agent/volume/joint_pause.h"
+#include "agent/volume/repository.h"
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/dir.h"
-#include "base/fs.h"
-#include "base/id.h"
-#include "base/json.h"
 #include "base/str.h"
-#include "proto/backup_history.h"
 #include "proto/backup_rules.h"
-#include "proto/volume_name.h"
+#include "proto/backup_snapshot.h"
+#include "proto/backup_tags.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
-#include <stdarg.h>
-#include <sys/stat.h>
+#include <sys/param.h>
+#include <unistd.h>
 
-#define ARGS(...) ((char *const[]){__VA_ARGS__, NULL})
-
-enum { CALLS_MAX = 4, LISTED_MAX = 5000, SECOND_OPINION_MS = 5000 };
 enum { FIRST_STALL_MS = 15000, STALLS_MAX = 6 };
+enum { GATHER_MAX_MS = 5 * 60 * 1000 }; /* a group may be busy with its standby, or a move */
+enum { UPDATING_MAX = 8 };              /* at once, if they are too many for one instant */
 
-__attribute__((format(printf, 2, 3))) static void add_arg(char ***args, const char *format, ...)
+/* What the leading part knows. */
+struct leader {
+	struct backup_part *part;
+	struct restic restic;
+	struct backup_history history; /* the snapshots that the new one follows */
+	Pb__BackupSnapshot *snapshot;
+	unsigned n_stalls;
+	bool has_repeated_instant;
+};
+
+static void leader_fini(struct leader *l)
 {
-	char text[4200];
-	va_list ap;
-
-	va_start(ap, format);
-	vsnprintf(text, sizeof text, format, ap);
-	va_end(ap);
-	*args = sw_strv_add(*args, text);
+	backup_history_fini(&l->history);
+	msg_free((ProtobufCMessage *)l->snapshot);
 }
 
-static char *work_dir_of(const struct duties *d)
+static const Pb__VolumeGroup *group_of(const struct backup_part *part)
 {
-	return sw_asprintf("%s/restic", d->env.state_dir);
+	return part->job->duty->group;
 }
 
-/* ---- listing ---- */
-
-/* `filters` is a string vector. A snapshot is listed if it passes any of them. */
-static int list_snapshots(const struct restic *r, char *const *filters, uint64_t timeout_ms,
-			  json_t **ret, struct sw_error *err)
+static bool is_saved(const struct backup_part *part)
 {
-	sw_autostrv char **args = sw_strv_split("snapshots --json --no-lock", ' ');
-	sw_autofree char *output = NULL;
-	int rc;
-
-	SW_ASSERT(sw_strv_len(filters) > 0); /* or restic would list everyone's */
-	for (; *filters != NULL; filters++)
-		args = sw_strv_add(args, *filters);
-	rc = restic_run(r, args, timeout_ms, &output, err);
-	if (rc == 0 && (*ret = json_loads(output, JSON_DECODE_ANY, NULL)) == NULL)
-		return sw_fail(err, SW_EPRECOND, "restic's list of snapshots is not JSON");
-	return rc;
+	return part->is_present && part->failure.code == 0;
 }
 
-static void add_snapshot(struct backup_history *h, const json_t *json)
-{
-	const json_t *tags = json_object_get(json, "tags");
-	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
-	int64_t rank = 0;
-
-	msg_set_str(&s->id, json_string_value(json_object_get(json, "id")) ?: "");
-	msg_set_str(&s->host, json_string_value(json_object_get(json, "hostname")) ?: "");
-	for (size_t i = 0; i < json_array_size(tags); i++) {
-		const char *tag = json_string_value(json_array_get(tags, i)) ?: "", *value;
-
-		s->is_scheduled |= sw_streq(tag, "scheduled");
-		if ((value = sw_skip_prefix(tag, "instant=")) != NULL)
-			(void)sw_parse_i64(value, 0, BACKUP_DATE_MAX_MS, &s->time_ms);
-		else if ((value = sw_skip_prefix(tag, "rank=")) != NULL)
-			(void)sw_parse_i64(value, 0, 2 * BACKUP_DATE_MAX_MS, &rank);
-		else if (!sw_is_empty(value = sw_skip_prefix(tag, "volume=")))
-			msg_add(&s->members, &s->n_members, copies_member_of_key(value));
-	}
-	backup_history_add(h, s, rank != 0 ? rank : s->time_ms);
-}
-
-static int read_history(const struct restic *r, char *const *filters, uint64_t timeout_ms,
-			struct backup_history *ret, struct sw_error *err)
-{
-	sw_autojson json_t *list = NULL;
-	int rc = list_snapshots(r, filters, timeout_ms, &list, err);
-
-	for (size_t i = 0; i < json_array_size(list); i++)
-		add_snapshot(ret, json_array_get(list, i));
-	backup_history_sort(ret);
-	return rc;
-}
-
-/* ---- backing up ---- */
-
-static int read_history_of_group(const struct job *job, const struct restic *r,
-				 struct backup_history *ret, struct sw_error *err)
-{
-	const Pb__VolumeGroup *g = job->duty->group;
-	sw_autostrv char **filters = NULL;
-
-	for (size_t i = 0; i < g->n_members; i++) {
-		sw_autofree char *key = copies_key(g->members[i]->name);
-
-		add_arg(&filters, "--tag=volume=%s", key);
-	}
-	return read_history(r, filters, WORK_TIMEOUT_MS, ret, err);
-}
-
-/* `earlier` has the snapshots that the new one follows. */
-static int save_snapshot(const struct job *job, const struct restic *r,
-			 const struct backup_history *earlier, struct sw_error *err)
-{
-	const Pb__VolumeGroup *g = job->duty->group;
-	int64_t date_ms = backup_choose_date(job->report->instant_ms, g->updated_ms, sw_wall_ms());
-	sw_autostrv char **args = sw_strv_split("backup --quiet --json", ' ');
-	sw_autofree char *output = NULL;
-	const char *id;
-	char time[32];
-	int rc;
-
-	sw_time_rfc3339(date_ms, time);
-	add_arg(&args, "--host=%s", job->duty->backup_host);
-	add_arg(&args, "--time=%.10s %.8s", time, time + 11);
-	add_arg(&args, "--tag=instant=%" PRId64, date_ms);
-	add_arg(&args, "--tag=rank=%" PRId64, backup_history_next_rank(earlier, date_ms));
-	if (g->backup->is_scheduled)
-		add_arg(&args, "--tag=scheduled");
-	for (size_t i = 0; i < g->n_members; i++) {
-		sw_autofree char *key = copies_key(g->members[i]->name);
-		sw_autofree char *dir =
-			copies_side_dir(&job->duties->copies, AREA_MIRRORS, g->members[i]->name);
-
-		add_arg(&args, "--tag=volume=%s", key);
-		add_arg(&args, "%s/_data", dir);
-	}
-	if ((rc = restic_run(r, args, WORK_TIMEOUT_MS, &output, err)) != 0)
-		return rc;
-	if ((id = strstr(output, "\"snapshot_id\":\"")) != NULL) {
-		sw_autofree char *short_id = sw_strndup(id + strlen("\"snapshot_id\":\""), 8);
-
-		msg_set_str(&job->report->backup->snapshot, short_id);
-	}
-	job->report->backup->instant_ms = date_ms;
-	return 0;
-}
-
-static void add_saved_snapshot(const struct job *job, struct backup_history *h)
-{
-	const Pb__VolumeGroup *g = job->duty->group;
-	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
-
-	msg_set_str(&s->host, job->duty->backup_host);
-	s->time_ms = job->report->backup->instant_ms;
-	s->is_scheduled = g->backup->is_scheduled;
-	for (size_t i = 0; i < g->n_members; i++)
-		msg_add_str(&s->members, &s->n_members, g->members[i]->name);
-	backup_history_add(h, s, backup_history_next_rank(h, s->time_ms));
-}
-
-/* restic's own policies go by the dates alone, so it is given the IDs. */
-static int forget_old_snapshots(const struct job *job, const struct restic *r,
-				struct backup_history *h, struct sw_error *err)
-{
-	sw_autostrv char **args = sw_strv_split("forget --quiet --", ' '), **ids = NULL;
-
-	add_saved_snapshot(job, h);
-	ids = backup_history_list_expired(h, job->duty->group->policy->backup);
-	if (ids == NULL)
-		return 0;
-	for (char **id = ids; *id != NULL; id++)
-		args = sw_strv_add(args, *id);
-	return restic_run(r, args, WORK_TIMEOUT_MS, NULL, err);
-}
-
-static int write_marker(const char *path, uint64_t n_checks, struct sw_error *err)
-{
-	sw_autofree char *text = sw_asprintf("%" PRIu64, n_checks);
-
-	return sw_write_file_nosync(path, text, strlen(text), 0600, err);
-}
-
-/*
- * Reads back as much of the repository as is due, and then frees what no snapshot needs. A marker
- * file has the time of the last check, and counts the checks, so that each reads the next part.
- */
-static int maintain(const struct job *job, const struct restic *r, struct sw_error *err)
-{
-	sw_autofree char *marker =
-		sw_asprintf("%s/checked-%s", r->work_dir,
-			    sw_id_format(sw_hash_str(r->target->repository)).text);
-	sw_autofree char *text = NULL, *option = NULL;
-	bool is_scheduled = job->duty->group->backup->is_scheduled;
-	Pb__GroupBackup *outcome = job->report->backup;
-	enum check_extent extent;
-	uint64_t n_checks = 0;
-	struct stat st;
-	int rc;
-
-	if (stat(marker, &st) != 0) {
-		st.st_mtime = sw_wall_ms() / 1000;
-		(void)!write_marker(marker, 0, NULL);
-	}
-	extent = backup_check_due(is_scheduled, job->duty->target_is_damaged,
-				  sw_wall_ms() / 1000 - st.st_mtime);
-	if (extent == CHECK_NOTHING)
-		return 0;
-	if (sw_read_file(marker, 32, &text, NULL, NULL) == 0)
-		(void)sw_parse_u64(text, UINT32_MAX, &n_checks);
-	option = extent == CHECK_EVERYTHING ? sw_strdup("--read-data")
-					    : sw_asprintf("--read-data-subset=%d/%d",
-							  (int)(n_checks % BACKUP_CHECK_PARTS) + 1,
-							  BACKUP_CHECK_PARTS);
-	rc = restic_run(r, ARGS("check", "--quiet", option), WORK_TIMEOUT_MS, NULL, err);
-	if (rc == SW_ECORRUPT) {
-		outcome->check = PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE;
-		/* Until the managers know, the same check stays due: the report may get lost. */
-		if (job->duty->target_is_damaged)
-			(void)!write_marker(marker, n_checks, NULL);
-	}
-	if (rc != 0)
-		return rc;
-	outcome->check = extent == CHECK_EVERYTHING ? PB__REPOSITORY_CHECK__CHECK_ALL_PASSED
-						    : PB__REPOSITORY_CHECK__CHECK_PART_PASSED;
-	if (!is_scheduled)
-		return 0;
-	rc = restic_run(r, ARGS("prune", "--quiet"), WORK_TIMEOUT_MS, NULL, err);
-	return rc ?: write_marker(marker, n_checks + 1, err);
-}
+/* ---- waiting for each other ---- */
 
 static bool is_also_standby(const struct job *job)
 {
@@ -242,382 +54,526 @@ static bool is_also_standby(const struct job *job)
 	return mirror != NULL && mirror->is_standby;
 }
 
-/* A group has one job at a time, so this one does the standby's work while it waits for the target. */
-static void update_standby_if_due(const struct restic *r)
+/* A group has one job at a time, so this one does the standby's work while it waits. */
+static void update_standby_if_due(struct job *job, struct worker *w)
 {
-	struct job *job = r->arg;
 	struct sw_error err = {0};
 
 	if (is_also_standby(job) && !job->must_settle && sw_mono_ms() >= job->update_due_ms)
-		duty_report_update(job, r->worker, job_update_standby(job, r->worker, &err));
+		duty_report_update(job, w, job_update_standby(job, w, &err));
 }
 
-static int prepare_mirror(struct job *job, const struct restic *r,
-			  struct backup_history *ret_history, struct sw_error *err)
+static void on_restic_waiting(const struct restic *r)
 {
-	/* This comes first, so that no task is frozen for a target that is away. */
-	int rc = restic_run(r, ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL, err);
+	update_standby_if_due(r->arg, r->worker);
+}
 
-	/* An attempt that was given up may have left a snapshot all the same. */
-	backup_history_fini(ret_history);
-	*ret_history = (struct backup_history){0};
-	rc = rc ?: read_history_of_group(job, r, ret_history, err);
-	rc = rc ?: receive_update(job, r->worker, RESTIC_CONTACT_MS, err);
+/* Returns SW_ETIMEOUT or SW_ECANCELED unless all parts have come as far as the stage. */
+static int await_stage(struct backup_part *part, struct worker *w, unsigned stage,
+		       uint64_t timeout_ms, bool may_change_mirror, struct sw_error *err)
+{
+	uint64_t began_ms = sw_mono_ms();
 
+	meeting_reach(&part->run->meeting, (size_t)(part - part->run->parts), stage);
+	while (!meeting_is_past(&part->run->meeting, stage)) {
+		uint64_t waited_ms = sw_mono_ms() - began_ms;
+
+		if (waited_ms > timeout_ms)
+			return sw_fail(err, SW_ETIMEOUT,
+				       "another volume of the project took too long");
+		if (worker_sleep(w, meeting_poll_ms(waited_ms), err) != 0)
+			return SW_ECANCELED;
+		if (may_change_mirror)
+			update_standby_if_due(part->job, w);
+	}
+	/* All jobs are canceled together, so a part that has left early is noticed here. */
+	return worker_check(w, err);
+}
+
+static int await_step(struct backup_part *part, struct worker *w, enum run_step step,
+		      struct sw_error *err)
+{
+	/* Whatever the others wait for has a deadline of its own. */
+	return await_stage(part, w, backup_run_stage(part, step), UINT64_MAX,
+			   /* may_change_mirror */ step == STEP_CONTACTED, err);
+}
+
+static void close_run(void *run)
+{
+	backup_run_close(run);
+}
+
+/* The run goes on without the groups that don't come in time. */
+static int gather(struct backup_part *part, struct worker *w, struct sw_error *err)
+{
+	int rc = await_stage(part, w, RUN_SEATED, GATHER_MAX_MS, /* may_change_mirror */ true, err);
+
+	worker_run_on_loop(w, close_run, part->run);
+	return rc == SW_ETIMEOUT ? 0 : rc;
+}
+
+static struct backup_part *find_leading_part(const struct backup_run *run)
+{
+	struct backup_part *part = run->parts;
+
+	while (!part->is_present)
+		part++;
+	return part;
+}
+
+/* ---- the mirrors ---- */
+
+static bool can_have_instant(const struct backup_run *run)
+{
+	for (size_t i = 0; i < run->n_parts; i++)
+		if (!run->parts[i].is_present)
+			return false;
+	return run->n_parts > 1 && run->n_parts <= JOINT_GROUPS_MAX;
+}
+
+static int await_turn_to_update(struct backup_run *run, struct worker *w, struct sw_error *err)
+{
+	enum { POLL_MS = 100 };
+
+	while (run->n_updating++ >= UPDATING_MAX && run->n_parts > JOINT_GROUPS_MAX) {
+		run->n_updating--;
+		if (worker_sleep(w, POLL_MS, err) != 0)
+			return SW_ECANCELED;
+	}
+	return 0;
+}
+
+static void update_mirror(struct backup_part *part, struct worker *w)
+{
+	struct job *job = part->job;
+	struct sw_error err = {0};
+	int rc = await_turn_to_update(part->run, w, &err);
+
+	part->asks_for_instant = can_have_instant(part->run);
+	part->is_joint = false;
+	part->pause_ms = 0;
+	part->setback = part->failure = (struct sw_error){0};
+	job->n_bytes = 0;
+	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_COPYING;
+	if (rc == 0) {
+		rc = receive_update(job, w, RESTIC_CONTACT_MS, &err);
+		part->run->n_updating--;
+	}
+	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_NONE;
 	settle_describe_mirror(job);
+	if (rc != 0)
+		sw_fail(&part->failure, rc, "%s", err.msg);
 	if (rc == 0 && is_also_standby(job)) {
 		msg_set_str(&job->report->error, "");
-		duty_report_update(job, r->worker, 0);
+		duty_report_update(job, w, 0);
 	}
-	return rc;
 }
 
-/*
- * The mirror must not change while restic reads it. For a standby's sake, a snapshot that stalls is
- * begun anew. The target may just be slow, so each attempt gets twice the patience.
- */
-static int update_and_save(struct job *job, const struct restic *r,
-			   struct backup_history *ret_earlier, struct sw_error *err)
+/* ---- describing the snapshot ---- */
+
+static Pb__BackupItem *describe_member(const Pb__VolumeGroup *g, const Pb__GroupMember *m)
 {
-	uint64_t every_ms = group_policy(job->duty->group)->standby_every_ms;
-	struct restic reader = *r;
-	int rc = SW_EUNAVAIL;
+	Pb__BackupItem *item = NULL;
 
-	if (is_also_standby(job))
-		reader.stall_ms = every_ms > FIRST_STALL_MS ? every_ms : FIRST_STALL_MS;
-	for (int i = 0; i < STALLS_MAX && rc == SW_EUNAVAIL; i++) {
-		if ((rc = prepare_mirror(job, r, ret_earlier, err)) != 0)
-			return rc;
-		rc = save_snapshot(job, &reader, ret_earlier, err);
-		reader.stall_ms *= 2;
-	}
-	return rc;
+	for (size_t i = 0; item == NULL && i < g->backup->n_items; i++)
+		if (sw_streq(g->backup->items[i]->name, m->name))
+			item = msg_clone_of(Pb__BackupItem, g->backup->items[i]);
+	item = item ?: msg_new(&pb__backup_item__descriptor);
+	msg_set_str(&item->name, m->name);
+	item->series = member_series(m);
+	return item;
 }
 
-int backup_run(struct job *job, struct worker *w, struct sw_error *err)
-{
-	const Pb__VolumeGroup *g = job->duty->group;
-	sw_autofree char *work_dir = work_dir_of(job->duties);
-	const struct restic r = {w,
-				 job->duty->target,
-				 job->duties->env.run_dir,
-				 work_dir,
-				 .meanwhile = update_standby_if_due,
-				 .arg = job};
-	sw_auto(backup_history) struct backup_history history = {0};
-	struct sw_error warning = {0};
-	int rc;
-
-	if (r.target == NULL)
-		return sw_fail(err, SW_EPRECOND,
-			       "the target is gone, or this node is no longer a manager");
-	if ((rc = update_and_save(job, &r, &history, err)) != 0)
-		return rc;
-	/* In a damaged repository, an old snapshot may be the last one that can be restored. */
-	if (g->backup->is_scheduled && group_policy(g)->backup != NULL &&
-	    !job->duty->target_is_damaged)
-		rc = forget_old_snapshots(job, &r, &history, &warning);
-	rc = maintain(job, &r, &warning) ?: rc;
-	if (rc != 0 && rc != SW_ECANCELED)
-		msg_set_str(&job->report->backup->warning, warning.msg);
-	return 0;
-}
-
-/* ---- restoring ---- */
-
-char *backup_unpacked_path(const struct copies *c, const Pb__VolumeGroup *g, int member)
-{
-	return sw_asprintf(member < 0 ? "%s/" AREA_UNPACKED "/%s" : "%s/" AREA_UNPACKED "/%s/%d",
-			   vol_store_dir(c->volumes), sw_id_format(g->id).text, member);
-}
-
-/* Returns the name under which the snapshot has the member, if that is beyond doubt. */
-static const char *name_in(const json_t *snapshot, const char *member)
-{
-	const json_t *tags = json_object_get(snapshot, "tags");
-	const char *found = member;
-	size_t n_found = 0;
-
-	for (size_t i = 0; i < json_array_size(tags); i++) {
-		const char *name =
-			sw_skip_prefix(json_string_value(json_array_get(tags, i)) ?: "", "volume=");
-
-		if (name != NULL && anonymous_volumes_correspond(name, member)) {
-			found = name;
-			n_found++;
-		}
-	}
-	return n_found == 1 ? found : member;
-}
-
-/* Returns where the snapshot has the member, or NULL. The state directory may have been another. */
-static const char *find_path(const json_t *snapshot, const Pb__GroupMember *m)
-{
-	sw_autofree char *key =
-		copies_key(*m->restored_from != 0 ? m->restored_from : name_in(snapshot, m->name));
-	sw_autofree char *suffix = sw_asprintf("/" AREA_MIRRORS "/%s/_data", key);
-	const json_t *paths = json_object_get(snapshot, "paths");
-
-	for (size_t i = 0; i < json_array_size(paths); i++) {
-		const char *path = json_string_value(json_array_get(paths, i)) ?: "";
-
-		if (sw_ends_with(path, suffix) && *path == '/' && strstr(path, "/../") == NULL)
-			return path;
-	}
-	return NULL;
-}
-
-/* `mode` is one of restic's ways to count. */
-static int count_bytes(const struct restic *r, const char *snapshot, const char *mode,
-		       uint64_t *ret, struct sw_error *err)
-{
-	sw_autofree char *output = NULL;
-	sw_autojson json_t *json = NULL;
-	int rc = restic_run(
-		r, ARGS("stats", "--quiet", "--json", "--no-lock", (char *)mode, (char *)snapshot),
-		WORK_TIMEOUT_MS, &output, err);
-
-	if (rc != 0)
-		return rc;
-	json = json_loads(output, 0, NULL);
-	*ret = (uint64_t)json_integer_value(json_object_get(json, "total_uncompressed_size")
-						    ?: json_object_get(json, "total_size"));
-	return 0;
-}
-
-/*
- * Refuses a snapshot that is sure not to fit. restic can't say how much of a sparse file is data, so
- * this may let too much pass, and the disk is watched as well.
- */
-static int check_room_to_unpack(const struct job *job, const struct restic *r, const char *dir,
-				bool keeps_holes, struct sw_error *err)
-{
-	const Pb__GroupOperation *op = job->duty->group->operation;
-	uint64_t n_distinct = 0, n_needed, n_free = sw_disk_room_in(dir);
-	int rc = count_bytes(r, op->snapshot, "--mode=raw-data", &n_distinct, err);
-
-	n_needed = n_distinct;
-	if (rc == 0 && !keeps_holes)
-		rc = count_bytes(r, op->snapshot, "--mode=restore-size", &n_needed, err);
-	if (op->target_id == job->node_id) /* it is then copied on this disk */
-		n_needed += n_distinct;
-	if (rc != 0 || n_needed <= n_free)
-		return rc;
-	return sw_fail(err, SW_EFULL,
-		       "the manager that reads the backup needs room for at least %.1f MB, and can "
-		       "spare %.1f MB%s",
-		       (double)n_needed / 1e6, (double)n_free / 1e6,
-		       keeps_holes ? ""
-				   : "; restic 0.15 or later needs none for a sparse file's holes");
-}
-
-/* `args` lack only the snapshot. The snapshot's size says nothing about a part of it. */
-static int restore_into(const struct job *job, const struct restic *r, const char *dir,
-			char ***args, bool is_whole, struct sw_error *err)
-{
-	sw_autofree char *help = NULL;
-	struct restic watched = *r;
-	bool keeps_holes;
-	int rc = restic_run(r, ARGS("restore", "--help"), RESTIC_CONTACT_MS, &help, err);
-
-	if (rc != 0)
-		return rc;
-	keeps_holes = strstr(help, "--sparse") != NULL;
-	if (is_whole && (rc = check_room_to_unpack(job, r, dir, keeps_holes, err)) != 0)
-		return rc;
-	if (keeps_holes)
-		add_arg(args, "--sparse");
-	add_arg(args, "%s", job->duty->group->operation->snapshot);
-	watched.output_dir = dir;
-	if ((rc = restic_run(&watched, *args, WORK_TIMEOUT_MS, NULL, err)) != 0)
-		(void)!sw_remove_tree(dir, NULL); /* the managers need room to record the failure */
-	return rc;
-}
-
-int backup_unpack(struct job *job, struct worker *w, struct sw_error *err)
-{
-	const Pb__VolumeGroup *g = job->duty->group;
-	const struct copies *c = &job->duties->copies;
-	sw_autofree char *work_dir = work_dir_of(job->duties),
-			 *dir = backup_unpacked_path(c, g, -1);
-	sw_autofree char *done =
-		sw_asprintf("%s/done-%s", dir, sw_id_format(g->operation->id).text);
-	const struct restic r = {w, job->duty->target, job->duties->env.run_dir, work_dir};
-	sw_autostrv char **args = sw_strv_split("restore --quiet --no-lock", ' ');
-	sw_autojson json_t *list = NULL;
-	size_t n_found = 0;
-	bool is_whole;
-	int rc;
-
-	if (sw_path_exists(done))
-		return 0;
-	if (r.target == NULL)
-		return sw_fail(err, SW_EPRECOND,
-			       "the target is gone, or this node is no longer a manager");
-	if ((rc = list_snapshots(&r, ARGS(g->operation->snapshot), RESTIC_CONTACT_MS, &list,
-				 err)) != 0)
-		return rc;
-	add_arg(&args, "--target=%s/tree", dir);
-	for (size_t i = 0; i < g->n_members; i++)
-		if (find_path(json_array_get(list, 0), g->members[i]) != NULL) {
-			add_arg(&args, "--include=%s",
-				find_path(json_array_get(list, 0), g->members[i]));
-			n_found++;
-		}
-	if (n_found == 0)
-		return sw_fail(err, SW_ENOTFOUND, "the target has no such snapshot of the volume");
-	is_whole = n_found == json_array_size(json_object_get(json_array_get(list, 0), "paths"));
-	rc = sw_remove_tree(dir, err) ?: sw_mkdir_p(dir, 0700, err);
-	rc = rc ?: restore_into(job, &r, dir, &args, is_whole, err);
-	/* A member that has joined the group since the snapshot was taken begins empty. */
-	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
-		const char *path = find_path(json_array_get(list, 0), g->members[i]);
-		sw_autofree char *from = sw_asprintf("%s/tree%s", dir, path ?: ""),
-				 *to = backup_unpacked_path(c, g, (int)i);
-
-		rc = path != NULL ? sw_rename(from, to, err) : sw_mkdir_p(to, 0755, err);
-	}
-	if (rc == 0) {
-		sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-		rc = syncfs(fd) != 0 ? sw_fail_sys(err, errno, "can't sync %s", dir) : 0;
-	}
-	return rc ?: sw_write_file(done, "", 0, 0600, err);
-}
-
-/* ---- Peer.Restic ---- */
-
-struct restic_call {
-	struct duties *duties;
-	struct rpc_stream *stream; /* NULL once the caller has gone */
-	struct worker *worker;
-	Pb__ResticRequest *request;
-	Pb__ResticReply *reply;
+struct absent_group {
+	const struct duties *duties;
+	uint64_t id;
+	Pb__ProjectPoint *point;
 };
 
-static int list_for_member(struct restic_call *call, const struct restic *r, struct sw_error *err)
+/* Even a group that this node has not heard of must keep the snapshot from counting as complete. */
+static void note_absent_group(void *arg)
 {
-	sw_auto(backup_history) struct backup_history h = {0};
-	sw_autofree char *key = copies_key(call->request->member),
-			 *filter = sw_asprintf("--tag=volume=%s", key);
-	int rc = read_history(r, ARGS(filter), RESTIC_CONTACT_MS, &h, err);
+	const struct absent_group *a = arg;
+	const struct duty *duty = ordered_map_get(&a->duties->by_id, ordered_map_id_key(a->id));
+	const Pb__VolumeGroup *g = duty != NULL ? duty->current->group : NULL;
 
-	for (size_t i = h.n_entries > LISTED_MAX ? h.n_entries - LISTED_MAX : 0; i < h.n_entries;
-	     i++)
-		msg_add(&call->reply->snapshots, &call->reply->n_snapshots,
-			msg_clone(&h.entries[i].snapshot->base));
+	if (g == NULL || g->backup == NULL) {
+		Pb__BackupItem *unknown = msg_new(&pb__backup_item__descriptor);
+
+		msg_set_str(&unknown->name, "unknown");
+		msg_add(&a->point->absent, &a->point->n_absent, unknown);
+		return;
+	}
+	for (size_t i = 0; i < g->n_members; i++)
+		msg_add(&a->point->absent, &a->point->n_absent, describe_member(g, g->members[i]));
+}
+
+static void add_members(Pb__BackupSnapshot *s, const struct backup_part *part)
+{
+	const Pb__VolumeGroup *g = group_of(part);
+	int64_t date_ms =
+		backup_choose_date(part->job->report->instant_ms, g->updated_ms, sw_wall_ms());
+
+	s->time_ms = s->n_members == 0 ? date_ms : MIN(s->time_ms, date_ms);
+	for (size_t i = 0; i < g->n_members; i++) {
+		msg_add_str(&s->members, &s->n_members, g->members[i]->name);
+		msg_add(&s->items, &s->n_items, describe_member(g, g->members[i]));
+	}
+}
+
+/* Returns why the saved parts are not of one instant, or NULL. The caller frees the result. */
+static char *find_why_apart(const struct backup_run *run)
+{
+	size_t n_saved = 0, n_joint = 0;
+
+	for (const struct backup_part *p = run->parts; p < run->parts + run->n_parts; p++) {
+		n_saved += is_saved(p);
+		n_joint += is_saved(p) && p->is_joint;
+	}
+	if (n_saved <= 1 || n_joint == n_saved)
+		return NULL;
+	if (run->n_parts > JOINT_GROUPS_MAX)
+		return sw_asprintf("the project has over %d separate groups of volumes",
+				   JOINT_GROUPS_MAX);
+	for (const struct backup_part *p = run->parts; p < run->parts + run->n_parts; p++) {
+		if (!p->is_present)
+			return sw_strdup("one of the project's volumes was not ready");
+		sw_autofree char *name = member_display_name(group_of(p)->members[0]->name);
+
+		if (p->setback.code != 0)
+			return sw_asprintf("%s: %s", name, p->setback.msg);
+	}
+	return sw_strdup("the nodes did not all freeze their tasks within x-max-pause");
+}
+
+static void describe_project(struct leader *l)
+{
+	const struct backup_run *run = l->part->run;
+	Pb__ProjectRun *news = msg_new(&pb__project_run__descriptor);
+	Pb__ProjectPoint *point = msg_clone_of(Pb__ProjectPoint, run->order->joint->point);
+	sw_autofree char *why_apart = find_why_apart(run);
+
+	for (size_t i = 0; i < run->n_parts; i++) {
+		const struct backup_part *part = &run->parts[i];
+
+		news->pause_ms = MAX(news->pause_ms, part->pause_ms);
+		if (is_saved(part))
+			continue;
+		Pb__PartFailure *failure = msg_new(&pb__part_failure__descriptor);
+		struct absent_group absent = {l->part->job->duties, run->group_ids[i], point};
+
+		failure->group_id = absent.id;
+		msg_set_str(&failure->error,
+			    part->is_present ? part->failure.msg : "it was busy, or not usable");
+		msg_add(&news->failures, &news->n_failures, failure);
+		worker_run_on_loop(l->restic.worker, note_absent_group, &absent);
+	}
+	point->is_apart = why_apart != NULL ||
+			  (run->order->joint->instant_per_node && backup_run_spans_nodes(run));
+	msg_set_str(&news->why_apart, why_apart ?: "");
+	news->point = msg_new(&pb__project_point__descriptor);
+	news->point->is_apart = point->is_apart;
+	l->snapshot->point = point;
+	msg_free((ProtobufCMessage *)run->outcome->joint);
+	run->outcome->joint = news;
+}
+
+static void describe_snapshot(struct leader *l)
+{
+	const struct backup_run *run = l->part->run;
+	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
+
+	msg_free((ProtobufCMessage *)l->snapshot);
+	l->snapshot = s;
+	msg_set_str(&s->host, l->part->job->duty->backup_host);
+	msg_set_str(&s->project, run->order->project);
+	s->is_scheduled = run->order->is_scheduled;
+	for (size_t i = 0; i < run->n_parts; i++)
+		if (is_saved(&run->parts[i]))
+			add_members(s, &run->parts[i]);
+	if (run->order->joint != NULL && run->order->joint->point != NULL)
+		describe_project(l);
+}
+
+/* ---- the leading part ---- */
+
+/* This comes first, so that no task is frozen for a target that is away. */
+static int contact_target(struct leader *l, struct sw_error *err)
+{
+	const struct backup_run *run = l->part->run;
+	sw_autostrv char **filters = NULL;
+
+	if (l->restic.target == NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "the target is gone, or this node is no longer a manager");
+	for (const struct backup_part *p = run->parts; p < run->parts + run->n_parts; p++)
+		for (size_t i = 0; p->is_present && i < group_of(p)->n_members; i++)
+			repository_add_filter(&filters, group_of(p)->members[i]->name);
+	if (filters == NULL)
+		return sw_fail(err, SW_EPRECOND, "the volumes have been removed");
+	/* An attempt that was given up may have left a snapshot all the same. */
+	backup_history_fini(&l->history);
+	l->history = (struct backup_history){0};
+	return restic_run(&l->restic, RESTIC_ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL,
+			  err)
+		       ?: repository_read_history(&l->restic, filters, WORK_TIMEOUT_MS, &l->history,
+						  err);
+}
+
+/* For a standby's sake, a snapshot that stalls is begun anew. Each attempt gets twice the patience. */
+static uint64_t choose_stall_ms(const struct leader *l)
+{
+	const struct backup_run *run = l->part->run;
+	uint64_t least_ms = 0;
+
+	for (const struct backup_part *p = run->parts; p < run->parts + run->n_parts; p++) {
+		if (!is_saved(p) || !is_also_standby(p->job))
+			continue;
+		uint64_t ms = MAX(group_policy(group_of(p))->standby_every_ms, FIRST_STALL_MS);
+
+		least_ms = least_ms == 0 ? ms : MIN(least_ms, ms);
+	}
+	return least_ms << l->n_stalls;
+}
+
+static char **make_arguments(const struct leader *l, int64_t rank)
+{
+	const Pb__BackupSnapshot *s = l->snapshot;
+	sw_autostrv char **tags = backup_tags_write(s, rank);
+	char **args = sw_strv_split("backup --quiet --json", ' ');
+	char time[32];
+
+	sw_time_rfc3339(s->time_ms, time);
+	restic_add_arg(&args, "--host=%s", s->host);
+	restic_add_arg(&args, "--time=%.10s %.8s", time, time + 11);
+	for (char **tag = tags; *tag != NULL; tag++)
+		args = sw_strv_add(sw_strv_add(args, "--tag"), *tag);
+	for (size_t i = 0; i < s->n_members; i++) {
+		sw_autofree char *dir =
+			copies_side_dir(&l->part->job->duties->copies, AREA_MIRRORS, s->members[i]);
+
+		restic_add_arg(&args, "%s/_data", dir);
+	}
+	return args;
+}
+
+static int save_snapshot(struct leader *l, struct sw_error *err)
+{
+	struct job *job = l->part->job;
+	Pb__GroupBackup *outcome = l->part->run->outcome;
+	int64_t rank = backup_history_next_rank(&l->history, l->snapshot->time_ms);
+	sw_autostrv char **args = make_arguments(l, rank);
+	sw_autofree char *output = NULL;
+	struct restic reader = l->restic;
+	const char *id;
+	int rc;
+
+	reader.stall_ms = choose_stall_ms(l);
+	reader.n_bytes = &job->n_bytes;
+	if (reader.stall_ms == 0)
+		reader.meanwhile = NULL; /* the mirror must not change while restic reads it */
+	job->n_bytes = 0;
+	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_SAVING;
+	if ((rc = restic_run(&reader, args, WORK_TIMEOUT_MS, &output, err)) != 0)
+		return rc;
+	if ((id = strstr(output, "\"snapshot_id\":\"")) != NULL) {
+		sw_autofree char *short_id = sw_strndup(id + strlen("\"snapshot_id\":\""), 8);
+
+		msg_set_str(&outcome->snapshot, short_id);
+	}
+	outcome->instant_ms = l->snapshot->time_ms;
+	backup_history_add(&l->history, msg_clone(&l->snapshot->base), rank);
+	return 0;
+}
+
+/* A passing fault before any task was frozen is worth a second try. Another freeze is not. */
+static bool should_repeat_instant(struct leader *l)
+{
+	const struct backup_run *run = l->part->run;
+	sw_autofree char *why_apart = find_why_apart(run);
+	bool has_frozen = false;
+
+	if (why_apart == NULL || l->has_repeated_instant || !can_have_instant(run))
+		return false;
+	for (size_t i = 0; i < run->n_parts; i++)
+		if (!is_saved(&run->parts[i]))
+			return false;
+	(void)!meeting_await(&l->part->run->meeting, l->restic.worker,
+			     backup_run_stage(l->part, STEP_CAUGHT_UP), 0, &has_frozen,
+			     &(struct sw_error){0});
+	l->has_repeated_instant = !has_frozen;
+	return !has_frozen;
+}
+
+static const struct sw_error *find_first_failure(const struct backup_run *run)
+{
+	const struct backup_part *p = run->parts;
+
+	while (!p->is_present || p->failure.code == 0)
+		p++;
+	return &p->failure;
+}
+
+/* Sets the run's `failure` and `tries_again`. */
+static void conclude_attempt(struct leader *l)
+{
+	struct backup_run *run = l->part->run;
+	struct sw_error err = {0};
+
+	run->tries_again = should_repeat_instant(l);
+	if (run->tries_again)
+		return;
+	describe_snapshot(l);
+	if (l->snapshot->n_members == 0) {
+		run->failure = *find_first_failure(run);
+		return;
+	}
+	int rc = save_snapshot(l, &err);
+
+	run->tries_again = rc == SW_EUNAVAIL && ++l->n_stalls < STALLS_MAX;
+	if (rc != 0 && !run->tries_again)
+		sw_fail(&run->failure, rc, "%s", err.msg);
+}
+
+/* A snapshot of release 0.4 names no series. If it is younger than the data's group, it is of that data. */
+static void assume_series(struct leader *l)
+{
+	const struct backup_run *run = l->part->run;
+
+	for (const struct backup_part *p = run->parts; p < run->parts + run->n_parts; p++)
+		for (size_t i = 0; p->is_present && i < group_of(p)->n_members; i++) {
+			const Pb__GroupMember *m = group_of(p)->members[i];
+
+			backup_history_assume_series(&l->history, m->name, member_series(m),
+						     MAX(group_of(p)->created_ms, m->joined_ms));
+		}
+}
+
+static void tidy_target(struct leader *l)
+{
+	const struct backup_run *run = l->part->run;
+	struct job *job = l->part->job;
+	const Pb__BackupPolicy *policy = group_policy(job->duty->group)->backup;
+	bool is_scheduled = run->order->is_scheduled, is_damaged = job->duty->target_is_damaged;
+	struct sw_error warning = {0};
+	int rc = 0;
+
+	job->n_bytes = 0;
+	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_TIDYING;
+	/* In a damaged repository, an old snapshot may be the last one that can be restored. */
+	if (is_scheduled && policy != NULL && !is_damaged) {
+		assume_series(l);
+		sw_autostrv char **ids =
+			backup_history_list_expired(&l->history, job->duty->backup_host, policy);
+
+		rc = repository_forget(&l->restic, ids, &warning);
+	}
+	rc = repository_maintain(&l->restic, is_scheduled, is_damaged, run->outcome, &warning)
+		     ?: rc;
+	if (rc != 0 && rc != SW_ECANCELED)
+		msg_set_str(&run->outcome->warning, warning.msg);
+}
+
+/* ---- each part ---- */
+
+static int take_run_failure(const struct backup_run *run, struct sw_error *err)
+{
+	if (run->failure.code != 0)
+		*err = run->failure;
+	return run->failure.code;
+}
+
+/* `l` is NULL for all but the leading part. Sets *ret_again if there is to be another attempt. */
+static int attempt(struct backup_part *part, struct worker *w, struct leader *l, bool *ret_again,
+		   struct sw_error *err)
+{
+	struct backup_run *run = part->run;
+	int rc;
+
+	if (l != NULL && (rc = contact_target(l, err)) != 0)
+		sw_fail(&run->unreachable, rc, "%s", err->msg);
+	if ((rc = await_step(part, w, STEP_CONTACTED, err)) != 0)
+		return rc;
+	if (run->unreachable.code != 0) {
+		*err = run->unreachable;
+		return err->code;
+	}
+	update_mirror(part, w);
+	if ((rc = await_step(part, w, STEP_UPDATED, err)) != 0)
+		return rc;
+	if (l != NULL)
+		conclude_attempt(l);
+	if ((rc = await_step(part, w, STEP_SAVED, err)) != 0)
+		return rc;
+	*ret_again = run->tries_again;
+	return take_run_failure(run, err);
+}
+
+static int attempt_until_saved(struct backup_part *part, struct worker *w, struct leader *l,
+			       struct sw_error *err)
+{
+	bool is_needed = true;
+	int rc = 0;
+
+	for (; rc == 0 && is_needed; part->attempt++) {
+		SW_ASSERT(part->attempt < RUN_ATTEMPTS_MAX);
+		rc = attempt(part, w, l, &is_needed, err);
+	}
 	return rc;
 }
 
-/*
- * Creating comes first, because restic 0.18 tries to open a missing repository for 15 minutes. restic
- * refuses to create one where there is one, whatever would keep it from opening that.
- */
-static int create_or_open(const struct restic *r, struct sw_error *err)
+static int lead(struct backup_part *part, struct worker *w, struct sw_error *err)
 {
-	struct sw_error opening;
-	bool exists;
-	int rc = restic_run(r, ARGS("init", "--quiet"), RESTIC_CONTACT_MS / 2, NULL, err), open_rc;
+	struct job *job = part->job;
+	sw_autofree char *work_dir = repository_work_dir(job->duties);
+	sw_auto(leader) struct leader l = {part,
+					   {w, job->duty->target, job->duties->env.run_dir,
+					    work_dir, .meanwhile = on_restic_waiting, .arg = job}};
+	int rc = attempt_until_saved(part, w, &l, err);
 
-	if (rc == 0)
-		return 0;
-	exists = strstr(err->msg, "already") != NULL;
-	open_rc = restic_run(r, ARGS("cat", "--no-lock", "config"),
-			     exists ? RESTIC_CONTACT_MS / 2 : SECOND_OPINION_MS, NULL, &opening);
-	if (open_rc == 0 || (!exists && open_rc != SW_EDENIED))
-		return open_rc == 0 ? 0 : rc;
-	*err = opening;
-	return open_rc;
-}
-
-static int set_up_and_test(const struct restic *r, struct sw_error *err)
-{
-	struct sw_id_text probe = sw_id_format(sw_rand_new_seed());
-	sw_autofree char *output = NULL, *tag = sw_asprintf("--tag=test=%s", probe.text);
-	struct restic with_input = *r;
-	const char *id;
-	int rc = create_or_open(r, err);
-
-	with_input.input = probe.text;
-	rc = rc
-		     ?: restic_run(&with_input,
-				   ARGS("backup", "--quiet", "--json", "--stdin",
-					"--stdin-filename=probe", tag),
-				   RESTIC_CONTACT_MS, &output, err);
-	if (rc != 0)
+	/* A snapshot that has been written counts, even if the run was interrupted just afterward. */
+	if (part->run->outcome->instant_ms == 0)
 		return rc;
-	if ((id = strstr(output, "\"snapshot_id\":\"")) == NULL)
-		return sw_fail(err, SW_EPRECOND, "restic did not name the test snapshot");
-	sw_autofree char *short_id = sw_strndup(id + strlen("\"snapshot_id\":\""), 8),
-			 *read_back = NULL;
-
-	rc = restic_run(r, ARGS("dump", "--no-lock", short_id, "/probe"), RESTIC_CONTACT_MS,
-			&read_back, err);
-	(void)!restic_run(r, ARGS("forget", "--quiet", short_id), RESTIC_CONTACT_MS, NULL,
-			  &(struct sw_error){0});
-	return rc
-		       ?: sw_streq(read_back, probe.text)
-			  ? 0
-			  : sw_fail(err, SW_ECORRUPT, "the test backup came back changed");
+	tidy_target(&l);
+	return 0;
 }
 
-static int serve_call(struct worker *w, void *arg, struct sw_error *err)
+/*
+ * The leading part reads the other parts' jobs, and restic their mirrors, so those wait for it even
+ * after a cancellation. It is then canceled too, and ends as soon as restic has been killed.
+ */
+static void await_leader(struct backup_part *part, struct worker *w, bool may_change_mirror)
 {
-	struct restic_call *call = arg;
-	sw_autofree char *work_dir = work_dir_of(call->duties);
-	struct restic r = {w, call->request->target, call->duties->env.run_dir, work_dir};
+	uint64_t began_ms = sw_mono_ms();
 
-	return *call->request->member != 0 ? list_for_member(call, &r, err)
-					   : set_up_and_test(&r, err);
-}
-
-static void call_on_caller_gone(struct rpc_stream *s, const struct sw_error *status, void *arg)
-{
-	struct restic_call *call = arg;
-
-	(void)s, (void)status;
-	call->stream = NULL;
-	worker_cancel(call->worker);
-}
-
-static void call_on_end(void *arg, const struct sw_error *err)
-{
-	sw_autofree struct restic_call *call = arg;
-
-	call->duties->n_restic_calls--;
-	if (call->stream != NULL) {
-		rpc_stream_set_ops(call->stream, NULL, NULL);
-		if (err->code == 0)
-			rpc_stream_reply(call->stream, &call->reply->base);
-		else
-			rpc_stream_finish(call->stream, err);
+	while (!part->run->has_ended) {
+		usleep((useconds_t)meeting_poll_ms(sw_mono_ms() - began_ms) * 1000);
+		if (may_change_mirror && worker_check(w, NULL) == 0)
+			update_standby_if_due(part->job, w);
 	}
-	msg_free(&call->request->base);
-	msg_free(&call->reply->base);
 }
 
-void backup_on_restic_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+int backup_take_part(struct job *job, struct worker *w, struct sw_error *err)
 {
-	static const struct rpc_stream_ops ops = {.on_end = call_on_caller_gone};
-	const Pb__ResticRequest *request = (const Pb__ResticRequest *)m;
-	struct duties *d = arg;
-	struct restic_call *call;
-	struct sw_error err = {0};
+	struct backup_part *part = job->part;
+	struct backup_run *run = part->run;
+	int rc = gather(part, w, err);
 
-	if (request->target == NULL ||
-	    (*request->member != 0 && !member_name_is_valid(request->member)))
-		sw_fail(&err, SW_EINVAL, "the request is not valid");
-	else if (d->n_restic_calls >= CALLS_MAX)
-		sw_fail(&err, SW_EFULL, "restic is already running %d times: try again shortly",
-			CALLS_MAX);
-	if (err.code != 0) {
-		rpc_stream_finish(s, &err);
-		return;
+	if (part == find_leading_part(run)) {
+		rc = rc ?: lead(part, w, err);
+		meeting_reach(&run->meeting, (size_t)(part - run->parts), STAGE_LAST);
+		/* The others read the jobs too, until they have stopped updating. */
+		while (!meeting_is_past(&run->meeting, STAGE_LAST))
+			usleep(1000);
+		run->has_ended = true;
+	} else {
+		rc = rc ?: attempt_until_saved(part, w, NULL, err);
+		meeting_reach(&run->meeting, (size_t)(part - run->parts), STAGE_LAST);
+		await_leader(part, w, /* may_change_mirror */ rc == 0);
 	}
-	d->n_restic_calls++;
-	call = sw_new(struct restic_call);
-	*call = (struct restic_call){d, s, NULL, msg_clone(m),
-				     msg_new(&pb__restic_reply__descriptor)};
-	rpc_stream_set_ops(s, &ops, call);
-	call->worker = worker_start(d->env.loop, NULL, serve_call, call_on_end, call);
+	if (run->outcome->instant_ms == 0)
+		return rc;
+	msg_free(&job->report->backup->base);
+	job->report->backup = msg_clone_of(Pb__GroupBackup, run->outcome);
+	return 0;
 }

@@ -35,33 +35,6 @@ static const char *below_projects(const char *member)
 	return member + sizeof PROJECTS_DIR;
 }
 
-char *copies_key(const char *member)
-{
-	struct sw_buf key = SW_BUF_INIT(3 * strlen(member));
-
-	for (const char *p = is_directory(member) ? below_projects(member) : member; *p != 0; p++)
-		sw_buf_addf(&key,
-			    isalnum((unsigned char)*p) || strchr("_.-", *p) != NULL ? "%c"
-										    : "%%%02X",
-			    (unsigned char)*p);
-	return sw_buf_take(&key);
-}
-
-char *copies_member_of_key(const char *key)
-{
-	struct sw_buf name = SW_BUF_INIT(sizeof PROJECTS_DIR + strlen(key));
-	unsigned char byte;
-
-	sw_buf_add_str(&name, strchr(key, '%') != NULL ? PROJECTS_DIR "/" : "");
-	for (const char *p = key; *p != 0; p++) {
-		bool is_escape = *p == '%' && sw_unhex(p + 1, 1, &byte);
-
-		sw_buf_add(&name, is_escape ? (const char *)&byte : p, 1);
-		p += is_escape ? 2 : 0;
-	}
-	return sw_buf_take(&name);
-}
-
 static const char *root_of(const struct copies *c, const char *member)
 {
 	return is_directory(member) ? c->projects_dir : vol_store_dir(c->volumes);
@@ -69,7 +42,7 @@ static const char *root_of(const struct copies *c, const char *member)
 
 char *copies_side_dir(const struct copies *c, const char *area, const char *member)
 {
-	sw_autofree char *key = copies_key(member);
+	sw_autofree char *key = member_key(member);
 
 	return sw_asprintf("%s/%s/%s", root_of(c, member), area, key);
 }

@@ -26,11 +26,10 @@ struct copies {
 	char *disks_dir;  /* has one for each half of a SyncDisk */
 };
 
-/** The member's name as one file name. Does not block, like the next six functions. */
-char *copies_key(const char *member);
-/** The reverse of copies_key. */
-char *copies_member_of_key(const char *key);
-/** The directory of the member's side copy: a path on the same file system as its data. */
+/**
+ * The directory of the member's side copy: a path on the same file system as its data. Does not
+ * block, like the next four functions.
+ */
 char *copies_side_dir(const struct copies *c, const char *area, const char *member);
 /** The path that containers mount. */
 char *copies_live_path(const struct copies *c, const char *member);

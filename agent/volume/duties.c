@@ -2,6 +2,7 @@
  * Keeps the duties, and runs one job at a time for each. A new transition cancels the job and the
  * senders of the old one. The duty then settles before it does anything else.
  */
+#include "agent/volume/backup_run.h"
 #include "agent/volume/halves.h"
 #include "agent/volume/pace.h"
 #include "agent/volume/room.h"
@@ -23,6 +24,8 @@ enum {
 		30000, /* a prune may have removed what a synchronous standby has pulled */
 	REPORT_TIMEOUT_MS = 10000,
 	REPORT_RETRY_MS = 200,
+	UNPACKING_MAX =
+		4, /* each is a run of restic, which holds the repository's index in memory */
 };
 
 static void duty_advance(struct duty *duty);
@@ -192,6 +195,7 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 		sw_warn("failed to look after a volume", SW_ID("group", job->report->group_id),
 			SW_ERR(err));
 	job->report->n_bytes = job->n_bytes;
+	job->report->activity = PB__VOLUME_ACTIVITY__ACTIVITY_NONE;
 	if (job->awaits_disk && err->code == 0)
 		msg_set_str(&job->report->problem,
 			    halves_find_problem(duty->duties, duty->current->group));
@@ -214,6 +218,11 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 		schedule_update(duty, err->code);
 }
 
+static bool is_unpacking(const Pb__VolumeGroup *g, enum job_kind kind)
+{
+	return kind == JOB_STEP && g->state == PB__GROUP_STATE__GROUP_UNPACKING;
+}
+
 static void duty_on_job_end(void *arg, const struct sw_error *err)
 {
 	struct duty *duty = arg;
@@ -227,7 +236,11 @@ static void duty_on_job_end(void *arg, const struct sw_error *err)
 	duty->worker = NULL;
 	if (!has_room_for(d, job->kind))
 		sw_timer_set(&d->timer, 0); /* other duties may be waiting for a turn */
-	d->n_jobs[job->kind]--;
+	if (job->kind == JOB_BACKUP)
+		backup_run_leave(job);
+	else
+		d->n_jobs[job->kind]--;
+	d->n_unpacking -= is_unpacking(job->duty->group, job->kind);
 	if (job->is_outdated)
 		begin_report(duty, job->report);
 	else
@@ -292,7 +305,11 @@ static void start_job(struct duty *duty, enum job_kind kind)
 			identity_localize(d->env.identity, duty->current->source_address);
 	if (kind == JOB_SETTLE || kind == JOB_ABANDON)
 		job->members_in_use = list_members_in_use(d);
-	d->n_jobs[kind]++;
+	if (kind == JOB_BACKUP)
+		backup_run_join(job);
+	else
+		d->n_jobs[kind]++;
+	d->n_unpacking += is_unpacking(job->duty->group, kind);
 	duty->worker = worker_start(d->env.loop, NULL, run_job, duty_on_job_end, duty);
 }
 
@@ -339,14 +356,15 @@ static void start_next_job(struct duty *duty)
 		if (is_settle_due && has_room_for(d, JOB_ABANDON))
 			start_job(duty, JOB_ABANDON);
 	} else if (!duty->must_settle && has_step_to_do(duty, has_source)) {
-		if (has_room_for(d, JOB_STEP))
+		if (has_room_for(d, JOB_STEP) &&
+		    (!is_unpacking(g, JOB_STEP) || d->n_unpacking < UNPACKING_MAX))
 			start_job(duty, JOB_STEP);
 	} else if (is_settle_due) {
 		if (has_room_for(d, JOB_SETTLE) && !shares_member_with_removed_duty(duty))
 			start_job(duty, JOB_SETTLE);
 	} else if (can_update && backup->is_running && backup->node_id == self_id(d) &&
 		   (r->backup == NULL || r->backup->run != backup->run) &&
-		   has_room_for(d, JOB_BACKUP)) {
+		   (d->run != NULL ? backup_run_admits(d->run, g) : has_room_for(d, JOB_BACKUP))) {
 		start_job(duty, JOB_BACKUP);
 	} else if (((can_update && mirror != NULL && mirror->is_standby) ||
 		    (group_sync(g)->standby_id == self_id(d) && duty->current->n_images > 0)) &&
@@ -363,17 +381,28 @@ static void duty_advance(struct duty *duty)
 		send_report_if_needed(duty);
 }
 
+static void note_progress(struct duty *duty)
+{
+	const struct job *job = duty->job;
+	Pb__VolumeReport *r = duty->report;
+
+	if (job == NULL || job->is_outdated || (job->kind != JOB_STEP && job->kind != JOB_BACKUP))
+		return;
+	uint64_t n_bytes = job->n_bytes;
+	Pb__VolumeActivity activity = (Pb__VolumeActivity)job->activity;
+
+	duty->must_report |= n_bytes != r->n_bytes || activity != r->activity;
+	r->n_bytes = n_bytes;
+	r->activity = activity;
+}
+
 static void duties_on_tick(struct sw_timer *timer)
 {
 	struct duties *d = container_of(timer, struct duties, timer);
 	struct ordered_map_iter it = ordered_map_begin(&d->by_id);
 
 	for (struct duty *duty; (duty = ordered_map_next(&it)) != NULL;) {
-		if (duty->job != NULL && duty->job->kind == JOB_STEP && !duty->job->is_outdated &&
-		    duty->job->n_bytes != duty->report->n_bytes) {
-			duty->report->n_bytes = duty->job->n_bytes;
-			duty->must_report = true;
-		}
+		note_progress(duty);
 		duty_advance(duty);
 	}
 	if (ordered_map_count(&d->by_id) > 0)
@@ -390,8 +419,34 @@ void duty_recheck(struct duty *duty)
 
 /* ---- new duties ---- */
 
+static bool has_backup_job(const struct duty *duty)
+{
+	return duty->worker != NULL && duty->job->kind == JOB_BACKUP;
+}
+
+/* The jobs of a run depend on each other, so they all begin again if one has to. */
+static void cancel_backup_run(const struct duties *d)
+{
+	struct ordered_map_iter it = ordered_map_begin(&d->by_id);
+
+	backup_run_close(d->run);
+	for (const struct duty *duty; (duty = ordered_map_next(&it)) != NULL;)
+		if (has_backup_job(duty))
+			worker_cancel(duty->worker);
+}
+
+static bool has_job_of_ended_run(const struct duty *duty)
+{
+	const Pb__GroupBackup *now = group_backup(duty->current->group);
+
+	return has_backup_job(duty) &&
+	       (!now->is_running || now->run != duty->job->duty->group->backup->run);
+}
+
 static void start_over(struct duty *duty)
 {
+	if (has_backup_job(duty))
+		cancel_backup_run(duty->duties);
 	senders_cancel(duty->duties, duty->current->group->id);
 	if (duty->worker != NULL) {
 		duty->job->is_outdated = true;
@@ -449,6 +504,8 @@ static void set_duty(struct duties *d, const Pb__VolumeDuty *next)
 	duty->is_removed = false;
 	if (is_new)
 		start_over(duty);
+	else if (has_job_of_ended_run(duty))
+		cancel_backup_run(d);
 }
 
 static void remove_duty(struct duty *duty)
@@ -539,6 +596,6 @@ struct duties *duties_new(const struct duties_env *env)
 const struct rpc_method duty_methods[] = {
 	{RPC_Peer_VolumeUpdate, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, senders_on_call,
 	 2 * PART_MAX_BYTES},
-	{RPC_Peer_Restic, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, backup_on_restic_call},
+	{RPC_Peer_Restic, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, target_calls_on_call},
 	{0},
 };

@@ -25,7 +25,7 @@ static const char *describe_wait(struct duty *duty, const Pb__GroupMember *m)
 
 	if (phrases[access] != NULL)
 		return phrases[access];
-	if (duty->duties->paused_group_id == g->id)
+	if (pause_covers(duty->duties->pause, g->id))
 		return "is being copied";
 	/* Until the duty has settled, the saved one may bar containers or be about to move the data. */
 	if (access == ACCESS_GRANTED || (duty->report->is_settled && is_in_place(duty, m)))

@@ -52,7 +52,7 @@ struct work {
 
 static char *path_on_disk(const struct work *k, const char *name)
 {
-	sw_autofree char *key = copies_key(name);
+	sw_autofree char *key = member_key(name);
 
 	return sw_asprintf("%s/%s", k->root, key);
 }

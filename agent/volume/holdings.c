@@ -73,7 +73,7 @@ static void add_directories_of_area(const struct copies *c, const char *area,
 
 	sw_list_dir(AT_FDCWD, path, SIZE_MAX, &entries);
 	for (char **entry = entries; *entry != NULL; entry++) {
-		sw_autofree char *name = copies_member_of_key(*entry);
+		sw_autofree char *name = member_of_key(*entry);
 
 		if (*name == '/' && member_name_is_valid(name) &&
 		    sw_strmap_set(names, name, names) == NULL)

@@ -44,11 +44,12 @@ struct duties {
 	struct sw_list senders;   /* of struct sender */
 	struct sw_timer timer;
 	bool has_started;
-	unsigned n_jobs[N_JOB_KINDS], n_restic_calls; /* that are under way */
-	uint64_t paused_group_id; /* only one group is paused at a time; 0 if none is */
+	unsigned n_jobs[N_JOB_KINDS], n_restic_calls, n_unpacking; /* that are under way */
+	struct backup_run *run;    /* its jobs count as one; NULL unless a backup is under way */
+	const struct pause *pause; /* there is one at a time, or NULL */
 };
 
-/** What a duty's worker does. The worker has all of it to itself, except `n_bytes`. */
+/** What a duty's worker does. The worker has all of it to itself, except the atomic members. */
 struct job {
 	struct duties *duties;
 	enum job_kind kind;
@@ -58,6 +59,8 @@ struct job {
 	char **members_in_use; /* of all the node's groups, which are not orphans */
 	Pb__VolumeReport *report;
 	_Atomic uint64_t n_bytes;
+	_Atomic int activity;     /* a Pb__VolumeActivity */
+	struct backup_part *part; /* for JOB_BACKUP */
 	uint64_t update_due_ms; /* like the duty's, for a backup that updates the standby itself */
 	bool awaits_disk;       /* settling has ended at PLAN_AWAIT_DISK */
 	bool must_settle;       /* an update has found a mirror that must be put aside first */
@@ -137,11 +140,21 @@ int indexes_open_base(const struct duties *d, uint64_t group_id, uint64_t peer_i
 void indexes_remove_unneeded(const struct job *job);
 
 /* backup.c */
-int backup_run(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
-int backup_unpack(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
-/** Where backup_unpack puts a member; if `member` is negative, the directory with all of them. */
-char *backup_unpacked_path(const struct copies *c, const Pb__VolumeGroup *g, int member);
-void backup_on_restic_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Does the job's part of its run (backup_run.h), and puts the run's outcome into the report. */
+int backup_take_part(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
+
+/* unpack.c */
+int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
+/** Where unpack_snapshot puts a member; if `member` is negative, the directory with all of them. */
+char *unpack_path(const struct copies *c, const Pb__VolumeGroup *g, int member);
+/**
+ * On the node that has unpacked the data and is to use it, stages it by renaming. Sets *ret_is_done
+ * unless it has to be copied after all.
+ */
+int unpack_stage_in_place(struct job *job, bool *ret_is_done, struct sw_error *err) SW_MUST_CHECK;
+
+/* target_calls.c: on the loop */
+void target_calls_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* send.c: on the loop */
 void senders_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -157,6 +170,8 @@ struct pause {
 	struct duties *duties;
 	struct worker *worker;
 	const Pb__VolumeGroup *group;
+	const Pb__VolumeGroup *const *companions; /* other groups that are frozen with it */
+	size_t n_companions;
 	bool is_ours, has_starting_writers, has_starting_commands;
 	struct writer *writers;
 	size_t n_writers;
@@ -173,6 +188,8 @@ struct pause {
 
 /** Freezes the containers that can write to the group, for x-max-pause at most. */
 int pause_begin(struct pause *p, struct sw_error *err) SW_MUST_CHECK;
+/** On the loop. `p` may be NULL. */
+bool pause_covers(const struct pause *p, uint64_t group_id);
 uint64_t pause_ms_left(const struct pause *p);
 /** Thaws them. Returns SW_ETIMEOUT unless they have been frozen all the time. */
 int pause_end(struct pause *p, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;

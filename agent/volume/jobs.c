@@ -93,11 +93,18 @@ static int do_step(struct job *job, struct worker *w, struct sw_error *err)
 	int rc = 0;
 
 	if (g->state == PB__GROUP_STATE__GROUP_UNPACKING)
-		return backup_unpack(job, w, err);
+		return unpack_snapshot(job, w, err);
 	for (size_t i = 0; rc == 0 && !group_is_restoring(g) && i < g->n_members; i++)
 		rc = check_name_is_free(job, g->members[i], err);
 	if ((rc = rc ?: fetch_images(job, w, err)) != 0 || g->operation->uses_disk)
 		return rc;
+	if (group_is_restoring(g) && g->operation->unpacker_id == job->node_id) {
+		bool is_staged = false;
+
+		if ((rc = unpack_stage_in_place(job, &is_staged, err)) != 0 || is_staged)
+			return rc;
+	}
+	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_COPYING;
 	rc = receive_update(job, w, is_closing ? CLOSING_PATIENCE_MS : COPYING_PATIENCE_MS, err);
 	/* A source of release 0.2 gives up if its pause is too long. The last update then does it all. */
 	return rc == SW_ETIMEOUT && !is_closing && !group_is_restoring(g) ? 0 : rc;
@@ -150,10 +157,11 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 	case JOB_BACKUP:
 		msg_free((ProtobufCMessage *)report->backup);
 		report->backup = msg_new(&pb__group_backup__descriptor);
-		rc = backup_run(job, w, err);
+		rc = backup_take_part(job, w, err);
 		/* An interrupted run is begun again. */
-		report->backup->run =
-			rc == 0 || worker_check(w, NULL) == 0 ? job->duty->group->backup->run : 0;
+		report->backup->run = rc != SW_ECANCELED && (rc == 0 || worker_check(w, NULL) == 0)
+					      ? job->duty->group->backup->run
+					      : 0;
 		msg_set_str(&report->backup->error, rc != 0 ? err->msg : "");
 		break;
 	case JOB_STANDBY:

@@ -33,11 +33,29 @@ static char *lock_path(const struct duties *d)
 
 /* ---- on the loop ---- */
 
+static const Pb__VolumeGroup *nth_group(const struct pause *p, size_t i)
+{
+	if (i > p->n_companions)
+		return NULL;
+	return i == 0 ? p->group : p->companions[i - 1];
+}
+
+bool pause_covers(const struct pause *p, uint64_t group_id)
+{
+	for (size_t i = 0; p != NULL && nth_group(p, i) != NULL; i++)
+		if (nth_group(p, i)->id == group_id)
+			return true;
+	return false;
+}
+
 static bool writes_to(const struct pause *p, const Pb__Mount *m)
 {
-	for (size_t i = 0; i < p->group->n_members && !m->read_only; i++)
-		if (copies_is_reached_by(&p->duties->copies, p->group->members[i]->name, m))
-			return true;
+	const Pb__VolumeGroup *g;
+
+	for (size_t k = 0; !m->read_only && (g = nth_group(p, k)) != NULL; k++)
+		for (size_t i = 0; i < g->n_members; i++)
+			if (copies_is_reached_by(&p->duties->copies, g->members[i]->name, m))
+				return true;
 	return false;
 }
 
@@ -105,11 +123,11 @@ static void take_turn(void *arg)
 	struct pause *p = arg;
 
 	find_writers(p);
-	if (p->duties->paused_group_id != 0 || p->has_starting_writers ||
+	if (p->duties->pause != NULL || p->has_starting_writers ||
 	    flock(p->lock_fd, LOCK_EX | LOCK_NB) != 0)
 		return;
 	p->is_ours = true;
-	p->duties->paused_group_id = p->group->id;
+	p->duties->pause = p;
 	tasks_for_each_container(*p->duties->env.tasks, mark_if_writer, p);
 }
 
@@ -118,7 +136,7 @@ static void end_turn(void *arg)
 	struct pause *p = arg;
 
 	p->is_ours = false;
-	p->duties->paused_group_id = 0;
+	p->duties->pause = NULL;
 	tasks_for_each_container(*p->duties->env.tasks, mark_if_writer, p);
 	tasks_retry_waiting_for_volumes(*p->duties->env.tasks);
 }
@@ -210,6 +228,19 @@ static int wait_for_commands(struct pause *p, struct sw_error *err)
 	return rc;
 }
 
+static uint64_t find_limit_ms(const struct pause *p)
+{
+	uint64_t least_ms = UINT64_MAX;
+
+	for (size_t i = 0; nth_group(p, i) != NULL; i++) {
+		uint64_t ms =
+			group_policy(nth_group(p, i))->max_pause_ms ?: GROUP_DEFAULT_MAX_PAUSE_MS;
+
+		least_ms = ms < least_ms ? ms : least_ms;
+	}
+	return least_ms;
+}
+
 int pause_begin(struct pause *p, struct sw_error *err)
 {
 	sw_autofree char *path = lock_path(p->duties);
@@ -217,7 +248,7 @@ int pause_begin(struct pause *p, struct sw_error *err)
 	int rc = 0;
 	char byte;
 
-	p->limit_ms = group_policy(p->group)->max_pause_ms ?: GROUP_DEFAULT_MAX_PAUSE_MS;
+	p->limit_ms = find_limit_ms(p);
 	if ((p->lock_fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600)) < 0)
 		return sw_fail_sys(err, errno, "can't open %s", path);
 	for (worker_run_on_loop(p->worker, take_turn, p); rc == 0 && !p->is_ours;) {

@@ -3,6 +3,7 @@
  * stored as a file and checked, a commit record is written, and only then are the rounds applied,
  * again after a crash. Any other copy is written to directly, and has no state meanwhile.
  */
+#include "agent/volume/backup_run.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/rounds.h"
 #include "agent/volume/serials.h"
@@ -434,6 +435,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	request->read_all = r->read_all;
 	request->needs_instant = r->needs_instant;
 	request->takes_live_rounds = r->may_hold;
+	if (r->job->part != NULL)
+		backup_part_ask_for_instant(r->job->part, request);
 	if (r->job->source_address == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "there is no node to copy from");
 	worker_dial(r->worker, r->job->duties->env.tls, r->job->source_address,
@@ -445,6 +448,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 		if (part->member >= g->n_members)
 			rc = sw_fail(err, SW_ECORRUPT,
 				     "the update names a volume that is not in the group");
+		else if (part->stage != PB__INSTANT_STAGE__STAGE_NONE && r->job->part != NULL)
+			rc = backup_part_answer(r->job->part, r->worker, part->stage, err);
 		else if (part->wants_index)
 			rc = send_index(r, part->member, err);
 		else
@@ -453,6 +458,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	worker_hang_up(r->worker);
 	if ((rc = rc ?: prepare_commit(r, part->end, err)) != 0)
 		return rc;
+	if (r->job->part != NULL)
+		backup_part_note_end(r->job->part, part->end);
 	return r->may_hold && part->end->instant_ms <= 0 ? hold(r, part->end, err)
 							 : commit(r, part->end, err);
 }
@@ -481,6 +488,8 @@ static int try_update(struct job *job, struct worker *w, struct sw_error *err)
 		free(sink->dir);
 	}
 	free(r.sinks);
+	if (job->part != NULL)
+		backup_part_end_attempt(job->part, rc, err);
 	if (rc != 0 && rc != SW_ECANCELED) /* frees the room that the rounds took */
 		(void)!receive_recover(job, w, &(struct sw_error){0});
 	return rc;

@@ -117,6 +117,15 @@ static bool has_stalled(pid_t pid, struct progress *last, uint64_t stall_ms)
 	return sw_mono_ms() - last->seen_ms >= stall_ms;
 }
 
+static void note_progress(const struct restic *r, pid_t pid)
+{
+	sw_autofree char *path = sw_asprintf("/proc/%d/io", (int)pid), *text = NULL;
+
+	if (sw_read_file(path, 4096, &text, NULL, NULL) == 0)
+		*r->n_bytes =
+			rt_usage_parse_field(text, r->output_dir != NULL ? "wchar:" : "rchar:");
+}
+
 static int wait_for_exit(const struct restic *r, pid_t pid, int pidfd, uint64_t timeout_ms,
 			 struct sw_error *err)
 {
@@ -127,6 +136,8 @@ static int wait_for_exit(const struct restic *r, pid_t pid, int pidfd, uint64_t 
 
 	while ((rc = worker_wait(r->worker, pidfd, POLLIN, step_ms, NULL)) == SW_ETIMEOUT &&
 	       sw_mono_ms() < deadline_ms) {
+		if (r->n_bytes != NULL)
+			note_progress(r, pid);
 		if (r->output_dir != NULL && sw_disk_room_in(r->output_dir) == 0)
 			return sw_fail(err, SW_EFULL,
 				       "the disk of the manager that reads the backup is too full "

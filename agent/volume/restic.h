@@ -15,6 +15,8 @@ struct restic {
 	/* May be NULL. Called often while restic runs; with `stall_ms`, only while it is being stopped. */
 	void (*meanwhile)(const struct restic *r);
 	void *arg;
+	_Atomic uint64_t *
+		n_bytes; /* if not NULL, follows what restic has read, or has put into `output_dir` */
 };
 
 /** The first command of a run gets this long, so that a target that is away is soon reported. */

@@ -2,9 +2,10 @@
  * Serves Peer.VolumeUpdate. An update is a series of rounds, each with a delta for every member. Live
  * rounds run beside the tasks until they stop shrinking. If the mirror has to hold one instant, a
  * closing round follows while the tasks are frozen. It writes to a local file, so that a frozen task
- * never waits for the network. The last update of a move is a single round, after the tasks' end.
+ * never waits for the network, except in a project's backup (joint_pause.h). The last update of a move is a single round, after the tasks' end.
  */
 #include "agent/volume/internal.h"
+#include "agent/volume/joint_pause.h"
 #include "agent/volume/room.h"
 #include "agent/volume/serials.h"
 #include "base/clock.h"
@@ -25,6 +26,7 @@ enum {
 	SPOOL_WANTED_BYTES = 1 << 30, /* with less room on disk, memory may be the better place */
 	SENDERS_MAX = 64,
 	SENDERS_PER_NODE_MAX = 16,
+	CATCH_UP_AFTER_MS = 1000, /* of waiting for the other groups of a project */
 	DUTY_WAIT_MS = 10000, /* the receiver may have heard from the managers before this node */
 };
 
@@ -41,18 +43,38 @@ struct sender {
 	struct duties *duties;
 	struct worker *worker;
 	uint64_t node_id, peer_id;
+	bool is_peer_manager;
 	uint64_t group_id; /* 0 until the peer has been authorized */
 	/* The rest belongs to the thread. */
+	struct worker *thread; /* `worker`, which the loop sets too late for the thread to read */
 	Pb__UpdatePart *request;
 	struct sw_error refusal;
 	Pb__VolumeGroup *group;
 	bool is_restore, is_peer_ahead;
 	bool has_indexes_in_memory;
+	struct joint_seat seat; /* its `pause` is NULL unless a project's instant is asked for */
 	struct source *sources;
 	Pb__UpdateEnd end;
 };
 
 /* ---- on the loop ---- */
+
+/* Only a manager runs restic. Each group has been authorized by itself before it takes its seat. */
+static void take_seat(struct sender *s)
+{
+	struct joint_pause *shared = NULL;
+
+	if (s->request->run == 0 || !s->is_peer_manager || s->is_restore)
+		return;
+	sw_list_each (l, &s->duties->senders) {
+		const struct sender *other = sw_list_entry(l, struct sender, link);
+
+		if (other->seat.pause != NULL && other->peer_id == s->peer_id &&
+		    other->request->run == s->request->run)
+			shared = other->seat.pause;
+	}
+	joint_pause_take_seat(shared, s->request, s->group, &s->seat);
+}
 
 /* Sets `group` if the peer may have it, and otherwise `refusal`. SW_EUNAVAIL means "not yet". */
 static void authorize(void *arg)
@@ -83,6 +105,7 @@ static void authorize(void *arg)
 	}
 	s->group_id = g->id;
 	s->group = msg_clone_of(Pb__VolumeGroup, g);
+	take_seat(s);
 }
 
 static void recheck_duty(void *arg)
@@ -279,23 +302,46 @@ static int send_capture(struct sender *s, struct worker *w, size_t i, struct sw_
 	return rc == 0 && source->last.n_cloned > 0 ? scan(s, w, i, MIRROR_FINISH, 0, 0, err) : rc;
 }
 
-/* Sends nothing. Returns SW_ETIMEOUT if the pause would be too long. */
-static int capture_instant(struct sender *s, struct worker *w, struct sw_error *err)
+static int prepare_captures(struct sender *s, struct sw_error *err)
 {
-	sw_auto(pause) struct pause pause = PAUSE_INIT(s->duties, w, s->group);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < s->group->n_members; i++)
 		rc = prepare_capture(s, i, err);
-	if ((rc = rc ?: pause_begin(&pause, err)) != 0)
-		return rc;
+	return rc;
+}
+
+/* Reads the last changes, while the writers are frozen until `deadline_ms`. Sends nothing. */
+static int capture(void *arg, uint64_t deadline_ms, struct sw_error *err)
+{
+	struct sender *s = arg;
+	int rc = 0;
+
 	s->end.instant_ms = sw_wall_ms();
-	/* The freezer's own deadline comes first, so that pause_end gives the reason. */
-	for (size_t i = 0; rc == 0 && i < s->group->n_members; i++)
-		rc = s->sources[i].snapshot != NULL
-			     ? vol_snapshot(s->sources[i].root_fd, s->sources[i].snapshot, err)
-			     : scan(s, w, i, MIRROR_SCAN, MIRROR_HURRY | MIRROR_CLONE,
-				    pause_ms_left(&pause) + 100, err);
+	for (size_t i = 0; rc == 0 && i < s->group->n_members; i++) {
+		const struct source *source = &s->sources[i];
+		uint64_t now_ms = sw_mono_ms();
+		/* The freezer's own deadline comes first, so that pause_end gives the reason. */
+		uint64_t left_ms = (deadline_ms > now_ms ? deadline_ms - now_ms : 0) + 100;
+
+		if (source->snapshot != NULL)
+			rc = vol_snapshot(source->root_fd, source->snapshot, err);
+		else
+			rc = scan(s, s->thread, i, MIRROR_SCAN, MIRROR_HURRY | MIRROR_CLONE,
+				  left_ms, err);
+	}
+	return rc;
+}
+
+/* Sends nothing. Returns SW_ETIMEOUT if the pause would be too long. */
+static int capture_instant(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	sw_auto(pause) struct pause pause = PAUSE_INIT(s->duties, w, s->group);
+	int rc = prepare_captures(s, err) ?: pause_begin(&pause, err);
+
+	if (rc != 0)
+		return rc;
+	rc = capture(s, sw_mono_ms() + pause_ms_left(&pause), err);
 	s->end._pause_case = PB__UPDATE_END___PAUSE_PAUSE_MS;
 	return pause_end(&pause, &s->end.pause_ms, err) ?: rc;
 }
@@ -327,6 +373,53 @@ static int run_closing_round(struct sender *s, struct worker *w, struct sw_error
 	return falls_back ? 0 : rc;
 }
 
+/* Says that this source has reached the stage. Sets *ret_all unless the others have given up. */
+static int await_others(struct worker *w, Pb__InstantStage stage, bool *ret_all,
+			struct sw_error *err)
+{
+	Pb__UpdatePart news = PB__UPDATE_PART__INIT;
+	sw_automsg Pb__UpdatePart *answer = NULL;
+	int rc;
+
+	news.stage = stage;
+	rc = worker_send(w, &news, err) ?: worker_receive(w, &answer, err);
+	*ret_all = rc == 0 && answer->stage == stage;
+	return rc;
+}
+
+/* What has been written during a long wait for the other groups would lengthen the pause. */
+static int catch_up(struct sender *s, struct worker *w, bool *ret_all, struct sw_error *err)
+{
+	uint64_t began_ms = sw_mono_ms();
+	int rc = await_others(w, PB__INSTANT_STAGE__STAGE_COPIED, ret_all, err);
+
+	if (rc != 0)
+		return rc;
+	if (sw_mono_ms() - began_ms > CATCH_UP_AFTER_MS) {
+		s->end.instant_ms = 0;
+		for (size_t i = 0; rc == 0 && i < s->group->n_members; i++)
+			rc = scan(s, w, i, MIRROR_SCAN, 0, 0, err);
+	}
+	if (rc != 0 || !*ret_all)
+		return rc;
+	return await_others(w, PB__INSTANT_STAGE__STAGE_CAUGHT_UP, ret_all, err);
+}
+
+/* Even a group that is quiet takes part, since it may be written to before the others are frozen. */
+static int run_joint_round(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	int rc = prepare_captures(s, err);
+
+	s->end._pause_case = PB__UPDATE_END___PAUSE_PAUSE_MS;
+	rc = rc ?: joint_pause_run(&s->seat, s->duties, w, capture, s, &s->end, err);
+	/* Another group may be to blame, so the receiver is to try this one alone. */
+	if (rc != 0)
+		return rc == SW_ECANCELED ? rc : SW_EUNAVAIL;
+	for (size_t i = 0; rc == 0 && i < s->group->n_members; i++)
+		rc = send_capture(s, w, i, err);
+	return rc;
+}
+
 static int run_rounds(struct sender *s, struct worker *w, struct sw_error *err)
 {
 	sw_auto(pause) struct pause pause = PAUSE_INIT(s->duties, w, s->group);
@@ -337,6 +430,13 @@ static int run_rounds(struct sender *s, struct worker *w, struct sw_error *err)
 	if (s->group->state == PB__GROUP_STATE__GROUP_CLOSING)
 		return pause_wait_for_stop(&pause, err) ?: run_only_round(s, w, err);
 	rc = run_live_rounds(s, w, err);
+	if (rc == 0 && s->seat.pause != NULL) {
+		bool are_all_ready = false;
+
+		if ((rc = catch_up(s, w, &are_all_ready, err)) == 0 && are_all_ready)
+			return run_joint_round(s, w, err);
+		joint_pause_give_up(&s->seat);
+	}
 	return rc == 0 && s->end.instant_ms == 0 && s->request->needs_instant
 		       ? run_closing_round(s, w, err)
 		       : rc;
@@ -366,8 +466,7 @@ static int wait_for_duty(struct sender *s, struct worker *w, struct sw_error *er
 static int open_source(struct sender *s, struct worker *w, size_t i, struct sw_error *err)
 {
 	const struct copies *c = &s->duties->copies;
-	sw_autofree char *unpacked =
-		s->is_restore ? backup_unpacked_path(c, s->group, (int)i) : NULL;
+	sw_autofree char *unpacked = s->is_restore ? unpack_path(c, s->group, (int)i) : NULL;
 	struct source *source = &s->sources[i];
 
 	if (unpacked != NULL &&
@@ -462,11 +561,13 @@ static int serve(struct worker *w, void *arg, struct sw_error *err)
 	int rc = wait_for_duty(s, w, err);
 	size_t n = s->group != NULL ? s->group->n_members : 0;
 
+	s->thread = w;
 	s->sources = sw_new_n(struct source, n + 1);
 	for (size_t i = 0; i < n; i++)
 		s->sources[i] = (struct source){-1, -1, -1, -1};
 	if (rc == 0 && s->group != NULL)
 		rc = send_update(s, w, err);
+	joint_pause_give_up(&s->seat);
 	for (struct source *source = s->sources; source < s->sources + n; source++) {
 		sw_close_fd(&source->root_fd);
 		sw_close_fd(&source->index_fd);
@@ -490,6 +591,7 @@ static void sender_on_end(void *arg, const struct sw_error *err)
 
 	(void)err;
 	sw_list_remove(&s->link);
+	joint_pause_leave(&s->seat);
 	msg_free((ProtobufCMessage *)s->request);
 	msg_free((ProtobufCMessage *)s->group);
 	free(s);
@@ -498,6 +600,7 @@ static void sender_on_end(void *arg, const struct sw_error *err)
 void senders_on_call(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
 	uint64_t peer_id = rpc_stream_peer(stream)->node_id;
+	bool is_manager = rpc_stream_peer(stream)->role == RPC_ROLE_MANAGER;
 	unsigned n_all = 0, n_of_peer = 0;
 	struct duties *d = arg;
 	struct sw_error err;
@@ -508,7 +611,8 @@ void senders_on_call(struct rpc_stream *stream, const ProtobufCMessage *m, void 
 		n_all++;
 		n_of_peer += sw_list_entry(l, struct sender, link)->peer_id == peer_id;
 	}
-	if (n_all >= SENDERS_MAX || n_of_peer >= SENDERS_PER_NODE_MAX) {
+	/* A manager asks for all the groups of a project at once. */
+	if (n_all >= SENDERS_MAX || (n_of_peer >= SENDERS_PER_NODE_MAX && !is_manager)) {
 		sw_fail(&err, SW_EUNAVAIL, "the node is sending too many volumes already");
 		rpc_stream_finish(stream, &err);
 		return;
@@ -517,6 +621,7 @@ void senders_on_call(struct rpc_stream *stream, const ProtobufCMessage *m, void 
 	*s = (struct sender){.duties = d,
 			     .node_id = d->env.identity->node_id,
 			     .peer_id = peer_id,
+			     .is_peer_manager = is_manager,
 			     .end = PB__UPDATE_END__INIT};
 	sw_list_append(&d->senders, &s->link);
 	s->worker = worker_start(d->env.loop, stream, serve, sender_on_end, s);

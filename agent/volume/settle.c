@@ -167,7 +167,7 @@ static void remove_leftovers(const struct job *job)
 {
 	const struct copies *c = &job->duties->copies;
 	const Pb__VolumeGroup *g = job->duty->group;
-	sw_autofree char *unpacked = backup_unpacked_path(c, g, -1);
+	sw_autofree char *unpacked = unpack_path(c, g, -1);
 
 	indexes_remove_unneeded(job);
 	for (size_t i = 0; i < g->n_members; i++) {

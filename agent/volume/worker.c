@@ -1,5 +1,6 @@
 #include "agent/volume/worker.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -136,6 +137,25 @@ int worker_receive(struct worker *w, Pb__UpdatePart **part, struct sw_error *err
 
 	do {
 		msg_cleanup(part);
+		if (rpc_blocking_receive(&w->thread.call, part, &status) != 0 || *part == NULL)
+			return fail_call(w, &status, err);
+	} while (protobuf_c_message_get_packed_size(&(*part)->base) == 0);
+	return 0;
+}
+
+int worker_receive_within(struct worker *w, uint64_t timeout_ms, Pb__UpdatePart **part,
+			  struct sw_error *err)
+{
+	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
+	struct sw_error status = {0};
+
+	do {
+		while (!rpc_blocking_can_receive(&w->thread.call)) {
+			if (sw_mono_ms() >= deadline_ms)
+				return sw_fail(err, SW_ETIMEOUT, "the other node did not answer");
+			(void)!worker_sleep(w, 1, NULL); /* a cancellation ends the loop */
+		}
+		msg_free((ProtobufCMessage *)take_ptr(part));
 		if (rpc_blocking_receive(&w->thread.call, part, &status) != 0 || *part == NULL)
 			return fail_call(w, &status, err);
 	} while (protobuf_c_message_get_packed_size(&(*part)->base) == 0);

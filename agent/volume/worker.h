@@ -48,6 +48,9 @@ void worker_hang_up(struct worker *w);
 int worker_send(struct worker *w, const Pb__UpdatePart *part, struct sw_error *err) SW_MUST_CHECK;
 /** Frees *part, and replaces it with the next one that is not empty. */
 int worker_receive(struct worker *w, Pb__UpdatePart **part, struct sw_error *err) SW_MUST_CHECK;
+/** Like worker_receive, but returns SW_ETIMEOUT after that long, and the call goes on. */
+int worker_receive_within(struct worker *w, uint64_t timeout_ms, Pb__UpdatePart **part,
+			  struct sw_error *err) SW_MUST_CHECK;
 /** Sends all that can be read from `fd` for the member, and then `is_last`, unless it is nothing. */
 int worker_send_file(struct worker *w, uint32_t member, int fd, struct sw_error *err) SW_MUST_CHECK;
 

@@ -538,11 +538,12 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err)
 {
-	bool is_long_call =
-		m == METHOD_ImagePrune || m == METHOD_NodeImages || m == METHOD_ImageRemove ||
-		m == METHOD_HostStop || m == METHOD_HostStopTasks || m == METHOD_ClusterInit ||
-		m == METHOD_ClusterJoin || m == METHOD_ClusterLeave || m == METHOD_ProjectPut ||
-		m == METHOD_BackupTargetTest || m == METHOD_VolumeBackups;
+	bool is_long_call = m == METHOD_ImagePrune || m == METHOD_NodeImages ||
+			    m == METHOD_ImageRemove || m == METHOD_HostStop ||
+			    m == METHOD_HostStopTasks || m == METHOD_ClusterInit ||
+			    m == METHOD_ClusterJoin || m == METHOD_ClusterLeave ||
+			    m == METHOD_ProjectPut || m == METHOD_BackupTargetTest ||
+			    m == METHOD_VolumeBackups || m == METHOD_StackBackups;
 	const struct client_stream_ops ops = {.on_message = client_save_first_reply,
 					      .timeout_ms = is_long_call ? LONG_CALL_TIMEOUT_MS
 									 : CALL_TIMEOUT_MS};

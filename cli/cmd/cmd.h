@@ -117,12 +117,16 @@ cmd_handler cmd_volume_adopt;
 cmd_handler cmd_volume_carry;
 cmd_handler cmd_volume_take_over;
 cmd_handler cmd_stack_data;
+cmd_handler cmd_stack_backup;
+cmd_handler cmd_stack_backups;
+cmd_handler cmd_stack_restore;
 cmd_handler cmd_node_retire;
 cmd_handler cmd_volume_backup;
 cmd_handler cmd_volume_backups;
 cmd_handler cmd_volume_restore;
 cmd_handler cmd_backup_target_create;
 cmd_handler cmd_backup_target_ls;
+cmd_handler cmd_backup_target_prune;
 cmd_handler cmd_backup_target_rm;
 cmd_handler cmd_volume_forget; /* gives up on data that is on an unreachable node */
 cmd_handler cmd_exec;

@@ -5,9 +5,11 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/project_calls.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
 #include "proto/backup_rules.h"
+#include "proto/backup_snapshot.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
@@ -19,10 +21,7 @@ enum { FILE_MAX_BYTES = 32768 };
 
 char *volume_format_time(int64_t time_ms, char out[32])
 {
-	char text[32];
-
-	sw_time_rfc3339(time_ms, text);
-	snprintf(out, 32, "%.10s %.8s UTC", text, text + 11);
+	snprintf(out, 32, "%s", utc_text(time_ms).text);
 	return out;
 }
 
@@ -270,21 +269,49 @@ static int parse_limit(const char *at, int64_t *ret_ms, struct sw_error *err)
 }
 
 /* The list is in UTC, and --at may be in the local zone, so the limit is spelled out. */
+int volume_read_time_limit(const struct cli *cli, int64_t *ret_ms, struct sw_error *err)
+{
+	const char *at = cli_option_value(cli, "at");
+
+	*ret_ms = INT64_MAX;
+	if (at == NULL)
+		return 0;
+	if (parse_limit(at, ret_ms, err) != 0)
+		return SW_EINVAL;
+	printf("Looking for the last backup up to %s.\n", utc_text(*ret_ms).text);
+	fflush(stdout);
+	return 0;
+}
+
+/* A script gets the latest backup all the same, as in earlier releases. */
+static void warn_of_earlier_data(const Pb__VolumeBackupsReply *r, const Pb__BackupSnapshot *chosen)
+{
+	uint64_t series = snapshot_series_of(chosen, r->member);
+	const Pb__BackupSnapshot *earlier = NULL;
+	sw_autofree char *name = member_display_name(r->member);
+
+	for (size_t i = 0; snapshot_series_of(r->snapshots[i], r->member) != series; i++)
+		if (sw_streq(r->snapshots[i]->host, chosen->host) &&
+		    snapshot_series_of(r->snapshots[i], r->member) != 0)
+			earlier = r->snapshots[i];
+	if (series != 0 && earlier != NULL)
+		cli_warn("%s has started empty since snapshot %.8s, of %s. For its earlier data, "
+			 "add "
+			 "\"--snapshot %.8s\"",
+			 name, earlier->id, utc_text(earlier->time_ms).text, earlier->id);
+}
+
 static int pick_snapshot(const struct cli *cli, const Pb__VolumeBackupsReply *r,
 			 const Pb__BackupSnapshot **ret, struct sw_error *err)
 {
-	const char *at = cli_option_value(cli, "at");
 	struct backup_wish wish = {cli->args[0], cli_option_value(cli, "snapshot"),
-				   cli_option_value(cli, "origin"), INT64_MAX};
-	char time[32];
+				   cli_option_value(cli, "origin")};
+	int rc =
+		volume_read_time_limit(cli, &wish.until_ms, err) ?: backup_pick(r, &wish, ret, err);
 
-	if (at != NULL && parse_limit(at, &wish.until_ms, err) != 0)
-		return SW_EINVAL;
-	if (at != NULL)
-		printf("Looking for the last backup up to %s.\n",
-		       volume_format_time(wish.until_ms, time));
-	fflush(stdout);
-	return backup_pick(r, &wish, ret, err);
+	if (rc == 0 && wish.snapshot == NULL)
+		warn_of_earlier_data(r, *ret);
+	return rc;
 }
 
 static bool is_among(const char *name, char *const *names, size_t n)

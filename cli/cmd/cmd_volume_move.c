@@ -2,9 +2,10 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/project_calls.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/wait.h"
-#include "cli/output/guard.h"
+#include "cli/output/progress_line.h"
 #include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/sync_state.h"
@@ -12,26 +13,15 @@
 
 #include <stdio.h>
 
-enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, PROGRESS_LINE_MS = 10000 };
 enum { ADVICE_PATIENCE_MS = 5000 }; /* longer than a node takes to report its data */
 
 static int poll_operation(struct cli *cli, uint64_t group_id, uint64_t operation_id,
 			  Pb__VolumeStatusReply **status, struct sw_error *err)
 {
-	Pb__VolumeStatusRequest request = PB__VOLUME_STATUS_REQUEST__INIT;
-	struct sw_backoff backoff = {.first_ms = POLL_MS, .max_ms = 1000};
-	uint64_t deadline_ms = sw_mono_ms() + LEADER_WAIT_MS;
-	int rc;
+	struct client *client;
 
-	request.group_id = group_id;
-	request.operation_id = operation_id;
-	msg_free((ProtobufCMessage *)take_ptr(status));
-	do {
-		client_backoff_sleep(&backoff);
-		rc = cli_call_rpc(cli, METHOD_VolumeStatus, &request.base, status, err);
-	} while (rc != 0 && sw_code_is_retryable(rc) && sw_mono_ms() < deadline_ms);
-	return rc != 0 ? sw_wrap(err, "can't follow the work, which may go on (swarmctl volume ls)")
-		       : 0;
+	return cli_get_client(cli, &client, err)
+		       ?: group_poll(client, group_id, operation_id, status, err);
 }
 
 int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
@@ -48,12 +38,6 @@ int volume_check_timeout(struct cli *cli, struct sw_error *err)
 
 	return cli_parse_timeout(cli, &timeout_ms, err);
 }
-
-struct progress {
-	struct cli *cli;
-	char *phase;
-	uint64_t shown_ms;
-};
 
 static char *describe_phase(const Pb__VolumeStatusReply *s)
 {
@@ -79,34 +63,16 @@ static bool is_resyncing(const Pb__VolumeGroup *g)
 	       !group_standby_report(g)->is_in_sync;
 }
 
-/* A terminal gets one line that changes. A log gets a line for each phase, and one now and then. */
-static void show_progress(struct progress *p, const char *name, const Pb__VolumeStatusReply *s)
+static void show_progress(struct progress_line *line, const char *name,
+			  const Pb__VolumeStatusReply *s)
 {
 	sw_autofree char *phase = describe_phase(s);
-	bool is_terminal = isatty(STDERR_FILENO);
+	sw_autofree char *percent = sw_asprintf("%u %%", group_standby_report(s->group)->percent);
 
-	if (cli_flag_is_on(p->cli, "quiet") ||
-	    (!is_terminal && p->phase != NULL && sw_streq(phase, p->phase) &&
-	     sw_mono_ms() - p->shown_ms < PROGRESS_LINE_MS))
-		return;
-	if (is_terminal)
-		guard_put_raw(stderr, "\r\033[K");
-	fprintf(stderr, "%s: %s", name, phase);
 	if (is_resyncing(s->group))
-		fprintf(stderr, " (%u %%)", group_standby_report(s->group)->percent);
-	else if (s->n_bytes > 0)
-		fprintf(stderr, " (%.1f MB)", (double)s->n_bytes / 1e6);
-	fputs(is_terminal ? "" : "\n", stderr);
-	free(p->phase);
-	p->phase = take_ptr(&phase);
-	p->shown_ms = sw_mono_ms();
-}
-
-static void progress_fini(struct progress *p)
-{
-	if (p->phase != NULL && isatty(STDERR_FILENO))
-		guard_put_raw(stderr, "\r\033[K");
-	free(take_ptr(&p->phase));
+		progress_line_show(line, name, phase, percent);
+	else
+		progress_line_show_bytes(line, name, phase, s->n_bytes);
 }
 
 static void print_outcome(const char *name, const Pb__VolumeStatusReply *s)
@@ -129,7 +95,7 @@ static void print_outcome(const char *name, const Pb__VolumeStatusReply *s)
 
 int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
 {
-	sw_auto(progress) struct progress progress = {cli};
+	sw_auto(progress_line) struct progress_line progress = {cli_shared_flag(cli, "quiet")};
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
 	sw_automsg Pb__VolumeStatusReply *done = NULL; /* as last seen with the data in place */
 	uint64_t timeout_ms = 0, steady_since_ms = 0, advised_since_ms = 0;
@@ -145,7 +111,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 		if (is_over && done != NULL) { /* a later command has taken over */
 			sw_autofree char *done_name = group_display_name(done->group);
 
-			progress_fini(&progress);
+			progress_line_fini(&progress);
 			print_outcome(done_name, done);
 			return 0;
 		}
@@ -165,7 +131,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 				return sw_fail(err, SW_EPRECOND, "%s can't take over %s: %s",
 					       s->primary, name, g->problem);
 			if (group_is_established(g) && *s->waiting == 0) {
-				progress_fini(&progress);
+				progress_line_fini(&progress);
 				print_outcome(name, s);
 				return 0;
 			}

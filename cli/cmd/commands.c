@@ -435,6 +435,26 @@ static const struct cli_option network_create_options[] = {
 	{0},
 };
 
+#define PROJECT_TARGET(name)                                                                     \
+	{                                                                                        \
+		name, 0, "TARGET", "The backup target (default: the project's, or the only one)" \
+	}
+
+static const struct cli_option stack_restore_options[] = {
+	{"as", 0, "STACK", "Restore the data for this other stack, such as a staging copy"},
+	{"at", 0, "TIME", "Use the last backup up to this date or time, or this long ago"},
+	{"cancel", 0, NULL, "End the restore that is under way"},
+	DETACH,
+	{"dry-run", 0, NULL, "Only show what would be restored"},
+	PROJECT_TARGET("from"),
+	{"origin", 0, "NAME", "Choose among the backups that this cluster wrote"},
+	QUIET_NO_PROGRESS,
+	{"snapshot", 0, "ID", "Use this backup"},
+	TASKS_TIMEOUT,
+	{"yes", 'y', NULL, "Do not ask if the backup lacks data, or affects another stack"},
+	{0},
+};
+
 static const struct cli_option volume_restore_options[] = {
 	{"as", 0, "NAME", "Restore this volume alone, as a new volume with this name"},
 	{"at", 0, "TIME", "Use the last backup up to this date or time, or this long ago"},
@@ -718,6 +738,13 @@ const struct command cli_commands[] = {
 	{"stack ls", "[OPTIONS]", "List stacks", LS_OPTIONS, cmd_stack_ls, 0, 0, false},
 	{"stack data", "[OPTIONS] STACK", "List a stack's data, and what protects it",
 	 OPTIONS(FORMAT), cmd_stack_data, 1, 1, false},
+	{"stack backup", "[OPTIONS] STACK", "Back up all of a stack's data now, at one instant",
+	 OPTIONS(DETACH, QUIET_NO_PROGRESS, PROJECT_TARGET("to")), cmd_stack_backup, 1, 1, false},
+	{"stack backups", "[OPTIONS] STACK", "List a stack's backups",
+	 OPTIONS(FORMAT, PROJECT_TARGET("from"), QUIET_IDS_ONLY), cmd_stack_backups, 1, 1, false},
+	{"stack restore", "[OPTIONS] STACK",
+	 "Restore all of a stack's data from a backup, and keep the data that it replaces",
+	 stack_restore_options, cmd_stack_restore, 1, 1, false},
 	{"stack ps", "[OPTIONS] STACK", "List the tasks in the stack", PS_OPTIONS, cmd_stack_ps, 1,
 	 1, false},
 	{"stack logs", "[OPTIONS] STACK", "Fetch the logs of a stack", logs_options,
@@ -856,6 +883,9 @@ const struct command cli_commands[] = {
 	{"backup-target ls", "[OPTIONS]", "List backup targets",
 	 OPTIONS(FORMAT, {"quiet", 'q', NULL, "Only display names"}), cmd_backup_target_ls, 0, 0,
 	 false},
+	{"backup-target prune", "NAME",
+	 "Remove the backups that are no longer to be kept, and free their room", NULL,
+	 cmd_backup_target_prune, 1, 1, false},
 	{"backup-target rm", "NAME...", "Remove backup targets, but not their backups", NULL,
 	 cmd_backup_target_rm, 1, NO_LIMIT, false},
 	{"task inspect", "[OPTIONS] TASK...", "Display detailed information on one or more tasks",

@@ -28,6 +28,9 @@ int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err
 void node_judge_read_paths(struct cli *cli, const Pb__DataListReply *list);
 /** Formats a time as "2026-12-28 02:30:00 UTC". */
 char *volume_format_time(int64_t time_ms, char out[32]);
+/** Reads --at, and says what it means. Without that option, sets *ret_ms to INT64_MAX. */
+int volume_read_time_limit(const struct cli *cli, int64_t *ret_ms,
+			   struct sw_error *err) SW_MUST_CHECK;
 /** Call this before an operation starts, so that a bad --timeout changes nothing. */
 int volume_check_timeout(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /**

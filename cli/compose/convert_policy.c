@@ -141,5 +141,11 @@ void convert_default_backup(struct converter *c)
 	p = msg_new(&pb__volume_policy__descriptor);
 	p->is_default = true;
 	p->backup = convert_backup(c, backup, &path);
+	const char *instant = yaml_get_text(backup, "instant") ?: "project";
+
+	p->backup->instant_per_node = sw_streq(instant, "node");
+	if (!p->backup->instant_per_node && !sw_streq(instant, "project"))
+		converter_report_error(c, yaml_get(backup, "instant"), &path, "instant",
+				       "expected project or node");
 	msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, p);
 }

@@ -143,11 +143,19 @@ SECTION(mount_tmpfs, "tmpfs", {"size", TYPE_BYTES}, {"mode", TYPE_INT});
 SECTION(backup_keep, "keep", {"last", TYPE_INT}, {"hourly", TYPE_INT}, {"daily", TYPE_INT},
 	{"weekly", TYPE_INT}, {"monthly", TYPE_INT}, {"yearly", TYPE_INT});
 
-SECTION(backup, "x-backup", {"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},
-	{"cron", TYPE_TEXT, NOTE("defaults to midnight")},
-	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
-	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
-	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")});
+#define BACKUP_KEYS                                                                          \
+	{"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},                    \
+		{"cron", TYPE_TEXT, NOTE("defaults to midnight")},                           \
+		{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},                            \
+	{                                                                                    \
+		"keep", TYPE_OBJECT, SUBSECTION(backup_keep),                                \
+			NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly") \
+	}
+
+SECTION(backup, "x-backup", BACKUP_KEYS);
+
+SECTION(project_backup, "x-swarm-backup", BACKUP_KEYS,
+	{"instant", TYPE_TEXT, NOTE("project (the default), or node for an instant on each node")});
 
 SECTION(standby, "x-standby",
 	{"every", TYPE_DURATION, NOTE("the time between copies (default 1m); not with sync")},
@@ -367,7 +375,7 @@ static const struct schema_key top_keys[] = {
 	{"configs", TYPE_NAMED_OBJECTS, SUBSECTION(config)},
 	{"include", TYPE_OBJECT_LIST, SUBSECTION(include), NORMALIZE(normalize_include), NULLABLE},
 	{"models", TYPE_ANY, REFUSE(NO_MODELS)},
-	{"x-swarm-backup", TYPE_OBJECT, SUBSECTION(backup),
+	{"x-swarm-backup", TYPE_OBJECT, SUBSECTION(project_backup),
 	 NOTE("extension: backs up all of the project's data")},
 	{"x-swarm-risks", TYPE_TEXT, NORMALIZE(normalize_risks), NULLABLE,
 	 NOTE("extension: \"refuse\" stops a deploy with risks that nobody has agreed to")},

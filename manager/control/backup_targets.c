@@ -4,7 +4,9 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/data/copies.h"
+#include "manager/store/features.h"
 #include "manager/volumes/origin.h"
+#include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "proto/backup_rules.h"
@@ -12,7 +14,7 @@
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
-enum { RESTIC_TIMEOUT_MS = 100 * 1000 };
+enum { RESTIC_TIMEOUT_MS = 100 * 1000, PRUNE_TIMEOUT_MS = 24 * 3600 * 1000 };
 
 static void keep_origin(struct store_tx *tx)
 {
@@ -93,6 +95,7 @@ struct restic_call {
 	bool wants_all_origins;
 	char *node;
 	const struct store *store;
+	char *target;
 };
 
 static void restic_on_caller_gone(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -154,16 +157,56 @@ static void correct_order(const struct restic_call *call)
 	store_tx_free(tx);
 }
 
+/* A project's key sees what this cluster has written of data that is the project's now. */
+static bool is_visible_to_project(void *item, const void *arg)
+{
+	const struct restic_call *call = arg;
+	const struct rights rights = rights_of_call(call->store, call->stream);
+	const Pb__StackBackupsReply *reply = (const Pb__StackBackupsReply *)call->reply;
+	const Pb__BackupSnapshot *snapshot = item;
+
+	if (!rights.is_scoped)
+		return true;
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (!rights_cover_data(&rights, snapshot->members[i]))
+			return false;
+	return sw_streq(snapshot->host, reply->origin) && rights_cover(&rights, snapshot->project);
+}
+
+static void copy_project_snapshots(const struct restic_call *call, const Pb__ResticReply *from)
+{
+	Pb__StackBackupsReply *to = (Pb__StackBackupsReply *)call->reply;
+
+	for (size_t i = 0; i < from->n_snapshots; i++) {
+		Pb__BackupSnapshot *s = msg_clone_of(Pb__BackupSnapshot, from->snapshots[i]);
+
+		msg_set_str(&s->target, call->target);
+		msg_add(&to->snapshots, &to->n_snapshots, s);
+	}
+	msg_filter(to->snapshots, &to->n_snapshots, is_visible_to_project, call);
+}
+
+static void fill_in_reply(const struct restic_call *call, const Pb__ResticReply *from)
+{
+	const ProtobufCMessageDescriptor *type = call->reply->descriptor;
+
+	if (type == &pb__volume_backups_reply__descriptor) {
+		copy_snapshots(call, from);
+		correct_order(call);
+	} else if (type == &pb__stack_backups_reply__descriptor) {
+		copy_project_snapshots(call, from);
+	} else if (type == &pb__backup_target_prune_reply__descriptor) {
+		((Pb__BackupTargetPruneReply *)call->reply)->n_removed = from->n_removed;
+	}
+}
+
 static void restic_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	sw_autofree struct restic_call *call = arg;
 	struct sw_error err;
 
-	if (m != NULL && call->stream != NULL &&
-	    call->reply->descriptor == &pb__volume_backups_reply__descriptor) {
-		copy_snapshots(call, (const Pb__ResticReply *)m);
-		correct_order(call);
-	}
+	if (m != NULL && call->stream != NULL)
+		fill_in_reply(call, (const Pb__ResticReply *)m);
 	if (call->stream != NULL) {
 		rpc_stream_set_ops(call->stream, NULL, NULL);
 		sw_fail(&err, SW_EPRECOND, "%s: %s", call->node, m == NULL ? status->msg : "");
@@ -174,6 +217,7 @@ static void restic_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 	}
 	msg_free(call->reply);
 	free(call->node);
+	free(call->target);
 }
 
 static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *runner,
@@ -184,11 +228,16 @@ static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *
 	static const struct rpc_stream_ops ops = {.on_end = restic_on_caller_gone};
 	struct restic_call *call = sw_new(struct restic_call);
 
-	*call = (struct restic_call){s, owned_reply, wants_all_origins,
-				     sw_strdup(runner->description->hostname), c->env.store};
+	*call = (struct restic_call){s,
+				     owned_reply,
+				     wants_all_origins,
+				     sw_strdup(runner->description->hostname),
+				     c->env.store,
+				     sw_strdup(request->target->name)};
 	rpc_stream_set_ops(s, &ops, call);
 	rpc_call_unary(ctl_get_or_open_channel(c, runner), &method, &request->base,
-		       RESTIC_TIMEOUT_MS, restic_on_reply, call);
+		       request->prunes ? PRUNE_TIMEOUT_MS : RESTIC_TIMEOUT_MS, restic_on_reply,
+		       call);
 }
 
 static int find_tester(const struct control *c, const Pb__BackupTargetSetRequest *r,
@@ -286,4 +335,136 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	request.target = target->spec;
 	request.member = member;
 	run_restic(c, s, runner, &request, r->all_origins, &reply->base);
+}
+
+static void describe_project(const struct store_tx *tx, const char *stack, char *const *names,
+			     Pb__StackBackupsReply *reply)
+{
+	reply->release = project_release_of(project_find_deployed(tx, stack));
+	for (size_t i = 0; i < sw_strv_len(names); i++) {
+		const Pb__VolumeGroup *g = copies_find_group(tx, names[i]);
+		sw_automsg Pb__BackupPolicy *own =
+			g != NULL ? project_find_own_backup(tx, g, stack) : NULL;
+		Pb__BackupItem *item = project_describe_data(tx, names[i], NULL);
+
+		msg_set_str(&item->target, own != NULL ? own->target : "");
+		msg_add(&reply->data, &reply->n_data, item);
+	}
+}
+
+/* An agent of an earlier release would take the new requests for a test of the target. */
+static int find_lister(const struct store_tx *tx, const Pb__StackBackupRequest *r,
+		       const Pb__BackupTarget **ret_target, const Pb__Node **ret_runner,
+		       struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+
+	return store_require_feature(s, FEATURE_PROJECT_BACKUPS, "a project's backup", err)
+		       ?: project_find_target(tx, r->stack, r->target, ret_target, err)
+		       ?: volumes_find_runner(s, (*ret_target)->spec, ret_runner, err);
+}
+
+void ctl_on_stack_backups(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	const Pb__StackBackupRequest *r = (const Pb__StackBackupRequest *)m;
+	struct control *c = arg;
+	const struct rights rights = rights_of_call(c->env.store, s);
+	struct store_tx *tx = store_tx_new(c->env.store, 0);
+	Pb__ResticRequest request = PB__RESTIC_REQUEST__INIT;
+	const Pb__BackupTarget *target = NULL;
+	const Pb__Node *runner = NULL;
+	struct sw_error err;
+
+	if (rights_require(&rights, r->stack, "these backups", &err) != 0 ||
+	    find_lister(tx, r, &target, &runner, &err) != 0) {
+		store_tx_free(tx);
+		rpc_stream_finish(s, &err);
+		return;
+	}
+	Pb__StackBackupsReply *reply = msg_new(&pb__stack_backups_reply__descriptor);
+	sw_autostrv char **names = *r->stack != 0 ? project_list_data(tx, r->stack) : NULL;
+
+	describe_project(tx, r->stack, names, reply);
+	store_tx_free(tx);
+	reply->origin = origin_of_cluster(c->env.store);
+	if (*target->damage != 0)
+		msg_add(&reply->warnings, &reply->n_warnings,
+			sw_asprintf(
+				"%s is damaged, so some backups may not restore (swarmctl status)",
+				target->spec->name));
+	request.target = target->spec;
+	request.project = r->stack;
+	request.members = names;
+	request.n_members = sw_strv_len(names);
+	request.lists_latest = *r->stack == 0;
+	run_restic(c, s, runner, &request, /* wants_all_origins */ true, &reply->base);
+}
+
+static void add_retentions(const struct store *s, Pb__ResticRequest *request)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+		const Pb__BackupPolicy *policy = group_policy(g)->backup;
+
+		if (policy == NULL || !sw_streq(policy->target, request->target->name))
+			continue;
+		Pb__Retention *retention = msg_new(&pb__retention__descriptor);
+
+		retention->policy = msg_clone_of(Pb__BackupPolicy, policy);
+		for (size_t i = 0; i < g->n_members; i++)
+			msg_add_str(&retention->members, &retention->n_members,
+				    g->members[i]->name);
+		msg_add(&request->retentions, &request->n_retentions, retention);
+	}
+}
+
+static int check_target_may_be_pruned(const struct store *s, const Pb__BackupTarget *target,
+				      struct sw_error *err)
+{
+	struct store_iter it = {0};
+
+	/* In a damaged repository, an old snapshot may be the last one that can be restored. */
+	if (*target->damage != 0)
+		return sw_fail(err, SW_EPRECOND, "%s is damaged: repair it first (swarmctl status)",
+			       target->spec->name);
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		if (group_is_restoring(g) &&
+		    sw_streq(g->operation->backup_target, target->spec->name))
+			return sw_fail(err, SW_EPRECOND,
+				       "a restore is reading from %s: try again afterward",
+				       target->spec->name);
+	}
+	return store_require_feature(s, FEATURE_PROJECT_BACKUPS, "pruning a target", err);
+}
+
+void ctl_on_backup_target_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+{
+	struct control *c = arg;
+	const struct store *store = c->env.store;
+	const struct store_object *found = NULL;
+	const Pb__Node *runner = NULL;
+	struct sw_error err;
+	int rc = store_find_by_id_or_name(store, PB__KIND__KIND_BACKUP_TARGET,
+					  ((const Pb__Ref *)m)->ref, &found, &err);
+	const Pb__BackupTarget *target = (const Pb__BackupTarget *)found;
+
+	if (rc != 0 || check_target_may_be_pruned(store, target, &err) != 0 ||
+	    volumes_find_runner(store, target->spec, &runner, &err) != 0) {
+		rpc_stream_finish(s, &err);
+		return;
+	}
+	sw_automsg Pb__ResticRequest *request = msg_new(&pb__restic_request__descriptor);
+
+	request->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
+	request->prunes = true;
+	request->origin = origin_of_cluster(store);
+	add_retentions(store, request);
+	run_restic(c, s, runner, request, /* wants_all_origins */ false,
+		   msg_new(&pb__backup_target_prune_reply__descriptor));
 }

@@ -241,6 +241,8 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_volume_progress_fini(struct control *c);
 void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void ctl_on_stack_backups(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void ctl_on_backup_target_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_backup_target_test(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Gives the stack the spec's policies. It keeps those for services that the spec leaves alone. */
 void ctl_put_volume_policies(const struct store_tx *tx, const Pb__StackSpec *spec,
@@ -509,6 +511,8 @@ const Pb__Node *ctl_only_holder_of(const struct store *s, const Pb__Image *image
 void ctl_on_data_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 ctl_build_tx_fn ctl_tx_for_volume_backup;
 ctl_build_tx_fn ctl_tx_for_volume_restore;
+ctl_build_tx_fn ctl_tx_for_stack_backup;
+ctl_build_tx_fn ctl_tx_for_stack_restore;
 ctl_build_tx_fn ctl_tx_for_backup_target_set;
 ctl_build_tx_fn ctl_tx_for_backup_target_remove;
 ctl_build_tx_fn ctl_tx_for_join_token_get;

@@ -13,6 +13,7 @@
 #include "manager/control/image_tags.h"
 #include "manager/control/take_over.h"
 #include "manager/data/review.h"
+#include "manager/volumes/awaited.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/deploy/kept_rules.h"
@@ -354,14 +355,17 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 			    uint64_t stack_id)
 {
+	uint64_t awaited_id = awaited_find_service_id(tx, owned_spec->name);
 	Pb__Service *s = sw_new(Pb__Service);
 
 	pb__service__init(s);
-	s->id = ctl_new_id(c);
+	s->id = awaited_id ?: ctl_new_id(c);
 	s->spec = owned_spec;
 	s->stack_id = stack_id;
 	s->revision_id = ctl_new_revision(c, tx, s->id, owned_spec, NULL);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
+	if (awaited_id != 0)
+		awaited_hand_over(tx, awaited_id);
 	return s->id;
 }
 

@@ -4,6 +4,8 @@
 #include "manager/control/internal.h"
 #include "manager/control/take_over.h"
 #include "manager/control/visible.h"
+#include "manager/volumes/project_backup.h"
+#include "manager/volumes/project_restore.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/methods.h"
@@ -54,23 +56,93 @@ int ctl_tx_for_volume_restore(struct control *c, struct store_tx *tx, const Prot
 			       err);
 }
 
+int ctl_tx_for_stack_backup(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
+{
+	(void)c;
+	return project_back_up(tx, (const Pb__StackBackupRequest *)m, (Pb__StackBackupReply *)reply,
+			       err);
+}
+
+int ctl_tx_for_stack_restore(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
+{
+	const Pb__StackRestoreRequest *r = (const Pb__StackRestoreRequest *)m;
+
+	(void)c;
+	return ctl_check_name("stack", *r->new_name != 0 ? r->new_name : r->stack, err)
+		       ?: project_restore_request(tx, r, (Pb__StackRestoreReply *)reply, err);
+}
+
 /* ---- progress, which only the leader's memory holds ---- */
 
 struct progress {
-	uint64_t transition, n_bytes;
+	uint64_t transition, run, n_bytes;
+	Pb__VolumeActivity activity;
 };
+
+/* Returns the node whose work an operator is waiting for, or 0. */
+static uint64_t find_actor(const Pb__VolumeGroup *g)
+{
+	if (g->state == PB__GROUP_STATE__GROUP_UNPACKING)
+		return g->operation->unpacker_id;
+	if (g->state != PB__GROUP_STATE__GROUP_STEADY)
+		return g->operation->target_id;
+	return group_backup(g)->is_running ? g->backup->node_id : 0;
+}
 
 static void note_progress(struct control *c, const Pb__VolumeReport *r)
 {
 	const Pb__VolumeGroup *g = store_volume_group(c->env.store, r->group_id);
 	const struct ordered_map_key key = ordered_map_id_key(r->group_id);
 
-	if (g == NULL || g->state == PB__GROUP_STATE__GROUP_STEADY)
+	if (g == NULL || find_actor(g) == 0) {
 		free(ordered_map_remove(&c->volume_progress, key));
-	else if (g->operation->target_id == r->node_id)
-		free(ordered_map_set(&c->volume_progress, key,
-				     sw_memdup(&(struct progress){r->transition, r->n_bytes},
-					       sizeof(struct progress))));
+	} else if (find_actor(g) == r->node_id) {
+		const struct progress p = {r->transition, group_backup(g)->run, r->n_bytes,
+					   r->activity};
+
+		free(ordered_map_set(&c->volume_progress, key, sw_memdup(&p, sizeof p)));
+	}
+}
+
+/* The groups of a project may be at different steps. The earliest counts, with its groups' bytes. */
+static void add_progress(const struct control *c, uint64_t group_id, Pb__VolumeStatusReply *reply)
+{
+	const Pb__VolumeGroup *g = store_volume_group(c->env.store, group_id);
+	const struct progress *p =
+		ordered_map_get(&c->volume_progress, ordered_map_id_key(group_id));
+
+	if (g == NULL || p == NULL || p->transition != g->transition || find_actor(g) == 0 ||
+	    p->run != group_backup(g)->run)
+		return;
+	bool has_activity = reply->activity != PB__VOLUME_ACTIVITY__ACTIVITY_NONE;
+	bool is_earlier = p->activity != PB__VOLUME_ACTIVITY__ACTIVITY_NONE &&
+			  (!has_activity || p->activity < reply->activity);
+
+	if (is_earlier) {
+		reply->activity = p->activity;
+		reply->n_bytes = 0;
+	}
+	if (p->activity == reply->activity)
+		reply->n_bytes += p->n_bytes;
+}
+
+static void describe_progress(const struct control *c, const Pb__VolumeGroup *g,
+			      Pb__VolumeStatusReply *reply)
+{
+	const uint64_t *ids = &g->id;
+	size_t n_ids = 1;
+
+	if (group_is_restoring(g) && g->operation->n_joint_ids > 0) {
+		ids = g->operation->joint_ids;
+		n_ids = g->operation->n_joint_ids;
+	} else if (group_target_id(g) == 0 && group_is_in_run(g, group_backup(g)->run)) {
+		ids = g->backup->joint->group_ids;
+		n_ids = g->backup->joint->n_group_ids;
+	}
+	for (size_t i = 0; i < n_ids; i++)
+		add_progress(c, ids[i], reply);
 }
 
 void ctl_volume_progress_fini(struct control *c)
@@ -121,11 +193,8 @@ void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	if (!visible_to(&rights, PB__KIND__KIND_VOLUME_GROUP, g))
 		g = NULL;
 	if (g != NULL) {
-		const struct progress *p =
-			ordered_map_get(&c->volume_progress, ordered_map_id_key(g->id));
-
 		volumes_describe(c->env.store, g, reply);
-		reply->n_bytes = p != NULL && p->transition == g->transition ? p->n_bytes : 0;
+		describe_progress(c, g, reply);
 	}
 	if (g == NULL || g->n_members == 0)
 		msg_set_str(&reply->last_event, find_last_failure(&rights, r->group_id));

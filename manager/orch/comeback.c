@@ -116,6 +116,11 @@ static bool is_coming_back(const struct service_view *v, const Pb__Dependency *d
 	return expected;
 }
 
+bool comeback_expects(const struct service_view *v, const Pb__Dependency *d)
+{
+	return is_coming_back(v, d, /* is_moving */ false);
+}
+
 static void show_wait(struct service_view *v, const Pb__Task *t, const Pb__Dependency *d)
 {
 	char *message =

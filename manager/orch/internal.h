@@ -211,6 +211,14 @@ bool task_was_interrupted(const struct service_view *v, const Pb__Task *t);
 bool comeback_is_ordered(const struct service_view *v, const struct slot *s);
 /** Whether the task must wait for the service's dependencies. If so, its message says for which. */
 bool comeback_must_wait(struct service_view *v, const struct slot *s, const Pb__Task *t);
+/** Whether the dependency has no task that is up, but can be expected to get one. */
+bool comeback_expects(const struct service_view *v, const Pb__Dependency *d);
+
+/* holds.c: stopping all of a project's services, and starting them again in order */
+/** Whether the service must have no tasks now. If so, stops them, and sets the view's `blocked`. */
+bool holds_block_service(struct service_view *v);
+/** Call this once a service that was not blocked has been given its tasks. */
+void holds_end(struct service_view *v);
 
 /* jobs.c */
 void job_reconcile(struct service_view *v);

@@ -283,19 +283,21 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		standalone_reconcile(&v);
 	} else if (s->must_create) {
 		create_stopped_tasks(&v);
-	} else if (!dependencies_check_if_met(&v)) {
+	} else if (holds_block_service(&v) || !dependencies_check_if_met(&v)) {
 		for (size_t i = 0;
 		     !service_is_job(s) && i < v.n_slots && !service_view_tx_is_full(&v); i++)
 			slot_retire_dead_tasks(&v, &v.slots[i]);
 	} else if (service_is_job(s)) {
 		sick_nodes_evacuate(&v);
 		job_reconcile(&v);
+		holds_end(&v);
 		reaper_reconcile(&v);
 	} else {
 		if (s->must_start)
 			start_stopped_tasks(&v);
 		sick_nodes_evacuate(&v);
 		reconcile_slots(&v);
+		holds_end(&v);
 		rolling_update_reconcile(&v);
 		rebalancer_reconcile(&v);
 		reaper_reconcile(&v);

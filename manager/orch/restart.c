@@ -148,8 +148,11 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 		*ret_attempt = dead_task->attempt;
 		return true;
 	}
-	if (!condition_allows_restart(p, dead_task, lost) &&
-	    !(lost && has_synchronous_standby(v, dead_task)))
+	/* A restore has stopped the task, and must bring it back even under `restart: "no"`. */
+	bool is_owed =
+		lost && (v->service->restarts_in_order || has_synchronous_standby(v, dead_task));
+
+	if (!is_owed && !condition_allows_restart(p, dead_task, lost))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead_task) >= p->max_attempts)

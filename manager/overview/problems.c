@@ -506,6 +506,18 @@ static void add_disks_to_summary(const struct store *s, Pb__OverviewReply *r)
 	r->summary = sw_asprintf("%s %s on two disks.", before, phrase);
 }
 
+/* That is no problem until the backup fails or is overdue, but nobody should rely on it. */
+static void add_unsaved_data_to_summary(const struct store *s, Pb__OverviewReply *r)
+{
+	sw_autofree char *sentence = volumes_name_unsaved(s);
+
+	if (sentence == NULL)
+		return;
+	sw_autofree char *before = r->summary;
+
+	r->summary = sw_asprintf("%s %s", before, sentence);
+}
+
 void reply_builder_add_problems(struct reply_builder *b)
 {
 	sw_autofree char *task_summary = summarize_tasks(b),
@@ -538,6 +550,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", task_summary, node_summary)
 					   : take_ptr(&node_summary);
 	add_disks_to_summary(b->overview->store, r);
+	add_unsaved_data_to_summary(b->overview->store, r);
 	reply_builder_name_entry_node(b);
 	r->headline = r->total_problems > 0 ? format_headline(r->total_problems)
 					    : take_ptr(&task_summary);

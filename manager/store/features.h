@@ -13,3 +13,11 @@ static inline bool store_has_feature(const struct store *store, enum format_feat
 {
 	return format_has(store_format(store), feature);
 }
+
+/** Like format_require. */
+SW_MUST_CHECK static inline int store_require_feature(const struct store *store,
+						      enum format_feature feature, const char *what,
+						      struct sw_error *err)
+{
+	return format_require(store_format(store), feature, what, err);
+}

@@ -90,6 +90,14 @@ static uint64_t volume_copy_name_hash(const struct store_object *object)
 	return sw_hash_str(((const Pb__VolumeCopy *)object)->name);
 }
 
+static uint64_t group_awaited_service_hash(const struct store_object *object)
+{
+	const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)object;
+	const Pb__BackupItem *place = g->n_members > 0 ? g->members[0]->awaited_by : NULL;
+
+	return place != NULL ? sw_hash_str(place->service) : 0;
+}
+
 static const char *project_name(const struct store_object *object)
 {
 	return ((const Pb__Project *)object)->name;
@@ -144,7 +152,10 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_CERTIFICATE] = {"certificate", &pb__certificate__descriptor,
 					certificate_name},
 	[PB__KIND__KIND_HTTP_ACCOUNT] = {"HTTP account", &pb__http_account__descriptor, NULL},
-	[PB__KIND__KIND_VOLUME_GROUP] = {"volume group", &pb__volume_group__descriptor, NULL},
+	[PB__KIND__KIND_VOLUME_GROUP] = {"volume group",
+					 &pb__volume_group__descriptor,
+					 NULL,
+					 {{group_awaited_service_hash}}},
 	[PB__KIND__KIND_BACKUP_TARGET] = {"backup target", &pb__backup_target__descriptor,
 					  backup_target_name},
 	[PB__KIND__KIND_ALERT] = {"alert", &pb__alert__descriptor, NULL},

@@ -525,6 +525,13 @@ const Pb__VolumeCopy *store_next_volume_copy_by_key(const struct store *s, uint6
 	return (const Pb__VolumeCopy *)next_by_key(s, PB__KIND__KIND_VOLUME_COPY, 0, key, it);
 }
 
+const Pb__VolumeGroup *store_next_awaiting_group(const struct store *s, const char *service,
+						 struct store_iter *it)
+{
+	return (const Pb__VolumeGroup *)next_by_key(s, PB__KIND__KIND_VOLUME_GROUP, 0,
+						    sw_hash_str(service), it);
+}
+
 const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
 					struct store_iter *it)
 {

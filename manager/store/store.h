@@ -181,6 +181,9 @@ const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *
 /** Likewise, for the name that has this held_data_key. */
 const Pb__VolumeCopy *store_next_volume_copy_by_key(const struct store *s, uint64_t key,
 						    struct store_iter *it);
+/** Iterates over the groups whose first member is `awaited_by` a service with this name's hash. */
+const Pb__VolumeGroup *store_next_awaiting_group(const struct store *s, const char *service,
+						 struct store_iter *it);
 /**
  * These functions iterate over the tasks of a service or a node, in ID order. Node ID 0 selects the
  * unplaced tasks.

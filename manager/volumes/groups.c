@@ -109,6 +109,11 @@ static bool node_has_changed(const Pb__Node *old, const Pb__Node *n)
 	       old->description->shutting_down != n->description->shutting_down;
 }
 
+static bool has_resumed(const Pb__Cluster *old, const Pb__Cluster *cluster)
+{
+	return old != NULL && cluster != NULL && old->pause != NULL && cluster->pause == NULL;
+}
+
 void groups_on_change(struct groups *groups, const struct store_change *c)
 {
 	bool has_groups = store_count(groups->store, PB__KIND__KIND_VOLUME_GROUP) > 0;
@@ -119,6 +124,9 @@ void groups_on_change(struct groups *groups, const struct store_change *c)
 		mark(&groups->dirty_copies, c->id);
 		if (c->old != NULL)
 			mark(&groups->dirty_groups, ((const Pb__VolumeCopy *)c->old)->group_id);
+	} else if (c->kind == PB__KIND__KIND_CLUSTER) {
+		groups->must_check_all_groups |=
+			has_resumed((const Pb__Cluster *)c->old, (const Pb__Cluster *)c->new);
 	} else if (c->kind == PB__KIND__KIND_STACK) {
 		groups->must_check_all_copies |= has_policies(c->old) || has_policies(c->new);
 	} else if (c->kind == PB__KIND__KIND_SERVICE && has_groups) {
@@ -289,7 +297,9 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 	members_gather_group(tx, g, &v.gathering);
 	if (g->n_members > 0)
 		upkeep_reconcile(&v);
-	if (g->state != PB__GROUP_STATE__GROUP_STEADY)
+	if (group_is_restoring(g) && g->operation->n_joint_ids > 0)
+		joint_restore_reconcile(&v);
+	else if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 		operation_reconcile(&v);
 	gathering_fini(&v.gathering);
 	failover_reconcile(&v);

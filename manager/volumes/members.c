@@ -6,6 +6,7 @@
 #include "manager/data/claims.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
+#include "manager/store/features.h"
 #include "manager/volumes/sync.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
@@ -69,17 +70,20 @@ const Pb__VolumePolicy *members_default_policy(const Pb__Stack *stack)
 	return NULL;
 }
 
-/* Returns the x-swarm-backup of a stack that mounts the copy, or NULL. */
-static const Pb__VolumePolicy *default_policy_of(const struct store_tx *tx, const Pb__VolumeCopy *c)
+/* Returns a stack that mounts the copy and has x-swarm-backup, or NULL. */
+static const Pb__Stack *find_stack_with_default(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
-	const Pb__VolumePolicy *p = NULL;
 	const Pb__Service *s;
 
-	for (size_t i = 0; p == NULL && i < c->n_users; i++)
-		if (mount_of_user(tx, c, i, &s) != NULL)
-			p = members_default_policy(
-				store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id));
-	return p;
+	for (size_t i = 0; i < c->n_users; i++) {
+		if (mount_of_user(tx, c, i, &s) == NULL)
+			continue;
+		const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id);
+
+		if (members_default_policy(stack) != NULL)
+			return stack;
+	}
+	return NULL;
 }
 
 bool members_copy_has_policy(const struct store_tx *tx, const Pb__VolumeCopy *c)
@@ -109,7 +113,7 @@ const char *members_why_not(const struct store_tx *tx, const Pb__VolumeCopy *c)
 	if (tie_is_unnamed(c->name))
 		return "it gets a name at its service's next restart, once the cluster has format "
 		       "version 0.4";
-	if (c->joins_on_request && default_policy_of(tx, c) == NULL)
+	if (c->joins_on_request && find_stack_with_default(tx, c) == NULL)
 		return "its group is older than names for anonymous volumes: add it with "
 		       "\"swarmctl volume take-over\"";
 	if (!member_name_is_valid(c->name))
@@ -216,10 +220,13 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 		x->policy->sync_size += sync_size; /* the members share one disk */
 	}
 	for (size_t i = 0; i < x->n_copies && x->policy->backup == NULL; i++) {
-		const Pb__VolumePolicy *fallback = default_policy_of(tx, x->copies[i]);
+		const Pb__Stack *stack = find_stack_with_default(tx, x->copies[i]);
 
-		if (fallback != NULL)
-			add_policy(x->policy, fallback);
+		if (stack == NULL)
+			continue;
+		add_policy(x->policy, members_default_policy(stack));
+		if (store_has_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS))
+			msg_set_str(&x->policy->project, stack->name);
 	}
 	if (x->policy->sync_size != 0)
 		x->policy->standby_every_ms = 0;

@@ -16,7 +16,7 @@
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };
 
-static void give_up(struct group_view *v, const char *reason)
+void operation_give_up(struct group_view *v, const char *reason)
 {
 	Pb__VolumeGroup *g = v->g;
 	Pb__GroupMirror *m = group_find_mirror(g, g->operation->target_id);
@@ -29,6 +29,10 @@ static void give_up(struct group_view *v, const char *reason)
 	if (m != NULL) /* the next attempt can build on what was copied */
 		m->expires_ms = v->now_ms + MIRROR_LIFETIME_MS;
 	row_set_state(g, PB__GROUP_STATE__GROUP_STEADY, v->now_ms);
+	for (size_t i = 0; i < g->n_members; i++) {
+		msg_set_str(&g->members[i]->restored_from, "");
+		g->members[i]->restored_series = 0;
+	}
 	if (g->n_members > 0 && g->members[0]->origin == PB__ORIGIN__ORIGIN_NONE)
 		copies_forget_group(v->tx, g->id);
 }
@@ -139,10 +143,29 @@ static void begin_epoch(Pb__VolumeGroup *g)
 		g->members[i]->epoch = latest + 1;
 		g->members[i]->is_established = g->members[i]->is_new = false;
 		msg_set_str(&g->members[i]->restored_from, "");
+		g->members[i]->series = g->members[i]->restored_series ?: g->members[i]->series;
+		g->members[i]->restored_series = 0;
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&g->newer));
 	msg_set_str(&g->problem, "");
 	g->ahead_id = 0;
+}
+
+/* The data now has a backup, even if its group is new. The rest of the record is about runs. */
+static void note_restored_backup(Pb__VolumeGroup *g)
+{
+	const Pb__GroupOperation *op = g->operation;
+	Pb__GroupBackup *b = row_need_backup(g);
+
+	if (op->snapshot_ms <= b->instant_ms)
+		return;
+	sw_autofree char *short_id = sw_strndup(op->snapshot, 8);
+
+	b->instant_ms = op->snapshot_ms;
+	msg_set_str(&b->snapshot, short_id);
+	msg_set_str(&b->target, op->backup_target);
+	for (size_t i = 0; i < g->n_members; i++)
+		g->members[i]->joined_ms = g->members[i]->copy_ms = 0;
 }
 
 static const char *action_of(const Pb__VolumeGroup *g)
@@ -156,7 +179,7 @@ static const char *action_of(const Pb__VolumeGroup *g)
 	return g->operation->is_adoption ? "adopt" : "promote";
 }
 
-static void switch_primary(struct group_view *v)
+void operation_switch_primary(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
 	Pb__GroupOperation *op = g->operation;
@@ -168,7 +191,7 @@ static void switch_primary(struct group_view *v)
 
 	row_add_event(v->tx, g, action_of(g), "now on %s", row_node_name(v->store, op->target_id));
 	if (!is_move) {
-		op->stopped_ms = v->now_ms;
+		op->stopped_ms = op->stopped_ms ?: v->now_ms;
 		members_stop_tasks_on(v->tx, v->g, g->primary_id);
 		if (!swaps_roles)
 			protect_other_branches(v);
@@ -193,6 +216,8 @@ static void switch_primary(struct group_view *v)
 		m->expires_ms = is_move ? v->now_ms + MIRROR_LIFETIME_MS : 0;
 		m->instant_ms = 0;
 	}
+	if (op->snapshot_ms != 0)
+		note_restored_backup(g);
 	begin_epoch(g);
 	if (target != NULL && target->description != NULL && target->description->platform != NULL)
 		msg_set_str(&g->arch, target->description->platform->arch);
@@ -237,8 +262,7 @@ static const char *find_disk_obstacle(const Pb__VolumeGroup *g)
 	return "";
 }
 
-/* Returns why the operation can't go on, or NULL. The caller frees the result. */
-static char *find_obstacle(struct group_view *v)
+char *operation_find_obstacle(struct group_view *v)
 {
 	const Pb__VolumeGroup *g = v->g;
 	const Pb__GroupOperation *op = g->operation;
@@ -291,7 +315,7 @@ static void begin_closing(struct group_view *v)
 	struct sw_error err;
 
 	if (members_check_node(v->tx, v->sched, v->g, &v->gathering, target, &err) != 0) {
-		give_up(v, err.msg);
+		operation_give_up(v, err.msg);
 	} else if (may_close(v)) {
 		v->g->operation->stopped_ms = v->now_ms;
 		row_set_state(v->g, PB__GROUP_STATE__GROUP_CLOSING, v->now_ms);
@@ -315,28 +339,28 @@ static void finish_move(struct group_view *v)
 				"%s has no room for all tasks of %s",
 				row_node_name(v->store, v->g->operation->target_id), s->spec->name);
 
-			give_up(v, reason);
+			operation_give_up(v, reason);
 			return;
 		}
 	}
-	switch_primary(v);
+	operation_switch_primary(v);
 }
 
 void operation_reconcile(struct group_view *v)
 {
-	sw_autofree char *obstacle = find_obstacle(v);
+	sw_autofree char *obstacle = operation_find_obstacle(v);
 	Pb__VolumeGroup *g = v->g;
 
 	if (obstacle != NULL)
-		give_up(v, obstacle);
+		operation_give_up(v, obstacle);
 	else if (!is_step_done(g))
 		return;
 	else if (g->state == PB__GROUP_STATE__GROUP_PROMOTING)
-		switch_primary(v);
+		operation_switch_primary(v);
 	else if (g->state == PB__GROUP_STATE__GROUP_UNPACKING)
 		row_set_state(g, PB__GROUP_STATE__GROUP_COPYING, v->now_ms);
 	else if (g->state == PB__GROUP_STATE__GROUP_CLOSING)
 		finish_move(v);
 	else
-		(group_is_restoring(g) ? switch_primary : begin_closing)(v);
+		(group_is_restoring(g) ? operation_switch_primary : begin_closing)(v);
 }

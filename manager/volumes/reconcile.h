@@ -28,6 +28,14 @@ static inline bool group_view_has_reached(struct group_view *v, int64_t time_ms)
 
 /** Takes the next step of the operation that is under way. May invalidate v->gathering. */
 void operation_reconcile(struct group_view *v);
+/** Returns why the operation can't go on, or NULL. The caller frees the result. */
+char *operation_find_obstacle(struct group_view *v);
+/** Ends the operation, and leaves the data as it was. */
+void operation_give_up(struct group_view *v, const char *reason);
+/** Ends the operation by making its target the primary. */
+void operation_switch_primary(struct group_view *v);
+/** Takes the place of operation_reconcile during the restore of a project. */
+void joint_restore_reconcile(struct group_view *v);
 /** Follows the policy: schedules backups, and chooses and drops mirrors. */
 void upkeep_reconcile(struct group_view *v);
 /** Follows `sync: true`: makes and gives up the disk, chooses its standby, and begins a switch. */

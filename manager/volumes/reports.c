@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/project_backup.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
@@ -54,26 +55,35 @@ static void record_check(struct store_tx *tx, const char *target_name,
 	set_text(&edited->damage, damage);
 }
 
-static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeReport *r)
+static void record_outcome(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__GroupBackup *outcome)
 {
 	Pb__GroupBackup *b = g->backup;
-	sw_autofree char *error = NULL;
+	sw_autofree char *error = sw_shorten(outcome->error, TEXT_MAX_BYTES);
+
+	if (*error == 0) {
+		/* A date in the future would hide the backup's age, and vouch for members that join later. */
+		b->instant_ms = outcome->instant_ms < store_tx_now(tx) ? outcome->instant_ms
+								       : store_tx_now(tx);
+		set_text(&b->snapshot, outcome->snapshot);
+		set_text(&b->warning, outcome->warning);
+	}
+	if (outcome->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
+		msg_set_str(&b->warning, "");
+	record_check(tx, b->target, outcome);
+	volumes_end_backup(tx, g, error);
+}
+
+static void record_backup(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeReport *r)
+{
+	const Pb__GroupBackup *b = g->backup;
 
 	if (r->backup == NULL || b == NULL || !b->is_running || b->run != r->backup->run ||
 	    b->node_id != r->node_id)
 		return;
-	error = sw_shorten(r->backup->error, TEXT_MAX_BYTES);
-	if (*error == 0) {
-		/* A date in the future would hide the backup's age, and vouch for members that join later. */
-		b->instant_ms = r->backup->instant_ms < store_tx_now(tx) ? r->backup->instant_ms
-									 : store_tx_now(tx);
-		set_text(&b->snapshot, r->backup->snapshot);
-		set_text(&b->warning, r->backup->warning);
-	}
-	if (r->backup->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
-		msg_set_str(&b->warning, "");
-	record_check(tx, b->target, r->backup);
-	volumes_end_backup(tx, g, error);
+	if (b->joint != NULL)
+		project_backup_end(tx, g, r->backup, record_outcome);
+	else
+		record_outcome(tx, g, r->backup);
 }
 
 /*

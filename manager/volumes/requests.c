@@ -7,8 +7,10 @@
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
 #include "manager/store/access.h"
+#include "manager/store/features.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/project_data.h"
 #include "manager/volumes/sync.h"
 #include "proto/condition/legacy.h"
 #include "proto/node_fault.h"
@@ -465,6 +467,8 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 	int64_t retry_ms = store_tx_now(tx) + BACKUP_RETRY_MS;
 
 	b->is_running = false;
+	while (b->n_items > 0)
+		msg_free(&b->items[--b->n_items]->base);
 	msg_set_str(&b->error, error);
 	if (*error == 0) {
 		b->due_ms = b->next_ms;
@@ -480,6 +484,26 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 	row_add_event(tx, g, "backup_failed", "%s", error);
 }
 
+/* The snapshot is to say whose data it has, and where that was mounted. */
+static void describe_for_snapshot(const struct store_tx *tx, Pb__VolumeGroup *g)
+{
+	Pb__GroupBackup *b = g->backup;
+
+	b->started_ms = store_tx_now(tx);
+	msg_free((ProtobufCMessage *)take_ptr(&b->joint));
+	msg_set_str(&b->project, "");
+	while (b->n_items > 0)
+		msg_free(&b->items[--b->n_items]->base);
+	for (size_t i = 0; i < g->n_members; i++) {
+		const char *stack;
+
+		msg_add(&b->items, &b->n_items,
+			project_describe_data(tx, g->members[i]->name, &stack));
+		if (*b->project == 0)
+			msg_set_str(&b->project, stack);
+	}
+}
+
 void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *target_name,
 			  bool is_scheduled)
 {
@@ -493,6 +517,8 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 	b->is_scheduled = is_scheduled;
 	b->is_running = true;
 	msg_set_str(&b->target, target_name);
+	if (store_has_feature(s, FEATURE_PROJECT_BACKUPS))
+		describe_for_snapshot(tx, g);
 	if (volumes_find_target(tx, "", b->target, &target, &err) != 0 ||
 	    volumes_find_runner(s, target->spec, &runner, &err) != 0 ||
 	    check_primary_can_serve(s, g, &err) != 0) {
@@ -529,8 +555,7 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 
 /* ---- restores ---- */
 
-/* A volume that was removed by mistake belongs where the rest of its group still is. */
-static uint64_t find_former_home(const struct store *s, const char *name, uint64_t default_id)
+uint64_t volumes_find_former_home(const struct store *s, const char *name, uint64_t default_id)
 {
 	struct store_iter it = {0};
 
@@ -593,12 +618,21 @@ static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreReq
 	if (!member_name_is_valid(name) || !member_name_is_valid(old_name))
 		return sw_fail(err, SW_EINVAL,
 			       "\"%.100s\": expected a volume's name, or STACK:./PATH", volume);
-	*ret = row_load(
-		tx, members_create_empty(
-			    tx, name, find_former_home(store_tx_get_store(tx), name, runner_id)));
+	*ret = row_load(tx, members_create_empty(tx, name,
+						 volumes_find_former_home(store_tx_get_store(tx),
+									  name, runner_id)));
 	msg_set_str(&(*ret)->members[0]->restored_from, old_name);
 	msg_set_str(&(*ret)->arch, "");
 	return 0;
+}
+
+int volumes_choose_restore_node(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				const char *ref, uint64_t *ret_id, struct sw_error *err)
+{
+	if (*ref == 0 &&
+	    pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, ret_id, NULL) == 0)
+		return 0;
+	return pick_node(tx, NULL, g, ref, ret_id, err);
 }
 
 int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__VolumeReply *reply,
@@ -621,9 +655,7 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 		return rc;
 	if ((rc = check_members_are_agreed(r, g, err)) != 0)
 		return rc;
-	if ((*r->node != 0 ||
-	     pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, &target_id, NULL) != 0) &&
-	    pick_node(tx, NULL, g, r->node, &target_id, err) != 0)
+	if (volumes_choose_restore_node(tx, g, r->node, &target_id, err) != 0)
 		return sw_wrap(err, "can't restore %s", r->volume);
 	if (r->checks_other_data && target_id != g->primary_id &&
 	    (rc = check_nothing_is_left(tx, g, target_id, err)) != 0)

@@ -47,5 +47,11 @@ int volumes_check_is_steady(const struct store *s, const Pb__VolumeGroup *g,
 /** Checks that no container would keep using the data, or keep a member of another group here. */
 int volumes_check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGroup *g,
 				 struct sw_error *err) SW_MUST_CHECK;
+/** A volume that was removed by mistake belongs where the rest of its group still is. */
+uint64_t volumes_find_former_home(const struct store *s, const char *name, uint64_t default_id);
+/** Chooses the node `ref` or, if that is empty, the primary if it is fit, and otherwise the best. */
+int volumes_choose_restore_node(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				const char *ref, uint64_t *ret_id,
+				struct sw_error *err) SW_MUST_CHECK;
 void volumes_begin_operation(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupState state,
 			     uint64_t target_id, Pb__VolumeReply *reply);

@@ -53,6 +53,18 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 		}
 }
 
+char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack)
+{
+	sw_autostrv char **owners = NULL;
+	struct sw_buf others = SW_BUF_INIT(4096);
+
+	add_owner(&owners, stack);
+	add_owners_of(tx, member, &owners);
+	for (size_t i = 1; owners[i] != NULL; i++)
+		sw_buf_addf(&others, "%s%s", i > 1 ? " and " : "", owners[i]);
+	return others.len > 0 ? sw_buf_take(&others) : NULL;
+}
+
 /* Restored managers may know a volume by nothing but its name, which begins with its stack's. */
 static void guess_owner(const Pb__VolumeGroup *g, const char *member, char ***owners)
 {

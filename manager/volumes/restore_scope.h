@@ -1,7 +1,7 @@
 /** Finds out what a restore would replace, so that the operator can be asked before it begins. */
 #pragma once
 
-#include "manager/store/store.h"
+#include "manager/store/tx.h"
 #include "proto/volume.pb-c.h"
 
 /**
@@ -10,3 +10,8 @@
  */
 void restore_scope_describe(const struct store *s, const char *member,
 			    Pb__VolumeBackupsReply *reply);
+/**
+ * Returns who owns or uses the data besides `stack`, such as "the stack blog", or NULL. The caller
+ * frees the result.
+ */
+char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack);

@@ -59,6 +59,9 @@ void row_save(struct store_tx *tx, const Pb__VolumeGroup *g)
 	}
 	copy->transition =
 		needs_transition(old, g) ? row_new_token(tx, old->transition) : old->transition;
+	/* The target stages the data anew in each transition, and a project's restore waits for that. */
+	if (copy->transition != old->transition && group_operation(copy)->n_joint_ids > 0)
+		copy->operation->step_is_done = false;
 	copy->version = old->version;
 	copy->created_ms = old->created_ms;
 	copy->updated_ms = old->updated_ms;

@@ -79,14 +79,37 @@ static void check_standby(const struct alerts *a, const Pb__VolumeGroup *g)
 		      row_node_is_ready(a->store, g->primary_id) ? "ls" : "promote", m->instant_ms);
 }
 
+static const char *find_member_without_backup(const Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++)
+		if (!group_backup_holds(g, g->members[i]->name))
+			return g->members[i]->name;
+	return NULL;
+}
+
+static void check_instant(const struct alerts *a, const Pb__GroupBackup *b)
+{
+	if (b->joint == NULL || *b->joint->why_apart == 0)
+		return;
+	sw_autofree char *command = sw_asprintf("swarmctl stack backup %s", b->project);
+
+	a->fn(a->arg, &(struct volume_alert){b->project, "has a backup that is not of one instant",
+					     b->joint->why_apart, command, b->instant_ms});
+}
+
 static void check_backup(const struct alerts *a, const Pb__VolumeGroup *g)
 {
 	const Pb__GroupBackup *b = group_backup(g);
+	const Pb__Cluster *cluster = store_cluster(a->store);
+	const char *unsaved = find_member_without_backup(g);
 	int64_t since_ms = b->instant_ms != 0 ? b->instant_ms : g->policy_ms;
+	bool is_paused = cluster != NULL && cluster->pause != NULL;
+	bool is_overdue = a->now_ms - BACKUP_MARGIN_MS > b->due_ms ||
+			  (a->now_ms > b->due_ms && *b->error != 0);
 
-	if (b->due_ms != 0 &&
-	    (a->now_ms - BACKUP_MARGIN_MS > b->due_ms || (a->now_ms > b->due_ms && *b->error != 0)))
-		alert(a, g->members[0]->name,
+	check_instant(a, b);
+	if (b->due_ms != 0 && is_overdue && !is_paused)
+		alert(a, unsaved ?: g->members[0]->name,
 		      sw_asprintf("has had no backup for %s", age_text(a->now_ms - since_ms).text),
 		      *b->error != 0  ? b->error
 		      : b->is_running ? "a run is under way"
@@ -238,6 +261,30 @@ void volumes_list_alerts(const struct store *s, const struct sched *sched, int64
 		check_target(&a, (const Pb__BackupTarget *)o);
 	if (any_stack_has_policies(s))
 		check_copies_without_group(&a);
+}
+
+char *volumes_name_unsaved(const struct store *s)
+{
+	enum { NAMED_MAX = 3 };
+	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(2048);
+	struct store_iter it = {0};
+	size_t n = 0;
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		for (size_t i = 0; group_policy(g)->backup != NULL && i < g->n_members; i++) {
+			if (group_backup_holds(g, g->members[i]->name) || ++n > NAMED_MAX)
+				continue;
+			sw_autofree char *name = member_display_name(g->members[i]->name);
+
+			sw_buf_addf(&names, "%s%s", n > 1 ? ", " : "", name);
+		}
+	}
+	if (n > NAMED_MAX)
+		sw_buf_addf(&names, " and %zu more", n - NAMED_MAX);
+	return n > 0 ? sw_asprintf("There is no backup yet of %s.", sw_buf_str(&names)) : NULL;
 }
 
 /* ---- explain ---- */

@@ -17,6 +17,8 @@ typedef void volume_alert_fn(void *arg, const struct volume_alert *alert);
 /** If `sched` is NULL, standbys' nodes are not checked for room. */
 void volumes_list_alerts(const struct store *s, const struct sched *sched, int64_t now_ms,
 			 volume_alert_fn *fn, void *arg);
+/** Returns a sentence that names the data which awaits its first backup, or NULL. The caller frees it. */
+char *volumes_name_unsaved(const struct store *s);
 /** Appends lines about the groups that the service uses to a repeated field. */
 void volumes_explain(const struct store *s, const struct sched *sched, const Pb__Service *service,
 		     int64_t now_ms, char ***lines, size_t *n_lines);

@@ -1,12 +1,19 @@
 #include "base/cron.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/features.h"
+#include "manager/volumes/project_backup.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "proto/node_fault.h"
 
+#include <sys/param.h>
+
 /* A standby whose node is away for this long is replaced. A reboot takes less. */
 enum { STANDBY_PATIENCE_MS = 10 * 60 * 1000 };
+/* New data gets this long to be set up, as by a database's first start, before its first backup. */
+enum { FIRST_BACKUP_DELAY_MS = 5 * 60 * 1000 };
+enum { RUN_RECHECK_MS = 1000 }; /* nothing marks a group when another of its project changes */
 
 /* ---- backups ---- */
 
@@ -30,7 +37,12 @@ static void adopt_policy(struct group_view *v)
 	Pb__VolumeGroup *g = v->g;
 	const Pb__VolumePolicy *p = v->gathering.policy;
 
-	if (!v->gathering.is_mounted || msg_equal(&p->base, &group_policy(g)->base))
+	if (!v->gathering.is_mounted)
+		return;
+	/* This alone is no new policy: a backup that is due must not be put off by an upgrade. */
+	if (g->policy != NULL && !sw_streq(g->policy->project, p->project))
+		msg_set_str(&g->policy->project, p->project);
+	if (msg_equal(&p->base, &group_policy(g)->base))
 		return;
 	/* Two groups that are about to merge must not get a disk each. */
 	for (size_t i = 0; p->sync_size != 0 && i < v->gathering.n_copies; i++)
@@ -47,25 +59,64 @@ static void adopt_policy(struct group_view *v)
 	g->policy_ms = v->now_ms;
 }
 
+static void watch_run(struct group_view *v)
+{
+	Pb__VolumeGroup *g = v->g;
+
+	if (!row_node_is_ready(v->store, g->backup->node_id))
+		volumes_end_backup(v->tx, g, "the node that ran restic went down");
+	else if (g->backup->joint != NULL && project_backup_has_lost_group(v->tx, g))
+		volumes_end_backup(v->tx, g, "another volume of the project was removed meanwhile");
+	else if (g->backup->joint != NULL)
+		group_view_has_reached(v, (v->now_ms / RUN_RECHECK_MS + 1) * RUN_RECHECK_MS);
+}
+
+/* Brings the next run forward if some data has no backup, and no run has tried since it came. */
+static void plan_first_backup(const struct group_view *v)
+{
+	const Pb__VolumeGroup *g = v->g;
+	Pb__GroupBackup *b = g->backup;
+	bool has_new_target = !sw_streq(b->target, g->policy->backup->target);
+	int64_t since_ms = has_new_target ? g->policy_ms : 0;
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+
+		if (!group_backup_holds(g, m->name))
+			since_ms = MAX(since_ms, MAX(g->policy_ms, MAX(m->joined_ms, m->copy_ms)));
+	}
+	if (since_ms <= b->started_ms)
+		return;
+	b->next_ms = MIN(b->next_ms, since_ms + FIRST_BACKUP_DELAY_MS);
+	b->due_ms = MIN(b->due_ms, b->next_ms);
+}
+
 static void follow_schedule(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
 	const Pb__BackupPolicy *p = group_policy(g)->backup;
+	const Pb__Cluster *cluster = store_cluster(v->store);
 
-	if (group_backup(g)->is_running && !row_node_is_ready(v->store, g->backup->node_id))
-		volumes_end_backup(v->tx, g, "the node that ran restic went down");
-	if (p != NULL &&
-	    g->backup->next_ms > next_scheduled_ms(v, p, v->now_ms + SW_CRON_SET_BACK_MAX_MS)) {
+	if (group_backup(g)->is_running)
+		watch_run(v);
+	if (p == NULL)
+		return;
+	if (g->backup->next_ms > next_scheduled_ms(v, p, v->now_ms + SW_CRON_SET_BACK_MAX_MS)) {
 		g->backup->next_ms = next_scheduled_ms(v, p, v->now_ms);
 		if (g->backup->due_ms > g->backup->next_ms)
 			g->backup->due_ms = g->backup->next_ms;
 	}
-	if (p == NULL || g->backup->is_running || g->state != PB__GROUP_STATE__GROUP_STEADY ||
+	if (store_has_feature(v->store, FEATURE_PROJECT_BACKUPS))
+		plan_first_backup(v);
+	bool is_paused = cluster != NULL && cluster->pause != NULL;
+
+	if (is_paused || g->backup->is_running || g->state != PB__GROUP_STATE__GROUP_STEADY ||
 	    !group_view_has_reached(v, g->backup->next_ms))
 		return;
-	g->backup->next_ms = next_scheduled_ms(v, p, v->now_ms);
-	volumes_start_backup(v->tx, g, p->target, /* is_scheduled */ true);
-	group_view_has_reached(v, g->backup->next_ms);
+	if (project_backup_begin_scheduled(v->tx, g, next_scheduled_ms(v, p, v->now_ms)))
+		group_view_has_reached(v, g->backup->next_ms);
+	else
+		group_view_has_reached(v, (v->now_ms / RUN_RECHECK_MS + 1) * RUN_RECHECK_MS);
 }
 
 /* ---- mirrors ---- */

@@ -103,6 +103,9 @@ static int check_volume_policy(const Pb__VolumePolicy *p, uint32_t format, struc
 {
 	if (p->sync_size != 0)
 		return format_require(format, FEATURE_SYNC_STANDBYS, "a synchronous standby", err);
+	if (p->backup != NULL && p->backup->instant_per_node)
+		return format_require(format, FEATURE_PROJECT_BACKUPS, "x-swarm-backup.instant",
+				      err);
 	if (p->is_default)
 		return format_require(format, FEATURE_DEFAULT_BACKUPS, "x-swarm-backup", err);
 	return 0;

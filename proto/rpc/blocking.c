@@ -442,6 +442,15 @@ int rpc_blocking_receive(struct rpc_blocking *c, void *ret, struct sw_error *err
 	return rc;
 }
 
+bool rpc_blocking_can_receive(struct rpc_blocking *c)
+{
+	lock(c->bridge);
+	bool can = c->inbox.first != NULL || c->stream == NULL || c->peer_is_done || *c->cancel;
+
+	pthread_mutex_unlock(&c->bridge->lock);
+	return can;
+}
+
 /* ---- a thread with its own bridge ---- */
 
 void rpc_thread_cancel(struct rpc_thread *t)

@@ -109,6 +109,8 @@ int rpc_blocking_flush(struct rpc_blocking *c, struct sw_error *err) SW_MUST_CHE
  * stores NULL and returns the call's status.
  */
 int rpc_blocking_receive(struct rpc_blocking *c, void *ret, struct sw_error *err) SW_MUST_CHECK;
+/** Whether rpc_blocking_receive would return at once. */
+bool rpc_blocking_can_receive(struct rpc_blocking *c);
 
 /* ---- a thread with its own bridge and call ---- */
 

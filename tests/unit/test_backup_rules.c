@@ -100,7 +100,7 @@ static void back_up(struct repository *r, struct snapshot s, const Pb__BackupPol
 	if (!s.is_scheduled || !sw_streq(s.host, "us"))
 		return;
 	add_to_history(&h, r, r->n - 1);
-	expired = backup_history_list_expired(&h, policy);
+	expired = backup_history_list_expired(&h, "us", policy);
 	for (char **id = expired; id != NULL && *id != NULL; id++) {
 		assert_true(sw_parse_u64(*id, r->n - 1, &i));
 		r->snapshots[i].is_gone = true;

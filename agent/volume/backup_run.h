@@ -1,0 +1,79 @@
+/**
+ * A run is the work on one snapshot, on the node that runs restic. It has a part for each group, with
+ * a job and a thread of its own. A group that is backed up alone is a run with one part.
+ */
+#pragma once
+
+#include "agent/volume/internal.h"
+#include "agent/volume/meeting.h"
+
+/** After RUN_SEATED, the parts go through these stages once for each attempt (backup_run_stage). */
+enum run_step {
+	STEP_CONTACTED, /* the leading part has reached the target */
+	STEP_COPIED,    /* this and the next two are the sources' InstantStage */
+	STEP_CAUGHT_UP,
+	STEP_FROZEN,
+	STEP_LEFT_INSTANT,
+	STEP_UPDATED, /* the mirror is up to date, or can't be */
+	STEP_SAVED,   /* the leading part has run restic, or decided on another attempt */
+	N_STEPS,
+};
+enum { RUN_SEATED = 1, RUN_ATTEMPTS_MAX = 8 };
+
+struct backup_part {
+	struct backup_run *run;
+	struct job *job; /* NULL until it comes */
+	bool is_present; /* it came in time */
+	unsigned attempt;
+	/* The others may read the rest after STEP_UPDATED. */
+	bool asks_for_instant;
+	bool is_joint; /* as in UpdateEnd */
+	uint64_t pause_ms;
+	struct sw_error setback; /* why its source left the instant */
+	struct sw_error failure; /* why the mirror is not up to date */
+};
+
+struct backup_run {
+	struct meeting meeting;
+	Pb__GroupBackup *order; /* as the first job had it */
+	uint64_t *group_ids;
+	struct backup_part *parts;
+	size_t n_parts;
+	uint64_t nonce;
+	_Atomic unsigned n_updating;
+	/* Only the loop uses these. */
+	size_t n_jobs;
+	bool is_closed;
+	/* The leading part sets these before the stage at which the others read them. */
+	struct sw_error unreachable; /* why the target could not be reached */
+	struct sw_error failure;     /* why no snapshot was written */
+	bool tries_again;
+	Pb__GroupBackup *outcome;
+	_Atomic bool has_ended; /* restic no longer reads any mirror */
+};
+
+/* ---- on the loop ---- */
+
+/** Whether the group's job may join the run that is under way. */
+bool backup_run_admits(struct backup_run *run, const Pb__VolumeGroup *g);
+/** Gives the job its part. Begins a run, and takes the turn for the targets, if there is none. */
+void backup_run_join(struct job *job);
+/** Admits no more jobs, and tells the others not to wait for them. */
+void backup_run_close(struct backup_run *run);
+/** Call this once the job's thread has ended. The last job frees the run. */
+void backup_run_leave(struct job *job);
+
+/* ---- on a part's thread ---- */
+
+unsigned backup_run_stage(const struct backup_part *part, enum run_step step);
+void backup_part_reach(struct backup_part *part, enum run_step step);
+/** Whether the present parts' primaries are on more than one node. */
+bool backup_run_spans_nodes(const struct backup_run *run);
+
+/* receive.c calls these, for each attempt at an update. */
+void backup_part_ask_for_instant(const struct backup_part *part, Pb__UpdatePart *request);
+/** Waits until all sources have reached the stage, and then tells this part's. */
+int backup_part_answer(struct backup_part *part, struct worker *w, Pb__InstantStage stage,
+		       struct sw_error *err) SW_MUST_CHECK;
+void backup_part_note_end(struct backup_part *part, const Pb__UpdateEnd *end);
+void backup_part_end_attempt(struct backup_part *part, int rc, const struct sw_error *err);

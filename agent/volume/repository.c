@@ -1,0 +1,151 @@
+#include "agent/volume/repository.h"
+
+#include "agent/volume/internal.h"
+#include "base/clock.h"
+#include "base/fs.h"
+#include "base/id.h"
+#include "base/str.h"
+#include "proto/backup_rules.h"
+#include "proto/backup_tags.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+void restic_add_arg(char ***args, const char *format, ...)
+{
+	char text[4200];
+	va_list ap;
+
+	va_start(ap, format);
+	vsnprintf(text, sizeof text, format, ap);
+	va_end(ap);
+	*args = sw_strv_add(*args, text);
+}
+
+char *repository_work_dir(const struct duties *d)
+{
+	return sw_asprintf("%s/restic", d->env.state_dir);
+}
+
+/* ---- listing ---- */
+
+void repository_add_filter(char ***filters, const char *member)
+{
+	sw_autofree char *key = member_key(member);
+
+	restic_add_arg(filters, "--tag=volume=%s", key);
+}
+
+int repository_list(const struct restic *r, char *const *filters, uint64_t timeout_ms, json_t **ret,
+		    struct sw_error *err)
+{
+	sw_autostrv char **args = sw_strv_split("snapshots --json --no-lock", ' ');
+	sw_autofree char *output = NULL;
+	int rc;
+
+	for (; filters != NULL && *filters != NULL; filters++)
+		args = sw_strv_add(args, *filters);
+	rc = restic_run(r, args, timeout_ms, &output, err);
+	if (rc == 0 && (*ret = json_loads(output, JSON_DECODE_ANY, NULL)) == NULL)
+		return sw_fail(err, SW_EPRECOND, "restic's list of snapshots is not JSON");
+	return rc;
+}
+
+static void add_snapshot(struct backup_history *h, const json_t *json)
+{
+	const json_t *tags = json_object_get(json, "tags");
+	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
+	int64_t rank = 0;
+
+	msg_set_str(&s->id, json_string_value(json_object_get(json, "id")) ?: "");
+	msg_set_str(&s->host, json_string_value(json_object_get(json, "hostname")) ?: "");
+	for (size_t i = 0; i < json_array_size(tags); i++)
+		backup_tags_read(json_string_value(json_array_get(tags, i)) ?: "", s, &rank);
+	backup_history_add(h, s, rank != 0 ? rank : s->time_ms);
+}
+
+int repository_read_history(const struct restic *r, char *const *filters, uint64_t timeout_ms,
+			    struct backup_history *ret, struct sw_error *err)
+{
+	sw_autojson json_t *list = NULL;
+	int rc = repository_list(r, filters, timeout_ms, &list, err);
+
+	for (size_t i = 0; i < json_array_size(list); i++)
+		add_snapshot(ret, json_array_get(list, i));
+	backup_history_sort(ret);
+	return rc;
+}
+
+/* ---- tidying ---- */
+
+/* restic's own policies go by the dates alone, so it is given the IDs. */
+int repository_forget(const struct restic *r, char *const *ids, struct sw_error *err)
+{
+	enum { IDS_AT_ONCE = 1000 };
+	size_t n_ids = sw_strv_len(ids);
+	int rc = 0;
+
+	for (size_t first = 0; rc == 0 && first < n_ids; first += IDS_AT_ONCE) {
+		sw_autostrv char **args = sw_strv_split("forget --quiet --", ' ');
+
+		for (size_t i = first; i < n_ids && i < first + IDS_AT_ONCE; i++)
+			args = sw_strv_add(args, ids[i]);
+		rc = restic_run(r, args, WORK_TIMEOUT_MS, NULL, err);
+	}
+	return rc;
+}
+
+static int write_marker(const char *path, uint64_t n_checks, struct sw_error *err)
+{
+	sw_autofree char *text = sw_asprintf("%" PRIu64, n_checks);
+
+	return sw_write_file_nosync(path, text, strlen(text), 0600, err);
+}
+
+/*
+ * Reads back as much of the repository as is due, and then frees what no snapshot needs. A marker
+ * file has the time of the last check, and counts the checks, so that each reads the next part.
+ */
+int repository_maintain(const struct restic *r, bool is_scheduled, bool is_damaged,
+			Pb__GroupBackup *outcome, struct sw_error *err)
+{
+	sw_autofree char *marker =
+		sw_asprintf("%s/checked-%s", r->work_dir,
+			    sw_id_format(sw_hash_str(r->target->repository)).text);
+	sw_autofree char *text = NULL, *option = NULL;
+	enum check_extent extent;
+	uint64_t n_checks = 0;
+	struct stat st;
+	int rc;
+
+	if (stat(marker, &st) != 0) {
+		st.st_mtime = sw_wall_ms() / 1000;
+		(void)!write_marker(marker, 0, NULL);
+	}
+	extent = backup_check_due(is_scheduled, is_damaged, sw_wall_ms() / 1000 - st.st_mtime);
+	if (extent == CHECK_NOTHING)
+		return 0;
+	if (sw_read_file(marker, 32, &text, NULL, NULL) == 0)
+		(void)sw_parse_u64(text, UINT32_MAX, &n_checks);
+	option = extent == CHECK_EVERYTHING ? sw_strdup("--read-data")
+					    : sw_asprintf("--read-data-subset=%d/%d",
+							  (int)(n_checks % BACKUP_CHECK_PARTS) + 1,
+							  BACKUP_CHECK_PARTS);
+	rc = restic_run(r, RESTIC_ARGS("check", "--quiet", option), WORK_TIMEOUT_MS, NULL, err);
+	if (rc == SW_ECORRUPT) {
+		outcome->check = PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE;
+		/* Until the managers know, the same check stays due: the report may get lost. */
+		if (is_damaged)
+			(void)!write_marker(marker, n_checks, NULL);
+	}
+	if (rc != 0)
+		return rc;
+	outcome->check = extent == CHECK_EVERYTHING ? PB__REPOSITORY_CHECK__CHECK_ALL_PASSED
+						    : PB__REPOSITORY_CHECK__CHECK_PART_PASSED;
+	if (!is_scheduled)
+		return 0;
+	rc = restic_run(r, RESTIC_ARGS("prune", "--quiet"), WORK_TIMEOUT_MS, NULL, err);
+	return rc ?: write_marker(marker, n_checks + 1, err);
+}

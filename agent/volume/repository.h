@@ -1,0 +1,33 @@
+/**
+ * What several jobs ask of a target's repository, from a worker's thread. A snapshot holds the mirrors
+ * of one group or of a project, and describes itself by tags (proto/backup_tags.h).
+ */
+#pragma once
+
+#include "agent/volume/restic.h"
+#include "base/json.h"
+#include "proto/backup_history.h"
+
+struct duties;
+
+#define RESTIC_ARGS(...) ((char *const[]){__VA_ARGS__, NULL})
+
+/** Appends to a string vector. */
+void restic_add_arg(char ***args, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/** The caller frees the result. */
+char *repository_work_dir(const struct duties *d);
+
+/** Adds the filter that a snapshot passes if it has the member. */
+void repository_add_filter(char ***filters, const char *member);
+/** Lists the snapshots that pass any of the filters, a string vector. If that is NULL, all do. */
+int repository_list(const struct restic *r, char *const *filters, uint64_t timeout_ms, json_t **ret,
+		    struct sw_error *err) SW_MUST_CHECK;
+/** Likewise, in the order in which they were made. */
+int repository_read_history(const struct restic *r, char *const *filters, uint64_t timeout_ms,
+			    struct backup_history *ret, struct sw_error *err) SW_MUST_CHECK;
+
+/** `ids` is a string vector, or NULL. */
+int repository_forget(const struct restic *r, char *const *ids, struct sw_error *err) SW_MUST_CHECK;
+/** Checks and prunes the repository if that is due, and sets `outcome->check`. */
+int repository_maintain(const struct restic *r, bool is_scheduled, bool is_damaged,
+			Pb__GroupBackup *outcome, struct sw_error *err) SW_MUST_CHECK;

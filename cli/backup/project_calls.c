@@ -1,0 +1,93 @@
+#include "cli/backup/project_calls.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/backup_choice.h"
+#include "proto/msg.h"
+
+enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, TARGETS_MAX = 16 };
+
+static int list_in(struct client *client, const struct reporter *out, const char *stack,
+		   const char *target, Pb__StackBackupsReply **ret, struct sw_error *err)
+{
+	Pb__StackBackupRequest request = PB__STACK_BACKUP_REQUEST__INIT;
+	int rc;
+
+	request.stack = (char *)stack;
+	request.target = (char *)target;
+	rc = client_call(client, METHOD_StackBackups, &request.base, ret, err);
+	for (size_t i = 0; rc == 0 && i < (*ret)->n_warnings; i++)
+		reporter_warn(out, "%s", (*ret)->warnings[i]);
+	return rc;
+}
+
+static void add_targets(Pb__BackupItem *const *items, size_t n, char ***targets)
+{
+	for (size_t i = 0; i < n && sw_strv_len(*targets) < TARGETS_MAX; i++)
+		if (*items[i]->target != 0 && !sw_strv_has(*targets, items[i]->target))
+			*targets = sw_strv_add(*targets, items[i]->target);
+}
+
+int project_list_backups(struct client *client, const struct reporter *out, const char *stack,
+			 const char *target, Pb__StackBackupsReply **ret, struct sw_error *err)
+{
+	sw_autostrv char **others = NULL;
+	int rc = list_in(client, out, stack, target ?: "", ret, err);
+
+	if (rc != 0 || target != NULL)
+		return rc;
+	Pb__StackBackupsReply *list = *ret;
+	sw_autofree char *first =
+		sw_strdup(list->n_snapshots > 0 ? list->snapshots[0]->target : "");
+
+	add_targets(list->data, list->n_data, &others);
+	for (size_t i = list->n_snapshots; i-- > 0;) {
+		const Pb__ProjectPoint *point = list->snapshots[i]->point;
+
+		if (point != NULL)
+			add_targets(point->absent, point->n_absent, &others);
+	}
+	for (size_t i = 0; i < sw_strv_len(others); i++) {
+		sw_automsg Pb__StackBackupsReply *more = NULL;
+		struct sw_error why;
+
+		if (sw_streq(others[i], first))
+			continue;
+		/* A restore then names the data that it can't find. */
+		if (list_in(client, out, stack, others[i], &more, &why) != 0)
+			reporter_warn(out, "can't list the backups in %s: %s", others[i], why.msg);
+		else
+			backup_list_merge(list, more);
+	}
+	return 0;
+}
+
+int group_poll(struct client *client, uint64_t group_id, uint64_t operation_id,
+	       Pb__VolumeStatusReply **status, struct sw_error *err)
+{
+	Pb__VolumeStatusRequest request = PB__VOLUME_STATUS_REQUEST__INIT;
+	struct sw_backoff backoff = {.first_ms = POLL_MS, .max_ms = 1000};
+	uint64_t deadline_ms = sw_mono_ms() + LEADER_WAIT_MS;
+	int rc;
+
+	request.group_id = group_id;
+	request.operation_id = operation_id;
+	msg_free((ProtobufCMessage *)take_ptr(status));
+	do {
+		client_backoff_sleep(&backoff);
+		rc = client_call(client, METHOD_VolumeStatus, &request.base, status, err);
+	} while (rc != 0 && sw_code_is_retryable(rc) && sw_mono_ms() < deadline_ms);
+	return rc != 0 ? sw_wrap(err, "can't follow the work, which may go on (swarmctl volume ls)")
+		       : 0;
+}
+
+struct utc_text utc_text(int64_t time_ms)
+{
+	struct utc_text utc;
+	char text[32];
+
+	sw_time_rfc3339(time_ms, text);
+	snprintf(utc.text, sizeof utc.text, "%.10s %.8s UTC", text, text + 11);
+	return utc;
+}

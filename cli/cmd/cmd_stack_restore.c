@@ -1,0 +1,94 @@
+/* `stack restore`. cli/backup/project_restore.c has the steps that bring the data back. */
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/backup/project_calls.h"
+#include "cli/backup/project_restore.h"
+#include "cli/cmd/volume_data.h"
+#include "cli/deploy/wait.h"
+#include "cli/in_project.h"
+#include "proto/msg.h"
+
+static int cancel(struct cli *cli, struct sw_error *err)
+{
+	Pb__StackRestoreRequest request = PB__STACK_RESTORE_REQUEST__INIT;
+	sw_automsg Pb__StackRestoreReply *reply = NULL;
+	int rc;
+
+	request.stack = cli->args[0];
+	request.new_name = (char *)(cli_option_value(cli, "as") ?: "");
+	request.cancel = true;
+	if ((rc = cli_call_rpc(cli, METHOD_StackRestore, &request.base, &reply, err)) == 0)
+		printf("The restore is canceled, and replaces nothing.\n");
+	return rc;
+}
+
+/*
+ * A volume with a `name:` that begins like the project's own looks ordinary to the managers. Only the
+ * file shows that a copy would use the original's.
+ */
+static void name_fixed_volumes(const struct cli *cli, const char *stack, const char *copy)
+{
+	sw_auto(compose_result) struct compose_result original = {0}, renamed = {0};
+
+	if (!in_project_load(cli, &original) || !sw_streq(original.name, stack) ||
+	    !in_project_load_as(cli, copy, &renamed))
+		return;
+	for (size_t i = 0; i < sw_strv_len(original.volume_names); i++) {
+		const char *name = strchr(original.volume_names[i], '=') + 1;
+		const char *rest = sw_skip_prefix(name, stack);
+
+		if (rest != NULL && *rest == '_' &&
+		    sw_strv_has(renamed.volume_names, original.volume_names[i]))
+			printf("The file of %s must give the volume %s the name %s%s, or it would "
+			       "use "
+			       "the original's data.\n",
+			       copy, name, copy, rest);
+	}
+}
+
+static int await_services(struct cli *cli, const struct project_wish *wish, struct sw_error *err)
+{
+	const char *name = wish->new_name ?: wish->stack;
+	sw_auto(object_list) struct object_list stacks = {0};
+	int rc = cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err);
+
+	for (size_t i = 0; rc == 0 && i < stacks.n_items; i++) {
+		const Pb__Stack *stack = (const Pb__Stack *)stacks.items[i];
+
+		if (sw_streq(stack->name, name) && !stack->removing)
+			return wait_until_converged(cli_waiting(cli), stack->id, 0,
+						    /* rollback_requested */ true, err);
+	}
+	if (rc == 0)
+		printf("To start the services, run this in the project's folder: swarmctl up "
+		       "-d%s%s\n",
+		       wish->new_name != NULL ? " -p " : "", wish->new_name ?: "");
+	return rc;
+}
+
+int cmd_stack_restore(struct cli *cli, struct sw_error *err)
+{
+	struct project_wish wish = {
+		.stack = cli->args[0],
+		.new_name = cli_option_value(cli, "as"),
+		.target = cli_option_value(cli, "from"),
+		.snapshot = cli_option_value(cli, "snapshot"),
+		.origin = cli_option_value(cli, "origin"),
+		.is_dry_run = cli_flag_is_on(cli, "dry-run"),
+		.is_detached = cli_flag_is_on(cli, "detach"),
+	};
+	struct client *client;
+
+	if (cli_flag_is_on(cli, "cancel"))
+		return cancel(cli, err);
+	if (wish.new_name != NULL && *wish.new_name == 0)
+		return sw_fail(err, SW_EINVAL, "--as: expected the name of a stack");
+	int rc = volume_check_timeout(cli, err) ?: volume_read_time_limit(cli, &wish.until_ms, err)
+			 ?: cli_get_client(cli, &client, err);
+
+	if (rc != 0 || (rc = project_restore(client, cli_reporter(cli), &wish, err)) != 0)
+		return rc;
+	if (wish.new_name != NULL)
+		name_fixed_volumes(cli, wish.stack, wish.new_name);
+	return wish.is_dry_run || wish.is_detached ? 0 : await_services(cli, &wish, err);
+}

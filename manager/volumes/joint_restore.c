@@ -1,0 +1,148 @@
+/*
+ * Takes the groups of a project's restore through their states together. Whichever of them the pass
+ * comes to acts for all, in one transaction, so that they all switch to the restored data or none does.
+ */
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/volumes/project_data.h"
+#include "manager/volumes/reconcile.h"
+#include "manager/volumes/row_set.h"
+#include "proto/task_state.h"
+
+enum { RECHECK_MS = 100, STOPPING_MAX_MINUTES = 30 };
+
+static struct group_view view_of(const struct group_view *v, Pb__VolumeGroup *g)
+{
+	return (struct group_view){v->tx, v->store, v->sched, .g = g, .now_ms = v->now_ms};
+}
+
+static bool is_part(const Pb__VolumeGroup *g, uint64_t operation_id)
+{
+	return g != NULL && group_is_restoring(g) && g->operation->id == operation_id;
+}
+
+/* Loads the groups that are still in the operation. Returns why it can't go on, or NULL. */
+static char *load_parts(struct group_view *v, struct row_set *parts)
+{
+	const Pb__GroupOperation *op = v->g->operation;
+	char *obstacle = operation_find_obstacle(v);
+
+	for (size_t i = 0; i < op->n_joint_ids; i++) {
+		const Pb__VolumeGroup *stored =
+			store_tx_get(v->tx, PB__KIND__KIND_VOLUME_GROUP, op->joint_ids[i]);
+
+		if (!is_part(stored, op->id)) {
+			obstacle = obstacle ?: sw_strdup("one of the volumes has been removed");
+			continue;
+		}
+		struct group_view part = view_of(v, row_set_add(parts, v->tx, stored->id));
+
+		obstacle = obstacle ?: operation_find_obstacle(&part);
+	}
+	return obstacle;
+}
+
+static bool is_all_staged(const struct row_set *parts)
+{
+	for (size_t i = 0; i < parts->n; i++)
+		if (parts->items[i]->state != PB__GROUP_STATE__GROUP_COPYING ||
+		    !parts->items[i]->operation->step_is_done)
+			return false;
+	return true;
+}
+
+/* ---- stopping the project ---- */
+
+/* A node that is down can't be waited for. What its tasks write from now on is kept aside. */
+static bool may_be_running(const struct store *s, const Pb__Task *t)
+{
+	const Pb__Node *n = store_node(s, t->node_id);
+
+	if (task_has_ended(t) || (task_is_stopped(t) && !task_has_request(t)))
+		return false;
+	if (t->node_id == 0)
+		return task_counts_as_replica(t) && !task_is_stopped(t);
+	return n != NULL && n->state != PB__NODE_STATE__NODE_DOWN;
+}
+
+/* Returns a service that may still be running, or NULL. A deploy may add services meanwhile. */
+static const Pb__Service *hold_services(struct group_view *v)
+{
+	const Pb__GroupOperation *op = v->g->operation;
+	const Pb__Stack *stack = project_find_deployed(v->tx, op->project);
+	const Pb__Service *running = NULL;
+	struct store_iter services = {0};
+
+	for (const Pb__Service *s; (s = project_next_service(v->tx, stack, &services)) != NULL;) {
+		struct store_iter tasks = {0};
+
+		if (s->held_by_group_id != op->joint_ids[0]) {
+			Pb__Service *edited = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, s->id);
+
+			edited->held_by_group_id = op->joint_ids[0];
+			edited->restarts_in_order = true;
+			s = edited;
+		}
+		for (const Pb__Task *t;
+		     (t = store_next_service_task(v->store, s->id, &tasks)) != NULL;)
+			if (may_be_running(v->store, t))
+				running = s;
+	}
+	return running;
+}
+
+static void give_up_all(const struct group_view *v, const struct row_set *parts, const char *why)
+{
+	for (size_t i = 0; i < parts->n; i++) {
+		struct group_view part = view_of(v, parts->items[i]);
+
+		operation_give_up(&part, why);
+	}
+}
+
+static void switch_all(const struct group_view *v, const struct row_set *parts)
+{
+	for (size_t i = 0; i < parts->n; i++) {
+		struct group_view part = view_of(v, parts->items[i]);
+
+		operation_switch_primary(&part);
+	}
+}
+
+static void stop_and_switch(struct group_view *v, const struct row_set *parts)
+{
+	const Pb__Service *running = hold_services(v);
+
+	for (size_t i = 0; i < parts->n; i++)
+		if (parts->items[i]->operation->stopped_ms == 0)
+			parts->items[i]->operation->stopped_ms = v->now_ms;
+	if (running == NULL && is_all_staged(parts)) {
+		switch_all(v, parts);
+		return;
+	}
+	if (v->now_ms < v->g->operation->stopped_ms + STOPPING_MAX_MINUTES * 60 * 1000LL) {
+		group_view_has_reached(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
+		return;
+	}
+	sw_autofree char *why =
+		sw_asprintf("%s did not stop within %d minutes",
+			    running != NULL ? running->spec->name : "the copying of the data",
+			    STOPPING_MAX_MINUTES);
+
+	give_up_all(v, parts, why);
+}
+
+void joint_restore_reconcile(struct group_view *v)
+{
+	sw_auto(row_set) struct row_set parts = {.borrowed = v->g};
+	sw_autofree char *obstacle = load_parts(v, &parts);
+	Pb__VolumeGroup *g = v->g;
+
+	if (obstacle != NULL)
+		give_up_all(v, &parts, obstacle);
+	else if (g->state == PB__GROUP_STATE__GROUP_UNPACKING && g->operation->step_is_done)
+		row_set_state(g, PB__GROUP_STATE__GROUP_COPYING, v->now_ms);
+	else if (g->operation->stopped_ms != 0 || is_all_staged(&parts))
+		stop_and_switch(v, &parts);
+	row_set_save(&parts, v->tx);
+}

@@ -1,0 +1,386 @@
+#include "manager/volumes/project_backup.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "manager/store/features.h"
+#include "manager/volumes/left_out.h"
+#include "manager/volumes/project_data.h"
+#include "manager/volumes/requests.h"
+#include "manager/volumes/row_set.h"
+
+enum { WHY_MAX_BYTES = 300 };
+
+struct run {
+	struct store_tx *tx;
+	const char *stack, *target;
+	bool is_scheduled;
+	struct row_set groups; /* all of the project's */
+	Pb__ProjectRun *joint;
+};
+
+static void run_fini(struct run *run)
+{
+	row_set_fini(&run->groups);
+	msg_free((ProtobufCMessage *)run->joint);
+}
+
+/* ---- beginning a run ---- */
+
+static const char *find_commit(const struct store *s, const Pb__Stack *stack)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;)
+		if (g->generation == stack->generation)
+			return g->commit;
+	return "";
+}
+
+static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name)
+{
+	const Pb__Stack *stack = project_find_deployed(tx, name);
+	const Pb__VolumePolicy *policy = members_default_policy(stack);
+	Pb__ProjectRun *joint = msg_new(&pb__project_run__descriptor);
+
+	joint->instant_per_node = policy != NULL && policy->backup->instant_per_node;
+	joint->point = msg_new(&pb__project_point__descriptor);
+	if (stack == NULL)
+		return joint;
+	joint->point->release = project_release_of(stack);
+	joint->point->generation = stack->generation;
+	msg_set_str(&joint->point->commit, find_commit(store_tx_get_store(tx), stack));
+	return joint;
+}
+
+/* `target` is that of the data's own backups, or "" if it should have been in this one. */
+static void note_absent(struct run *run, const char *name, const char *target)
+{
+	Pb__ProjectPoint *point = run->joint->point;
+	Pb__BackupItem *item = project_describe_data(run->tx, name, NULL);
+
+	msg_set_str(&item->target, target);
+	msg_add(&point->absent, &point->n_absent, item);
+}
+
+static void note_absent_group(struct run *run, const Pb__VolumeGroup *g, const char *target)
+{
+	for (size_t i = 0; i < g->n_members; i++)
+		note_absent(run, g->members[i]->name, target);
+}
+
+/* A group that can't take part keeps the reason, like one that is backed up alone. */
+static void add_part(struct run *run, Pb__VolumeGroup *g)
+{
+	if (g->state == PB__GROUP_STATE__GROUP_STEADY)
+		volumes_start_backup(run->tx, g, run->target, run->is_scheduled);
+	if (!group_backup(g)->is_running) {
+		note_absent_group(run, g, "");
+		return;
+	}
+	Pb__ProjectRun *joint = run->joint;
+
+	joint->group_ids = sw_realloc(joint->group_ids, (joint->n_group_ids + 1) * sizeof g->id);
+	joint->group_ids[joint->n_group_ids++] = g->id;
+}
+
+/* Gives all the parts the same run, and saves the rows. */
+static void join_parts(struct run *run)
+{
+	uint64_t id = 0;
+
+	for (size_t i = 0; i < run->joint->n_group_ids; i++) {
+		Pb__GroupBackup *b = row_set_find(&run->groups, run->joint->group_ids[i])->backup;
+
+		id = id ?: b->run;
+		b->run = id;
+		b->joint = msg_clone_of(Pb__ProjectRun, run->joint);
+		msg_set_str(&b->project, run->stack);
+	}
+	row_set_save(&run->groups, run->tx);
+}
+
+static const Pb__VolumeGroup *find_running(const struct row_set *groups)
+{
+	for (size_t i = 0; i < groups->n; i++)
+		if (group_backup(groups->items[i])->is_running)
+			return groups->items[i];
+	return NULL;
+}
+
+/* Loads the groups of the project's data. Data that has none could not be given one. */
+static void load_groups(struct run *run, char *const *names)
+{
+	for (size_t i = 0; i < sw_strv_len(names); i++) {
+		const Pb__VolumeGroup *g = copies_find_group(run->tx, names[i]);
+
+		if (g != NULL)
+			row_set_add(&run->groups, run->tx, g->id);
+		else
+			note_absent(run, names[i], "");
+	}
+}
+
+/* ---- on a schedule ---- */
+
+static void begin_alone(struct store_tx *tx, Pb__VolumeGroup *g, int64_t next_ms)
+{
+	g->backup->next_ms = next_ms;
+	volumes_start_backup(tx, g, g->policy->backup->target, /* is_scheduled */ true);
+}
+
+bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g, int64_t next_ms)
+{
+	const Pb__VolumePolicy *policy = g->policy;
+
+	/* A group whose node is down tries again and again, which must not freeze the others. */
+	if (*policy->project == 0 || !row_primary_can_serve(store_tx_get_store(tx), g)) {
+		begin_alone(tx, g, next_ms);
+		return true;
+	}
+	sw_auto(run) struct run run = {tx, policy->project, policy->backup->target,
+				       .is_scheduled = true, .groups.borrowed = g};
+	sw_autostrv char **names = project_list_data(tx, run.stack);
+
+	run.joint = describe_run(tx, run.stack);
+	load_groups(&run, names);
+	/* Data that the project has left behind keeps its last policy, but is no part of it. */
+	if (row_set_find(&run.groups, g->id) == NULL || run.groups.n > PROJECT_GROUPS_MAX) {
+		begin_alone(tx, g, next_ms);
+		return true;
+	}
+	sw_auto(row_set) struct row_set parts = {.borrowed = g};
+
+	for (size_t i = 0; i < run.groups.n; i++) {
+		const Pb__VolumeGroup *each = run.groups.items[i];
+		sw_automsg Pb__BackupPolicy *own = project_find_own_backup(tx, each, run.stack);
+
+		if (own != NULL && each != g)
+			note_absent_group(&run, each, own->target);
+		else
+			row_set_add(&parts, tx, each->id);
+	}
+	if (find_running(&parts) != NULL)
+		return false;
+	for (size_t i = 0; i < parts.n; i++) {
+		Pb__VolumeGroup *part = row_set_find(&run.groups, parts.items[i]->id);
+
+		/* One that is being moved stays due, and so begins another run afterward. */
+		if (part->state == PB__GROUP_STATE__GROUP_STEADY)
+			row_need_backup(part)->next_ms = next_ms;
+		add_part(&run, part);
+	}
+	join_parts(&run);
+	return true;
+}
+
+/* ---- on request ---- */
+
+static void make_groups(struct store_tx *tx, char *const *names, Pb__StackBackupReply *reply)
+{
+	for (size_t i = 0; i < sw_strv_len(names); i++) {
+		sw_auto(gathering) struct gathering x = {0};
+		struct sw_error why;
+
+		if (members_gather(tx, names[i], &x, &why) == 0)
+			members_unite(tx, &x);
+		else
+			msg_add_str(&reply->warnings, &reply->n_warnings, why.msg);
+	}
+}
+
+static void warn_of_left_out_data(const struct store_tx *tx, const char *name,
+				  Pb__StackBackupReply *reply)
+{
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(LEFT_OUT_MAX_BYTES);
+	const Pb__Stack *stack = project_find_deployed(tx, name);
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s; (s = project_next_service(tx, stack, &it)) != NULL;)
+		left_out_add_service(tx, s, /* is_forecast */ false, &list);
+	if (list.len > 0)
+		msg_add(&reply->warnings, &reply->n_warnings,
+			sw_asprintf("the backup leaves out %s: " LEFT_OUT_ADVICE,
+				    sw_buf_str(&list)));
+}
+
+static int check_groups(const struct run *run, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(run->tx);
+	const Pb__VolumeGroup *running = find_running(&run->groups);
+
+	if (run->groups.n > PROJECT_GROUPS_MAX)
+		return sw_fail(err, SW_ETOOBIG,
+			       "%s has over %d separate groups of volumes, which is too many for "
+			       "one backup: use \"swarmctl volume backup\" for each",
+			       run->stack, PROJECT_GROUPS_MAX);
+	for (size_t i = 0; i < run->groups.n; i++)
+		if (volumes_check_is_steady(s, run->groups.items[i], err) != 0)
+			return err->code;
+	if (running == NULL)
+		return 0;
+	sw_autofree char *name = member_display_name(running->members[0]->name);
+
+	return sw_fail(err, SW_EEXIST, "%s is being backed up: try again afterward", name);
+}
+
+static int fail_without_data(const struct store_tx *tx, const char *stack,
+			     const Pb__StackBackupReply *reply, struct sw_error *err)
+{
+	if (reply->n_warnings > 0)
+		return sw_fail(err, SW_EPRECOND, "nothing of %s can be backed up: %s", stack,
+			       reply->warnings[0]);
+	if (project_find_deployed(tx, stack) == NULL)
+		return sw_fail(err, SW_ENOTFOUND,
+			       "there is no stack %.100s, nor any data of it (swarmctl stack ls)",
+			       stack);
+	return sw_fail(
+		err, SW_EPRECOND,
+		"%s has no data to back up: no task has used a volume, or written to a folder",
+		stack);
+}
+
+static void add_run_to_reply(const Pb__VolumeGroup *g, Pb__StackBackupReply *reply)
+{
+	for (size_t i = 0; i < reply->n_runs; i++)
+		if (reply->runs[i]->operation_id == g->backup->run)
+			return;
+	Pb__VolumeReply *started = msg_new(&pb__volume_reply__descriptor);
+
+	started->group_id = g->id;
+	started->operation_id = g->backup->run;
+	msg_add(&reply->runs, &reply->n_runs, started);
+}
+
+int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
+		    Pb__StackBackupReply *reply, struct sw_error *err)
+{
+	sw_auto(run) struct run run = {tx, r->stack};
+	sw_autostrv char **names = project_list_data(tx, r->stack);
+	const Pb__BackupTarget *target = NULL;
+	int rc = store_require_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS,
+				       "a project's backup", err);
+
+	if (rc != 0)
+		return rc;
+	make_groups(tx, names, reply);
+	warn_of_left_out_data(tx, r->stack, reply);
+	run.joint = describe_run(tx, r->stack);
+	load_groups(&run, names);
+	if (run.groups.n == 0)
+		return fail_without_data(tx, r->stack, reply, err);
+	rc = project_find_target(tx, r->stack, r->target, &target, err) ?: check_groups(&run, err);
+	if (rc != 0)
+		return rc;
+	run.target = target->spec->name;
+	for (size_t i = 0; i < run.groups.n; i++) {
+		Pb__VolumeGroup *g = run.groups.items[i];
+		sw_automsg Pb__BackupPolicy *own = project_find_own_backup(tx, g, r->stack);
+		bool goes_elsewhere =
+			*r->target == 0 && own != NULL && !sw_streq(own->target, run.target);
+
+		if (goes_elsewhere) {
+			volumes_start_backup(tx, g, own->target, /* is_scheduled */ false);
+			note_absent_group(&run, g, own->target);
+		} else {
+			add_part(&run, g);
+		}
+	}
+	join_parts(&run);
+	for (size_t i = 0; i < run.groups.n; i++)
+		add_run_to_reply(run.groups.items[i], reply);
+	return 0;
+}
+
+/* ---- ending a run ---- */
+
+static struct row_set load_parts(const struct store_tx *tx, Pb__VolumeGroup *g)
+{
+	const Pb__ProjectRun *joint = g->backup->joint;
+	struct row_set parts = {.borrowed = g};
+
+	for (size_t i = 0; i < joint->n_group_ids; i++) {
+		const Pb__VolumeGroup *stored =
+			store_tx_get(tx, PB__KIND__KIND_VOLUME_GROUP, joint->group_ids[i]);
+
+		if (stored != NULL && group_is_in_run(stored, g->backup->run))
+			row_set_add(&parts, tx, stored->id);
+	}
+	return parts;
+}
+
+static char *find_failure(const Pb__GroupBackup *outcome, uint64_t group_id)
+{
+	for (size_t i = 0; outcome->joint != NULL && i < outcome->joint->n_failures; i++)
+		if (outcome->joint->failures[i]->group_id == group_id)
+			return outcome->joint->failures[i]->error;
+	return outcome->error;
+}
+
+void project_backup_end(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__GroupBackup *outcome,
+			void (*record)(struct store_tx *tx, Pb__VolumeGroup *g,
+				       const Pb__GroupBackup *outcome))
+{
+	static const Pb__ProjectRun nothing = PB__PROJECT_RUN__INIT;
+	const Pb__ProjectRun *news = outcome->joint ?: &nothing;
+	sw_auto(row_set) struct row_set parts = load_parts(tx, g);
+	sw_autofree char *why_apart = sw_shorten(news->why_apart, WHY_MAX_BYTES);
+	bool is_first_success = true;
+
+	for (size_t i = 0; i < parts.n; i++) {
+		Pb__VolumeGroup *part = parts.items[i];
+		Pb__GroupBackup own = *outcome;
+
+		own.error = find_failure(outcome, part->id);
+		/* What holds for the whole run is noted once, or `status` would repeat it. */
+		if (*own.error == 0 && is_first_success) {
+			msg_set_str(&part->backup->joint->why_apart, why_apart);
+			is_first_success = false;
+		} else {
+			own.warning = "";
+			own.check = PB__REPOSITORY_CHECK__CHECK_NONE;
+		}
+		part->backup->joint->pause_ms = news->pause_ms;
+		part->backup->joint->point->is_apart = news->point != NULL && news->point->is_apart;
+		record(tx, part, &own);
+	}
+	row_set_save(&parts, tx);
+}
+
+bool project_backup_has_lost_group(const struct store_tx *tx, const Pb__VolumeGroup *g)
+{
+	const Pb__ProjectRun *joint = g->backup->joint;
+
+	for (size_t i = 0; i < joint->n_group_ids; i++) {
+		const Pb__VolumeGroup *other =
+			store_tx_get(tx, PB__KIND__KIND_VOLUME_GROUP, joint->group_ids[i]);
+
+		if (other == NULL || !group_is_in_run(other, g->backup->run))
+			return true;
+	}
+	return false;
+}
+
+static void withdraw(const struct store_tx *tx, Pb__GroupBackup *b)
+{
+	b->is_running = false;
+	if (b->is_scheduled && b->next_ms != 0)
+		b->next_ms = store_tx_now(tx);
+	else
+		msg_set_str(&b->error, "a restore has begun");
+}
+
+void project_backup_withdraw(struct store_tx *tx, Pb__VolumeGroup *g)
+{
+	if (!group_backup(g)->is_running)
+		return;
+	if (g->backup->joint == NULL) {
+		withdraw(tx, g->backup);
+		return;
+	}
+	sw_auto(row_set) struct row_set parts = load_parts(tx, g);
+
+	for (size_t i = 0; i < parts.n; i++)
+		withdraw(tx, parts.items[i]->backup);
+	row_set_save(&parts, tx);
+}

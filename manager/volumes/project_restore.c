@@ -1,0 +1,374 @@
+#include "manager/volumes/project_restore.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "manager/store/features.h"
+#include "manager/volumes/project_backup.h"
+#include "manager/volumes/project_data.h"
+#include "manager/volumes/requests.h"
+#include "manager/volumes/restore_plan.h"
+#include "manager/volumes/restore_scope.h"
+#include "manager/volumes/row_set.h"
+#include "proto/backup_snapshot.h"
+
+struct restore {
+	struct store_tx *tx;
+	const Pb__StackRestoreRequest *request;
+	Pb__StackRestoreReply *reply;
+	struct restore_plan plan;
+	struct row_set groups;
+};
+
+static void restore_fini(struct restore *x)
+{
+	restore_plan_fini(&x->plan);
+	row_set_fini(&x->groups);
+}
+
+static void add_doubt(const struct restore *x, char *owned_doubt)
+{
+	msg_add(&x->reply->doubts, &x->reply->n_doubts, owned_doubt);
+}
+
+static char *display_name_of(const struct store_tx *tx, const char *name)
+{
+	sw_automsg Pb__BackupItem *item = project_describe_data(tx, name, NULL);
+
+	return backup_item_display_name(item);
+}
+
+static int find_runner(const struct store_tx *tx, const Pb__BackupSnapshot *s, const Pb__Node **ret,
+		       struct sw_error *err)
+{
+	const Pb__BackupTarget *target = NULL;
+
+	return volumes_find_target(tx, "", s->target, &target, err)
+		       ?: volumes_find_runner(store_tx_get_store(tx), target->spec, ret, err);
+}
+
+/* ---- a restore that is under way ---- */
+
+static const Pb__VolumeGroup *next_restoring_group(const struct store *s, const char *stack,
+						   struct store_iter *it)
+{
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		if (group_is_restoring(g) && sw_streq(g->operation->project, stack))
+			return g;
+	}
+	return NULL;
+}
+
+static bool is_requested(const Pb__StackRestoreRequest *r, const char *snapshot)
+{
+	for (size_t i = 0; i < r->n_sources; i++)
+		if (r->sources[i]->snapshot != NULL &&
+		    sw_streq(r->sources[i]->snapshot->id, snapshot))
+			return true;
+	return false;
+}
+
+/* The command may have been interrupted, and then its repetition follows what it had begun. */
+static int follow_earlier(struct restore *x, const char *stack, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(x->tx);
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeGroup *g; (g = next_restoring_group(s, stack, &it)) != NULL;) {
+		if (!x->request->cancel && !is_requested(x->request, g->operation->snapshot))
+			return sw_fail(err, SW_EPRECOND,
+				       "%s is being restored from snapshot %.8s: wait, or run "
+				       "\"swarmctl stack restore --cancel %s\"",
+				       stack, g->operation->snapshot, stack);
+		x->reply->group_id = g->operation->joint_ids[0];
+		x->reply->operation_id = g->operation->id;
+		x->reply->was_under_way = true;
+	}
+	return 0;
+}
+
+static int cancel(struct restore *x, const char *stack, struct sw_error *err)
+{
+	sw_automsg Pb__VolumeGroup *g = row_load(x->tx, x->reply->group_id);
+
+	if (g == NULL)
+		return sw_fail(err, SW_EPRECOND, "%.100s is not being restored", stack);
+	msg_set_str(&g->operation->error, "it was canceled");
+	row_save(x->tx, g);
+	return 0;
+}
+
+/* ---- the groups ---- */
+
+/* What a project has merely sent to a node is no data. It is put aside like any other files. */
+static bool has_written_data(const struct store_tx *tx, const char *name)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
+		if (!c->unchanged || c->group_id != 0)
+			return true;
+	return false;
+}
+
+/* The services that will mount new data may have constraints, which its former node has met. */
+static uint64_t choose_home(const struct restore *x, const struct restore_piece *piece,
+			    uint64_t runner_id)
+{
+	const struct store *s = store_tx_get_store(x->tx);
+	const Pb__VolumeCopy *sent = copies_next(x->tx, piece->name, &(struct copy_iter){0});
+	const Pb__Node *former = NULL;
+
+	if (sent != NULL)
+		return sent->node_id;
+	if (*piece->item->node != 0 && row_find_node(s, piece->item->node, &former, NULL) == 0 &&
+	    row_node_is_ready(s, former->id))
+		return former->id;
+	return volumes_find_former_home(s, piece->name, runner_id);
+}
+
+static int make_group(const struct restore *x, const struct restore_piece *piece,
+		      struct sw_error *err)
+{
+	sw_auto(gathering) struct gathering used_with = {0};
+	const Pb__Node *runner = NULL;
+	int rc = find_runner(x->tx, piece->snapshot, &runner, err);
+
+	if (rc != 0)
+		return rc;
+	if (!has_written_data(x->tx, piece->name)) {
+		members_create_empty(x->tx, piece->name, choose_home(x, piece, runner->id));
+		return 0;
+	}
+	if ((rc = members_gather(x->tx, piece->name, &used_with, err)) == 0)
+		members_unite(x->tx, &used_with);
+	return rc;
+}
+
+/* All groups are made before any is loaded, since making one may merge two others. */
+static int load_groups(struct restore *x, struct sw_error *err)
+{
+	const struct restore_plan *plan = &x->plan;
+
+	/* Data that exists comes first, or it would be united with the new data of its services. */
+	for (int pass = 0; pass < 2; pass++)
+		for (size_t i = 0; i < plan->n_pieces; i++) {
+			bool exists = has_written_data(x->tx, plan->pieces[i].name);
+
+			if (exists == (pass == 0) && make_group(x, &plan->pieces[i], err) != 0)
+				return err->code;
+		}
+	for (size_t i = 0; i < plan->n_pieces; i++) {
+		sw_automsg Pb__VolumeGroup *g =
+			row_load(x->tx, copies_find_group(x->tx, plan->pieces[i].name)->id);
+
+		project_backup_withdraw(x->tx, g);
+		row_save(x->tx, g);
+	}
+	for (size_t i = 0; i < plan->n_pieces; i++)
+		row_set_add(&x->groups, x->tx, copies_find_group(x->tx, plan->pieces[i].name)->id);
+	if (x->groups.n > PROJECT_GROUPS_MAX)
+		return sw_fail(err, SW_ETOOBIG,
+			       "a restore can bring back at most %d separate groups of volumes",
+			       PROJECT_GROUPS_MAX);
+	return 0;
+}
+
+/* ---- what else changes ---- */
+
+static int check_owners(const struct restore *x, const Pb__GroupMember *m, struct sw_error *err)
+{
+	sw_autofree char *others = restore_scope_name_others(x->tx, m->name, x->plan.stack);
+	sw_autofree char *name = display_name_of(x->tx, m->name);
+
+	if (others == NULL)
+		return 0;
+	if (*x->request->new_name != 0)
+		return sw_fail(err, SW_EPRECOND,
+			       "the restore would replace %.200s, and so affect %.200s: give %s "
+			       "volumes of its own in its file, and deploy it again",
+			       name, others, x->plan.stack);
+	add_doubt(x, sw_asprintf("the restore replaces %s, and so affects %s", name, others));
+	return 0;
+}
+
+static void doubt_data_that_stays(const struct restore *x, char *const *names)
+{
+	for (size_t i = 0; i < sw_strv_len(names); i++) {
+		const Pb__VolumeGroup *g = copies_find_group(x->tx, names[i]);
+		sw_autofree char *name = display_name_of(x->tx, names[i]);
+
+		if (g == NULL || row_set_find(&x->groups, g->id) == NULL)
+			add_doubt(x, sw_asprintf("the backup lacks %s, which stays as it is now",
+						 name));
+	}
+}
+
+static int check_doubts_are_accepted(const struct restore *x, struct sw_error *err)
+{
+	for (size_t i = 0; i < x->reply->n_doubts; i++) {
+		bool is_accepted = false;
+
+		for (size_t k = 0; k < x->request->n_accepted; k++)
+			is_accepted |= sw_streq(x->request->accepted[k], x->reply->doubts[i]);
+		if (!is_accepted)
+			return sw_fail(err, SW_EPRECOND, "nothing was restored, because %.400s",
+				       x->reply->doubts[i]);
+	}
+	return 0;
+}
+
+/* ---- beginning ---- */
+
+static void describe_piece(const struct restore *x, const struct restore_piece *piece,
+			   const Pb__VolumeGroup *g, const Pb__GroupMember *m)
+{
+	Pb__RestoredData *data = msg_new(&pb__restored_data__descriptor);
+	const Pb__BackupItem *original = snapshot_find_item(piece->snapshot, piece->item->name);
+
+	data->from = backup_item_display_name(original ?: piece->item);
+	data->to = restore_piece_display_name(piece);
+	msg_set_str(&data->node, row_node_name(store_tx_get_store(x->tx), g->operation->target_id));
+	data->replaces = m->origin != PB__ORIGIN__ORIGIN_NONE;
+	msg_add(&x->reply->data, &x->reply->n_data, data);
+}
+
+/* Returns the snapshot that the group's members come from. */
+static int find_snapshot(const struct restore *x, const Pb__VolumeGroup *g,
+			 const Pb__BackupSnapshot **ret, struct sw_error *err)
+{
+	sw_autofree char *name = group_display_name(g);
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		const struct restore_piece *piece =
+			restore_plan_find(&x->plan, g->members[i]->name);
+
+		if (piece != NULL && *ret != NULL && piece->snapshot != *ret)
+			return sw_fail(err, SW_EPRECOND,
+				       "%.200s are used together now, but were backed up apart: "
+				       "restore each with \"swarmctl volume restore --as\"",
+				       name);
+		if (piece != NULL)
+			*ret = piece->snapshot;
+	}
+	if (*ret == NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "the backup has only a folder inside %.200s: restore that with "
+			       "\"swarmctl volume restore --as\"",
+			       name);
+	return 0;
+}
+
+/* Returns whether the member gets back what the snapshot has under its own name. */
+static bool aim_member(const struct restore *x, Pb__VolumeGroup *g, Pb__GroupMember *m)
+{
+	const struct restore_piece *piece = restore_plan_find(&x->plan, m->name);
+
+	if (piece == NULL) {
+		sw_autofree char *name = display_name_of(x->tx, m->name);
+
+		add_doubt(x, sw_asprintf("the backup lacks %s, which will be empty; its present "
+					 "data is kept",
+					 name));
+		m->restored_series = row_new_token(x->tx, m->lineage);
+		return false;
+	}
+	msg_set_str(&m->restored_from, piece->item->name);
+	m->restored_series = piece->item->series;
+	if (piece->awaits_service && m->awaited_by == NULL)
+		m->awaited_by = msg_clone_of(Pb__BackupItem, piece->item);
+	describe_piece(x, piece, g, m);
+	return sw_streq(m->name, piece->item->name);
+}
+
+static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_error *err)
+{
+	const Pb__BackupSnapshot *snapshot = NULL;
+	const Pb__Node *runner = NULL;
+	Pb__VolumeReply begun = PB__VOLUME_REPLY__INIT;
+	sw_autofree char *name = group_display_name(g);
+	uint64_t target_id = 0;
+	bool keeps_names = true;
+	int rc = volumes_check_is_steady(store_tx_get_store(x->tx), g, err)
+			 ?: volumes_check_tasks_can_stop(x->tx, g, err)
+			 ?: find_snapshot(x, g, &snapshot, err);
+
+	for (size_t i = 0; rc == 0 && i < g->n_members; i++)
+		rc = check_owners(x, g->members[i], err);
+	if (rc != 0 || (rc = find_runner(x->tx, snapshot, &runner, err)) != 0)
+		return rc;
+	if (g->members[0]->origin == PB__ORIGIN__ORIGIN_NONE)
+		msg_set_str(&g->arch, "");
+	if (volumes_choose_restore_node(x->tx, g, "", &target_id, err) != 0)
+		return sw_wrap(err, "can't restore %.200s", name);
+	volumes_begin_operation(x->tx, g, PB__GROUP_STATE__GROUP_UNPACKING, target_id, &begun);
+	g->operation->unpacker_id = runner->id;
+	msg_set_str(&g->operation->backup_target, snapshot->target);
+	msg_set_str(&g->operation->snapshot, snapshot->id);
+	msg_set_str(&g->operation->project, x->plan.stack);
+	for (size_t i = 0; i < g->n_members; i++)
+		keeps_names &= aim_member(x, g, g->members[i]);
+	g->operation->snapshot_ms = keeps_names ? snapshot->time_ms : 0;
+	return 0;
+}
+
+static void join_groups(const struct restore *x)
+{
+	const struct row_set *groups = &x->groups;
+
+	x->reply->group_id = groups->items[0]->id;
+	x->reply->operation_id = groups->items[0]->operation->id;
+	for (size_t i = 0; i < groups->n; i++) {
+		Pb__GroupOperation *op = groups->items[i]->operation;
+
+		op->id = x->reply->operation_id;
+		op->joint_ids = sw_new_n(uint64_t, groups->n);
+		for (; op->n_joint_ids < groups->n; op->n_joint_ids++)
+			op->joint_ids[op->n_joint_ids] = groups->items[op->n_joint_ids]->id;
+	}
+	row_set_save(groups, x->tx);
+}
+
+static int begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
+		 Pb__StackRestoreReply *reply, struct sw_error *err)
+{
+	sw_auto(restore) struct restore x = {tx, r, reply};
+	const char *stack = *r->new_name != 0 ? r->new_name : r->stack;
+	int rc = follow_earlier(&x, stack, err);
+
+	reply->is_deployed = project_find_deployed(tx, stack) != NULL;
+	if (rc == 0 && r->cancel)
+		return cancel(&x, stack, err);
+	if (rc != 0 || reply->was_under_way)
+		return rc;
+	sw_autostrv char **present = reply->is_deployed ? project_list_data(tx, stack) : NULL;
+
+	rc = restore_plan_make(tx, r, &x.plan, reply, err) ?: load_groups(&x, err);
+	for (size_t i = 0; rc == 0 && i < x.groups.n; i++)
+		rc = begin_group(&x, x.groups.items[i], err);
+	if (rc != 0)
+		return rc;
+	doubt_data_that_stays(&x, present);
+	if (r->dry_run)
+		return 0;
+	join_groups(&x);
+	return check_doubts_are_accepted(&x, err);
+}
+
+int project_restore_request(struct store_tx *tx, const Pb__StackRestoreRequest *r,
+			    Pb__StackRestoreReply *reply, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	int rc = store_require_feature(s, FEATURE_PROJECT_BACKUPS, "a project's restore", err);
+
+	if (rc != 0 || !r->dry_run)
+		return rc ?: begin(tx, r, reply, err);
+	struct store_tx *draft = store_tx_new(s, store_tx_now(tx));
+
+	rc = begin(draft, r, reply, err);
+	store_tx_free(draft);
+	return rc;
+}

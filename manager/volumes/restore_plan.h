@@ -1,0 +1,28 @@
+/** Decides under which name each piece of a project's backup comes back. It changes nothing. */
+#pragma once
+
+#include "manager/volumes/members.h"
+
+struct restore_piece {
+	const Pb__BackupSnapshot *snapshot;
+	Pb__BackupItem
+		*item;       /* as the snapshot describes it, but at the restored project's place */
+	char *name;          /* what it is restored as */
+	bool awaits_service; /* it is an anonymous volume of a service that does not exist */
+};
+
+struct restore_plan {
+	const char *stack; /* that gets the data */
+	struct restore_piece *pieces;
+	size_t n_pieces, cap_pieces;
+};
+
+/** Adds to the reply's notes. The plan points into the request. */
+int restore_plan_make(const struct store_tx *tx, const Pb__StackRestoreRequest *r,
+		      struct restore_plan *ret, Pb__StackRestoreReply *reply,
+		      struct sw_error *err) SW_MUST_CHECK;
+void restore_plan_fini(struct restore_plan *plan);
+/** Returns the piece that becomes `name`, or NULL. */
+const struct restore_piece *restore_plan_find(const struct restore_plan *plan, const char *name);
+/** Returns the piece's new name, for messages. The caller frees it. */
+char *restore_piece_display_name(const struct restore_piece *piece);

@@ -1,0 +1,25 @@
+/** Questions about one snapshot of a repository. */
+#pragma once
+
+#include "proto/volume.pb-c.h"
+
+#include <stdbool.h>
+
+bool snapshot_has(const Pb__BackupSnapshot *s, const char *member);
+/** Returns NULL if the snapshot lacks the member, or was written before release 0.5. */
+const Pb__BackupItem *snapshot_find_item(const Pb__BackupSnapshot *s, const char *member);
+/** Returns 0 in the same cases. */
+uint64_t snapshot_series_of(const Pb__BackupSnapshot *s, const char *member);
+/** Whether it is a project's backup in which no data has failed. */
+bool snapshot_is_complete_project(const Pb__BackupSnapshot *s);
+/**
+ * Whether the snapshot has data of the project, which uses the data in `members` now. If it uses
+ * none, and the snapshot names no project, the names of the snapshot's members decide.
+ */
+bool snapshot_concerns_project(const Pb__BackupSnapshot *s, const char *project,
+			       char *const *members, size_t n_members);
+
+/** Whether both are the same data. An anonymous volume's name changes with its service's ID. */
+bool backup_items_match(const Pb__BackupItem *a, const Pb__BackupItem *b);
+/** Returns its name, or else a phrase such as "/data of shop_db". The caller frees the result. */
+char *backup_item_display_name(const Pb__BackupItem *item);
