@@ -74,17 +74,16 @@ static int choose(struct restoring *r, struct sw_error *err)
 
 static void describe_sources(const struct restoring *r)
 {
+	const char *verb = r->wish->is_dry_run ? "Would restore" : "Restoring";
+
 	for (size_t i = 0; i < r->choice.n_sources; i++) {
 		const Pb__BackupSnapshot *s = r->choice.sources[i]->snapshot;
 
-		fprintf(r->out->out, "%s snapshot %.8s in %s, of %s",
-			i > 0                 ? "  and from"
-			: r->wish->is_dry_run ? "Would restore"
-					      : "Restoring",
-			s->id, s->target, utc_text(s->time_ms).text);
+		fprintf(r->out->out, "%s snapshot %.8s in %s, of %s", i == 0 ? verb : "and", s->id,
+			s->target, utc_text(s->time_ms).text);
 		if (!sw_streq(s->host, r->list->origin))
 			fprintf(r->out->out, ", from the cluster %s", s->host);
-		fputs(":\n", r->out->out);
+		fputs(i + 1 < r->choice.n_sources ? ",\n" : ":\n", r->out->out);
 	}
 }
 

@@ -34,7 +34,7 @@ void progress_line_show_bytes(struct progress_line *p, const char *name, const c
 {
 	char amount[32] = "";
 
-	if (n_bytes > 0)
+	if (n_bytes >= 50000) /* less would be shown as 0.0 */
 		snprintf(amount, sizeof amount, "%.1f MB", (double)n_bytes / 1e6);
 	progress_line_show(p, name, phase, amount);
 }

@@ -36,9 +36,13 @@ static bool is_held_by_cluster(const struct service_view *v)
 /* What a user has stopped stays as it is, so that it does not come back with the others. */
 static void stop_tasks(struct service_view *v)
 {
-	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++)
-		if (task_counts_as_replica(v->tasks[i]) && !task_is_stopped(v->tasks[i]))
-			service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
+	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++) {
+		if (!task_counts_as_replica(v->tasks[i]) || task_is_stopped(v->tasks[i]))
+			continue;
+		/* It may yet fail by itself, because its database is stopped at the same time. */
+		service_view_edit_task(v, v->tasks[i])->was_held = true;
+		service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
+	}
 }
 
 static bool must_wait_for(const struct service_view *v, const Pb__Dependency *d)

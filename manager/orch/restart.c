@@ -135,7 +135,8 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 	bool lost = was_lost(dead_task);
 	bool ran_long_enough = lifetime_ms(dead_task) >= STABLE_LIFETIME_MS;
 
-	if (task_has_start_request(dead_task)) {
+	/* A task that was stopped with its project comes back with it, even under `restart: "no"`. */
+	if (task_has_start_request(dead_task) || dead_task->was_held) {
 		*ret_not_before_ms = 0;
 		*ret_attempt = 0;
 		return true;
@@ -148,11 +149,8 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 		*ret_attempt = dead_task->attempt;
 		return true;
 	}
-	/* A restore has stopped the task, and must bring it back even under `restart: "no"`. */
-	bool is_owed =
-		lost && (v->service->restarts_in_order || has_synchronous_standby(v, dead_task));
-
-	if (!is_owed && !condition_allows_restart(p, dead_task, lost))
+	if (!condition_allows_restart(p, dead_task, lost) &&
+	    !(lost && has_synchronous_standby(v, dead_task)))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead_task) >= p->max_attempts)

@@ -65,8 +65,11 @@ static void watch_run(struct group_view *v)
 
 	if (!row_node_is_ready(v->store, g->backup->node_id))
 		volumes_end_backup(v->tx, g, "the node that ran restic went down");
+	/* No update can even be tried before the primary has confirmed that it has the data. */
+	else if (!group_is_established(g) && !row_node_is_ready(v->store, g->primary_id))
+		volumes_end_backup(v->tx, g, "its node went down");
 	else if (g->backup->joint != NULL && project_backup_has_lost_group(v->tx, g))
-		volumes_end_backup(v->tx, g, "another volume of the project was removed meanwhile");
+		volumes_end_backup(v->tx, g, "another volume of the project was lost or removed");
 	else if (g->backup->joint != NULL)
 		group_view_has_reached(v, (v->now_ms / RUN_RECHECK_MS + 1) * RUN_RECHECK_MS);
 }

@@ -20,6 +20,9 @@ target_link_libraries(http_sim PRIVATE sw_flags sw_sites sw_certs sw_dispatch)
 set(volume_sources volume_managers.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/plan.c)
 add_executable(volume_sim volume_sim.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/serials.c)
 target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
+add_executable(project_sim project_sim.c project_nodes.c project_runs.c ${volume_sources}
+	${PROJECT_SOURCE_DIR}/agent/volume/stages.c)
+target_link_libraries(project_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
 	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
@@ -55,6 +58,7 @@ sw_simulation(entry 1 30 entry_sim)
 sw_simulation(scope 1 500 scope_sim)
 sw_simulation(risks 1 100 risk_sim) # 50 edits each
 sw_simulation(volume 1 30 volume_sim)
+sw_test(sim.project seeds project_sim --seeds 2 --from 1) # over a thousand faults each
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
 sw_test(sim.jobs.fresh fresh cluster_sim --scenario jobs --seeds 50 --from fresh)

@@ -1,0 +1,119 @@
+#!/bin/bash
+# Test: functional, 70 s
+# Test project_instant_many: slow, 400 s: 20
+# Usage: project_instant.sh [BACKUPS]
+# PostgreSQL on one node and an uploads folder on another, under a writer that adds and deletes both rows and files.
+# Whichever backup is restored, each row must have its file. The writer itself judges that, whenever it starts.
+# shellcheck disable=SC2016,SC2317
+set -uo pipefail
+LAB=${LAB:-instant}
+# shellcheck source=tests/integration/lib.sh
+. "$(dirname "$(readlink -f "$0")")/lib.sh"
+# shellcheck source=tests/integration/docker/postgres.sh
+. "$integration_dir/docker/postgres.sh"
+. "$repo_dir/deploy/lib/images.sh"
+n_backups=${1:-2}
+unpack_postgresql || { echo "skipped: PostgreSQL's packages can't be fetched"; exit 77; }
+
+image=$work_dir/image verdicts=$work_dir/outside/verdicts
+make_base_rootfs "$image"
+copy_pg_server "$image"
+install /dev/stdin "$image/bin/server" <<'SH'
+#!/bin/sh -e
+if [ ! -d "$PGDATA" ]; then
+	initdb --no-sync --auth=trust
+	echo 'host all all all trust' >>"$PGDATA/pg_hba.conf"
+	echo 'CREATE TABLE uploads (id int)' | postgres --single postgres
+fi
+exec postgres -c listen_addresses='*'
+SH
+# A row never exists without its file: the file is written first, and deleted last.
+install /dev/stdin "$image/bin/writer" <<'SH'
+#!/bin/sh -e
+rows=$(psql -At -c 'SELECT id FROM uploads ORDER BY id')
+id=0 n_rows=0 n_broken=0
+for id in $rows; do
+	n_rows=$((n_rows + 1))
+	[ -s "/uploads/$id" ] || n_broken=$((n_broken + 1))
+done
+echo "$n_rows rows, $n_broken without a file" >>/outside/verdicts
+rm -f /tmp/queries /tmp/answers # from an earlier start of this container
+mkfifo /tmp/queries /tmp/answers
+psql -qAt -v ON_ERROR_STOP=1 </tmp/queries >/tmp/answers &
+exec 3>/tmp/queries 4</tmp/answers
+query() { echo "$1; SELECT 1;" >&3 && read -r _ <&4; }
+while :; do
+	id=$((id + 1))
+	echo "upload $id" >"/uploads/$id"
+	query "INSERT INTO uploads VALUES ($id)"
+	query "DELETE FROM uploads WHERE id <= $id - 50"
+	rm -f "/uploads/$((id - 50))"
+	usleep 2000
+done
+SH
+mkdir -p "$work_dir/outside" "$work_dir/gallery/uploads" && cd "$work_dir/gallery" || exit
+tar -C "$image" -cf "$work_dir/image.tar" .
+echo secret >"$work_dir/password"
+cat >compose.yml <<YML
+x-swarm-backup: {to: vault, cron: "@yearly"}
+x-common: &common
+  image: postgres:lab
+  init: true
+  environment: {PATH: "/bin:$pg_dir/bin", PGDATA: /var/lib/postgresql/data/main, PGHOST: db, PGUSER: postgres}
+services:
+  db:
+    <<: *common
+    user: postgres
+    command: server
+    stop_signal: SIGINT
+    healthcheck: {test: "psql -h 127.0.0.1 -c 'SELECT 1'", interval: 5s, start_period: 2m, start_interval: 300ms}
+    volumes: ["rows:/var/lib/postgresql/data"]
+    deploy: {placement: {constraints: [node.hostname == n2]}}
+  web:
+    <<: *common
+    command: writer
+    restart: "no"
+    depends_on: {db: {condition: service_healthy}}
+    volumes: ["./uploads:/uploads", {type: bind, source: $work_dir/outside, target: /outside, x-shared: true}]
+    deploy: {placement: {constraints: [node.hostname == n3]}}
+volumes: {rows: {}}
+YML
+
+has_written() { [ "$(laptop exec gallery_web ls /uploads | wc -l)" -ge 50 ]; }
+has_verdicts() { [ "$(wc -l <"$verdicts")" = "$1" ]; }
+last_verdict() { tail -n 1 "$verdicts"; }
+lists_uploads() { laptop stack data gallery | grep -q uploads; }
+
+start_lab 3 1
+check "the image is there" ctl n1 image import "$work_dir/image.tar" postgres:lab
+check "the target is set up" laptop backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
+check "the project is deployed" laptop up -d
+check "it writes" within 30 has_written
+check "its folder is known to have data" within 60 lists_uploads
+
+for ((i = 1; i <= n_backups; i++)); do
+	check "backup $i" output_matches "holds gallery:./uploads, gallery_rows|holds gallery_rows, gallery:./uploads" laptop stack backup
+	sed -n 's/^The longest pause of a task was \(.*\) s\.$/\1/p' "$work_dir/out" >>"$work_dir/pauses"
+done
+check "all are of one instant" output_is "$n_backups" eval "laptop stack backups | grep -c 'all data, of one instant'"
+echo "the longest pause was $(sort -n "$work_dir/pauses" | tail -n 1) s"
+
+n_starts=1
+for snapshot in $(laptop stack backups -q); do
+	check "$snapshot is restored" output_matches "The data of gallery is restored" laptop stack restore --snapshot "$snapshot"
+	n_starts=$((n_starts + 1))
+	# The writer is not restarted if it fails, so it must have waited for the database.
+	check "the writer has started once, after the database" within 20 has_verdicts "$n_starts"
+	check "each row has its file" output_matches "^(50|51) rows, 0 without a file" last_verdict
+done
+
+echo "== the judge can tell backups of two instants"
+check "the rows are backed up" laptop volume backup gallery_rows
+check "and then the files" laptop volume backup gallery:./uploads
+check "the writer is stopped" laptop compose stop web
+check "the rows are restored" laptop volume restore gallery_rows
+check "and the files" laptop volume restore gallery:./uploads
+check "the writer starts" laptop up -d
+check "it finds rows without a file" within 20 output_matches "rows, [1-9][0-9]* without a file" last_verdict
+
+finish_test
