@@ -136,9 +136,11 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(TaskImage, task_image, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS) \
 	X(ProjectPut, project_put, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS)
 
-/* These have handlers in other tables: for images, for projects' files and for the audit trail. */
+/* These have handlers in other tables: for images, projects' files, releases and the audit trail. */
 #define CONTROL_OTHERS(X)                                             \
 	X(Audit, audit, RPC_NOT_ROUTED, FOR_FULL)                     \
+	X(KeptDeploy, kept_deploy, RPC_TO_LEADER, FOR_FULL)           \
+	X(KeptFetch, kept_fetch, RPC_TO_LEADER, FOR_FULL)             \
 	X(NodeBuild, node_build, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS) \
 	X(ProjectGet, project_get, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)
 

@@ -3,6 +3,7 @@
 
 #include "proto/adopt.pb-c.h"
 #include "proto/control.pb-c.h"
+#include "proto/kept.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/project.pb-c.h"
 

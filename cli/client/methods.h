@@ -20,6 +20,7 @@
 	X(HostStopTasks)    \
 	X(HostStop)         \
 	X(HostCheck)        \
+	X(KeptState)        \
 	X(ImageList)        \
 	X(ImagePull)        \
 	X(ImageLoad)        \

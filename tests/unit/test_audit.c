@@ -8,6 +8,7 @@
 #include "base/str.h"
 #include "manager/audit/calls.h"
 #include "proto/adopt.pb-c.h"
+#include "proto/kept.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"

@@ -1,0 +1,30 @@
+/**
+ * Brings a project's release back from a target that keeps the cluster
+ * (docs/protocols/kept-cluster.md). Only full operators may do this. It also works while the cluster
+ * is paused. In both functions, `target` is a name, or NULL if only one target keeps the cluster.
+ */
+#pragma once
+
+#include "cli/client/client.h"
+#include "cli/client/reporter.h"
+
+/**
+ * Has a manager load the release's built images and sent files, from where any node can fetch them.
+ * What it has already is not read. If `release` is NULL, it loads what the stack's services use now,
+ * and `stack` may then be "" for the services that are in no stack.
+ *
+ * A part that can't be had is no error: *ret_lacks gets a sentence for each, and stays NULL otherwise.
+ * The caller prints and frees them. Returns SW_ENOTFOUND if the target lacks a release that is named.
+ */
+int kept_release_fetch(struct client *client, const struct reporter *out, const char *target,
+		       const char *stack, const char *release, char ***ret_lacks,
+		       struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Deploys a release that has been fetched, and removes the services that were added since. The stack
+ * need not exist. This prints the leader's warnings, asks nothing, and does not wait for the services.
+ * The caller frees *ret.
+ */
+int kept_release_deploy(struct client *client, const struct reporter *out, const char *target,
+			const char *stack, const char *release, Pb__StackApplyReply **ret,
+			struct sw_error *err) SW_MUST_CHECK;

@@ -1,0 +1,20 @@
+/** Reads the cluster's state from a target that keeps it (docs/protocols/kept-cluster.md). */
+#pragma once
+
+#include "cli/backup/backup_file.h"
+#include "cli/client/client.h"
+
+struct kept_state {
+	struct backup backup; /* as from a file; its header has the time and the cluster's ID */
+	char *origin;         /* of the cluster that wrote it */
+	char *snapshot;       /* its ID in the repository */
+};
+
+/**
+ * Has the agent of the client's host read the newest state. That host needs restic, and need not be
+ * in a cluster. `origin` may be NULL. Returns SW_EAUTH for a wrong password, SW_ENOTFOUND if there is
+ * no repository or no such state, and SW_EPRECOND, with a list of origins, if one must be chosen.
+ */
+int kept_state_fetch(struct client *client, const Pb__BackupTargetSpec *target, const char *origin,
+		     struct kept_state *ret, struct sw_error *err) SW_MUST_CHECK;
+void kept_state_fini(struct kept_state *s);
