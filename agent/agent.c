@@ -90,6 +90,7 @@ struct agent {
 
 	/* the servers, and the arguments of their handlers */
 	struct images_env images_env;
+	struct keep_env keep_env;
 	struct call_env call_env;
 	struct join_env join_env;
 	struct host_check_env host_check_env;
@@ -915,6 +916,7 @@ static void create_server(struct agent *a)
 		.peers = a->peers,
 		.projects = a->projects,
 		.duties = a->duties,
+		.keep_env = &a->keep_env,
 		.access_log = a->access_log,
 		.recorder = a->recorder,
 		.call_env = &a->call_env,
@@ -937,6 +939,7 @@ static void create_server(struct agent *a)
 		.serve_directories = duties_serve_volumes,
 		.on_volumes_changed = duties_survey_soon,
 	};
+	a->keep_env = (struct keep_env){&a->images_env, a->projects, a->duties};
 	a->server = server_new(&env);
 }
 
@@ -964,6 +967,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	const struct rpc_method_table tables[] = {{local_methods, &a->local_env},
 						  {local_image_methods, &a->images_env},
 						  {local_task_methods, &a->call_env},
+						  {keep_local_methods, &a->keep_env},
 						  {0}};
 	const struct rpc_server_options options = {.tables = tables, .arg = a};
 

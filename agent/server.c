@@ -197,6 +197,7 @@ void server_start(struct server *s)
 						  {project_methods, s->env.projects},
 						  {adopt_methods, &s->env.adopt_env},
 						  {duty_methods, s->env.duties},
+						  {keep_peer_methods, s->env.keep_env},
 						  {task_methods, (void *)s->env.call_env},
 						  {image_methods, (void *)s->env.images_env},
 						  {0}};

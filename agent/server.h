@@ -15,6 +15,7 @@
 #include "agent/history/recorder.h"
 #include "agent/http/access_log.h"
 #include "agent/image/images.h"
+#include "agent/keep/keep.h"
 #include "agent/project/projects.h"
 #include "agent/volume/duties.h"
 
@@ -31,6 +32,7 @@ struct server_env {
 	struct session *session;
 	struct projects *projects;
 	struct duties *duties;
+	struct keep_env *keep_env;
 	struct peers *peers;
 	struct access_log *access_log;
 	struct recorder *recorder;

@@ -362,6 +362,8 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	m->is_leader = is_leader;
 	webhooks_set_is_leader(m->webhooks, is_leader);
 	issuer_set_is_leader(m->issuer, is_leader);
+	if (m->control != NULL)
+		control_set_is_leader(m->control, is_leader);
 	if (m->refcount.closing)
 		return;
 	if (m->server != NULL)
@@ -649,6 +651,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		{control_project_methods, m->control},
 		{control_volume_methods, m->control},
 		{control_image_methods, m->control},
+		{control_kept_methods, m->control},
 		{0},
 	};
 	const struct rpc_server_options options = {
@@ -767,6 +770,7 @@ static void control_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
+	m->control = NULL; /* fsm_on_leader_changed may still run, and checks for NULL */
 	links_close(m);
 	membership_close(m);
 	consensus_close(m->consensus, consensus_on_closed, m);

@@ -73,7 +73,7 @@ char *backup_origin_after_restore(const char *origin, uint64_t random)
 	return sw_asprintf("%s-%s", origin, sw_id_format(random).text + SW_ID_LEN - SUFFIX_LEN);
 }
 
-static bool descends_from(const char *origin, const char *ancestor)
+bool backup_origin_descends_from(const char *origin, const char *ancestor)
 {
 	const char *rest = sw_skip_prefix(origin, ancestor);
 
@@ -85,7 +85,7 @@ static bool are_related(const char *a, const char *b)
 {
 	sw_autofree char *root = sw_strndup(a, strcspn(a, "-"));
 
-	return descends_from(b, root);
+	return backup_origin_descends_from(b, root);
 }
 
 /*
@@ -103,8 +103,8 @@ static const char *find_evident_origin(const Pb__VolumeBackupsReply *r)
 		is_mixed |= !sw_streq(host, r->snapshots[0]->host);
 		if (are_related(r->origin, host))
 			latest_relative = host;
-		if (descends_from(r->origin, host) &&
-		    (ancestor == NULL || descends_from(host, ancestor)))
+		if (backup_origin_descends_from(r->origin, host) &&
+		    (ancestor == NULL || backup_origin_descends_from(host, ancestor)))
 			ancestor = host;
 	}
 	if (!is_mixed)

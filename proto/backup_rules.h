@@ -39,6 +39,9 @@ const char *backup_damage_after(const char *damage, const Pb__GroupBackup *outco
 /** Returns the name under which a restored cluster writes. The caller frees it. */
 char *backup_origin_after_restore(const char *origin, uint64_t random);
 
+/** Whether the two are the same, or `origin` is that of a cluster which was restored from the other. */
+bool backup_origin_descends_from(const char *origin, const char *ancestor);
+
 struct backup_wish {
 	const char *volume;   /* for messages */
 	const char *snapshot; /* the beginning of an ID, or NULL */

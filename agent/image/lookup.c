@@ -181,3 +181,15 @@ int lookup_get_image(const struct lookup *l, struct img_image **ret, struct sw_e
 	*err = why_missing;
 	return err->code;
 }
+
+int lookup_fetch_by_id(const struct images_env *env, struct rpc_bridge *bridge, const char *id,
+		       struct sw_error *err)
+{
+	sw_autofree char *name = sw_asprintf(BASE_REPOSITORY "@%s", id);
+	const struct lookup l = {env, bridge, NAMES_OF_NODE, name, .pull = LOOKUP_PULL_IF_MISSING};
+	struct img_image *image = NULL;
+	int rc = lookup_get_image(&l, &image, err);
+
+	img_image_free(image);
+	return rc;
+}

@@ -35,3 +35,6 @@ struct lookup {
  */
 int lookup_get_image(const struct lookup *l, struct img_image **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
+/** Has other nodes supply the image with this ID, unless this one has it. This function blocks. */
+int lookup_fetch_by_id(const struct images_env *env, struct rpc_bridge *bridge, const char *id,
+		       struct sw_error *err) SW_MUST_CHECK;

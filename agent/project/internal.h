@@ -28,14 +28,6 @@ struct projects {
 void projects_queue_work(struct projects *p, void (*run)(void *arg), void (*done)(void *arg),
 			 void *arg);
 
-/* fetch.c */
-/** `located` is NULL if no manager has answered. `err` is NULL if all the trees are now stored. */
-typedef void fetch_done_fn(void *arg, const Pb__ProjectLocateReply *located,
-			   const struct sw_error *err);
-/** `task_id` may be 0. Keeps trying for `patience_ms` after the last progress. */
-void fetch_trees(struct projects *p, uint64_t task_id, char *const *trees, uint64_t patience_ms,
-		 fetch_done_fn *cb, void *arg);
-
 /* uses.c */
 void uses_init(struct projects *p);
 /** The trees of this node's tasks. The caller frees the result. */

@@ -74,3 +74,8 @@ const struct project_ops *projects_get_ops(const struct projects *p)
 {
 	return &p->ops;
 }
+
+struct blobs *projects_get_blobs(const struct projects *p)
+{
+	return p->blobs;
+}

@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 
 enum { OUTPUT_MAX_BYTES = 32 << 20, COMPLAINT_MAX_BYTES = 4096, ROOM_CHECK_MS = 50 };
 enum { POLL_MS = 250, PROGRESS_MIN_BYTES = 32 << 10 /* more than retries and keepalives */ };
@@ -140,18 +141,34 @@ static int wait_for_exit(const struct restic *r, pid_t pid, int pidfd, uint64_t 
 	return rc == SW_ECANCELED ? worker_check(r->worker, err) : rc;
 }
 
+/* If restic has failed by itself, that explains a broken exchange best. */
+static int exchange_and_wait(const struct restic *r, pid_t pid, int pidfd, uint64_t timeout_ms,
+			     struct sw_error *err)
+{
+	siginfo_t end = {0};
+	int rc = r->exchange != NULL ? r->exchange(r, err) : 0;
+
+	if (rc == 0)
+		return wait_for_exit(r, pid, pidfd, timeout_ms, err);
+	if (worker_wait(r->worker, pidfd, POLLIN, POLL_MS, NULL) == 0)
+		(void)waitid(P_PID, (id_t)pid, &end, WEXITED | WNOWAIT | WNOHANG);
+	return end.si_status != 0 ? 0 : rc;
+}
+
 static int spawn_and_wait(const struct restic *r, char *const *argv, const int *fds,
 			  const char *command, uint64_t timeout_ms, struct sw_error *err)
 {
+	const int given[N_FDS] = {r->input_fd ?: fds[INPUT_FD], r->output_fd ?: fds[OUTPUT_FD],
+				  fds[ERRORS_FD], fds[ENV_FD]};
 	sw_autoclose int pidfd = -1;
 	int rc, status;
 	pid_t pid;
 
-	if ((rc = sw_spawn_in_new_process_group(argv, fds, N_FDS, &pid, err)) != 0)
+	if ((rc = sw_spawn_in_new_process_group(argv, given, N_FDS, &pid, err)) != 0)
 		return rc;
 	pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	rc = pidfd < 0 ? sw_fail_sys(err, errno, "can't wait for restic")
-		       : wait_for_exit(r, pid, pidfd, timeout_ms, err);
+		       : exchange_and_wait(r, pid, pidfd, timeout_ms, err);
 	kill(-pid, SIGKILL);
 	/* A process that waits for a hanging disk outlasts even that signal. */
 	while (r->meanwhile != NULL && pidfd >= 0 &&

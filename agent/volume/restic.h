@@ -15,6 +15,10 @@ struct restic {
 	/* May be NULL. Called often while restic runs; with `stall_ms`, only while it is being stopped. */
 	void (*meanwhile)(const struct restic *r);
 	void *arg;
+	/* If not 0, these descriptors are its standard input and output. They stay the caller's. */
+	int input_fd, output_fd;
+	/* May be NULL. Called once restic has started, to feed or read it. A failure stops restic. */
+	int (*exchange)(const struct restic *r, struct sw_error *err);
 };
 
 /** The first command of a run gets this long, so that a target that is away is soon reported. */

@@ -29,6 +29,11 @@ int worker_check(struct worker *w, struct sw_error *err)
 	return w->thread.is_canceled ? sw_fail(err, SW_ECANCELED, "the work was interrupted") : 0;
 }
 
+struct rpc_blocking *worker_get_call(struct worker *w)
+{
+	return &w->thread.call;
+}
+
 void worker_run_on_loop(struct worker *w, void (*fn)(void *arg), void *arg)
 {
 	rpc_bridge_run(&w->thread.bridge, fn, arg);

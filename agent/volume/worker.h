@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "proto/rpc/rpc.h"
+#include "proto/rpc/blocking.h"
 #include "proto/volume.pb-c.h"
 #include "runtime/mirror/run.h"
 
@@ -26,6 +26,8 @@ void worker_cancel(struct worker *w);
 
 /** Returns SW_ECANCELED if the work is to stop. */
 int worker_check(struct worker *w, struct sw_error *err) SW_MUST_CHECK;
+/** For a worker that serves another method than Peer.VolumeUpdate. */
+struct rpc_blocking *worker_get_call(struct worker *w);
 /** Runs `fn` on the loop, and waits for it. */
 void worker_run_on_loop(struct worker *w, void (*fn)(void *arg), void *arg);
 /**

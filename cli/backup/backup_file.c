@@ -135,9 +135,10 @@ static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const ui
 	return 0;
 }
 
-static int split_content(struct backup *b, const char *path, struct sw_error *err)
+/* `p` is where the bootstrap message begins in b->content. */
+static int split_content(struct backup *b, const uint8_t *p, const char *path, struct sw_error *err)
 {
-	const uint8_t *p = (const uint8_t *)b->content, *end = p + b->content_size;
+	const uint8_t *end = (const uint8_t *)b->content + b->content_size;
 
 	b->bootstrap.data = (uint8_t *)(uintptr_t)read_block(&p, end, &b->bootstrap.len);
 	if (b->bootstrap.data == NULL)
@@ -179,8 +180,35 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	if (rc == 0)
 		rc = decrypt_chunks(&b, key, p, end, path, err);
 	if (rc == 0)
-		rc = split_content(&b, path, err);
+		rc = split_content(&b, (const uint8_t *)b.content, path, err);
 	passphrase_key_free(key);
+	if (rc != 0)
+		backup_fini(&b);
+	else
+		*ret = b;
+	return rc;
+}
+
+int backup_parse_kept(struct sw_buf *content, const char *where, struct backup *ret,
+		      struct sw_error *err)
+{
+	struct backup b = {.content_size = content->len};
+	size_t header_size;
+	int rc;
+
+	b.content = sw_buf_take(content);
+	const uint8_t *p = (const uint8_t *)b.content;
+	const uint8_t *header = read_block(&p, p + b.content_size, &header_size);
+
+	if (header != NULL)
+		b.header = msg_unpack(&pb__backup_header__descriptor, header, header_size);
+	if (b.header == NULL)
+		rc = sw_fail(err, SW_ECORRUPT, "the state in %s has a damaged header", where);
+	else if (b.header->format != FORMAT_VERSION)
+		rc = sw_fail(err, SW_EUNSUPP, "the state in %s needs release %s or later", where,
+			     b.header->version);
+	else
+		rc = split_content(&b, p, where, err);
 	if (rc != 0)
 		backup_fini(&b);
 	else

@@ -31,6 +31,12 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupHeade
  */
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Parses a state that a backup target has kept, and takes the buffer's content. `where` names the
+ * target in messages. Free *ret with backup_fini.
+ */
+int backup_parse_kept(struct sw_buf *content, const char *where, struct backup *ret,
+		      struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
 /** Appends the length `n` to `content`, followed by the `n` bytes at `p`. */
 void backup_append_length_prefixed(struct sw_buf *content, const void *p, size_t n);

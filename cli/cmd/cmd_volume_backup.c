@@ -8,6 +8,7 @@
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
 #include "proto/backup_rules.h"
+#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
@@ -79,6 +80,18 @@ static int read_credentials(const struct cli *cli, Pb__BackupTargetSpec *spec, s
 	return rc;
 }
 
+/* A manager of an earlier release would drop the option without a word. */
+static int require_keeping(struct cli *cli, struct sw_error *err)
+{
+	const Pb__Empty request = PB__EMPTY__INIT;
+	sw_automsg Pb__ClusterReply *reply = NULL;
+
+	if (cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err) != 0)
+		return err->code;
+	return format_require(format_version_of_cluster(reply->cluster), FEATURE_PROJECT_BACKUPS,
+			      "--keep-cluster", err);
+}
+
 int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 {
 	Pb__BackupTargetSetRequest request = PB__BACKUP_TARGET_SET_REQUEST__INIT;
@@ -92,6 +105,11 @@ int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 	request.spec = spec;
 	request.node = (char *)(cli_option_value(cli, "node") ?: "");
 	request.replace = cli_flag_is_on(cli, "replace");
+	spec->keeps_cluster = cli_flag_is_on(cli, "keep-cluster");
+	request.ends_keeping =
+		!spec->keeps_cluster && cli_option_value(cli, "keep-cluster") != NULL;
+	if (spec->keeps_cluster && require_keeping(cli, err) != 0)
+		return err->code;
 	rc = read_option_file(cli, "password-file", &spec->password, err)
 		     ?: read_option_file(cli, "ssh-key", &spec->ssh_key, err);
 	rc = rc ?: read_option_file(cli, "known-hosts", &spec->known_hosts, err) ?: read_credentials(cli, spec, err);
@@ -102,7 +120,31 @@ int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 		printf("%s wrote and read a test backup. Keep the password outside the cluster: no "
 		       "restore works without it.\n",
 		       tested->node);
+	if (rc == 0 && spec->keeps_cluster)
+		printf("The cluster's state is saved there from now on (swarmctl backup-target "
+		       "ls). "
+		       "So the password now opens all secrets, and the key of the cluster's CA.\n");
 	return rc;
+}
+
+/* The caller frees the result. */
+static char *describe_kept_state(const Pb__BackupTarget *target)
+{
+	const Pb__KeptState *kept = target->kept;
+	const char *remark = "";
+	char time[32];
+
+	if (!target->spec->keeps_cluster)
+		return sw_strdup("not kept");
+	if (kept != NULL && *kept->error != 0)
+		remark = " (failing)";
+	else if (kept != NULL && kept->changed_ms != 0)
+		remark = " (saving)";
+	else if (kept != NULL && kept->n_lacks > 0)
+		remark = " (incomplete)";
+	if (kept == NULL || kept->saved_ms == 0)
+		return sw_asprintf("not saved yet%s", remark);
+	return sw_asprintf("saved %s%s", volume_format_time(kept->saved_ms, time), remark);
 }
 
 int cmd_backup_target_ls(struct cli *cli, struct sw_error *err)
@@ -111,22 +153,25 @@ int cmd_backup_target_ls(struct cli *cli, struct sw_error *err)
 	sw_autojson json_t *rows = json_array();
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_BACKUP_TARGET, &targets, err)
 			 ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
+	const char *format = "table {{.Name}}\t{{.Repository}}\t{{.Node}}";
 
 	for (size_t i = 0; i < targets.n_items; i++) {
-		const Pb__BackupTargetSpec *spec =
-			((const Pb__BackupTarget *)targets.items[i])->spec;
+		const Pb__BackupTarget *target = (const Pb__BackupTarget *)targets.items[i];
+		const Pb__BackupTargetSpec *spec = target->spec;
 		const Pb__Node *n = cli_find_by_id(&nodes, spec->node_id);
+		sw_autofree char *cluster = describe_kept_state(target);
 
 		json_array_append_new(rows,
-				      json_pack("{ss, ss, ss, ss}", "ID", spec->name, "Name",
+				      json_pack("{ss, ss, ss, ss, ss}", "ID", spec->name, "Name",
 						spec->name, "Repository", spec->repository, "Node",
 						n != NULL && n->description != NULL
 							? n->description->hostname
-							: "any manager"));
+							: "any manager",
+						"Cluster", cluster));
+		if (spec->keeps_cluster)
+			format = "table {{.Name}}\t{{.Repository}}\t{{.Node}}\t{{.Cluster}}";
 	}
-	return rc
-		       ?: cli_print_rows(cli, rows, "table {{.Name}}\t{{.Repository}}\t{{.Node}}",
-					 NULL, err);
+	return rc ?: cli_print_rows(cli, rows, format, NULL, err);
 }
 
 static int remove_target(struct cli *cli, size_t i, void *ctx, struct sw_error *err)

@@ -451,6 +451,8 @@ static const struct cli_option volume_restore_options[] = {
 
 static const struct cli_option backup_target_options[] = {
 	{"credentials", 0, "FILE", "For S3: AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…"},
+	{"keep-cluster", 0, NULL,
+	 "Also save the cluster's state, secrets, built images and sent files"},
 	{"known-hosts", 0, "FILE", "For SFTP: the server's host keys, as ssh-keyscan prints them"},
 	{"node", 0, "NODE", "The manager that runs restic (default: the leader)"},
 	{"password-file", 0, "FILE",

@@ -69,7 +69,7 @@ static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writab
  * Packs the backup's metadata. The manager that restores the backup needs this information before
  * it can load the state.
  */
-static void pack_metadata(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
+void ctl_pack_bootstrap(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
 	Pb__ManagerBootstrap metadata = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[CLUSTER_MANAGERS_MAX];
@@ -109,7 +109,7 @@ static void backup_on_barrier(void *arg, int rc)
 		return;
 	}
 	b->snapshot = store_snapshot_begin(c->env.store);
-	pack_metadata(c, store_cluster(c->env.store), &b->part.metadata);
+	ctl_pack_bootstrap(c, store_cluster(c->env.store), &b->part.metadata);
 	backup_send_parts(b);
 }
 

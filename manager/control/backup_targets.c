@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/control/kept.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
@@ -34,6 +35,9 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 	if ((rc = ctl_check_name("backup target", r->spec->name, err)
 			  ?: backup_target_check(r->spec, err)) != 0)
 		return rc;
+	if (kept_check_target_change(c->env.store, c->writer == NULL || c->writer->is_local, r,
+				     err) != 0)
+		return err->code;
 	if (ctl_find_by_name(tx, PB__KIND__KIND_BACKUP_TARGET, r->spec->name, &id) != 0) {
 		target = msg_new(&pb__backup_target__descriptor);
 		target->id = ctl_new_id(c);
@@ -42,6 +46,9 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 		target = store_tx_edit(tx, PB__KIND__KIND_BACKUP_TARGET, id);
 		if (!sw_streq(target->spec->repository, r->spec->repository))
 			msg_set_str(&target->damage, "");
+		if (!r->spec->keeps_cluster ||
+		    !sw_streq(target->spec->repository, r->spec->repository))
+			msg_free((ProtobufCMessage *)take_ptr(&target->kept));
 		msg_free(&target->spec->base);
 	} else {
 		return sw_fail(err, SW_EEXIST,
@@ -229,8 +236,10 @@ void ctl_on_backup_target_test(struct rpc_stream *s, const ProtobufCMessage *m, 
 	Pb__BackupTargetTestReply *reply;
 	const Pb__Node *runner = NULL;
 	struct sw_error err;
+	const struct store *store = ((struct control *)arg)->env.store;
 
-	if (find_tester(arg, r, &runner, &err) != 0 || runner == NULL) {
+	if (find_tester(arg, r, &runner, &err) != 0 || runner == NULL ||
+	    kept_check_target_change(store, rights_of_call(store, s).is_local, r, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}

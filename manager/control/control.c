@@ -6,6 +6,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "manager/control/kept.h"
 
 static void control_on_store_change(void *arg, const struct store_change *change, uint64_t index)
 {
@@ -15,6 +16,7 @@ static void control_on_store_change(void *arg, const struct store_change *change
 	ctl_writes_on_change(c, change->kind);
 	ctl_end_calls_to_failed_disk(c, change);
 	ctl_image_copies_on_change(c, change);
+	kept_saves_on_change(c->kept_saves, change);
 	if (change->kind == PB__KIND__KIND_TASK || change->kind == PB__KIND__KIND_NODE)
 		ctl_logs_on_change(c);
 }
@@ -34,6 +36,7 @@ struct control *control_new(const struct control_env *env)
 	ctl_writes_init(c);
 	ctl_logs_init(c);
 	ctl_image_copies_init(c);
+	c->kept_saves = kept_saves_new(c);
 	c->store_watcher = (struct store_watcher){
 		.on_change = control_on_store_change, .on_reset = control_on_store_reset, .arg = c};
 	store_watch(env->store, &c->store_watcher);
@@ -47,6 +50,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 	void *arg = c->on_closed_arg;
 
 	sw_strmap_fini(&c->registry_answers, free);
+	kept_saves_free(c->kept_saves);
 	free(c);
 	cb(arg);
 }
@@ -58,6 +62,7 @@ void control_close(struct control *c, void (*cb)(void *), void *arg)
 	store_unwatch(c->env.store, &c->store_watcher);
 	ctl_end_watch_streams(c, "the manager is stopping: start a new watch");
 	control_end_overview_streams(c);
+	kept_saves_close(c->kept_saves);
 	ctl_close_agent_channels(c);
 	ctl_volume_progress_fini(c);
 	ctl_writes_close(c);

@@ -49,6 +49,8 @@ struct control *control_new(const struct control_env *env);
  * reason, and the callers of those under way are told.
  */
 void control_set_outage(struct control *c, const char *reason);
+/** Only the leader saves the state to the targets that keep it. */
+void control_set_is_leader(struct control *c, bool is_leader);
 /** Ends the log streams, which would otherwise delay closing the server. */
 void control_end_log_streams(struct control *c);
 /** Ends the streams of the Overview RPC, which would otherwise delay closing the server. */
@@ -69,7 +71,7 @@ int control_add_one_off(struct control *c, struct store_tx *tx, const Pb__Servic
 			uint64_t *ret_id, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * The RPC methods of the control API. In this table and the next three, a handler's `arg` is a
+ * The RPC methods of the control API. In this table and the next five, a handler's `arg` is a
  * struct control.
  */
 extern const struct rpc_method control_methods[];
@@ -79,5 +81,7 @@ extern const struct rpc_method control_task_methods[];
 extern const struct rpc_method control_project_methods[];
 /** The nodes' reports about volumes. */
 extern const struct rpc_method control_volume_methods[];
+/** The calls that read a release from a backup target. */
+extern const struct rpc_method control_kept_methods[];
 /** The methods of the Images RPC service, which agents call. */
 extern const struct rpc_method control_image_methods[];

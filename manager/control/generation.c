@@ -6,6 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
+#include "manager/control/releases.h"
 #include "manager/store/completion.h"
 #include "manager/store/features.h"
 #include "proto/msg.h"
@@ -122,6 +123,7 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	g->spec = msg_clone_of(Pb__StackSpec, spec);
 	for (size_t i = 0; i < g->spec->n_services; i++)
 		ctl_normalize_ports(c->env.store, g->spec->services[i]);
+	release_set_name(tx, stack_id, g->spec);
 	replace_data_with_ids(tx, g);
 	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
 	judge_previous_generation(c->env.store, tx, stack_id, generation - 1);
@@ -161,11 +163,10 @@ static const Pb__StackGeneration *find_generation(const struct store *s, const P
 	return best;
 }
 
-int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_t generation,
+int ctl_load_generation(const struct store *store, const Pb__Stack *stack, uint64_t generation,
 			Pb__StackSpec **ret, const Pb__StackGeneration **ret_stored,
 			struct sw_error *err)
 {
-	const struct store *store = c->env.store;
 	const Pb__StackGeneration *g = find_generation(store, stack, generation);
 	Pb__StackSpec *spec;
 

@@ -37,6 +37,7 @@ struct control {
 	struct sw_timer image_copies_timer;
 	bool image_copies_are_due; /* something has changed since that timer last fired */
 	unsigned n_image_pulls;
+	struct kept_saves *kept_saves;
 	struct sw_strmap registry_answers;  /* by a tag's full name (image_tags.c) */
 	struct ordered_map volume_progress; /* by the ID of a group (volume_groups.c) */
 	void (*on_closed)(void *);
@@ -276,6 +277,8 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Packs the ManagerBootstrap that goes with a snapshot of the store. The caller frees ret->data. */
+void ctl_pack_bootstrap(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret);
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
  * Returns a copy of the object with secret data and keys removed, because operators are not allowed
@@ -393,7 +396,7 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
  * Loads the spec of a saved generation, including the data of its secrets and configs. If
  * `generation` is 0, loads the newest one that precedes the current generation and did not fail.
  */
-int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t generation,
+int ctl_load_generation(const struct store *store, const Pb__Stack *s, uint64_t generation,
 			Pb__StackSpec **ret, const Pb__StackGeneration **ret_stored,
 			struct sw_error *err) SW_MUST_CHECK;
 

@@ -14,7 +14,8 @@ struct rights rights_of(const struct store *store, enum rpc_role role, const cha
 	struct rights r = {.store = store,
 			   .name = role == RPC_ROLE_LOCAL ? "root" : name,
 			   .is_read_only = (role & (unlimited | RPC_ROLE_PROJECT)) == 0,
-			   .is_scoped = (role & (unlimited | RPC_ROLE_VIEWER)) == 0};
+			   .is_scoped = (role & (unlimited | RPC_ROLE_VIEWER)) == 0,
+			   .is_local = role == RPC_ROLE_LOCAL};
 	const Pb__Operator *record = NULL;
 
 	if (r.is_scoped)

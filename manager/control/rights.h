@@ -15,6 +15,7 @@ struct rights {
 	bool is_scoped;        /* limited to `projects` */
 	char *const *projects; /* none if the operator has been removed */
 	size_t n_projects;
+	bool is_local; /* root on a manager's host */
 };
 
 /** A role that this function does not know gets the least rights. */

@@ -334,8 +334,8 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_STACK, r->ref, &stack, err);
 
 	if (rc == 0)
-		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec, &target,
-					 err);
+		rc = ctl_load_generation(c->env.store, (const Pb__Stack *)stack, r->generation,
+					 &spec, &target, err);
 	if (rc != 0)
 		return rc;
 	Pb__StackApplyReply *result = (Pb__StackApplyReply *)reply;

@@ -10,6 +10,7 @@
 #include "manager/volumes/sync_status.h"
 #include "proto/condition/task.h"
 #include "proto/held_data.h"
+#include "proto/kept_schedule.h"
 #include "proto/sync_state.h"
 
 enum { BACKUP_MARGIN_MS = 3600 * 1000, STANDBY_MARGIN_MS = 30 * 1000, STANDBY_PERIODS = 3 };
@@ -147,6 +148,18 @@ static void check_target(const struct alerts *a, const Pb__BackupTarget *target)
 	      &(struct volume_alert){name, "is damaged", detail, command, target->damage_ms});
 }
 
+static void check_kept_state(const struct alerts *a, const Pb__BackupTarget *target)
+{
+	struct kept_problem problem = kept_find_problem(store_cluster(a->store), target, a->now_ms);
+	sw_autofree char *name = sw_asprintf("The backup target %s", target->spec->name);
+
+	if (problem.title != NULL)
+		a->fn(a->arg,
+		      &(struct volume_alert){name, problem.title, problem.detail,
+					     "swarmctl backup-target ls", problem.since_ms});
+	free(problem.detail);
+}
+
 static void check_group(const struct alerts *a, const Pb__VolumeGroup *g)
 {
 	const char *name = g->members[0]->name;
@@ -234,8 +247,10 @@ void volumes_list_alerts(const struct store *s, const struct sched *sched, int64
 			check_group(&a, (const Pb__VolumeGroup *)o);
 	it = (struct store_iter){0};
 	for (const struct store_object *o;
-	     (o = store_next(s, PB__KIND__KIND_BACKUP_TARGET, &it)) != NULL;)
+	     (o = store_next(s, PB__KIND__KIND_BACKUP_TARGET, &it)) != NULL;) {
 		check_target(&a, (const Pb__BackupTarget *)o);
+		check_kept_state(&a, (const Pb__BackupTarget *)o);
+	}
 	if (any_stack_has_policies(s))
 		check_copies_without_group(&a);
 }

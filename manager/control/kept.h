@@ -1,0 +1,34 @@
+/** The leader's side of targets that keep the cluster (docs/protocols/kept-cluster.md). */
+#pragma once
+
+#include "manager/control/internal.h"
+#include "proto/kept.pb-c.h"
+
+/* kept_saves.c: decides when to save, and records the outcome. */
+struct kept_saves *kept_saves_new(struct control *c);
+void kept_saves_on_change(struct kept_saves *saves, const struct store_change *change);
+void kept_saves_close(struct kept_saves *saves);
+/** Call this once the control's refcount has reached zero. */
+void kept_saves_free(struct kept_saves *saves);
+
+/* kept_upload.c: sends one state, with the releases, to the agent that runs restic. */
+struct kept_upload;
+/**
+ * `outcome` has `saved_ms`, `snapshot` and `lacks` after a success, and `error` otherwise. The upload
+ * is freed after this call.
+ */
+typedef void kept_upload_done_fn(void *arg, const Pb__KeptState *outcome);
+/** `earlier` maps names to KeptRelease messages that the stacks may no longer have. */
+int kept_upload_start(struct control *c, const Pb__BackupTarget *target,
+		      const struct sw_strmap *earlier, kept_upload_done_fn *on_done, void *arg,
+		      struct kept_upload **ret, struct sw_error *err) SW_MUST_CHECK;
+/** `on_done` follows later. */
+void kept_upload_cancel(struct kept_upload *upload);
+/** Returns the point of the project's backup to `target` that the group's row has, or NULL. */
+const Pb__ProjectPoint *kept_point_of_group(const Pb__VolumeGroup *g, const char *target);
+
+/* kept_calls.c */
+/** Refuses a change of a target that the caller may not make, or may not have meant. */
+int kept_check_target_change(const struct store *s, bool is_local,
+			     const Pb__BackupTargetSetRequest *r,
+			     struct sw_error *err) SW_MUST_CHECK;

@@ -1,0 +1,265 @@
+#include "manager/control/releases.h"
+
+#include "base/digest.h"
+#include "base/portable.h"
+#include "base/str.h"
+#include "manager/control/internal.h"
+#include "manager/store/features.h"
+#include "proto/container.h"
+#include "proto/image_name.h"
+#include "proto/msg.h"
+#include "proto/pki/project_key.h"
+
+static const Pb__Project *find_project(const struct store *s, const char *stack)
+{
+	return (const Pb__Project *)store_find_by_name(s, PB__KIND__KIND_PROJECT, stack);
+}
+
+/* ---- names ---- */
+
+/* Read-only operators see the name. Without a key, they could test guesses of a secret against it. */
+void release_set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpec *spec)
+{
+	const struct store *s = store_tx_get_store(tx);
+	const Pb__Project *project = store_tx_find_by_name(tx, PB__KIND__KIND_PROJECT, spec->name);
+	uint8_t key[PROJECT_KEY_SIZE];
+	char hash[SW_SHA256_HEX_SIZE];
+
+	if (store_cluster(s) == NULL || !store_has_feature(s, FEATURE_PROJECT_BACKUPS))
+		return;
+	const ProtobufCBinaryData *ca_key = &store_cluster(s)->ca_key;
+
+	if (project != NULL && project->key.len == sizeof key)
+		memcpy(key, project->key.data, sizeof key);
+	else /* this is the key that the project would get */
+		project_key_derive(ca_key->data, ca_key->len, spec->name, key);
+	sw_autofree uint8_t *packed = NULL;
+	size_t n = msg_pack(&spec->base, &packed);
+	/* The same key gives each source its own. No source's path has this prefix. */
+	sw_autofree char *text = sw_asprintf("//release/%s", sw_sha256_hex(packed, n, hash));
+	Pb__Stack *stack = store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id);
+
+	free(stack->digest.data);
+	stack->digest = (ProtobufCBinaryData){PROJECT_KEY_SIZE, sw_alloc(PROJECT_KEY_SIZE)};
+	project_key_derive(key, sizeof key, text, stack->digest.data);
+	sw_wipe(key, sizeof key);
+	sw_wipe(packed, n);
+}
+
+static Pb__KeptRelease *load_generation(const struct store *s, const Pb__Stack *stack,
+					uint64_t generation)
+{
+	const Pb__StackGeneration *stored;
+	Pb__StackSpec *spec;
+	struct sw_error ignored;
+
+	/* A stack that only labels have made has no generations. */
+	if (generation == 0 ||
+	    ctl_load_generation(s, stack, generation, &spec, &stored, &ignored) != 0)
+		return NULL;
+	Pb__KeptRelease *release = msg_new(&pb__kept_release__descriptor);
+
+	release->spec = spec;
+	release->deployed_ms = stored->created_ms;
+	msg_set_str(&release->commit, stored->commit);
+	return release;
+}
+
+void release_name_older_stacks(struct store_tx *tx)
+{
+	const struct store *s = store_tx_get_store(tx);
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_STACK, &it)) != NULL;) {
+		const Pb__Stack *stack = (const Pb__Stack *)o;
+
+		if (stack->digest.len > 0 || stack->removing)
+			continue;
+		Pb__KeptRelease *release = load_generation(s, stack, stack->generation);
+
+		if (release != NULL)
+			release_set_name(tx, stack->id, release->spec);
+		release_free(release);
+	}
+}
+
+char *release_name_of(const Pb__Stack *stack)
+{
+	char *name = sw_new_n(char, 2 * stack->digest.len + 1);
+
+	return stack->digest.len > 0 ? sw_hex(stack->digest.data, stack->digest.len, name) : name;
+}
+
+/* ---- images and trees ---- */
+
+static const Pb__Image *find_image(const struct store *s, const char *reference)
+{
+	sw_autofree char *full_name = image_full_name(reference);
+	const Pb__Image *image = ctl_find_image(s, reference);
+
+	if (image != NULL)
+		return image;
+	if (!image_is_pinned(reference))
+		return ctl_find_image(s, full_name);
+	/* A push gives an image a second digest, which only its names tell. */
+	sw_autofree char *pinned = sw_asprintf("%.*s%s", (int)(strrchr(full_name, ':') - full_name),
+					       full_name, strchr(reference, '@'));
+
+	return ctl_find_image(s, pinned);
+}
+
+static void add_image(struct release_uses *uses, const struct store *s, const char *reference)
+{
+	if (sw_strmap_set(&uses->seen, reference, uses) != NULL)
+		return;
+	const Pb__Image *image = find_image(s, reference);
+
+	if (image != NULL ? !image->local && !image->local_claimed : !uses->includes_unknown)
+		return;
+	Pb__KeptImage *kept = msg_new(&pb__kept_image__descriptor);
+
+	msg_set_str(&kept->id, image != NULL ? image->image_id : "");
+	msg_add_str(&kept->references, &kept->n_references, reference);
+	msg_add(&uses->release->images, &uses->release->n_images, kept);
+}
+
+void release_uses_add(struct release_uses *uses, const struct store *s, const Pb__TaskSpec *task)
+{
+	const Pb__ContainerSpec *c = task->container;
+	const char *reference;
+
+	for (size_t i = 0; (reference = container_nth_image(c, i)) != NULL; i++)
+		add_image(uses, s, reference);
+	for (size_t i = 0; i < c->n_mounts; i++) {
+		const char *tree = c->mounts[i]->project != NULL ? c->mounts[i]->project->tree : "";
+
+		if (*tree != 0 && sw_strmap_set(&uses->seen, tree, uses) == NULL)
+			msg_add_str(&uses->release->trees, &uses->release->n_trees, tree);
+	}
+}
+
+void release_uses_fini(struct release_uses *uses)
+{
+	sw_strmap_fini(&uses->seen, NULL);
+}
+
+/* ---- making a release ---- */
+
+/* A deploy of some services declares only their files. The others' must return after a removal too. */
+static void add_undeclared(const struct store *s, const Pb__Stack *stack, Pb__Kind kind,
+			   Pb__StackSpec *spec)
+{
+	bool is_secret = kind == PB__KIND__KIND_SECRET;
+	struct sw_strmap declared = {0};
+
+	for (size_t i = 0; i < (is_secret ? spec->n_secrets : spec->n_configs); i++)
+		sw_strmap_set(&declared,
+			      is_secret ? spec->secrets[i]->name : spec->configs[i]->name, spec);
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ContainerSpec *c = spec->services[i]->task->container;
+
+		for (size_t k = 0; k < (is_secret ? c->n_secrets : c->n_configs); k++) {
+			const char *name = (is_secret ? c->secrets : c->configs)[k]->name;
+			const struct store_object *file = store_find_by_name(s, kind, name);
+
+			if (file == NULL || store_stack_id_of(kind, file) != stack->id ||
+			    sw_strmap_set(&declared, name, spec) != NULL)
+				continue;
+			if (is_secret)
+				msg_add(&spec->secrets, &spec->n_secrets,
+					msg_clone(&((const Pb__Secret *)file)->spec->base));
+			else
+				msg_add(&spec->configs, &spec->n_configs,
+					msg_clone(&((const Pb__Config *)file)->spec->base));
+		}
+	}
+	sw_strmap_fini(&declared, NULL);
+}
+
+Pb__KeptRelease *release_make(const struct store *s, const Pb__Stack *stack, uint64_t generation)
+{
+	Pb__KeptRelease *release = load_generation(s, stack, generation);
+	sw_auto(release_uses) struct release_uses uses = {release};
+	const Pb__Project *project = find_project(s, stack->name);
+
+	if (release == NULL)
+		return NULL;
+	add_undeclared(s, stack, PB__KIND__KIND_SECRET, release->spec);
+	add_undeclared(s, stack, PB__KIND__KIND_CONFIG, release->spec);
+	for (size_t i = 0; i < release->spec->n_services; i++)
+		release_uses_add(&uses, s, release->spec->services[i]->task);
+	if (project != NULL)
+		release->project = msg_clone_of(Pb__Project, project);
+	return release;
+}
+
+void release_free(void *release)
+{
+	const Pb__StackSpec *spec = release != NULL ? ((Pb__KeptRelease *)release)->spec : NULL;
+
+	for (size_t i = 0; spec != NULL && i < spec->n_secrets; i++)
+		if (spec->secrets[i]->data.len > 0)
+			sw_wipe(spec->secrets[i]->data.data, spec->secrets[i]->data.len);
+	msg_free(release);
+}
+
+/* ---- deploying a release ---- */
+
+/* A stack may be deployed from several files in turn, and a release has only the last of them. */
+static bool has_older_services_beside(const struct store *s, const Pb__KeptRelease *release)
+{
+	const Pb__StackSpec *spec = release->spec;
+	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, spec->name);
+	struct sw_strmap names = {0};
+	struct store_iter it = {0};
+	bool has_any = false;
+
+	for (size_t i = 0; i < spec->n_services; i++)
+		sw_strmap_set(&names, spec->services[i]->name, &names);
+	for (const Pb__Service *service;
+	     stack != NULL && (service = store_next_stack_service(s, stack->id, &it)) != NULL;)
+		has_any |= !service->one_off && service->created_ms < release->deployed_ms &&
+			   !sw_strmap_has(&names, service->spec->name);
+	sw_strmap_fini(&names, NULL);
+	return has_any;
+}
+
+/* What the cluster's own record says about a project is newer, so only a missing one is replaced. */
+static int choose_project(const struct store *s, Pb__KeptRelease *release, Pb__Project **ret,
+			  struct sw_error *err)
+{
+	const Pb__Project *present = find_project(s, release->spec->name);
+	const Pb__Project *kept = release->project;
+
+	if (kept == NULL)
+		return 0;
+	if (present == NULL) {
+		*ret = take_ptr(&release->project);
+		return 0;
+	}
+	if (release->n_trees == 0 ||
+	    (kept->key.len == present->key.len && kept->key.len > 0 &&
+	     memcmp(kept->key.data, present->key.data, kept->key.len) == 0))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "that release's files were sent to another cluster's project %s, whose key "
+		       "differs from this one's: deploy it from its sources instead",
+		       present->name);
+}
+
+int release_make_request(const struct store *s, const char *stack, Pb__KeptRelease *release,
+			 Pb__StackApplyRequest **ret, struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyRequest *request = msg_new(&pb__stack_apply_request__descriptor);
+
+	if (release->spec == NULL || !sw_streq(release->spec->name, stack))
+		return sw_fail(err, SW_EINVAL, "that is not a release of %s", stack);
+	if (choose_project(s, release, &request->project, err) != 0)
+		return err->code;
+	request->prune = !has_older_services_beside(s, release);
+	request->spec = take_ptr(&release->spec);
+	msg_set_str(&request->commit, release->commit);
+	*ret = take_ptr(&request);
+	return 0;
+}

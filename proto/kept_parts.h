@@ -1,0 +1,60 @@
+/**
+ * What a repository's tags say about the parts that it keeps, and what follows from that: which state
+ * is the newest, and which snapshots may go (docs/protocols/kept-cluster.md). This module does no I/O.
+ */
+#pragma once
+
+#include "base/error.h"
+#include "base/strmap.h"
+
+#include <stdint.h>
+
+/* The name of a part is the first of these, or begins with one of the others. */
+#define KEPT_STATE   "state"
+#define KEPT_RELEASE "release:"
+#define KEPT_IMAGE   "image:"
+#define KEPT_LAYER   "layer:"
+#define KEPT_TREE    "tree:"
+
+struct kept_part {
+	char *name, *snapshot, *origin;
+	char **needs;      /* the names of other parts */
+	char **references; /* of an image */
+	uint64_t order;    /* of a state */
+	int64_t saved_ms;  /* of a state */
+};
+
+/** A zeroed struct is an empty list. */
+struct kept_list {
+	struct kept_part **parts; /* in the order in which they were added */
+	size_t n_parts, capacity;
+	struct sw_strmap by_name;       /* the last part with each name */
+	struct sw_strmap named_by_data; /* a set: the releases that projects' backups name */
+};
+
+void kept_list_fini(struct kept_list *list);
+/** Takes note of any snapshot of the repository. `tags` is a string vector. */
+void kept_list_add(struct kept_list *list, const char *snapshot, const char *origin,
+		   char *const *tags);
+/** Returns the tags for a part, as a string vector that the caller frees. */
+char **kept_part_list_tags(const struct kept_part *part);
+
+const struct kept_part *kept_list_find(const struct kept_list *list, const char *name);
+/** Whether the list has the part, and those that it needs directly. */
+bool kept_list_has_whole(const struct kept_list *list, const char *name);
+/** Finds the image that a spec means by `reference`, or returns NULL. */
+const struct kept_part *kept_list_find_image(const struct kept_list *list, const char *reference);
+
+uint64_t kept_list_next_order(const struct kept_list *list);
+/**
+ * Picks the newest state. `origin` may be NULL; this then fails rather than guess between origins.
+ * `where` names the repository in messages.
+ */
+int kept_list_pick_state(const struct kept_list *list, const char *origin, const char *where,
+			 const struct kept_part **ret, struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Returns the IDs of the snapshots of `origin` that nothing needs, as a string vector that the caller
+ * frees. *ret_has_bulk says whether layers or trees are among them.
+ */
+char **kept_list_expired(const struct kept_list *list, const char *origin, bool *ret_has_bulk);

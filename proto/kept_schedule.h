@@ -1,0 +1,37 @@
+/**
+ * When the cluster's state is saved to a target that keeps it, and when that counts as a problem
+ * (docs/protocols/kept-cluster.md). This module does no I/O.
+ */
+#pragma once
+
+#include "proto/types.pb-c.h"
+
+#include <stdbool.h>
+
+/** What the leader remembers about one target. The times are monotonic. */
+struct kept_pace {
+	bool has_changes; /* that no attempt has read yet */
+	uint64_t first_change_ms, last_change_ms;
+	unsigned n_failures; /* attempts in a row that failed, or lacked something */
+	uint64_t ended_ms;   /* of the last attempt */
+};
+
+void kept_pace_note_change(struct kept_pace *pace, uint64_t mono_ms);
+void kept_pace_note_start(struct kept_pace *pace);
+void kept_pace_note_end(struct kept_pace *pace, bool is_complete, uint64_t mono_ms);
+
+#define KEPT_NEVER UINT64_MAX
+
+/** How long it is until the next attempt, which may be 0 or KEPT_NEVER. */
+uint64_t kept_delay_ms(const Pb__Cluster *cluster, const Pb__BackupTarget *target,
+		       const struct kept_pace *pace, uint64_t mono_ms, int64_t wall_ms);
+/** Whether a day has passed since the last success, or the clock has been set back before it. */
+bool kept_is_daily_due(const Pb__BackupTarget *target, int64_t wall_ms);
+
+struct kept_problem {
+	const char *title; /* follows the target's name; NULL if there is no problem */
+	char *detail;      /* the caller frees it */
+	int64_t since_ms;
+};
+struct kept_problem kept_find_problem(const Pb__Cluster *cluster, const Pb__BackupTarget *target,
+				      int64_t wall_ms);
