@@ -47,6 +47,8 @@ struct backup_wish {
 	const char *snapshot; /* the beginning of an ID, or NULL */
 	const char *origin;   /* or NULL */
 	int64_t until_ms;
+	bool is_project;       /* `volume` is a stack's name */
+	bool takes_any_origin; /* the origins are known to continue each other */
 };
 
 /** Picks the last snapshot that fits the wish. Fails rather than guess between origins. */

@@ -19,6 +19,8 @@ struct restic {
 	int input_fd, output_fd;
 	/* May be NULL. Called once restic has started, to feed or read it. A failure stops restic. */
 	int (*exchange)(const struct restic *r, struct sw_error *err);
+	_Atomic uint64_t *
+		n_bytes; /* if not NULL, follows what restic has read, or has put into `output_dir` */
 };
 
 /** The first command of a run gets this long, so that a target that is away is soon reported. */
