@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/kept_release.h"
 #include "cli/backup/project_calls.h"
 #include "cli/output/progress_line.h"
 #include "proto/backup_choice.h"
@@ -24,6 +25,7 @@ struct restoring {
 	struct backup_choice choice;
 	Pb__StackRestoreRequest request;
 	Pb__StackRestoreReply *plan, *started;
+	bool has_deployed;
 };
 
 static void restoring_fini(struct restoring *r)
@@ -175,6 +177,65 @@ static int settle_doubts(const struct restoring *r, struct sw_error *err)
 	return 0;
 }
 
+/* ---- the release ---- */
+
+static int fetch_release(const struct restoring *r, struct sw_error *err)
+{
+	const Pb__BackupSnapshot *s = r->choice.main;
+	sw_autostrv char **lacks = NULL;
+
+	if (s->point == NULL || *s->point->release == 0)
+		return sw_fail(
+			err, SW_ENOTFOUND,
+			"nothing was restored, because snapshot %.8s names no release. Leave "
+			"out --release, and deploy the matching files with \"swarmctl up\"",
+			s->id);
+	if (r->wish->is_dry_run)
+		return 0;
+	if (kept_release_fetch(r->client, r->out, s->target, r->stack, s->point->release, &lacks,
+			       err) != 0)
+		return sw_wrap(err, "nothing was restored");
+	for (size_t i = 0; i < sw_strv_len(lacks); i++)
+		reporter_warn(r->out, "%s", lacks[i]);
+	if (lacks != NULL && !r->out->says_yes)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"nothing was restored, because the release is not complete. To restore "
+			"all the same, add --yes");
+	return 0;
+}
+
+static int deploy_release(struct restoring *r, struct sw_error *err)
+{
+	const Pb__BackupSnapshot *s = r->choice.main;
+	sw_automsg Pb__StackApplyReply *deployed = NULL;
+	int rc = kept_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
+				     &deployed, err);
+
+	r->has_deployed = rc == 0;
+	if (rc == 0)
+		fprintf(r->out->out, "The release of that backup is deployed.\n");
+	return rc;
+}
+
+/* The services are held now, so neither release gets to see the other's data. */
+static int deploy_before_switch(struct restoring *r, struct sw_error *err)
+{
+	Pb__StackRestoreRequest request = PB__STACK_RESTORE_REQUEST__INIT;
+	sw_automsg Pb__StackRestoreReply *reply = NULL;
+	int rc = deploy_release(r, err);
+
+	request.stack = (char *)r->stack;
+	request.has_deployed_release = rc == 0;
+	request.cancel = rc != 0;
+	if (rc == 0)
+		return client_call(r->client, METHOD_StackRestore, &request.base, &reply, err);
+	/* If this fails too, the managers give up by themselves. */
+	(void)!client_call(r->client, METHOD_StackRestore, &request.base, &reply,
+			   &(struct sw_error){0});
+	return sw_wrap(err, "no data was replaced, because the release could not be deployed");
+}
+
 /* ---- following ---- */
 
 static const char *describe_phase(const Pb__VolumeStatusReply *s)
@@ -188,7 +249,7 @@ static const char *describe_phase(const Pb__VolumeStatusReply *s)
 }
 
 /* The managers give each step a deadline. */
-static int await_switch(const struct restoring *r, Pb__VolumeStatusReply **s, struct sw_error *err)
+static int await_switch(struct restoring *r, Pb__VolumeStatusReply **s, struct sw_error *err)
 {
 	sw_auto(progress_line) struct progress_line line = {r->out->is_quiet};
 	uint64_t id = r->started->operation_id;
@@ -203,9 +264,18 @@ static int await_switch(const struct restoring *r, Pb__VolumeStatusReply **s, st
 				       "another command has taken over the data of %s: \"swarmctl "
 				       "events --since 10m\" says how the restore ended",
 				       r->stack);
-		if (is_ours && g->state != PB__GROUP_STATE__GROUP_STEADY) {
+		bool is_under_way = is_ours && g->state != PB__GROUP_STATE__GROUP_STEADY;
+		bool needs_release = is_under_way && r->wish->brings_release &&
+				     g->operation->awaits_release && g->operation->stopped_ms != 0;
+
+		if (needs_release) {
+			progress_line_fini(&line);
+			if ((rc = deploy_before_switch(r, err)) != 0)
+				return rc;
+		}
+		if (is_under_way) {
 			progress_line_show_bytes(&line, r->stack, describe_phase(*s),
-						 (*s)->n_bytes);
+						 g->operation->stopped_ms == 0 ? (*s)->n_bytes : 0);
 			continue;
 		}
 		const char *error = is_ours ? g->operation->error : (*s)->last_event;
@@ -242,11 +312,17 @@ static int await_data_in_place(const struct restoring *r, uint64_t group_id, str
 	return rc;
 }
 
-static int follow(const struct restoring *r, struct sw_error *err)
+static int follow(struct restoring *r, struct sw_error *err)
 {
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
 	bool has_replaced = false;
 	int rc = await_switch(r, &s, err);
+
+	if (rc != 0 && r->has_deployed)
+		reporter_warn(r->out,
+			      "the backup's release is deployed. \"swarmctl stack rollback %s\" "
+			      "returns to the one before",
+			      r->stack);
 
 	for (size_t i = 0; rc == 0 && i < s->group->operation->n_joint_ids; i++)
 		rc = await_data_in_place(r, s->group->operation->joint_ids[i], err);
@@ -257,7 +333,8 @@ static int follow(const struct restoring *r, struct sw_error *err)
 	fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
 		has_replaced ? " What it has replaced is kept (swarmctl volume ls)." : "");
 	fflush(r->out->out);
-	return 0;
+	/* A project that was down has had no services to hold. */
+	return r->wish->brings_release && !r->has_deployed ? deploy_release(r, err) : 0;
 }
 
 /* ---- the whole ---- */
@@ -268,6 +345,7 @@ static int make_plan(struct restoring *r, struct sw_error *err)
 	r->request.new_name = (char *)(r->wish->new_name ?: "");
 	r->request.sources = r->choice.sources;
 	r->request.n_sources = r->choice.n_sources;
+	r->request.brings_release = r->wish->brings_release;
 	r->request.dry_run = true;
 	return client_call(r->client, METHOD_StackRestore, &r->request.base, &r->plan, err);
 }
@@ -297,6 +375,8 @@ int project_restore(struct client *client, const struct reporter *out,
 		warn_about_backup(&r);
 		rc = settle_doubts(&r, err);
 	}
+	if (rc == 0 && wish->brings_release)
+		rc = fetch_release(&r, err);
 	if (rc == 0 && wish->on_chosen != NULL)
 		rc = wish->on_chosen(wish->arg, r.choice.main, err);
 	if (rc != 0 || wish->is_dry_run || (rc = begin(&r, err)) != 0)

@@ -12,7 +12,7 @@ struct project_wish {
 	const char *origin;   /* or NULL */
 	int64_t until_ms;     /* INT64_MAX for the last backup */
 	bool takes_latest;    /* even if the data has started empty lately */
-	bool brings_release;  /* so a differing release is no reason for a warning */
+	bool brings_release;  /* also deploys the release that wrote the data */
 	bool is_dry_run;
 	bool is_detached; /* returns once the restore has begun */
 	/**

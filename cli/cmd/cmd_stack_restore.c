@@ -74,6 +74,7 @@ int cmd_stack_restore(struct cli *cli, struct sw_error *err)
 		.target = cli_option_value(cli, "from"),
 		.snapshot = cli_option_value(cli, "snapshot"),
 		.origin = cli_option_value(cli, "origin"),
+		.brings_release = cli_flag_is_on(cli, "release"),
 		.is_dry_run = cli_flag_is_on(cli, "dry-run"),
 		.is_detached = cli_flag_is_on(cli, "detach"),
 	};
@@ -83,6 +84,15 @@ int cmd_stack_restore(struct cli *cli, struct sw_error *err)
 		return cancel(cli, err);
 	if (wish.new_name != NULL && *wish.new_name == 0)
 		return sw_fail(err, SW_EINVAL, "--as: expected the name of a stack");
+	if (wish.brings_release && wish.new_name != NULL)
+		return sw_fail(
+			err, SW_EINVAL,
+			"--release can't be combined with --as, because the copy would claim "
+			"the original's ports and sites: deploy it with \"swarmctl up -p\"");
+	if (wish.brings_release && wish.is_detached)
+		return sw_fail(err, SW_EINVAL,
+			       "--release can't be combined with --detach, because this command "
+			       "deploys the release once the data is ready");
 	int rc = volume_check_timeout(cli, err) ?: volume_read_time_limit(cli, &wish.until_ms, err)
 			 ?: cli_get_client(cli, &client, err);
 

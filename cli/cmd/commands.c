@@ -449,6 +449,7 @@ static const struct cli_option stack_restore_options[] = {
 	PROJECT_TARGET("from"),
 	{"origin", 0, "NAME", "Choose among the backups that this cluster wrote"},
 	QUIET_NO_PROGRESS,
+	{"release", 0, NULL, "Also deploy the release that wrote the data (needs --keep-cluster)"},
 	{"snapshot", 0, "ID", "Use this backup"},
 	TASKS_TIMEOUT,
 	{"yes", 'y', NULL, "Do not ask if the backup lacks data, or affects another stack"},

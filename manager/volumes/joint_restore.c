@@ -10,6 +10,7 @@
 #include "proto/task_state.h"
 
 enum { RECHECK_MS = 100, STOPPING_MAX_MINUTES = 30 };
+enum { RELEASE_WAIT_MS = 2 * 60 * 1000 }; /* the site is down, and the client may be gone */
 
 static struct group_view view_of(const struct group_view *v, Pb__VolumeGroup *g)
 {
@@ -116,11 +117,18 @@ static void stop_and_switch(struct group_view *v, const struct row_set *parts)
 	for (size_t i = 0; i < parts->n; i++)
 		if (parts->items[i]->operation->stopped_ms == 0)
 			parts->items[i]->operation->stopped_ms = v->now_ms;
-	if (running == NULL && is_all_staged(parts)) {
+	const Pb__GroupOperation *op = v->g->operation;
+
+	if (op->awaits_release && v->now_ms > op->stopped_ms + RELEASE_WAIT_MS) {
+		give_up_all(v, parts,
+			    "the command was interrupted before it had deployed the release");
+		return;
+	}
+	if (running == NULL && is_all_staged(parts) && !op->awaits_release) {
 		switch_all(v, parts);
 		return;
 	}
-	if (v->now_ms < v->g->operation->stopped_ms + STOPPING_MAX_MINUTES * 60 * 1000LL) {
+	if (v->now_ms < op->stopped_ms + STOPPING_MAX_MINUTES * 60 * 1000LL) {
 		group_view_has_reached(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
 		return;
 	}

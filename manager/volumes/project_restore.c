@@ -78,7 +78,7 @@ static int follow_earlier(struct restore *x, const char *stack, struct sw_error 
 	struct store_iter it = {0};
 
 	for (const Pb__VolumeGroup *g; (g = next_restoring_group(s, stack, &it)) != NULL;) {
-		if (!x->request->cancel && !is_requested(x->request, g->operation->snapshot))
+		if (x->request->n_sources > 0 && !is_requested(x->request, g->operation->snapshot))
 			return sw_fail(err, SW_EPRECOND,
 				       "%s is being restored from snapshot %.8s: wait, or run "
 				       "\"swarmctl stack restore --cancel %s\"",
@@ -98,6 +98,23 @@ static int cancel(struct restore *x, const char *stack, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND, "%.100s is not being restored", stack);
 	msg_set_str(&g->operation->error, "it was canceled");
 	row_save(x->tx, g);
+	return 0;
+}
+
+static int go_on_with_release(struct restore *x, const char *stack, struct sw_error *err)
+{
+	const Pb__VolumeGroup *first =
+		store_tx_get(x->tx, PB__KIND__KIND_VOLUME_GROUP, x->reply->group_id);
+
+	if (first == NULL)
+		return sw_fail(err, SW_EPRECOND, "%.100s is not being restored any more", stack);
+	for (size_t i = 0; i < first->operation->n_joint_ids; i++) {
+		Pb__VolumeGroup *g = row_set_add(&x->groups, x->tx, first->operation->joint_ids[i]);
+
+		if (g != NULL && g->operation != NULL)
+			g->operation->awaits_release = false;
+	}
+	row_set_save(&x->groups, x->tx);
 	return 0;
 }
 
@@ -309,6 +326,7 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 	msg_set_str(&g->operation->backup_target, snapshot->target);
 	msg_set_str(&g->operation->snapshot, snapshot->id);
 	msg_set_str(&g->operation->project, x->plan.stack);
+	g->operation->awaits_release = x->request->brings_release && x->reply->is_deployed;
 	for (size_t i = 0; i < g->n_members; i++)
 		keeps_names &= aim_member(x, g, g->members[i]);
 	g->operation->snapshot_ms = keeps_names ? snapshot->time_ms : 0;
@@ -342,9 +360,13 @@ static int begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
 	reply->is_deployed = project_find_deployed(tx, stack) != NULL;
 	if (rc == 0 && r->cancel)
 		return cancel(&x, stack, err);
+	if (rc == 0 && r->has_deployed_release)
+		return go_on_with_release(&x, stack, err);
 	if (rc != 0 || reply->was_under_way)
 		return rc;
-	sw_autostrv char **present = reply->is_deployed ? project_list_data(tx, stack) : NULL;
+	/* Data that the backup lacks is none of its release's either. */
+	bool keeps_services = reply->is_deployed && !r->brings_release;
+	sw_autostrv char **present = keeps_services ? project_list_data(tx, stack) : NULL;
 
 	rc = restore_plan_make(tx, r, &x.plan, reply, err) ?: load_groups(&x, err);
 	for (size_t i = 0; rc == 0 && i < x.groups.n; i++)

@@ -197,6 +197,12 @@ static void find_name(const struct planner *p, struct restore_piece *piece)
 	bool is_anonymous = volume_name_is_anonymous(piece->name);
 	bool may_keep_name = !(is_anonymous && is_copy(p));
 
+	if (p->request->brings_release && !is_anonymous)
+		return; /* that release mounts it under this name */
+	if (p->request->brings_release && *piece->item->service != 0) {
+		name_after_service(p, piece);
+		return;
+	}
 	if (may_keep_name && project_mounts(p->tx, p->deployed, piece->name))
 		return;
 	char *successor = p->deployed != NULL ? find_successor(p, piece) : NULL;

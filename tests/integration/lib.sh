@@ -225,6 +225,13 @@ list_containers() {
 	done | sort
 }
 count_containers() { list_containers "$@" | wc -l; }
+nothing_is_frozen() {
+	local prefix
+	for prefix in "$run_dir"/n*/run/cgroup; do
+		[[ $(grep -sxh -e FROZEN -e FREEZING -e 1 "/sys/fs/cgroup/freezer/$(<"$prefix")"/*/freezer.state \
+			"/sys/fs/cgroup/$(<"$prefix")"/*/cgroup.freeze) = "" ]] || return
+	done
+}
 
 start_private_registry() { # ADDRESS USER PASSWORD: starts a second registry, which requires a password
 	mkdir "$work_dir/blobs"

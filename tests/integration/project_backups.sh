@@ -41,9 +41,9 @@ plain_restic() { restic -r "$work_dir/vault" --password-file "$work_dir/password
 mount -t tmpfs -o size=40m vault "$work_dir/vault"
 trap 'umount -l "$work_dir/vault"; clean_up' EXIT
 start_lab 2 1
-for target in vault cheap; do
-	check "the target $target" laptop backup-target create $target "$work_dir/$target" --password-file "$work_dir/password"
-done
+create_target() { laptop backup-target create "$1" "$work_dir/$1" --password-file "$work_dir/password" "${@:2}"; }
+check "a target keeps the cluster" create_target vault --keep-cluster
+check "another does not" create_target cheap
 check "a neighbor runs" laptop service create -q --name blog --init --mount src=blog,dst=/data busybox sleep 1d
 neighbor=$(neighbor_task)
 check "a project that does not exist has no backup" output_matches "there is no stack shop" not laptop stack backup
@@ -91,8 +91,12 @@ export DB=renamed
 check "the project gets it" laptop up -d --yes
 check "the data goes to where it is used now" output_matches "shop_data as shop_renamed.*another release of shop wrote" eval "laptop stack restore 2>&1 | xargs -0 | tr '\n' ' '"
 check "all data is back" output_is first read_all shop
+check "it writes" write_all shop fourth
 unset DB
-check "the volume is renamed back" laptop up -d --yes
+check "the release comes back on request" output_matches "release of that backup is deployed" laptop stack restore --release
+check "with its volume" output_matches '"shop_data"' laptop service inspect shop_db --format '{{json .Spec.TaskTemplate.ContainerSpec.Mounts}}'
+check "and its data" output_is first read_all shop
+check "it is the release of the file" output_lacks "another release" laptop stack restore --dry-run
 
 echo "== down -v"
 check "the data is deleted" laptop down -v
@@ -101,6 +105,10 @@ check "without the data of the other target" output_lacks '^shop_logs$' laptop v
 check "the project is deployed" laptop up -d
 check "and has its data" output_is first eval "read_all shop | head -n 1"
 check "even in the anonymous volume" output_is first laptop exec shop_queue cat /data/note
+
+check "the data is deleted again" laptop down -v
+check "the project comes back without its file" env -C / "$lab_script" laptop stack restore shop --from vault --release --yes
+check "with its data" output_is first laptop exec shop_queue cat /data/note
 
 echo "== data that has started empty"
 check "the data is deleted" laptop down -v

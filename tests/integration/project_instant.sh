@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 130 s
 # Test project_instant_many: slow, 400 s: 20
 # Usage: project_instant.sh [BACKUPS]
 # PostgreSQL on one node and an uploads folder on another, under a writer that adds and deletes both rows and files.
@@ -55,7 +55,7 @@ mkdir -p "$work_dir/outside" "$work_dir/gallery/uploads" && cd "$work_dir/galler
 tar -C "$image" -cf "$work_dir/image.tar" .
 echo secret >"$work_dir/password"
 cat >compose.yml <<YML
-x-swarm-backup: {to: vault, cron: "@yearly"}
+x-swarm-backup: {to: vault, cron: "@yearly", instant: "\${INSTANT:-project}"}
 x-common: &common
   image: postgres:lab
   init: true
@@ -107,6 +107,23 @@ for snapshot in $(laptop stack backups -q); do
 	check "each row has its file" output_matches "^(50|51) rows, 0 without a file" last_verdict
 done
 
+echo "== a node that is slow to freeze"
+# n3 can't begin a pause while its lock is held.
+exec 8>>"$run_dir/n3/run/pause"
+flock 8
+laptop stack backup >"$work_dir/slow" 2>&1 8>&- &
+backup_pid=$!
+check "the database is frozen" within 30 not nothing_is_frozen
+check "and thawed within x-max-pause, although n3 has not answered" within 5 nothing_is_frozen
+exec 8>&-
+check "the backup is made all the same" wait $backup_pid
+check "the command says what it lacks" output_matches "not backed up at one instant" cat "$work_dir/slow"
+check "so does the list" output_matches "all data, not of one instant" laptop stack backups
+check "and status" output_matches "gallery has a backup that is not of one instant" despite_alerts laptop status
+check "the file opts out" env INSTANT=node "$lab_script" laptop up -d
+check "which draws no warning" output_lacks "one instant" laptop stack backup
+check "nor an alert" output_lacks "one instant" laptop status
+
 echo "== the judge can tell backups of two instants"
 check "the rows are backed up" laptop volume backup gallery_rows
 check "and then the files" laptop volume backup gallery:./uploads
@@ -115,5 +132,12 @@ check "the rows are restored" laptop volume restore gallery_rows
 check "and the files" laptop volume restore gallery:./uploads
 check "the writer starts" laptop up -d
 check "it finds rows without a file" within 20 output_matches "rows, [1-9][0-9]* without a file" last_verdict
+
+echo "== a node that is down"
+"$lab_script" kill n3 all
+check "n3 is down" within 30 node_is n3 down
+check "the rest is backed up" output_matches "holds gallery_rows as of" not laptop stack backup
+check "the list says what is absent" output_matches "all but gallery:./uploads" laptop stack backups
+check "nothing is frozen" nothing_is_frozen
 
 finish_test

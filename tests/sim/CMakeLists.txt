@@ -58,7 +58,9 @@ sw_simulation(entry 1 30 entry_sim)
 sw_simulation(scope 1 500 scope_sim)
 sw_simulation(risks 1 100 risk_sim) # 50 edits each
 sw_simulation(volume 1 30 volume_sim)
-sw_test(sim.project seeds project_sim --seeds 2 --from 1) # over a thousand faults each
+sw_test(sim.project sim project_sim --seeds 1 --from 1 --one-in 41)
+sw_test(sim.project.more seeds project_sim --seeds 3 --from 2 --one-in 41)
+sw_test(sim.project.all slow project_sim --seeds 3 --from 1)
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
 sw_test(sim.jobs.fresh fresh cluster_sim --scenario jobs --seeds 50 --from fresh)

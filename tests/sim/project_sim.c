@@ -26,7 +26,8 @@ enum fault { FAULT_AGENT, FAULT_REBOOT, FAULT_CUT, FAULT_DEATH, N_NODE_FAULTS };
 
 struct world w;
 const char *const volume_names[N_VOLUMES] = {"shop_rows", "shop_files", "shop_jobs"};
-static unsigned n_cases;
+static unsigned n_cases, n_tried;
+static uint64_t one_in = 1; /* with `--one-in N`, only every Nth fault is tried */
 
 static const Pb__VolumeGroup *group_of(int volume)
 {
@@ -263,6 +264,9 @@ static void try_each_fault(const char *work, int step, void (*finish)(void))
 	for (int number = 0; number <= N_NODES * N_NODE_FAULTS; number++, n_cases++) {
 		int status = 0;
 
+		if ((n_cases + sim.seed) % one_in != 0)
+			continue;
+		n_tried++;
 		fflush(stdout);
 		pid_t pid = fork();
 
@@ -300,7 +304,7 @@ static bool run(void *arg, uint64_t seed)
 {
 	(void)arg;
 	w = (struct world){0};
-	n_cases = 0;
+	n_cases = n_tried = 0;
 	managers_init(seed);
 	managers_start(ignore_change);
 	create_cluster();
@@ -318,11 +322,14 @@ static bool run(void *arg, uint64_t seed)
 	REQUIRE(w.has_switched);
 	finish_restore();
 	printf("seed %" PRIu64 ": %d steps of a backup, %d of a restore, %u faults\n", seed,
-	       n_backup_steps, n_restore_steps, n_cases);
+	       n_backup_steps, n_restore_steps, n_tried);
 	return true;
 }
 
 int main(int argc, char **argv)
 {
+	for (int i = 1; i + 1 < argc; i += 2)
+		if (sw_streq(argv[i], "--one-in"))
+			REQUIRE(sw_parse_u64(argv[i + 1], UINT32_MAX, &one_in) && one_in > 0);
 	return sim_run_seeds(argc, argv, run, NULL);
 }

@@ -66,11 +66,4 @@ no_write_was_lost() {
 }
 # The last start must have found both places as they were at one instant.
 started_from_one_instant() { awk '$1 == "start" { a = $2; b = $3 } END { print a, b; exit !(a > 0 && (a == b || a == b + 1)) }' "$acks/log"; }
-nothing_is_frozen() {
-	local prefix
-	for prefix in "$run_dir"/n*/run/cgroup; do
-		[[ $(grep -sxh -e FROZEN -e FREEZING -e 1 "/sys/fs/cgroup/freezer/$(<"$prefix")"/*/freezer.state \
-			"/sys/fs/cgroup/$(<"$prefix")"/*/cgroup.freeze) = "" ]] || return
-	done
-}
 all_are_ready() { output_is "Ready Ready Ready" eval "ask node ls --format '{{.Status}}' | xargs"; }
