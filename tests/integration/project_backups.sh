@@ -41,7 +41,7 @@ plain_restic() { restic -r "$work_dir/vault" --password-file "$work_dir/password
 mount -t tmpfs -o size=40m vault "$work_dir/vault"
 trap 'umount -l "$work_dir/vault"; clean_up' EXIT
 start_lab 2 1
-create_target() { laptop backup-target create "$1" "$work_dir/$1" --password-file "$work_dir/password" "${@:2}"; }
+create_target() { ctl n1 backup-target create "$1" "$work_dir/$1" --password-file "$work_dir/password" "${@:2}"; }
 check "a target keeps the cluster" create_target vault --keep-cluster
 check "another does not" create_target cheap
 check "a neighbor runs" laptop service create -q --name blog --init --mount src=blog,dst=/data busybox sleep 1d
