@@ -48,7 +48,7 @@ static int save_layers(struct keep_call *call, const char *origin, const struct 
 
 		*ret_names = sw_strv_add(*ret_names, name);
 		if (kept_list_find(&call->list, name) == NULL &&
-		    repository_write(call, &part, export_layer, &layer, err) != 0)
+		    keep_write_part(call, &part, export_layer, &layer, err) != 0)
 			return err->code;
 	}
 	return 0;
@@ -72,7 +72,7 @@ static int save_pinned(struct keep_call *call, struct kept_part part, const Pb__
 		references = sw_strv_add(references, wish->references[i]);
 	part.needs = layers;
 	part.references = references;
-	return repository_write(call, &part, export_documents, &d, err);
+	return keep_write_part(call, &part, export_documents, &d, err);
 }
 
 int keep_save_image(struct keep_call *call, const char *origin, const Pb__KeptImage *wish,
@@ -115,7 +115,7 @@ static int unpack_layer(struct keep_call *call, const char *diff_id, const char 
 
 	if (img_unpack_start(dir, TAR_MODE_LAYER, NULL, &unpacker, err) != 0)
 		return err->code;
-	if (repository_read(call, part, feed_unpacker, unpacker, err) != 0) {
+	if (keep_read_part(call, part, feed_unpacker, unpacker, err) != 0) {
 		img_unpack_abort(unpacker);
 		return err->code;
 	}
@@ -191,8 +191,8 @@ static int read_image(struct keep_call *call, const Pb__KeptImage *wish, const c
 	sw_autofree char *name = sw_asprintf(KEPT_IMAGE "%s", id);
 	sw_automsg Pb__PeerImage *image = NULL;
 
-	if (repository_read_message(call, kept_list_find(&call->list, name),
-				    &pb__peer_image__descriptor, &image, err) != 0)
+	if (keep_read_message(call, kept_list_find(&call->list, name), &pb__peer_image__descriptor,
+			      &image, err) != 0)
 		return err->code;
 	if (!img_document_has_digest((const char *)image->config.data, image->config.len, id))
 		return sw_fail(err, SW_ECORRUPT, "its snapshot has another image");

@@ -31,23 +31,23 @@ int keep_report_lack(struct keep_call *call, const char *what, struct sw_error *
 char *keep_describe_image(const Pb__KeptImage *image);
 int keep_await_turn(struct keep_call *call, struct sw_error *err) SW_MUST_CHECK;
 
-/* repository.c */
+/* parts.c */
 /** Passes a part's whole content to the sink. */
 typedef int keep_source_fn(void *arg, img_sink sink, void *sink_arg, struct sw_error *err);
 
 /** Reads call->list. A writer also removes the locks of programs that have died. */
-int repository_open(struct keep_call *call, bool will_write, struct sw_error *err) SW_MUST_CHECK;
+int keep_list_parts(struct keep_call *call, bool will_write, struct sw_error *err) SW_MUST_CHECK;
 /** Saves the part, whose `snapshot` is ignored, and adds it to call->list. */
-int repository_write(struct keep_call *call, const struct kept_part *part, keep_source_fn *source,
-		     void *arg, struct sw_error *err) SW_MUST_CHECK;
+int keep_write_part(struct keep_call *call, const struct kept_part *part, keep_source_fn *source,
+		    void *arg, struct sw_error *err) SW_MUST_CHECK;
 /** `part` may be NULL, which is an error. The sink may get some bytes even if this fails. */
-int repository_read(struct keep_call *call, const struct kept_part *part, img_sink sink, void *arg,
-		    struct sw_error *err) SW_MUST_CHECK;
+int keep_read_part(struct keep_call *call, const struct kept_part *part, img_sink sink, void *arg,
+		   struct sw_error *err) SW_MUST_CHECK;
 /** Reads a part that is one message. The caller frees the message in *ret. */
-int repository_read_message(struct keep_call *call, const struct kept_part *part,
-			    const ProtobufCMessageDescriptor *type, void *ret,
-			    struct sw_error *err) SW_MUST_CHECK;
-int repository_remove(struct keep_call *call, char *const *snapshots, bool frees_room,
+int keep_read_message(struct keep_call *call, const struct kept_part *part,
+		      const ProtobufCMessageDescriptor *type, void *ret,
+		      struct sw_error *err) SW_MUST_CHECK;
+int keep_remove_parts(struct keep_call *call, char *const *snapshots, bool frees_room,
 		      struct sw_error *err) SW_MUST_CHECK;
 
 /* images.c and trees.c: these do nothing if the other side has it already. */

@@ -16,7 +16,7 @@ static int send_to_caller(void *arg, const void *p, size_t n, struct sw_error *e
 
 static int send_part(struct keep_call *call, const struct kept_part *part, struct sw_error *err)
 {
-	if (repository_read(call, part, send_to_caller, call, err) != 0)
+	if (keep_read_part(call, part, send_to_caller, call, err) != 0)
 		return err->code;
 	return rpc_blocking_flush(worker_get_call(call->worker), err);
 }
@@ -67,8 +67,8 @@ static int load_release(struct loader *loader, const struct kept_part *part, str
 {
 	sw_automsg Pb__KeptRelease *release = NULL;
 
-	if (repository_read_message(loader->call, part, &pb__kept_release__descriptor, &release,
-				    err) != 0 ||
+	if (keep_read_message(loader->call, part, &pb__kept_release__descriptor, &release, err) !=
+		    0 ||
 	    load_images(loader, release->images, release->n_images, err) != 0)
 		return err->code;
 	return load_trees(loader, release->trees, release->n_trees, err);
@@ -102,7 +102,7 @@ int keep_serve_load(struct keep_call *call, struct sw_error *err)
 	struct loader loader = {call};
 
 	call->target = r->target;
-	if (repository_open(call, /* will_write */ false, err) != 0)
+	if (keep_list_parts(call, /* will_write */ false, err) != 0)
 		return err->code;
 	const struct kept_part *release = kept_list_find(&call->list, name);
 
@@ -141,7 +141,7 @@ int keep_serve_state(struct keep_call *call, struct sw_error *err)
 	const struct kept_part *state;
 
 	call->target = r->target;
-	if (repository_open(call, /* will_write */ false, err) != 0)
+	if (keep_list_parts(call, /* will_write */ false, err) != 0)
 		return explain_failure_to_open(where, err);
 	if (kept_list_pick_state(&call->list, *r->origin != 0 ? r->origin : NULL, where, &state,
 				 err) != 0)

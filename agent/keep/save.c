@@ -133,7 +133,7 @@ static int save_file(const struct save *save, struct item *item, struct sw_error
 	}
 	for (size_t i = 0; i < file->n_needs; i++)
 		needs[i] = file->needs[i];
-	return repository_write(save->call, &part, export_file, item, err);
+	return keep_write_part(save->call, &part, export_file, item, err);
 }
 
 /* An image or a tree that can't be had must not keep the state out of the target. */
@@ -162,7 +162,7 @@ static void remove_expired(const struct save *save)
 
 	if (sw_strv_len(expired) < (save->terms->is_daily ? 1 : EXPIRED_MIN))
 		return;
-	if (repository_remove(save->call, expired, has_bulk, &err) != 0)
+	if (keep_remove_parts(save->call, expired, has_bulk, &err) != 0)
 		sw_warn("can't remove old states and releases from a backup target", SW_ERR(&err));
 }
 
@@ -172,7 +172,7 @@ int keep_serve_save(struct keep_call *call, struct sw_error *err)
 	Pb__KeptEvent done = PB__KEPT_EVENT__INIT;
 
 	if (receive(&save, err) != 0 || keep_await_turn(call, err) != 0 ||
-	    repository_open(call, /* will_write */ true, err) != 0)
+	    keep_list_parts(call, /* will_write */ true, err) != 0)
 		return err->code;
 	for (size_t i = 0; i < save.n_items; i++)
 		if (save_item(&save, &save.items[i], err) != 0)

@@ -94,7 +94,7 @@ int keep_save_tree(struct keep_call *call, const char *origin, const char *tree,
 		rpc_bridge_await(worker_get_call(call->worker)->bridge, begin_fetch, &source);
 	if (source.fetch_error.code != 0)
 		return sw_fail(err, SW_EUNAVAIL, "%s", source.fetch_error.msg);
-	return repository_write(call, &part, export_tree, &source, err);
+	return keep_write_part(call, &part, export_tree, &source, err);
 }
 
 /* ---- loading ---- */
@@ -165,7 +165,7 @@ static int read_tree(struct keep_call *call, struct tree_sink *sink, struct sw_e
 	if (is_complete)
 		return 0;
 	if (keep_report_progress(call, text, err) != 0 ||
-	    repository_read(call, kept_list_find(&call->list, name), receive_blobs, sink, err) != 0)
+	    keep_read_part(call, kept_list_find(&call->list, name), receive_blobs, sink, err) != 0)
 		return err->code;
 	if (store_pending(sink, err) != 0 || find_whether_complete(sink, &is_complete, err) != 0)
 		return err->code;

@@ -36,8 +36,8 @@ kept() { ctl n1 backup-target ls --format '{{.Name}} {{.Cluster}}' | sed -n 's/^
 has_saved() { output_matches '^saved .*UTC$' kept && output_is "$1" count_parts; } # COUNTS
 driver() { timeout 120 "$(cat "$run_dir/bin")/kept_driver" "$run_dir/n1/run" "$@"; }
 list_files_with_marker() { grep -rlF "$marker" "/var/lib/swarm-lab/$LAB/n1" "$work_dir/offsite" | grep -v /raft; }
-remove_images() { for node in n1 n2; do ctl $node image prune -af; done; }
-has_built_image() { ctl "$1" image ls -a --format '{{.Repository}}' | grep -qE 'shop-web|swarm.invalid'; }
+remove_images() { for node in n1 n2; do ctl "$node" image prune -af; done; }
+lacks_built_image() { output_lacks 'shop-web|swarm.invalid' ctl "$1" image ls -a; }
 
 start_lab 2 1
 
@@ -75,8 +75,8 @@ check "it is taken down" laptop down -v
 check "status reports the target" within 30 output_matches "offsite has not got the cluster's latest state" ctl n1 status
 mv "$work_dir/away" "$work_dir/offsite"
 check "the images are removed" remove_images
-check "the manager has none" not has_built_image n1
-check "nor has the worker" not has_built_image n2
+check "the manager has none" lacks_built_image n1
+check "nor has the worker" lacks_built_image n2
 for node in n1 n2; do
 	"$lab_script" kill $node all
 	rm -rf "/var/lib/swarm-lab/$LAB/$node/projects"/{.blobs.db*,.versions}

@@ -83,7 +83,7 @@ static int read_list(struct keep_call *call, bool includes_data, struct sw_error
 	return is_whole ? 0 : sw_fail(err, SW_ECORRUPT, "restic's list of snapshots is not JSON");
 }
 
-int repository_open(struct keep_call *call, bool will_write, struct sw_error *err)
+int keep_list_parts(struct keep_call *call, bool will_write, struct sw_error *err)
 {
 	static char *const unlock[] = {"unlock", "--quiet", NULL};
 	static char *const greet[] = {"cat", "--no-lock", "config", NULL};
@@ -182,8 +182,8 @@ static void add_option(char ***args, const char *name, const char *value)
 	*args = sw_strv_add(*args, option);
 }
 
-int repository_write(struct keep_call *call, const struct kept_part *part, keep_source_fn *source,
-		     void *arg, struct sw_error *err)
+int keep_write_part(struct keep_call *call, const struct kept_part *part, keep_source_fn *source,
+		    void *arg, struct sw_error *err)
 {
 	sw_auto(transfer) struct transfer t = {call->worker, -1, -1, .source = source, .arg = arg};
 	sw_autostrv char **tags = kept_part_list_tags(part);
@@ -217,7 +217,7 @@ int repository_write(struct keep_call *call, const struct kept_part *part, keep_
 	return 0;
 }
 
-int repository_remove(struct keep_call *call, char *const *snapshots, bool frees_room,
+int keep_remove_parts(struct keep_call *call, char *const *snapshots, bool frees_room,
 		      struct sw_error *err)
 {
 	enum { BATCH_MAX = 5000 }; /* the others go next time */
@@ -231,8 +231,8 @@ int repository_remove(struct keep_call *call, char *const *snapshots, bool frees
 
 /* ---- reading ---- */
 
-int repository_read(struct keep_call *call, const struct kept_part *part, img_sink sink, void *arg,
-		    struct sw_error *err)
+int keep_read_part(struct keep_call *call, const struct kept_part *part, img_sink sink, void *arg,
+		   struct sw_error *err)
 {
 	sw_auto(transfer) struct transfer t = {call->worker, -1, -1, .sink = sink, .arg = arg};
 
@@ -251,12 +251,12 @@ static int add_to_buffer(void *arg, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(arg, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "its snapshot is too large");
 }
 
-int repository_read_message(struct keep_call *call, const struct kept_part *part,
-			    const ProtobufCMessageDescriptor *type, void *ret, struct sw_error *err)
+int keep_read_message(struct keep_call *call, const struct kept_part *part,
+		      const ProtobufCMessageDescriptor *type, void *ret, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MESSAGE_MAX_BYTES);
 
-	if (repository_read(call, part, add_to_buffer, &content, err) != 0)
+	if (keep_read_part(call, part, add_to_buffer, &content, err) != 0)
 		return err->code;
 	*(void **)ret = msg_unpack(type, sw_buf_str(&content), content.len);
 	if (*(void **)ret == NULL)
