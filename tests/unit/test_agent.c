@@ -55,6 +55,7 @@ static void (*on_runtime_found)(void *arg);
 static max_align_t image_store, volume_store, container_runtime, event_history, restarter,
 	stall_detector;
 const struct rpc_method local_methods[1], local_image_methods[1], local_task_methods[1];
+const struct rpc_method keep_local_methods[1];
 
 static const char *or_none(const char *s)
 {
