@@ -356,6 +356,8 @@ static void no_reply_has_another_projects_marker(void **state)
 		expect(f.full, cases[i][0], "theirs");
 		expect(f.ci, cases[i][0], cases[i][1]);
 	}
+	expect(f.ci, "StackBackups stack: shop_x", OUTSIDE);
+	expect(f.ci, "StackBackups target: far", OUTSIDE);
 }
 
 #define AT(task) "location { task_id: " task " node_id: n1 }"
