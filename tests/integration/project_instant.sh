@@ -113,7 +113,7 @@ exec 8>>"$run_dir/n3/run/pause"
 flock 8
 laptop stack backup >"$work_dir/slow" 2>&1 8>&- &
 backup_pid=$!
-check "the database is frozen" within 30 not nothing_is_frozen
+check "the database is frozen" within 30 exits_with 1 nothing_is_frozen
 check "and thawed within x-max-pause, although n3 has not answered" within 5 nothing_is_frozen
 exec 8>&-
 check "the backup is made all the same" wait $backup_pid

@@ -86,6 +86,22 @@ static bool is_restored(int volume)
 	       group_of(volume)->members[0]->origin == PB__ORIGIN__ORIGIN_RESTORE;
 }
 
+/* Invariant 6. */
+static void check_staged_before_stop(void)
+{
+	static uint64_t checked_id;
+	const Pb__VolumeGroup *g = group_of(DB);
+
+	if (g == NULL || group_operation(g)->stopped_ms == 0 || g->operation->id == checked_id)
+		return;
+	checked_id = g->operation->id;
+	for (int v = 0; v < N_VOLUMES; v++) {
+		const struct node *target = &w.nodes[group_of(v)->operation->target_id - 1];
+
+		REQUIRE(target->shares[v].restored.state.instant_ms != 0);
+	}
+}
+
 static void check_after_pass(void)
 {
 	bool has_old = false, has_restored = false;
@@ -118,6 +134,7 @@ static void tick(void)
 		leader_finish_pass(sim.leader, managers_commit(tx));
 	for (struct node *n = w.nodes; n < w.nodes + N_NODES; n++)
 		n->was_given_up |= store_node(sim.store, n->id)->state == PB__NODE_STATE__NODE_DOWN;
+	check_staged_before_stop();
 	check_after_pass();
 }
 
