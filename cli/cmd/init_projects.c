@@ -180,9 +180,11 @@ static void bring_back(struct comeback *x, const char *project)
 		return;
 	}
 	printf("\nRestoring %s\n", project);
-	if (is_held && restore_release(x, project, &plan, &err) != 0)
+	if (is_held && restore_release(x, project, &plan, &err) != 0) {
 		note_failure(x, project, "release", &err);
-	else if (restore_data(x, project, &plan, &err) != 0)
+		return;
+	}
+	if (restore_data(x, project, &plan, &err) != 0)
 		note_failure(x, project, "data", &err);
 	else if (!is_held && restore_release(x, project, &plan, &err) != 0)
 		note_failure(x, project, "release", &err);
@@ -298,7 +300,7 @@ static void print_result(const struct comeback *x, const Pb__ClusterResumeReply 
 	       "Unless this is a rehearsal, resume them now:\n\n    " CLUSTER_RESUME_COMMAND "\n");
 	if (x->gaps.what != NULL)
 		printf("\nNot restored:\n");
-	for (size_t i = 0; i < sw_strv_len(x->gaps.what); i++)
+	for (size_t i = 0; x->gaps.what != NULL && x->gaps.what[i] != NULL; i++)
 		printf("- %s\n  %s\n", x->gaps.what[i], x->gaps.next_steps[i]);
 }
 

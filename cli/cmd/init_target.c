@@ -4,6 +4,7 @@
  */
 #include "cli/cmd/init.h"
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -186,8 +187,10 @@ int init_from_target(struct cli *cli, struct sw_error *err)
 	    (rc = read_info(cli, &info, err)) != 0 ||
 	    (rc = wait_for_turn(cli, &lock_fd, err)) != 0 ||
 	    (rc = restore_cluster(cli, spec, err)) != 0 ||
-	    (rc = wait_for_own_node(cli, &node, err)) != 0 ||
-	    (rc = take_over_target(cli, spec, node->id, err)) != 0)
+	    (rc = wait_for_own_node(cli, &node, err)) != 0)
 		return rc;
+	SW_ASSERT(node != NULL);
+	if (take_over_target(cli, spec, node->id, err) != 0)
+		return err->code;
 	return init_bring_back_projects(cli, spec->name, node->description->hostname, err);
 }

@@ -137,7 +137,7 @@ static const char *gaps_with(const char *snapshots)
 		return_find_missing_data(&facts, (const Pb__Stack *)facts.stacks.items[0], &gaps);
 
 	assert_int_equal(is_missing, gaps.what != NULL);
-	for (size_t i = 0; i < sw_strv_len(gaps.what); i++)
+	for (size_t i = 0; gaps.what != NULL && gaps.what[i] != NULL; i++)
 		sw_buf_addf(&text, "%s %s\n", gaps.what[i], gaps.next_steps[i]);
 	free(result);
 	result = sw_strdup(sw_buf_str(&text));
