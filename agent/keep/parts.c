@@ -71,12 +71,11 @@ static int read_list(struct keep_call *call, bool includes_data, struct sw_error
 		return sw_fail_sys(err, errno, "can't list the snapshots");
 	if (run(call, (struct restic){.output_fd = fd}, args, WORK_TIMEOUT_MS, NULL, err) != 0)
 		return err->code;
-	FILE *file = fdopen(fd, "r");
+	sw_autofree char *path = sw_asprintf("/proc/thread-self/fd/%d", fd);
+	FILE *file = fopen(path, "re");
 
 	if (file == NULL)
 		return sw_fail_sys(err, errno, "can't list the snapshots");
-	fd = -1;
-	rewind(file);
 	bool is_whole = parse_list(file, &call->list);
 
 	fclose(file);

@@ -4,6 +4,7 @@
  */
 #include "agent/keep/internal.h"
 
+#include "base/assert.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -174,6 +175,7 @@ int keep_serve_save(struct keep_call *call, struct sw_error *err)
 	if (receive(&save, err) != 0 || keep_await_turn(call, err) != 0 ||
 	    keep_list_parts(call, /* will_write */ true, err) != 0)
 		return err->code;
+	SW_ASSERT(save.terms != NULL);
 	for (size_t i = 0; i < save.n_items; i++)
 		if (save_item(&save, &save.items[i], err) != 0)
 			return err->code;

@@ -131,9 +131,11 @@ static int find_target(const struct store *s, const char *name, const Pb__Backup
 	if (n_found == 1)
 		return 0;
 	if (*name != 0)
-		return sw_fail(err, SW_ENOTFOUND, "there is no backup target %.100s", name);
-	return sw_fail(err, SW_EPRECOND, "%s the cluster's releases: name the one to read",
-		       n_found == 0 ? "no target keeps" : "several targets keep");
+		sw_fail(err, SW_ENOTFOUND, "there is no backup target %.100s", name);
+	else
+		sw_fail(err, SW_EPRECOND, "%s the cluster's releases: name the one to read",
+			n_found == 0 ? "no target keeps" : "several targets keep");
+	return *name != 0 ? SW_ENOTFOUND : SW_EPRECOND;
 }
 
 /* The services may have been updated since their release was deployed. */

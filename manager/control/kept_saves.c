@@ -4,6 +4,7 @@
  */
 #include "manager/control/kept.h"
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/str.h"
 #include "manager/control/releases.h"
@@ -343,6 +344,7 @@ static bool is_worth_saving(const struct store_change *change)
 	const void *old = change->old, *new = change->new;
 	bool is_edit = old != NULL && new != NULL;
 
+	SW_ASSERT(old != NULL || new != NULL);
 	switch (change->kind) {
 	case PB__KIND__KIND_SECRET:
 	case PB__KIND__KIND_CONFIG:
