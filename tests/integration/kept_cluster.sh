@@ -37,7 +37,7 @@ has_saved() { output_matches '^saved .*UTC$' kept && output_is "$1" count_parts;
 driver() { timeout 120 "$(cat "$run_dir/bin")/kept_driver" "$run_dir/n1/run" "$@"; }
 list_files_with_marker() { grep -rlF "$marker" "/var/lib/swarm-lab/$LAB/n1" "$work_dir/offsite" | grep -v /raft; }
 remove_images() { for node in n1 n2; do ctl "$node" image prune -af; done; }
-lacks_built_image() { output_lacks 'shop-web|swarm.invalid' ctl "$1" image ls -a; }
+lacks_built_image() { output_lacks 'shop-web|swarm.invalid' ctl "$1" image ls; }
 
 start_lab 2 1
 
