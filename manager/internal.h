@@ -66,6 +66,13 @@ struct recalls {
 	bool is_closed;
 };
 
+/** The leader's reading of the targets' lists, after a restore (surveys.c). */
+struct surveys {
+	struct sw_timer timer;
+	struct ordered_map calls; /* target ID -> struct survey_call */
+	bool is_closed;
+};
+
 /** A time in which nothing can be committed (outage.c). */
 struct outage {
 	struct sw_timer timer;
@@ -138,6 +145,7 @@ struct manager {
 	/* node IDs of managers whose state differs from ours */
 	struct ordered_map diverged_managers;
 	struct recalls recalls;
+	struct surveys surveys;
 	struct sw_list probes;       /* connections that hosts.c is attempting */
 	struct sw_strmap time_zones; /* name -> struct sw_zone */
 	void (*close_cb)(void *);
@@ -306,6 +314,12 @@ bool outage_is_sidelined(void *arg);
 /** Implements rpc_server_options.divert. */
 struct rpc_channel *outage_divert_call(void *arg, const struct rpc_method *method,
 				       struct sw_error *ret_err);
+
+/* surveys.c */
+void surveys_init(struct manager *m);
+/** Takes up what is left to do after a restore. That ends by itself when this manager no longer leads. */
+void surveys_begin_term(struct manager *m);
+void surveys_close(struct manager *m);
 
 /* alerts.c */
 void alerts_init(struct manager *m);

@@ -349,6 +349,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		recalls_begin_term(m);
 		forget_diverged_managers(m);
 		alerts_begin_term(m);
+		surveys_begin_term(m);
 		if (m->had_long_leaderless_period)
 			leader_allow_time_to_reconnect(m->leader);
 	} else if (!is_leader && m->is_leader) {
@@ -707,6 +708,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	certificate_init(m);
 	recalls_init(m);
 	alerts_init(m);
+	surveys_init(m);
 	outage_init(m);
 	create_components(m);
 	if ((rc = open_consensus(m, err)) != 0)
@@ -804,6 +806,7 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 	hosts_cancel_probes(m);
 	recalls_close(m);
 	alerts_close(m);
+	surveys_close(m);
 	outage_close(m);
 	webhooks_close(m->webhooks);
 	issuer_close(m->issuer);

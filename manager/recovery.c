@@ -18,7 +18,9 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "base/str.h"
+#include "manager/data/newer_backups.h"
 #include "manager/leader/entry.h"
+#include "manager/leader/pause.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
 #include "manager/volumes/origin.h"
@@ -143,6 +145,10 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 	if (r->is_from_backup && store_cluster(r->store) != NULL)
 		rename_backup_origin(r, tx);
 	if (r->is_from_backup)
+		newer_backups_begin_surveys(tx, r->manager->bootstrap->saved_ms);
+	if (r->is_from_backup && r->manager->bootstrap->starts_paused)
+		pause_begin(tx);
+	else if (r->is_from_backup)
 		entry_pause_after_restore(tx);
 	events_add(tx, &r->manager->rand,
 		   &(struct event){"cluster", "recover", 0, "",

@@ -1,6 +1,7 @@
 #include "proto/entry.h"
 
 #include "base/str.h"
+#include "proto/cluster_pause.h"
 #include "proto/msg.h"
 
 #include <arpa/inet.h>
@@ -23,7 +24,7 @@ const Pb__EntryState *entry_state(const Pb__Cluster *c)
 
 bool entry_hook_is_on(const Pb__Cluster *c)
 {
-	return *entry_settings(c)->hook != 0 && !entry_settings(c)->paused;
+	return *entry_settings(c)->hook != 0 && !entry_settings(c)->paused && !cluster_is_paused(c);
 }
 
 static const char *label_of(const Pb__Node *n, const char *key)

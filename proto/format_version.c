@@ -165,6 +165,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 5), &pb__group_backup__descriptor, "joint"},
 	{FORMAT_VERSION(0, 5), &pb__group_operation__descriptor, "joint_ids"},
 	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "pause"},
+	{FORMAT_VERSION(0, 5), &pb__cluster__descriptor, "held_stack_ids"},
 	{FORMAT_VERSION(0, 5), &pb__service__descriptor, "held_by_group_id"},
 	{FORMAT_VERSION(0, 5), &pb__service__descriptor, "restarts_in_order"},
 	{FORMAT_VERSION(0, 5), &pb__task__descriptor, "was_held"},

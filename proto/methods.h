@@ -52,6 +52,7 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(ServiceRun, service_run, RPC_TO_LEADER, FOR_PROJECT_WRITERS)                   \
 	X(ContainerUpdate, container_update, RPC_TO_LEADER, FOR_FULL)                    \
 	X(ClusterUpdate, cluster_update, RPC_TO_LEADER, FOR_FULL)                        \
+	X(ClusterResume, cluster_resume, RPC_TO_LEADER_WITH_RETRY, FOR_FULL)             \
 	X(CaRotate, ca_rotate, RPC_TO_LEADER, FOR_FULL)                                  \
 	X(UnlockKeyGet, unlock_key_get, RPC_TO_LEADER, FOR_FULL)                         \
 	X(BackupDone, backup_done, RPC_TO_LEADER_WITH_RETRY, FOR_FULL)                   \

@@ -106,21 +106,34 @@ void restore_clean_up(const struct cli *cli)
 	unlink(path);
 }
 
+int restore_check_is_on_host(struct cli *cli, struct sw_error *err)
+{
+	if (!cli_is_remote(cli))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "a cluster must be restored on the new manager's host, "
+		       "without a remote context");
+}
+
+static int hand_over_state(const struct cli *cli, const struct backup *backup, struct sw_error *err)
+{
+	sw_autofree char *path = state_file_path(cli);
+	sw_autofree char *summary = backup_describe(backup);
+	int rc = sw_write_file_nosync(path, backup->state.data, backup->state.len, 0600, err);
+
+	if (rc == 0)
+		printf("%s\n\n", summary);
+	return rc;
+}
+
 int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_bootstrap,
 		    struct sw_error *err)
 {
-	sw_autofree char *summary = NULL;
-	sw_autofree char *path = NULL;
 	char *passphrase = NULL;
 	struct backup backup;
-	int rc;
+	int rc = restore_check_is_on_host(cli, err)
+			 ?: passphrase_read(cli, /* confirm */ false, &passphrase, err);
 
-	if (cli_is_remote(cli))
-		return sw_fail(err, SW_EPRECOND,
-			       "a cluster must be restored on the new manager's host, "
-			       "without a remote context");
-	path = state_file_path(cli);
-	rc = passphrase_read(cli, /* confirm */ false, &passphrase, err);
 	if (rc == 0)
 		rc = backup_read(backup_path, passphrase, &backup, err);
 	passphrase_free(passphrase);
@@ -129,14 +142,28 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 	rc = cli_flag_is_on(cli, "force") ? 0
 					  : fail_if_original_cluster_is_up(&backup.bootstrap, err);
 	if (rc == 0)
-		rc = sw_write_file_nosync(path, backup.state.data, backup.state.len, 0600, err);
-	if (rc == 0) {
+		rc = hand_over_state(cli, &backup, err);
+	if (rc == 0)
 		*ret_bootstrap = (ProtobufCBinaryData){
 			backup.bootstrap.len,
 			sw_memdup(backup.bootstrap.data, backup.bootstrap.len)};
-		summary = backup_describe(&backup);
-		printf("%s\n\n", summary);
-	}
 	backup_fini(&backup);
+	return rc;
+}
+
+int restore_prepare_paused(struct cli *cli, const struct backup *backup,
+			   ProtobufCBinaryData *ret_bootstrap, struct sw_error *err)
+{
+	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
+		&pb__manager_bootstrap__descriptor, backup->bootstrap.data, backup->bootstrap.len);
+	int rc;
+
+	if (bootstrap == NULL)
+		return sw_fail(err, SW_ECORRUPT, "the saved state has an invalid header");
+	bootstrap->starts_paused = true;
+	if ((rc = hand_over_state(cli, backup, err)) == 0)
+		ret_bootstrap->len = msg_pack(&bootstrap->base, &ret_bootstrap->data);
+	if (bootstrap->ca_key.len > 0)
+		sw_wipe(bootstrap->ca_key.data, bootstrap->ca_key.len);
 	return rc;
 }

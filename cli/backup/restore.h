@@ -1,9 +1,10 @@
 /**
- * `init --from-backup`: reads a backup and hands it to this host's agent, which restores the
+ * `init --from-backup` and `--from-target`: hands a backup to this host's agent, which restores the
  * cluster.
  */
 #pragma once
 
+#include "cli/backup/backup_file.h"
 #include "cli/client/cli.h"
 
 #include <protobuf-c/protobuf-c.h>
@@ -18,6 +19,15 @@
  */
 int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_bootstrap,
 		    struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Likewise, for a state that a target has kept. The cluster starts paused, and so can't disturb its
+ * original: whether that still runs is not asked.
+ */
+int restore_prepare_paused(struct cli *cli, const struct backup *backup,
+			   ProtobufCBinaryData *ret_bootstrap, struct sw_error *err) SW_MUST_CHECK;
+/** Fails if a context is selected. */
+int restore_check_is_on_host(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Removes the file that restore_prepare wrote. The file would otherwise be left behind if the agent

@@ -15,6 +15,8 @@ cmd_handler cmd_leave;
 cmd_handler cmd_unlock;
 cmd_handler cmd_unlock_key;
 cmd_handler cmd_cluster_backup;
+cmd_handler cmd_cluster_resume;
+cmd_handler cmd_cluster_start;
 cmd_handler cmd_cluster_recover;
 cmd_handler cmd_ca; /* shows the root certificate; with --rotate, calls cmd_ca_rotate */
 cmd_handler cmd_ca_rotate;

@@ -11,6 +11,7 @@
 #include "cli/adopt/adopt.h"
 #include "cli/backup/restore.h"
 #include "cli/cmd/host_check.h"
+#include "cli/cmd/init.h"
 #include "cli/cmd/settings.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/docker_data.h"
@@ -60,21 +61,31 @@ static int read_network_options(struct cli *cli, Pb__InitRequest *request, struc
 		       : cli_option_number(cli, "data-path-port", 65535, &request->vxlan_port, err);
 }
 
-static int check_options_and_prepare_restore(struct cli *cli, Pb__InitRequest *request,
-					     struct sw_error *err)
+static int check_restore_options(const struct cli *cli, struct sw_error *err)
 {
-	static const char *const conflicting_options[] = {"default-addr-pool", "subnet-size",
-							  "default-addr-pool-mask-length",
-							  "data-path-port", "availability"};
+	static const char *const stored_settings[] = {"default-addr-pool", "subnet-size",
+						      "default-addr-pool-mask-length",
+						      "data-path-port", "availability"};
+	static const char *const target_options[] = {"password-file", "credentials", "ssh-key",
+						     "known-hosts",   "origin",      "no-start",
+						     "timeout"};
+	bool has_backup = cli_option_value(cli, "from-backup") != NULL;
+	bool has_target = init_is_from_target(cli);
 
-	for (size_t i = 0; i < SW_COUNT(conflicting_options); i++)
-		if (cli_option_value(cli, conflicting_options[i]) != NULL)
+	if (has_backup && has_target)
+		return sw_fail(err, SW_EINVAL,
+			       "--from-backup can't be combined with --from-target");
+	for (size_t i = 0; (has_backup || has_target) && i < SW_COUNT(stored_settings); i++)
+		if (cli_option_value(cli, stored_settings[i]) != NULL)
 			return sw_fail(err, SW_EINVAL,
-				       "--%s can't be combined with --from-backup: "
+				       "--%s can't be combined with --from-%s: "
 				       "the backup contains that setting",
-				       conflicting_options[i]);
-	return restore_prepare(cli, cli_option_value(cli, "from-backup"), &request->backup_metadata,
-			       err);
+				       stored_settings[i], has_backup ? "backup" : "target");
+	for (size_t i = 0; !has_target && i < SW_COUNT(target_options); i++)
+		if (cli_option_value(cli, target_options[i]) != NULL)
+			return sw_fail(err, SW_EINVAL, "--%s needs --from-target",
+				       target_options[i]);
+	return 0;
 }
 
 static void free_init_request_fields(Pb__InitRequest *request)
@@ -109,28 +120,37 @@ static void print_docker_projects(struct cli *cli)
 	printf(".\nTo move them here with their data, begin with \"swarmctl adopt\".\n");
 }
 
-int cmd_init(struct cli *cli, struct sw_error *err)
+static int fill_init_request(struct cli *cli, const struct backup *kept, Pb__InitRequest *request,
+			     struct sw_error *err)
+{
+	const char *backup_path = cli_option_value(cli, "from-backup");
+
+	request->advertise = option_or_empty(cli, "advertise-addr");
+	request->listen = option_or_empty(cli, "listen-addr");
+	if (kept != NULL)
+		return restore_prepare_paused(cli, kept, &request->backup_metadata, err);
+	if (backup_path != NULL)
+		return restore_prepare(cli, backup_path, &request->backup_metadata, err);
+	return read_network_options(cli, request, err);
+}
+
+static int read_availability(const struct cli *cli, Pb__Availability *ret, struct sw_error *err)
+{
+	const char *text = cli_option_value(cli, "availability");
+
+	return text != NULL ? parse_availability(text, ret, err) : 0;
+}
+
+int init_create_cluster(struct cli *cli, const struct backup *kept, struct sw_error *err)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_automsg Pb__InitReply *r = NULL;
-	const char *availability = cli_option_value(cli, "availability");
-	int rc = availability != NULL ? parse_availability(availability, &request.availability, err)
-				      : 0;
+	int rc = read_availability(cli, &request.availability, err);
 
-	if (rc == 0 && cli->n_args > 0)
-		return cmd_init_remote(cli, err);
-	if (rc == 0)
-		rc = remote_refuse_options(cli, err);
-	request.advertise = option_or_empty(cli, "advertise-addr");
-	request.listen = option_or_empty(cli, "listen-addr");
-	if (rc == 0)
-		rc = settings_check_options(cli, err);
 	if (rc == 0)
 		rc = host_preflight_check(cli, NULL, 0, err);
 	if (rc == 0)
-		rc = cli_option_value(cli, "from-backup") != NULL
-			     ? check_options_and_prepare_restore(cli, &request, err)
-			     : read_network_options(cli, &request, err);
+		rc = fill_init_request(cli, kept, &request, err);
 	if (rc == 0)
 		rc = cli_call_rpc(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.backup_metadata.data != NULL)
@@ -138,15 +158,30 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	free_init_request_fields(&request);
 	if (rc != 0)
 		return rc;
-	print_init_result(r);
+	if (kept == NULL)
+		print_init_result(r);
 	if (settings_any_option_given(cli) && settings_apply_options(cli, err) != 0)
 		return sw_wrap(err, "the cluster was created, but with default settings");
-	if (cli_option_value(cli, "from-backup") == NULL)
+	if (kept == NULL && cli_option_value(cli, "from-backup") == NULL)
 		print_docker_projects(cli);
 	if (!cli_flag_is_on(cli, "autolock"))
 		return 0;
 	printf("\n");
 	return cmd_unlock_key(cli, err);
+}
+
+int cmd_init(struct cli *cli, struct sw_error *err)
+{
+	Pb__Availability availability;
+	int rc = read_availability(cli, &availability, err) ?: check_restore_options(cli, err);
+
+	if (rc == 0 && cli->n_args > 0)
+		return cmd_init_remote(cli, err);
+	if (rc != 0 || (rc = remote_refuse_options(cli, err)) != 0 ||
+	    (rc = settings_check_options(cli, err)) != 0)
+		return rc;
+	return init_is_from_target(cli) ? init_from_target(cli, err)
+					: init_create_cluster(cli, /* kept */ NULL, err);
 }
 
 int cmd_join(struct cli *cli, struct sw_error *err)

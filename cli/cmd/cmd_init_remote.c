@@ -3,15 +3,19 @@
 
 #include "base/fs.h"
 #include "base/str.h"
+#include "cli/backup/backup_file.h"
+#include "cli/backup/passphrase.h"
 #include "cli/client/context.h"
+#include "cli/cmd/init.h"
 #include "cli/cmd/settings.h"
 #include "cli/deploy/docker_data.h"
 #include "cli/ssh/remote.h"
 #include "cli/tunnel/saved.h"
+#include "proto/msg.h"
 
 #include <ctype.h>
 
-enum { MAX_DERIVED_NAME_LEN = 64 };
+enum { MAX_DERIVED_NAME_LEN = 64, MAX_CREDENTIALS_BYTES = 64 * 1024 };
 
 static char *name_after_host(const struct ssh *s)
 {
@@ -57,48 +61,146 @@ static int install_if_needed(const struct ssh *s, const struct release *release,
 	return rc;
 }
 
-static int create_cluster(struct cli *cli, const struct ssh *s, const struct release *release,
-			  struct remote_state *state, struct sw_error *err)
-{
-	sw_autostrv char **words =
-		sw_strv_add(sw_strv_add(sw_strv_add(NULL, "enroll"), ""), "init");
-	int rc;
+/* ---- the call of `init` on the host ---- */
 
-	words = remote_add_forwarded_options(cli, words);
-	if ((rc = install_if_needed(s, release, state, err)) != 0 ||
-	    (rc = saved_set(SAVED_PENDING_INIT, s->destination.url, "", err)) != 0)
-		return rc;
-	return remote_call(s, (const char *const *)words, NULL, err)
-		       ?: remote_describe(s, state, err);
+static char **add_file(char **words, const char *option, const char *text)
+{
+	return *text != 0 ? sw_strv_add(sw_strv_add(words, option), text) : words;
 }
 
-static int set_up(struct cli *cli, const struct ssh *s, const struct release *release,
-		  const char *name, struct sw_error *err)
+static int add_target_files(const struct cli *cli, char ***words, struct sw_error *err)
 {
-	const char *url = s->destination.url;
-	sw_autofree char *pending = saved_get(SAVED_PENDING_INIT, url);
-	const struct context context = {.addresses = (char *[]){(char *)url, NULL}};
+	sw_automsg Pb__BackupTargetSpec *spec = NULL;
+	sw_auto(sw_buf) struct sw_buf credentials = SW_BUF_INIT(MAX_CREDENTIALS_BYTES);
+
+	if (init_read_target(cli, &spec, err) != 0)
+		return err->code;
+	for (size_t i = 0; i < spec->n_env; i++)
+		sw_buf_addf(&credentials, "%s\n", spec->env[i]);
+	*words = add_file(*words, "password-file", spec->password);
+	*words = add_file(*words, "credentials", sw_buf_str(&credentials));
+	*words = add_file(*words, "ssh-key", spec->ssh_key);
+	*words = add_file(*words, "known-hosts", spec->known_hosts);
+	return 0;
+}
+
+/* The backup is opened here too, so that a wrong passphrase shows before anything is installed. */
+static int add_passphrase(struct cli *cli, char ***words, struct sw_error *err)
+{
+	char *passphrase = NULL;
+	struct backup backup;
+	int rc = passphrase_read(cli, /* confirm */ false, &passphrase, err)
+			 ?: backup_read(cli_option_value(cli, "from-backup"), passphrase, &backup,
+					err);
+
+	if (rc == 0) {
+		backup_fini(&backup);
+		*words = add_file(*words, "passphrase-file", passphrase);
+	}
+	passphrase_free(passphrase);
+	return rc;
+}
+
+/* Sets *words to a call of a function of remote.sh. The caller frees it, even after an error. */
+static int compose_call(struct cli *cli, char ***words, struct sw_error *err)
+{
+	bool has_backup = cli_option_value(cli, "from-backup") != NULL;
+	int rc = 0;
+
+	if (has_backup || init_is_from_target(cli)) {
+		*words = sw_strv_add(NULL, "init_with_files");
+		rc = has_backup ? add_passphrase(cli, words, err)
+				: add_target_files(cli, words, err);
+		*words = sw_strv_add(*words, "--");
+	} else {
+		*words = sw_strv_add(sw_strv_add(sw_strv_add(NULL, "enroll"), ""), "init");
+	}
+	if (has_backup)
+		*words = sw_strv_add(*words, "--from-backup=" REMOTE_BACKUP_PATH);
+	*words = remote_add_forwarded_options(cli, *words);
+	return rc;
+}
+
+/* ---- setting up ---- */
+
+struct setup {
+	struct cli *cli;
+	const struct ssh *ssh;
+	const struct release *release;
+	const char *context;
+	char *const *call;
 	struct remote_state state;
-	int rc = remote_describe(s, &state, err);
+};
+
+static int prepare_host(struct setup *x, struct sw_error *err)
+{
+	const char *backup = cli_option_value(x->cli, "from-backup");
+	int rc = 0;
+
+	if (init_is_from_target(x->cli))
+		rc = remote_call(x->ssh, REMOTE_WORDS("install_restic"), NULL, err);
+	if (rc == 0)
+		rc = install_if_needed(x->ssh, x->release, &x->state, err);
+	if (rc == 0 && backup != NULL)
+		rc = remote_upload_backup(x->ssh, backup, err);
+	return rc ?: saved_set(SAVED_PENDING_INIT, x->ssh->destination.url, "", err);
+}
+
+static int run_init(struct setup *x, struct sw_error *err)
+{
+	return remote_call(x->ssh, (const char *const *)x->call, NULL, err)
+		       ?: remote_describe(x->ssh, &x->state, err);
+}
+
+static int save_context(const struct setup *x, struct sw_error *err)
+{
+	const struct context context = {.addresses =
+						(char *[]){(char *)x->ssh->destination.url, NULL}};
+	int rc = remote_add_stand_in(x->cli, x->ssh, err)
+			 ?: remote_remember(x->cli, x->ssh, x->state.node_id, err);
+
+	if (rc != 0 || (rc = release_remember(x->cli, x->release, err)) != 0)
+		return rc;
+	return context_store(x->context, &context, err) ?: context_use(x->context, err);
+}
+
+/* A restore that has left something undone has printed the next steps, and those need the context. */
+static void save_context_after_failure(struct setup *x)
+{
+	struct sw_error err;
+
+	if (remote_describe(x->ssh, &x->state, &err) != 0 || !x->state.is_manager)
+		return;
+	if (save_context(x, &err) == 0)
+		printf("Context %s is selected.\n", x->context);
+	else
+		cli_warn("%s", err.msg);
+}
+
+static int set_up(struct setup *x, struct sw_error *err)
+{
+	const char *url = x->ssh->destination.url;
+	sw_autofree char *pending = saved_get(SAVED_PENDING_INIT, url);
+	/* The host itself knows whether its cluster is a restore that can go on. */
+	bool is_restore = init_is_from_target(x->cli);
+	int rc = remote_describe(x->ssh, &x->state, err);
+	bool was_in_cluster = x->state.in_cluster;
 
 	if (rc != 0)
 		return rc;
-	if (state.in_cluster && (pending == NULL || !state.is_manager))
-		return sw_fail(err, SW_EPRECOND,
-			       "the host is already in a cluster: manage that with \"swarmctl "
-			       "context create\", "
-			       "or run \"swarmctl leave\" on the host first");
-	if ((rc = check_name_is_free(name, s, err)) != 0)
+	if (was_in_cluster && (!x->state.is_manager || (pending == NULL && !is_restore)))
+		return sw_fail(err, SW_EPRECOND, INIT_IN_CLUSTER_TEXT);
+	if ((rc = check_name_is_free(x->context, x->ssh, err)) != 0 ||
+	    (!was_in_cluster && (rc = prepare_host(x, err)) != 0))
 		return rc;
-	if (state.in_cluster)
+	if (was_in_cluster && !is_restore)
 		cli_warn("an earlier attempt created the cluster, and its settings stay: see "
 			 "\"swarmctl cluster inspect\"");
 	else
-		rc = create_cluster(cli, s, release, &state, err);
-	if (rc != 0 || (rc = remote_add_stand_in(cli, s, err)) != 0 ||
-	    (rc = remote_remember(cli, s, state.node_id, err)) != 0 ||
-	    (rc = release_remember(cli, release, err)) != 0 ||
-	    (rc = context_store(name, &context, err)) != 0 || (rc = context_use(name, err)) != 0)
+		rc = run_init(x, err);
+	if (rc == SW_EPRECOND && is_restore && (!was_in_cluster || pending != NULL))
+		save_context_after_failure(x);
+	if (rc != 0 || (rc = save_context(x, err)) != 0)
 		return rc;
 	saved_remove(SAVED_PENDING_INIT, url);
 	return 0;
@@ -127,23 +229,24 @@ int cmd_init_remote(struct cli *cli, struct sw_error *err)
 	sw_auto(release) struct release release = {0};
 	sw_auto(ssh) struct ssh s = {0};
 	sw_autofree char *name = NULL;
+	sw_autostrv char **call = NULL;
 	const char *override = getenv("SWARM_CONTEXT");
 	int rc;
 
-	if (cli_option_value(cli, "from-backup") != NULL)
-		return sw_fail(err, SW_EINVAL,
-			       "--from-backup works only on the host itself: restore there, then "
-			       "run \"swarmctl context create\" here");
 	if ((rc = settings_check_options(cli, err)) != 0 ||
+	    (rc = compose_call(cli, &call, err)) != 0 ||
 	    (rc = release_find(cli, &release, err)) != 0 ||
 	    (rc = ssh_init(&s, cli->args[0], cli_option_value(cli, "ssh"), err)) != 0)
 		return rc;
 	name = sw_strdup(cli_option_value(cli, "name")) ?: name_after_host(&s);
 	if ((rc = context_check_new_name(name, err)) != 0)
 		return rc;
-	if (set_up(cli, &s, &release, name, err) != 0)
+	if (set_up(&(struct setup){cli, &s, &release, name, call}, err) != 0)
 		return sw_wrap(err, "%s", cli->args[0]);
-	print_next_step(name);
+	if (init_is_from_target(cli) || cli_option_value(cli, "from-backup") != NULL)
+		printf("\nContext %s is selected.\n", name);
+	else
+		print_next_step(name);
 	if (override != NULL && !sw_streq(override, name))
 		cli_warn("SWARM_CONTEXT overrides the selected context: unset it");
 	return 0;

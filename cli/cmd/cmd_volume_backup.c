@@ -79,6 +79,15 @@ static int read_credentials(const struct cli *cli, Pb__BackupTargetSpec *spec, s
 	return rc;
 }
 
+int backup_target_read_secrets(const struct cli *cli, Pb__BackupTargetSpec *spec,
+			       struct sw_error *err)
+{
+	int rc = read_option_file(cli, "password-file", &spec->password, err)
+			 ?: read_option_file(cli, "ssh-key", &spec->ssh_key, err);
+
+	return rc ?: read_option_file(cli, "known-hosts", &spec->known_hosts, err) ?: read_credentials(cli, spec, err);
+}
+
 /* A manager of an earlier release would drop the option without a word. */
 static int require_keeping(struct cli *cli, struct sw_error *err)
 {
@@ -109,9 +118,7 @@ int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 		!spec->keeps_cluster && cli_option_value(cli, "keep-cluster") != NULL;
 	if (spec->keeps_cluster && require_keeping(cli, err) != 0)
 		return err->code;
-	rc = read_option_file(cli, "password-file", &spec->password, err)
-		     ?: read_option_file(cli, "ssh-key", &spec->ssh_key, err);
-	rc = rc ?: read_option_file(cli, "known-hosts", &spec->known_hosts, err) ?: read_credentials(cli, spec, err);
+	rc = backup_target_read_secrets(cli, spec, err);
 	if ((rc = rc ?: backup_target_check(spec, err) ?: cli_call_rpc(cli, METHOD_BackupTargetTest, &request.base, &tested, err)) != 0)
 		return rc;
 	spec->node_id = tested->node_id;

@@ -38,3 +38,6 @@ int volume_check_timeout(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
  * nothing if the managers can't say, because a node must be able to go without them.
  */
 size_t node_warn_of_sole_copies(struct client *c, const char *node, bool omits_data_in_use);
+/** Reads the files that --password-file, --credentials, --ssh-key and --known-hosts name. */
+int backup_target_read_secrets(const struct cli *cli, Pb__BackupTargetSpec *spec,
+			       struct sw_error *err) SW_MUST_CHECK;

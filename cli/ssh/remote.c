@@ -20,6 +20,11 @@ enum { MAX_SCRIPT_BYTES = 1 << 20, MAX_REPORT_BYTES = 64 * 1024 };
 static char *const setup_options[] = {"ssh",  "release", "method",          "apt-source",
 				      "name", "role",    "docker-stand-in", NULL};
 
+/* These name files on this machine, so the host gets copies under other names. */
+static char *const file_options[] = {"from-backup", "passphrase-file", "password-file",
+				     "credentials", "ssh-key",         "known-hosts",
+				     NULL};
+
 static char *script_text(enum ssh_script script)
 {
 	const struct embedded_file *f = &ssh_scripts[script];
@@ -92,6 +97,16 @@ static int upload(const struct ssh *s, const char *dir, const char *name, struct
 		return sw_fail_sys(err, errno, "can't open %s", path);
 	printf("Uploading %s\n", name);
 	return ssh_run(s, command, fd, NULL, err);
+}
+
+int remote_upload_backup(const struct ssh *s, const char *path, struct sw_error *err)
+{
+	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return sw_fail_sys(err, errno, "can't open %s", path);
+	return ssh_run(s, "mkdir -p " UPLOAD_DIR " && umask 077 && cat >" REMOTE_BACKUP_PATH, fd,
+		       NULL, err);
 }
 
 static int install_from_directory(const struct ssh *s, const struct release *r, const char *method,
@@ -174,7 +189,8 @@ char **remote_add_forwarded_options(const struct cli *cli, char **words)
 		const struct cli_parsed_option *o = &cli->options[i];
 		sw_autofree char *word = sw_asprintf("--%s=%s", o->name, o->value);
 
-		if (!is_global_option(o->name) && !sw_strv_has(setup_options, o->name))
+		if (!is_global_option(o->name) && !sw_strv_has(setup_options, o->name) &&
+		    !sw_strv_has(file_options, o->name))
 			words = sw_strv_add(words, word);
 	}
 	return words;

@@ -13,7 +13,8 @@ struct remote_state {
 	char version[64];
 };
 
-#define REMOTE_WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define REMOTE_BACKUP_PATH "/var/cache/swarm-upload/cluster.backup" /* also named in remote.sh */
+#define REMOTE_WORDS(...)  ((const char *const[]){__VA_ARGS__, NULL})
 
 /** Calls the function words[0] with the other words as arguments. `output` is as for ssh_run. */
 int remote_call(const struct ssh *s, const char *const *words, struct sw_buf *output,
@@ -23,12 +24,14 @@ int remote_describe(const struct ssh *s, struct remote_state *ret,
 /** Installs or upgrades Swarm. If no release was found, tries the host's own apt sources. */
 int remote_install(const struct ssh *s, const struct release *r,
 		   struct sw_error *err) SW_MUST_CHECK;
+/** Copies a cluster backup, which is encrypted, to REMOTE_BACKUP_PATH. */
+int remote_upload_backup(const struct ssh *s, const char *path, struct sw_error *err) SW_MUST_CHECK;
 /** Saves how the node was reached, for later commands. */
 int remote_remember(const struct cli *cli, const struct ssh *s, uint64_t node_id,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Adds a new manager to the selected ssh context, or removes a former one, if its host is known. */
 void remote_note_role(struct cli *cli, uint64_t node_id, Pb__NodeRole role);
-/** Adds the options that are meant for `init` or `join` on the host to the string vector. */
+/** Adds the options that are meant for `init` or `join` on the host, except those that name files. */
 char **remote_add_forwarded_options(const struct cli *cli, char **words);
 /** Applies --docker-stand-in. */
 int remote_add_stand_in(const struct cli *cli, const struct ssh *s,

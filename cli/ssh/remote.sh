@@ -108,6 +108,35 @@ enroll() { # MANAGER init|join ARGUMENT...
 	swarmctl "$verb" "$@"
 }
 
+# Each TEXT becomes a file for --OPTION. The run directory is in memory, and printf is part of the
+# shell, so a password reaches neither a disk nor a command line.
+init_with_files() { # [OPTION TEXT]... -- ARGUMENT...
+	dir=$(mktemp -d "${SWARM_RUN_DIR:-/run/swarm}/init.XXXXXX")
+	trap 'rm -rf "$dir" $upload_dir/cluster.backup' EXIT
+	trap 'exit 1' HUP INT PIPE TERM
+	while [ "$1" != -- ]; do
+		printf '%s\n' "$2" >"$dir/$1"
+		option=--$1=$dir/$1
+		shift 2
+		set -- "$@" "$option"
+	done
+	shift
+	enroll "" init "$@"
+}
+
+install_restic() {
+	if has restic; then return; fi
+	echo "Installing restic"
+	if has apt-get; then
+		(run_installer env DEBIAN_FRONTEND=noninteractive sh -c 'apt-get -q update
+			apt-get -q -y -o DPkg::Lock::Timeout=300 install restic') || true
+	elif has dnf; then
+		(run_installer dnf -y install restic) || true
+	fi
+	has restic || die "the host has no restic, and its package manager did not provide one:" \
+		"install restic there (https://restic.net), and run this command again"
+}
+
 # After an upgrade, the agent keeps a marker file until it has had its turn to restart the manager.
 await_manager() { # SECONDS
 	deadline=$(($(date +%s) + $1))

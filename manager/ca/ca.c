@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "manager/store/access.h"
 #include "manager/store/events.h"
+#include "proto/cluster_pause.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -98,6 +99,11 @@ int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err)
 			peer->name);
 	if (rpc_role_is_operator_or_viewer(peer->role))
 		return admit_operator(store, peer, err);
+	/* The node would stop the original's tasks. It must not think that it was removed, though. */
+	if (cluster_shuts_out_node(store_cluster(store), peer->node_id))
+		return sw_fail(err, SW_EUNAVAIL,
+			       "this is a restored copy of the cluster, which lets in none of the "
+			       "original's nodes before \"" CLUSTER_RESUME_COMMAND "\"");
 	if (peer->role == RPC_ROLE_MANAGER)
 		admit_manager(store, peer);
 	return 0;

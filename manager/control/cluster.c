@@ -1,12 +1,13 @@
 /*
- * Implements the ClusterUpdate and UnlockKeyGet methods, which deal with the cluster's settings.
- * Each ctl_tx_for_METHOD function builds the transaction for its method.
+ * Implements the ClusterUpdate, ClusterResume and UnlockKeyGet methods, which deal with the cluster's
+ * settings. Each ctl_tx_for_METHOD function builds the transaction for its method.
  */
 #include "manager/control/internal.h"
 
 #include "base/cidr.h"
 #include "base/str.h"
 #include "manager/control/entry_settings.h"
+#include "manager/leader/pause.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
@@ -131,6 +132,10 @@ static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *req
 		msg_free((ProtobufCMessage *)take_ptr(&old_copy->entry));
 	if (requested->entry_state == NULL)
 		msg_free((ProtobufCMessage *)take_ptr(&old_copy->entry_state));
+	if (requested->pause == NULL)
+		msg_free((ProtobufCMessage *)take_ptr(&old_copy->pause));
+	if (requested->n_held_stack_ids == 0)
+		old_copy->n_held_stack_ids = 0;
 	*ret_unchanged = msg_equal(&old_copy->base, &requested->base);
 	copy_settings(old_copy, requested);
 	only_settings_differ = msg_equal(&old_copy->base, &requested->base);
@@ -200,6 +205,15 @@ int ctl_tx_for_cluster_update(struct control *c, struct store_tx *tx, const Prot
 		if (edited->webhooks[i]->delivered_index == 0)
 			edited->webhooks[i]->delivered_index = store_applied_index(c->env.store);
 	return 0;
+}
+
+int ctl_tx_for_cluster_resume(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
+{
+	if (store_cluster(c->env.store) == NULL)
+		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
+	return pause_resume(tx, (const Pb__ClusterResumeRequest *)m,
+			    (Pb__ClusterResumeReply *)reply, err);
 }
 
 int ctl_tx_for_unlock_key_get(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

@@ -472,6 +472,7 @@ ctl_build_tx_fn ctl_tx_for_service_action;
 ctl_build_tx_fn ctl_tx_for_service_remove;
 ctl_build_tx_fn ctl_tx_for_container_update, ctl_tx_for_service_run;
 ctl_build_tx_fn ctl_tx_for_cluster_update;
+ctl_build_tx_fn ctl_tx_for_cluster_resume;
 ctl_build_tx_fn ctl_tx_for_ca_rotate;
 ctl_build_tx_fn ctl_tx_for_unlock_key_get;
 ctl_build_tx_fn ctl_tx_for_backup_done;

@@ -8,6 +8,7 @@
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
+#include "manager/data/newer_backups.h"
 #include "manager/volumes/requests.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
@@ -357,9 +358,11 @@ int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const Proto
 	sw_autofree char *shown = member_display_name(name);
 
 	(void)reply;
+	size_t n_records = newer_backups_dismiss(tx, name);
+
 	if (dismiss_hidden_data(c, tx, name))
 		return 0;
-	size_t n_records = remove_copy_records(c, tx, name, is_obstacle);
+	n_records += remove_copy_records(c, tx, name, is_obstacle);
 
 	if (tie_is_unnamed(name)) /* it stands for all of the service's anonymous volumes */
 		n_records += forget_anonymous_volumes(c, tx, name);

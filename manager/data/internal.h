@@ -43,6 +43,7 @@ const char *review_node_name(const struct store *s, uint64_t node_id);
 void losses_find(struct data_review *r);
 void second_writers_find(struct data_review *r);
 void discarded_data_find(struct data_review *r);
+void newer_backups_find(struct data_review *r);
 /** For data that stays with a service: judges what the service's next image will make of it. */
 void image_change_judge(struct data_review *r, const Pb__DataPlace *was, const Pb__VolumeCopy *c,
 			const Pb__Service *next);

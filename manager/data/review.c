@@ -179,6 +179,7 @@ void review_compare(struct data_review *r)
 	losses_find(r);
 	second_writers_find(r);
 	discarded_data_find(r);
+	newer_backups_find(r);
 	left_behind_note_returns(r);
 	review_forget_places(r);
 	note_new_volumes(r);

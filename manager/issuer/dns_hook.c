@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "manager/issuer/hook.h"
 #include "manager/leader/hook_job.h"
+#include "proto/cluster_pause.h"
 #include "proto/http_route.h"
 
 enum { POLL_MS = 200, TIMEOUT_MINUTES = 10 };
@@ -21,6 +22,10 @@ int dns_hook_check(const struct dns_hook *hook, struct sw_error *err)
 {
 	struct hook_call call = call_with(hook, NULL);
 
+	if (cluster_is_paused(store_cluster(hook->env->store)))
+		return sw_fail(err, SW_EPRECOND,
+			       "the DNS hook is paused until you run \"" CLUSTER_RESUME_COMMAND
+			       "\"");
 	return hook_find_service(hook->env, &call, err) != NULL ? 0 : SW_ENOTFOUND;
 }
 

@@ -5,6 +5,7 @@
 #include "manager/monitor/payload.h"
 #include "manager/monitor/post.h"
 #include "proto/cluster.h"
+#include "proto/cluster_pause.h"
 
 #include <string.h>
 
@@ -68,6 +69,8 @@ static void queue_on_timer(struct sw_timer *t)
 
 void bulletins_post(struct bulletins *b, const Pb__Cluster *cluster, const Pb__Event *e)
 {
+	if (cluster_is_paused(cluster))
+		return;
 	for (size_t i = 0; cluster != NULL && i < cluster->n_webhooks && i < SW_COUNT(b->queues);
 	     i++) {
 		char *body = payload_build_one(cluster->webhooks[i], e);

@@ -8,6 +8,7 @@
 #include "manager/monitor/post.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
+#include "proto/cluster_pause.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 
@@ -57,7 +58,12 @@ static const Pb__Webhook *sender_webhook(const struct sender *s)
 	const Pb__Cluster *c = store_cluster(s->owner->store);
 	size_t position = (size_t)(s - s->owner->senders);
 
-	return may_deliver(s->owner) && position < c->n_webhooks ? c->webhooks[position] : NULL;
+	if (!may_deliver(s->owner) || position >= c->n_webhooks)
+		return NULL;
+	Pb__Webhook *hook = c->webhooks[position];
+
+	/* A paused cluster posts only the tests that an operator asks for. */
+	return !cluster_is_paused(c) || hook->is_testing ? hook : NULL;
 }
 
 static void sender_reschedule(struct sender *s, uint64_t delay_ms)

@@ -5,6 +5,7 @@
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
+#include "proto/cluster_pause.h"
 #include "proto/condition/legacy.h"
 #include "proto/volume_group.h"
 
@@ -29,8 +30,10 @@ static bool is_held_by_cluster(const struct service_view *v)
 {
 	const Pb__Cluster *cluster = store_cluster(v->orch->store);
 
-	return cluster != NULL && cluster->pause != NULL && cluster->pause->holds_services &&
-	       !v->service->one_off;
+	if (v->service->one_off)
+		return false;
+	return cluster_holds_all_services(cluster) ||
+	       cluster_holds_stack(cluster, v->service->stack_id);
 }
 
 /* What a user has stopped stays as it is, so that it does not come back with the others. */

@@ -10,6 +10,7 @@
 #include "base/cron.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/cluster_pause.h"
 #include "proto/compose_container.h"
 #include "proto/msg.h"
 
@@ -236,7 +237,7 @@ static void follow_schedule(struct service_view *v)
 		set_job_message(v, reason);
 		return;
 	}
-	if (s->suspend || v->service->stopped) {
+	if (s->suspend || v->service->stopped || cluster_is_paused(store_cluster(v->orch->store))) {
 		if (job != NULL && job->next_ms != 0)
 			edit_job(v)->next_ms = 0;
 		return;

@@ -1,6 +1,7 @@
 #include "manager/overview/entry.h"
 
 #include "base/mem.h"
+#include "proto/cluster_pause.h"
 #include "proto/entry.h"
 #include "proto/msg.h"
 
@@ -21,7 +22,7 @@ void reply_builder_add_entry_problem(struct reply_builder *b)
 	const Pb__EntryState *state = entry_state(store_cluster(store));
 	sw_autofree char *missing = NULL;
 
-	if (*settings->hook == 0)
+	if (*settings->hook == 0 || cluster_is_paused(store_cluster(store)))
 		return;
 	if (store_find_by_name(store, PB__KIND__KIND_SERVICE, settings->hook) == NULL)
 		missing = sw_asprintf("deploy service %s again, or do without it", settings->hook);

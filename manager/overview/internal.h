@@ -148,3 +148,5 @@ void reply_builder_add_troubles(struct reply_builder *b);
 void reply_builder_add_moves(struct reply_builder *b);
 /* hidden_data.c */
 void reply_builder_add_hidden_data(struct reply_builder *b);
+/** Adds what a restored cluster still holds back, and the backups that it has yet to restore. */
+void reply_builder_add_restored_cluster(struct reply_builder *b);

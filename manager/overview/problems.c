@@ -526,6 +526,7 @@ void reply_builder_add_problems(struct reply_builder *b)
 
 	r->problems = sw_new_n(Pb__Problem *, max_problems(b) + 1);
 	reply_builder_add_managers(b);
+	reply_builder_add_restored_cluster(b);
 	for (size_t i = 0; i < SW_COUNT(node_problems); i++)
 		add_node_problem(b, &node_problems[i]);
 	for (size_t i = 0; i < b->overview->services.n_items; i++)

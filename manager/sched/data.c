@@ -470,6 +470,7 @@ static bool has_usable_mirror(const struct home_search *search, const Pb__Volume
 		const struct node_info *n = node_info_get(search->sched, g->mirrors[i]->node_id);
 
 		if (g->mirrors[i]->instant_ms != 0 && n != NULL &&
+		    n->node->state == PB__NODE_STATE__NODE_READY &&
 		    !is_excluded_by_constraints(search->sched, search->group, n))
 			return true;
 	}

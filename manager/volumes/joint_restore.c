@@ -4,6 +4,7 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/held_stacks.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/row_set.h"
@@ -108,6 +109,7 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 
 		operation_switch_primary(&part);
 	}
+	held_stacks_note_restore(v->tx, v->g->operation->project);
 }
 
 static void stop_and_switch(struct group_view *v, const struct row_set *parts)

@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
+#include "manager/data/newer_backups.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/condition/task.h"
@@ -56,6 +57,25 @@ static void report_no_standby(const struct alerts *a, const Pb__VolumeGroup *g)
 	store_tx_free(tx);
 }
 
+/* There is nothing to promote, as after the loss of all nodes, so only a backup can help. */
+static void report_loss_with_standby(const struct alerts *a, const Pb__VolumeGroup *g,
+				     const Pb__GroupMirror *standby)
+{
+	const Pb__GroupBackup *b = group_backup(g);
+	sw_autofree char *name = member_display_name(g->members[0]->name);
+	sw_autofree char *command =
+		b->instant_ms == 0 ? sw_strdup("swarmctl node ls")
+				   : newer_backups_restore_command(b->project, g->members[0]->name);
+
+	a->fn(a->arg,
+	      &(struct volume_alert){
+		      name, "is out of reach, and so is its standby",
+		      b->instant_ms == 0 ? "both nodes are down, and no backup is on record"
+					 : "both nodes are down. If neither will return, restore "
+					   "the last backup",
+		      command, standby->instant_ms});
+}
+
 static void check_standby(const struct alerts *a, const Pb__VolumeGroup *g)
 {
 	const Pb__GroupMirror *m = group_find_standby(g);
@@ -65,6 +85,9 @@ static void check_standby(const struct alerts *a, const Pb__VolumeGroup *g)
 		return;
 	if (m == NULL)
 		report_no_standby(a, g);
+	else if (!row_node_is_ready(a->store, g->primary_id) &&
+		 !row_node_is_ready(a->store, m->node_id))
+		report_loss_with_standby(a, g, m);
 	else if (m->instant_ms == 0)
 		alert(a, name,
 		      sw_asprintf("has no complete standby on %s yet",

@@ -188,6 +188,12 @@ static void alert_about_one_disk(const struct survey *v)
 			       "; the managers have gone back to older state, and any node may "
 			       "have the newest data: bring back or remove those that are down");
 		subcommand = NULL;
+	} else if (g->sync != NULL && !row_node_is_ready(v->store, g->primary_id) &&
+		   !row_node_is_ready(v->store, g->sync->standby_id) &&
+		   group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT) {
+		sw_buf_add_str(&b, "; both of its nodes are down. If neither will return, restore "
+				   "a backup");
+		subcommand = "backups";
 	} else if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT) {
 		sw_buf_add_str(&b,
 			       "; the managers have gone back to older state, and must hear from "

@@ -11,8 +11,8 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, adopt*.sh those that need Docker,
-		# and risks.sh those about risks.
-		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving|risks).md$ ]] ||
+		# risks.sh those about risks, and lost_cluster.sh those that bring back a cluster.
+		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving|risks|lost-cluster).md$ ]] ||
 			sed -nE '/^## Back up volumes/,$d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }

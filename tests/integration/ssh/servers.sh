@@ -42,13 +42,13 @@ printf '#!/bin/sh\nexec /usr/bin/ssh -F %s/ssh_config "$@"\n' "$work_dir" >bin/s
 printf '#!/bin/sh\nsleep 8; echo phrase\n' >bin/askpass
 chmod +x bin/*
 
-for n in n1 n2 n3; do
-	mkdir $n-bin
-	on_node $n ip addr add 192.168.78.${n#n}/24 dev eth0 # so that there is a choice
-	printf 'Host %s\n\tHostName 192.168.77.%s\n' $n ${n#n} >>ssh_config
-	on_node $n nft 'table inet only22 { chain input { type filter hook input priority -10;
+start_sshd() { # NODE: also needed after a reboot
+	local n=$1
+	on_node "$n" ip addr add "192.168.78.${n#n}/24" dev eth0 # so that there is a choice
+	on_node "$n" nft 'table inet only22 { chain input { type filter hook input priority -10;
 		ip saddr 192.168.77.254 tcp dport != 22 reject; }; }'
-	on_node $n unshare --mount sh -ec "
+	rm -f "$n.log"
+	on_node "$n" unshare --mount sh -ec "
 		mount --bind passwd /etc/passwd
 		mount --bind $n-bin /usr/local/bin
 		mount -t tmpfs none /usr/libexec
@@ -58,5 +58,10 @@ for n in n1 n2 n3; do
 		/usr/sbin/sshd -f /dev/null -h $work_dir/host_key -E $work_dir/$n.log -o PidFile=none \
 			-o AuthorizedKeysFile=/var/cache/keys -o StrictModes=no \
 			-o SetEnv=SWARM_RUN_DIR=$run_dir/$n/run"
-	check "sshd listens on $n" within 10 grep -q listening $n.log
+	check "sshd listens on $n" within 10 grep -q listening "$n.log"
+}
+for n in n1 n2 n3; do
+	mkdir $n-bin
+	printf 'Host %s\n\tHostName 192.168.77.%s\n' $n ${n#n} >>ssh_config
+	start_sshd $n
 done

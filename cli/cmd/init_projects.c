@@ -1,0 +1,336 @@
+/*
+ * The second half of `init --from-target`: gives each project its release and its data, starts those
+ * that are whole, and lists what is not. One project's failure does not stop the others.
+ */
+#include "cli/cmd/init.h"
+
+#include "base/fs.h"
+#include "base/mem.h"
+#include "cli/backup/kept_release.h"
+#include "cli/backup/project_restore.h"
+#include "cli/backup/return_plan.h"
+#include "cli/deploy/wait.h"
+#include "proto/cluster_pause.h"
+#include "proto/msg.h"
+
+struct comeback {
+	struct cli *cli;
+	const char *target;
+	bool has_other_targets;
+	Pb__ClusterReply *cluster;
+	Pb__StackBackupsReply *backups;
+	struct return_facts facts;
+	struct return_gaps gaps;
+	char **failed;    /* the projects whose data or release could not be restored */
+	char **unfit;     /* those that may start, but whose services can't all come up */
+	size_t n_running; /* projects */
+};
+
+static void forget_cluster(struct comeback *x)
+{
+	struct object_list *lists[] = {&x->facts.nodes, &x->facts.stacks, &x->facts.services,
+				       &x->facts.copies, &x->facts.groups};
+
+	for (size_t i = 0; i < SW_COUNT(lists); i++) {
+		object_list_fini(lists[i]);
+		*lists[i] = (struct object_list){0};
+	}
+	msg_free((ProtobufCMessage *)take_ptr(&x->cluster));
+}
+
+static void comeback_fini(struct comeback *x)
+{
+	forget_cluster(x);
+	msg_cleanup(&x->backups);
+	return_gaps_fini(&x->gaps);
+	sw_strv_free(x->failed);
+	sw_strv_free(x->unfit);
+}
+
+/* ---- the facts ---- */
+
+static int read_cluster(struct comeback *x, struct sw_error *err)
+{
+	const Pb__Empty request = PB__EMPTY__INIT;
+	struct return_facts *f = &x->facts;
+	int rc;
+
+	forget_cluster(x);
+	if ((rc = cli_call_rpc(x->cli, METHOD_ClusterGet, &request.base, &x->cluster, err)) != 0 ||
+	    (rc = cli_fetch_all(x->cli, PB__KIND__KIND_NODE, &f->nodes, err)) != 0 ||
+	    (rc = cli_fetch_all(x->cli, PB__KIND__KIND_STACK, &f->stacks, err)) != 0 ||
+	    (rc = cli_fetch_all(x->cli, PB__KIND__KIND_SERVICE, &f->services, err)) != 0 ||
+	    (rc = cli_fetch_all(x->cli, PB__KIND__KIND_VOLUME_COPY, &f->copies, err)) != 0 ||
+	    (rc = cli_fetch_all(x->cli, PB__KIND__KIND_VOLUME_GROUP, &f->groups, err)) != 0)
+		return rc;
+	f->cluster = x->cluster->cluster;
+	return 0;
+}
+
+static int read_target(struct comeback *x, struct sw_error *err)
+{
+	Pb__StackBackupRequest request = PB__STACK_BACKUP_REQUEST__INIT;
+	sw_auto(object_list) struct object_list targets = {0};
+
+	request.target = (char *)x->target;
+	if (cli_fetch_all(x->cli, PB__KIND__KIND_BACKUP_TARGET, &targets, err) != 0 ||
+	    cli_call_rpc(x->cli, METHOD_StackBackups, &request.base, &x->backups, err) != 0)
+		return err->code;
+	x->facts.backups = x->backups;
+	x->has_other_targets = targets.n_items > 1;
+	for (size_t i = 0; i < targets.n_items; i++) {
+		const Pb__BackupTarget *target = (const Pb__BackupTarget *)targets.items[i];
+
+		if (target->survey != NULL && sw_streq(target->spec->name, x->target))
+			x->facts.state_ms = target->survey->state_ms;
+	}
+	return 0;
+}
+
+/* ---- one project ---- */
+
+static void note_failure(struct comeback *x, const char *project, const char *part,
+			 const struct sw_error *why)
+{
+	x->failed = sw_strv_add(x->failed, project);
+	return_gaps_add(&x->gaps,
+			sw_asprintf("The %s of %s was not restored: %s.", part, project, why->msg),
+			sw_strdup("Remove the cause, and run this command again."));
+}
+
+/* `release` is NULL for the one that is deployed. `project` is "" for the services in no stack. */
+static int fetch_release(struct comeback *x, const char *project, const char *release,
+			 struct sw_error *err)
+{
+	sw_autostrv char **lacks = NULL;
+	int rc = kept_release_fetch(x->cli->client, cli_reporter(x->cli), x->target, project,
+				    release, &lacks, err);
+
+	for (size_t i = 0; i < sw_strv_len(lacks); i++)
+		return_gaps_add(
+			&x->gaps,
+			sw_asprintf("%s: %s.", *project != 0 ? project : "A service", lacks[i]),
+			sw_strdup(*project != 0
+					  ? "Run \"swarmctl up\" in the project's folder, which "
+					    "builds its images and sends its files."
+					  : "Build the image again, and update the service."));
+	if (lacks != NULL)
+		x->unfit = sw_strv_add(x->unfit, project);
+	return rc;
+}
+
+static int restore_release(struct comeback *x, const char *project,
+			   const struct project_return *plan, struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyReply *reply = NULL;
+
+	if (plan->release == NULL)
+		return plan->stack != NULL ? fetch_release(x, project, NULL, err) : 0;
+	printf("Its last backup has a later release than the cluster's state. Deploying that.\n");
+	return fetch_release(x, project, plan->release, err)
+		       ?: kept_release_deploy(x->cli->client, cli_reporter(x->cli), x->target,
+					      project, plan->release, &reply, err);
+}
+
+/* Every doubt is accepted, since nothing is there to replace. What is missing afterward is listed. */
+static int restore_data(struct comeback *x, const char *project, const struct project_return *plan,
+			struct sw_error *err)
+{
+	struct project_wish wish = {.stack = project, .until_ms = INT64_MAX, .takes_latest = true};
+	struct reporter *out = cli_reporter(x->cli);
+	bool said_yes = out->says_yes;
+	int rc;
+
+	if (!plan->needs_data)
+		return 0;
+	wish.origin = plan->has_foreign_backups ? plan->origin : NULL;
+	wish.target = plan->stack == NULL ? x->target : NULL;
+	out->says_yes = true;
+	rc = project_restore(x->cli->client, out, &wish, err);
+	/* The project may have named another target, which was lost along with its node. */
+	bool may_try_alone = x->has_other_targets && wish.target == NULL && plan->origin != NULL;
+
+	if (rc != 0 && rc != SW_ECANCELED && may_try_alone) {
+		cli_warn("%s. Trying with %s alone", err->msg, x->target);
+		wish.target = x->target;
+		rc = project_restore(x->cli->client, out, &wish, err);
+	}
+	out->says_yes = said_yes;
+	if (rc == 0 || plan->origin != NULL)
+		return rc;
+	/* The target has no backup of the project, which may well have no data. That is judged later. */
+	if (rc != SW_ENOTFOUND && rc != SW_EINVAL)
+		cli_warn("%s", err->msg);
+	return 0;
+}
+
+/*
+ * A stack of the restored state is held, and gets its release first, so that the data finds its
+ * places. Any other is not held, and so is deployed only once its data is back.
+ */
+static void bring_back(struct comeback *x, const char *project)
+{
+	const struct project_return plan = return_plan_project(&x->facts, project);
+	bool is_held = plan.stack != NULL && cluster_holds_stack(x->facts.cluster, plan.stack->id);
+	struct sw_error err;
+
+	if (!is_held && !plan.needs_data && plan.release == NULL) {
+		if (plan.stack != NULL && fetch_release(x, project, NULL, &err) != 0)
+			note_failure(x, project, "release", &err);
+		return;
+	}
+	printf("\nRestoring %s\n", project);
+	if (is_held && restore_release(x, project, &plan, &err) != 0)
+		note_failure(x, project, "release", &err);
+	else if (restore_data(x, project, &plan, &err) != 0)
+		note_failure(x, project, "data", &err);
+	else if (!is_held && restore_release(x, project, &plan, &err) != 0)
+		note_failure(x, project, "release", &err);
+	else if (plan.stack == NULL && plan.release == NULL)
+		printf("%s was not deployed. \"swarmctl up\" in its folder will find its data.\n",
+		       project);
+}
+
+static bool has_services_outside_stacks(const struct comeback *x)
+{
+	for (size_t i = 0; i < x->facts.services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)x->facts.services.items[i];
+
+		if (s->stack_id == 0 && !s->removing)
+			return true;
+	}
+	return false;
+}
+
+/* ---- starting ---- */
+
+static void note_unmet_constraints(struct comeback *x, const Pb__ClusterResumeReply *reply,
+				   const char *node)
+{
+	for (size_t i = 0; i < x->facts.services.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)x->facts.services.items[i];
+		const Pb__Stack *stack = cli_find_by_id(&x->facts.stacks, s->stack_id);
+		const char *constraint = msg_kv_get(reply->unmet_constraints,
+						    reply->n_unmet_constraints, s->spec->name);
+
+		if (constraint == NULL)
+			continue;
+		return_add_unmet_constraint(&x->gaps, s->spec->name, constraint, node);
+		if (stack != NULL)
+			x->unfit = sw_strv_add(x->unfit, stack->name);
+	}
+}
+
+static bool is_ready_to_start(struct comeback *x, const Pb__Stack *stack)
+{
+	return cluster_holds_stack(x->facts.cluster, stack->id) && !stack->removing &&
+	       !sw_strv_has(x->failed, stack->name) &&
+	       !return_find_missing_data(&x->facts, stack, &x->gaps);
+}
+
+static int release_whole_projects(struct comeback *x, Pb__ClusterResumeReply **ret,
+				  struct sw_error *err)
+{
+	sw_automsg Pb__ClusterResumeRequest *request =
+		msg_new(&pb__cluster_resume_request__descriptor);
+
+	for (size_t i = 0; i < x->facts.stacks.n_items; i++) {
+		const Pb__Stack *stack = (const Pb__Stack *)x->facts.stacks.items[i];
+
+		if (is_ready_to_start(x, stack))
+			msg_add_str(&request->stacks, &request->n_stacks, stack->name);
+	}
+	return_find_missing_data(&x->facts, /* stack */ NULL, &x->gaps);
+	request->starts_services = !cli_flag_is_on(x->cli, "no-start");
+	return cli_call_rpc(x->cli, METHOD_ClusterResume, &request->base, ret, err);
+}
+
+static bool is_still_held(const Pb__ClusterResumeReply *reply, const char *project)
+{
+	for (size_t i = 0; i < reply->n_held_stacks; i++)
+		if (sw_streq(reply->held_stacks[i], project))
+			return true;
+	return false;
+}
+
+static bool was_interrupted(const struct comeback *x)
+{
+	return x->cli->exit_status == EXIT_INTERRUPTED;
+}
+
+static void wait_for_projects(struct comeback *x, const Pb__ClusterResumeReply *reply)
+{
+	for (size_t i = 0; i < x->facts.stacks.n_items && !was_interrupted(x); i++) {
+		const Pb__Stack *stack = (const Pb__Stack *)x->facts.stacks.items[i];
+		struct sw_error err;
+
+		if (stack->removing || is_still_held(reply, stack->name) ||
+		    sw_strv_has(x->unfit, stack->name))
+			continue;
+		printf("\nStarting %s\n", stack->name);
+		if (wait_until_up(cli_waiting(x->cli), stack->id, &err) == 0)
+			x->n_running++;
+		else
+			return_gaps_add(
+				&x->gaps,
+				sw_asprintf("%s has not come up: %s.", stack->name, err.msg),
+				sw_strdup("Run: swarmctl status"));
+	}
+}
+
+/* ---- the result ---- */
+
+static void print_result(const struct comeback *x, const Pb__ClusterResumeReply *reply)
+{
+	printf("\nThe cluster is restored");
+	if (cli_flag_is_on(x->cli, "no-start"))
+		printf(". To start its services, run: " CLUSTER_START_COMMAND "\n");
+	else
+		printf(", and %zu project%s running.\n", x->n_running,
+		       x->n_running == 1 ? " is" : "s are");
+	for (size_t i = 0; i < reply->n_held_stacks; i++)
+		printf("%s stays stopped, because it is not complete.\n", reply->held_stacks[i]);
+	if (x->facts.cluster->autolock)
+		printf("Autolock is on, and a restart needs the key that \"swarmctl unlock-key\" "
+		       "shows.\n");
+	printf(CLUSTER_PAUSED_PARTS
+	       " are paused.\n"
+	       "Unless this is a rehearsal, resume them now:\n\n    " CLUSTER_RESUME_COMMAND "\n");
+	if (x->gaps.what != NULL)
+		printf("\nNot restored:\n");
+	for (size_t i = 0; i < sw_strv_len(x->gaps.what); i++)
+		printf("- %s\n  %s\n", x->gaps.what[i], x->gaps.next_steps[i]);
+}
+
+int init_bring_back_projects(struct cli *cli, const char *target, const char *node,
+			     struct sw_error *err)
+{
+	sw_auto(comeback) struct comeback x = {cli, target, .facts.host_has_path = sw_path_exists};
+	sw_automsg Pb__ClusterResumeReply *reply = NULL;
+	sw_autostrv char **projects = NULL;
+	struct sw_error why;
+
+	if (read_target(&x, err) != 0 || read_cluster(&x, err) != 0)
+		return err->code;
+	projects = return_list_projects(&x.facts);
+	for (size_t i = 0; i < sw_strv_len(projects) && !was_interrupted(&x); i++)
+		bring_back(&x, projects[i]);
+	if (was_interrupted(&x))
+		return sw_fail(err, SW_ECANCELED, "interrupted: run this command again to go on");
+	if (has_services_outside_stacks(&x) && fetch_release(&x, "", NULL, &why) != 0)
+		note_failure(&x, "the services in no stack", "release", &why);
+	if (read_cluster(&x, err) != 0 || release_whole_projects(&x, &reply, err) != 0)
+		return err->code;
+	note_unmet_constraints(&x, reply, node);
+	if (!cli_flag_is_on(cli, "no-start"))
+		wait_for_projects(&x, reply);
+	if (was_interrupted(&x))
+		return sw_fail(err, SW_ECANCELED, "interrupted: run this command again to go on");
+	print_result(&x, reply);
+	size_t n_gaps = sw_strv_len(x.gaps.what);
+
+	return n_gaps == 0
+		       ? 0
+		       : sw_fail(err, SW_EPRECOND, "%zu thing%s not restored: see the list above",
+				 n_gaps, n_gaps == 1 ? " was" : "s were");
+}
