@@ -143,18 +143,18 @@ SECTION(mount_tmpfs, "tmpfs", {"size", TYPE_BYTES}, {"mode", TYPE_INT});
 SECTION(backup_keep, "keep", {"last", TYPE_INT}, {"hourly", TYPE_INT}, {"daily", TYPE_INT},
 	{"weekly", TYPE_INT}, {"monthly", TYPE_INT}, {"yearly", TYPE_INT});
 
-#define BACKUP_KEYS                                                                          \
-	{"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},                    \
-		{"cron", TYPE_TEXT, NOTE("defaults to midnight")},                           \
-		{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},                            \
-	{                                                                                    \
-		"keep", TYPE_OBJECT, SUBSECTION(backup_keep),                                \
-			NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly") \
-	}
+SECTION(backup, "x-backup", {"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},
+	{"cron", TYPE_TEXT, NOTE("defaults to midnight")},
+	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
+	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
+	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")});
 
-SECTION(backup, "x-backup", BACKUP_KEYS);
-
-SECTION(project_backup, "x-swarm-backup", BACKUP_KEYS,
+SECTION(project_backup, "x-swarm-backup",
+	{"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},
+	{"cron", TYPE_TEXT, NOTE("defaults to midnight")},
+	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
+	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
+	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")},
 	{"instant", TYPE_TEXT, NOTE("project (the default), or node for an instant on each node")});
 
 SECTION(standby, "x-standby",

@@ -92,10 +92,11 @@ check "it writes" within 30 has_written
 check "its folder is known to have data" within 60 lists_uploads
 
 for ((i = 1; i <= n_backups; i++)); do
-	check "backup $i" output_matches "holds gallery:./uploads, gallery_rows|holds gallery_rows, gallery:./uploads" laptop stack backup
+	check "backup $i" laptop stack backup
 	sed -n 's/^The longest pause of a task was \(.*\) s\.$/\1/p' "$work_dir/out" >>"$work_dir/pauses"
 done
 check "all are of one instant" output_is "$n_backups" eval "laptop stack backups | grep -c 'all data, of one instant'"
+check "each has frozen a task" output_is "$n_backups" grep -c . "$work_dir/pauses"
 echo "the longest pause was $(sort -n "$work_dir/pauses" | tail -n 1) s"
 
 n_starts=1

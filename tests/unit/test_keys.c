@@ -104,6 +104,7 @@ static const struct {
 	const char *path, *first, *second;
 } value_pairs[] = {
 	{"services.*.deploy.mode", "\"replicated\"", "\"global\""},
+	{"x-swarm-backup.instant", "\"project\"", "\"node\""},
 	{"services.*.deploy.*_config.failure_action", "\"pause\"", "\"continue\""},
 	{"services.*.deploy.*_config.order", "\"stop-first\"", "\"start-first\""},
 	{"services.*.deploy.resources.*.cpus", "\"0.25\"", "\"0.5\""},
