@@ -41,7 +41,7 @@ repository=s3:http://192.168.77.250:9000/acme
 printf 'AWS_ACCESS_KEY_ID=key-name\nAWS_SECRET_ACCESS_KEY=key-secret\n' >s3.env
 echo other >wrong
 
-restore() { init root@n3 --from-target $repository --password-file pw --credentials s3.env "$@"; }
+restore() { init root@n3 --from-target "$repository" --password-file pw --credentials s3.env "$@"; }
 visit() { on_node "$1" curl -sS -m 10 --noproxy '*' --connect-to "::192.168.77.${1#n}:" "http://$2"; } # NODE HOST/PATH
 write_to() { client exec "$1" sh -c "echo $3 >>$2"; }                                                 # SERVICE FILE LINE
 posts_from() { grep "^192.168.77.${1#n} " posts; }
@@ -114,7 +114,7 @@ echo "== production"
 check "a cluster is created" init --dispatcher-heartbeat 3s root@n1
 check "it gets a worker" client node add "${host_options[@]}" root@n2
 check "a target keeps the cluster" within 10 \
-	client backup-target create offsite $repository --password-file pw --credentials s3.env --keep-cluster
+	client backup-target create offsite "$repository" --password-file pw --credentials s3.env --keep-cluster
 check "events go to a webhook" client update --webhook-add http://192.168.77.250:9001/
 client node update --availability pause n1 >/dev/null
 check "shop is deployed on the worker" up shop
@@ -129,14 +129,14 @@ check "the state is saved" within 60 state_is_saved
 
 echo "== bad input"
 check "a wrong password" output_matches "password does not open" not restore --password-file wrong
-check "a repository that is not there" output_matches "no repository" not restore --from-target ${repository}2
+check "a repository that is not there" output_matches "no repository" not restore --from-target "${repository}2"
 check "neither has created a cluster" output_matches "Swarm: inactive" ctl n3 info
 
 echo "== a rehearsal"
 for node in n1 n2; do
 	on_node $node nft 'table inet seen { chain input { type filter hook input priority -20; ip saddr 192.168.77.3 counter; }; }'
 done
-packets_from_n3() { for node in n1 n2; do on_node $node nft list table inet seen | grep -oP 'packets \K\d+'; done | xargs; }
+packets_from_n3() { for node in n1 n2; do on_node "$node" nft list table inet seen | grep -oP 'packets \K\d+'; done | xargs; }
 check "it restores without starting" output_matches "run: swarmctl cluster start" restore --no-start
 check "nothing runs" output_is 0 count_containers n3
 check "status says so" output_matches "No service runs" status
