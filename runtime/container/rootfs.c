@@ -401,6 +401,19 @@ static char *name_anonymous_volume(const struct rt_spec *spec, const struct bind
 					  : anonymous_volume_name(spec->id, mount_index);
 }
 
+/*
+ * As in Docker, a restart does not fill an empty volume again. It would give the volume the owner that
+ * this image has there, and so lock out another service that shares it.
+ */
+static bool may_fill(const struct rt_bundle_args *args, const struct binds *binds,
+		     const Pb__Mount *m, const char *name)
+{
+	bool has_run = binds->previous != NULL && binds->previous->n_mounts > 0;
+	bool is_restart = has_run || args->spec->files_from != NULL;
+
+	return !m->no_copy && !(is_restart && vol_was_filled(args->volumes, name));
+}
+
 static int add_volume_mount(const struct rt_bundle_args *args, const char *overlay_options,
 			    const Pb__Mount *m, size_t mount_index, struct binds *binds,
 			    struct sw_error *err)
@@ -423,7 +436,7 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	vol_claim(args->volumes, name);
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);
-	if (rc == 0 && !m->no_copy && vol_dir_is_empty(path))
+	if (rc == 0 && may_fill(args, binds, m, name) && vol_dir_is_empty(path))
 		rc = populate_volume(args, overlay_options, name, path, target, err);
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);

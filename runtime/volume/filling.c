@@ -2,6 +2,7 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
 
@@ -89,8 +90,20 @@ void vol_note_filling(const struct vol_store *s, const char *name, const char *s
 	struct walk w = {.n_files_max = UINT64_MAX, .deadline_ms = sw_mono_ms() + NOTING_MS};
 
 	SW_WARN_IF_ON_LOOP_THREAD();
-	if (walk_path(&w, source_dir) && w.found.n_files > 0)
-		(void)setxattr(dir, FILLING_ATTRIBUTE, &w.found, sizeof w.found, 0);
+	if (!walk_path(&w, source_dir))
+		return;
+	/* An empty filling of one subpath must not replace the note about another's files. */
+	int flags = w.found.n_files > 0 ? 0 : XATTR_CREATE;
+
+	(void)setxattr(dir, FILLING_ATTRIBUTE, &w.found, sizeof w.found, flags);
+}
+
+bool vol_was_filled(const struct vol_store *s, const char *name)
+{
+	sw_autofree char *dir = vol_path(s, name, ""), *options = vol_path(s, name, "options");
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	return sw_path_is_absent(options) && getxattr(dir, FILLING_ATTRIBUTE, NULL, 0) > 0;
 }
 
 bool vol_is_as_filled(const struct vol_store *s, const char *name, uint64_t deadline_ms)

@@ -73,11 +73,30 @@ static void what_is_not_seen_counts_as_written(void **state)
 	assert_false(vol_is_as_filled(store, "missing", UINT64_MAX));
 }
 
+static void an_empty_filling_is_remembered_unless_the_volume_has_options(void **state)
+{
+	sw_autofree char *image = sw_asprintf("%s/empty-image", dir);
+	sw_autofree char *data = vol_path(store, "shared", "_data");
+
+	(void)state;
+	if (setxattr(dir, "user.test", "", 0, 0) != 0)
+		skip();
+	run_in(image, "true");
+	run_in(data, "true");
+	assert_false(vol_was_filled(store, "shared"));
+	vol_note_filling(store, "shared", image);
+	assert_true(vol_was_filled(store, "shared"));
+	assert_true(vol_is_as_filled(store, "shared", UINT64_MAX));
+	run_in(data, "echo type=tmpfs >../options");
+	assert_false(vol_was_filled(store, "shared"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_change_of_files_is_a_write),
 		cmocka_unit_test(what_is_not_seen_counts_as_written),
+		cmocka_unit_test(an_empty_filling_is_remembered_unless_the_volume_has_options),
 	};
 
 	if (mkdtemp(dir) == NULL || vol_store_open(dir, &store, NULL) != 0)
