@@ -27,12 +27,15 @@ VOLUME_RETURNS = "an anonymous volume returns with its path"
 SIGNAL_IS_NO_STOP = "a signal does not count as a stop"
 SIDECAR_RETURNS = "a sidecar waits for its anchor after a reboot"
 SCALE_ONLY_SCALES = "swarmctl's scale applies no other edit"
+OWNER_BY_CHANCE = "chance decides who fills an empty volume last"
+CONTESTED = "x-contested-volumes"  # the runner marks every service with this key for what find_contested_volumes has found
 IS_FROM_LAPTOP = "x-is-from-laptop"  # the runner marks every service with this key if swarmctl plays the life
 WAS_SIGNALED = "x-was-signaled"  # the runner marks a service with this key while a program runs that has got `kill -s`
 LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has emptied, or whose replica it has removed
 HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
 PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
-                 FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES}  # these end the comparison
+                 FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES,
+                 OWNER_BY_CHANCE}  # these end the comparison
 
 
 @dataclass
@@ -202,6 +205,43 @@ def is_folder_for_user(key: str, dockers: Facts, ours: Facts, services: Services
     return is_users and set(dockers.get(finds, "").split()) <= set(ours.get(finds, "").split())
 
 
+def named_volumes_of(name: str, services: Services) -> dict[str, str]:
+    """Maps each path to the named volume that the service has there."""
+    anchors = services.get(name, {}).get("volumes_from", [])
+    volumes = {path: volume for anchor in anchors for path, volume in named_volumes_of(anchor, services).items()}
+    for mount in services.get(name, {}).get("volumes", []):
+        volumes[target_of(mount)] = mount.split(":")[0]
+    return {path: volume for path, volume in volumes.items() if volume.isalpha()}
+
+
+def comes_after(name: str, other: str, services: Services) -> bool:
+    return any(earlier == other or comes_after(earlier, other, services) for earlier in dependencies_of(services.get(name, {})))
+
+
+def find_contested_volumes(step: str, step_number: int, dockers: Facts, services: Services) -> set[str]:
+    """Returns the empty volumes that the step mounts at several paths, in an order that no dependency decides."""
+    if verb_of(step) not in ("up", "start", "scale"):
+        return set()
+    mounts = [(name, path, volume) for name in services if "start" in dockers.get(f"{name} events", "")
+              for path, volume in named_volumes_of(name, services).items()]
+    # The image's /db is not empty, so it has the last word in any order.
+    settled = {volume for name, path, volume in mounts
+               if path == "/db" or lacks_earlier_write(dockers.get(f"{name} finds {path}", ""), "", step_number)}
+    return {volume for name, path, volume in mounts for other, other_path, other_volume in mounts
+            if volume == other_volume and path != other_path and
+            not comes_after(name, other, services) and not comes_after(other, name, services)} - settled
+
+
+def is_owner_by_chance(key: str, dockers: Facts, ours: Facts, step_number: int, services: Services) -> bool:
+    """The owner and mode of a contested volume decide who can write to it in this step. No earlier write may be missing."""
+    if aspect_of(key) not in DATA_ASPECTS:
+        return False
+    subject, _, path = key.split()
+    finds = f"{subject} finds {path}"
+    is_contested = named_volumes_of(subject, services).get(path) in services.get(subject, {}).get(CONTESTED, ())
+    return is_contested and not lacks_earlier_write(dockers.get(finds, ""), ours.get(finds, ""), step_number)
+
+
 def finds_more(key: str, dockers: Facts, ours: Facts) -> bool:
     return aspect_of(key) == "finds" and set(dockers.get(key, "").split()) < set(ours.get(key, "").split())
 
@@ -286,5 +326,6 @@ def compare(dockers: Facts, ours: Facts, step: str, step_number: int, services: 
                     lacks_earlier_write(dockers.get(key, ""), ours.get(key, ""), step_number)]
             keys = explaining + lost
             break
-    return [Difference(kind_of(key, dockers, ours, step, services, finished), key, dockers.get(key, ABSENT), ours.get(key, ABSENT))
-            for key in keys]
+    kinds = {key: OWNER_BY_CHANCE if is_owner_by_chance(key, dockers, ours, step_number, services) else
+             kind_of(key, dockers, ours, step, services, finished) for key in keys}
+    return [Difference(kind, key, dockers.get(key, ABSENT), ours.get(key, ABSENT)) for key, kind in kinds.items()]

@@ -82,6 +82,7 @@ class Player(Project):
         self.services: model.Services = json.loads(case.files["services.json"])
         self.known: model.Services = {}  # includes the orphans
         self.marks: model.Services = {}  # see facts.mark_services
+        self.contested: set[str] = set()  # see facts.find_contested_volumes
         self.names = {model.NEIGHBOR}
         self.hostnames: dict[str, str] = {}
         self.finished: set[str] = set()
@@ -205,8 +206,8 @@ class Player(Project):
 
     def judge(self, step: str, dockers: Facts, ours: Facts) -> bool:
         """Returns whether the verdict on the step is final."""
-        services = {name: service | self.marks.get(name, {}) | {facts.IS_FROM_LAPTOP: self.options.laptop}
-                    for name, service in self.known.items()}
+        common = {facts.IS_FROM_LAPTOP: self.options.laptop, facts.CONTESTED: self.contested}
+        services = {name: service | self.marks.get(name, {}) | common for name, service in self.known.items()}
         differences = facts.compare(dockers, ours, step, self.result.n_steps, services, self.finished)
         unexcused = [difference for difference in differences if difference.kind not in self.options.excused]
         if unexcused and time.monotonic() < self.deadline:
@@ -237,6 +238,9 @@ class Player(Project):
                 previous = current
             else:
                 current = facts.from_answer(previous, answer)
+                if step == "compose down -v":
+                    self.contested.clear()
+                self.contested |= facts.find_contested_volumes(step, self.result.n_steps, current, self.known)
                 self.play_step(step, current)
                 facts.mark_services(self.marks, step, previous, current)
                 previous = current

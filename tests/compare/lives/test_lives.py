@@ -190,6 +190,25 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds(dockers, {}, "compose up", {facts.HAD_IDLE_EDIT: True}), [facts.IDLE_EDIT])
         self.assertEqual(self.kinds(dockers, {}, "compose up", {"deploy": {"replicas": 1}}), ["events after up"])
 
+    def test_a_volume_is_contested_only_while_it_is_empty_and_nothing_orders_its_users(self) -> None:
+        def contested(web: model.Service, found: str = "db.4.data=0", step: str = "compose up -d") -> set[str]:
+            dockers = {"db events": "start", "web events": "start", "db finds /data": found}
+            return facts.find_contested_volumes(step, 4, dockers, {"db": {"volumes": ["one:/data"]}, "web": web})
+
+        rival = {"volumes": ["one:/db/data"]}
+        self.assertEqual(contested(rival), {"one"})
+        self.assertEqual(contested(rival, found="db.2.data=0"), set())
+        self.assertEqual(contested(rival, step="compose restart"), set())
+        self.assertEqual(contested(rival | {"depends_on": {"db": {}}}), set())
+        for mount in ("one:/data", "one:/db", "two:/db/data"):
+            self.assertEqual(contested({"volumes": [mount]}), set())
+
+    def test_chance_excuses_an_owner_but_no_lost_file(self) -> None:
+        web = {"volumes": ["one:/data", "two:/files"], facts.CONTESTED: {"one"}}
+        self.assertEqual(self.kinds({}, {"web owner /data": "70:70"}, "compose up", web), [facts.OWNER_BY_CHANCE])
+        self.assertEqual(self.kinds({}, {"web owner /files": "70:70"}, "compose up", web), ["owner after up"])
+        self.assertEqual(self.kinds({"web finds /data": "web.2.data=0"}, {}, "compose up", web), ["finds after up"])
+
     def test_only_losing_an_address_is_a_difference(self) -> None:
         kept = {"web keeps": "its addresses"}
         self.assertEqual(self.kinds({}, kept, "compose restart", {}), [])
