@@ -40,19 +40,21 @@ static uint64_t *list_service_ids(const struct deployment *d, size_t *ret_n)
 	return ids;
 }
 
-static void reunite_services(struct deployment *d)
+static int reunite_services(struct deployment *d, struct sw_error *err)
 {
+	const struct sched *sched = leader_get_scheduler(d->control->env.leader);
 	const struct rights *caller = d->control->writer;
 	size_t n;
 
-	/* Only a full operator may choose where data goes. */
-	if (caller != NULL && caller->is_scoped)
-		return;
+	if (!d->rules->moves_data || !store_has_feature(d->store, FEATURE_CARRY_DATA))
+		return 0;
 	sw_autofree uint64_t *ids = list_service_ids(d, &n);
 
-	for (size_t i = 0; i < n; i++)
-		reunion_begin(d->tx, leader_get_scheduler(d->control->env.leader), ids[i],
-			      &d->reply->notes, &d->reply->n_notes);
+	/* Only a full operator may choose where data goes. */
+	if (caller == NULL || !caller->is_scoped)
+		reunion_begin(d->tx, sched, ids, n, &d->reply->notes, &d->reply->n_notes);
+	/* A rollback may be automatic, and then nobody is there to act on a refusal. */
+	return d->is_rollback ? 0 : reunion_check(d->tx, sched, ids, n, err);
 }
 
 static void warn_about_services(struct deployment *d)
@@ -164,7 +166,6 @@ static int check_stack(const struct deployment *d, struct sw_error *err)
 	return 0;
 }
 
-/* These are the steps that can fail. */
 static int make_changes(struct deployment *d, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = d->request;
@@ -185,15 +186,12 @@ static int make_changes(struct deployment *d, struct sw_error *err)
 	return ctl_review_volume_policies(d->tx, d->spec, d->stack_id, d->reply, &d->endings, err);
 }
 
-/* Adds what follows from the changes: restarts, warnings, the new generation, and starts. */
+/* Adds what follows from the changes: warnings, the new generation, and starts. */
 static void complete_changes(struct deployment *d)
 {
 	Pb__StackApplyReply *reply = d->reply;
 
-	redeploy_order_updates(d);
 	reply->stack_id = d->stack_id;
-	if (d->rules->moves_data && store_has_feature(d->store, FEATURE_CARRY_DATA))
-		reunite_services(d);
 	warn_about_services(d);
 	if (d->is_rollback)
 		ctl_list_sent_mounts(d->spec, reply);
@@ -219,6 +217,9 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	sw_auto(deployment) struct deployment d = deployment_make(c, tx, r, target, reply);
 
 	if (check_stack(&d, err) != 0 || make_changes(&d, err) != 0)
+		return err->code;
+	redeploy_order_updates(&d);
+	if (reunite_services(&d, err) != 0)
 		return err->code;
 	complete_changes(&d);
 	plan_describe(&d);

@@ -47,6 +47,17 @@ static const Pb__Node *find_data(const struct review *r, const Pb__Service *serv
 	return newest != NULL ? store_node(r->store, newest->node_id) : NULL;
 }
 
+/* Like find_data, but data that is being moved counts as having arrived. */
+static const Pb__Node *find_destination(const struct review *r, const Pb__Service *service,
+					uint32_t slot, const struct tie *tie)
+{
+	const Pb__VolumeGroup *g = copies_find_group(r->tx, tie->name);
+
+	if (g != NULL && group_target_id(g) != 0)
+		return store_node(r->store, group_target_id(g));
+	return find_data(r, service, slot, tie);
+}
+
 static const char *name_of(const struct review *r, const Pb__Node *n)
 {
 	return review_node_name(r->store, n->id);
@@ -88,7 +99,7 @@ static bool check_slot_reaches_data(struct review *r, const Pb__Service *service
 	sw_autofree char *first = NULL;
 
 	for (size_t i = 0; i < ties.n; i++) {
-		const Pb__Node *n = find_data(r, service, slot, &ties.items[i]);
+		const Pb__Node *n = find_destination(r, service, slot, &ties.items[i]);
 
 		if (n == NULL)
 			continue;
@@ -215,14 +226,8 @@ static size_t narrow_nodes(const struct review *r, const struct companion *membe
 	const Pb__Node *home = NULL;
 	size_t n_left = 0;
 
-	for (size_t i = 0; home == NULL && i < member->ties.n; i++) {
-		const Pb__VolumeGroup *g = copies_find_group(r->tx, member->ties.items[i].name);
-
-		if (g != NULL && group_target_id(g) != 0)
-			home = store_node(r->store, group_target_id(g));
-		else
-			home = find_data(r, member->service, 1, &member->ties.items[i]);
-	}
+	for (size_t i = 0; home == NULL && i < member->ties.n; i++)
+		home = find_destination(r, member->service, 1, &member->ties.items[i]);
 	if (home != NULL && !constraints_allow(&constraints, home))
 		home = NULL;
 	for (size_t i = 0; i < n_nodes; i++)

@@ -623,11 +623,28 @@ char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_
 			   advice != NULL ? ". " : "", advice ?: "");
 }
 
+static Pb__Task first_task_of(const Pb__Service *s)
+{
+	return (Pb__Task){.service_id = s->id, .revision_id = s->revision_id, .slot = 1};
+}
+
+bool sched_first_task_awaits_data(const struct sched *s, const struct store_tx *tx,
+				  const Pb__Service *service)
+{
+	const Pb__Task first = first_task_of(service);
+	struct task_group g;
+
+	task_group_init_for_service(&g, s, tx, service);
+	sw_auto(home_node) struct home_node home = sched_find_home_node(s, tx, &g, &first, NULL, 0);
+
+	task_group_fini(&g);
+	return home.obstacle != NULL;
+}
+
 uint64_t sched_find_first_home(const void *sched, const struct store_tx *tx,
 			       const Pb__Service *service)
 {
-	const Pb__Task first = {
-		.service_id = service->id, .revision_id = service->revision_id, .slot = 1};
+	const Pb__Task first = first_task_of(service);
 	struct task_group g;
 
 	task_group_init_for_service(&g, sched, tx, service);

@@ -87,6 +87,9 @@ bool sched_has_room_for_takeovers(const struct sched *s, uint64_t node_id);
 /** Whether the service's tasks stay with their data or with other services, and so can't move. */
 bool sched_service_is_tied(const struct store *s, const Pb__Service *service);
 
+/** Whether the service's first task would wait because some of its data is out of reach. */
+bool sched_first_task_awaits_data(const struct sched *s, const struct store_tx *tx,
+				  const Pb__Service *service);
 /**
  * Returns the node to which its data or its companions would draw the service's first task, or 0.
  * `sched` is a void pointer so that this function can be used as a callback.

@@ -5,25 +5,98 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
+#include "manager/store/constraint.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/row.h"
+#include "proto/held_data.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 #include "proto/volume_group.h"
 
-/* Returns the first copy that the member's first replica must be beside, or NULL. */
-static const Pb__VolumeCopy *find_data(const struct store_tx *tx, const struct companion *member)
-{
-	for (size_t i = 0; i < member->ties.n; i++) {
-		const struct tie *tie = &member->ties.items[i];
-		struct copy_iter it = {0};
-		const Pb__VolumeCopy *c;
+/* ---- where the data is ---- */
 
-		while (tie->hold == HOLD_HARD && (c = copies_next(tx, tie->name, &it)) != NULL)
-			if (!c->unchanged && copy_has_user(c, member->service->id, 1))
-				return c;
+/* A node's copy of a tie that is worth waiting for. An empty one that nobody uses is not. */
+static bool holds_data(const struct store_tx *tx, const Pb__VolumeCopy *c)
+{
+	const Pb__Node *n = store_node(store_tx_get_store(tx), c->node_id);
+
+	if (n == NULL || c->unchanged)
+		return false;
+	const Pb__HeldData *item = held_data_find(n, c->name);
+
+	return c->n_users > 0 || (item != NULL && !item->is_empty);
+}
+
+/* Returns the copy that the service's first replica has used, or else the only one. May be NULL. */
+static const Pb__VolumeCopy *find_copy(const struct store_tx *tx, const Pb__Service *s,
+				       const struct tie *tie)
+{
+	const Pb__VolumeCopy *other = NULL;
+	struct copy_iter it = {0};
+	size_t n_others = 0;
+
+	if (tie->hold != HOLD_HARD)
+		return NULL;
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, tie->name, &it)) != NULL;) {
+		if (!holds_data(tx, c))
+			continue;
+		if (copy_has_user(c, s->id, 1))
+			return c;
+		other = c;
+		n_others++;
 	}
-	return NULL;
+	/* Each node may have its own directory at a path of the host. */
+	return n_others == 1 && member_name_is_valid(tie->name) ? other : NULL;
+}
+
+/* Returns the node that has the service's data for the tie, or is about to get it; or 0. */
+static uint64_t find_home(const struct store_tx *tx, const Pb__Service *s, const struct tie *tie)
+{
+	const Pb__VolumeCopy *c = find_copy(tx, s, tie);
+
+	if (c == NULL)
+		return 0;
+	const Pb__VolumeGroup *g = copies_find_group(tx, c->name);
+
+	return g != NULL && group_target_id(g) != 0 ? group_target_id(g) : c->node_id;
+}
+
+/* Something that a service must run beside. The pointers are borrowed. */
+struct spot {
+	const Pb__Service *service;
+	const struct tie *tie; /* NULL for the running task of an anchor */
+	uint64_t node_id;
+};
+
+struct spots {
+	struct spot *items;
+	size_t n, cap;
+};
+
+static void spots_fini(struct spots *spots)
+{
+	free(spots->items);
+}
+
+static void spots_add(struct spots *spots, struct spot spot)
+{
+	if (spots->n == spots->cap) {
+		spots->cap = 2 * spots->cap + 4;
+		spots->items = sw_realloc(spots->items, spots->cap * sizeof *spots->items);
+	}
+	spots->items[spots->n++] = spot;
+}
+
+static void add_data(const struct store_tx *tx, const Pb__Service *s, const struct ties *ties,
+		     struct spots *spots)
+{
+	for (size_t i = 0; i < ties->n; i++) {
+		uint64_t node_id = find_home(tx, s, &ties->items[i]);
+
+		if (node_id != 0)
+			spots_add(spots, (struct spot){s, &ties->items[i], node_id});
+	}
 }
 
 static bool gets_new_tasks(const struct store_tx *tx, const Pb__Service *edited)
@@ -33,69 +106,293 @@ static bool gets_new_tasks(const struct store_tx *tx, const Pb__Service *edited)
 	return stored == NULL || stored->revision_id != edited->revision_id;
 }
 
-/*
- * Returns the node of the data that is to stay: that of the companions that keep running. Returns 0 if
- * they have none, or have it on several nodes.
- */
-static uint64_t find_target(const struct store_tx *tx, const struct companions *c)
+/* ---- choosing a node ---- */
+
+static bool is_up(const struct store *store, uint64_t node_id)
 {
-	uint64_t target_id = 0;
+	const Pb__Node *n = store_node(store, node_id);
 
-	for (size_t i = 0; i < c->n; i++) {
-		const Pb__VolumeCopy *data = find_data(tx, &c->members[i]);
+	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
+}
 
-		if (data == NULL || gets_new_tasks(tx, c->members[i].service))
-			continue;
-		if (target_id != 0 && target_id != data->node_id)
-			return 0;
-		target_id = data->node_id;
-	}
-	return target_id;
+/* An anchor without data could follow its sidecar, but its container would lose its files. */
+static void add_running_anchor(const struct store_tx *tx, const Pb__Service *s, struct spots *spots)
+{
+	struct store_iter it = {0};
+
+	if (!s->spec->has_sidecars || s->spec->replicas != 1 || gets_new_tasks(tx, s))
+		return;
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;)
+		if (t->node_id != 0 && task_counts_as_replica(t))
+			spots_add(spots, (struct spot){s, /* tie */ NULL, t->node_id});
 }
 
 /* A refused move leaves a new group in the transaction, so the usual obstacles are ruled out first. */
-static bool can_move(const struct store_tx *tx, const char *name)
+static bool can_move(const struct store_tx *tx, const struct spot *spot)
 {
-	const Pb__VolumeGroup *g = copies_find_group(tx, name);
+	if (!gets_new_tasks(tx, spot->service))
+		return false;
+	const Pb__VolumeGroup *g = copies_find_group(tx, spot->tie->name);
 	sw_auto(gathering) struct gathering x = {0};
 	struct sw_error ignored;
 
 	if (g != NULL && g->state != PB__GROUP_STATE__GROUP_STEADY)
 		return false;
-	return members_gather(tx, name, &x, &ignored) == 0 && x.other_data == NULL;
+	return members_gather(tx, spot->tie->name, &x, &ignored) == 0 && x.other_data == NULL &&
+	       is_up(store_tx_get_store(tx), x.node_id);
 }
 
-void reunion_begin(struct store_tx *tx, const struct sched *sched, uint64_t service_id,
-		   char ***notes, size_t *n_notes)
+static bool can_host(const struct store_tx *tx, const struct companions *c, uint64_t node_id)
 {
-	const struct store *store = store_tx_get_store(tx);
-	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
+	const Pb__Node *n = store_node(store_tx_get_store(tx), node_id);
 
-	if (store_count(store, PB__KIND__KIND_NODE) < 2 || store_service(store, service_id) == NULL)
-		return;
-	if (!gets_new_tasks(tx, s))
-		return;
-	sw_auto(companions) struct companions c =
-		companions_find(tx, s, s->spec->task, &(Pb__Task){.slot = 1});
-	const Pb__VolumeCopy *data = find_data(tx, &c.members[0]);
-	uint64_t target_id = data != NULL ? find_target(tx, &c) : 0;
+	if (!is_up(store_tx_get_store(tx), node_id) ||
+	    n->spec->availability != PB__AVAILABILITY__ACTIVE)
+		return false;
+	for (size_t i = 0; i < c->n; i++) {
+		sw_auto(constraints) struct constraints constraints =
+			constraints_of(c->members[i].service->spec->task);
 
-	if (target_id == 0 || target_id == data->node_id || !can_move(tx, data->name))
+		if (!constraints_allow(&constraints, n))
+			return false;
+	}
+	return true;
+}
+
+/* A volume that two services mount counts twice, so newcomers tend to go to what they join. */
+static const struct spot *find_most_used(const struct store_tx *tx, const struct companions *c,
+					 const struct spots *spots)
+{
+	sw_auto(ordered_map) struct ordered_map counts = {0};
+	const struct spot *best = NULL;
+	uintptr_t best_count = 0;
+
+	for (size_t i = 0; i < spots->n; i++) {
+		struct ordered_map_key key = ordered_map_id_key(spots->items[i].node_id);
+		uintptr_t count = (uintptr_t)ordered_map_get(&counts, key) + 1;
+
+		ordered_map_set(&counts, key, (void *)count);
+		if (count > best_count && can_host(tx, c, spots->items[i].node_id)) {
+			best = &spots->items[i];
+			best_count = count;
+		}
+	}
+	return best;
+}
+
+/* Returns a spot on the node to which all others can go, or NULL. */
+static const struct spot *find_target(const struct store_tx *tx, const struct companions *c,
+				      const struct spots *spots)
+{
+	const struct spot *fixed = NULL;
+
+	for (size_t i = 0; i < spots->n; i++) {
+		const struct spot *spot = &spots->items[i];
+
+		if ((fixed != NULL && fixed->node_id == spot->node_id) || can_move(tx, spot))
+			continue;
+		if (fixed != NULL)
+			return NULL;
+		fixed = spot;
+	}
+	if (fixed == NULL)
+		return find_most_used(tx, c, spots);
+	return can_host(tx, c, fixed->node_id) ? fixed : NULL;
+}
+
+/* ---- moving ---- */
+
+struct reunion {
+	struct store_tx *tx;
+	const struct sched *sched;
+	struct ordered_map examined; /* a set of services' IDs */
+	char ***notes;
+	size_t *n_notes;
+};
+
+static char *describe_move(const struct store *store, const struct spot *from,
+			   const struct spot *to)
+{
+	sw_autofree char *data = tie_describe(from->tie);
+	sw_autofree char *aim = to->service != from->service ? sw_strdup(to->service->spec->name)
+							     : tie_describe(to->tie);
+
+	return sw_asprintf("Moving %s from %s to %s, because service %s must now run beside %s",
+			   data, row_node_name(store, from->node_id),
+			   row_node_name(store, to->node_id), from->service->spec->name, aim);
+}
+
+static void begin_move(struct reunion *r, const struct spot *from, const struct spot *to)
+{
+	/* An earlier move may take this data along. */
+	if (from->tie == NULL || find_home(r->tx, from->service, from->tie) == to->node_id)
 		return;
-	sw_autofree char *name = member_display_name(data->name);
+	sw_autofree char *name = member_display_name(from->tie->name);
 	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
 	Pb__VolumeMoveRequest request = PB__VOLUME_MOVE_REQUEST__INIT;
-	struct sw_id_text target = sw_id_format(target_id);
-	uint64_t source_id = data->node_id;
-	struct sw_error ignored; /* the deploy warns that the services are apart */
+	struct sw_id_text target = sw_id_format(to->node_id);
+	struct sw_error ignored; /* reunion_check tells whether the deploy can do without it */
 
 	request.volume = name;
 	request.node = target.text;
-	if (volumes_move(tx, sched, &request, reply, &ignored) != 0)
+	if (volumes_move(r->tx, r->sched, &request, reply, &ignored) == 0)
+		msg_add(r->notes, r->n_notes, describe_move(store_tx_get_store(r->tx), from, to));
+}
+
+static bool is_used_by_its_service(const struct store_tx *tx, const struct spot *spot)
+{
+	const Pb__VolumeCopy *c =
+		spot->tie != NULL ? find_copy(tx, spot->service, spot->tie) : NULL;
+
+	return c != NULL && copy_has_user(c, spot->service->id, 1);
+}
+
+static const struct spot *find_spot_elsewhere(const struct spots *spots)
+{
+	for (size_t i = 1; i < spots->n; i++)
+		if (spots->items[i].node_id != spots->items[0].node_id)
+			return &spots->items[i];
+	return NULL;
+}
+
+static void reunite_companions(struct reunion *r, const Pb__Service *s)
+{
+	sw_auto(companions) struct companions c =
+		companions_find(r->tx, s, s->spec->task, &(Pb__Task){.slot = 1});
+	sw_auto(spots) struct spots spots = {0};
+
+	for (size_t i = 0; i < c.n; i++) {
+		const Pb__Service *member = c.members[i].service;
+
+		ordered_map_set(&r->examined, ordered_map_id_key(member->id), r);
+		add_data(r->tx, member, &c.members[i].ties, &spots);
+		add_running_anchor(r->tx, member, &spots);
+	}
+	const struct spot *target =
+		find_spot_elsewhere(&spots) != NULL ? find_target(r->tx, &c, &spots) : NULL;
+
+	if (target == NULL)
 		return;
-	msg_add(notes, n_notes,
-		sw_asprintf("Moving the data of service %s from %s to %s, because it must now run "
-			    "beside %s",
-			    s->spec->name, row_node_name(store, source_id),
-			    row_node_name(store, target_id), c.members[1].service->spec->name));
+	/* Data in use goes first. It takes along all that its service mounts, unless that is busy. */
+	for (size_t i = 0; i < spots.n; i++)
+		if (is_used_by_its_service(r->tx, &spots.items[i]))
+			begin_move(r, &spots.items[i], target);
+	for (size_t i = 0; i < spots.n; i++)
+		begin_move(r, &spots.items[i], target);
+}
+
+static bool has_data(const struct store_tx *tx, const Pb__Service *s)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	sw_auto(spots) struct spots spots = {0};
+
+	add_data(tx, s, &ties, &spots);
+	return spots.n > 0;
+}
+
+static bool is_to_be_placed(const struct store_tx *tx, const Pb__Service *s)
+{
+	return store_count(store_tx_get_store(tx), PB__KIND__KIND_NODE) > 1 &&
+	       s->spec->replicas > 0 && gets_new_tasks(tx, s);
+}
+
+void reunion_begin(struct store_tx *tx, const struct sched *sched, const uint64_t *service_ids,
+		   size_t n_services, char ***notes, size_t *n_notes)
+{
+	struct reunion r = {.tx = tx, .sched = sched, .notes = notes, .n_notes = n_notes};
+
+	for (size_t i = 0; i < n_services; i++) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_ids[i]);
+
+		if (!ordered_map_has(&r.examined, ordered_map_id_key(s->id)) &&
+		    is_to_be_placed(tx, s) && has_data(tx, s))
+			reunite_companions(&r, s);
+	}
+	ordered_map_fini(&r.examined);
+}
+
+/* ---- refusing ---- */
+
+static char *advise(const struct store *store, const struct spot *one, const struct spot *other)
+{
+	if (!is_up(store, one->node_id) || !is_up(store, other->node_id))
+		return sw_asprintf("Try again once %s is back",
+				   row_node_name(store, is_up(store, one->node_id) ? other->node_id
+										   : one->node_id));
+	bool is_first_movable = member_name_is_valid(one->tie->name);
+	const struct spot *from = is_first_movable ? one : other;
+	const struct spot *to = is_first_movable ? other : one;
+	sw_autofree char *move = tie_command("move", from->tie->name);
+
+	return sw_asprintf("Move one of them first, as with: %s %s", move,
+			   row_node_name(store, to->node_id));
+}
+
+static int refuse(const struct store_tx *tx, const struct spot *one, const struct spot *other,
+		  struct sw_error *err)
+{
+	const struct store *store = store_tx_get_store(tx);
+	sw_autofree char *first = tie_describe(one->tie), *second = tie_describe(other->tie);
+	sw_autofree char *advice = advise(store, one, other);
+
+	return sw_fail(err, SW_EPRECOND,
+		       "service %s needs %s on %s and %s on %s, and this deploy can't bring them "
+		       "together. %s",
+		       one->service->spec->name, first, row_node_name(store, one->node_id), second,
+		       row_node_name(store, other->node_id), advice);
+}
+
+/* An anchor with data of its own does not follow its sidecar. */
+static int check_anchor(const struct store_tx *tx, const struct spot *own, const char *name,
+			struct sw_error *err)
+{
+	const Pb__Service *anchor =
+		(const Pb__Service *)store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE, name);
+
+	if (anchor == NULL || anchor->spec->replicas != 1)
+		return 0;
+	sw_auto(ties) struct ties ties = ties_of_slot(anchor, 1);
+	sw_auto(spots) struct spots spots = {0};
+
+	add_data(tx, anchor, &ties, &spots);
+	for (size_t i = 0; i < spots.n; i++)
+		if (spots.items[i].node_id == own->node_id)
+			return 0;
+	return spots.n > 0 ? refuse(tx, own, &spots.items[0], err) : 0;
+}
+
+static int check_service(const struct store_tx *tx, const struct sched *sched, const Pb__Service *s,
+			 struct sw_error *err)
+{
+	const Pb__TaskSpec *task = s->spec->task;
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	sw_auto(spots) struct spots spots = {0};
+
+	add_data(tx, s, &ties, &spots);
+	if (spots.n == 0)
+		return 0;
+	const struct spot *own = &spots.items[0], *elsewhere = find_spot_elsewhere(&spots);
+
+	if (elsewhere != NULL && sched_first_task_awaits_data(sched, tx, s))
+		return refuse(tx, own, elsewhere, err);
+	/* If its constraints exclude that node, a sidecar is not bound to it. */
+	if (task->n_anchors == 0 || sched_find_first_home(sched, tx, s) != own->node_id)
+		return 0;
+	for (size_t i = 0; i < task->n_anchors; i++)
+		if (check_anchor(tx, own, task->anchors[i]->service, err) != 0)
+			return err->code;
+	return 0;
+}
+
+int reunion_check(const struct store_tx *tx, const struct sched *sched, const uint64_t *service_ids,
+		  size_t n_services, struct sw_error *err)
+{
+	for (size_t i = 0; i < n_services; i++) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_ids[i]);
+
+		if (is_to_be_placed(tx, s) && check_service(tx, sched, s, err) != 0)
+			return err->code;
+	}
+	return 0;
 }

@@ -1,16 +1,20 @@
 /**
- * An edit may tie a service to another whose data is on a different node, as by a shared volume or
- * network. In Compose that just works. Here the service could start on neither node, so the deploy
- * moves its data, as `volume move` would.
+ * An edit may tie together data that is on different nodes, as by a shared volume or network. In
+ * Compose that just works. Here a service could start on neither node, so the deploy moves data, as
+ * `volume move` would, or else is refused.
  */
 #pragma once
 
+#include "base/error.h"
 #include "manager/sched/sched.h"
 #include "manager/store/tx.h"
 
 /**
- * Begins the moves that the service needs after the transaction's edit, and adds a note for each.
- * Does nothing if a move is not possible, or would disturb a service that the edit leaves alone.
+ * Begins the moves that the services need after the transaction's edits, and adds a note for each.
+ * Moves nothing that can't go, or that a service uses which the edits leave alone.
  */
-void reunion_begin(struct store_tx *tx, const struct sched *sched, uint64_t service_id,
-		   char ***notes, size_t *n_notes);
+void reunion_begin(struct store_tx *tx, const struct sched *sched, const uint64_t *service_ids,
+		   size_t n_services, char ***notes, size_t *n_notes);
+/** Fails with SW_EPRECOND if a service's new tasks would wait for a move that has not begun. */
+int reunion_check(const struct store_tx *tx, const struct sched *sched, const uint64_t *service_ids,
+		  size_t n_services, struct sw_error *err) SW_MUST_CHECK;
